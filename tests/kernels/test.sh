@@ -35,15 +35,25 @@ run() { # suite program test…
 
 # The daemon without an engine, from its start until it serves.
 serve='"$0" daemon >log 2>&1 & until grep " ready " log; do kill -0 $! || { cat log; exit 1; }; sleep 0.1; done'
+# A kernel whose modules are in a package that is not installed.
+lack='for kind in veth vxlan; do
+    rmmod $kind && find /lib/modules -name $kind.ko -exec rm {} + &&
+        "$0" check-config 2>&1 | grep "has no $kind devices" || exit 1
+done'
+
+in_shell() { # suite script
+    WITH=$built/swarmnet tests/kernels/run-on.sh "$1" /usr/bin/sh -c "$2" "$PWD/$built/swarmnet"
+}
 
 for suite in "$@"; do
-    WITH=$built/swarmnet tests/kernels/run-on.sh "$suite" /usr/bin/sh -c "$serve" "$PWD/$built/swarmnet"
+    in_shell "$suite" "$serve"
     # What BTF decides is whether the programs load.
     [ "$suite" != no-btf ] || continue
     # The tables about what the kernel's helpers do with a packet: sums, room, length.
     run "$suite" packets checksums:: decap:: mtu:: mesh::an_
     run "$suite" ipsec answers_
     if [ "$suite" = bookworm ]; then
+        in_shell "$suite" "$lack"
         run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way
     else
         run "$suite" attach all_walks_work_on_tcx what_is_detached

@@ -100,7 +100,9 @@ impl Netlink {
     ) -> Result<(), NetlinkError> {
         let near = veth(host, peer, far_end(peer, mtu), mtu).up().build();
         let what = || format!("adding veth pair {} {}", host.name, peer.name);
-        self.call(what, self.handle.link().add(near).execute()).await
+        self.call(what, self.handle.link().add(near).execute())
+            .await
+            .map_err(|e| e.of_adding("veth"))
     }
 
     /// Makes a veth pair with its far end in another namespace; both ends stay down.
@@ -117,7 +119,9 @@ impl Netlink {
         let far = far_end(peer, mtu).setns_by_fd(namespace.as_raw_fd());
         let near = veth(host, peer, far, mtu).build();
         let what = || format!("adding device {} that leads to {}", host.name, peer.name);
-        self.call(what, self.handle.link().add(near).execute()).await
+        self.call(what, self.handle.link().add(near).execute())
+            .await
+            .map_err(|e| e.of_adding("veth"))
     }
 
     /// Makes the node's VXLAN device: collect metadata, no learning.
@@ -132,7 +136,9 @@ impl Netlink {
             .up()
             .build();
         let what = || format!("adding VXLAN device {name} on port {port}");
-        self.call(what, self.handle.link().add(message).execute()).await
+        self.call(what, self.handle.link().add(message).execute())
+            .await
+            .map_err(|e| e.of_adding("vxlan"))
     }
 
     /// Brings a device up.

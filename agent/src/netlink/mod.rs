@@ -54,6 +54,8 @@ pub enum NetlinkError {
     Policies(#[source] io::Error),
     #[error("device {name} does not exist")]
     LinkMissing { name: String },
+    #[error("this kernel has no {kind} devices: install the package with its module {kind}")]
+    KindMissing { kind: &'static str },
 }
 
 /// Connection to rtnetlink in the network namespace of the thread that opened it.
@@ -120,6 +122,12 @@ impl NetlinkError {
         self.errno().is_some_and(|errno| gone.iter().any(|e| *e as i32 == errno))
     }
 
+    /// Names the missing kernel module, if the kernel knows no devices of this kind (`EOPNOTSUPP`).
+    fn of_adding(self, kind: &'static str) -> Self {
+        let is_unknown = self.errno() == Some(nix::errno::Errno::EOPNOTSUPP as i32);
+        if is_unknown { Self::KindMissing { kind } } else { self }
+    }
+
     fn errno(&self) -> Option<i32> {
         match self {
             Self::Refused { source: rtnetlink::Error::NetlinkError(message), .. } => {
@@ -129,6 +137,7 @@ impl NetlinkError {
             | Self::Socket(_)
             | Self::Policies(_)
             | Self::Timeout { .. }
+            | Self::KindMissing { .. }
             | Self::LinkMissing { .. } => None,
         }
     }

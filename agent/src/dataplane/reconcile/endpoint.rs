@@ -10,7 +10,7 @@ use crate::dataplane::ingress::claim::claim;
 use crate::dataplane::kernel::ApplyError;
 use crate::dataplane::reconcile::pass::Reconciler;
 use crate::dataplane::reconcile::teardown;
-use crate::dataplane::sandbox;
+use crate::dataplane::{overlay, sandbox};
 use crate::endpoint_journal::{Endpoint, device_names};
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
@@ -92,7 +92,10 @@ impl Reconciler {
         let wanted = sandbox::desired::desired(&inputs);
         let there = sandbox::observe::observe(&kernel);
         let there = there.map_err(|error| wiring(chain(&error)))?;
-        let right = there.links.contains_key(&host)
+        // Without the tunnel, the container would run and never hear from other nodes.
+        let needs_tunnel = !endpoint.is_gateway() && inputs.peers().nth(1).is_some();
+        let right = (!needs_tunnel || kernel.snapshot.links.contains_key(overlay::DEVICE))
+            && there.links.contains_key(&host)
             && there.links.get(&host) == wanted.links.get(&host)
             && kernel.snapshot.links.get(&host).is_some_and(|link| {
                 there.ifaces.get(&link.index) == wanted.ifaces.get(&link.index)
