@@ -391,7 +391,7 @@ impl Engine for DockerEngine {
         let body = json!({
             "Name": spec.name, "CheckDuplicate": true, "Driver": spec.driver,
             "Internal": given["Internal"], "EnableIPv6": given["EnableIPv6"],
-            "IPAM": given["IPAM"], "Options": given["Options"],
+            "EnableIPv4": given["EnableIPv4"], "IPAM": given["IPAM"], "Options": given["Options"],
             "Labels": {NETWORK_LABEL: network.network_id},
         });
         self.post("/networks/create", &body).await
