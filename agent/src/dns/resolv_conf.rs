@@ -2,7 +2,7 @@
 //! settings, else those in the host's `/etc/resolv.conf`. Both are read again after a change.
 
 use std::fs;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,6 +15,10 @@ use crate::etc_files::engine_dns::EngineDns;
 
 /// Most upstreams of a task; resolv.conf has the same limit.
 pub(super) const UPSTREAMS_MAX: usize = 3;
+
+/// Address of the engine's resolver in each container. As an upstream, the address would lead back
+/// here.
+pub(super) const ENGINE_RESOLVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
 
 /// File that names the host's own name servers.
 const RESOLV_CONF: &str = "/etc/resolv.conf";
@@ -105,7 +109,8 @@ pub(super) fn servers_of(text: &str) -> Vec<IpAddr> {
 /// Returns the name servers in the engine's settings; `None` if there are none.
 fn servers_of_engine(settings: &DnsConfig) -> Option<Arc<[IpAddr]>> {
     let named = settings.nameservers.iter().filter_map(|text| text.parse().ok());
-    let servers: Arc<[IpAddr]> = named.filter(|a| is_upstream(*a)).take(UPSTREAMS_MAX).collect();
+    let servers: Arc<[IpAddr]> =
+        named.filter(|a| is_upstream(*a) && *a != ENGINE_RESOLVER).take(UPSTREAMS_MAX).collect();
     (!servers.is_empty()).then_some(servers)
 }
 
@@ -156,6 +161,13 @@ mod tests {
         fs::remove_file(pid_file).unwrap();
         upstreams.known.lock().unwrap().looked = None;
         assert_eq!(*upstreams.servers(), wanted);
+    }
+
+    #[test]
+    fn dockers_resolver_is_no_upstream_in_the_engines_settings() {
+        let nameservers = ["127.0.0.11", "192.0.2.1"].map(str::to_owned).into();
+        let servers = servers_of_engine(&DnsConfig { nameservers, ..DnsConfig::default() });
+        assert_eq!(*servers.unwrap(), [IpAddr::from([192, 0, 2, 1])]);
     }
 
     #[test]

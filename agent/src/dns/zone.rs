@@ -12,13 +12,9 @@ use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
 use super::name::Name;
 use super::name_targets::{NameEntry, Port};
 use super::records::{Names, Network, link};
-use super::resolv_conf::{UPSTREAMS_MAX, is_upstream};
+use super::resolv_conf::{ENGINE_RESOLVER, UPSTREAMS_MAX, is_upstream};
 use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 use crate::wiring::task_networks::engine_name;
-
-/// Address of the engine's resolver in each container. As an upstream, the address would lead back
-/// here.
-pub const ENGINE_RESOLVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
 
 /// Data for answering queries: names, and askers by index of attachment.
 #[derive(Clone, Debug, Default)]

@@ -67,7 +67,7 @@ mod tests {
     use std::net::{SocketAddr, TcpListener, UdpSocket};
 
     use super::*;
-    use crate::dns::zone::ENGINE_RESOLVER;
+    use crate::dns::resolv_conf::ENGINE_RESOLVER;
 
     #[test]
     fn the_engines_sockets_are_found_by_their_address() {

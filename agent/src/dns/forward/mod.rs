@@ -17,8 +17,8 @@ use std::time::Instant;
 use question::{Question, UpstreamAnswer};
 
 use super::message::{Query, Rcode};
-use super::resolv_conf::{HostUpstreams, UpstreamFiles, is_upstream};
-use super::zone::{ENGINE_RESOLVER, Upstreams};
+use super::resolv_conf::{ENGINE_RESOLVER, HostUpstreams, UpstreamFiles, is_upstream};
+use super::zone::Upstreams;
 use crate::dns::answer::empty;
 use cache::Cache;
 use local::{Ports, engines_ports};

@@ -8,7 +8,7 @@ use std::time::Instant;
 use hickory_proto::op::Message;
 
 use super::local::Ports;
-use crate::dns::zone::ENGINE_RESOLVER;
+use crate::dns::resolv_conf::ENGINE_RESOLVER;
 
 /// Question to a set of upstreams; the key of the cache and of the questions under way.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
