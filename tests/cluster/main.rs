@@ -287,6 +287,8 @@ const CASES: &[Case] = &[
     ("statements_of_networks_with_the_same_name", statements::networks::same_names),
     ("statements_of_node_networks", statements::networks::node_networks),
     ("statements_of_published_ports", statements::ports::published_ports),
+    ("statements_of_engine_settings", statements::engines::other_settings),
+    ("statements_of_recovery", statements::recovery::after_faults),
     ("debug_commands_name_what_they_show", observe::debug_commands),
     ("the_page_shows_the_swarm", page::shows_the_swarm),
     ("a_trace_tells_where_a_connection_ends", trace::tells_where_a_connection_ends),
@@ -302,6 +304,16 @@ const CASES: &[Case] = &[
     ("a_restarted_manager_keeps_its_state", survive::a_restarted_manager_keeps_its_state),
     ("the_mesh_works_on_clsact", fallback::the_mesh_works_on_clsact),
     ("leaving_removes_everything", form::leaving_removes_everything),
+];
+
+/// Only if the command line has the whole name: these cases take minutes, or need a program that
+/// `make test` does not have. `docs/developing.md` has their commands.
+const ON_REQUEST: &[Case] = &[
+    ("silence_after_a_cut", statements::recovery::silence_after_a_cut),
+    ("a_hundred_networks", statements::networks::a_hundred),
+    ("mixed_versions", statements::recovery::mixed_versions),
+    ("features_of_engine_28", statements::engines::newer_features),
+    ("firewall_backends_of_engine_29", statements::engines::firewall_backends),
 ];
 
 /// In this order, with the machine for themselves: they judge times. The last ones take the lab apart.
@@ -347,7 +359,10 @@ fn main() -> ExitCode {
         Some((first, rest)) if first == "probe" => return churn::probe(rest),
         _ => {}
     }
-    let selected = [FORMING, ENGINES, CASES, LAST].map(chosen);
+    let (requested, ignored): (Vec<_>, Vec<_>) =
+        chosen(ON_REQUEST).into_iter().partition(|(name, _)| own.iter().any(|word| word == name));
+    let selected =
+        [chosen(FORMING), chosen(ENGINES), [requested, chosen(CASES)].concat(), chosen(LAST)];
     if std::env::args().any(|a| a == "--list") {
         selected.iter().flatten().for_each(|(name, _)| println!("{name}: test"));
         return ExitCode::SUCCESS;
@@ -355,10 +370,12 @@ fn main() -> ExitCode {
     let [_, twice, ..] = &selected;
     let count = selected.iter().map(Vec::len).sum::<usize>() + twice.len();
     println!("\nrunning {count} tests");
+    ignored.iter().for_each(|(name, _)| println!("test {name} ... ignored, runs on request"));
     lab::stop_on_signal();
     let failed = run::all(&selected);
     let result = if failed == 0 { "ok" } else { "FAILED" };
-    println!("\ntest result: {result}. {} passed; {failed} failed; 0 ignored\n", count - failed);
+    let (passed, ignored) = (count - failed, ignored.len());
+    println!("\ntest result: {result}. {passed} passed; {failed} failed; {ignored} ignored\n");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

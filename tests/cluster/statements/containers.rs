@@ -183,4 +183,8 @@ fn a_removal_and_a_start_exclude_each_other(lab: &Lab) {
         let succeeded = codes.lines().filter(|code| *code == "0").count();
         assert_eq!(succeeded, 1, "removal and start: {codes}");
     }
+    docker(lab, "master", &format!("create --name r2 --network raced {SLEEPER}"));
+    let (status, text) = lab.api("master", "POST /containers/r2/start", "");
+    docker(lab, "master", "rm r2");
+    assert_eq!(status, 404, "{text}");
 }

@@ -2,14 +2,24 @@
 //! Each case makes one state and looks at it in many ways.
 
 pub(crate) mod containers;
+pub(crate) mod engines;
 pub(crate) mod listener;
 pub(crate) mod names;
 pub(crate) mod networks;
 pub(crate) mod new_swarm;
 pub(crate) mod ports;
+pub(crate) mod recovery;
 pub(crate) mod wire;
 
+use std::collections::BTreeSet;
+
 use crate::lab::{HOSTS, Lab, Ran, wait_for};
+use crate::overlay::inside;
+use crate::service::answering;
+use crate::vip_client::WHOAMI;
+
+/// Service with a task on each server, on the network `all`, at port 8110.
+const EVERY: &str = "--name every --mode global --network all --publish 8110:80 whoami";
 
 /// Runs a docker command on a host that must succeed, its words split at spaces.
 fn docker(lab: &Lab, host: &str, line: &str) -> String {
@@ -32,6 +42,34 @@ fn wait_for_all(lab: &Lab) {
         let full = |(running, all): (&str, &str)| running == all && all != "0";
         list.lines().all(|line| line.split_once('/').is_some_and(full))
     });
+}
+
+/// Creates the service [`EVERY`] with its network; returns when all paths work.
+fn create_on_every_server(lab: &Lab) {
+    lab.form();
+    lab.docker("network create -d overlay --attachable all");
+    create_all(lab, &[EVERY]);
+    all_paths_work(lab);
+}
+
+/// Waits until all tasks of [`EVERY`] answer on each server: at the port, and by name and VIP.
+fn all_paths_work(lab: &Lab) {
+    for host in HOSTS {
+        wait_for(&format!("all tasks at the port of {host}"), || {
+            answering(lab, "client", &format!("http://{host}:8110/")).len() == HOSTS.len()
+        });
+        let vip = lab.vip("every");
+        wait_for("the name", || {
+            inside(lab, host, "every", "nslookup -type=a every.").contains(&vip)
+        });
+        let call = format!("{WHOAMI} call --each --every 0 --count 40 {vip} 80");
+        wait_for(&format!("all tasks by the VIP on {host}"), || {
+            let lines = inside(lab, host, "every", &call);
+            let names: BTreeSet<_> =
+                lines.lines().filter_map(|line| line.split(' ').nth(1)).collect();
+            !lines.contains("error") && names.len() == HOSTS.len()
+        });
+    }
 }
 
 /// Updates a service; returns when the update has completed.

@@ -17,7 +17,7 @@ pub(crate) fn names_of_services(lab: &Lab) {
     create_all(
         lab,
         &[
-            &format!("--name server --network left {} whoami", on("node01")),
+            &format!("--name server --network name=left,alias=friend {} whoami", on("node01")),
             &format!("--name caller --network left --network right {} {SLEEPER}", on("node02")),
             &format!("--name dns --network left {} whoami --port 53", on("node02")),
         ],
@@ -68,7 +68,9 @@ fn a_service_moves(lab: &Lab, known: &dyn Fn(&str) -> String) {
     let old = lab.vip("server");
     let network = "--network-rm left --network-add right";
     let place = "--constraint-rm node.hostname==node01 --constraint-add node.hostname==master";
+    assert_eq!(known("friend"), format!("ok {old}"));
     update(lab, &format!("{network} {place} server"));
+    wait_for("no alias that the update has dropped", || !known("friend").starts_with("ok"));
     wait_for("a name on the new network", || {
         known("server.right") == format!("ok {}", lab.vip("server"))
     });

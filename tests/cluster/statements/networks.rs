@@ -140,3 +140,20 @@ fn a_requested_subnet_is_that_of_the_servers(lab: &Lab, create: &str) {
     lab.ok("node01", &["ip", "link", "show", "asked0"]);
     lab.docker("service rm wished");
 }
+
+/// A hundred overlays, each with a task on two servers. Takes minutes.
+pub(crate) fn a_hundred(lab: &Lab) {
+    lab.form();
+    let mut options = "--name wide --mode global --constraint node.role==worker".to_owned();
+    for number in 0..100 {
+        lab.docker(&format!("network create -d overlay wide{number}"));
+        options += &format!(" --network wide{number}");
+    }
+    lab.create(&format!("{options} {SLEEPER}"));
+    let shown = lab.beside("node02", "wide", &["ip", "-4", "-brief", "address"]).stdout;
+    let addresses: Vec<_> =
+        shown.split_whitespace().filter_map(|w| w.strip_suffix("/24")).collect();
+    assert_eq!(addresses.len(), 100, "{shown}");
+    let caller = container(lab, "node01", "wide");
+    addresses.iter().for_each(|address| reaches(lab, "node01", &caller, address));
+}

@@ -42,6 +42,14 @@ fn answered_by(lab: &Lab, port: u16) -> [usize; HOSTS.len()] {
 }
 
 fn a_node_leaves_and_comes_back(lab: &Lab) {
+    let left = format!(" {} ", lab.address_in("node02", "every", "eth0"));
+    let is_forwarded = || {
+        let swarmnet = binaries().join("swarmnet");
+        let entries = lab.ok("node01", &[swarmnet.to_str().unwrap(), "debug", "overlay"]);
+        entries.lines().any(|line| line.contains(&left) && line.contains("remote"))
+    };
+    wait_for("an entry for the task", is_forwarded);
+    let id = docker(lab, "node02", "info -f {{.Swarm.NodeID}}");
     docker(lab, "node02", "swarm leave");
     wait_for("a node less", || lab.ready_nodes() == 2);
     for host in ["master", "node01"] {
@@ -49,6 +57,8 @@ fn a_node_leaves_and_comes_back(lab: &Lab) {
             .sh("client", &format!("for i in $(seq 20); do curl -sm 5 {}; done", url(host, 8101)));
         assert_eq!(lines.stdout.matches("Hostname").count(), 20, "{}", lines.text());
     }
+    lab.docker(&format!("node rm {id}"));
+    wait_for("no entry for the task", || !is_forwarded());
     lab.join("node02");
     wait_for("three tasks at all ports", || answered_by(lab, 8101) == [3; 3]);
     for host in HOSTS {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Map, json};
 
 use crate::cgroup;
 use crate::hosts::REGISTRY;
@@ -28,6 +28,8 @@ pub(crate) const API_SOCKET: &str = "/run/swarmnet/docker.sock";
 pub(crate) const PLUGIN_SOCKET: &str = "/run/docker/plugins/swarmnet.sock";
 pub(crate) const NOTIFY_SOCKET: &str = "/run/swarmnet-notify.sock";
 const ENGINE_PID_FILE: &str = "/run/docker.pid";
+/// Further keys for the `daemon.json` of a host, which is written anew at each start of the engine.
+const ENGINE_SETTINGS: &str = "/etc/docker/lab.json";
 pub(crate) const REGISTRY_PORT: u16 = 5000;
 /// One try of a readiness probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -105,7 +107,7 @@ pub(crate) fn daemon(options: &DaemonOptions, sockets: &[(String, OwnedFd)]) -> 
 /// Returns the command of the host's Docker Engine and writes its configuration.
 pub(crate) fn engine(lab: &Lab, spec: &Spec, host: &Host) -> Result<Command> {
     let registry = format!("{REGISTRY}:{REGISTRY_PORT}");
-    let config = json!({
+    let mut config = json!({
         "cgroup-parent": cgroup::containers(lab, &host.name),
         "exec-opts": ["native.cgroupdriver=cgroupfs"],
         // The second one is free for tests that bring a registry of their own.
@@ -113,6 +115,11 @@ pub(crate) fn engine(lab: &Lab, spec: &Spec, host: &Host) -> Result<Command> {
         "registry-mirrors": [format!("http://{registry}")],
         "node-generic-resources": ["gpu=lab-0", "gpu=lab-1"],
     });
+    if let Ok(text) = fs::read(ENGINE_SETTINGS) {
+        let settings: Map<_, _> =
+            serde_json::from_slice(&text).with_context(|| format!("reading {ENGINE_SETTINGS}"))?;
+        settings.into_iter().for_each(|(key, value)| config[key] = value);
+    }
     fs::write("/etc/docker/daemon.json", serde_json::to_vec_pretty(&config)?)
         .context("writing the engine's configuration")?;
     // Nobody else runs an engine here: what a killed one left would only stop the next.

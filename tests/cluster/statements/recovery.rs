@@ -1,0 +1,98 @@
+//! Networks after a killed daemon, a missing tunnel, a cut between servers and an upgrade.
+
+use std::time::Duration;
+
+use super::{all_paths_work, create_all, create_on_every_server, remove_networks};
+use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
+use crate::vip_client::{call, container};
+
+/// Longer than the 300 s after which a bridge of Linux forgets an address.
+const SILENCE: Duration = Duration::from_secs(310);
+
+pub(crate) fn after_faults(lab: &Lab) {
+    create_on_every_server(lab);
+    a_vni_is_used_again(lab);
+    a_server_without_a_tunnel_takes_no_task_and_recovers(lab);
+}
+
+/// A network is replaced by another with the same VNI while the daemon of node02 is dead.
+pub(super) fn a_vni_is_used_again(lab: &Lab) {
+    let create = |name: &str| {
+        let vni = "-o com.docker.network.driver.overlay.vxlanid_list=7810";
+        wait_for("a free VNI", || {
+            lab.sh("master", &format!("docker network create -d overlay {vni} {name}")).ok()
+        });
+        create_all(lab, &[&format!("--name {name} --mode global --network {name} whoami")]);
+    };
+    create("before");
+    lab.lab_ok(&["kill", "node02", "daemon"]);
+    lab.docker("service rm before");
+    remove_networks(lab, "before");
+    lab.lab_ok(&["start", "node02", "daemon"]);
+    wait_for("three ready nodes", || lab.ready_nodes() == 3);
+    create("after");
+    let to = format!("{} 80", lab.address_in("node02", "after", "eth0"));
+    wait_for("an answer", || {
+        call(lab, "node01", "after", &to) == container(lab, "node02", "after")
+    });
+    lab.docker("service rm after");
+    remove_networks(lab, "after");
+}
+
+/// Another VXLAN device has the port, so the kernel refuses the tunnel, as a kernel without VXLAN does.
+fn a_server_without_a_tunnel_takes_no_task_and_recovers(lab: &Lab) {
+    lab.lab_ok(&["stop", "node02", "daemon"]);
+    let rival = "ip link del swn-vx && ip link add rival up type vxlan external dstport 4789";
+    lab.ok("node02", &["sh", "-c", rival]);
+    lab.lab_ok(&["start", "node02", "daemon"]);
+    wait_for("three ready nodes", || lab.ready_nodes() == 3);
+    create_all(lab, &["--name late --network all --constraint node.hostname==node01 whoami"]);
+    let server = container(lab, "node01", "late");
+    let place = "--constraint node.hostname==node02";
+    lab.docker(&format!("service create -dq --name deaf --network all {place} {SLEEPER}"));
+    wait_for("an error that names the tunnel", || {
+        lab.docker("service ps deaf --no-trunc --format {{.Error}}").contains("swn-vx")
+    });
+    assert_contains(&lab.docker("service ls --filter name=deaf"), "0/1");
+    lab.ok("node02", &["ip", "link", "del", "rival"]);
+    let vip = format!("{} 80", lab.vip("late"));
+    wait_for("the same task by its VIP", || call(lab, "node02", "every", &vip) == server);
+    all_paths_work(lab);
+}
+
+/// Takes six minutes.
+pub(crate) fn silence_after_a_cut(lab: &Lab) {
+    create_on_every_server(lab);
+    let to = lab.address_in("node02", "every", "eth0").to_string();
+    let answers = |from| lab.beside(from, "every", &["ping", "-c", "1", "-W", "2", &to]).ok();
+    lab.lab_ok(&["cut", "node01", "node02"]);
+    assert!(!answers("node01"));
+    lab.lab_ok(&["heal"]);
+    wait_for("an answer after the cut", || answers("node01"));
+    std::thread::sleep(SILENCE);
+    assert!(answers("node01") && answers("master"), "the first packets after the silence");
+}
+
+/// Upgrades one server after the other from the program that `PREVIOUS` names.
+pub(crate) fn mixed_versions(_: &Lab) {
+    let previous = std::env::var_os("PREVIOUS").expect("PREVIOUS names an earlier swarmnet");
+    let folder = tempfile::tempdir_in(binaries()).unwrap();
+    let program = folder.path().join("swarmnet");
+    std::fs::copy(previous, &program).unwrap();
+    let lab = Lab::start("mixed", &["--swarmnet", program.to_str().unwrap()]);
+    create_on_every_server(&lab);
+    let containers = HOSTS.map(|host| lab.task_containers(host));
+    std::fs::remove_file(&program).unwrap();
+    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
+    for host in ["node01", "master", "node02"] {
+        lab.lab_ok(&["stop", host, "daemon"]);
+        lab.lab_ok(&["start", host, "daemon"]);
+        wait_for("three ready nodes", || lab.ready_nodes() == 3);
+        wait_for("the end of the old programs", || {
+            lab.sh(host, "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
+        });
+        all_paths_work(&lab);
+    }
+    assert_eq!(HOSTS.map(|host| lab.task_containers(host)), containers);
+    lab.stop();
+}
