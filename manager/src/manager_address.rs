@@ -29,10 +29,16 @@ pub(crate) fn plan(tables: &Tables, own: &NodeId, addr: &str) -> Plan {
 /// Sends this manager's address to the leader whenever the tables have another address. Repeated, because there may be
 /// no leader at the start. Runs until dropped.
 pub(crate) async fn announce(group: Arc<RaftGroup>, tls: TlsContext, own: NodeId, addr: String) {
+    let mut newest = group.tables();
     loop {
         sleep(ANNOUNCE_EVERY).await;
-        let tables = group.tables().borrow().clone();
-        if group.leader() == Leader::Own || plan(&tables, &own, &addr).changes.is_empty() {
+        let tables = newest.borrow_and_update().clone();
+        if plan(&tables, &own, &addr).changes.is_empty() {
+            // After the end of Raft, the pause above keeps the loop slow.
+            let _ended = newest.changed().await;
+            continue;
+        }
+        if group.leader() == Leader::Own {
             continue;
         }
         let others = tables.nodes.values().filter(|node| node.id != own);

@@ -85,10 +85,16 @@ pub async fn run(feed: Feed, group: Arc<RaftGroup>, store: Store, stop: Cancella
     let mut ticks = interval(RAFT_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        let raft_may_differ = async {
+            ticks.tick().await;
+            if group.view() == before.raft {
+                group.await_other_members().await;
+            }
+        };
         let open = tokio::select! {
             () = stop.cancelled() => false,
             changed = tables.changed() => changed.is_ok(),
-            _ = ticks.tick() => true,
+            () = raft_may_differ => true,
         };
         if !open {
             break;

@@ -21,9 +21,11 @@ use tonic::{Code, Request};
 use super::log::LogEnd;
 use super::network::{Addressed, VoteMessage};
 use super::peer_contact::PeerContact;
-use super::types::{LogId, Metrics, Raft};
+use super::types::{LogId, Metrics, Raft, leads_alone};
 
-/// Interval between two checks.
+/// Interval between two checks of a manager without other managers.
+const SINGLE_INTERVAL: Duration = Duration::from_secs(60);
+/// Shortest interval between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest wait for pre-vote answers, and for votes.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(400);
@@ -42,18 +44,27 @@ pub(super) async fn run((raft, log_end): (Raft, LogEnd), tls: TlsContext, contac
     let mut pre_vote =
         PreVoteClient { tls, contact: contact.clone(), log_end, clients: BTreeMap::new() };
     let mut leads_since = None;
+    let (mut roles, mut calm) = (raft.server_metrics(), Duration::ZERO);
     loop {
-        sleep(CHECK_INTERVAL).await;
+        // openraft updates the full metrics after the server metrics.
+        if timeout(whole_intervals(calm), roles.changed()).await.is_ok() {
+            sleep(CHECK_INTERVAL).await;
+        }
         let metrics = raft.metrics().borrow().clone();
+        // Ticks only make heartbeats, and a single manager sends none.
+        let is_single = leads_alone(&metrics);
+        raft.runtime_config().tick(!is_single);
         if metrics.state == ServerState::Leader {
             let since = *leads_since.get_or_insert_with(Instant::now);
             let voters = metrics.membership_config.membership().get_joint_config();
             let unheard = contact.without_majority_since(metrics.id, voters, since).elapsed();
             contact.set_mute(!sends_heartbeats(unheard));
+            calm = if is_single { SINGLE_INTERVAL } else { MUTE_AFTER.saturating_sub(unheard) };
             continue;
         }
         leads_since = None;
         contact.set_mute(false);
+        calm = contact.time_until_silence();
         if !pre_vote.is_won(&metrics).await {
             continue;
         }
@@ -64,6 +75,13 @@ pub(super) async fn run((raft, log_end): (Raft, LogEnd), tls: TlsContext, contac
         // Without a winner, the loop tries again.
         let _ = elected.metrics(|metrics| metrics.current_leader.is_some(), "leader").await;
     }
+}
+
+/// Rounds a pause down to whole check intervals, at least one. So followers that have heard the same last heartbeat
+/// still check at different moments.
+fn whole_intervals(pause: Duration) -> Duration {
+    let count = pause.as_millis() / CHECK_INTERVAL.as_millis();
+    CHECK_INTERVAL * u32::try_from(count).unwrap_or(u32::MAX).max(1)
 }
 
 /// Says whether a leader that has heard no majority for `unheard` sends heartbeats now. Answers may be lost on the way:

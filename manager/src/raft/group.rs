@@ -23,7 +23,7 @@ use super::peer_contact::PeerContact;
 use super::service::RaftService;
 use super::snapshot::SnapshotFile;
 use super::start_error::StartError;
-use super::types::{LeaderId, LogId, Member, Metrics, Raft, Transactions, is_running};
+use super::types::{LeaderId, LogId, Member, Metrics, Raft, Transactions, is_running, leads_alone};
 use super::{RaftProposer, config, election, membership};
 use crate::file_lock::FileLock;
 use crate::store::Store;
@@ -244,12 +244,17 @@ impl RaftGroup {
         self.until(|metrics| self.led_term(metrics) != Some(term)).await;
     }
 
+    /// Waits as long as this manager is the only member and leads: until then, [`Self::view`] stays the same.
+    pub async fn await_other_members(&self) {
+        self.until(|metrics| !leads_alone(metrics)).await;
+    }
+
     /// Waits until `holds` is true for the metrics; returns false when Raft stops. openraft changes its metrics with
-    /// every entry, and checking each time would slow all writes down. So the check runs when roles change, and every
-    /// `CHECK_INTERVAL`.
+    /// every entry, and checking each time would slow all writes down. So the check runs when roles change, and after
+    /// other changes at most every `CHECK_INTERVAL`.
     async fn until(&self, holds: impl Fn(&Metrics) -> bool) -> bool {
-        let mut roles = self.raft.server_metrics();
-        while !holds(&self.raft.metrics().borrow()) {
+        let (mut roles, mut metrics) = (self.raft.server_metrics(), self.raft.metrics());
+        while !holds(&metrics.borrow_and_update()) {
             tokio::select! {
                 changed = roles.changed() => {
                     if changed.is_err() {
@@ -258,7 +263,7 @@ impl RaftGroup {
                     // openraft updates the full metrics just after the server metrics.
                     sleep(Duration::from_millis(1)).await;
                 }
-                () = sleep(CHECK_INTERVAL) => {}
+                _ = async { sleep(CHECK_INTERVAL).await; metrics.changed().await } => {}
             }
         }
         true

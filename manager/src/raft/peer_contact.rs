@@ -59,6 +59,12 @@ impl PeerContact {
         *self.leader_at.lock().expect("no holder of this lock panics") = Some(Instant::now());
     }
 
+    /// Returns the time after which the leader counts as silent, unless another message comes.
+    pub(super) fn time_until_silence(&self) -> Duration {
+        let heard_at = *self.leader_at.lock().expect("no holder of this lock panics");
+        heard_at.map_or(Duration::ZERO, |at| SILENCE.saturating_sub(at.elapsed()))
+    }
+
     /// Returns since when no majority of the voters has answered; a manager that never answered counts from `begin` on.
     pub(super) fn without_majority_since(
         &self,

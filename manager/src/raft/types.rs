@@ -56,3 +56,8 @@ pub(super) type Snapshot = openraft::Snapshot<TypeConfig>;
 pub(super) type StorageError = openraft::StorageError<u64>;
 pub(super) type Metrics = openraft::RaftMetrics<u64, Member>;
 pub(super) type ServerMetrics = openraft::metrics::RaftServerMetrics<u64, Member>;
+
+/// True if this manager leads a group without other voters or learners.
+pub(super) fn leads_alone(metrics: &Metrics) -> bool {
+    metrics.state.is_leader() && metrics.membership_config.nodes().all(|(id, _)| *id == metrics.id)
+}
