@@ -46,6 +46,7 @@ use clap::Parser;
 const WRONG_USAGE: u8 = 125;
 
 fn main() -> ExitCode {
+    malloc::avoid_huge_pages();
     match cli::Cli::try_parse() {
         Ok(cli) => command::run(cli),
         Err(error) => {

@@ -7,3 +7,10 @@ use zeroizing_alloc::ZeroAlloc;
 /// not wipe them.
 #[global_allocator]
 static ALLOCATOR: ZeroAlloc<MiMalloc> = ZeroAlloc(MiMalloc);
+
+/// Switches transparent huge pages off for this process. Debian gives them to every program, and the
+/// allocator spreads a few megabytes of data over dozens of these pages of 2 MiB.
+pub(crate) fn avoid_huge_pages() {
+    // After a refusal, the process only needs more memory.
+    let _refused = nix::sys::prctl::set_thp_disable(true);
+}

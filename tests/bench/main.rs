@@ -73,6 +73,7 @@ const ROWS: &[(&str, Measure)] = &[
 ];
 
 fn main() -> ExitCode {
+    malloc::avoid_huge_pages();
     let words: Vec<String> = std::env::args().skip(1).filter(|a| !a.starts_with('-')).collect();
     // This program starts itself: inside hosts of the lab, to look from there, and for what is to have a process of its own.
     if let Some((word, words)) = words.split_first() {
