@@ -314,7 +314,7 @@ impl DataPlane {
     ) {
         let Inner { stop, tasks, .. } = &*self.inner;
         let host_changed = Arc::new(Notify::new());
-        tasks.spawn(reconcile::watch_host(Arc::clone(&host_changed), stop.child_token()));
+        tasks.spawn(reconcile::host_changes::run(Arc::clone(&host_changed), stop.child_token()));
         let channels = ReconcileChannels { received, commands, host_changed };
         tasks.spawn(reconcile::run(reconciler, channels, stop.child_token()));
     }

@@ -15,7 +15,7 @@ use crate::netlink::Netlink;
 use crate::netlink::route::ResolvedRoute;
 
 /// Time after which routes are read again: the reconcile loop waits for one request per node.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+pub(crate) const ASK_EVERY: Duration = Duration::from_secs(5);
 
 /// Routes to the other nodes, as last read.
 #[derive(Debug, Default)]

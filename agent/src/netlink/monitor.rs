@@ -1,4 +1,4 @@
-//! Monitors of the host's devices and addresses, and of its nftables rules: they receive the
+//! Monitors of the host's network configuration, nftables rules and IPsec policies: they receive the
 //! kernel's messages about changes.
 
 use std::io;
@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use netlink_packet_route::RouteNetlinkMessage;
 use rtnetlink::MulticastGroup;
 use rtnetlink::packet_core::{NetlinkMessage, NetlinkPayload};
-use rtnetlink::sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE};
+use rtnetlink::sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE, NETLINK_XFRM};
 use rtnetlink::sys::{AsyncSocket as _, AsyncSocketExt as _, SocketAddr, TokioSocket};
 
 use super::NetlinkError;
@@ -15,6 +15,9 @@ use super::link::{self, Link};
 
 /// Group of messages about nftables (linux/netfilter/nfnetlink.h).
 const NFNLGRP_NFTABLES: u32 = 7;
+/// Groups of messages about expired and changed IPsec policies (linux/xfrm.h).
+const XFRMNLGRP_EXPIRE: u32 = 2;
+const XFRMNLGRP_POLICY: u32 = 4;
 /// Buffer for one message; the kernel's messages are no longer than a page or two.
 const MESSAGE_BYTES_MAX: usize = 32 << 10;
 
@@ -41,15 +44,8 @@ impl Monitor {
     /// # Errors
     /// `Socket` if the kernel refuses a socket.
     pub fn open() -> Result<Self, NetlinkError> {
-        Self::try_open().map_err(NetlinkError::Socket)
-    }
-
-    fn try_open() -> io::Result<Self> {
-        let groups = [MulticastGroup::Link, MulticastGroup::Ipv4Ifaddr];
-        let groups = groups.iter().fold(0, |all, group| all | 1 << (*group as u32 - 1));
-        let mut socket = TokioSocket::new(NETLINK_ROUTE)?;
-        socket.socket_mut().bind(&SocketAddr::new(0, groups))?;
-        Ok(Self { socket })
+        let groups = [MulticastGroup::Link, MulticastGroup::Ipv4Ifaddr].map(|group| group as u32);
+        Ok(Self { socket: subscribe(NETLINK_ROUTE, &groups).map_err(NetlinkError::Socket)? })
     }
 
     /// Waits for the next change.
@@ -73,26 +69,39 @@ impl Monitor {
     }
 }
 
-/// Netlink socket that receives every change of nftables rules, also by `iptables` programs that
-/// write such rules.
-pub struct RulesMonitor {
+/// Part of the kernel's configuration that a [`ChangeSignal`] watches.
+#[derive(Clone, Copy, Debug)]
+pub enum Subject {
+    /// nftables rules, also those that `iptables` programs write.
+    Firewall,
+    IpsecPolicies,
+    /// Devices, routes, routing rules, forwarding and tc filters.
+    Network,
+}
+
+/// Netlink socket that tells that its subject has changed, without reading the change.
+pub struct ChangeSignal {
     socket: TokioSocket,
 }
 
-impl RulesMonitor {
-    /// Opens the monitor in the network namespace of this thread.
+impl ChangeSignal {
+    /// Opens the socket in the network namespace of this thread.
     ///
     /// # Errors
     /// `Socket` if the kernel refuses a socket.
-    pub fn open() -> Result<Self, NetlinkError> {
-        Self::try_open().map_err(NetlinkError::Socket)
-    }
-
-    fn try_open() -> io::Result<Self> {
-        let mut socket = TokioSocket::new(NETLINK_NETFILTER)?;
-        socket.socket_mut().bind(&SocketAddr::new(0, 0))?;
-        socket.socket_mut().add_membership(NFNLGRP_NFTABLES)?;
-        Ok(Self { socket })
+    pub fn open(subject: Subject) -> Result<Self, NetlinkError> {
+        use MulticastGroup::{Ipv4Netconf, Ipv4Route, Ipv4Rule, Link, Tc};
+        let socket = match subject {
+            Subject::Firewall => subscribe(NETLINK_NETFILTER, &[NFNLGRP_NFTABLES]),
+            Subject::IpsecPolicies => {
+                subscribe(NETLINK_XFRM, &[XFRMNLGRP_EXPIRE, XFRMNLGRP_POLICY])
+            }
+            Subject::Network => {
+                let groups = [Link, Ipv4Route, Ipv4Rule, Ipv4Netconf, Tc];
+                subscribe(NETLINK_ROUTE, &groups.map(|group| group as u32))
+            }
+        };
+        Ok(Self { socket: socket.map_err(NetlinkError::Socket)? })
     }
 
     /// Waits for the next change, and forgets all that have come until now.
@@ -116,6 +125,13 @@ impl RulesMonitor {
             }
         }
     }
+}
+
+fn subscribe(protocol: isize, groups: &[u32]) -> io::Result<TokioSocket> {
+    let mut socket = TokioSocket::new(protocol)?;
+    socket.socket_mut().bind(&SocketAddr::new(0, 0))?;
+    groups.iter().try_for_each(|group| socket.socket_mut().add_membership(*group))?;
+    Ok(socket)
 }
 
 /// Reads one change: the kernel sends each change as a message of its own.

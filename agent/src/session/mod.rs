@@ -233,8 +233,7 @@ impl Sessions {
         let Err(error) = tokio::select! {
             ended = reader.read(stream) => ended,
             ended = link.probe(orders_rx, &self.parts.checkup) => ended,
-            ended = link.beat(period) => ended,
-            ended = source::lost(source) => ended,
+            ended = link.beat(period, source) => ended,
             ended = link.report(generations, applied) => ended,
             ended = link.describe(facts, (routes, certificate), described) => ended,
         };
@@ -271,12 +270,17 @@ struct SessionCalls {
 }
 
 impl SessionCalls {
-    async fn beat(&self, period_ms: u64) -> Result<std::convert::Infallible, SessionError> {
+    async fn beat(
+        &self,
+        period_ms: u64,
+        source: Option<IpAddr>,
+    ) -> Result<std::convert::Infallible, SessionError> {
         let (mut period, mut client) = (heartbeat_period(period_ms), self.client.clone());
         // The first answer may be delayed by a long view.
         let mut deadline = CALL_DEADLINE.max(period);
         loop {
             sleep(period).await;
+            source::check(source)?;
             let request = v1::HeartbeatRequest { session_id: self.session_id.clone() };
             let answer = call("Heartbeat", deadline, client.heartbeat(request)).await?;
             period = heartbeat_period(answer.into_inner().period_ms);

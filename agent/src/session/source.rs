@@ -1,18 +1,10 @@
 //! Watches the local address of a session. If the host loses the address, the connection receives
 //! no more packets, not even an error.
 
-use std::convert::Infallible;
-use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
-use std::time::Duration;
-
-use tokio::time::sleep;
 
 use super::error::SessionError;
-
-/// Period of the check; managers miss a node after 2.5 s.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Returns the local address of the route to a manager (`ADDRESS:PORT`); `None` if unknown.
 pub(super) fn towards(manager: &str) -> Option<IpAddr> {
@@ -26,13 +18,12 @@ pub(super) fn towards(manager: &str) -> Option<IpAddr> {
     source().ok()
 }
 
-/// Returns when the host has lost the address.
-pub(super) async fn lost(source: Option<IpAddr>) -> Result<Infallible, SessionError> {
-    let Some(addr) = source else { return pending().await };
-    while is_here(addr) {
-        sleep(LOOK_EVERY).await;
-    }
-    Err(SessionError::Moved { addr })
+/// Checks that the host still has the address.
+///
+/// # Errors
+/// `Moved` if the address is gone.
+pub(super) fn check(source: Option<IpAddr>) -> Result<(), SessionError> {
+    source.filter(|addr| !is_here(*addr)).map_or(Ok(()), |addr| Err(SessionError::Moved { addr }))
 }
 
 fn is_here(addr: IpAddr) -> bool {
@@ -43,12 +34,12 @@ fn is_here(addr: IpAddr) -> bool {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn a_session_ends_with_its_address() {
+    #[test]
+    fn a_session_ends_with_its_address() {
         assert_eq!(towards("127.0.0.1:2377"), Some([127, 0, 0, 1].into()));
         assert_eq!(towards("manager:2377"), None);
         assert!(is_here([127, 0, 0, 1].into()));
-        let ended = lost(Some([192, 0, 2, 1].into())).await.unwrap_err();
+        let ended = check(Some([192, 0, 2, 1].into())).unwrap_err();
         assert_eq!(ended.to_string(), "this host has lost its address 192.0.2.1");
     }
 }

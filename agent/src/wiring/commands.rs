@@ -39,6 +39,6 @@ pub enum Command {
 pub struct ReconcileChannels {
     pub received: watch::Receiver<Option<ReceivedView>>,
     pub commands: mpsc::Receiver<Command>,
-    /// Notified when uplinks or addresses of the host have changed.
+    /// Notified when the host's network has changed.
     pub host_changed: Arc<Notify>,
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use swarmnet_agent::netlink::engine_resolver::untrack;
 use swarmnet_agent::netlink::link::{Framing, LinkKind, VethEnd};
 use swarmnet_agent::netlink::masquerade::MasqueradedNetworks;
-use swarmnet_agent::netlink::monitor::{HostChange, Monitor};
+use swarmnet_agent::netlink::monitor::{ChangeSignal, HostChange, Monitor, Subject};
 use swarmnet_agent::netlink::neighbor::Neighbor;
 use swarmnet_agent::netlink::nft_rules::{PortAddress, TableSpec};
 use swarmnet_agent::netlink::route::{HostRoute, OnlinkRoute, ResolvedRoute};
@@ -326,6 +326,26 @@ fn policies_for_incoming_packets_are_counted() {
             let rest = ["dst", "192.0.2.2", "tmpl", "proto", "esp", "mode", "transport"];
             run("ip", &[&policy[..], &rest].concat());
             assert_eq!(xfrm::inbound_policies().unwrap(), expected);
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn changes_of_routes_forwarding_and_policies_are_signalled() {
+    on_a_new_host(|_host| async {
+        run("sysctl", &["net.ipv4.ip_forward=1"]);
+        for (subject, change) in [
+            (Subject::Network, "ip route add 192.0.2.0/24 dev lo"),
+            (Subject::Network, "ip rule add from 192.0.2.1 table 7"),
+            (Subject::Network, "sysctl net.ipv4.ip_forward=0"),
+            (Subject::IpsecPolicies, "ip xfrm policy add dir out dst 192.0.2.2 action block"),
+            (Subject::IpsecPolicies, "ip xfrm policy flush"),
+        ] {
+            let signal = ChangeSignal::open(subject).unwrap();
+            run("sh", &["-c", change]);
+            let told = tokio::time::timeout(crate::test_host::DEADLINE, signal.next());
+            told.await.expect(change).unwrap();
         }
     });
 }

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::netlink::masquerade::MasqueradedNetworks;
-use crate::netlink::monitor::RulesMonitor;
+use crate::netlink::monitor::{ChangeSignal, Subject};
 use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{iptables, nft};
 
@@ -58,16 +58,16 @@ pub async fn run(mut wanted: watch::Receiver<Option<TableSpec>>, stop: Cancellat
 
 /// Opens a monitor of the rules. Returns `None` if rules can change without a report: the older
 /// variant of iptables (legacy) does not use nftables.
-async fn open_monitor() -> Option<RulesMonitor> {
+async fn open_monitor() -> Option<ChangeSignal> {
     if iptables::is_legacy().await {
         return None;
     }
-    let opened = RulesMonitor::open();
+    let opened = ChangeSignal::open(Subject::Firewall);
     opened.inspect_err(|error| tracing::debug!(%error, "looking at the firewall by the clock")).ok()
 }
 
 /// Waits for the next check; returns false if the kernel has reported no change until then.
-async fn rules_may_differ(monitor: Option<&RulesMonitor>, longest: Duration) -> bool {
+async fn rules_may_differ(monitor: Option<&ChangeSignal>, longest: Duration) -> bool {
     sleep(PAUSE_MIN).await;
     let Some(monitor) = monitor else { return true };
     timeout(longest.saturating_sub(PAUSE_MIN), monitor.next()).await.is_ok()

@@ -6,8 +6,11 @@ use std::time::{Duration, Instant};
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::reconcile::scope::SettledView;
 
-/// Interval at which the host is read even without a command or a new view, to find changes by
-/// other programs.
+/// Interval at which the host is read without any event, to find changes that the kernel does not
+/// report, such as those of BPF maps.
+pub(crate) const LOOK_EVERY_QUIET: Duration = Duration::from_secs(60);
+/// The same interval while such a change is expected: a program has a published port, or a table is
+/// full.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// Longest pause between two readings of the whole large maps.
 const READ_BACK_MAX: Duration = Duration::from_secs(60);
@@ -35,9 +38,9 @@ impl RoundMemory {
         self.everything |= self.read_back_at.is_none_or(|at| at <= Instant::now());
     }
 
-    /// True if the host was read within [`LOOK_EVERY`].
-    pub(crate) fn has_looked(&self) -> bool {
-        self.seen.as_ref().is_some_and(|(_, at)| at.elapsed() < LOOK_EVERY)
+    /// True if the host was read within `interval`.
+    pub(crate) fn has_looked(&self, interval: Duration) -> bool {
+        self.seen.as_ref().is_some_and(|(_, at)| at.elapsed() < interval)
     }
 
     pub(super) fn was_read_back(&mut self, took: Duration) {

@@ -7,6 +7,7 @@
 //! ingress, removals in the reverse order. Nothing is removed before the first complete view.
 
 mod endpoint;
+pub mod host_changes;
 mod memory;
 pub mod pass;
 pub mod plans;
@@ -17,50 +18,22 @@ pub mod scope;
 mod takeover;
 pub mod teardown;
 
-use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::dataplane::ingress::uplinks::concerns;
 use crate::dataplane::reconcile::memory::LOOK_EVERY;
 use crate::dataplane::reconcile::pass::{PassResult, Reconciler};
 use crate::dataplane::reconcile::result::RoundResult;
-use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
-use crate::netlink::NetlinkError;
-use crate::netlink::monitor::Monitor;
 use crate::wiring::commands::{Command, ReconcileChannels};
 
 /// Shortest and longest pause after a pass that failed.
 const RETRY_MIN: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(5);
-/// Pause between two passes for changes of the host: a VPN that starts makes a dozen of them.
-const CHANGES_PAUSE: Duration = Duration::from_millis(300);
 /// Shortest and longest pause between two checks for a sandbox that the engine is about to make.
 const SANDBOX_POLL_MIN: Duration = Duration::from_millis(20);
 const SANDBOX_POLL_MAX: Duration = Duration::from_millis(500);
-
-/// Wakes the loop when uplinks or addresses of the host change, at most once per [`CHANGES_PAUSE`];
-/// later changes wait in the netlink socket. If the monitor fails, the loop still finds changes at
-/// its regular passes.
-pub async fn watch_host(changed: Arc<Notify>, stop: CancellationToken) {
-    if let Some(Err(error)) = stop.run_until_cancelled(tell_changes(&changed)).await {
-        tracing::warn!(error = %chain(&error), "changes of the host are seen late");
-    }
-}
-
-async fn tell_changes(changed: &Notify) -> Result<Infallible, NetlinkError> {
-    let monitor = Monitor::open()?;
-    loop {
-        if concerns(&monitor.next().await?) {
-            changed.notify_one();
-            tokio::time::sleep(CHANGES_PAUSE).await;
-        }
-    }
-}
 
 /// Runs the reconcile loop until `stop`; the kernel's state stays as it is.
 pub async fn run(
@@ -102,7 +75,7 @@ pub async fn run(
             reconciler.pass(&mut received).await
         };
         last_pass = Instant::now();
-        pause = next_pause(&result, &mut retry);
+        pause = next_pause(&result, &mut retry, reconciler.look_interval());
     }
 }
 
@@ -143,12 +116,12 @@ async fn handle(
     }
 }
 
-fn next_pause(result: &PassResult, retry: &mut Duration) -> Duration {
+fn next_pause(result: &PassResult, retry: &mut Duration, settled: Duration) -> Duration {
     if result.last != RoundResult::Settled {
         let pause = *retry;
         *retry = (*retry * 2).min(RETRY_MAX);
         return pause;
     }
     *retry = RETRY_MIN;
-    if result.waits_for_sandbox { SANDBOX_POLL_MIN } else { LOOK_EVERY }
+    if result.waits_for_sandbox { SANDBOX_POLL_MIN } else { settled }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{IFACE_LOCAL, PORT_OF_HOST, Port, PortKey};
@@ -24,7 +24,7 @@ use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::loader::Loader;
 use crate::dataplane::node_rules::NodeRules;
 use crate::dataplane::numbers_file::NumbersFile;
-use crate::dataplane::reconcile::memory::RoundMemory;
+use crate::dataplane::reconcile::memory::{LOOK_EVERY, LOOK_EVERY_QUIET, RoundMemory};
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::teardown;
 use crate::dataplane::resolver_namespace::Namespace;
@@ -218,11 +218,17 @@ impl Reconciler {
 
     /// Brings the kernel to a newer view. For a change of services alone, the host is not read.
     pub async fn follow(&mut self, received: &mut ReceivedView) -> PassResult {
-        if self.memory.has_looked() {
+        if self.memory.has_looked(self.look_interval()) {
             self.run(received, false).await
         } else {
             self.pass(received).await
         }
+    }
+
+    /// Returns the longest time between two readings of the host.
+    pub(crate) fn look_interval(&self) -> Duration {
+        let is_quiet = self.taken_over && self.port_owners.is_empty() && self.obstacles.is_empty();
+        if is_quiet { LOOK_EVERY_QUIET } else { LOOK_EVERY }
     }
 
     async fn run(&mut self, received: &mut ReceivedView, look: bool) -> PassResult {
