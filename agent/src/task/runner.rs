@@ -1,6 +1,7 @@
 //! Task runner: passes every task with news to a worker.
 
 mod absence;
+mod safety;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use swarmnet_model::view::{assigned, tasks};
 use swarmnet_model::{Clock, NodeId, NodeView, TaskId};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
@@ -30,11 +31,8 @@ use crate::wiring::Wiring;
 use crate::wiring::task_networks::networks_of_plain_containers;
 use absence::EngineAbsence;
 pub use absence::Lives;
+use safety::SafetyChecks;
 
-/// Period in which every live task is checked, even without an event.
-const SAFETY_PERIOD: Duration = Duration::from_secs(10);
-/// Checks are spread over the period, because each is a connection to the engine.
-const SAFETY_PARTS: u32 = 10;
 /// Time that a network stays after its last task: the replacement may need the network again.
 const NETWORK_LINGER: Duration = Duration::from_secs(2);
 
@@ -83,8 +81,7 @@ pub struct Runner {
     absence: EngineAbsence,
     /// Time since which each task is reported as unhealthy.
     unhealthy: BTreeMap<TaskId, Instant>,
-    /// Next part of the safety period.
-    part: u32,
+    safety: SafetyChecks,
     /// Number of parts in which ended tasks are checked, too.
     thorough: u32,
 }
@@ -133,15 +130,13 @@ impl Runner {
             engine,
             absence,
             unhealthy: BTreeMap::new(),
-            part: 0,
+            safety: SafetyChecks::new(),
             thorough: 0,
         }
     }
 
     /// Runs until cancelled. Work in progress is dropped: every part can be repeated.
     pub async fn run(mut self, stop: CancellationToken) {
-        let mut safety = interval(SAFETY_PERIOD / SAFETY_PARTS);
-        safety.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.views.mark_changed();
         loop {
             self.give_out();
@@ -158,7 +153,7 @@ impl Runner {
                     Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                     Err(_) => {}
                 },
-                _ = safety.tick() => self.look_at_part(),
+                () = sleep_until(self.safety.due_at()) => self.look_at_part(),
                 Ok(()) = self.engine.changed() => self.take_engine(),
                 () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
                 () = stop.cancelled() => return,
@@ -167,6 +162,7 @@ impl Runner {
     }
 
     fn take_view(&mut self) {
+        self.safety.note_event();
         let received = self.views.borrow_and_update().clone();
         self.view = Arc::clone(&received.view);
         for task in tasks(&self.view) {
@@ -197,11 +193,12 @@ impl Runner {
     }
 
     fn take_wake(&mut self, wake: &Wake) {
+        self.safety.note_event();
         match wake {
             Wake::All => {
                 self.look_at_live(|_| true);
                 // A container of an ended task may run again; the check is not urgent.
-                self.thorough = SAFETY_PARTS;
+                self.thorough = safety::PARTS;
                 self.look_around();
             }
             Wake::Task(id) => match self.entries.get_mut(id) {
@@ -214,8 +211,8 @@ impl Runner {
     /// Checks the tasks of the current part of the safety period. Ended tasks are covered by
     /// events.
     fn look_at_part(&mut self) {
-        let part = u64::from(self.part);
-        let is_next = |id: &TaskId| seed(id.as_str()) % u64::from(SAFETY_PARTS) == part;
+        let part = self.safety.take_part();
+        let is_next = |id: &TaskId| seed(id.as_str()) % u64::from(safety::PARTS) == u64::from(part);
         if self.thorough > 0 {
             self.thorough -= 1;
             let next = self.entries.iter_mut().filter(|(id, _)| is_next(id));
@@ -223,8 +220,13 @@ impl Runner {
         } else {
             self.look_at_live(is_next);
         }
-        self.part = (self.part + 1) % SAFETY_PARTS;
-        if self.part == 0 {
+        if self.safety.is_quiet() {
+            // An ended process shows without a question to the engine.
+            let ended =
+                self.entries.iter_mut().filter(|(id, _)| self.absence.ended_unseen(id).is_some());
+            ended.for_each(|(_, entry)| entry.touch());
+        }
+        if part + 1 == safety::PARTS {
             self.look_around();
         }
     }
@@ -290,13 +292,17 @@ impl Runner {
                 self.searching = false;
                 match found {
                     Ok(found) => self.take_found(found),
-                    Err(error) => debug!(%error, "containers and networks not listed"),
+                    Err(error) => {
+                        debug!(%error, "containers and networks not listed");
+                        self.safety.note_event();
+                    }
                 }
             }
             JobResult::Collected(result) => {
                 self.collecting = false;
                 if let Err(error) = result {
                     warn!(%error, "engine networks not removed");
+                    self.safety.note_event();
                 }
             }
         }
@@ -324,6 +330,7 @@ impl Runner {
             self.unhealthy.remove(&id);
         }
         if over || self.is_over(&id) {
+            self.safety.note_event();
             self.collect_soon();
         }
     }

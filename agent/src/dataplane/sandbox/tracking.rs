@@ -3,7 +3,8 @@
 //!
 //! This loop runs beside the reconcile passes, which never wait for it. After a failure, packets of
 //! the sandbox are only slower. The engine writes its rules after it has made a sandbox, and again
-//! after a restart. So a sandbox is checked often at first, then every [`LOOK_EVERY`].
+//! after a restart. So a sandbox is checked often at first, and then counts as settled. A restart
+//! concerns all sandboxes, so one check of a settled sandbox every [`LOOK_EVERY`] finds it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -31,10 +32,10 @@ struct SandboxVisit {
 /// Checks all sandboxes in turn until `stop`.
 pub async fn run(mut sandboxes: watch::Receiver<BTreeSet<PathBuf>>, stop: CancellationToken) {
     let mut looks: BTreeMap<PathBuf, SandboxVisit> = BTreeMap::new();
+    let mut rest_until = Instant::now();
     loop {
         follow(&mut looks, &sandboxes.borrow_and_update(), Instant::now());
-        let next = looks.iter().min_by_key(|(_, look)| look.at);
-        let next = next.map(|(path, look)| (path.clone(), *look));
+        let next = next_visit(&looks, rest_until);
         let wait = next.as_ref().map_or(LOOK_EVERY, |(_, look)| look.at - Instant::now());
         let changed = tokio::time::timeout(wait, sandboxes.changed());
         match stop.run_until_cancelled(changed).await {
@@ -43,9 +44,23 @@ pub async fn run(mut sandboxes: watch::Receiver<BTreeSet<PathBuf>>, stop: Cancel
         }
         if let Some((path, look)) = next.filter(|(_, look)| look.at <= Instant::now()) {
             let done = look_into(&path).await;
+            if look.is_settled() && !done {
+                rest_until = Instant::now() + LOOK_EVERY;
+            }
             looks.insert(path, look.after(done, Instant::now()));
         }
     }
+}
+
+/// Returns the next check. Settled sandboxes wait until `rest_until`, the longest unchecked first.
+fn next_visit(
+    looks: &BTreeMap<PathBuf, SandboxVisit>,
+    rest_until: Instant,
+) -> Option<(PathBuf, SandboxVisit)> {
+    let due =
+        |look: &SandboxVisit| if look.is_settled() { look.at.max(rest_until) } else { look.at };
+    let (path, look) = looks.iter().min_by_key(|(_, look)| (due(look), look.at))?;
+    Some((path.clone(), SandboxVisit { at: due(look), ..*look }))
 }
 
 /// Adds new sandboxes, to be checked soon, and forgets sandboxes that are gone.
@@ -59,6 +74,10 @@ fn follow(looks: &mut BTreeMap<PathBuf, SandboxVisit>, there: &BTreeSet<PathBuf>
 }
 
 impl SandboxVisit {
+    fn is_settled(self) -> bool {
+        self.pause == LOOK_EVERY
+    }
+
     /// Returns the next check; the pause is long once the rules have been removed.
     fn after(self, done: bool, now: Instant) -> Self {
         let pause = if done { LOOK_EVERY } else { self.pause };
@@ -79,6 +98,19 @@ async fn look_into(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn settled_sandboxes_take_turns_and_new_ones_do_not_wait() {
+        let now = Instant::now();
+        let rest_until = now + LOOK_EVERY;
+        let settled = |at| SandboxVisit { at, pause: LOOK_EVERY };
+        let mut looks =
+            [("a".into(), settled(now + LOOK_FIRST)), ("b".into(), settled(now))].into();
+        let next = |looks: &_| next_visit(looks, rest_until).map(|(path, look)| (path, look.at));
+        assert_eq!(next(&looks), Some(("b".into(), rest_until)));
+        follow(&mut looks, &["a", "b", "new"].map(PathBuf::from).into(), now);
+        assert_eq!(next(&looks), Some(("new".into(), now + LOOK_FIRST)));
+    }
 
     #[test]
     fn a_new_sandbox_is_looked_into_often_and_then_rarely() {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::{Clock, ContainerStatus, TaskId};
+use swarmnet_model::{Clock, ContainerStatus, TaskId, TaskStatus};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::warn;
@@ -60,16 +60,18 @@ impl EngineAbsence {
         self.gone.remove(task);
     }
 
+    /// Returns the status of a task that counts as live although its container's process has ended.
+    pub(super) fn ended_unseen(&self, task: &TaskId) -> Option<TaskStatus> {
+        let status = self.reporter.status(task).filter(|status| !status.state.is_terminal())?;
+        let started = status.container.as_ref().filter(|container| container.pid != 0)?;
+        let lives = (self.lives)(started, self.clock.now().since(status.timestamp));
+        (!lives).then_some(status)
+    }
+
     /// Notes that the engine has not answered a check of the task.
     pub(super) fn unanswered(&mut self, task: &TaskId, goal: Goal) {
-        let Some(status) = self.reporter.status(task).filter(|s| !s.state.is_terminal()) else {
-            return;
-        };
+        let Some(status) = self.ended_unseen(task) else { return };
         let now = self.clock.now();
-        let started = status.container.as_ref().filter(|container| container.pid != 0);
-        if started.is_none_or(|container| (self.lives)(container, now.since(status.timestamp))) {
-            return;
-        }
         let looks = self.gone.entry(task.clone()).or_default();
         *looks += 1;
         match self.away_since {
