@@ -236,7 +236,7 @@ struct peer {
 struct node {
 	__be32 addr; /* outer address to send to */
 	__be32 src;  /* own outer address; 0: chosen by the route */
-	__u32 flags;
+	__u32 uplink; /* device that may get outer packets from the programs; 0: all take the VXLAN device */
 	__u32 mtu;   /* longest IP packet in the tunnel without fragments; 0: unknown */
 };
 

@@ -64,16 +64,13 @@ static __always_inline int is_one_packet(struct __sk_buff *skb, const struct out
 	return used == len || (used < len && !segment);
 }
 
-/*
- * True if the IP header's checksum is right: the sum over the header, checksum included, is then
- * 0xffff.
- */
-static __always_inline int has_right_sum(struct outer *o)
+/* Returns the sum over the outer IP header, checksum included: 0xffff if the checksum is right. */
+static __always_inline __u16 header_sum(struct outer *o)
 {
 	__s64 sum = bpf_csum_diff(0, 0, (__be32 *)&o->ip, sizeof(o->ip), 0);
 
 	sum = (sum & 0xffff) + (sum >> 16 & 0xffff);
-	return (sum & 0xffff) + (sum >> 16) == 0xffff;
+	return (sum & 0xffff) + (sum >> 16);
 }
 
 /*
@@ -102,7 +99,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 
 	if (!c || !c->vxlan_port || bpf_skb_load_bytes(skb, L3, &o, sizeof(o)))
 		return 0;
-	if (!is_vxlan(&o, c->vxlan_port) || !is_one_packet(skb, &o) || !has_right_sum(&o))
+	if (!is_vxlan(&o, c->vxlan_port) || !is_one_packet(skb, &o) || header_sum(&o) != 0xffff)
 		return 0;
 	*vni = bpf_ntohl(o.vni) >> 8;
 	holder = bpf_map_lookup_elem(&local_addrs, &o.ip.daddr);

@@ -153,7 +153,7 @@ int sn_from_gw(struct __sk_buff *skb)
 	rc = parse(skb, &p);
 	if (rc)
 		DROP(rc);
-	return gw_ip(skb, ifc, &p);
+	return finish(skb, gw_ip(skb, ifc, &p));
 }
 
 #endif /* SWN_FROM_GW_H */

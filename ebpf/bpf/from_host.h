@@ -3,6 +3,7 @@
 #ifndef SWN_FROM_HOST_H
 #define SWN_FROM_HOST_H
 
+#include "encap.h"
 #include "mesh.h"
 
 static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const struct ether *eth)
@@ -48,7 +49,7 @@ int sn_from_host(struct __sk_buff *skb)
 		DROP(DROP_IPV6_OFF);
 	if (eth.proto != bpf_htons(ETH_P_IP))
 		DROP(DROP_ETHERTYPE);
-	return host_ip(skb, c, &eth);
+	return finish(skb, host_ip(skb, c, &eth));
 }
 
 #endif /* SWN_FROM_HOST_H */

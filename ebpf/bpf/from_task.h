@@ -4,6 +4,7 @@
 #define SWN_FROM_TASK_H
 
 #include "arp.h"
+#include "encap.h"
 #include "flood.h"
 #include "resolver.h"
 #include "vip.h"
@@ -92,7 +93,7 @@ int sn_from_task(struct __sk_buff *skb)
 		DROP(rc);
 	if (eth.proto == bpf_htons(ETH_P_ARP))
 		return arp_overlay(skb, ifc);
-	return task_ip(skb, ifc);
+	return finish(skb, task_ip(skb, ifc));
 }
 
 #endif /* SWN_FROM_TASK_H */

@@ -6,7 +6,7 @@
 #ifndef SWN_FROM_UPLINK_H
 #define SWN_FROM_UPLINK_H
 
-#include "decap.h"
+#include "encap.h"
 #include "from_net.h"
 
 /*
@@ -87,7 +87,7 @@ int sn_from_uplink(struct __sk_buff *skb)
 		remove_priority(skb);
 		return net_ip(skb, vni, from);
 	}
-	return uplink_ip(skb, &eth);
+	return finish(skb, uplink_ip(skb, &eth));
 }
 
 /*
@@ -124,7 +124,7 @@ int sn_from_l3(struct __sk_buff *skb)
 	if (bpf_skb_change_head(skb, ETH_HLEN, 0) ||
 	    bpf_skb_store_bytes(skb, 0, &eth, sizeof(eth), 0))
 		DROP(DROP_HELPER_FAILED);
-	return uplink_ip(skb, &eth);
+	return finish_by_vxlan(skb, uplink_ip(skb, &eth));
 }
 
 #endif /* SWN_FROM_UPLINK_H */

@@ -288,7 +288,7 @@ static __always_inline int refuse_reply(struct __sk_buff *skb, struct pkt *p, __
 	rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, node);
 	if (rc)
 		DROP(rc);
-	return to_node(skb, node, VNI_MESH_FWD);
+	return to_vxlan(skb, node, VNI_MESH_FWD);
 }
 
 /*

@@ -24,7 +24,7 @@ static __noinline int probe_back(struct __sk_buff *skb, struct probe_header *h, 
 	h->kind = PROBE_REPLY;
 	if (bpf_skb_store_bytes(skb, L3, h, sizeof(*h), 0))
 		DROP(DROP_HELPER_FAILED);
-	return to_node(skb, from, VNI_PROBE);
+	return to_vxlan(skb, from, VNI_PROBE);
 }
 
 /* Records an answer from the node that was asked, while the agent still waits. */

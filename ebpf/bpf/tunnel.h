@@ -5,6 +5,8 @@
 
 #include "guard.h"
 
+#define OUTER_TTL 64
+
 /* Records the program's action in test builds and packet traces. */
 static __always_inline void note(__u32 action, __u32 ifindex, __u32 vni, __be32 remote)
 {
@@ -66,8 +68,22 @@ static __noinline __u32 tunnel_limit(struct __sk_buff *skb, const struct pkt *p,
 	return 0;
 }
 
-/* Sends the frame to a node inside the network `vni`. */
-static __noinline int to_node(struct __sk_buff *skb, __u32 node_index, __u32 vni)
+/*
+ * Verdict for a frame to another node, with node and VNI in `skb->cb`. Programs that send such
+ * frames end with `finish` (encap.h): there the stack has room for the outer headers.
+ */
+#define TO_NODE 64
+
+/* Addresses the frame to a node inside the network `vni`. */
+static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u32 vni)
+{
+	skb->cb[1] = node_index;
+	skb->cb[2] = vni;
+	return TO_NODE;
+}
+
+/* Sends the frame to a node through the VXLAN device and the host's stack. */
+static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vni)
 {
 	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
 	struct conf *c = the_conf();
@@ -77,7 +93,7 @@ static __noinline int to_node(struct __sk_buff *skb, __u32 node_index, __u32 vni
 		DROP(DROP_NO_ENDPOINT);
 	key.tunnel_id = vni;
 	key.remote_ipv4 = bpf_ntohl(n->addr);
-	key.tunnel_ttl = 64;
+	key.tunnel_ttl = OUTER_TTL;
 	key.local_ipv4 = bpf_ntohl(n->src);
 	if (bpf_skb_set_tunnel_key(skb, &key, sizeof(key), BPF_F_ZERO_CSUM_TX))
 		DROP(DROP_HELPER_FAILED);

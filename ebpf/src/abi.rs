@@ -96,8 +96,8 @@ abi_structs! {
         addr: Be32,
         /// Own outer source address; zero: the route decides.
         src: Be32,
-        /// Zero.
-        flags: u32,
+        /// Device that may get outer packets from the programs; zero: all take the VXLAN device.
+        uplink: u32,
         /// Longest IP packet that the tunnel to this node carries without fragments; zero if
         /// unknown.
         mtu: u32,

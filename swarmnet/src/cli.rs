@@ -118,6 +118,15 @@ pub(crate) struct PluginStandbyArgs {
     pub(crate) now: bool,
 }
 
+/// Maker of the VXLAN packets to other servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Encapsulation {
+    /// eBPF where possible: faster, and past the firewall's output rules
+    Auto,
+    /// Always the kernel's VXLAN device: the firewall and IPsec see every outgoing packet
+    Kernel,
+}
+
 /// How programs are put on devices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AttachMode {
@@ -159,6 +168,9 @@ pub(crate) struct DaemonArgs {
     /// How programs are put on devices [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_ATTACH_MODE", ignore_case = true)]
     pub(crate) attach_mode: Option<AttachMode>,
+    /// Maker of the VXLAN packets to other servers [default: auto]
+    #[arg(long, value_name = "MODE", env = "SWARMNET_ENCAPSULATION", ignore_case = true)]
+    pub(crate) encapsulation: Option<Encapsulation>,
     /// Log filter, such as `info` or `warn,swarmnet_agent=debug` [default: info,openraft=off]
     #[arg(long, value_name = "FILTER", env = "SWARMNET_LOG")]
     pub(crate) log: Option<String>,

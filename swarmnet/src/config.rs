@@ -12,7 +12,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::node_rules::{BadPort, NodeRules};
 use swarmnet_model::publish::{BadRule, prefixes};
 
-use crate::cli::{AttachMode, DaemonArgs, LogFormat};
+use crate::cli::{AttachMode, DaemonArgs, Encapsulation, LogFormat};
 use crate::options;
 
 const DEFAULT_FILE: &str = "/etc/swarmnet/swarmnet.toml";
@@ -26,13 +26,14 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 13] = [
+const KEYS: [&str; 14] = [
     "socket",
     "engine",
     "state-dir",
     "plugin-socket",
     "bpffs",
     "attach-mode",
+    "encapsulation",
     "log",
     "log-format",
     "closed-ports",
@@ -180,7 +181,9 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
     let allowed = list(&args.allowed_clients, "allowed-clients").map(|text| options::list(&text));
     let allowed = allowed.filter(|text| text != "all");
     let prefixes = allowed.map(|text| prefixes("allowed-clients", &text)).transpose()?;
+    let encapsulation = choice("encapsulation", args.encapsulation, file, Encapsulation::Auto)?;
     Ok(NodeRules {
+        kernel_encapsulates: encapsulation == Encapsulation::Kernel,
         closed: NodeRules::read_ports(&options::ports(&closed))?,
         allow: prefixes.unwrap_or_default(),
         ..NodeRules::default()
@@ -405,6 +408,14 @@ mod tests {
         assert_eq!(Config::merge(&empty, &file("log = \"warn\"").unwrap()).unwrap().log, "warn");
         let all = Config::merge(&empty, &file("allowed-clients = \"all\"").unwrap()).unwrap();
         assert_eq!(all.node_rules.allow, []);
+    }
+
+    #[test]
+    fn the_kernel_encapsulates_only_on_request() {
+        for (text, expected) in [("", false), ("encapsulation = \"kernel\"", true)] {
+            let config = Config::merge(&DaemonArgs::default(), &file(text).unwrap()).unwrap();
+            assert_eq!(config.node_rules.kernel_encapsulates, expected);
+        }
     }
 
     #[test]

@@ -51,7 +51,13 @@ fn remove(lab: &Lab) {
 
 /// Whether a page of the other node comes in by the VXLAN device, not from the uplink at once.
 fn comes_by_device(lab: &Lab, server: &str) -> bool {
-    let packets = || lab.ok("node02", &["cat", "/sys/class/net/swn-vx/statistics/rx_packets"]);
+    takes_device(lab, server, "rx_packets")
+}
+
+/// True if a request to the other node changes a counter of the VXLAN device.
+fn takes_device(lab: &Lab, server: &str, counter: &str) -> bool {
+    let packets =
+        || lab.ok("node02", &["cat", &format!("/sys/class/net/swn-vx/statistics/{counter}")]);
     let before = packets();
     let line = format!("timeout 5 wget -q -O - http://{server}/");
     assert_contains(&inside(lab, "node02", "caller", &line), "Hostname");
@@ -70,6 +76,13 @@ pub(crate) fn ipsec_policies_are_asked(lab: &Lab) {
     wait_for("frames by the device", || comes_by_device(lab, &server));
     assert!(lab.sh("node02", "ip xfrm policy flush").ok());
     wait_for("frames from the uplink again", || !comes_by_device(lab, &server));
+    wait_for("frames to the uplink", || !takes_device(lab, &server, "tx_packets"));
+    let policy = "ip xfrm policy add dir out dst 10.20.20.110 tmpl proto esp mode transport";
+    assert!(lab.sh("node02", policy).ok());
+    let answers = || lab.beside("node02", "caller", &["ping", "-c", "1", "-W", "2", &server]).ok();
+    wait_for("no packet without a key", || !answers());
+    assert!(lab.sh("node02", "ip xfrm policy flush").ok());
+    wait_for("packets without the policy", answers);
     remove(lab);
 }
 

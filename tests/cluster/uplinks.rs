@@ -148,8 +148,8 @@ pub(crate) fn packets_between_containers_take_the_data_path_address(lab: &Lab) {
             &[
                 "nft",
                 &format!(
-                    "table ip elsewhere {{ chain out {{ \
-            type filter hook output priority 0; {drop}; }}; }}"
+                    "table netdev elsewhere {{ chain out {{ \
+            type filter hook egress device eth0 priority 0; {drop}; }}; }}"
                 ),
             ],
         );
@@ -171,6 +171,6 @@ pub(crate) fn packets_between_containers_take_the_data_path_address(lab: &Lab) {
     leave(lab);
     for host in HOSTS {
         ip(lab, host, &format!("addr del {}/24 dev eth0", data_path(host)));
-        lab.ok(host, &["nft", "delete table ip elsewhere"]);
+        lab.ok(host, &["nft", "delete table netdev elsewhere"]);
     }
 }

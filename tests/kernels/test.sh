@@ -54,8 +54,8 @@ for suite in "$@"; do
     run "$suite" ipsec answers_
     if [ "$suite" = bookworm ]; then
         in_shell "$suite" "$lack"
-        run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way
+        run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way encap::the_kernel
     else
-        run "$suite" attach all_walks_work_on_tcx what_is_detached
+        run "$suite" attach all_walks_work_on_tcx what_is_detached encap::the_kernel
     fi
 done

@@ -10,8 +10,8 @@ use swarmnet_model::defaults::CONTROL_PORT;
 
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
 
-/// Rules of this node for published ports: from its configuration file, and from the programs of
-/// its host.
+/// Rules of this node for published ports and the tunnel: from its configuration file, and from the
+/// programs of its host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeRules {
     /// Ports that this node does not serve.
@@ -20,6 +20,8 @@ pub struct NodeRules {
     pub allow: Vec<Ipv4Network>,
     /// Ports on which the host's own programs listen.
     pub owned: OwnedPorts,
+    /// True if all packets to other nodes take the VXLAN device, and so the host's output rules.
+    pub kernel_encapsulates: bool,
 }
 
 /// Range of ports of one protocol, or of all protocols.

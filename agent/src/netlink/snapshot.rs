@@ -19,6 +19,8 @@ pub struct Snapshot {
     pub neighbors: Vec<Neighbor>,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
+    /// True if the host has IPsec policies for outgoing packets.
+    pub encrypts: bool,
     /// True if a network card may spoil packets in a tunnel whose checksum it has to finish.
     pub spoils_checksums: bool,
 }
@@ -41,13 +43,15 @@ impl Snapshot {
     /// A dump, or the number of IPsec policies, was refused.
     pub async fn read(netlink: &Netlink) -> Result<Self, NetlinkError> {
         let links = netlink.links().await?;
+        let policies = xfrm::policies().map_err(NetlinkError::Policies)?;
         Ok(Self {
             spoils_checksums: has_driver(&links, VMWARE_DRIVER),
             links,
             addresses: netlink.addresses().await?,
             routes: netlink.routes().await?,
             neighbors: netlink.permanent_neighbors().await?,
-            protected: xfrm::inbound_policies().map_err(NetlinkError::Policies)? > 0,
+            protected: policies.inbound > 0,
+            encrypts: policies.outbound > 0,
         })
     }
 

@@ -1,4 +1,4 @@
-//! IPsec policies of the host: counts the policies for incoming packets.
+//! IPsec policies of the host: counts the policies for incoming and outgoing packets.
 
 use std::io;
 
@@ -17,21 +17,29 @@ const XFRM_MSG_GETSPDINFO: u16 = 0x25;
 const XFRMA_SPD_INFO: u16 = 1;
 const NLM_F_REQUEST: u16 = 1;
 
-/// Returns the number of policies for incoming packets in the caller's network namespace; 0 if the
-/// kernel has no IPsec.
+/// Numbers of IPsec policies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Policies {
+    pub inbound: u32,
+    pub outbound: u32,
+}
+
+/// Counts the policies in the caller's network namespace; a kernel without IPsec has none.
 ///
 /// # Errors
 /// The kernel refused, or its answer is not understood.
-pub fn inbound_policies() -> io::Result<u32> {
+pub fn policies() -> io::Result<Policies> {
     let socket = match Socket::new(NETLINK_XFRM) {
-        Err(error) if error.raw_os_error() == Some(Errno::EPROTONOSUPPORT as i32) => return Ok(0),
+        Err(error) if error.raw_os_error() == Some(Errno::EPROTONOSUPPORT as i32) => {
+            return Ok(Policies::default());
+        }
         other => other?,
     };
     // The answer is there as soon as `send` returns.
     socket.set_non_blocking(true)?;
     socket.send(&question(), 0)?;
     let (answer, _) = socket.recv_from_full()?;
-    inbound(&answer).ok_or_else(|| io::Error::other("the kernel's policies are not understood"))
+    read(&answer).ok_or_else(|| io::Error::other("the kernel's policies are not understood"))
 }
 
 fn question() -> Vec<u8> {
@@ -43,14 +51,15 @@ fn question() -> Vec<u8> {
     bytes
 }
 
-/// Returns the number of inbound policies: the first number of `struct xfrmu_spdinfo`, which is the
+/// Returns the numbers of policies: the first two fields of `struct xfrmu_spdinfo`, which is the
 /// answer's first attribute.
-fn inbound(answer: &[u8]) -> Option<u32> {
+fn read(answer: &[u8]) -> Option<Policies> {
     let short = |at: usize| Some(u16::from_ne_bytes(answer.get(at..at + 2)?.try_into().ok()?));
     let word = |at: usize| Some(u32::from_ne_bytes(answer.get(at..at + 4)?.try_into().ok()?));
     let attribute = HEADER + FLAGS;
     let is_info = short(4)? == XFRM_MSG_NEWSPDINFO && short(attribute + 2)? == XFRMA_SPD_INFO;
-    if is_info { word(attribute + ATTRIBUTE) } else { None }
+    let (inbound, outbound) = (word(attribute + ATTRIBUTE)?, word(attribute + ATTRIBUTE + 4)?);
+    is_info.then_some(Policies { inbound, outbound })
 }
 
 #[cfg(test)]
@@ -64,14 +73,14 @@ mod tests {
         answer[20..22].copy_from_slice(&28_u16.to_ne_bytes());
         answer[22..24].copy_from_slice(&XFRMA_SPD_INFO.to_ne_bytes());
         answer[24..28].copy_from_slice(&3_u32.to_ne_bytes());
-        assert_eq!(inbound(&answer), Some(3));
+        assert_eq!(read(&answer), Some(Policies { inbound: 3, outbound: 0 }));
     }
 
     #[test]
     fn an_error_and_a_short_answer_are_no_number() {
         let mut refused = vec![0; 36];
         refused[4] = 2;
-        assert_eq!(inbound(&refused), None);
-        assert_eq!(inbound(&[]), None);
+        assert_eq!(read(&refused), None);
+        assert_eq!(read(&[]), None);
     }
 }

@@ -318,14 +318,17 @@ fn connected_udp_sockets_of_a_namespace_are_listed_and_ended() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn policies_for_incoming_packets_are_counted() {
+fn policies_are_counted_by_direction() {
     on_a_new_host(|_host| async {
-        assert_eq!(xfrm::inbound_policies().unwrap(), 0);
+        assert_eq!(xfrm::policies().unwrap(), xfrm::Policies::default());
         for (direction, expected) in [("out", 0), ("in", 1)] {
             let policy = ["xfrm", "policy", "add", "dir", direction, "src", "192.0.2.1"];
             let rest = ["dst", "192.0.2.2", "tmpl", "proto", "esp", "mode", "transport"];
             run("ip", &[&policy[..], &rest].concat());
-            assert_eq!(xfrm::inbound_policies().unwrap(), expected);
+            assert_eq!(
+                xfrm::policies().unwrap(),
+                xfrm::Policies { inbound: expected, outbound: 1 }
+            );
         }
     });
 }

@@ -165,6 +165,21 @@ impl Host {
         })
     }
 
+    /// Returns a counter of the VXLAN device, such as `rx_packets`.
+    pub(crate) fn vxlan_count(&self, counter: &str) -> u64 {
+        let path = format!("/sys/class/net/swn-vx/statistics/{counter}");
+        let (ok, text) = output(&format!("ip netns exec {} cat {path}", self.name));
+        assert!(ok, "{text}");
+        text.trim().parse().unwrap()
+    }
+
+    /// Lets all frames to the other host take the VXLAN device.
+    pub(crate) fn send_by_vxlan(&self) {
+        let maps = self.maps();
+        let node = maps.get::<Nodes>(&1).unwrap().unwrap();
+        maps.set::<Nodes>(&1, &Node { uplink: 0, ..node }).unwrap();
+    }
+
     /// Drops so far, for messages of failing tests.
     pub(crate) fn drops(&self) -> String {
         let counts = drops::counts(&self.maps()).unwrap();
@@ -446,7 +461,7 @@ pub(crate) fn fill_node(host: &Host, index: usize, addr: Ipv4Addr) {
     maps.set::<Ifaces>(&uplink, &own).unwrap();
     maps.set::<LocalAddrs>(&Be32::new(addr), &uplink).unwrap();
     let other = Be32::new(NODES[1 - index]);
-    maps.set::<Nodes>(&1, &Node { addr: other, ..Node::default() }).unwrap();
+    maps.set::<Nodes>(&1, &Node { addr: other, src: Be32::new(addr), uplink, mtu: 1450 }).unwrap();
     maps.set::<Peers>(&other, &Peer { node: 1, flags: 0 }).unwrap();
     for vni in [OVERLAY, OTHER] {
         maps.set::<Vnis>(&vni, &VniValue::default()).unwrap();

@@ -5,6 +5,7 @@
 
 mod allowed;
 mod broadcasts;
+mod encap;
 mod fragments;
 mod lab;
 mod offload;

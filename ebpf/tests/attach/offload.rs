@@ -13,7 +13,7 @@ use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::offload;
 
-use crate::lab::{Host, NODES, TASKS, inside, must, output};
+use crate::lab::{Host, NODES, TASKS, inside, must};
 use crate::pitfalls::{BULK, serving};
 
 #[test]
@@ -58,10 +58,7 @@ fn bulk_arrives_whatever_the_devices_offload() {
 
 /// Packets that came in by a host's VXLAN device.
 fn by_device(host: &Host) -> u64 {
-    let path = "/sys/class/net/swn-vx/statistics/rx_packets";
-    let (ok, text) = output(&format!("ip netns exec {} cat {path}", host.name));
-    assert!(ok, "{text}");
-    text.trim().parse().unwrap()
+    host.vxlan_count("rx_packets")
 }
 
 #[test]
@@ -143,6 +140,7 @@ fn sums_in_tunnel(host: &Host, work: impl FnOnce()) -> Vec<u32> {
 fn a_tunnel_without_offload_finishes_checksums_before_the_network_card() {
     let lab = serving("sums");
     let [sender, receiver] = &lab.hosts[..] else { panic!("two hosts") };
+    sender.send_by_vxlan();
     let sums = |on: bool| {
         inside(&sender.name, move || {
             offload::set_checksum_offload("swn-vx", on).unwrap();

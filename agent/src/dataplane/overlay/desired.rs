@@ -1,6 +1,6 @@
 //! Pure: view and journal → peers, networks and overlay addresses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::{self, Be32, Ep, EpKey, Node, Peer, VniValue};
@@ -10,6 +10,7 @@ use super::{Device, State};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::Directory;
 use crate::dataplane::numbers::ServiceKey;
+use crate::netlink::link::Framing;
 
 /// Entries of map `eps`; for one address, the most specific source comes last.
 type Addresses = Vec<(EpKey, Ep)>;
@@ -31,11 +32,14 @@ pub fn desired(inputs: &Inputs) -> State {
     // translated on the way.
     let src = inputs.snapshot.holder_of(own).map_or(Be32::ZERO, |_| Be32::new(own));
     state.nodes.insert(0, Node { addr: Be32::new(own), src, ..Node::default() });
+    let direct = direct_uplinks(inputs);
     for peer in inputs.peers() {
         let Some(index) = inputs.numbers.nodes.get(&peer.node_id) else { continue };
         let addr = Be32::new(peer.addr);
         let mtu = inputs.tunnel_mtu(peer.addr);
-        state.nodes.insert(*index, Node { addr, src, mtu, flags: 0 });
+        let way = inputs.ways.get(&peer.addr).map(|way| way.ifindex);
+        let uplink = way.filter(|index| src != Be32::ZERO && direct.contains(index)).unwrap_or(0);
+        state.nodes.insert(*index, Node { addr, src, uplink, mtu });
         state.peers.insert(addr, Peer { node: *index, flags: 0 });
     }
     let local = inputs.local_endpoints().map(|(endpoint, link)| (endpoint.vni, link.index));
@@ -46,6 +50,17 @@ pub fn desired(inputs: &Inputs) -> State {
         state.vnis.insert(vni, VniValue { flags, first: first.get(&vni).copied().unwrap_or(0) });
     }
     state
+}
+
+/// Returns the devices to which the programs may send outer packets themselves. Such packets pass by
+/// IPsec, by the firewall, and by the VXLAN device that finishes checksums.
+fn direct_uplinks(inputs: &Inputs) -> BTreeSet<u32> {
+    let host = &inputs.snapshot;
+    if inputs.node_rules.kernel_encapsulates || host.encrypts || host.spoils_checksums {
+        return BTreeSet::new();
+    }
+    let ethernet = host.links.values().filter(|link| link.framing == Framing::Ethernet);
+    ethernet.map(|link| link.index).collect()
 }
 
 /// Returns only the overlay addresses.
@@ -127,4 +142,29 @@ fn place(network: &NetworkItem, addr: Ipv4Addr, value: Ep) -> (EpKey, Ep) {
 
 fn ep() -> Ep {
     Ep::default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::netlink::link::{Link, LinkKind};
+
+    #[test]
+    fn outer_packets_go_directly_to_ethernet_devices_unless_the_stack_is_needed() {
+        let mut plain = Inputs::empty();
+        for (index, framing) in [(2, Framing::Ethernet), (3, Framing::Bare)] {
+            let (name, kind) = (format!("dev{index}"), LinkKind::Other);
+            let link =
+                Link { index, name, mac: [0; 6], mtu: 1500, up: true, framing, kind, master: None };
+            Arc::make_mut(&mut plain.snapshot).links.insert(link.name.clone(), link);
+        }
+        assert_eq!(direct_uplinks(&plain), [2].into());
+        let mut hosts = [plain.clone(), plain.clone(), plain];
+        Arc::make_mut(&mut hosts[0].snapshot).encrypts = true;
+        Arc::make_mut(&mut hosts[1].snapshot).spoils_checksums = true;
+        Arc::make_mut(&mut hosts[2].node_rules).kernel_encapsulates = true;
+        assert_eq!(hosts.map(|host| direct_uplinks(&host).len()), [0; 3]);
+    }
 }

@@ -119,7 +119,7 @@ mod tests {
             for eps in 0..4_u32 {
                 let device = Device { port, up: true, program: eps != 3, own_checksums: eps == 2 };
                 let mut state = State { device: Some(device), ..State::default() };
-                state.nodes.insert(0, Node { flags: eps & 1, ..Node::default() });
+                state.nodes.insert(0, Node { uplink: eps & 1, ..Node::default() });
                 state.vnis.insert(4097 + eps, VniValue { flags: 0, first: eps & 1 });
                 state.peers.insert(key(1).addr, Peer { node: eps, flags: 0 });
                 if eps > 0 {
