@@ -33,7 +33,7 @@ pub(super) struct Node {
     views: watch::Sender<ReceivedView>,
     pub(super) facts: watch::Receiver<Option<EngineFacts>>,
     /// Containers whose process has ended.
-    ended: Arc<Mutex<BTreeSet<String>>>,
+    pub(super) ended: Arc<Mutex<BTreeSet<String>>>,
     idle: watch::Receiver<bool>,
     stop: CancellationToken,
     children: JoinSet<()>,

@@ -207,6 +207,23 @@ async fn a_lost_event_is_made_good_by_the_safety_period() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_quiet_node_finds_an_ended_process_soon_and_other_lost_events_later() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    node.tell((1..=20).map(|slot| web(slot, DesiredState::Running)), true);
+    node.pass(300).await;
+    let exited =
+        ContainerState::Exited { code: 3, error: String::new(), health: Health::Unchecked };
+    (1..=20).for_each(|slot| node.engine.set_state(&id(slot), exited.clone(), false));
+    let ended = (1..=10).map(|slot| node.status(slot).container.unwrap().container_id);
+    node.ended.lock().unwrap().extend(ended);
+    for (seconds, slots) in [(11, 1..=10), (100, 11..=20)] {
+        node.pass(seconds).await;
+        slots.for_each(|slot| assert_eq!(node.status(slot).state, TaskState::Failed, "{slot}"));
+    }
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unhealthy_task_fails_and_a_healthy_one_runs() {
     let node = node(&Arc::new(FakeEngine::new()));
     let mut checked = web(1, DesiredState::Running);
