@@ -7,6 +7,7 @@ pub mod harness {
     pub mod firewall;
     pub mod history;
     pub mod lab;
+    pub mod performance_page;
     pub mod place;
     pub mod probe;
 }

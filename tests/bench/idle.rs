@@ -3,22 +3,24 @@
 //! Docker swarm of three nodes, which is its engine.
 //!
 //! CPU is what the threads of the process have run, by the scheduler's nanoseconds, and what programs
-//! have used that it has started and waited for; memory is the process's share (PSS). An engine's
+//! have used that it has started and waited for; memory is without file pages. An engine's
 //! containerd is not counted.
 
 use std::fs;
 use std::time::Duration;
 
-use swarmnet_tests::harness::lab::{HOSTS, Lab};
+use swarmnet_tests::harness::lab::{HOSTS, Lab, SLEEPER};
 
 use crate::figures::Samples;
 use crate::peers::DockerSwarm;
 use crate::report::{Row, Unit};
 
-const ROUNDS: usize = 3;
-const ROUND: Duration = Duration::from_secs(30);
+const ROUNDS: usize = 2;
+const CONTAINERS: usize = 100;
+/// As long as the pause between two readings of all maps.
+const ROUND: Duration = Duration::from_secs(60);
 /// What forming the swarms has begun is done by then.
-const SETTLE: Duration = Duration::from_secs(15);
+const SETTLE: Duration = Duration::from_secs(20);
 
 /// Length of a tick of `/proc/PID/stat`: the kernel shows 100 per second.
 const TICK_NS: u64 = 10_000_000;
@@ -40,19 +42,16 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         lab.engine_pid(worker),
         docker.lab.engine_pid(manager),
     ];
-    let mut processes = pids.map(Process::new);
-    std::thread::sleep(SETTLE);
-    for _ in 0..ROUNDS {
-        let before = pids.map(cpu_ns);
-        std::thread::sleep(ROUND);
-        for (process, before) in processes.iter_mut().zip(before) {
-            process.note(before);
-        }
-    }
-    let [manager, agent, beside_manager, beside_agent, swarm] = &processes;
+    let [manager, agent, beside_manager, beside_agent, swarm] = &watch(pids, ROUNDS);
+    lab.docker("network create --driver overlay idle");
+    let place = format!("--network idle --constraint node.hostname=={worker}");
+    lab.create(&format!("--name idle --replicas {CONTAINERS} {place} {SLEEPER}"));
+    let [full, beside_full] = &watch([lab.daemon_pid(worker), lab.engine_pid(worker)], 1);
+    let with_containers = format!("agent with {CONTAINERS} containers, the engine beside it");
     let pairs = [
         ("manager, the engine beside it", manager, beside_manager),
         ("agent, the engine beside it", agent, beside_agent),
+        (&with_containers, full, beside_full),
         ("manager, Docker Swarm's manager", manager, swarm),
     ];
     let cpu = pairs.map(|(name, ours, peer)| {
@@ -64,8 +63,21 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     cpu.into_iter().chain(memory).collect()
 }
 
+fn watch<const N: usize>(pids: [u32; N], rounds: usize) -> [Process; N] {
+    let mut processes = pids.map(Process::new);
+    std::thread::sleep(SETTLE);
+    for _ in 0..rounds {
+        let before = pids.map(cpu_ns);
+        std::thread::sleep(ROUND);
+        for (process, before) in processes.iter_mut().zip(before) {
+            process.note(before);
+        }
+    }
+    processes
+}
+
 fn row(what: &str, name: &str, unit: Unit, ours: &Samples, peer: &Samples) -> Row {
-    let conditions = vec![format!("3 nodes, no service; {} s a round", ROUND.as_secs())];
+    let conditions = vec![format!("3 nodes; {} s a round", ROUND.as_secs())];
     let name = format!("idle {what}: {name}");
     Row { name, unit, ours: ours.clone(), peer: peer.clone(), conditions }
 }
@@ -104,7 +116,7 @@ fn started_ns(pid: u32) -> u64 {
 
 fn memory_mib(pid: u32) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap();
-    let line = text.lines().find_map(|line| line.strip_prefix("Pss:")).unwrap();
+    let line = text.lines().find_map(|line| line.strip_prefix("Anonymous:")).unwrap();
     let kib: u32 = line.trim().trim_end_matches(" kB").parse().unwrap();
     f64::from(kib) / 1024.0
 }

@@ -1,8 +1,9 @@
 //! The machine that measures: what it is, how busy it is, what a round costs it.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use swarmnet_model::Timestamp;
 use swarmnet_tests::harness::lab::Lab;
 
 /// Busier than this by others' work, figures say more about them.
@@ -13,24 +14,28 @@ const QUIET_WAIT_S: u64 = 300;
 /// Length of a tick of `/proc/stat` in microseconds: the kernel shows 100 per second.
 const TICK_US: u64 = 10_000;
 
-/// Returns one line about the machine and the versions of what is compared.
+/// Returns one line with the date, the machine and, in a lab, the engine.
 pub(crate) fn describe(lab: Option<&Lab>) -> String {
     let kernel = read("/proc/sys/kernel/osrelease");
-    let clock = read("/sys/devices/system/clocksource/clocksource0/current_clocksource");
+    let kernel = kernel.trim().split('-').next().unwrap();
     let cpu = read("/proc/cpuinfo");
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name\t: ")).unwrap_or("?");
-    let cpus = cpus();
     let version = ["engine", "master", "--", "version", "--format", "{{.Server.Version}}"];
-    let engine = lab.map_or_else(|| "not used".to_owned(), |lab| lab.lab_ok(&version));
+    let engine = lab.map(|lab| format!(", Docker Engine {}", lab.lab_ok(&version).trim()));
+    format!("{}, {} × {model}, Linux {kernel}{}", today(), cpus(), engine.unwrap_or_default())
+}
+
+/// Returns the versions of the clock and of the load generator.
+pub(crate) fn tools(lab: Option<&Lab>) -> String {
+    let clock = read("/sys/devices/system/clocksource/clocksource0/current_clocksource");
     let wrk = lab.map(|lab| lab.sh("client", "wrk -v 2>&1 | head -1").stdout).unwrap_or_default();
-    format!(
-        "Linux {}, {cpus} x {model}, clock {}, Docker Engine {}, {}\nmedian (least to most) of \
-         interleaved rounds; ratios are taken round by round\n",
-        kernel.trim(),
-        clock.trim(),
-        engine.trim(),
-        wrk.split(" Copyright").next().filter(|name| !name.is_empty()).unwrap_or("no wrk").trim(),
-    )
+    let wrk = wrk.split(" Copyright").next().filter(|name| !name.is_empty()).unwrap_or("no wrk");
+    format!("clock {}, {}", clock.trim(), wrk.trim())
+}
+
+fn today() -> String {
+    let now = Timestamp(UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap());
+    now.to_string().split('T').next().unwrap().to_owned()
 }
 
 pub(crate) fn cpus() -> usize {
@@ -47,7 +52,9 @@ pub(crate) fn wait_until_quiet() -> Option<&'static str> {
     }
     while load() >= QUIET_LOAD {
         if Instant::now() >= deadline {
-            return Some("the machine is NOT quiet: do not trust the figures");
+            return Some(
+                "the machine is NOT quiet: do not trust the figures; the page stays as it is",
+            );
         }
         std::thread::sleep(Duration::from_secs(2));
     }

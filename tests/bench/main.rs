@@ -4,10 +4,8 @@
 //! their ratio. Only ratios mean something: absolute figures move by a third from hour to hour on a
 //! shared machine. Nothing is asserted on time; a row fails only if something does not answer.
 //!
-//! `start` service start · `idle` what daemons cost that do nothing · `mesh` requests through the mesh · `restart` a daemon that is killed · `failover` a leader that is killed ·
-//! `overlay` task to task · `vip` a service's address · `program` ten thousand services · `dns` names
-//! of services · `fanout` one change on many nodes · `commits` writes of managers · `recovery` a manager's start · `scale` a hundred thousand tasks on simulated
-//! nodes: a word on the command line selects rows. `WAIT=0` does not wait for a quiet machine,
+//! A word on the command line selects a table of [`ROWS`]. On a quiet machine, the results go into
+//! `docs/performance.md`, which explains each table. `WAIT=0` does not wait for a quiet machine,
 //! `KEEP=1` leaves the lab up. Needs root.
 #![expect(clippy::unwrap_used, reason = "a program for developers: a wrong step ends it")]
 
@@ -18,7 +16,9 @@ mod etcd_tls;
 mod failover;
 mod fanout;
 mod figures;
+mod host;
 mod idle;
+mod lost;
 mod machine;
 #[path = "../../swarmnet/src/malloc.rs"]
 mod malloc;
@@ -61,6 +61,9 @@ const ROWS: &[(&str, Measure)] = &[
     ("idle", Measure::Lab(idle::measure)),
     ("mesh", Measure::Lab(mesh::measure)),
     ("restart", Measure::Lab(restart::measure)),
+    ("bystanders", Measure::Lab(restart::bystanders)),
+    ("lost", Measure::Lab(lost::measure)),
+    ("host", Measure::Lab(host::measure)),
     ("failover", Measure::Lab(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
     ("vip", Measure::Lab(vip::measure)),
@@ -93,8 +96,10 @@ fn main() -> ExitCode {
     }
     let on_a_lab = selected.iter().any(|(_, measure)| matches!(measure, Measure::Lab(_)));
     let lab = on_a_lab.then(|| Lab::start("bench", &["--swarm"]));
-    let mut report = Report::begin(&machine::describe(lab.as_ref()));
-    if let Some(warning) = machine::wait_until_quiet() {
+    let described = machine::describe(lab.as_ref());
+    let mut report = Report::begin(&format!("{described}, {}", machine::tools(lab.as_ref())));
+    let warning = machine::wait_until_quiet();
+    if let Some(warning) = warning {
         report.line(warning);
     }
     let mut whole = true;
@@ -106,7 +111,12 @@ fn main() -> ExitCode {
             (Measure::Lab(_), None) => unreachable!("a row on a lab has started one"),
         };
         match catch_unwind(AssertUnwindSafe(rows)) {
-            Ok(rows) => rows.iter().for_each(|row| report.row(row)),
+            Ok(rows) => {
+                rows.iter().for_each(|row| report.row(row));
+                if warning.is_none() {
+                    report.write_page(name, &rows, &format!("`{name}`: {described}"));
+                }
+            }
             Err(_panic) => {
                 lab.iter().for_each(Lab::show_logs);
                 report.failed(name);

@@ -1,7 +1,7 @@
 //! Task to task on two nodes, against a bridge with VXLAN made by hand, against an overlay of
 //! Docker's own swarm mode, and for bulk also against the bare underlay.
 
-use swarmnet_tests::harness::lab::{Lab, address};
+use swarmnet_tests::harness::lab::Lab;
 use swarmnet_tests::harness::place::Place;
 
 use crate::path::{Load, Path, interleave};
@@ -13,7 +13,8 @@ const ROUNDS: usize = 11;
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let docker = DockerSwarm::overlay();
-    let mut paths = [tasks(lab), static_overlay(lab), docker.path(), underlay(lab)];
+    let mut paths =
+        [tasks(lab), static_overlay(lab), docker.path(), Path::between_hosts("underlay", lab)];
     let mut rows = vec![];
     for load in [Load::Requests, Load::Connections, Load::Bulk] {
         // What the bare underlay does says something about throughput only.
@@ -44,9 +45,4 @@ pub(crate) fn tasks(lab: &Lab) -> Path<'_> {
     let server = Place::container(lab, "node02", "right");
     let address = server.address("eth0");
     Path::new("swarmnet", client, server, address)
-}
-
-fn underlay(lab: &Lab) -> Path<'_> {
-    let [client, server] = ["node01", "node02"].map(|host| Place::host(lab, host));
-    Path::new("underlay", client, server, address("node02").to_owned())
 }

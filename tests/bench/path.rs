@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use swarmnet_tests::harness::lab::{Lab, address};
 use swarmnet_tests::harness::place::Place;
 
 use crate::figures::Samples;
@@ -68,6 +69,12 @@ impl<'a> Path<'a> {
         // Ports of closed connections rest for a minute: there must be enough of them.
         client.sh("sysctl -q -w net.ipv4.ip_local_port_range='1024 65535'");
         Self { name, client, server, address, rates: Samples::new(), cpu_us: Samples::new() }
+    }
+
+    /// Returns the path from the host node01 to the host node02.
+    pub(crate) fn between_hosts(name: &'static str, lab: &'a Lab) -> Self {
+        let [client, server] = ["node01", "node02"].map(|host| Place::host(lab, host));
+        Self::new(name, client, server, address("node02").to_owned())
     }
 
     /// Returns a row of this path beside a peer.

@@ -33,6 +33,9 @@ pub(crate) fn run(words: &[String]) -> ExitCode {
             running(socket, service, wanted.parse().unwrap())
         }
         ["gaps", entry, millis] => gaps(entry, Duration::from_millis(millis.parse().unwrap())),
+        ["last-failure", entry, millis] => {
+            last_failure(entry, Duration::from_millis(millis.parse().unwrap()))
+        }
         ["serve", port] => sockets::serve(port.parse().unwrap()),
         ["load", kind, target, millis] => {
             sockets::load(kind, target, Duration::from_millis(millis.parse().unwrap()))
@@ -123,6 +126,21 @@ fn gaps(entry: &str, length: Duration) -> Result<String, String> {
         let new = new.join().expect("it does not panic");
         Ok(format!("{new} {kept}"))
     })
+}
+
+/// Opens connections for a while. Finding: the milliseconds until the last one that failed.
+fn last_failure(entry: &str, length: Duration) -> Result<String, String> {
+    let (address, began) = (resolve(entry)?, Instant::now());
+    let mut last = Duration::ZERO;
+    while began.elapsed() < length {
+        let at = began.elapsed();
+        if TcpStream::connect_timeout(&address, CONNECT_LIMIT).is_err() {
+            last = at;
+        }
+        std::thread::sleep(PAUSE);
+    }
+    let has_ended = last < length * 9 / 10;
+    has_ended.then(|| last.as_millis().to_string()).ok_or_else(|| format!("{entry} still fails"))
 }
 
 fn watch(length: Duration, mut ask: impl FnMut() -> std::io::Result<String>) -> String {

@@ -1,11 +1,14 @@
-//! The table: on stdout, and in `target/bench.txt`.
+//! The table: on stdout, in `target/bench.txt`, and in short in `docs/performance.md`.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use swarmnet_tests::harness::lab::binaries;
+use swarmnet_tests::harness::performance_page::{self, NONE, PageRow};
 
 use crate::figures::Samples;
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/performance.md");
 
 /// How a figure is written.
 #[derive(Debug, Clone, Copy)]
@@ -33,12 +36,17 @@ pub(crate) struct Row {
 /// What has been printed so far.
 pub(crate) struct Report {
     text: String,
+    /// Results that are worse than those on the page.
+    worse: Vec<String>,
 }
 
 impl Report {
     pub(crate) fn begin(machine: &str) -> Self {
-        let mut report = Self { text: String::new() };
+        let mut report = Self { text: String::new(), worse: Vec::new() };
         report.line(machine);
+        report.line(
+            "median (least to most) of interleaved rounds; ratios are taken round by round\n",
+        );
         report.line(&columns("", "ours", "peer", "ours/peer"));
         report
     }
@@ -61,11 +69,25 @@ impl Report {
         self.line(&format!("            peer {}", rounds(&row.peer, row.unit)));
     }
 
+    /// Writes a table of the page, and notes the results that have become worse.
+    pub(crate) fn write_page(&mut self, table: &str, rows: &[Row], machine: &str) {
+        let rows: Vec<_> = rows.iter().map(page_row).collect();
+        let page = std::fs::read_to_string(PAGE).unwrap();
+        let page = performance_page::update(&page, table, &rows, machine);
+        let page = page.unwrap_or_else(|| panic!("{PAGE} has no place for the table {table}"));
+        std::fs::write(PAGE, page.text).unwrap();
+        self.worse.extend(page.worse);
+    }
+
     pub(crate) fn failed(&mut self, name: &str) {
         self.line(&format!("{name}: FAILED, no figure"));
     }
 
-    pub(crate) fn end(self) {
+    pub(crate) fn end(mut self) {
+        if !self.worse.is_empty() {
+            self.line("\nworse by more than a tenth than in docs/performance.md:");
+            self.line(&self.worse.join("\n"));
+        }
         let file: PathBuf = binaries().join("../bench.txt");
         match std::fs::write(&file, &self.text) {
             Ok(()) => println!("\nalso in {}", file.display()),
@@ -79,13 +101,27 @@ impl Report {
     }
 }
 
+fn page_row(row: &Row) -> PageRow {
+    let with_peer = |cell: String| if row.peer.all().is_empty() { NONE.to_owned() } else { cell };
+    PageRow {
+        name: row.name.trim().to_owned(),
+        ours: median(&row.ours, row.unit),
+        peer: with_peer(median(&row.peer, row.unit)),
+        ratio: with_peer(format!("{:.2}", row.ours.ratios(&row.peer).median())),
+        more_is_better: matches!(row.unit, Unit::PerSecond | Unit::GigabitPerSecond),
+    }
+}
+
 fn columns(name: &str, ours: &str, peer: &str, ratio: &str) -> String {
     format!("{name:<50} {ours:<32} {peer:<32} {ratio}")
 }
 
 fn figure(samples: &Samples, unit: Unit) -> String {
     let (least, most) = samples.spread();
-    let write = |value| written(value, unit);
+    format!("{} ({} to {})", median(samples, unit), written(least, unit), written(most, unit))
+}
+
+fn median(samples: &Samples, unit: Unit) -> String {
     let name = match unit {
         Unit::Milliseconds => "ms",
         Unit::Microseconds => "us",
@@ -94,7 +130,7 @@ fn figure(samples: &Samples, unit: Unit) -> String {
         Unit::Percent => "%",
         Unit::Mebibytes => "MiB",
     };
-    format!("{} {name} ({} to {})", write(samples.median()), write(least), write(most))
+    format!("{} {name}", written(samples.median(), unit))
 }
 
 fn rounds(samples: &Samples, unit: Unit) -> String {
@@ -103,6 +139,7 @@ fn rounds(samples: &Samples, unit: Unit) -> String {
 
 fn written(value: f64, unit: Unit) -> String {
     match unit {
+        Unit::Milliseconds if value < 1.0 => format!("{value:.2}"),
         Unit::Milliseconds if value < 100.0 => format!("{value:.1}"),
         Unit::GigabitPerSecond | Unit::Microseconds | Unit::Percent => format!("{value:.2}"),
         Unit::Mebibytes => format!("{value:.1}"),

@@ -1,5 +1,6 @@
 //! The entry node's daemon is killed and started again while a client asks every two milliseconds:
-//! the longest time without an answer, against the same client when nothing happens.
+//! the longest time without an answer, against the same client when nothing happens. `bystanders`
+//! is the same for faults of a third server.
 
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,11 @@ const ROUNDS: usize = 5;
 const WINDOW: Duration = Duration::from_secs(6);
 /// The daemon is killed this long after the client began.
 const BEFORE: Duration = Duration::from_millis(500);
+/// Server that neither the client nor the task uses: the manager.
+const THIRD: &str = "master";
+const THIRD_ROUNDS: usize = 2;
+/// Length of a cut: longer than managers wait for a silent node.
+const CUT: Duration = Duration::from_secs(3);
 const CREATE: &str = "--name who --constraint node.hostname==node02 --publish 8080:80 whoami";
 
 /// What a client saw on new connections and on one that it kept.
@@ -25,12 +31,40 @@ struct Seen {
     failed: u64,
 }
 
-pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
+fn create(lab: &Lab) {
     lab.create(CREATE);
     wait_for("an answer", || lab.curl("client", "http://node01:8080/").contains("Hostname"));
+}
+
+pub(crate) fn bystanders(lab: &Lab) -> Vec<Row> {
+    create(lab);
+    let row = |name: &str, fault: fn(&Lab)| {
+        let mut seen = Seen::default();
+        for _ in 0..THIRD_ROUNDS {
+            round(lab, &mut seen, fault);
+            wait_for("three ready nodes", || lab.ready_nodes() == 3);
+        }
+        Row {
+            name: format!("longest gap while a third server is {name}"),
+            unit: Unit::Milliseconds,
+            ours: Samples::of(seen.new_ms.spread().1.max(seen.kept_ms.spread().1)),
+            peer: Samples::new(),
+            conditions: vec![format!("{} requests, {} failed", seen.requests, seen.failed)],
+        }
+    };
+    vec![
+        row("killed", |lab| restart(lab, THIRD, "kill")),
+        row("restarted", |lab| restart(lab, THIRD, "stop")),
+        row("upgraded", upgrade_third),
+        row("cut off", cut_off_third),
+    ]
+}
+
+pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
+    create(lab);
     let (mut ours, mut peer, mut away) = (Seen::default(), Seen::default(), Samples::default());
     for _ in 0..ROUNDS {
-        away.push(round(lab, &mut ours, kill_and_start));
+        away.push(round(lab, &mut ours, |lab| restart(lab, "node01", "kill")));
         round(lab, &mut peer, |_| ());
     }
     let conditions = vec![
@@ -84,7 +118,23 @@ fn round(lab: &Lab, seen: &mut Seen, happens: impl FnOnce(&Lab)) -> f64 {
     took.as_secs_f64() * 1e3
 }
 
-fn kill_and_start(lab: &Lab) {
-    lab.lab_ok(&["kill", "node01", "daemon"]);
-    lab.lab_ok(&["start", "node01", "daemon"]);
+/// Ends the daemon of a host by `kill` or `stop`, and starts it again.
+fn restart(lab: &Lab, host: &str, end: &str) {
+    lab.lab_ok(&[end, host, "daemon"]);
+    lab.lab_ok(&["start", host, "daemon"]);
+}
+
+/// The next daemon finds pins of a version with other layouts.
+fn upgrade_third(lab: &Lab) {
+    lab.lab_ok(&["stop", THIRD, "daemon"]);
+    lab.ok(THIRD, &["sh", "-c", "cd /sys/fs/bpf/swarmnet && mv * 0123456789abcdef"]);
+    lab.lab_ok(&["start", THIRD, "daemon"]);
+}
+
+fn cut_off_third(lab: &Lab) {
+    for host in ["node01", "node02"] {
+        lab.lab_ok(&["cut", THIRD, host]);
+    }
+    std::thread::sleep(CUT);
+    lab.lab_ok(&["heal"]);
 }

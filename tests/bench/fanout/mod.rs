@@ -40,29 +40,30 @@ const LIMIT: Duration = Duration::from_secs(20);
 const READY_LIMIT: Duration = Duration::from_secs(60);
 
 pub(crate) fn measure() -> Vec<Row> {
-    let (few, many) = (of(FEW), of(MANY));
+    [FEW, MANY].into_iter().flat_map(rows).collect()
+}
+
+fn rows(nodes: usize) -> [Row; 3] {
+    let found = of(nodes);
     let mut conditions = vec![
         format!(
-            "ours: {MANY} nodes; peer: {FEW} nodes. Daemons without engines, all on this machine"
-        ),
-        format!(
-            "{} changes each: a container comes to a network of all nodes, or leaves it",
+            "{} changes: a container comes to a network of all nodes, or leaves it",
             ROUNDS * CHANGES
         ),
         "from the request to the leader until map and DNS of the last node are right".to_owned(),
     ];
-    conditions.extend(few.conditions(FEW).into_iter().chain(many.conditions(MANY)));
-    let row = |name: &str, ours, peer, conditions| Row {
-        name: format!("endpoint change on all nodes, {name}"),
+    conditions.extend(found.conditions(nodes));
+    let row = |name: &str, ours, conditions| Row {
+        name: format!("endpoint change on {nodes} nodes, {name}"),
         unit: Unit::Milliseconds,
         ours,
-        peer,
+        peer: Samples::new(),
         conditions,
     };
-    let rank = |found: &Found| Samples::of(found.from_request.rank(0.99));
-    vec![
-        row("p99", rank(&many), rank(&few), vec![]),
-        row("median", many.medians, few.medians, conditions),
+    [
+        row("median", found.medians, vec![]),
+        row("p99", Samples::of(found.from_request.rank(0.99)), vec![]),
+        row("CPU of all daemons", Samples::of(found.cpu_ms_per_change), conditions),
     ]
 }
 
@@ -88,9 +89,7 @@ impl Found {
         vec![
             format!("{nodes} nodes: {request}; from the leader's answer on: {answer}"),
             format!(
-                "{nodes} nodes: {:.1} ms of CPU per change, in all daemons; \
-                 resident memory of a daemon {} to {} MB",
-                self.cpu_ms_per_change,
+                "{nodes} nodes: resident memory of a daemon {} to {} MB",
                 least.copied().unwrap_or_default(),
                 most.copied().unwrap_or_default(),
             ),
