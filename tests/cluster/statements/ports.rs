@@ -208,7 +208,8 @@ fn a_taken_port_is_the_only_one_that_does_not_answer(lab: &Lab) {
     docker(lab, "node02", "create --name late -p 8104:80 whoami");
     let (status, text) = lab.api("node02", "POST /containers/late/start", "");
     assert_eq!(status, 500, "{text}");
-    assert!(!lab.on("node02", &["docker", "start", "late"]).ok());
+    // Another container: Docker Engine 29 takes a container off its network after a failed start.
+    lab.refused("node02", "run -d --rm -p 8104:80 whoami");
     docker(lab, "node02", "rm late");
     lab.docker("service rm web");
     drop(program);
