@@ -23,6 +23,7 @@ use crate::config::Config;
 use crate::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
+use crate::free_memory;
 use crate::node::Node;
 use crate::page;
 use crate::sockets::Sockets;
@@ -36,6 +37,8 @@ pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 const METRICS_CONNECTIONS_MAX: usize = 16;
 /// Period of the engine check for the log; the engine starts two programs for each answer.
 const ENGINE_LOOK: Duration = Duration::from_secs(20);
+/// The same period while the engine is ready: the agent logs its loss at once.
+const READY_ENGINE_LOOK: Duration = Duration::from_secs(300);
 
 /// Runs until SIGTERM or SIGINT.
 ///
@@ -54,6 +57,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let mut tasks = JoinSet::new();
     tasks.spawn(docker_socket.keep(api_at_end, stop.clone()));
     tasks.spawn(watch_engine(config.engine.clone(), stop.clone()));
+    tasks.spawn(free_memory::run(stop.clone()));
     let agents = Arc::new(EngineAgents::new(&config, plane.clone()));
     let (mut node, requests, status) =
         Node::new(config.state_dir.clone(), config.engine.clone(), agents);
@@ -126,6 +130,7 @@ async fn watch_engine(socket: PathBuf, stop: CancellationToken) {
     let mut known = None;
     loop {
         let state = engine::ask(&socket).await;
+        let is_ready = matches!(state, engine::EngineState::Ready { .. });
         if known.as_ref() != Some(&state) {
             match (&state, engine::complaint(&state, &socket)) {
                 (engine::EngineState::Ready { version, .. }, _) => {
@@ -138,7 +143,7 @@ async fn watch_engine(socket: PathBuf, stop: CancellationToken) {
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(ENGINE_LOOK) => {}
+            () = tokio::time::sleep(if is_ready { READY_ENGINE_LOOK } else { ENGINE_LOOK }) => {}
         }
     }
 }

@@ -23,6 +23,7 @@ mod dns_sockets;
 mod docker_socket;
 mod engine;
 mod files;
+mod free_memory;
 mod malloc;
 mod metrics;
 mod node;
