@@ -75,7 +75,7 @@ pub enum Subject {
     /// nftables rules, also those that `iptables` programs write.
     Firewall,
     IpsecPolicies,
-    /// Devices, routes, routing rules, forwarding and tc filters.
+    /// Devices, addresses, routes, routing rules, forwarding and tc filters.
     Network,
 }
 
@@ -90,18 +90,23 @@ impl ChangeSignal {
     /// # Errors
     /// `Socket` if the kernel refuses a socket.
     pub fn open(subject: Subject) -> Result<Self, NetlinkError> {
-        use MulticastGroup::{Ipv4Netconf, Ipv4Route, Ipv4Rule, Link, Tc};
+        use MulticastGroup::{Ipv4Ifaddr, Ipv4Netconf, Ipv4Route, Ipv4Rule, Link, Tc};
         let socket = match subject {
             Subject::Firewall => subscribe(NETLINK_NETFILTER, &[NFNLGRP_NFTABLES]),
             Subject::IpsecPolicies => {
                 subscribe(NETLINK_XFRM, &[XFRMNLGRP_EXPIRE, XFRMNLGRP_POLICY])
             }
             Subject::Network => {
-                let groups = [Link, Ipv4Route, Ipv4Rule, Ipv4Netconf, Tc];
+                let groups = [Link, Ipv4Ifaddr, Ipv4Route, Ipv4Rule, Ipv4Netconf, Tc];
                 subscribe(NETLINK_ROUTE, &groups.map(|group| group as u32))
             }
         };
         Ok(Self { socket: socket.map_err(NetlinkError::Socket)? })
+    }
+
+    /// True if there was a change since the last call, or if the socket can no longer tell.
+    pub fn take(&self) -> bool {
+        self.next().now_or_never().is_some()
     }
 
     /// Waits for the next change, and forgets all that have come until now.

@@ -5,9 +5,28 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
+use swarmnet_agent::netlink::monitor::{ChangeSignal, Subject};
 use swarmnet_model::{CallError, Code};
 
 use super::advertise::Interface;
+
+/// Tells whether a new [`list`] may differ from the last one: listing costs time for each container.
+pub(crate) struct Changes {
+    /// `None` if the kernel refused the socket.
+    signal: Option<ChangeSignal>,
+    is_first: bool,
+}
+
+impl Changes {
+    pub(crate) fn watch() -> Self {
+        Self { signal: ChangeSignal::open(Subject::Network).ok(), is_first: true }
+    }
+
+    /// True at the first call, and if devices or addresses may have changed since the last call.
+    pub(crate) fn take(&mut self) -> bool {
+        self.signal.as_ref().is_none_or(ChangeSignal::take) | std::mem::take(&mut self.is_first)
+    }
+}
 
 /// Returns the active interfaces with their global IPv4 addresses, without loopback.
 ///

@@ -138,6 +138,7 @@ impl Node {
 
     /// Handles requests until `stop`, then stops manager and agent.
     pub(crate) async fn run(mut self, stop: CancellationToken) {
+        let mut changes = interfaces::Changes::watch();
         loop {
             let answer_by = self.answer_by();
             let other_role = self.other_role();
@@ -150,7 +151,7 @@ impl Node {
                 },
                 () = until(answer_by) => self.answer_late(),
                 () = other_role => self.change_role().await,
-                () = tokio::time::sleep(LOOK_EVERY) => if !self.look_after().await { continue },
+                () = tokio::time::sleep(LOOK_EVERY) => if !self.look_after(&mut changes).await { continue },
             }
             self.publish();
         }
@@ -426,7 +427,7 @@ impl Node {
 
     /// Restarts a failed manager, or the whole member after a change of the host's address or name; returns false if
     /// nothing was wrong.
-    async fn look_after(&mut self) -> bool {
+    async fn look_after(&mut self, changes: &mut interfaces::Changes) -> bool {
         let member = match &mut self.membership {
             Membership::Inside(member) => member,
             Membership::Outside if self.error.is_some() => {
@@ -436,7 +437,7 @@ impl Node {
             Membership::Outside | Membership::Joining(_) => return false,
         };
         member.forget_manager();
-        if member.has_moved() || member.agent().is_renamed() {
+        if changes.take() && member.has_moved() || member.agent().is_renamed() {
             self.stop_member().await;
             self.resume().await;
             return true;
