@@ -46,11 +46,10 @@ pub async fn run(
             let is_in_swarm = received.is_some();
             let (generation, view) =
                 received.map(|received| (received.generation(), received.view)).unwrap_or_default();
+            let is_done = table.follow_small_change(&view, || journal.read());
             let (names, journal) = (Arc::clone(&table), Arc::clone(&journal));
-            let build = tokio::task::spawn_blocking(move || {
-                names.view_changed(&view, || journal.read());
-            });
-            if build.await.is_err() {
+            let build = move || names.view_changed(&view, || journal.read());
+            if !is_done && tokio::task::spawn_blocking(build).await.is_err() {
                 tracing::error!("building the names was interrupted");
                 continue;
             }

@@ -12,6 +12,9 @@ use super::records::Names;
 use super::zone::Zone;
 use crate::endpoint_journal::EndpointJournal;
 
+/// Most items of a small change.
+const SMALL_CHANGE: usize = 8;
+
 /// Current zone, with the view that the names were built from.
 #[derive(Debug, Default)]
 pub struct Table {
@@ -30,13 +33,41 @@ impl Table {
         view: &Arc<NodeView>,
         journal: impl FnOnce() -> Arc<EndpointJournal>,
     ) {
-        let before = Arc::clone(&self.view.lock().unwrap_or_else(PoisonError::into_inner));
-        let names = if names_differ(&before, view) {
-            let followed = updated_names(self.zone.load().names(), &before, view);
-            Arc::new(followed.unwrap_or_else(|| Names::build(view)))
-        } else {
-            Arc::clone(self.zone.load().names())
-        };
+        let names = self.followed_names(view).unwrap_or_else(|| Arc::new(Names::build(view)));
+        self.replace(names, view, journal);
+    }
+
+    /// Works like [`Self::view_changed`] if few items differ, which takes less time than waking
+    /// another thread. Otherwise returns false, and changes nothing.
+    pub fn follow_small_change(
+        &self,
+        view: &Arc<NodeView>,
+        journal: impl FnOnce() -> Arc<EndpointJournal>,
+    ) -> bool {
+        let is_small = differences(&self.known_view(), view).nth(SMALL_CHANGE).is_none();
+        let names = is_small.then(|| self.followed_names(view)).flatten();
+        names.map(|names| self.replace(names, view, journal)).is_some()
+    }
+
+    fn known_view(&self) -> Arc<NodeView> {
+        Arc::clone(&self.view.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns the names of a new view; `None` if all names must be built anew.
+    fn followed_names(&self, view: &NodeView) -> Option<Arc<Names>> {
+        let (before, zone) = (self.known_view(), self.zone.load());
+        match names_differ(&before, view) {
+            true => updated_names(zone.names(), &before, view).map(Arc::new),
+            false => Some(Arc::clone(zone.names())),
+        }
+    }
+
+    fn replace(
+        &self,
+        names: Arc<Names>,
+        view: &Arc<NodeView>,
+        journal: impl FnOnce() -> Arc<EndpointJournal>,
+    ) {
         let mut known = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         *known = Arc::clone(view);
         self.zone.store(Arc::new(Zone::with_names(names, view, &journal())));

@@ -75,8 +75,13 @@ impl Zone {
 
     /// Builds the zone from existing names of the same view.
     pub fn with_names(names: Arc<Names>, view: &NodeView, journal: &EndpointJournal) -> Self {
-        let askers = journal.joined().map(|(_, endpoint)| {
-            (endpoint.lidx, Arc::new(asker(&names, view, journal, &endpoint.task)))
+        let mut by_task: BTreeMap<&TaskId, Vec<&Endpoint>> = BTreeMap::new();
+        for (_, endpoint) in journal.joined() {
+            by_task.entry(&endpoint.task).or_default().push(endpoint);
+        }
+        let askers = by_task.into_iter().flat_map(|(task, own)| {
+            let asker = Arc::new(asker(&names, view, &own, task));
+            own.into_iter().map(move |endpoint| (endpoint.lidx, Arc::clone(&asker)))
         });
         Self { askers: askers.collect(), names }
     }
@@ -142,9 +147,7 @@ impl Asker {
     }
 }
 
-fn asker(names: &Names, view: &NodeView, journal: &EndpointJournal, task: &TaskId) -> Asker {
-    let own: Vec<&Endpoint> =
-        journal.joined().map(|(_, e)| e).filter(|endpoint| endpoint.task == *task).collect();
+fn asker(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> Asker {
     // The engine orders a container's devices by its own network names: eth0 is on the first
     // network.
     let networks: BTreeMap<_, _> = own
@@ -159,13 +162,13 @@ fn asker(names: &Names, view: &NodeView, journal: &EndpointJournal, task: &TaskI
     let internal = own.iter().all(|endpoint| endpoint.is_gateway() || endpoint.internal)
         && own.iter().any(|endpoint| !endpoint.is_gateway());
     let sandbox = own.iter().find_map(|endpoint| endpoint.sandbox.clone());
-    let upstreams = match own_servers(view, task, &own) {
+    let upstreams = match own_servers(view, task, own) {
         // Queries from the sandbox stay on the internal networks, like all packets of the task.
         servers if !servers.is_empty() => Upstreams::Own { servers: servers.into(), sandbox },
         _ if internal => Upstreams::Nobody,
         _ => Upstreams::Host,
     };
-    let upstreams = match plain_container(view, task, &own) {
+    let upstreams = match plain_container(view, task, own) {
         Some(container) => Upstreams::Engines { container, others: Arc::new(upstreams) },
         None => upstreams,
     };

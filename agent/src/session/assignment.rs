@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use swarmnet_model::view::{self, NodeView, ViewUpdate};
+use swarmnet_model::view::{self, BackendState, Item, NodeView, ViewUpdate};
 
 /// View of the node, built from the updates of its sessions.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +32,15 @@ impl Assignment {
     /// Starts a new session, whose generations are unrelated to earlier sessions.
     pub fn session_begins(&mut self) {
         self.generation = None;
+    }
+
+    /// True if the update may end new flows to a backend. Managers wait for the report of such an
+    /// update before they let a task stop; other updates need no report.
+    pub fn is_withdrawal(&self, update: &ViewUpdate) -> bool {
+        let is_active = |item: &Item| matches!(item, Item::Backend(backend) if backend.state == BackendState::Active);
+        let inactive = update.put.iter().filter(|(_, item)| !is_active(item)).map(|(key, _)| key);
+        update.full
+            || inactive.chain(&update.removed).any(|key| self.view.get(key).is_some_and(is_active))
     }
 
     /// Applies an update.
@@ -68,11 +77,13 @@ pub struct GenerationMap {
     /// (Generation of the process, generation of the session), in ascending order; current session
     /// only.
     handed_over: Vec<(u64, u64)>,
+    /// Newest generation of the session whose report the managers wait for.
+    pub awaited: u64,
 }
 
 impl GenerationMap {
     pub fn session_begins(&mut self) {
-        self.handed_over.clear();
+        *self = Self::default();
     }
 
     /// Records that the view of session generation `session` was passed on as `process`.
@@ -104,9 +115,24 @@ pub(super) fn locked(generations: &Mutex<GenerationMap>) -> MutexGuard<'_, Gener
 mod tests {
     use expect_test::expect;
     use swarmnet_model::view::{Item, ItemKey, Peer};
-    use swarmnet_model::{NodeId, ViewUpdate};
+    use swarmnet_model::{NodeId, ViewUpdate, testing};
 
     use super::*;
+
+    #[test]
+    fn only_updates_that_take_an_active_backend_away_are_withdrawals() {
+        use BackendState::{Active, Draining, Placed};
+        let backend = |state| testing::keyed(view::Backend { state, ..testing::backend("t", "n") });
+        let put = |state| ViewUpdate { put: vec![backend(state)], ..update("2 part") };
+        let removal = ViewUpdate { removed: vec![backend(Active).0], ..update("2 part") };
+        let updates = [put(Active), put(Draining), removal, update("2 part +a"), update("2 full")];
+        let verdicts = |before| {
+            let assignment = Assignment::stored([backend(before)].into_iter().collect());
+            updates.each_ref().map(|update| assignment.is_withdrawal(update))
+        };
+        assert_eq!(verdicts(Active), [false, true, true, false, true]);
+        assert_eq!(verdicts(Placed), [false, false, false, false, true]);
+    }
 
     fn update(text: &str) -> ViewUpdate {
         let words: Vec<_> = text.split_whitespace().collect();

@@ -300,7 +300,8 @@ impl SessionCalls {
             changes.mark_unchanged();
             let generation = locked(generations).applied(*applied.borrow_and_update());
             let batch = self.reporter.batch(STATUSES_PER_REPORT);
-            if batch.is_empty() && generation <= reported {
+            let is_awaited = reported < generation.min(locked(generations).awaited);
+            if batch.is_empty() && !is_awaited {
                 tokio::select! {
                     changed = changes.changed() => changed.map_err(|_| SessionError::Ended)?,
                     changed = applied.changed() => changed.map_err(|_| SessionError::Ended)?,

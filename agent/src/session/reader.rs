@@ -82,8 +82,14 @@ impl SessionReader<'_> {
         }
         let Some(update) = self.incoming.take(&message)? else { return Ok(()) };
         let generation = update.generation;
+        let is_withdrawal = self.assignment.is_withdrawal(&update);
         match self.assignment.take(update) {
-            UpdateResult::Taken { full } => self.hand_over(generation, full),
+            UpdateResult::Taken { full } => {
+                if is_withdrawal {
+                    locked(self.generations).awaited = generation;
+                }
+                self.hand_over(generation, full);
+            }
             UpdateResult::Ignored => debug!(generation, "old update of the view ignored"),
             UpdateResult::Gap => return Err(SessionError::Gap),
         }

@@ -44,7 +44,7 @@ pub enum LoopRequest {
     Leave { node_id: NodeId },
 }
 
-/// Pause that collects a burst of changes into a single pass.
+/// Shortest time between two passes: the first change of a burst is sent at once, the others together.
 const BURST_PAUSE: Duration = Duration::from_millis(2);
 /// Estimated cost of sending a message, after the pass.
 const SEND_COST: Duration = Duration::from_micros(20);
@@ -139,7 +139,7 @@ pub async fn run(
                     if changed.is_err() {
                         return;
                     }
-                    Some(Instant::now() + BURST_PAUSE)
+                    Some(began + BURST_PAUSE)
                 }
                 Some(_) = dispatcher.writes.join_next() => Some(rested),
                 Some(request) = requests.recv() => {
