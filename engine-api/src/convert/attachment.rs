@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use swarmnet_model::container::DnsConfig;
 use swarmnet_model::defaults::TASK_FILES;
-use swarmnet_model::{AttachedEndpoint, LocalNetworks, TaskId, WantedAttachment};
+use swarmnet_model::{AttachedEndpoint, LocalNetworks, NodePort, TaskId, WantedAttachment};
 
 use crate::error::ApiError;
 use crate::json::{member, strip, typed, wire};
@@ -92,6 +92,16 @@ impl CreateBody {
 
     pub(crate) fn publishes(&self) -> bool {
         self.host.publishes()
+    }
+
+    /// Returns the ports of the host that the container asks for by number.
+    pub(crate) fn host_ports(&self) -> impl Iterator<Item = NodePort> {
+        self.host.port_bindings.iter().flat_map(|(inner, bindings)| {
+            let protocol = inner.split_once('/').map_or("tcp", |(_, protocol)| protocol);
+            let numbers =
+                bindings.as_array().into_iter().flatten().filter_map(|b| b["HostPort"].as_str());
+            numbers.filter_map(move |number| format!("{number}/{protocol}").parse().ok())
+        })
     }
 
     pub(crate) fn dns(&self) -> DnsConfig {

@@ -23,6 +23,7 @@ use crate::passthrough::{ask_with, forward_read, relay_bytes};
 use crate::path::encode;
 use crate::reply::Answer;
 use crate::route::network_scope::{NetworkScope, network_scope};
+use crate::route::port_warnings;
 use crate::route::swarm_networks::SwarmNetworks;
 use crate::version::ApiVersion;
 
@@ -44,6 +45,19 @@ struct BufferedAnswer {
 impl BufferedAnswer {
     fn is_success(&self) -> bool {
         self.head.status.is_success()
+    }
+
+    /// Adds to the warnings in the answer to a creation.
+    fn with_warnings(mut self, warnings: Vec<String>) -> Self {
+        if self.is_success()
+            && !warnings.is_empty()
+            && let Ok(mut answer @ Value::Object(_)) = serde_json::from_slice(&self.bytes)
+        {
+            let of_engine = answer["Warnings"].as_array().into_iter().flatten().cloned();
+            answer["Warnings"] = of_engine.chain(warnings.into_iter().map(Value::from)).collect();
+            self.bytes = answer.to_string().into();
+        }
+        self
     }
 
     fn relayed(self) -> Answer {
@@ -69,10 +83,11 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
     let Some((document, body)) = convert::read_create(&bytes) else {
         return forward_read(x, bytes).await;
     };
+    let warnings = port_warnings::of_service_ports(&x.app, &body.host_ports().collect());
     let named = named(&x.app, &body).await;
     let of_swarm = || named.iter().filter(|network| network.of_swarm);
     if of_swarm().next().is_none() {
-        return create_local(x, document, bytes).await;
+        return create_local(x, document, bytes, warnings).await;
     }
     let needs_way_out = named.iter().all(|network| network.of_swarm);
     let wanted: Result<Vec<_>, _> = of_swarm().map(|network| body.wanted(&network.name)).collect();
@@ -87,7 +102,7 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
         // The engine creates a container on an unknown network, and reports the error when the
         // container is started.
         Err(error) if error.status() == StatusCode::NOT_FOUND => {
-            return create_local(x, document, bytes).await;
+            return create_local(x, document, bytes, warnings).await;
         }
         attached => attached?,
     };
@@ -102,7 +117,7 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
     if !made.as_ref().is_ok_and(BufferedAnswer::is_success) {
         release_attachment(&x.app, &attached.id, None).await;
     }
-    made?.relayed()
+    made?.with_warnings(warnings).relayed()
 }
 
 /// Returns how many networks a create request may name. Before API 1.54, an engine ignores the MAC
@@ -113,14 +128,19 @@ fn at_once_max(x: &Exchange) -> usize {
 
 /// Creates a container on networks of the engine alone. Older engines take a single network at the
 /// creation: further networks are connected before any client knows the container.
-async fn create_local(x: Exchange, mut document: Value, bytes: Bytes) -> Answer {
+async fn create_local(
+    x: Exchange,
+    mut document: Value,
+    bytes: Bytes,
+    warnings: Vec<String>,
+) -> Answer {
     let further = match x.calls {
         Some(Calls::ConnectAfterCreation) => convert::take_further(&mut document),
         _ => Vec::new(),
     };
     match further.as_slice() {
-        [] => forward_read(x, bytes).await,
-        further => make(&x, &document, further).await?.relayed(),
+        [] if warnings.is_empty() => forward_read(x, bytes).await,
+        further => make(&x, &document, further).await?.with_warnings(warnings).relayed(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Warnings about published ports that programs of the nodes already use.
+//! Warnings about published ports that programs of the nodes, or services, already use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::iter;
 use swarmnet_model::look::Question;
+use swarmnet_model::view::services;
 use swarmnet_model::{EndpointSpec, NodePort, NodeState, PortOwner, Tables};
 use tokio::time::sleep;
 
@@ -45,6 +46,24 @@ pub(super) async fn of_taken_ports(
     let answers = iter(answers.collect::<Vec<_>>()).buffer_unordered(NODES_ASKED_AT_ONCE);
     let answers = answers.take_until(sleep(ANSWER_TIMEOUT)).filter_map(|answer| async { answer });
     texts(answers.collect().await)
+}
+
+/// Returns warnings about ports of a plain container that services publish on every node.
+pub(super) fn of_service_ports(app: &App, wanted: &BTreeSet<NodePort>) -> Vec<String> {
+    if wanted.is_empty() {
+        return Vec::new();
+    }
+    let view = app.control.local_networks().view;
+    let published = services(&view).flat_map(|service| {
+        let ports = service.ports.iter();
+        ports.map(|port| {
+            (NodePort { port: port.published_port, protocol: port.protocol }, &service.name)
+        })
+    });
+    let text = |(port, service)| {
+        format!("port {port} is published by service {service}: the container may fail to start")
+    };
+    published.filter(|(port, _)| wanted.contains(port)).map(text).collect()
 }
 
 /// Returns a warning for each port and program.

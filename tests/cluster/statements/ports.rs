@@ -205,7 +205,10 @@ fn a_taken_port_is_the_only_one_that_does_not_answer(lab: &Lab) {
     assert!(is_served(lab, "node01", 8104), "the other port of the service");
     // A container has no port of a service, with or without tasks.
     lab.docker("service scale --detach web=0");
-    docker(lab, "node02", "create --name late -p 8104:80 whoami");
+    let warned =
+        lab.sh("node02", "docker create --name late -p 8104:80 -p 8105:80/udp whoami").stderr;
+    assert_contains(&warned, "port 8104/tcp is published by service web");
+    assert!(!warned.contains("8105"), "{warned}");
     let (status, text) = lab.api("node02", "POST /containers/late/start", "");
     assert_eq!(status, 500, "{text}");
     // Another container: Docker Engine 29 takes a container off its network after a failed start.
