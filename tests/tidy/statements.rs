@@ -8,7 +8,7 @@ const STATEMENTS: &str = include_str!("docker_statements.txt");
 const PAGE: &str = include_str!("../../docs/compared-with-docker.md");
 const CASES: &str = include_str!("../cluster/main.rs");
 /// In the order of the page's columns.
-const VERDICTS: [&str; 5] = ["holds", "better", "differs", "missing", "open"];
+const VERDICTS: [&str; 4] = ["holds", "better", "differs", "missing"];
 
 type Counts = [usize; VERDICTS.len()];
 
