@@ -142,18 +142,10 @@ pub(crate) fn packets_between_containers_take_the_data_path_address(lab: &Lab) {
     let data_path = |host: &str| address(host).replace("10.20.20", DATA_PATH);
     for host in HOSTS {
         ip(lab, host, &format!("addr add {}/24 dev eth0", data_path(host)));
-        let drop = "udp dport 4789 ip daddr 10.20.20.0/24 drop";
-        lab.ok(
-            host,
-            &[
-                "nft",
-                &format!(
-                    "table netdev elsewhere {{ chain out {{ \
-            type filter hook egress device eth0 priority 0; {drop}; }}; }}"
-                ),
-            ],
-        );
     }
+    let drop = "udp dport 4789 ip daddr 10.20.20.0/24 drop";
+    let chain = format!("chain frames {{ type filter hook forward priority 0; {drop}; }}");
+    lab.switch_nft(&format!("table bridge elsewhere {{ {chain}; }}"));
     let own = data_path("master");
     lab.docker(&format!("swarm init --advertise-addr 10.20.20.100 --data-path-addr {own}"));
     let token = lab.docker("swarm join-token --quiet worker");
@@ -171,6 +163,6 @@ pub(crate) fn packets_between_containers_take_the_data_path_address(lab: &Lab) {
     leave(lab);
     for host in HOSTS {
         ip(lab, host, &format!("addr del {}/24 dev eth0", data_path(host)));
-        lab.ok(host, &["nft", "delete table netdev elsewhere"]);
     }
+    lab.switch_nft("delete table bridge elsewhere");
 }

@@ -182,6 +182,15 @@ impl Lab {
         self.on(host, &["sh", "-c", line])
     }
 
+    /// Runs a line of `nft` on the switch, whose ports have the names of the hosts. Rules there also see
+    /// the packets that pass by the firewalls of the hosts.
+    pub fn switch_nft(&self, line: &str) -> String {
+        let words = ["netns", "exec", &format!("{}-switch", self.name), "nft", line];
+        let ran = Ran::new(&Command::new("ip").args(words).output().unwrap());
+        assert!(ran.ok(), "nft {line} on the switch failed: {}", ran.text());
+        ran.stdout
+    }
+
     /// Starts a command on a host and leaves it running; its three streams are pipes.
     pub fn spawn(&self, host: &str, args: &[&str]) -> Child {
         let mut command = self.command(&[&["exec", host, "--"], args].concat());

@@ -88,8 +88,8 @@ fn packets_take_the_chosen_port(lab: &Lab) {
     let count = |port: &str| format!("udp dport {port} counter comment \"{port}\";");
     let rules = [count("4789"), count("4790")].concat();
     let chain =
-        format!("chain out {{ type filter hook egress device eth0 priority filter; {rules} }};");
-    lab.ok("node01", &["nft", &format!("table netdev watch {{ {chain} }}")]);
+        format!("chain out {{ type filter hook ingress device node01 priority filter; {rules} }};");
+    lab.switch_nft(&format!("table netdev watch {{ {chain} }}"));
     lab.docker("network create -d overlay --attachable common");
     docker(lab, "master", &format!("run -d --name m1 --network common {SLEEPER}"));
     docker(lab, "node01", "network create --attachable home");
@@ -98,8 +98,8 @@ fn packets_take_the_chosen_port(lab: &Lab) {
     }
     docker(lab, "node01", "network connect common l1");
     reaches(lab, "node01", "l1", "m1");
-    let counters = lab.ok("node01", &["nft", "list", "table", "netdev", "watch"]);
-    lab.ok("node01", &["nft", "delete table netdev watch"]);
+    let counters = lab.switch_nft("list table netdev watch");
+    lab.switch_nft("delete table netdev watch");
     let line = |port: &str| {
         let end = format!("comment \"{port}\"");
         counters.lines().find(|line| line.contains(&end)).unwrap().to_owned()

@@ -51,10 +51,10 @@ fn full_packets_fit_the_network(lab: &Lab) {
          ip saddr != {own} udp dport 4789 counter comment \"other\";"
     );
     let chain =
-        format!("chain out {{ type filter hook egress device eth0 priority filter; {rules} }};");
-    lab.ok("node01", &["nft", &format!("table netdev watch {{ {chain} }}")]);
+        format!("chain out {{ type filter hook ingress device node01 priority filter; {rules} }};");
+    lab.switch_nft(&format!("table netdev watch {{ {chain} }}"));
     let packets = |of: &str| {
-        let text = lab.ok("node01", &["nft", "list", "table", "netdev", "watch"]);
+        let text = lab.switch_nft("list table netdev watch");
         let line = text.lines().find(|line| line.contains(&format!("comment \"{of}\""))).unwrap();
         let number = line.split("packets ").nth(1).unwrap().split(' ').next().unwrap();
         number.parse::<u32>().unwrap()
@@ -71,7 +71,7 @@ fn full_packets_fit_the_network(lab: &Lab) {
     assert_eq!((packets("whole"), packets("other")), (2, 0), "from the address of the server");
     ip(&format!("route del {peer}/32"));
     ip("addr del 10.20.20.219/24 dev eth0");
-    lab.ok("node01", &["nft", "delete table netdev watch"]);
+    lab.switch_nft("delete table netdev watch");
     let entries = lab.ok("node01", &["bridge", "fdb", "show", "dev", "swn-vx"]);
     assert!(!entries.contains("02:42:"), "the device knows containers: {entries}");
 }
