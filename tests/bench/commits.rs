@@ -45,7 +45,7 @@ pub(crate) fn measure() -> Vec<Row> {
         let mut rows = Vec::new();
         for clients in CLIENTS {
             let mut row = Row {
-                name: format!("writes of three managers, {clients} clients"),
+                name: format!("writes of three managers, {clients} clients / {}", etcd.version),
                 unit: Unit::PerSecond,
                 ours: Samples::new(),
                 peer: Samples::new(),
