@@ -226,7 +226,7 @@ impl Runner {
                 self.entries.iter_mut().filter(|(id, _)| self.absence.ended_unseen(id).is_some());
             ended.for_each(|(_, entry)| entry.touch());
         }
-        if part + 1 == safety::PARTS {
+        if self.safety.includes_leftovers(part) {
             self.look_around();
         }
     }

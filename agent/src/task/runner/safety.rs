@@ -12,6 +12,8 @@ pub(super) const PARTS: u32 = 10;
 /// Pause between two parts: after an event, and on a quiet node.
 const BUSY_PAUSE: Duration = Duration::from_secs(1);
 const QUIET_PAUSE: Duration = Duration::from_secs(10);
+/// Number of parts after which a quiet node looks for leftovers.
+const QUIET_LEFTOVER_PARTS: u32 = 3;
 /// Time without an event after which the node is quiet; enough for all parts.
 const QUIET_AFTER: Duration = Duration::from_secs(15);
 
@@ -36,6 +38,12 @@ impl SafetyChecks {
 
     pub(super) fn due_at(&self) -> Instant {
         self.checked_at + if self.is_quiet() { QUIET_PAUSE } else { BUSY_PAUSE }
+    }
+
+    /// True if this part also looks for leftovers, such as a container that the engine has finished
+    /// after the end of its task.
+    pub(super) fn includes_leftovers(&self, part: u32) -> bool {
+        part + 1 == PARTS || self.is_quiet() && part.is_multiple_of(QUIET_LEFTOVER_PARTS)
     }
 
     /// Returns the number of the part that is checked now.
