@@ -53,7 +53,8 @@ test-vm: deps ## install, upgrade and remove the package on emulated machines wi
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
 	@tests/lab/install-packages.sh bench
-	$(CARGO) bench -p swarmnet-tests --bench figures -- $(TABLES)
+	$(CARGO) build --profile dist --package swarmnet
+	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench -p swarmnet-tests --bench figures -- $(TABLES)
 
 soak: deps ## both simulations of the control plane for hours, with seeds that `make test` does not try (HOURS=8)
 	HOURS=$(or $(HOURS),1) $(TEST) --lib -- simulation::everything simulated_hosts::managers --nocapture
