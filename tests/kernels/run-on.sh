@@ -10,7 +10,7 @@
 # Prints what the program prints, and if it fails what the kernel said; ends with the program's status.
 set -euo pipefail
 
-SECONDS_MAX=${SECONDS_MAX:-300} # for a program that hangs
+SECONDS_MAX=${SECONDS_MAX:-900} # for a program that hangs
 suite=$1 program=$(realpath "$2")
 shift 2
 here=$(dirname "$(realpath "$0")")
@@ -115,7 +115,7 @@ env | grep -E '^(RUST_|SWARMNET_)' >"$work/root/etc/environment" || true
 { cat "${archives[@]}"; pack "$work/root"; } >"$work/initrd"
 
 # Three serial lines: what the kernel says, what the program prints, how it ended.
-qemu=(-smp 2 -m 2048 -kernel "$kernel/kernel" -initrd "$work/initrd" -nic none -no-reboot -display none
+qemu=(-m 2048 -kernel "$kernel/kernel" -initrd "$work/initrd" -nic none -no-reboot -display none
     -monitor none -serial "file:$work/kernel")
 case $suite-$ARCH in
     no-btf-*)
@@ -123,11 +123,13 @@ case $suite-$ARCH in
             con=null con0=null,fd:3 ssl=null ssl1=null,fd:1 ssl2=null,fd:4)
         ;;
     *-amd64)
-        machine=(qemu-system-x86_64 -accel tcg,thread=multi -cpu max "${qemu[@]}"
+        # One processor. Linux patches its own code by way of a breakpoint; on a second processor, QEMU 7.2
+        # may still run the breakpoint after its removal, and the kernel panics.
+        machine=(qemu-system-x86_64 -accel tcg -smp 1 -cpu max "${qemu[@]}"
             -append 'console=ttyS0 panic=-1 mitigations=off' -serial stdio -serial "file:$work/status")
         ;;
     *-arm64) # a Raspberry Pi 4 has this processor
-        machine=(qemu-system-aarch64 -machine virt -accel tcg,thread=multi -cpu cortex-a72 "${qemu[@]}"
+        machine=(qemu-system-aarch64 -machine virt -accel tcg,thread=multi -smp 2 -cpu cortex-a72 "${qemu[@]}"
             -append 'console=ttyAMA0 panic=-1 mitigations=off'
             -chardev null,id=none -device pci-serial,chardev=none
             -chardev stdio,id=output -device pci-serial,chardev=output
