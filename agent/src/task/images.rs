@@ -8,6 +8,7 @@ use swarmnet_model::SecretText;
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::shared_pulls::SharedPulls;
 use super::turns::CallLimit;
 use crate::engine::image::is_pinned;
 use crate::engine::{Engine, EngineError};
@@ -23,17 +24,22 @@ const REFRESH_ANSWER: Duration = Duration::from_secs(10);
 /// Time for which a registry that did not answer is not asked again for an image.
 const REFRESH_PAUSE: Duration = Duration::from_secs(60);
 
+/// Warning for the user, or the reason why the image is missing.
+type PullResult = Result<Option<String>, EngineError>;
+
 /// Makes images available on this node.
 pub(super) struct ImagePuller {
     engine: Arc<dyn Engine>,
     pulls: CallLimit,
+    shared: SharedPulls<PullResult>,
     /// Images whose registry did not answer, with the time of the next attempt.
     silent: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl ImagePuller {
     pub(super) fn new(engine: Arc<dyn Engine>) -> Self {
-        Self { engine, pulls: CallLimit::new(PULLS_MAX, LONG_PULL), silent: Mutex::default() }
+        let pulls = CallLimit::new(PULLS_MAX, LONG_PULL);
+        Self { engine, pulls, shared: SharedPulls::new(), silent: Mutex::default() }
     }
 
     /// Pulls an image if absent, or if the name has no digest and may mean a newer image.
@@ -42,11 +48,12 @@ impl ImagePuller {
     ///
     /// # Errors
     /// Only for an absent image: the error of the registry or the engine.
-    pub(super) async fn ensure(
-        &self,
-        image: &str,
-        credentials: Option<&SecretText>,
-    ) -> Result<Option<String>, EngineError> {
+    pub(super) async fn ensure(&self, image: &str, credentials: Option<&SecretText>) -> PullResult {
+        let key = (image.to_owned(), credentials.cloned());
+        self.shared.run(key, self.pull(image, credentials)).await
+    }
+
+    async fn pull(&self, image: &str, credentials: Option<&SecretText>) -> PullResult {
         if self.engine.has_image(image).await? {
             let is_newest = is_pinned(image) || self.refresh(image, credentials).await;
             let warning = || format!("image {image} may be outdated: its registry does not answer");

@@ -23,6 +23,7 @@ mod obstacle;
 mod predefined;
 mod prepare;
 pub mod runner;
+mod shared_pulls;
 mod step;
 mod step_input;
 mod stop;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use swarmnet_model::container::{Healthcheck, LogDriver, Mount, MountKind};
 use swarmnet_model::view::AssignedTask;
-use swarmnet_model::{DesiredState, TaskState};
+use swarmnet_model::{DesiredState, SecretText, TaskState};
 use tokio::time::Instant;
 
 use crate::engine::fake::FakeEngine;
@@ -180,6 +180,42 @@ async fn a_slow_registry_is_waited_for_and_a_silent_one_is_told() {
     node.reaches(2, TaskState::Running).await;
     let warning = "image nginx may be outdated: its registry does not answer";
     assert_eq!(node.status(2).err.as_deref(), Some(warning));
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_share_a_pull_unless_the_pull_is_older_than_they_are() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    let with_login = |slot, login: &str| AssignedTask {
+        registry_auth: Some(SecretText::new(login)),
+        ..running(slot)
+    };
+    let replicas = |last| (1..=last).map(|slot| with_login(slot, "anna"));
+    node.engine.slow("pull nginx", Duration::from_secs(5));
+    node.tell(replicas(5).chain([with_login(11, "ben")]), true);
+    node.pass(1).await;
+    node.tell(replicas(10).chain([with_login(11, "ben")]), true);
+    for slot in 1..=11 {
+        node.reaches(slot, TaskState::Running).await;
+    }
+    let log = node.engine.take_log();
+    let pulls = |login| log.matches(&format!("pull nginx with {login}")).count();
+    assert_eq!((pulls("anna"), pulls("ben")), (2, 1), "{log}");
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_pulls_itself_when_the_pulling_one_is_removed() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    node.engine.slow("pull nginx", Duration::from_secs(5));
+    node.tell([running(1)], true);
+    node.pass(1).await;
+    node.tell([running(1), running(2)], true);
+    node.pass(1).await;
+    let begun = Instant::now();
+    node.tell([running(2)], true);
+    node.reaches(2, TaskState::Running).await;
+    assert_eq!(seconds(begun), 5);
     node.end().await;
 }
 
