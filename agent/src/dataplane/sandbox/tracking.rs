@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 use crate::netlink::engine_resolver::untrack;
 
 /// Pause before the first check of a sandbox, and between the first two checks; it doubles up to
-/// [`LOOK_EVERY`]. The engine needs about as long to write its rules, and an earlier check would
-/// only take CPU from starting containers.
-const LOOK_FIRST: Duration = Duration::from_millis(250);
+/// [`LOOK_EVERY`]. An engine that starts many containers needs about as long to write its rules, and
+/// an earlier check would only take CPU from these containers.
+const LOOK_FIRST: Duration = Duration::from_secs(3);
 /// Longest pause between two checks; a check costs a short-lived process.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
