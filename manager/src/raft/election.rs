@@ -21,6 +21,7 @@ use tonic::{Code, Request};
 use super::log::LogEnd;
 use super::network::{Addressed, VoteMessage};
 use super::peer_contact::PeerContact;
+use super::ticks::TickSwitch;
 use super::types::{LogId, Metrics, Raft, leads_alone};
 
 /// Interval between two checks of a manager without other managers.
@@ -40,7 +41,12 @@ const START_DELAY: Duration = Duration::from_millis(20);
 const START_DELAYS: u64 = 5;
 
 /// Starts an election whenever this manager would win one; runs until dropped.
-pub(super) async fn run((raft, log_end): (Raft, LogEnd), tls: TlsContext, contact: PeerContact) {
+pub(super) async fn run(
+    (raft, log_end): (Raft, LogEnd),
+    ticks: &TickSwitch,
+    tls: TlsContext,
+    contact: PeerContact,
+) {
     let mut pre_vote =
         PreVoteClient { tls, contact: contact.clone(), log_end, clients: BTreeMap::new() };
     let mut leads_since = None;
@@ -53,7 +59,7 @@ pub(super) async fn run((raft, log_end): (Raft, LogEnd), tls: TlsContext, contac
         let metrics = raft.metrics().borrow().clone();
         // Ticks only make heartbeats, and a single manager sends none.
         let is_single = leads_alone(&metrics);
-        raft.runtime_config().tick(!is_single);
+        ticks.set_paused(is_single);
         if metrics.state == ServerState::Leader {
             let since = *leads_since.get_or_insert_with(Instant::now);
             let voters = metrics.membership_config.membership().get_joint_config();

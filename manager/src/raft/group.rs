@@ -23,6 +23,7 @@ use super::peer_contact::PeerContact;
 use super::service::RaftService;
 use super::snapshot::SnapshotFile;
 use super::start_error::StartError;
+use super::ticks::TickSwitch;
 use super::types::{LeaderId, LogId, Member, Metrics, Raft, Transactions, is_running, leads_alone};
 use super::{RaftProposer, config, election, membership};
 use crate::file_lock::FileLock;
@@ -75,6 +76,7 @@ pub enum Leader {
 /// Running Raft instance of this manager.
 pub struct RaftGroup {
     raft: Raft,
+    ticks: TickSwitch,
     own: Member,
     raft_id: u64,
     log_end: LogEnd,
@@ -107,11 +109,12 @@ impl RaftGroup {
         let log = opened.log.with_manager(raft_id);
         let (unwritten, log_end) = (log.unwritten(), log.end());
         let network = PeerNetwork::new(tls.clone(), contact.clone(), unwritten.clone());
-        let raft = Raft::new(raft_id, config::of_openraft(), network, log, opened.machine)
-            .await
-            .map_err(|error| StartError::Raft(Box::new(error)))?;
+        let ticks = TickSwitch::default();
+        let start = Raft::new(raft_id, config::of_openraft(), network, log, opened.machine);
+        let raft = ticks.control(start).await.map_err(|error| StartError::Raft(Box::new(error)))?;
         Ok(Self {
             raft,
+            ticks,
             own: member,
             raft_id,
             log_end,
@@ -387,7 +390,7 @@ impl RaftGroup {
     /// leader, takes snapshots, and ends Raft when the disk fails.
     pub async fn run(&self, cancel: CancellationToken) {
         let log = (self.raft.clone(), self.log_end.clone());
-        let elections = election::run(log, self.tls.clone(), self.contact.clone());
+        let elections = election::run(log, &self.ticks, self.tls.clone(), self.contact.clone());
         let all = async {
             tokio::join!(
                 self.keep_log_short(),

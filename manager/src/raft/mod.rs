@@ -43,6 +43,7 @@ mod stored_changes;
 #[cfg(test)]
 mod stored_objects;
 mod threads;
+mod ticks;
 mod transactions;
 mod types;
 #[cfg(test)]

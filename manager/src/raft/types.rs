@@ -5,6 +5,7 @@ use std::io::Cursor;
 use serde::{Deserialize, Serialize};
 use swarmnet_model::NodeId;
 
+use super::ticks::PausableRuntime;
 pub(super) use super::transactions::{Outcome, Transactions};
 use crate::store::LeaderHint;
 
@@ -16,6 +17,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Member,
         SnapshotData = Cursor<Vec<u8>>,
+        AsyncRuntime = PausableRuntime,
 );
 
 /// Manager in Raft's membership.
