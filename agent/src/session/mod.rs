@@ -280,9 +280,11 @@ impl SessionCalls {
         let mut deadline = CALL_DEADLINE.max(period);
         loop {
             sleep(period).await;
-            source::check(source)?;
             let request = v1::HeartbeatRequest { session_id: self.session_id.clone() };
-            let answer = call("Heartbeat", deadline, client.heartbeat(request)).await?;
+            let answer = tokio::select! {
+                answer = call("Heartbeat", deadline, client.heartbeat(request)) => answer?,
+                moved = source::lost(source) => return Err(moved),
+            };
             period = heartbeat_period(answer.into_inner().period_ms);
             deadline = (period * 2).clamp(HEARTBEAT_DEADLINE, CALL_DEADLINE).max(period);
         }

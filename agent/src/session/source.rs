@@ -3,8 +3,14 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use tokio::time::sleep;
 
 use super::error::SessionError;
+
+/// Time after which the answer to a heartbeat is late.
+const LATE: Duration = Duration::from_millis(200);
 
 /// Returns the local address of the route to a manager (`ADDRESS:PORT`); `None` if unknown.
 pub(super) fn towards(manager: &str) -> Option<IpAddr> {
@@ -18,12 +24,14 @@ pub(super) fn towards(manager: &str) -> Option<IpAddr> {
     source().ok()
 }
 
-/// Checks that the host still has the address.
-///
-/// # Errors
-/// `Moved` if the address is gone.
-pub(super) fn check(source: Option<IpAddr>) -> Result<(), SessionError> {
-    source.filter(|addr| !is_here(*addr)).map_or(Ok(()), |addr| Err(SessionError::Moved { addr }))
+/// Waits beside a heartbeat, and returns `Moved` if the host has lost the address. An answer in time
+/// shows that the address is there, so the kernel is asked only about a late heartbeat.
+pub(super) async fn lost(source: Option<IpAddr>) -> SessionError {
+    sleep(LATE).await;
+    match source.filter(|addr| !is_here(*addr)) {
+        Some(addr) => SessionError::Moved { addr },
+        None => std::future::pending().await,
+    }
 }
 
 fn is_here(addr: IpAddr) -> bool {
@@ -34,12 +42,12 @@ fn is_here(addr: IpAddr) -> bool {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_session_ends_with_its_address() {
+    #[tokio::test(start_paused = true)]
+    async fn a_session_ends_with_its_address() {
         assert_eq!(towards("127.0.0.1:2377"), Some([127, 0, 0, 1].into()));
         assert_eq!(towards("manager:2377"), None);
         assert!(is_here([127, 0, 0, 1].into()));
-        let ended = check(Some([192, 0, 2, 1].into())).unwrap_err();
+        let ended = lost(Some([192, 0, 2, 1].into())).await;
         assert_eq!(ended.to_string(), "this host has lost its address 192.0.2.1");
     }
 }
