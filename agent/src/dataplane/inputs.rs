@@ -204,9 +204,15 @@ impl Inputs {
 
     /// Returns the nodes, services and backends that need a number.
     pub fn wanted(&self) -> NumberedKeys {
-        let mut wanted = NumberedKeys::default();
         let others = self.peers().filter(|peer| peer.node_id != self.node_id);
-        wanted.nodes.extend(others.map(|peer| peer.node_id.clone()));
+        let nodes = others.map(|peer| peer.node_id.clone()).collect();
+        NumberedKeys { nodes, ..self.wanted_without_nodes() }
+    }
+
+    /// Returns the services and backends that need a number, in a time that does not grow with the
+    /// number of nodes.
+    pub fn wanted_without_nodes(&self) -> NumberedKeys {
+        let mut wanted = NumberedKeys::default();
         for service in self.services() {
             let vips = service.vips.iter().map(|vip| vip.network_id.clone());
             wanted.services.extend(vips.map(|net| ServiceKey::Vip(service.id.clone(), net)));

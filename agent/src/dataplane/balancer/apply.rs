@@ -49,14 +49,14 @@ impl ServiceWriter {
         self.slots = None;
     }
 
-    /// Applies an action; services up to index `last` may hold slots.
+    /// Applies an action.
     ///
     /// # Errors
     /// The kernel refused, or the slots do not fit.
-    pub fn apply(&mut self, kernel: &Kernel, action: &Action, last: u32) -> Result<(), ApplyError> {
+    pub fn apply(&mut self, kernel: &Kernel, action: &Action) -> Result<(), ApplyError> {
         match action {
             Action::Backend(edit) => kernel.write::<Backends>(edit),
-            Action::Service(Edit::Set(index, entry)) => self.set(&kernel.maps, *index, entry, last),
+            Action::Service(Edit::Set(index, entry)) => self.set(&kernel.maps, *index, entry),
             Action::Service(Edit::Remove(index)) => self.remove(&kernel.maps, *index),
             Action::AttachSockets => match &self.cgroup {
                 Some(cgroup) => Ok(kernel.plane.attach_cgroup(cgroup)?),
@@ -68,13 +68,7 @@ impl ServiceWriter {
 
     /// Writes new slots into a free range first; then the store of one word switches the service
     /// over.
-    fn set(
-        &mut self,
-        maps: &Maps,
-        index: u32,
-        entry: &ServiceEntry,
-        last: u32,
-    ) -> Result<(), ApplyError> {
+    fn set(&mut self, maps: &Maps, index: u32, entry: &ServiceEntry) -> Result<(), ApplyError> {
         let before = maps.get::<Svc>(&index)?.unwrap_or_default();
         if before.flags & SVC_USED == 0 || (before.vni, before.vip) != (entry.vni, entry.vip) {
             let (vni, vip) = (entry.vni, entry.vip);
@@ -90,7 +84,7 @@ impl ServiceWriter {
         ];
         for (word, ids, store) in tables {
             if self.read(maps, word)? != ids {
-                let range = self.fill(maps, ids, last)?;
+                let range = self.fill(maps, ids)?;
                 store(maps, index, range)?;
                 self.rest(word);
             }
@@ -114,12 +108,12 @@ impl ServiceWriter {
     }
 
     /// Writes the slots into a free range; fewer slots if the space is short.
-    fn fill(&mut self, maps: &Maps, ids: &[u32], last: u32) -> Result<SlotRange, ApplyError> {
+    fn fill(&mut self, maps: &Maps, ids: &[u32]) -> Result<SlotRange, ApplyError> {
         if ids.is_empty() {
             return Ok(SlotRange::default());
         }
         if self.slots.is_none() {
-            self.slots = Some(self.taken(maps, last)?);
+            self.slots = Some(self.taken(maps)?);
         }
         self.end_rest();
         let found = self.slots.as_mut().and_then(|slots| place(slots, ids));
@@ -130,9 +124,9 @@ impl ServiceWriter {
         Ok(SlotRange { base, count, tag: self.tag })
     }
 
-    fn taken(&self, maps: &Maps, last: u32) -> Result<Slots, ApplyError> {
+    fn taken(&self, maps: &Maps) -> Result<Slots, ApplyError> {
         let resting = self.resting.iter().map(|(range, _)| *range);
-        Ok(Slots::with(observe::ranges(maps, last)?.into_iter().chain(resting)))
+        Ok(Slots::with(observe::ranges(maps)?.into_iter().chain(resting)))
     }
 
     /// Frees the ranges whose rest is over: BPF programs no longer read them.
@@ -193,9 +187,9 @@ mod tests {
     fn a_change_never_writes_into_the_range_in_use() {
         let maps = MemoryMaps::new().maps();
         let mut writer = ServiceWriter::new(None);
-        writer.set(&maps, 1, &entry(vec![1, 2, 3]), 1).unwrap();
+        writer.set(&maps, 1, &entry(vec![1, 2, 3])).unwrap();
         let before = SlotRange::unpack(maps.get::<Svc>(&1).unwrap().unwrap().sel);
-        writer.set(&maps, 1, &entry(vec![1, 3]), 1).unwrap();
+        writer.set(&maps, 1, &entry(vec![1, 3])).unwrap();
         let after = SlotRange::unpack(maps.get::<Svc>(&1).unwrap().unwrap().sel);
         assert_ne!(before.base, after.base);
         assert_eq!(maps.slots(before.base, 3).unwrap(), [1, 2, 3], "the old range rests");
@@ -207,9 +201,9 @@ mod tests {
         let memory = MemoryMaps::new();
         let maps = memory.maps();
         let mut writer = ServiceWriter::new(None);
-        writer.set(&maps, 1, &entry(vec![1, 2, 3]), 1).unwrap();
+        writer.set(&maps, 1, &entry(vec![1, 2, 3])).unwrap();
         let writes = memory.writes();
-        writer.set(&maps, 1, &entry(vec![1, 2, 3]), 1).unwrap();
+        writer.set(&maps, 1, &entry(vec![1, 2, 3])).unwrap();
         assert_eq!(memory.writes(), writes);
     }
 
@@ -218,10 +212,10 @@ mod tests {
         let maps = MemoryMaps::new().maps();
         let mut writer = ServiceWriter::new(None);
         for index in 1..=3 {
-            writer.set(&maps, index, &entry(vec![index; 3]), 3).unwrap();
+            writer.set(&maps, index, &entry(vec![index; 3])).unwrap();
         }
         writer.read_again();
-        writer.set(&maps, 4, &entry(vec![4; 3]), 4).unwrap();
+        writer.set(&maps, 4, &entry(vec![4; 3])).unwrap();
         let found = observe::services(&maps, 4).unwrap();
         (1..=4).for_each(|index| assert_eq!(found[&index], entry(vec![index; 3])));
     }
@@ -230,10 +224,10 @@ mod tests {
     fn a_removed_service_leaves_no_trace() {
         let maps = MemoryMaps::new().maps();
         let mut writer = ServiceWriter::new(None);
-        writer.set(&maps, 1, &entry(vec![1]), 1).unwrap();
+        writer.set(&maps, 1, &entry(vec![1])).unwrap();
         writer.remove(&maps, 1).unwrap();
         assert!(observe::services(&maps, 1).unwrap().is_empty());
-        assert!(observe::ranges(&maps, 1).unwrap().is_empty());
+        assert!(observe::ranges(&maps).unwrap().is_empty());
     }
 
     /// Twenty services of 400 replicas: their tables alone would be larger than the map.
@@ -246,10 +240,10 @@ mod tests {
             ..ServiceEntry::default()
         };
         for index in 1..=20 {
-            writer.set(&maps, index, &wanted(index), 20).unwrap();
+            writer.set(&maps, index, &wanted(index)).unwrap();
         }
         for index in 21..=1_020 {
-            writer.set(&maps, index, &entry(vec![index]), 1_020).unwrap();
+            writer.set(&maps, index, &entry(vec![index])).unwrap();
         }
         let found = observe::services(&maps, 1_020).unwrap();
         assert_eq!(found.len(), 1_020);

@@ -9,19 +9,21 @@ use swarmnet_ebpf::program::SOCKET_PROGRAM;
 use super::slots::Range;
 use super::{ServiceEntry, State};
 use crate::dataplane::kernel::Kernel;
+use crate::dataplane::numbers::Numbers;
 use crate::dataplane::read_extent::ReadExtent;
 
 /// Returns the services and backends in the maps, limited to the keys of `extent`; services are
-/// read up to index `last`.
+/// read up to the highest index in `numbers`.
 ///
 /// # Errors
 /// A map could not be read.
-pub fn observe(kernel: &Kernel, last: u32, extent: &ReadExtent) -> Result<State, MapError> {
+pub fn observe(kernel: &Kernel, numbers: &Numbers, extent: &ReadExtent) -> Result<State, MapError> {
     let maps = &kernel.maps;
     let sockets = kernel.attached.contains(&(SOCKET_PROGRAM.to_owned(), 0));
     let keys = match extent {
         ReadExtent::Everything => {
-            let (services, backends) = (services(maps, last)?, maps.entries::<Backends>()?);
+            let services = services(maps, numbers.highest_service())?;
+            let backends = maps.entries::<Backends>()?;
             return Ok(State { services, backends, sockets });
         }
         ReadExtent::Keys(keys) => keys,
@@ -63,13 +65,13 @@ fn service(maps: &Maps, index: u32) -> Result<Option<ServiceEntry>, MapError> {
     }))
 }
 
-/// Returns the slot ranges that services up to index `last` use.
+/// Returns the slot ranges that services use.
 ///
 /// # Errors
 /// A map could not be read.
-pub fn ranges(maps: &Maps, last: u32) -> Result<Vec<Range>, MapError> {
+pub fn ranges(maps: &Maps) -> Result<Vec<Range>, MapError> {
     let mut found = Vec::new();
-    for index in 0..=last {
+    for index in 0..maps.capacity::<Svc>() {
         let service = maps.get::<Svc>(&index)?.unwrap_or_default();
         let words = [service.sel, service.mg, service.mgl].map(SlotRange::unpack);
         found.extend(words.iter().map(|range| (range.base, u32::from(range.count))));

@@ -67,12 +67,11 @@ impl Action {
         writer: &mut ServiceWriter,
         placeholders: &mut Placeholders,
         journal: &JournalFile,
-        last_service: u32,
     ) -> Result<(), ApplyError> {
         match self {
             Self::Sandbox(action) => sandbox::apply::apply(kernel, action).await,
             Self::Overlay(action) => overlay::apply::apply(kernel, action).await,
-            Self::Balancer(action) => writer.apply(kernel, action, last_service),
+            Self::Balancer(action) => writer.apply(kernel, action),
             Self::Ingress(action) => {
                 ingress::apply::apply(kernel, placeholders, journal, action).await
             }
@@ -170,7 +169,7 @@ impl Plans {
         } else {
             overlay::observe::addresses(kernel, &extent)?
         };
-        let balancer = balancer::observe::observe(kernel, numbers.highest_service(), &extent)?;
+        let balancer = balancer::observe::observe(kernel, numbers, &extent)?;
         let contested = match extent {
             ReadExtent::Everything => overlay::desired::is_contested(inputs),
             // A service or task outside the part has claimed the address.
@@ -276,12 +275,9 @@ impl ApplyStep<'_> {
         writer: &mut ServiceWriter,
         placeholders: &mut Placeholders,
         journal: &JournalFile,
-        last_service: u32,
     ) -> Result<(), ApplyError> {
         match self {
-            Self::One(action) => {
-                action.apply(kernel, writer, placeholders, journal, last_service).await
-            }
+            Self::One(action) => action.apply(kernel, writer, placeholders, journal).await,
             Self::Endpoints(many) => Ok(kernel.maps.set_many::<Eps>(many.iter().copied())?),
             Self::Backends(many) => Ok(kernel.maps.set_many::<Backends>(many.iter().copied())?),
         }

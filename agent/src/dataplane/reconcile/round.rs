@@ -34,7 +34,9 @@ struct RoundScope {
 
 impl RoundScope {
     fn wanted(&self) -> NumberedKeys {
-        self.part.as_ref().map_or_else(|| self.inputs.wanted(), |(part, _)| part.new.wanted())
+        let inputs = self.part.as_ref().map_or(&self.inputs, |(part, _)| &part.new);
+        // A change of the nodes always makes a round read the host.
+        if self.host { inputs.wanted() } else { inputs.wanted_without_nodes() }
     }
 }
 
@@ -237,9 +239,8 @@ impl Reconciler {
             self.memory.settled = (!plans.contested).then(|| SettledView::new(inputs));
             return Ok(());
         };
-        let mut gone = part.old.wanted().without(wanted);
         // The map of nodes is compared only as a whole.
-        gone.nodes.clear();
+        let gone = part.old.wanted_without_nodes().without(wanted);
         drop(part);
         if let Some(settled) = &mut self.memory.settled {
             settled.advance(inputs, &change);
@@ -250,16 +251,14 @@ impl Reconciler {
     /// Applies the plan; returns the number of changes that full tables have refused. A failed
     /// change does not stop the others: a broken item must not hold up the node.
     async fn apply(&mut self, kernel: &Kernel, plans: &Plans, all: bool) -> Result<usize, String> {
-        let last = self.numbers.read().highest_service();
         if all {
             self.writer.read_again();
         }
         let (mut failures, mut refused) = (Vec::new(), 0);
         let long = plans.len() > LOGGED_MAX;
         for step in plans.steps() {
-            let done = step
-                .apply(kernel, &mut self.writer, &mut self.placeholders, &self.journal, last)
-                .await;
+            let done =
+                step.apply(kernel, &mut self.writer, &mut self.placeholders, &self.journal).await;
             match done {
                 Ok(()) if long => tracing::debug!(%step, "applied"),
                 Ok(()) => tracing::info!(%step, "applied"),
