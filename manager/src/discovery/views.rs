@@ -18,6 +18,8 @@ use super::plan;
 
 /// Networks of a node.
 type NetworkSet = BTreeSet<NetworkId>;
+/// Node and service of an assigned task.
+type Place<'a> = (&'a NodeId, &'a ServiceId);
 
 /// Views of all nodes.
 #[derive(Clone, Debug)]
@@ -63,6 +65,8 @@ struct ChangedItems {
     peers: bool,
     /// Nodes with changed tasks, and these tasks.
     nodes: BTreeMap<NodeId, BTreeSet<TaskId>>,
+    /// Nodes whose set of networks may differ. Most changes of a task are reports of its state.
+    networks_of: BTreeSet<NodeId>,
 }
 
 impl Default for NodeViews {
@@ -99,7 +103,12 @@ impl NodeViews {
         for (node, tasks) in &changed.nodes {
             self.refresh_own(node, tasks);
         }
-        self.share();
+        for node in &changed.networks_of {
+            self.refresh_networks(node);
+        }
+        if !changed.networks_of.is_empty() {
+            self.share();
+        }
     }
 
     /// Marks the tasks whose stop signal may be sent.
@@ -144,17 +153,18 @@ impl NodeViews {
         for MapDifference { old, new, .. } in differences(&old.tasks, &tables.tasks) {
             let id = old.or(new).map(|task| task.id.clone());
             let id = id.expect("a difference has at least one side");
-            for task in old.into_iter().filter(|task| is_assigned(task)) {
-                let Some(node) = &task.node_id else { continue };
-                remove(&mut self.by_node, node, &id);
-                remove(&mut self.by_service, &task.service_id, &id);
-                changed.nodes.entry(node.clone()).or_default().insert(id.clone());
+            let [before, after] = [old, new].map(|task| task.and_then(|task| place_of(task)));
+            if before != after {
+                self.move_task(&id, before, after);
             }
-            for task in new.into_iter().filter(|task| is_assigned(task)) {
-                let Some(node) = &task.node_id else { continue };
-                self.by_node.entry(node.clone()).or_default().insert(id.clone());
-                self.by_service.entry(task.service_id.clone()).or_default().insert(id.clone());
+            let networks = |task: Option<&Arc<Task>>| {
+                let task = task.filter(|task| place_of(task).is_some());
+                plan::networks_of(task.into_iter(), std::iter::empty())
+            };
+            let networks_differ = before != after || networks(old) != networks(new);
+            for (node, _) in [before, after].into_iter().flatten() {
                 changed.nodes.entry(node.clone()).or_default().insert(id.clone());
+                changed.networks_of.extend(networks_differ.then(|| node.clone()));
             }
             if new.is_some_and(|task| is_stopping(task)) {
                 self.stopping.insert(id.clone());
@@ -162,6 +172,17 @@ impl NodeViews {
                 self.stopping.remove(&id);
             }
             changed.items.insert(ItemKey::Backend(id));
+        }
+    }
+
+    fn move_task(&mut self, id: &TaskId, from: Option<Place<'_>>, to: Option<Place<'_>>) {
+        if let Some((node, service)) = from {
+            remove(&mut self.by_node, node, id);
+            remove(&mut self.by_service, service, id);
+        }
+        if let Some((node, service)) = to {
+            self.by_node.entry(node.clone()).or_default().insert(id.clone());
+            self.by_service.entry(service.clone()).or_default().insert(id.clone());
         }
     }
 
@@ -176,7 +197,7 @@ impl NodeViews {
                 on_node.insert(container.id.clone());
             }
             for container in [old, new].into_iter().flatten() {
-                changed.nodes.entry(container.node_id.clone()).or_default();
+                changed.networks_of.insert(container.node_id.clone());
                 changed.items.insert(ItemKey::Backend(container.id.clone()));
             }
         }
@@ -251,7 +272,13 @@ impl NodeViews {
                 task.map(|task| plan::assigned(&self.tables, task, self.withdrawn.contains(id)));
             put(&mut own.tasks, key, item);
         }
-        let all = all.into_iter().flatten().filter_map(|id| self.tables.tasks.get(id));
+    }
+
+    /// Finds the networks of a node, from all its tasks and plain containers.
+    fn refresh_networks(&mut self, node: &NodeId) {
+        let own = self.own.entry(node.clone()).or_default();
+        let all = self.by_node.get(node).into_iter().flatten();
+        let all = all.filter_map(|id| self.tables.tasks.get(id));
         let attached = self.attached.get(node).into_iter().flatten();
         let attached = attached.filter_map(|id| self.tables.attached.get(id));
         own.networks = plan::networks_of(all, attached);
@@ -325,10 +352,11 @@ fn remove<K: Ord>(sets: &mut BTreeMap<K, BTreeSet<TaskId>>, key: &K, task: &Task
     }
 }
 
-/// True from `Assigned` on. A global task names a node before the task has addresses, and the node
-/// must not start the task yet.
-fn is_assigned(task: &Task) -> bool {
-    task.status.state >= TaskState::Assigned
+/// Returns node and service from `Assigned` on. A global task names a node before the task has
+/// addresses, and the node must not start the task yet.
+fn place_of(task: &Task) -> Option<Place<'_>> {
+    let node = task.node_id.as_ref().filter(|_| task.status.state >= TaskState::Assigned)?;
+    Some((node, &task.service_id))
 }
 
 fn is_stopping(task: &Task) -> bool {
