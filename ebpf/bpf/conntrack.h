@@ -14,6 +14,7 @@
 #define SWN_CONNTRACK_H
 
 #include "guard.h"
+#include "silence.h"
 
 #define EEXIST 17
 #define CT_ENDS (CT_FIN_A | CT_FIN_B | CT_RST)
@@ -302,6 +303,8 @@ CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const
 		return RESELECT;
 	if (!b)
 		return stream ? RESET : RESELECT;
+	if (is_syn(p) && is_silent(b->node))
+		return RESELECT;
 	if (b->state == BE_DRAINING)
 		return is_syn(p) ? RESELECT : USE;
 	if (b->state == BE_DOWN)

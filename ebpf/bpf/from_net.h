@@ -112,6 +112,7 @@ static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from)
 	struct pkt p = {};
 	int rc = parse(skb, &p);
 
+	end_silence(from);
 	if (rc)
 		DROP(rc);
 	if (vni == VNI_MESH_FWD)

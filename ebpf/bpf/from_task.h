@@ -35,6 +35,7 @@ static __noinline int route_task(struct __sk_buff *skb, const struct iface *ifc,
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
 		return refuse_too_big(skb, p, limit);
+	expect_answer(p, h.node);
 	return to_overlay(skb, p, &h);
 }
 

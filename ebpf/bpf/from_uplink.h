@@ -42,6 +42,32 @@ static __noinline int poses_as_node(struct __sk_buff *skb, const struct pkt *p)
 	       (is_for_host(skb, p) || bpf_map_lookup_elem(&peers, &src));
 }
 
+/* Headers of a TCP or UDP packet without IP options, up to the ports. */
+struct plain_head {
+	struct iphdr ip;
+	__be16 sport, dport;
+};
+
+/*
+ * True for the host's own traffic, as far as a glance at the headers tells: a whole TCP or UDP packet
+ * to a port that is neither published nor the tunnel's. Backups and NFS pay for every instruction
+ * here, so the headers are read in place, without a helper. All other frames take the long way.
+ */
+static __noinline int is_plainly_of_host(struct __sk_buff *skb)
+{
+	const struct ether *eth = (void *)(long)skb->data;
+	const struct plain_head *h = (void *)(eth + 1);
+	struct conf *c = the_conf();
+
+	if (!c || (void *)(h + 1) > (void *)(long)skb->data_end || eth->proto != bpf_htons(ETH_P_IP))
+		return 0;
+	if (h->ip.ihl != 5 || h->ip.frag_off & bpf_htons(0x3fff))
+		return 0;
+	if (h->ip.protocol != IPPROTO_TCP && (h->ip.protocol != IPPROTO_UDP || h->dport == c->vxlan_port))
+		return 0;
+	return !published_port(h->ip.daddr, h->dport, h->ip.protocol);
+}
+
 static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 {
 	struct entry e = { .ifindex = in_dev(skb) };
@@ -79,9 +105,10 @@ int sn_from_uplink(struct __sk_buff *skb)
 	__u32 vni = 0, from = 0;
 	struct ether eth;
 
+	if (skb->pkt_type != PKT_HOST || is_plainly_of_host(skb))
+		return PASS_ON;
 	start(skb);
-	if (skb->pkt_type != PKT_HOST || load_ether(skb, &eth) || is_vlan(skb, &eth) ||
-	    eth.proto != bpf_htons(ETH_P_IP))
+	if (load_ether(skb, &eth) || is_vlan(skb, &eth) || eth.proto != bpf_htons(ETH_P_IP))
 		return PASS_ON;
 	if (decap(skb, &vni, &from)) {
 		remove_priority(skb);

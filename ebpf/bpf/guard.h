@@ -96,6 +96,19 @@ static __noinline int flood_allowed(__u32 lidx)
 	return a && ++a->floods <= MAX_FLOODS;
 }
 
+/* Returns a published port, or null. An entry for one address goes before the entry for all addresses. */
+static __always_inline struct port *published_port(__be32 addr, __be16 number, __u8 proto)
+{
+	struct port_key k = { .addr = addr, .port = number, .proto = proto, .pad = 0 };
+	struct port *port = bpf_map_lookup_elem(&ports, &k);
+
+	if (!port) {
+		k.addr = 0;
+		port = bpf_map_lookup_elem(&ports, &k);
+	}
+	return port && !(port->flags & PORT_OF_HOST) ? port : 0;
+}
+
 static __always_inline int in_net(__be32 addr, __be32 net, __be32 mask)
 {
 	return (addr & mask) == net;

@@ -59,15 +59,4 @@ static __always_inline __u32 mesh_hash(const struct ct_key *k)
 	return mix(mix(h, (__u32)k->sport << 16 | k->dport), k->proto);
 }
 
-/*
- * Returns the backend for a published port: a task of this node if the service prefers local tasks
- * and has one here.
- */
-static __always_inline __u32 mesh_pick(const struct svc *s, __u32 port_flags, __u32 hash)
-{
-	__u32 local = port_flags & PORT_LOCAL_PREF ? pick(read_range(&s->mgl), hash) : 0;
-
-	return local ? local : pick(read_range(&s->mg), hash);
-}
-
 #endif /* SWN_HASH_H */

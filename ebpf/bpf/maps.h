@@ -65,6 +65,7 @@ PINNED_MAP(drops, PERCPU, SWN_MAX_DROPS, 0, __u32, struct counter);
 PINNED_MAP(svc_stats, PERCPU, 16384, 0, __u32, struct svc_stat);
 PINNED_MAP(traffic, LRU, 16384, 0, struct traffic_key, struct traffic);
 PINNED_MAP(heard, ARRAY, 4096, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */
+PINNED_MAP(unanswered, ARRAY, 4096, 0, __u32, __u64); /* node -> time of a SYN without answer; 0: none */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct asked);
 

@@ -22,20 +22,12 @@ struct entry {
 	__u8 mac[6];        /* next hop towards the client */
 };
 
-/*
- * Finds the published port of a packet; returns 0 if the port is not published. An entry for one
- * address goes before the entry for all addresses.
- */
+/* Finds the published port of a packet; returns 0 if the port is not published. */
 static __noinline int find_port(const struct pkt *p, struct entry *e)
 {
-	struct port_key k = { .addr = p->dst, .port = p->dport, .proto = p->proto, .pad = 0 };
-	struct port *port = bpf_map_lookup_elem(&ports, &k);
+	struct port *port = published_port(p->dst, p->dport, p->proto);
 
-	if (!port) {
-		k.addr = 0;
-		port = bpf_map_lookup_elem(&ports, &k);
-	}
-	if (!port || port->flags & PORT_OF_HOST)
+	if (!port)
 		return 0;
 	e->svc = port->svc;
 	e->target_port = port->target_port;
@@ -137,17 +129,15 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 {
 	struct ct_val v = {};
 	struct ct_key key;
-	__u32 hash;
 	struct svc *s;
 	struct be *b;
 	int rc;
 
 	v.svc = e->svc;
-	hash = mesh_hash(k);
 	s = bpf_map_lookup_elem(&svc, &v.svc);
 	if (!s)
 		return DROP_PORT_NO_BACKEND;
-	v.be = mesh_pick(s, e->port_flags, hash);
+	v.be = mesh_pick(s, e->port_flags, k);
 	b = bpf_map_lookup_elem(&backends, &v.be);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
@@ -261,6 +251,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc)
 		DROP(rc);
 	count_svc(skb, e->svc);
+	expect_answer(p, h.node);
 	if (h.node) /* clients outside get no ICMP error: their packet is delivered whole */
 		tunnel_limit(skb, p, h.node, 0);
 	rc = dec_ttl(skb, p);

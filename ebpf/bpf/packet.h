@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * packet.h: parses frames. All packet access goes through helpers with offsets, never through
+ * packet.h: parses frames. All access here goes through helpers with offsets, never through
  * packet pointers. So IP options, non-linear frames and rewrites need no special code.
  */
 #ifndef SWN_PACKET_H
@@ -117,7 +117,7 @@ static __always_inline __u32 in_dev(struct __sk_buff *skb)
 	return skb->ifindex;
 }
 
-/* Clears the metadata that programs of other tools have left; every tc program calls this first. */
+/* Clears the metadata that programs of other tools have left; every tc program calls this before it changes a frame. */
 static __always_inline void start(struct __sk_buff *skb)
 {
 	skb->cb[0] = 0;

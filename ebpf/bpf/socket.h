@@ -98,7 +98,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct netns *ns
 	s = bpf_map_lookup_elem(&svc, &d->svc);
 	if (!s)
 		return 0;
-	id = pick(read_range(&s->sel), sock_hash(ctx, d->proto));
+	id = pick_answering(read_range(&s->sel), sock_hash(ctx, d->proto), d->proto);
 	b = bpf_map_lookup_elem(&backends, &id);
 	if (!b)
 		return 0;
@@ -118,18 +118,6 @@ static __always_inline int sock_resolver(struct sock_dst *d)
 		return 0;
 	d->addr = bpf_htonl(SWN_RESOLVER);
 	return 1;
-}
-
-static __always_inline struct port *sock_port(const struct sock_dst *d)
-{
-	struct port_key k = { .addr = d->addr, .port = d->port, .proto = d->proto, .pad = 0 };
-	struct port *port = bpf_map_lookup_elem(&ports, &k);
-
-	if (!port) {
-		k.addr = 0;
-		port = bpf_map_lookup_elem(&ports, &k);
-	}
-	return port && !(port->flags & PORT_OF_HOST) ? port : 0;
 }
 
 /*
@@ -155,7 +143,7 @@ static __noinline int sock_host(struct sock_dst *d)
 
 	if (!is_localhost(addr) && !bpf_map_lookup_elem(&local_addrs, &addr))
 		return 0;
-	port = sock_port(d);
+	port = published_port(addr, d->port, d->proto);
 	if (!port)
 		return 0;
 	d->svc = port->svc;

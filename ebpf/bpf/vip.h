@@ -49,7 +49,7 @@ CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pk
 
 	if (!s || !k || !p)
 		return DROP_VIP_NO_BACKEND;
-	v.be = pick(read_range(&s->sel), flow_hash(k));
+	v.be = pick_answering(read_range(&s->sel), flow_hash(k), k->proto);
 	b = bpf_map_lookup_elem(&backends, &v.be);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
@@ -138,6 +138,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 		return refuse_too_big(skb, p, limit);
 	mark_vip_flows(ifc->lidx);
 	count_svc(skb, index);
+	expect_answer(p, h.node);
 	x.saddr = k.src;
 	x.daddr = k.dst;
 	x.sport = p->sport;

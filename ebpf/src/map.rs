@@ -375,6 +375,8 @@ maps! {
     Probes = "probes" Hash (NO_PREALLOC) 4_096, u64 => Probe;
     /// By node: number of the connectivity test that its last frame belonged to.
     Heard = "heard" Array (0) 4_096, u32 => u64;
+    /// By node: time of the first SYN since the node's last packet, in ns of the monotonic clock; 0: none.
+    Unanswered = "unanswered" Array (0) 4_096, u32 => u64;
     /// Established flows.
     Ct = "ct" LruHash (0) 131_072, CtKey => CtValue;
     /// Flows that are not established yet, or have ended.

@@ -2,12 +2,14 @@
 
 use std::fmt;
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Serialize;
 use swarmnet_ebpf::abi::{
     EP_GATEWAY, EP_GONE, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_INTERNAL,
 };
-use swarmnet_ebpf::map::{Eps, Nodes, Peers, Vnis};
+use swarmnet_ebpf::conntrack::now_s;
+use swarmnet_ebpf::map::{Eps, Nodes, Peers, Unanswered, Vnis};
 use swarmnet_model::view::backends;
 
 use super::evidence::Evidence;
@@ -46,6 +48,9 @@ pub struct OverlayEndpoint {
 pub struct OverlayPeer {
     pub node: String,
     pub address: String,
+    /// True if no packet has come from the node since a connection to the node began, a second ago
+    /// or earlier.
+    pub silent: bool,
 }
 
 /// Reads maps and files, and makes the view.
@@ -79,7 +84,10 @@ pub fn of(evidence: &Evidence) -> Result<OverlayView, DebugError> {
         } else {
             format!("{addr} (sends to {sends_to})")
         };
-        peers.push(OverlayPeer { node: evidence.node_name(peer.node), address });
+        let asked_ns = evidence.maps.get::<Unanswered>(&peer.node)?.unwrap_or_default();
+        let asked_s = Duration::from_nanos(asked_ns).as_secs();
+        let silent = asked_ns != 0 && asked_s + 1 < u64::from(now_s());
+        peers.push(OverlayPeer { node: evidence.node_name(peer.node), address, silent });
     }
     Ok(OverlayView {
         networks: networks.collect(),
@@ -148,7 +156,10 @@ impl fmt::Display for OverlayView {
         let rows: Vec<_> = self.endpoints.iter().map(row).collect();
         table::write(f, &["NETWORK", "ADDRESS", "KIND", "NAME", "PLACE"], &rows)?;
         writeln!(f)?;
-        let row = |p: &OverlayPeer| vec![p.node.clone(), p.address.clone()];
+        let row = |p: &OverlayPeer| {
+            let note = if p.silent { " (has not answered a connection)" } else { "" };
+            vec![p.node.clone(), format!("{}{note}", p.address)]
+        };
         let rows: Vec<_> = self.peers.iter().map(row).collect();
         table::write(f, &["PEER", "ADDRESS"], &rows)
     }

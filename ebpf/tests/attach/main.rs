@@ -11,6 +11,7 @@ mod lab;
 mod offload;
 mod pitfalls;
 mod resolver;
+mod silence;
 mod takeover;
 mod traffic;
 mod udp_sockets;

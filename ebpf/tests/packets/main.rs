@@ -20,6 +20,7 @@ mod overlay;
 mod probe;
 mod resolver;
 mod reuse;
+mod silence;
 mod step;
 mod vip;
 mod world;
