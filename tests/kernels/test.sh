@@ -17,11 +17,12 @@ if [ "${ARCH:-}" = arm64 ]; then
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
 fi
 runner=CARGO_TARGET_$(tr 'a-z-' 'A-Z_' <<<"$triple")_RUNNER
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
+logs=$(mktemp -d)
+# Background jobs ignore Ctrl-C.
+trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$logs"' EXIT
 
 run() { # suite program test…
-    local suite=$1 program=$2
+    local suite=$1 program=$2 log=$logs/$1.last
     shift 2
     # Cargo gives each test program to this command instead of starting it.
     env "$runner=$PWD/tests/kernels/run-on.sh $suite" \
@@ -45,10 +46,11 @@ in_shell() { # suite script
     WITH=$built/swarmnet tests/kernels/run-on.sh "$1" /usr/bin/sh -c "$2" "$PWD/$built/swarmnet"
 }
 
-for suite in "$@"; do
+on_kernel() { # suite
+    local suite=$1
     in_shell "$suite" "$serve"
     # What BTF decides is whether the programs load.
-    [ "$suite" != no-btf ] || continue
+    [ "$suite" != no-btf ] || return 0
     # The tables about what the kernel's helpers do with a packet: sums, room, length.
     run "$suite" packets checksums:: decap:: mtu:: mesh::an_
     run "$suite" ipsec answers_
@@ -58,4 +60,22 @@ for suite in "$@"; do
     else
         run "$suite" attach all_walks_work_on_tcx what_is_detached encap::the_kernel
     fi
+}
+
+# An emulated machine has one processor, so all kernels run at once. Their outputs follow each other.
+declare -A pids
+for suite in "$@"; do
+    touch "$logs/$suite"
+    on_kernel "$suite" >"$logs/$suite" 2>&1 &
+    pids[$suite]=$!
 done
+failed=()
+for suite in "$@"; do
+    tail --lines=+1 --follow --pid="${pids[$suite]}" --sleep-interval=0.5 "$logs/$suite"
+    wait "${pids[$suite]}" || failed+=("$suite")
+done
+for suite in "${failed[@]}"; do
+    echo "== failed on $suite, after:"
+    tail -n 10 "$logs/$suite"
+done
+[ ${#failed[@]} = 0 ]
