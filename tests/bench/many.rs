@@ -19,8 +19,10 @@ use crate::report::{Row, Unit};
 const ROUNDS: usize = 4;
 const MANY: usize = 30;
 const PUBLISHED: &str = "--publish 8082:80 ";
+const ON_OVERLAY: &str = "--network bench-overlay ";
 /// How many tasks, and with which options.
-const SERVICES: [(usize, &str); 4] = [(3, ""), (3, PUBLISHED), (MANY, ""), (MANY, PUBLISHED)];
+const SERVICES: [(usize, &str); 5] =
+    [(3, ""), (3, PUBLISHED), (MANY, ""), (MANY, PUBLISHED), (MANY, ON_OVERLAY)];
 /// Networks of `docker run`, by their options.
 const RUNS: [&str; 2] = ["", "--network bench-own "];
 const SERVICE: &str = "bench-many";
@@ -31,6 +33,9 @@ const ENGINE_SOCKET: &str = "/run/docker.sock";
 /// Measures on a lab whose engines have a network `bench-own`.
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let docker = DockerSwarm::form(&HOSTS);
+    let overlay = "network create --driver overlay bench-overlay";
+    lab.docker(overlay);
+    docker.engine(HOSTS[0], overlay);
     let [mut ours, mut swarm] = [const { [const { Samples::new() }; SERVICES.len()] }; 2];
     let mut runs = RUNS.map(|_| Samples::new());
     for round in 0..ROUNDS {
