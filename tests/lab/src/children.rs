@@ -172,7 +172,11 @@ impl Children {
             _ => vec![],
         };
         for pid in std::iter::once(pid.as_raw()).chain(helpers) {
-            kill(Pid::from_raw(pid), signal).with_context(|| format!("{signal} to {pid}"))?;
+            match kill(Pid::from_raw(pid), signal) {
+                // An engine that is stopping ends its containerd at any moment.
+                Ok(()) | Err(Errno::ESRCH) => {}
+                Err(error) => return Err(error).with_context(|| format!("{signal} to {pid}")),
+            }
         }
         Ok(())
     }
