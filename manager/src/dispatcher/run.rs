@@ -165,7 +165,9 @@ impl Dispatcher {
                 return true;
             }
             LoopRequest::Heartbeat { node_id, session_id, reply } => {
-                let interval = self.interval();
+                // The leader's own host cannot vanish while the leader runs.
+                let shortest = if node_id == self.own { HEARTBEAT_PERIOD } else { Duration::ZERO };
+                let interval = self.interval().max(shortest);
                 let session = self.session(&node_id, &session_id);
                 let answer = session.map(|session| {
                     session.heartbeat(now, interval);

@@ -245,6 +245,19 @@ async fn a_node_without_heartbeats_is_down_and_with_a_session_ready_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_node_of_the_leader_sends_fewer_heartbeats_and_stays_ready() {
+    let world = World::start();
+    world.propose(vec![Change::CreateNode(Box::new(node("m1")))]).await;
+    let own = world.open("m1").await;
+    let began = Instant::now();
+    world.lives("m1", &own, Duration::from_millis(1)).await;
+    assert_eq!(began.elapsed(), HEARTBEAT_PERIOD, "the pause after one heartbeat");
+    world.lives("m1", &own, HEARTBEAT_PERIOD * 10).await;
+    assert_eq!(world.store.snapshot().nodes[&node_id("m1")].status.state, NodeState::Ready);
+    world.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_node_of_a_lost_leader_is_down_as_soon_as_any_other() {
     let world = World::start_without(Some("m2"));
     for (id, seconds) in [("m2", 2..4), ("m3", 15..17)] {
