@@ -9,6 +9,7 @@ use swarmnet_model::view::assigned;
 use crate::dataplane::ingress::claim::claim;
 use crate::dataplane::kernel::ApplyError;
 use crate::dataplane::reconcile::pass::Reconciler;
+use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::teardown;
 use crate::dataplane::{overlay, sandbox};
 use crate::endpoint_journal::{Endpoint, device_names};
@@ -87,7 +88,12 @@ impl Reconciler {
         self.beside(received, pair).await.map_err(|error| wiring(chain(&error)))?;
         let last = self.pass(received).await.last;
         let (host, _) = device_names(id, endpoint);
-        let kernel = self.read_host(received).await.map_err(wiring)?;
+        // The last round of a settled pass has read the host and changed nothing.
+        let seen = self.memory.seen.as_ref().filter(|_| last == RoundResult::Settled);
+        let kernel = match seen {
+            Some((kernel, _)) => Arc::clone(kernel),
+            None => Arc::new(self.read_host(received).await.map_err(wiring)?),
+        };
         let inputs = self.inputs(received, &kernel);
         let wanted = sandbox::desired::desired(&inputs);
         let there = sandbox::observe::observe(&kernel);
