@@ -5,12 +5,13 @@ DEADLINE=900
 case $(dpkg --print-architecture) in
     arm64)
         TOOLS=(qemu-system-aarch64:qemu-system-arm)
-        QEMU=(qemu-system-aarch64 -machine virt -cpu cortex-a72)
+        QEMU=(qemu-system-aarch64 -machine virt -cpu cortex-a72 -accel tcg,thread=multi -smp 2)
         CONSOLE=ttyAMA0
         ;;
     *)
         TOOLS=(qemu-system-x86_64:qemu-system-x86)
-        QEMU=(qemu-system-x86_64 -cpu max)
+        # One processor, for the reason in tests/kernels/run-on.sh.
+        QEMU=(qemu-system-x86_64 -cpu max -accel tcg -smp 1)
         CONSOLE=ttyS0
         ;;
 esac
@@ -68,7 +69,7 @@ boot() { # host
     mkdir -p "$CGROUP/$1"
     (
         echo $BASHPID >"$CGROUP/$1/cgroup.procs"
-        exec ip netns exec $LAN "${QEMU[@]}" -accel tcg,thread=multi -smp 2 -m 2048 \
+        exec ip netns exec $LAN "${QEMU[@]}" -m 2048 \
             -kernel $MACHINE/vmlinuz -initrd $MACHINE/initrd.img \
             -append "root=/dev/vda rw net.ifnames=0 console=$CONSOLE mitigations=off panic=-1" \
             -drive "file=$DISKS/$1.disk,if=virtio,format=raw,cache=unsafe" \
