@@ -11,6 +11,7 @@
 
 mod commits;
 mod dns;
+mod engines;
 mod etcd;
 mod etcd_tls;
 mod failover;
@@ -69,6 +70,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("vip", Measure::Lab(vip::measure)),
     ("program", Measure::Alone(program::measure)),
     ("dns", Measure::Lab(dns::measure)),
+    ("engines", Measure::Alone(engines::measure)),
     ("scale", Measure::Alone(scale::measure)),
     ("fanout", Measure::Alone(fanout::measure)),
     ("commits", Measure::Alone(commits::measure)),

@@ -17,7 +17,7 @@ use crate::report::{Row, Unit};
 
 /// The first round warms up and is not counted.
 const ROUNDS: usize = 4;
-const MANY: usize = 30;
+pub(crate) const MANY: usize = 30;
 const PUBLISHED: &str = "--publish 8082:80 ";
 const ON_OVERLAY: &str = "--network bench-overlay ";
 /// How many tasks, and with which options.
@@ -27,7 +27,7 @@ const SERVICES: [(usize, &str); 5] =
 const RUNS: [&str; 2] = ["", "--network bench-own "];
 const SERVICE: &str = "bench-many";
 const CREATE: &str = "service create --detach --quiet --no-resolve-image --name bench-many";
-const API_SOCKET: &str = "/run/swarmnet/docker.sock";
+pub(crate) const API_SOCKET: &str = "/run/swarmnet/docker.sock";
 const ENGINE_SOCKET: &str = "/run/docker.sock";
 
 /// Measures on a lab whose engines have a network `bench-own`.
@@ -79,7 +79,7 @@ fn row(name: String, ours: &Samples, peer: &Samples, conditions: Vec<String>) ->
 }
 
 /// Creates a service at a manager's socket, waits for its tasks, and removes it.
-fn service_start(lab: &Lab, socket: &str, (count, options): (usize, &str)) -> Duration {
+pub(crate) fn service_start(lab: &Lab, socket: &str, (count, options): (usize, &str)) -> Duration {
     let host = format!("unix://{socket}");
     let docker = |line: &str| {
         let words: Vec<&str> = line.split(' ').collect();
