@@ -63,6 +63,9 @@ pub struct Endpoint {
     /// Name servers that the user of a plain container has set; those of a task are in its spec.
     #[serde(default)]
     pub upstreams: Vec<IpAddr>,
+    /// True on an encrypted network, and for the gateway of a task whose ports are encrypted.
+    #[serde(default)]
+    pub encrypted: bool,
 }
 
 impl Endpoint {
@@ -316,6 +319,7 @@ mod tests {
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),
+            encrypted: false,
         }
     }
 

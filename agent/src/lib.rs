@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   managers ──view──► session ──► stored (disk)
-//!                         │  └───► data plane: plugin, sandbox, overlay, balancer, ingress
+//!                         │  └───► data plane: plugin, sandbox, encryption, overlay, balancer, ingress
 //!                         └──────► task runner ──► engine
 //!   managers ◄─reports─ session ◄─ statuses, applied generation
 //! ```

@@ -41,12 +41,20 @@ enum reserved_vni {
 	VNI_PROBE = 3,    /* connectivity test */
 };
 
+/*
+ * Each node has two indexes: one for the clear tunnel, and the same with this bit for the encrypted
+ * tunnel. Addresses, backends and flows name an index, so they name the tunnel, too.
+ */
+enum node_flag {
+	NODE_ENCRYPTED = 4096,
+};
+
 enum iface_flag {
 	IFACE_GW = 1,        /* gateway attachment */
 	IFACE_INTERNAL = 2,  /* no way out (the gateway exists only for published ports) */
 	IFACE_PUBLISHES = 4, /* the task has published ports */
 	IFACE_UPLINK = 8,    /* a NIC; `mac` is its own address */
-	IFACE_ENCRYPTED = 16, /* overlay attachment of an encrypted network */
+	IFACE_ENCRYPTED = 16, /* attachment of an encrypted network, or gateway of a task on one */
 	IFACE_LOCAL = 32,     /* uplink: a bridge of this host by which no other node is reached */
 };
 
@@ -197,6 +205,8 @@ struct conf {
 	__be32 gw_mask;
 	__u8 host_mac[6];  /* of swn-host */
 	__be16 vxlan_port; /* VXLAN port for decapsulation on the uplink; 0 = on the VXLAN device */
+	__u32 wx_if;       /* VXLAN device of the encrypted tunnel; 0: none */
+	__u32 pad;
 };
 
 struct iface {
@@ -295,7 +305,8 @@ struct net {
 struct mesh_target { /* a published task of this node */
 	__u32 ifindex;
 	__u8 mac[6];
-	__u16 nets;                          /* used entries of `net` */
+	__u8 nets;                           /* used entries of `net` */
+	__u8 encrypted;                      /* 1: reached only through the encrypted tunnel */
 	struct net net[SWN_MAX_SUBNETS];     /* the task's own overlay subnets */
 };
 
@@ -464,34 +475,5 @@ struct test_out {
 	__u32 vni;
 	__be32 remote;
 };
-
-#define SWN_SIZE(type, bytes) _Static_assert(sizeof(struct type) == (bytes), #type)
-SWN_SIZE(conf, 40);
-SWN_SIZE(iface, 28);
-SWN_SIZE(ep_key, 8);
-SWN_SIZE(ep, 36);
-SWN_SIZE(peer, 8);
-SWN_SIZE(node, 16);
-SWN_SIZE(vni, 8);
-SWN_SIZE(svc, 64);
-SWN_SIZE(be, 28);
-SWN_SIZE(port_key, 8);
-SWN_SIZE(port, 8);
-SWN_SIZE(mesh_key, 8);
-SWN_SIZE(mesh_target, 76);
-SWN_SIZE(asker, 16);
-SWN_SIZE(allow_key, 12);
-SWN_SIZE(ct_key, 24);
-SWN_SIZE(ct_val, 44);
-SWN_SIZE(frag_key, 16);
-SWN_SIZE(frag_val, 8);
-SWN_SIZE(sock_key, 16);
-SWN_SIZE(sock_val, 12);
-SWN_SIZE(netns, 104);
-SWN_SIZE(probe_header, 24);
-SWN_SIZE(probe, 16);
-SWN_SIZE(svc_stat, 32);
-SWN_SIZE(traffic_key, 12);
-SWN_SIZE(traffic, 40);
 
 #endif /* SWN_ABI_H */

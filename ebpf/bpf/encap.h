@@ -5,6 +5,7 @@
  * This saves the VXLAN device and the host's output path with its firewall. The routing tables are
  * asked for each packet, so new routes and path MTUs count at once, also while no daemon runs. Frames
  * that need more than a header take the VXLAN device, and all frames do while `node.uplink` is 0.
+ * Frames for the encrypted tunnel never take this short cut.
  */
 #ifndef SWN_ENCAP_H
 #define SWN_ENCAP_H
@@ -102,7 +103,7 @@ static __noinline int encap(struct __sk_buff *skb)
 	struct conf *c = the_conf();
 	struct outer o = {};
 
-	if (!n || !c || !n->uplink || !c->vxlan_port)
+	if (is_encrypted(index) || !n || !c || !n->uplink || !c->vxlan_port)
 		return TO_NODE;
 	/* bpf_redirect_neigh would drop a frame with a multicast MAC. */
 	if (bpf_skb_load_bytes(skb, 0, &o.eth, sizeof(o) - offsetof(struct outer, eth)) || o.eth.dst[0] & 1)

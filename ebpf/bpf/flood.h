@@ -34,7 +34,7 @@ static __noinline int flood_ring(struct __sk_buff *skb, __u32 vni, __u32 index, 
 
 /*
  * Hands a copy to the agent, which sends it to the other nodes of the network. The copy names the
- * network in its source address.
+ * network in its source address, which begins with 1 if the network is encrypted.
  */
 static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc)
 {
@@ -45,6 +45,7 @@ static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc
 		return 0;
 	marked = eth;
 	marked.proto = bpf_htons(SWN_ETH_FLOOD);
+	marked.src[0] = !!(ifc->flags & IFACE_ENCRYPTED);
 	__builtin_memcpy(marked.src + 2, &ifc->vni, sizeof(ifc->vni));
 	if (bpf_skb_store_bytes(skb, 0, &marked, sizeof(marked), 0))
 		return 0;
@@ -55,8 +56,7 @@ static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc
 /* Sends a task's broadcast or multicast to the other tasks of its network. */
 static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface *ifc)
 {
-	if (!(ifc->flags & IFACE_ENCRYPTED))
-		flood_agent(skb, ifc);
+	flood_agent(skb, ifc);
 	return flood_ring(skb, ifc->vni, ifc->next, in_dev(skb));
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_net.h: program for frames out of the tunnel (walk B, mesh forward and mesh return). */
+/* from_net.h: program for frames out of a tunnel (walk B, mesh forward and mesh return). */
 #ifndef SWN_FROM_NET_H
 #define SWN_FROM_NET_H
 
@@ -20,7 +20,7 @@ static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vn
 
 	if (!net)
 		DROP(DROP_VTEP_VNI);
-	if (net->flags & VNI_ENCRYPTED)
+	if (!!(net->flags & VNI_ENCRYPTED) != is_encrypted(from))
 		DROP(DROP_ENCRYPT_REQUIRED);
 	ep = bpf_map_lookup_elem(&eps, &k);
 	if (!ep || ep->kind != EP_REMOTE || ep->node != from)
@@ -45,7 +45,7 @@ static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vn
  * ports, but a gateway address belongs to a single task, and the client's address usually stays the
  * same.
  */
-static __noinline int net_early_fragment(struct __sk_buff *skb, const struct pkt *p)
+static __noinline int net_early_fragment(struct __sk_buff *skb, const struct pkt *p, __u32 from)
 {
 	struct conf *c = the_conf();
 	struct iface *ifc;
@@ -57,6 +57,8 @@ static __noinline int net_early_fragment(struct __sk_buff *skb, const struct pkt
 	ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
 	if (!ifc || !(ifc->flags & IFACE_GW) || ifc->addr != p->odst)
 		DROP(DROP_FRAG_NO_FIRST);
+	if (ifc->flags & IFACE_ENCRYPTED && !is_encrypted(from))
+		DROP(DROP_ENCRYPT_REQUIRED);
 	return to_peer(skb, ifindex, ifc->mac);
 }
 
@@ -72,12 +74,14 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 
 	rc = frag_ports(p, VNI_MESH_FWD);
 	if (rc)
-		return net_early_fragment(skb, p);
+		return net_early_fragment(skb, p, from);
 	k.port = p->dport;
 	k.proto = p->proto;
 	t = bpf_map_lookup_elem(&mesh_local, &k);
 	if (!t)
 		DROP(DROP_MESH_NOT_PUBLISHED);
+	if (t->encrypted && !is_encrypted(from))
+		DROP(DROP_ENCRYPT_REQUIRED);
 	if (!c || !is_client(c, p->osrc) || !is_client(c, p->src))
 		DROP(DROP_MESH_CLIENT);
 	h.ifindex = t->ifindex;
@@ -122,6 +126,14 @@ static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from)
 	return net_overlay(skb, &p, vni, from);
 }
 
+/* Returns the index of a frame's sender, for the tunnel that the frame came through. */
+static __always_inline __u32 sender_index(struct __sk_buff *skb, const struct peer *peer)
+{
+	struct conf *c = the_conf();
+
+	return c && c->wx_if && in_dev(skb) == c->wx_if ? peer->node | NODE_ENCRYPTED : peer->node;
+}
+
 SEC("classifier")
 int sn_from_net(struct __sk_buff *skb)
 {
@@ -143,14 +155,14 @@ int sn_from_net(struct __sk_buff *skb)
 	if (!peer)
 		DROP(DROP_VTEP_PEER);
 	if (vni == VNI_PROBE)
-		return net_probe(skb, &eth, peer->node);
+		return net_probe(skb, &eth, sender_index(skb, peer));
 	if (is_tagged(skb, &eth))
 		DROP(DROP_VLAN);
 	if (eth.proto == bpf_htons(ETH_P_IPV6))
 		DROP(DROP_IPV6_OFF);
 	if (eth.proto != bpf_htons(ETH_P_IP))
 		DROP(DROP_ETHERTYPE);
-	return net_ip(skb, vni, peer->node);
+	return net_ip(skb, vni, sender_index(skb, peer));
 }
 
 #endif /* SWN_FROM_NET_H */

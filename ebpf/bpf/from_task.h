@@ -30,7 +30,7 @@ static __noinline int route_task(struct __sk_buff *skb, const struct iface *ifc,
 	h.ifindex = ep->ifindex;
 	h.lidx = ep->lidx;
 	__builtin_memcpy(h.mac, ep->mac, 6);
-	if (h.node && ifc->flags & IFACE_ENCRYPTED)
+	if (would_leak(ifc, h.node))
 		DROP(DROP_ENCRYPT_REQUIRED);
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)

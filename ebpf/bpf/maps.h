@@ -5,7 +5,7 @@
 
 #include <linux/bpf.h>
 #include <bpf/bpf_helpers.h>
-#include "abi.h"
+#include "abi_sizes.h"
 
 #define PINNED_MAP(name_, type_, entries_, flags_, key_, value_)           \
 	struct {                                                            \
@@ -42,7 +42,7 @@ PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
 PINNED_MAP(ifaces, HASH, 16384, LAZY, __u32, struct iface);
 PINNED_MAP(eps, HASH, 262144, LAZY, struct ep_key, struct ep);
 PINNED_MAP(peers, HASH, 16384, 0, __be32, struct peer);
-PINNED_MAP(nodes, ARRAY, 4096, 0, __u32, struct node);
+PINNED_MAP(nodes, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node);
 PINNED_MAP(vnis, HASH, 16384, 0, __u32, struct vni);
 PINNED_MAP(svc, ARRAY, 16384, MMAP, __u32, struct svc);
 PINNED_MAP(slots, ARRAY, 1048576, MMAP, __u32, __u32);
@@ -64,8 +64,8 @@ PINNED_MAP(lflags, ARRAY, 8192, MMAP, __u32, __u32);
 PINNED_MAP(drops, PERCPU, SWN_MAX_DROPS, 0, __u32, struct counter);
 PINNED_MAP(svc_stats, PERCPU, 16384, 0, __u32, struct svc_stat);
 PINNED_MAP(traffic, LRU, 16384, 0, struct traffic_key, struct traffic);
-PINNED_MAP(heard, ARRAY, 4096, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */
-PINNED_MAP(unanswered, ARRAY, 4096, 0, __u32, __u64); /* node -> time of a SYN without answer; 0: none */
+PINNED_MAP(heard, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */
+PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> time of a SYN without answer; 0: none */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct asked);
 

@@ -13,6 +13,7 @@
 /* Makes the compiler describe every enum of abi.h in BTF, for the layout test. */
 struct abi_enums {
 	enum reserved_vni reserved_vni;
+	enum node_flag node_flag;
 	enum iface_flag iface_flag;
 	enum ep_kind ep_kind;
 	enum be_state be_state;

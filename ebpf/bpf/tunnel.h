@@ -1,11 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* tunnel.h: sends frames into the VXLAN device, and reads the metadata of frames from it. */
+/* tunnel.h: sends frames into the VXLAN devices, and reads the metadata of frames from them. */
 #ifndef SWN_TUNNEL_H
 #define SWN_TUNNEL_H
 
 #include "guard.h"
 
 #define OUTER_TTL 64
+
+/* True if a node index stands for the encrypted tunnel to the node. */
+static __always_inline int is_encrypted(__u32 node_index)
+{
+	return !!(node_index & NODE_ENCRYPTED);
+}
+
+/* True if an attachment of an encrypted network would send to another node in clear text. */
+static __always_inline int would_leak(const struct iface *ifc, __u32 node_index)
+{
+	return node_index && ifc->flags & IFACE_ENCRYPTED && !is_encrypted(node_index);
+}
 
 /* Records the program's action in test builds and packet traces. */
 static __always_inline void note(__u32 action, __u32 ifindex, __u32 vni, __be32 remote)
@@ -82,14 +94,20 @@ static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u3
 	return TO_NODE;
 }
 
-/* Sends the frame to a node through the VXLAN device and the host's stack. */
+/* Sends the frame to a node through the VXLAN device of its tunnel. */
 static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vni)
 {
 	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
 	struct conf *c = the_conf();
 	struct bpf_tunnel_key key = {};
+	__u32 device;
 
-	if (!n || !c || !n->addr)
+	if (!n || !c)
+		DROP(DROP_NO_ENDPOINT);
+	device = is_encrypted(node_index) ? c->wx_if : c->vx_if;
+	if (is_encrypted(node_index) && !device)
+		DROP(DROP_ENCRYPT_REQUIRED);
+	if (!n->addr)
 		DROP(DROP_NO_ENDPOINT);
 	key.tunnel_id = vni;
 	key.remote_ipv4 = bpf_ntohl(n->addr);
@@ -97,8 +115,8 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 	key.local_ipv4 = bpf_ntohl(n->src);
 	if (bpf_skb_set_tunnel_key(skb, &key, sizeof(key), BPF_F_ZERO_CSUM_TX))
 		DROP(DROP_HELPER_FAILED);
-	note(ACT_TUNNEL, c->vx_if, vni, n->addr);
-	return bpf_redirect(c->vx_if, 0);
+	note(ACT_TUNNEL, device, vni, n->addr);
+	return bpf_redirect(device, 0);
 }
 
 /* Reads VNI and outer source of a frame from the VXLAN device. */

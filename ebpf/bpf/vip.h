@@ -131,7 +131,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 		return refuse(skb, p, rc, 1);
 	if (rc)
 		DROP(rc);
-	if (h.node && ifc->flags & IFACE_ENCRYPTED)
+	if (would_leak(ifc, h.node))
 		DROP(DROP_ENCRYPT_REQUIRED);
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)

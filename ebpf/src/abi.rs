@@ -33,6 +33,10 @@ abi_structs! {
         /// UDP port of VXLAN frames whose outer packet is removed on the uplink; 0: the device
         /// `swn-vx` removes it.
         vxlan_port: Be16,
+        /// Index of `swn-wx`, the VXLAN device of the encrypted tunnel; 0: none.
+        wx_if: u32,
+        /// Zero.
+        pad: u32,
     }
     /// Value of map `ifaces`: one of our devices or an uplink; the key is the interface index.
     Iface = "iface" {
@@ -191,7 +195,9 @@ abi_structs! {
         /// MAC of `gw0`.
         mac: [u8; 6],
         /// Number of used entries of `net`.
-        nets: u16,
+        nets: u8,
+        /// 1 if other nodes reach the task only through the encrypted tunnel.
+        encrypted: u8,
         /// Overlay subnets of the task. A client with an address in them gets a stand-in address,
         /// because the task would look for it in its overlay.
         net: [Net; MAX_SUBNETS],
@@ -439,16 +445,13 @@ abi_structs! {
 }
 
 abi_enums! {
-    "reserved_vni" as u32 {
-        VNI_HOST = 0, VNI_MESH_FWD = 1, VNI_MESH_RET = 2, VNI_PROBE = 3,
-    }
+    "reserved_vni" as u32 { VNI_HOST = 0, VNI_MESH_FWD = 1, VNI_MESH_RET = 2, VNI_PROBE = 3, }
+    "node_flag" as u32 { NODE_ENCRYPTED = 4096, }
     "iface_flag" as u16 {
         IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
         IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32,
     }
-    "ep_kind" as u8 {
-        EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, EP_GONE = 5,
-    }
+    "ep_kind" as u8 { EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, EP_GONE = 5, }
     "be_state" as u8 { BE_ACTIVE = 1, BE_DRAINING = 2, BE_DOWN = 3, }
     "be_kind" as u8 { BE_VIP = 1, BE_MESH = 2, }
     "vni_flag" as u32 { VNI_ENCRYPTED = 1, VNI_INTERNAL = 2, }

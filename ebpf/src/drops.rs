@@ -203,8 +203,8 @@ pub const REASONS: &[Reason] = &[
     reason(
         32,
         "ENCRYPT_REQUIRED",
-        "an encrypted network has no encrypted path",
-        "this version does not encrypt; create the network without `--opt encrypted`",
+        "a packet of an encrypted network has no encrypted tunnel, or came without encryption",
+        "`swarmnet status` names servers that cannot encrypt; else a machine poses as a server",
     ),
     reason(
         33,

@@ -7,7 +7,7 @@ pub enum Hook {
     Task,
     /// Host side of a gateway attachment (`swg…`).
     Gateway,
-    /// The VXLAN device (`swn-vx`).
+    /// A VXLAN device: `swn-vx`, or `swn-wx` of the encrypted tunnel.
     Tunnel,
     /// A device with Ethernet headers through which clients come. Needs an entry in `ifaces` with
     /// `IFACE_UPLINK` and its own MAC.

@@ -356,7 +356,7 @@ maps! {
     /// Outer addresses of the other nodes.
     Peers = "peers" Hash (0) 16_384, Be32 => Peer;
     /// Nodes by index; element 0 is this node.
-    Nodes = "nodes" Array (0) 4_096, u32 => Node;
+    Nodes = "nodes" Array (0) 8_192, u32 => Node;
     /// Networks in use on this node.
     Vnis = "vnis" Hash (0) 16_384, u32 => VniValue;
     /// Services by index.
@@ -374,9 +374,9 @@ maps! {
     /// Frames of the connectivity test that wait for an answer, by nonce.
     Probes = "probes" Hash (NO_PREALLOC) 4_096, u64 => Probe;
     /// By node: number of the connectivity test that its last frame belonged to.
-    Heard = "heard" Array (0) 4_096, u32 => u64;
+    Heard = "heard" Array (0) 8_192, u32 => u64;
     /// By node: time of the first SYN since the node's last packet, in ns of the monotonic clock; 0: none.
-    Unanswered = "unanswered" Array (0) 4_096, u32 => u64;
+    Unanswered = "unanswered" Array (0) 8_192, u32 => u64;
     /// Established flows.
     Ct = "ct" LruHash (0) 131_072, CtKey => CtValue;
     /// Flows that are not established yet, or have ended.

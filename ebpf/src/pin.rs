@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! <bpffs>/swarmnet/<abi>/maps/<name>
-//!                       /links/vx   /links/hostp   /links/uplink-<if>
+//!                       /links/vx   /links/wx   /links/hostp   /links/uplink-<if>
 //!                       /links/veth/<if>   /links/cgroup/<program>
 //!                       /flows-<layouts of the flow maps>
 //! ```
@@ -113,7 +113,7 @@ impl Pins {
         // bpffs refuses names with a dot (VLAN devices: eth0.5), so they are written with '%'.
         let ifname = ifname.replace('.', "%");
         match hook {
-            Hook::Tunnel => self.links().join("vx"),
+            Hook::Tunnel => self.links().join(ifname.strip_prefix("swn-").unwrap_or("vx")),
             Hook::HostPair => self.links().join("hostp"),
             Hook::Uplink | Hook::Layer3 => self.links().join(format!("{UPLINK}{ifname}")),
             Hook::Task | Hook::Gateway | Hook::Resolver => self.links().join("veth").join(ifname),

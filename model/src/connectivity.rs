@@ -29,6 +29,9 @@ pub struct Findings {
     /// Largest packet of a task that this node must be able to send to every peer.
     pub mtu: u32,
     pub paths: Vec<PathFound>,
+    /// The same two for the encrypted tunnel, to the peers that have one.
+    pub encrypted_mtu: u32,
+    pub encrypted_paths: Vec<PathFound>,
     /// Reason why the node could not test at all.
     pub problem: Option<String>,
     /// Faults on the node itself.

@@ -179,7 +179,14 @@ pub enum Start {
     /// Call from outside to an address of this node.
     Client { client: Ipv4Addr, to: Ipv4Addr, port: u16 },
     /// Packet that has arrived through the tunnel.
-    Tunnel { from: Ipv4Addr, vni: u32, frame: Vec<u8>, is_answer: bool },
+    Tunnel {
+        from: Ipv4Addr,
+        vni: u32,
+        frame: Vec<u8>,
+        is_answer: bool,
+        #[serde(default)]
+        encrypted: bool,
+    },
 }
 
 /// Path of a packet on a node.
@@ -194,7 +201,14 @@ pub struct Walk {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum End {
     /// The packet leaves through the tunnel, to the node with this address.
-    Tunnel { to: Ipv4Addr, vni: u32, frame: Vec<u8>, is_answer: bool },
+    Tunnel {
+        to: Ipv4Addr,
+        vni: u32,
+        frame: Vec<u8>,
+        is_answer: bool,
+        #[serde(default)]
+        encrypted: bool,
+    },
     /// The answer has reached the caller.
     Answered,
     /// The host's own network stack has the packet, which leaves the swarm.

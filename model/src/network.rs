@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
 use crate::document::Document;
+use crate::encryption::{ENCRYPTED_OPTION, WIREGUARD_OVERHEAD};
 use crate::id::NetworkId;
 use crate::version::Version;
 use crate::vni::Vni;
@@ -18,6 +19,16 @@ pub const MTU_OPTION: &str = "com.docker.network.driver.mtu";
 pub const VXLAN_OVERHEAD: u32 = 50;
 /// Smallest MTU of an IPv4 link (RFC 791).
 pub const MTU_MIN: u32 = 68;
+
+/// Returns the bytes that the clear or the encrypted tunnel adds to a packet.
+pub const fn tunnel_overhead(encrypted: bool) -> u32 {
+    if encrypted { VXLAN_OVERHEAD + WIREGUARD_OVERHEAD } else { VXLAN_OVERHEAD }
+}
+
+/// Returns the MTU in the encrypted tunnel, on a path whose clear tunnel has `clear_mtu`.
+pub fn encrypted_mtu(clear_mtu: u32) -> u32 {
+    clear_mtu.saturating_sub(WIREGUARD_OVERHEAD).max(MTU_MIN)
+}
 
 /// Spec of a network, from the user.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +51,11 @@ impl NetworkSpec {
     /// Returns the MTU of tasks, if the user has set the MTU of the network.
     pub fn task_mtu(&self) -> Option<u32> {
         let outer: u32 = self.options.get(MTU_OPTION)?.parse().ok()?;
-        Some(outer.saturating_sub(VXLAN_OVERHEAD).max(MTU_MIN))
+        Some(outer.saturating_sub(tunnel_overhead(self.asks_for_encryption())).max(MTU_MIN))
+    }
+
+    pub fn asks_for_encryption(&self) -> bool {
+        self.options.contains_key(ENCRYPTED_OPTION)
     }
 }
 
@@ -79,6 +94,10 @@ pub struct Network {
     /// tasks has ended.
     #[serde(default)]
     pub pending_delete: bool,
+    /// True if packets between nodes are encrypted. The spec's option is not enough: older managers
+    /// would read the network as a clear one, but they refuse this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypted: bool,
 }
 
 impl Network {
@@ -101,5 +120,8 @@ mod tests {
         assert_eq!(with("1450").task_mtu(), Some(1_400));
         assert_eq!(with("70").task_mtu(), Some(68), "an older version stored such a value");
         assert_eq!(NetworkSpec::default().task_mtu(), None);
+        let mut encrypted = with("1500");
+        encrypted.options.insert(ENCRYPTED_OPTION.to_owned(), "false".to_owned());
+        assert_eq!(encrypted.task_mtu(), Some(1_390));
     }
 }

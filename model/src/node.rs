@@ -7,6 +7,7 @@ use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
+use crate::encryption::{self, NodeEncryption, TunnelKey};
 use crate::id::{KeyId, NodeId};
 use crate::limits::ROUTES_PER_NODE_MAX;
 use crate::resources::GenericResource;
@@ -151,6 +152,9 @@ pub struct NodeDescription {
     /// Address for VXLAN packets to this node; `None`: the node's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_path_addr: Option<Ipv4Addr>,
+    /// State of the encrypted tunnel; `None` while the node knows of no encrypted network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<NodeEncryption>,
 }
 
 /// Returns the widest networks, none inside another, which a node reports to the managers.
@@ -239,6 +243,29 @@ impl Node {
     /// Returns the host name, or the id while the node has not described itself.
     pub fn hostname(&self) -> &str {
         self.description.as_ref().map_or(self.id.as_str(), |d| &d.hostname)
+    }
+
+    /// Returns the node's end of the encrypted tunnel, if the node has reported one.
+    pub fn tunnel_key(&self) -> Option<TunnelKey> {
+        match self.description.as_ref()?.encryption.as_ref()? {
+            NodeEncryption::Ready(key) => Some(*key),
+            NodeEncryption::Unable { .. } => None,
+        }
+    }
+
+    /// Returns the reason why the node cannot encrypt; `None` if it can, or has yet to report.
+    pub fn encryption_obstacle(&self) -> Option<&str> {
+        match &self.description.as_ref()?.encryption {
+            Some(NodeEncryption::Unable { reason }) => Some(reason),
+            None if self.predates_encryption() => Some("its swarmnet is too old"),
+            Some(NodeEncryption::Ready(_)) | None => None,
+        }
+    }
+
+    /// True if the node runs a version of swarmnet without encrypted networks.
+    pub fn predates_encryption(&self) -> bool {
+        let described = self.description.as_ref();
+        described.is_some_and(|described| !encryption::is_known_to(&described.swarmnet_version))
     }
 
     /// Returns the address for VXLAN packets to the node.

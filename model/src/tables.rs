@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::attached::AttachedContainer;
 use crate::cluster::Cluster;
+use crate::encryption::EncryptionScope;
 use crate::file_object::{FileObject, FileObjectKind};
 use crate::file_objects::FileObjects;
 use crate::id::{FileObjectId, NetworkId, NodeId, ServiceId, TaskId};
@@ -183,5 +184,29 @@ impl Tables {
     /// Returns the network that represents the routing mesh.
     pub fn ingress_network(&self) -> Option<&Arc<Network>> {
         self.kept_networks().find(|network| network.spec.ingress)
+    }
+
+    /// Returns the parts of the swarm that are encrypted. A removed network counts until its last
+    /// task has ended.
+    pub fn encryption_scope(&self) -> EncryptionScope {
+        if self.ingress_network().is_some_and(|ingress| ingress.encrypted) {
+            EncryptionScope::AllPorts
+        } else if self.networks.values().any(|network| network.encrypted) {
+            EncryptionScope::Networks
+        } else {
+            EncryptionScope::Nothing
+        }
+    }
+
+    /// True if one of the task's networks is encrypted.
+    pub fn is_on_encrypted_network(&self, task: &Task) -> bool {
+        let mut networks = task.spec.networks.iter();
+        networks.any(|wanted| self.networks.get(&wanted.network_id).is_some_and(|n| n.encrypted))
+    }
+
+    /// True if the task runs only on a node with an encrypted tunnel.
+    pub fn needs_encryption(&self, task: &Task) -> bool {
+        self.is_on_encrypted_network(task)
+            || task.has_ingress_ports() && self.encryption_scope() == EncryptionScope::AllPorts
     }
 }

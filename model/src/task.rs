@@ -10,7 +10,7 @@ use crate::clock::Timestamp;
 use crate::container::{ContainerSpec, LogDriver};
 use crate::defaults::STOP_GRACE_PERIOD;
 use crate::document::Document;
-use crate::endpoint::{Attachment, EndpointSpec, PublishedPort};
+use crate::endpoint::{Attachment, EndpointSpec, PublishMode, PublishedPort};
 use crate::file_object::Revisions;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::node_network::NodeNetworkAttachment;
@@ -199,6 +199,11 @@ impl Task {
     pub fn host_ports(&self) -> impl Iterator<Item = &PublishedPort> {
         let served = self.spec.predefined != Some(PredefinedNetwork::Host);
         self.endpoint_spec.host_ports().chain(&self.chosen_ports).filter(move |_| served)
+    }
+
+    /// True if the task was made with ports that every node serves.
+    pub fn has_ingress_ports(&self) -> bool {
+        self.endpoint_spec.ports.iter().any(|port| port.mode == PublishMode::Ingress)
     }
 
     /// Returns the log driver; `None`: the engine's default.

@@ -50,6 +50,7 @@ pub fn settings() -> Settings {
         cluster_id: ClusterId::from_text("cluster1"),
         data_path_port: DATA_PATH_PORT,
         ingress: None,
+        encryption: Default::default(),
     }
 }
 
@@ -59,6 +60,7 @@ pub fn peer(id: &str, last: u8) -> Peer {
         node_id: NodeId::from_text(id),
         hostname: id.to_owned(),
         addr: Ipv4Addr::new(10, 20, 20, last),
+        tunnel_key: None,
     }
 }
 
@@ -73,6 +75,7 @@ pub fn network(id: &str, number: u8) -> NetworkItem {
         attachable: false,
         mtu: None,
         shown: Default::default(),
+        encrypted: false,
     }
 }
 
@@ -118,6 +121,7 @@ pub fn backend(id: &str, node: &str) -> Backend {
         state: BackendState::Active,
         attachments: Vec::new(),
         gateway: None,
+        encrypted_gateway: None,
     }
 }
 

@@ -12,10 +12,11 @@ use std::sync::Arc;
 
 pub use imbl::OrdMap;
 pub use imbl::ordmap::DiffItem;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::clock::Timestamp;
 use crate::defaults::DATA_PATH_PORT;
+use crate::encryption::{EncryptionScope, TunnelKey};
 use crate::endpoint::{Attachment, EndpointMode, PublishedPort, Vip};
 use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::network::Subnet;
@@ -61,6 +62,8 @@ pub struct Settings {
     /// it.
     #[serde(default)]
     pub ingress: Option<NetworkItem>,
+    #[serde(default)]
+    pub encryption: EncryptionScope,
 }
 
 /// Node of the cluster as a VTEP; the view also includes the receiving node.
@@ -69,10 +72,14 @@ pub struct Peer {
     pub node_id: NodeId,
     pub hostname: String,
     pub addr: Ipv4Addr,
+    /// The node's end of the encrypted tunnel, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel_key: Option<TunnelKey>,
 }
 
 /// Network on which this node has a task or a plain container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct NetworkItem {
     pub id: NetworkId,
     pub name: String,
@@ -84,6 +91,38 @@ pub struct NetworkItem {
     pub mtu: Option<u32>,
     #[serde(default)]
     pub shown: NetworkShown,
+    #[serde(skip)]
+    pub encrypted: bool,
+}
+
+/// Network as a document. An encrypted network has another shape, and no flag: an older agent would
+/// ignore the flag, and send in clear text.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum NetworkDocument {
+    Encrypted {
+        #[serde(with = "NetworkItem")]
+        encrypted: NetworkItem,
+    },
+    Clear(#[serde(with = "NetworkItem")] NetworkItem),
+}
+
+impl Serialize for NetworkItem {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.encrypted {
+            true => NetworkDocument::Encrypted { encrypted: self.clone() }.serialize(serializer),
+            false => Self::serialize(self, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for NetworkItem {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match NetworkDocument::deserialize(deserializer)? {
+            NetworkDocument::Encrypted { encrypted } => Self { encrypted: true, ..encrypted },
+            NetworkDocument::Clear(network) => network,
+        })
+    }
 }
 
 /// Fields of a network that only lists and inspections need.
@@ -165,6 +204,9 @@ pub struct Backend {
     pub attachments: Vec<Attachment>,
     /// Address of the task that is local to the task's node, to which the mesh delivers.
     pub gateway: Option<Ipv4Addr>,
+    /// Replaces `gateway` if the mesh must encrypt, so that an older entry node finds no backend.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted_gateway: Option<Ipv4Addr>,
 }
 
 /// Task that this node must run or stop.
@@ -231,6 +273,14 @@ pub fn data_path_port(view: &NodeView) -> u16 {
     }
 }
 
+/// Returns the parts of the swarm that are encrypted.
+pub fn encryption_scope(view: &NodeView) -> EncryptionScope {
+    match view.get(&ItemKey::Settings) {
+        Some(Item::Settings(settings)) => settings.encryption,
+        _ => EncryptionScope::Nothing,
+    }
+}
+
 /// Returns the networks of a view.
 pub fn networks(view: &NodeView) -> impl Iterator<Item = &NetworkItem> {
     let from = ItemKey::Network(NetworkId::from_text(""));
@@ -285,12 +335,17 @@ pub fn network<'a>(view: &'a NodeView, id: &NetworkId) -> Option<&'a NetworkItem
     }
 }
 
-/// Returns the address of a node in a view.
-pub fn node_addr(view: &NodeView, node: &NodeId) -> Option<Ipv4Addr> {
+/// Returns a node of a view.
+pub fn peer<'a>(view: &'a NodeView, node: &NodeId) -> Option<&'a Peer> {
     match view.get(&ItemKey::Peer(node.clone())) {
-        Some(Item::Peer(peer)) => Some(peer.addr),
+        Some(Item::Peer(peer)) => Some(peer),
         _ => None,
     }
+}
+
+/// Returns the address of a node in a view.
+pub fn node_addr(view: &NodeView, node: &NodeId) -> Option<Ipv4Addr> {
+    peer(view, node).map(|peer| peer.addr)
 }
 
 #[cfg(test)]

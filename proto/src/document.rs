@@ -64,9 +64,27 @@ pub fn decode_whole<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, serde_json::
 #[cfg(test)]
 mod tests {
     use swarmnet_model::testing;
-    use swarmnet_model::view::{ItemKey, Peer, ViewUpdate};
+    use swarmnet_model::view::{ItemKey, NetworkItem, Peer, ViewUpdate};
 
     use super::*;
+
+    /// Required fields of a network in the views of version 0.1.
+    #[derive(Debug, serde::Deserialize)]
+    #[expect(dead_code, reason = "only decoded")]
+    struct OlderNetwork {
+        id: String,
+        vni: u32,
+    }
+
+    #[test]
+    fn an_older_agent_cannot_read_an_encrypted_network() {
+        for encrypted in [false, true] {
+            let network = NetworkItem { encrypted, ..testing::network("net", 1) };
+            let document = encode(&network);
+            assert_eq!(decode::<NetworkItem>("item", &document).unwrap(), network);
+            assert_eq!(decode::<OlderNetwork>("item", &document).is_err(), encrypted);
+        }
+    }
 
     #[test]
     fn a_view_update_survives_the_wire() {

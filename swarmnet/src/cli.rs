@@ -36,7 +36,7 @@ pub(crate) enum Command {
     /// the environment (SWARMNET_STATE_DIR). Flags win over the environment, the environment over
     /// the file, the file over the defaults. Stopping the daemon leaves containers and flows alone.
     #[command(after_help = "Example:\n  swarmnet daemon --engine unix:///var/run/docker.sock")]
-    Daemon(DaemonArgs),
+    Daemon(Box<DaemonArgs>),
     /// Choose whether swarmnet or the Docker Engine answers at /var/run/docker.sock
     #[command(after_help = "Example:\n  swarmnet docker-socket take\n  \
                             swarmnet docker-socket release")]
@@ -171,6 +171,9 @@ pub(crate) struct DaemonArgs {
     /// Maker of the VXLAN packets to other servers [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_ENCAPSULATION", ignore_case = true)]
     pub(crate) encapsulation: Option<Encapsulation>,
+    /// UDP port at which other servers reach this one on encrypted networks [default: 7946]
+    #[arg(long, value_name = "PORT", env = "SWARMNET_ENCRYPTION_PORT")]
+    pub(crate) encryption_port: Option<String>,
     /// Log filter, such as `info` or `warn,swarmnet_agent=debug` [default: info,openraft=off]
     #[arg(long, value_name = "FILTER", env = "SWARMNET_LOG")]
     pub(crate) log: Option<String>,

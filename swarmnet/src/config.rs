@@ -26,7 +26,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 14] = [
+const KEYS: [&str; 15] = [
     "socket",
     "engine",
     "state-dir",
@@ -34,6 +34,7 @@ const KEYS: [&str; 14] = [
     "bpffs",
     "attach-mode",
     "encapsulation",
+    "encryption-port",
     "log",
     "log-format",
     "closed-ports",
@@ -100,6 +101,8 @@ pub(crate) enum ConfigError {
          its addresses"
     )]
     Address { key: &'static str, value: String },
+    #[error("encryption-port `{value}`: use a free UDP port, such as 7946")]
+    EncryptionPort { value: String },
     #[error("{key} must be an absolute path, not `{value}`")]
     Relative { key: &'static str, value: String },
     #[error(
@@ -182,7 +185,12 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
     let allowed = allowed.filter(|text| text != "all");
     let prefixes = allowed.map(|text| prefixes("allowed-clients", &text)).transpose()?;
     let encapsulation = choice("encapsulation", args.encapsulation, file, Encapsulation::Auto)?;
+    let port = given(args.encryption_port.as_ref(), "encryption-port", file).map(|value| {
+        let port = value.trim_end_matches("/udp").parse().ok().filter(|port| *port != 0);
+        port.ok_or(ConfigError::EncryptionPort { value })
+    });
     Ok(NodeRules {
+        encryption_port: port.transpose()?,
         kernel_encapsulates: encapsulation == Encapsulation::Kernel,
         closed: NodeRules::read_ports(&options::ports(&closed))?,
         allow: prefixes.unwrap_or_default(),
@@ -416,6 +424,15 @@ mod tests {
             let config = Config::merge(&DaemonArgs::default(), &file(text).unwrap()).unwrap();
             assert_eq!(config.node_rules.kernel_encapsulates, expected);
         }
+    }
+
+    #[test]
+    fn the_encryption_port_is_a_udp_port() {
+        let port = |text| Config::merge(&DaemonArgs::default(), &file(text).unwrap()).ok();
+        let texts =
+            ["", "encryption-port = 51820", "encryption-port = 0", "encryption-port = 70000"];
+        let ports = texts.map(|text| port(text).map(|config| config.node_rules.encryption_port()));
+        assert_eq!(ports, [Some(7946), Some(51_820), None, None]);
     }
 
     #[test]

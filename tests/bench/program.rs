@@ -133,9 +133,15 @@ pub(crate) fn few() -> NodeView {
         node_id: NodeId::from_text(id),
         hostname: id.to_owned(),
         addr: Ipv4Addr::new(10, 20, 20, last),
+        tunnel_key: None,
     };
     let cluster_id = ClusterId::from_text("cluster1");
-    let settings = Settings { cluster_id, data_path_port: 4789, ingress: None };
+    let settings = Settings {
+        cluster_id,
+        data_path_port: 4789,
+        ingress: None,
+        encryption: Default::default(),
+    };
     let network = NetworkItem {
         id: network_id(),
         subnet: testing::subnet("10.64.0.0/10"),
@@ -183,6 +189,7 @@ fn backend(service: u32, number: u32, state: BackendState) -> (ItemKey, Item) {
         state,
         attachments: vec![Attachment { network_id: network_id(), address, aliases: Vec::new() }],
         gateway: Some(Ipv4Addr::from(u32::from(Ipv4Addr::new(172, 31, 240, 1)) + number)),
+        encrypted_gateway: None,
     };
     (ItemKey::Backend(task_id), Item::Backend(item))
 }

@@ -20,6 +20,7 @@ mod datagrams;
 mod docker_socket;
 mod egress;
 mod elsewhere;
+mod encryption;
 mod engine;
 mod events;
 mod fallback;
@@ -147,6 +148,7 @@ const CASES: &[Case] = &[
     ("udp_is_answered_through_the_mesh", mesh::udp_is_answered),
     ("hosts_reach_ports_by_every_name", mesh::hosts_reach_ports_by_every_name),
     ("large_answers_pass_the_tunnel", mesh::large_answers_pass),
+    ("a_stack_runs_encrypted_or_says_why_not", encryption::a_stack_runs_encrypted_or_says_why_not),
     ("networks_keep_away_from_the_routes_of_nodes", networks::keep_away_from_the_routes_of_nodes),
     ("labels_say_who_may_reach_a_port", publish::labels_say_who_may_reach_a_port),
     ("labels_say_where_a_port_answers", publish::labels_say_where_a_port_answers),

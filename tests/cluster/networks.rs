@@ -155,7 +155,6 @@ pub(crate) fn wrong_requests(lab: &Lab) {
         ("--ipv6 x", "swarm networks with IPv6 are not supported"),
         ("--ipv6 --subnet 2001:db8::/64 x", "swarm networks with IPv6 are not supported"),
         ("--subnet 2001:db8::/64 x", "swarm networks with IPv6 are not supported"),
-        ("-o encrypted x", "encrypted networks are not supported"),
         (
             "-o com.docker.network.driver.mtu=big x",
             "invalid value for com.docker.network.driver.mtu",

@@ -3,7 +3,8 @@
 
 use swarmnet_ebpf::abi::{
     Asker, BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, EP_GATEWAY, EP_GONE, EP_LOCAL,
-    EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NetnsValue, Node, Peer, VniValue,
+    EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node, Peer,
+    VniValue,
 };
 
 /// Value with a short text for the log.
@@ -126,6 +127,7 @@ impl Brief for MeshTarget {
 fn place(node: u32) -> String {
     match node {
         0 => "here".to_owned(),
+        NODE_ENCRYPTED.. => format!("on node {} (encrypted)", node & !NODE_ENCRYPTED),
         index => format!("on node {index}"),
     }
 }

@@ -21,12 +21,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::dataplane::resolver_namespace::Namespace;
 use crate::managers::received_view::ReceivedView;
+use crate::netlink::tunnel_namespace::INNER_PORT;
 use crate::probe::frame::encapsulated;
 use crate::probe::path;
 
-/// Ethernet header, in which the programs put the network's VNI behind the first bytes of the
-/// source address.
+/// Ethernet header, in whose source address the programs put the network's VNI, and 1 if the
+/// network is encrypted.
 const HEADER: usize = 14;
+const ENCRYPTED_AT: usize = 6;
 const VNI_AT: usize = 8;
 const ETH_IPV4: u16 = 0x0800;
 /// Longest packet: that of a network card with large frames.
@@ -65,7 +67,8 @@ fn member_servers(vni: u32, received: &ReceivedView) -> Vec<SocketAddrV4> {
     let nodes: BTreeSet<_> = on_network.map(|backend| &backend.node_id).collect();
     let others = peers(view).filter(|peer| peer.node_id != received.node_id);
     let members = others.filter(|peer| nodes.contains(&peer.node_id));
-    members.map(|peer| SocketAddrV4::new(peer.addr, data_path_port(view))).collect()
+    let port = if network.encrypted { INNER_PORT } else { data_path_port(view) };
+    members.map(|peer| SocketAddrV4::new(peer.addr, port)).collect()
 }
 
 /// Turns a frame from the programs into the payload of a VXLAN datagram. Returns its VNI, too.
@@ -104,7 +107,15 @@ pub(super) async fn run(
     };
     let (mut servers, mut sender) = (MemberServers::default(), Sender::default());
     let mut frame = vec![0; HEADER + PACKET_MAX];
-    while let Some(length) = stop.run_until_cancelled(frames.recv(&mut frame)).await {
+    loop {
+        let length = tokio::select! {
+            () = stop.cancelled() => return,
+            length = frames.recv(&mut frame) => length,
+            () = tokio::time::sleep(PAUSE), if sender.encrypted.is_some() => {
+                sender.encrypted = None;
+                continue;
+            }
+        };
         let Ok(length) = length else {
             tokio::time::sleep(PAUSE).await;
             continue;
@@ -116,7 +127,7 @@ pub(super) async fn run(
         let servers = servers.of(vni, &received);
         let own = node_addr(&received.view, &received.node_id);
         let Some(own) = own.filter(|_| !servers.is_empty()) else { continue };
-        sender.send(own, &datagram, servers).await;
+        sender.send(own, frame[ENCRYPTED_AT] == 1, &datagram, servers).await;
     }
 }
 
@@ -124,20 +135,34 @@ pub(super) async fn run(
 #[derive(Default)]
 struct Sender {
     socket: Option<(Ipv4Addr, UdpSocket)>,
+    /// Socket in the namespace of the encrypted tunnel; closed each second, because it would keep a
+    /// deleted namespace alive.
+    encrypted: Option<UdpSocket>,
     second: Option<Instant>,
     sent: usize,
 }
 
 impl Sender {
     /// Sends a datagram to each server. A lost one is no fault: nobody waits for an answer.
-    async fn send(&mut self, own: Ipv4Addr, datagram: &[u8], servers: &[SocketAddrV4]) {
+    async fn send(
+        &mut self,
+        own: Ipv4Addr,
+        encrypted: bool,
+        datagram: &[u8],
+        servers: &[SocketAddrV4],
+    ) {
         if self.second.is_none_or(|second| second.elapsed() > Duration::from_secs(1)) {
-            (self.second, self.sent) = (Some(Instant::now()), 0);
+            (self.second, self.sent, self.encrypted) = (Some(Instant::now()), 0, None);
         }
-        if self.socket.as_ref().is_none_or(|(addr, _)| *addr != own) {
+        if encrypted && self.encrypted.is_none() {
+            self.encrypted = path::bind_encrypted().ok();
+        } else if !encrypted && self.socket.as_ref().is_none_or(|(addr, _)| *addr != own) {
             self.socket = path::bind(own).await.ok().map(|socket| (own, socket));
         }
-        let Some((_, socket)) = &self.socket else { return };
+        let clear = self.socket.as_ref().map(|(_, socket)| socket);
+        let Some(socket) = (if encrypted { self.encrypted.as_ref() } else { clear }) else {
+            return;
+        };
         for server in servers.iter().take(SENT_MAX - self.sent) {
             self.sent += 1;
             if let Err(error) = socket.send_to(datagram, server).await {

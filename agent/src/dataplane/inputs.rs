@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi;
+use swarmnet_model::encryption::EncryptionScope;
 use swarmnet_model::network::{MTU_MIN, VXLAN_OVERHEAD};
 use swarmnet_model::view::{
     AssignedTask, Backend, BackendState, NetworkItem, Peer, ServiceItem, assigned, backends,
-    data_path_port, network, networks, node_addr, peers, service, services, tasks,
+    data_path_port, encryption_scope, network, networks, node_addr, peer, peers, service, services,
+    tasks,
 };
 use swarmnet_model::{Attachment, NetworkId, NodeId, NodeView, Protocol, ServiceId, TaskId};
 
@@ -120,7 +122,20 @@ impl Inputs {
 
     /// True if this node serves the port at none of its addresses.
     pub fn closes(&self, id: PortId) -> bool {
-        self.node_rules.closes(id) || id == (Protocol::Udp.number(), self.data_path_port())
+        let is_udp = |port| id == (Protocol::Udp.number(), port);
+        self.node_rules.closes(id)
+            || is_udp(self.data_path_port())
+            || is_udp(self.node_rules.encryption_port()) && self.encrypts()
+    }
+
+    /// True if the swarm has an encrypted network.
+    pub fn encrypts(&self) -> bool {
+        encryption_scope(&self.view) != EncryptionScope::Nothing
+    }
+
+    /// True if the other nodes know a key of this node.
+    pub fn has_tunnel_key(&self) -> bool {
+        peer(&self.view, &self.node_id).is_some_and(|own| own.tunnel_key.is_some())
     }
 
     /// Returns the MTU of attachments whose network sets none.
@@ -141,9 +156,13 @@ impl Inputs {
         self.snapshot.holder_of(self.host_addr()?)
     }
 
-    /// Returns a node's index in the maps: 0 for this node.
-    pub fn node_index(&self, node: &NodeId) -> Option<u32> {
-        if *node == self.node_id { Some(0) } else { self.numbers.nodes.get(node).copied() }
+    /// Returns a node's index in the maps, for the clear or the encrypted tunnel: 0 for this node.
+    pub fn node_index(&self, node: &NodeId, encrypted: bool) -> Option<u32> {
+        if *node == self.node_id {
+            return Some(0);
+        }
+        let index = *self.numbers.nodes.get(node)?;
+        Some(if encrypted { index | abi::NODE_ENCRYPTED } else { index })
     }
 
     /// Returns the joined endpoints with their devices; endpoints without a device are left out.
@@ -191,7 +210,8 @@ impl Inputs {
                 service.vips.iter().any(|vip| vip.network_id == attachment.network_id)
             }),
         };
-        let in_mesh = backend.gateway.is_some() || backend.node_id == self.node_id;
+        let in_mesh = backend.gateway.or(backend.encrypted_gateway).is_some()
+            || backend.node_id == self.node_id;
         let mesh = in_mesh.then_some((abi::VNI_HOST, None));
         let overlays = backend.attachments.iter().filter_map(|attachment| {
             Some((directory.network(&attachment.network_id)?.vni.get(), Some(attachment)))

@@ -41,6 +41,12 @@ pub enum ApplyError {
         #[source]
         source: DataplaneError,
     },
+    #[error("its kernel has no WireGuard")]
+    NoWireguard,
+    #[error("another program has port {port}/udp: set encryption-port to a free port")]
+    EncryptionPort { port: u16 },
+    #[error("the network namespace swarmnet has a device of another program, {device}")]
+    ForeignDevice { device: String },
     #[error("no free range of {count} slots")]
     NoSlots { count: usize },
 }

@@ -8,6 +8,7 @@ pub mod balancer;
 pub mod brief;
 pub mod config;
 pub mod edit;
+pub mod encryption;
 pub mod error;
 mod flood;
 mod gateway_pool;
@@ -42,6 +43,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::map::Maps;
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::{Attachment, Findings, NodePort, NodeView, Task, TaskId};
 use tokio::net::UnixListener;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -90,6 +92,7 @@ struct Inner {
     journal: Arc<JournalFile>,
     pool: Ipv4Network,
     routes: watch::Receiver<Vec<Ipv4Network>>,
+    encryption: watch::Sender<Option<NodeEncryption>>,
     files: TaskFiles,
     answered: Arc<Counters>,
     /// Maps in use; set as soon as the programs are loaded.
@@ -130,6 +133,10 @@ impl Wiring for DataPlane {
 
     fn routes(&self) -> watch::Receiver<Vec<Ipv4Network>> {
         self.inner.routes.clone()
+    }
+
+    fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {
+        self.inner.encryption.subscribe()
     }
 
     fn applied(&self) -> watch::Receiver<u64> {
@@ -223,9 +230,13 @@ impl DataPlane {
         Box::pin(Self::start_parts(config))
     }
 
+    fn new(inner: Inner) -> Self {
+        Self { inner: Arc::new(inner) }
+    }
+
     async fn start_parts(config: DataPlaneConfig) -> Result<Self, DataPlaneError> {
-        let directory = config.state_dir.join("agent");
-        let journal = open_journal(&directory).map_err(DataPlaneError::State)?;
+        let journal =
+            open_journal(&config.state_dir.join("agent")).map_err(DataPlaneError::State)?;
         let (pool, led) = gateway_pool::open(&journal.read(), config.gateway_pool).await?;
         let kernel_config = config.kernel_config(pool);
         let (views_tx, views_rx) = watch::channel(None);
@@ -241,12 +252,13 @@ impl DataPlane {
         let (routes_tx, routes_rx) = watch::channel(led);
         let (firewall_tx, firewall_rx) = watch::channel(None);
         let (sandboxes_tx, sandboxes_rx) = watch::channel(BTreeSet::new());
-        let inner = Arc::new(Inner {
+        let plane = Self::new(Inner {
             views: views_tx,
             commands: commands_tx.clone(),
             orders: orders_tx,
             applied: applied_rx,
             routes: routes_rx,
+            encryption: watch::Sender::default(),
             journal: Arc::clone(&journal),
             pool,
             files: TaskFiles::of(&config.state_dir).map_err(DataPlaneError::State)?,
@@ -256,7 +268,6 @@ impl DataPlane {
             tasks: TaskTracker::new(),
             plugin: PluginServer::default(),
         });
-        let plane = Self { inner };
         let plugin = Plugin {
             journal: Arc::clone(&journal),
             views: views_rx.clone(),
@@ -274,9 +285,10 @@ impl DataPlane {
             firewall: firewall_tx,
             mtu: mtu_tx,
             routes: routes_tx,
+            encryption: plane.inner.encryption.clone(),
             sandboxes: sandboxes_tx,
         };
-        let reconciler = match Reconciler::start(&directory, kernel_config, parts).await {
+        let reconciler = match Reconciler::start(journal.directory(), kernel_config, parts).await {
             Ok(reconciler) => reconciler,
             Err(error) => {
                 // Dropping the receiver ends the plugin calls that wait for the loop.

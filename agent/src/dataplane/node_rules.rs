@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use ipnetwork::Ipv4Network;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::CONTROL_PORT;
+use swarmnet_model::encryption::ENCRYPTION_PORT;
 
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
 
@@ -22,6 +23,8 @@ pub struct NodeRules {
     pub owned: OwnedPorts,
     /// True if all packets to other nodes take the VXLAN device, and so the host's output rules.
     pub kernel_encapsulates: bool,
+    /// UDP port of the encrypted tunnel; `None`: the default.
+    pub encryption_port: Option<u16>,
 }
 
 /// Range of ports of one protocol, or of all protocols.
@@ -37,6 +40,11 @@ pub struct PortRange {
 pub struct BadPort(String);
 
 impl NodeRules {
+    /// Returns the UDP port of the encrypted tunnel.
+    pub fn encryption_port(&self) -> u16 {
+        self.encryption_port.unwrap_or(ENCRYPTION_PORT)
+    }
+
     /// True if this node serves a port at none of its addresses: by its rules, because a program
     /// has the port at all addresses, or because managers and nodes meet at it.
     pub fn closes(&self, id: PortId) -> bool {

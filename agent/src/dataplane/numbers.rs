@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize, Serializer};
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
-/// Size of map `nodes`; index 0 is this node.
-pub const NODES_MAX: u32 = 4_096;
+/// Indexes of map `nodes` for the clear tunnel; index 0 is this node.
+pub const NODES_MAX: u32 = swarmnet_ebpf::abi::NODE_ENCRYPTED;
 /// Size of map `svc`; index 0 is never used.
 pub const SERVICES_MAX: u32 = 16_384;
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
+use swarmnet_ebpf::abi::NODE_ENCRYPTED;
 use swarmnet_ebpf::map::Maps;
 use swarmnet_ebpf::pin::Pins;
 use swarmnet_model::view::{
@@ -112,6 +113,7 @@ impl Evidence {
 
     /// Returns the host name of a node by its index in the maps.
     pub fn node_name(&self, index: u32) -> String {
+        let index = index & !NODE_ENCRYPTED;
         let id = match index {
             0 => self.node_id.as_ref(),
             _ => self.numbers.nodes.iter().find(|(_, i)| **i == index).map(|(id, _)| id),

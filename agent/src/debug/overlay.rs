@@ -1,12 +1,13 @@
 //! `swarmnet debug overlay`: networks, addresses with their node and device, and the other nodes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::Serialize;
 use swarmnet_ebpf::abi::{
-    EP_GATEWAY, EP_GONE, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_INTERNAL,
+    EP_GATEWAY, EP_GONE, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_ENCRYPTED, VNI_INTERNAL,
 };
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Unanswered, Vnis};
@@ -15,6 +16,7 @@ use swarmnet_model::view::backends;
 use super::evidence::Evidence;
 use super::{DebugError, table};
 use crate::dataplane::numbers::ServiceKey;
+use crate::netlink::tunnel_namespace::TunnelNamespace;
 
 /// Overlays in the BPF maps.
 #[derive(Debug, Serialize)]
@@ -30,6 +32,7 @@ pub struct OverlayNetwork {
     pub name: String,
     pub subnet: String,
     pub internal: bool,
+    pub encrypted: bool,
 }
 
 /// Overlay address, with the place from which the VTEP guard accepts it.
@@ -51,6 +54,9 @@ pub struct OverlayPeer {
     /// True if no packet has come from the node since a connection to the node began, a second ago
     /// or earlier.
     pub silent: bool,
+    /// Public key in the encrypted tunnel, and the time of the last handshake with the node.
+    pub public_key: Option<String>,
+    pub last_handshake: Option<String>,
 }
 
 /// Reads maps and files, and makes the view.
@@ -72,8 +78,13 @@ pub fn of(evidence: &Evidence) -> Result<OverlayView, DebugError> {
         name: evidence.network_name(*vni),
         subnet: evidence.network_of(*vni).map_or_else(String::new, |n| n.subnet.subnet.to_string()),
         internal: value.flags & VNI_INTERNAL != 0,
+        encrypted: value.flags & VNI_ENCRYPTED != 0,
     });
     let eps = evidence.maps.entries::<Eps>()?;
+    let wireguard = TunnelNamespace::existing().and_then(|namespace| namespace.wireguard_device());
+    let by_key = wireguard.unwrap_or_default().peers.into_iter();
+    let encrypted: BTreeMap<_, _> =
+        by_key.filter_map(|(key, peer)| Some((peer.addr()?, (key, peer.last_handshake)))).collect();
     let mut peers = Vec::new();
     for (addr, peer) in evidence.maps.entries::<Peers>()? {
         // The VTEP guard checks senders by `peers`, but packets are sent by `nodes`: the view shows
@@ -87,7 +98,14 @@ pub fn of(evidence: &Evidence) -> Result<OverlayView, DebugError> {
         let asked_ns = evidence.maps.get::<Unanswered>(&peer.node)?.unwrap_or_default();
         let asked_s = Duration::from_nanos(asked_ns).as_secs();
         let silent = asked_ns != 0 && asked_s + 1 < u64::from(now_s());
-        peers.push(OverlayPeer { node: evidence.node_name(peer.node), address, silent });
+        let (key, handshake) = encrypted.get(&addr.addr()).copied().unzip();
+        peers.push(OverlayPeer {
+            node: evidence.node_name(peer.node),
+            address,
+            silent,
+            public_key: key.map(|key| key.to_string()),
+            last_handshake: handshake.flatten().map(|time| time.to_string()),
+        });
     }
     Ok(OverlayView {
         networks: networks.collect(),
@@ -143,8 +161,9 @@ fn name(evidence: &Evidence, key: &EpKey, ep: &Ep) -> String {
 impl fmt::Display for OverlayView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let row = |n: &OverlayNetwork| {
-            let internal = if n.internal { "internal" } else { "" };
-            vec![n.vni.to_string(), n.name.clone(), n.subnet.clone(), internal.to_owned()]
+            let flags = [n.internal.then_some("internal"), n.encrypted.then_some("encrypted")];
+            let flags = flags.into_iter().flatten().collect::<Vec<_>>().join(", ");
+            vec![n.vni.to_string(), n.name.clone(), n.subnet.clone(), flags]
         };
         let rows: Vec<_> = self.networks.iter().map(row).collect();
         table::write(f, &["VNI", "NETWORK", "SUBNET", "FLAGS"], &rows)?;
@@ -158,7 +177,12 @@ impl fmt::Display for OverlayView {
         writeln!(f)?;
         let row = |p: &OverlayPeer| {
             let note = if p.silent { " (has not answered a connection)" } else { "" };
-            vec![p.node.clone(), format!("{}{note}", p.address)]
+            let encryption = match (&p.public_key, &p.last_handshake) {
+                (None, _) => String::new(),
+                (Some(_), None) => " (encrypted: no handshake yet)".to_owned(),
+                (Some(_), Some(time)) => format!(" (encrypted: last handshake {time})"),
+            };
+            vec![p.node.clone(), format!("{}{note}{encryption}", p.address)]
         };
         let rows: Vec<_> = self.peers.iter().map(row).collect();
         table::write(f, &["PEER", "ADDRESS"], &rows)

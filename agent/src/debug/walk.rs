@@ -13,12 +13,12 @@ use std::path::Path;
 
 use swarmnet_ebpf::abi::{
     ACT_EGRESS, ACT_INGRESS, ACT_NEIGH, ACT_PEER, ACT_TUNNEL, Backend, Be32, COUNT_OUTER_FRAG,
-    IFACE_GW, IFACE_UPLINK, Iface, TestIn, TestOut, VMAC, VNI_PROBE,
+    IFACE_GW, IFACE_UPLINK, Iface, NODE_ENCRYPTED, TestIn, TestOut, VMAC, VNI_PROBE,
 };
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::drops::{Reason, reason_of};
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::{Backends, Ifaces, LocalAddrs, Nodes};
+use swarmnet_ebpf::map::{Backends, Conf, Ifaces, LocalAddrs, Nodes};
 use swarmnet_ebpf::program::Dataplane;
 use swarmnet_ebpf::testing::{RunOutcome, TestFrame};
 use swarmnet_model::look::{End, Party, Start, Walk};
@@ -98,8 +98,9 @@ impl PacketTracer<'_> {
             Start::Tunnel { frame, vni, .. } if !frame::is_of_trace(frame) || *vni == VNI_PROBE => {
                 Err(DebugError::NoTrace)
             }
-            Start::Tunnel { from, vni, frame, is_answer } => {
-                let input = TestIn { has_key: 1, vni: *vni, remote: Be32::new(*from), ifindex: 0 };
+            Start::Tunnel { from, vni, frame, is_answer, encrypted } => {
+                let ifindex = if *encrypted { self.encrypted_device()? } else { 0 };
+                let input = TestIn { has_key: 1, vni: *vni, remote: Be32::new(*from), ifindex };
                 let (frame, is_answer) = (frame.clone(), *is_answer);
                 Ok(WalkStep::Packet(TracePacket { hook: Hook::Tunnel, input, frame, is_answer }))
             }
@@ -195,8 +196,10 @@ impl PacketTracer<'_> {
             ACT_TUNNEL => {
                 let to = remote.addr();
                 let what = if is_answer { "the answer goes" } else { "goes" };
-                self.say(format!("{what} through the tunnel to {}", self.node_at(to)));
-                WalkStep::End(End::Tunnel { to, vni, frame: outcome.frame, is_answer })
+                let encrypted = ifindex == self.encrypted_device()?;
+                let tunnel = if encrypted { "encrypted tunnel" } else { "tunnel" };
+                self.say(format!("{what} through the {tunnel} to {}", self.node_at(to)));
+                WalkStep::End(End::Tunnel { to, vni, frame: outcome.frame, is_answer, encrypted })
             }
             ACT_PEER => self.deliver(ifindex, outcome.frame, is_answer)?,
             ACT_EGRESS | ACT_NEIGH | ACT_INGRESS if is_answer => {
@@ -274,7 +277,9 @@ impl PacketTracer<'_> {
             _ => Some(0),
         };
         let backends = self.evidence.maps.entries::<Backends>()?;
-        let is_it = |backend: &Backend| backend.addr.addr() == chosen && Some(backend.node) == node;
+        let is_it = |backend: &Backend| {
+            backend.addr.addr() == chosen && Some(backend.node & !NODE_ENCRYPTED) == node
+        };
         let found = backends.iter().find(|(_, backend)| is_it(backend)).map(|(id, _)| *id);
         let keys = self.evidence.backend_keys();
         let task = found.and_then(|id| keys.get(&id)).map(|key| self.evidence.task_name(&key.task));
@@ -286,6 +291,11 @@ impl PacketTracer<'_> {
 
     fn device(&self, is_it: impl Fn(&Iface) -> bool) -> Result<Option<(u32, Iface)>, DebugError> {
         Ok(self.evidence.maps.entries::<Ifaces>()?.into_iter().find(|(_, iface)| is_it(iface)))
+    }
+
+    /// Returns the index of the encrypted tunnel's device; 0 if there is none.
+    fn encrypted_device(&self) -> Result<u32, DebugError> {
+        Ok(self.evidence.maps.get::<Conf>(&0)?.unwrap_or_default().wx_if)
     }
 
     /// Returns host name and address of the node at the far end of the tunnel.

@@ -154,6 +154,7 @@ impl World {
             sandbox: Some(PathBuf::from("/run/sandbox")),
             resolver_prefix: None,
             upstreams: Vec::new(),
+            encrypted: false,
         }
     }
 }

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use bollard::models::{GenericResourcesInner, SystemInfo};
 use ipnetwork::Ipv4Network;
 use serde::Deserialize;
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::{GenericResource, NodeCertificate, NodeDescription};
 
 /// Facts about the engine and its machine, for the managers.
@@ -151,6 +152,14 @@ pub struct DaemonFacts {
     pub data_path_addr: Option<Ipv4Addr>,
 }
 
+/// Facts about the node that change while the daemon runs, and do not come from the engine.
+#[derive(Clone, Debug)]
+pub struct NodeFacts {
+    pub routes: Vec<Ipv4Network>,
+    pub certificate: NodeCertificate,
+    pub encryption: Option<NodeEncryption>,
+}
+
 /// Returns the node's description.
 ///
 /// Without facts, because the engine has not answered yet, the engine version and the plugins are
@@ -158,7 +167,7 @@ pub struct DaemonFacts {
 pub fn describe(
     daemon: &DaemonFacts,
     facts: Option<&EngineFacts>,
-    (routes, certificate): (Vec<Ipv4Network>, NodeCertificate),
+    NodeFacts { routes, certificate, encryption }: NodeFacts,
     previous: &NodeDescription,
 ) -> NodeDescription {
     let certificate = Some(certificate);
@@ -172,6 +181,7 @@ pub fn describe(
             plugins: Vec::new(),
             routes,
             certificate,
+            encryption,
             ..previous.clone()
         };
     };
@@ -189,6 +199,7 @@ pub fn describe(
         routes,
         certificate,
         data_path_addr,
+        encryption,
     }
 }
 
@@ -232,9 +243,10 @@ mod tests {
         }
     }
 
-    fn own() -> (Vec<Ipv4Network>, NodeCertificate) {
+    fn own() -> NodeFacts {
         let issued_at = swarmnet_model::Version(7);
-        (Vec::new(), NodeCertificate { issued_at, root_digest: "root".to_owned() })
+        let certificate = NodeCertificate { issued_at, root_digest: "root".to_owned() };
+        NodeFacts { routes: Vec::new(), certificate, encryption: None }
     }
 
     fn daemon() -> DaemonFacts {
@@ -310,6 +322,7 @@ mod tests {
                 routes: [],
                 certificate: None,
                 data_path_addr: None,
+                encryption: None,
             }
         "#]]
         .assert_debug_eq(&description);

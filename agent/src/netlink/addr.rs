@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use futures::TryStreamExt;
 use netlink_packet_route::AddressFamily;
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use rtnetlink::AddressMessageBuilder;
 
 use super::{Netlink, NetlinkError};
 
@@ -40,6 +41,17 @@ impl Netlink {
         let request = self.handle.address().add(ifindex, IpAddr::V4(addr), prefix).replace();
         let what = || format!("adding {addr}/{prefix} to device {ifindex}");
         self.call(what, request.execute()).await
+    }
+
+    /// Removes an address from a device.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub async fn delete_address(&self, address: Address) -> Result<(), NetlinkError> {
+        let Address { ifindex, addr, prefix } = address;
+        let message = AddressMessageBuilder::<Ipv4Addr>::new().index(ifindex).address(addr, prefix);
+        let what = || format!("removing {addr}/{prefix} from device {ifindex}");
+        self.call(what, self.handle.address().del(message.build()).execute()).await
     }
 }
 

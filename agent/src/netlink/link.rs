@@ -1,4 +1,4 @@
-//! Network devices: veth pairs, the VXLAN device, and the list of all devices.
+//! Network devices: veth pairs, VXLAN and WireGuard devices, and the list of all devices.
 
 use std::collections::BTreeMap;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
@@ -8,7 +8,7 @@ use netlink_packet_route::link::{
     InfoData, InfoKind, InfoVeth, InfoVxlan, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType,
     LinkMessage,
 };
-use rtnetlink::{LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVxlan};
+use rtnetlink::{LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVxlan, LinkWireguard};
 
 use super::{Netlink, NetlinkError};
 
@@ -129,16 +129,50 @@ impl Netlink {
     /// # Errors
     /// `is_exists` if the name, or an equal device of another name, exists.
     pub async fn add_vxlan(&self, name: &str, port: u16) -> Result<(), NetlinkError> {
-        let message = LinkMessageBuilder::<LinkVxlan>::new(name)
-            .collect_metadata(true)
-            .learning(false)
-            .port(port)
-            .up()
-            .build();
+        let message = vxlan_device(name, port).up().build();
         let what = || format!("adding VXLAN device {name} on port {port}");
         self.call(what, self.handle.link().add(message).execute())
             .await
             .map_err(|e| e.of_adding("vxlan"))
+    }
+
+    /// Makes a VXLAN device in another namespace, down; its outer packets begin in this namespace.
+    ///
+    /// # Errors
+    /// `is_exists` if the name is taken.
+    pub async fn add_vxlan_into(
+        &self,
+        namespace: BorrowedFd<'_>,
+        name: &str,
+        port: u16,
+    ) -> Result<(), NetlinkError> {
+        let message = vxlan_device(name, port).setns_by_fd(namespace.as_raw_fd()).build();
+        let what = || format!("adding VXLAN device {name}");
+        self.call(what, self.handle.link().add(message).execute()).await
+    }
+
+    /// Makes a WireGuard device in another namespace, down; its UDP socket is in this namespace.
+    ///
+    /// # Errors
+    /// `is_exists` if the name is taken.
+    pub async fn add_wireguard_into(
+        &self,
+        namespace: BorrowedFd<'_>,
+        name: &str,
+    ) -> Result<(), NetlinkError> {
+        let message = LinkWireguard::new(name).setns_by_fd(namespace.as_raw_fd()).build();
+        let what = || format!("adding WireGuard device {name}");
+        self.call(what, self.handle.link().add(message).execute()).await
+    }
+
+    /// Sets the MTU of a device.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub async fn set_mtu(&self, index: u32, mtu: u32) -> Result<(), NetlinkError> {
+        let message = LinkMessageBuilder::<LinkUnspec>::new().index(index).mtu(mtu).build();
+        let what = || format!("setting the MTU of device {index}");
+        self.call(what, self.handle.link().change(message).execute()).await
     }
 
     /// Brings a device up.
@@ -173,6 +207,10 @@ impl Netlink {
             other => other,
         }
     }
+}
+
+fn vxlan_device(name: &str, port: u16) -> LinkMessageBuilder<LinkVxlan> {
+    LinkMessageBuilder::<LinkVxlan>::new(name).collect_metadata(true).learning(false).port(port)
 }
 
 fn far_end(peer: &VethEnd, mtu: u32) -> LinkMessageBuilder<LinkUnspec> {

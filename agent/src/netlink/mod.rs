@@ -24,6 +24,8 @@ pub mod route;
 pub mod snapshot;
 pub mod sock_diag;
 pub mod sysctl;
+pub mod tunnel_namespace;
+pub mod wireguard;
 pub mod xfrm;
 
 use std::future::Future;
@@ -52,6 +54,10 @@ pub enum NetlinkError {
     Timeout { what: String },
     #[error("counting IPsec policies")]
     Policies(#[source] io::Error),
+    #[error("using the network namespace of the encrypted tunnel")]
+    Namespace(#[source] io::Error),
+    #[error("calling WireGuard")]
+    Wireguard(#[source] io::Error),
     #[error("device {name} does not exist")]
     LinkMissing { name: String },
     #[error("this kernel has no {kind} devices: install the package with its module {kind}")]
@@ -116,6 +122,11 @@ impl NetlinkError {
         self.errno() == Some(nix::errno::Errno::EEXIST as i32)
     }
 
+    /// True if the kernel says that another socket has a port (`EADDRINUSE`).
+    pub fn is_port_taken(&self) -> bool {
+        self.errno() == Some(nix::errno::Errno::EADDRINUSE as i32)
+    }
+
     /// True if the kernel says that the object does not exist (any more).
     pub fn is_absent(&self) -> bool {
         let gone = [nix::errno::Errno::ENODEV, nix::errno::Errno::ENOENT, nix::errno::Errno::ESRCH];
@@ -133,9 +144,11 @@ impl NetlinkError {
             Self::Refused { source: rtnetlink::Error::NetlinkError(message), .. } => {
                 message.to_io().raw_os_error()
             }
+            Self::Wireguard(error) => error.raw_os_error(),
             Self::Refused { .. }
             | Self::Socket(_)
             | Self::Policies(_)
+            | Self::Namespace(_)
             | Self::Timeout { .. }
             | Self::KindMissing { .. }
             | Self::LinkMissing { .. } => None,

@@ -78,6 +78,17 @@ impl Netlink {
         self.call(what, self.handle.route().add(message).replace().execute()).await
     }
 
+    /// Writes the default route, directly through a device.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub async fn set_default_route(&self, ifindex: u32) -> Result<(), NetlinkError> {
+        let what = || format!("routing everything through device {ifindex}");
+        let route = RouteMessageBuilder::<Ipv4Addr>::new().output_interface(ifindex);
+        let message = route.scope(RouteScope::Link).protocol(RouteProtocol::Static).build();
+        self.call(what, self.handle.route().add(message).replace().execute()).await
+    }
+
     /// Writes a host route, and replaces any other route to the same address.
     ///
     /// # Errors

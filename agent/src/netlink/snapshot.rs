@@ -7,6 +7,7 @@ use super::addr::Address;
 use super::link::{Link, LinkKind};
 use super::neighbor::Neighbor;
 use super::route::{HostRoute, Routes};
+use super::tunnel_namespace::{TunnelContents, TunnelNamespace};
 use super::{Netlink, NetlinkError, xfrm};
 
 /// Devices, addresses, host routes and permanent neighbours of the host.
@@ -23,6 +24,8 @@ pub struct Snapshot {
     pub encrypts: bool,
     /// True if a network card may spoil packets in a tunnel whose checksum it has to finish.
     pub spoils_checksums: bool,
+    /// Namespace of the encrypted tunnel, if it exists.
+    pub tunnel: Option<TunnelContents>,
 }
 
 /// Driver of VMware's virtual card. On some versions of ESXi, the card does not finish checksums
@@ -44,7 +47,12 @@ impl Snapshot {
     pub async fn read(netlink: &Netlink) -> Result<Self, NetlinkError> {
         let links = netlink.links().await?;
         let policies = xfrm::policies().map_err(NetlinkError::Policies)?;
+        let tunnel = match TunnelNamespace::open().map_err(NetlinkError::Namespace)? {
+            Some(namespace) => Some(namespace.contents().await?),
+            None => None,
+        };
         Ok(Self {
+            tunnel,
             spoils_checksums: has_driver(&links, VMWARE_DRIVER),
             links,
             addresses: netlink.addresses().await?,

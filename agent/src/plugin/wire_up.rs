@@ -9,7 +9,8 @@ use ipnetwork::Ipv4Network;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, task_mac};
-use swarmnet_model::view::network;
+use swarmnet_model::network::encrypted_mtu;
+use swarmnet_model::view::{NetworkItem, assigned, network};
 use swarmnet_model::{ItemKey, NetworkId, TaskId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
@@ -24,7 +25,9 @@ use crate::managers::received_view::ReceivedView;
 use crate::netlink::link::Mac;
 use crate::wiring::commands::Command;
 use crate::wiring::plugin_error::PluginError;
-use crate::wiring::task_networks::{GATEWAY_VALUE, NETWORK_OPTION, TASK_OPTION, UPSTREAMS_OPTION};
+use crate::wiring::task_networks::{
+    GATEWAY_VALUE, NETWORK_OPTION, TASK_OPTION, UPSTREAMS_OPTION, has_encrypted_ports,
+};
 
 /// Prefix length of gateway addresses: there is no other address directly on that interface.
 const GATEWAY_PREFIX: u8 = 32;
@@ -40,6 +43,14 @@ pub struct Plugin {
     pub commands: mpsc::Sender<Command>,
     /// MTU of attachments whose network sets none; it follows the routes to other nodes.
     pub mtu: watch::Receiver<u32>,
+}
+
+/// Fields of an endpoint that follow from its network.
+struct NetworkProperties {
+    vni: u32,
+    internal: bool,
+    encrypted: bool,
+    mtu: u32,
 }
 
 impl Driver for Plugin {
@@ -136,7 +147,7 @@ impl Plugin {
             "" => task_mac(address.ip()),
             text => parse_mac(text).ok_or_else(|| PluginError::BadAddress { text: text.into() })?,
         };
-        let (vni, internal, mtu) = self.properties(&kind, &task)?;
+        let NetworkProperties { vni, internal, encrypted, mtu } = self.properties(&kind, &task)?;
         Ok(Endpoint {
             network: kind,
             task,
@@ -149,18 +160,25 @@ impl Plugin {
             sandbox: None,
             resolver_prefix: None,
             upstreams: upstreams(option(UPSTREAMS_OPTION)),
+            encrypted,
         })
     }
 
-    /// Returns the VNI, true for an internal network, and the MTU.
     fn properties(
         &self,
         kind: &NetworkKind,
         task: &TaskId,
-    ) -> Result<(u32, bool, u32), PluginError> {
-        let default_mtu = *self.mtu.borrow();
-        let NetworkKind::Overlay(id) = kind else { return Ok((0, false, default_mtu)) };
+    ) -> Result<NetworkProperties, PluginError> {
+        let clear_mtu = *self.mtu.borrow();
+        let default_mtu = |encrypted| if encrypted { encrypted_mtu(clear_mtu) } else { clear_mtu };
         let views = self.views.borrow();
+        let NetworkKind::Overlay(id) = kind else {
+            let encrypted = views.as_ref().is_some_and(|ReceivedView { view, .. }| {
+                assigned(view, task).is_some_and(|it| has_encrypted_ports(&it.task, view))
+            });
+            let mtu = default_mtu(encrypted);
+            return Ok(NetworkProperties { vni: 0, internal: false, encrypted, mtu });
+        };
         let view = &views.as_ref().ok_or(PluginError::NoSwarm)?.view;
         let network = network(view, id)
             .ok_or_else(|| PluginError::UnknownNetwork { network: id.to_string() })?;
@@ -169,8 +187,9 @@ impl Plugin {
         if !known.iter().any(|key| view.contains_key(key)) {
             return Err(PluginError::Ended { network: network.name.clone() });
         }
-        let mtu = network.mtu.unwrap_or(default_mtu);
-        Ok((network.vni.get(), network.internal, mtu))
+        let NetworkItem { vni, internal, encrypted, mtu, .. } = *network;
+        let mtu = mtu.unwrap_or_else(|| default_mtu(encrypted));
+        Ok(NetworkProperties { vni: vni.get(), internal, encrypted, mtu })
     }
 
     async fn join(&self, call: EndpointCall) -> Result<Value, PluginError> {
@@ -359,6 +378,7 @@ mod tests {
         let address: Ipv4Network = address.parse().unwrap();
         Endpoint {
             network,
+            encrypted: false,
             task: TaskId::from_text("t"),
             address,
             vni: 4097,

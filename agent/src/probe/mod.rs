@@ -18,16 +18,19 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream;
+use swarmnet_ebpf::abi::NODE_ENCRYPTED;
 use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
 use swarmnet_model::Findings;
 use swarmnet_model::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
-use swarmnet_model::view::{Peer, data_path_port, networks, node_addr, peers};
+use swarmnet_model::network::encrypted_mtu;
+use swarmnet_model::view::{Peer, data_path_port, networks, node_addr, peer, peers};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::managers::received_view::ReceivedView;
+use crate::netlink::tunnel_namespace::INNER_PORT;
 
 /// Delay with which a peer may learn of the test: its frames are not missed until then.
 const LATE_PEER: Duration = Duration::from_secs(4);
@@ -76,17 +79,37 @@ async fn findings(inputs: &ProbeInputs, number: u64) -> Result<Findings, String>
     let received = inputs.views.borrow().clone().ok_or("the node is in no swarm")?;
     let maps = inputs.maps.borrow().clone().ok_or("the data plane is not loaded")?;
     let own = node_addr(&received.view, &received.node_id).ok_or("the node has no address yet")?;
-    let users = networks(&received.view).filter_map(|network| network.mtu);
-    let mtu = users.fold(*inputs.mtu.borrow(), u32::max);
+    let view = &received.view;
+    let mtu_of = |encrypted, default| {
+        let in_tunnel = networks(view).filter(|network| network.encrypted == encrypted);
+        in_tunnel.filter_map(|network| network.mtu).fold(default, u32::max)
+    };
+    let default_mtu = *inputs.mtu.borrow();
+    let (mtu, encrypted_mtu) =
+        (mtu_of(false, default_mtu), mtu_of(true, encrypted_mtu(default_mtu)));
     forget_old(&maps).map_err(|error| error.to_string())?;
-    let port = data_path_port(&received.view);
-    let settings = Arc::new(path::TestSettings { maps, own, port, mtu, test: number });
-    let mut peers: Vec<Peer> = peers(&received.view).cloned().collect();
-    peers.retain(|peer| peer.node_id != received.node_id);
+    let settings = |encrypted, port, mtu| path::TestSettings {
+        maps: maps.clone(),
+        own,
+        encrypted,
+        port,
+        mtu,
+        test: number,
+    };
+    let others = || peers(view).filter(|peer| peer.node_id != received.node_id).cloned();
+    let has_key = peer(view, &received.node_id).is_some_and(|own| own.tunnel_key.is_some());
+    let with_key = others().filter(|peer| has_key && peer.tunnel_key.is_some()).collect();
+    let (paths, encrypted_paths) = tokio::join!(
+        test_all(settings(false, data_path_port(view), mtu), others().collect()),
+        test_all(settings(true, INNER_PORT, encrypted_mtu), with_key),
+    );
+    Ok(Findings { test: number, mtu, paths, encrypted_mtu, encrypted_paths, ..Findings::default() })
+}
+
+async fn test_all(settings: path::TestSettings, peers: Vec<Peer>) -> Vec<PathFound> {
+    let settings = Arc::new(settings);
     let tests = stream::iter(peers).map(move |peer| test(Arc::clone(&settings), peer));
-    let tested = tests.buffer_unordered(PATHS_AT_ONCE).take_until(sleep(PROBE_BOUND));
-    let paths = tested.collect().await;
-    Ok(Findings { test: number, mtu, paths, ..Findings::default() })
+    tests.buffer_unordered(PATHS_AT_ONCE).take_until(sleep(PROBE_BOUND)).collect().await
 }
 
 /// Tests a peer, and then checks whether the peer's own frames arrive here.
@@ -96,11 +119,14 @@ async fn test(settings: Arc<path::TestSettings>, peer: Peer) -> PathFound {
         let refused = Some("this node does not know that peer yet".to_owned());
         return path::untested(peer.node_id.clone(), refused);
     };
+    let node = if settings.encrypted { node | NODE_ENCRYPTED } else { node };
     let mut found = match path::test(&settings, &peer, node).await {
         Ok(found) => found,
         Err(error) => path::untested(peer.node_id.clone(), Some(error.to_string())),
     };
-    let patience = if found.answered == 0 { LATE_PEER } else { Duration::ZERO };
+    // WireGuard fails in both directions at once.
+    let is_unclear = found.answered == 0 && !settings.encrypted;
+    let patience = if is_unclear { LATE_PEER } else { Duration::ZERO };
     found.heard = hears(&settings.maps, node, settings.test, patience).await;
     found
 }

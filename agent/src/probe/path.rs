@@ -16,6 +16,7 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep};
 
 use super::frame::{SIZE_MIN, datagram};
+use crate::netlink::tunnel_namespace::TunnelNamespace;
 
 /// Number of small frames whose answers are counted.
 const SMALL: u32 = 10;
@@ -36,6 +37,8 @@ static NONCES: AtomicU64 = AtomicU64::new(0);
 pub(super) struct TestSettings {
     pub(super) maps: Maps,
     pub(super) own: Ipv4Addr,
+    /// True for the paths through the encrypted tunnel.
+    pub(super) encrypted: bool,
     pub(super) port: u16,
     pub(super) mtu: u32,
     /// Number of the test.
@@ -130,6 +133,14 @@ pub(crate) async fn bind(own: Ipv4Addr) -> io::Result<UdpSocket> {
     }
 }
 
+/// Opens a socket for datagrams to peers through the encrypted tunnel.
+///
+/// # Errors
+/// This node has no such tunnel.
+pub(crate) fn bind_encrypted() -> io::Result<UdpSocket> {
+    UdpSocket::from_std(TunnelNamespace::existing()?.udp_socket()?)
+}
+
 struct PathProber<'a> {
     maps: &'a Maps,
     socket: UdpSocket,
@@ -140,7 +151,7 @@ struct PathProber<'a> {
 impl<'a> PathProber<'a> {
     async fn open(settings: &'a TestSettings, peer: &Peer, node: u32) -> Result<Self, PathError> {
         // ICMP errors arrive at this socket.
-        let socket = bind(settings.own).await?;
+        let socket = if settings.encrypted { bind_encrypted() } else { bind(settings.own).await }?;
         socket.connect((peer.addr, settings.port)).await?;
         allow_fragments(socket.as_fd(), false)?;
         Ok(Self { maps: &settings.maps, socket, node, test: settings.test })

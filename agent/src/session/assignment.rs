@@ -142,6 +142,7 @@ mod tests {
                 node_id: NodeId::from_text(id),
                 hostname: id.to_owned(),
                 addr: [10, 20, 20, 1].into(),
+                tunnel_key: None,
             })
         };
         let signed = |sign: char| words.iter().filter_map(move |word| word.strip_prefix(sign));

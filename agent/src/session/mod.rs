@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_model::connectivity::ProbeOrder;
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT};
 use swarmnet_model::{NodeCertificate, NodeDescription, NodeView};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
@@ -36,7 +37,7 @@ use tracing::{debug, info, warn};
 
 use crate::backoff::Backoff;
 use crate::engine::EngineFacts;
-use crate::engine::facts::{DaemonFacts, describe};
+use crate::engine::facts::{DaemonFacts, NodeFacts, describe};
 use crate::health::Checkup;
 use crate::managers::Client;
 use crate::managers::task_reports::Reporter;
@@ -202,8 +203,7 @@ impl Sessions {
     /// Runs a session until an error ends it; returns the error.
     async fn hold(&mut self, opened: OpenSession) -> SessionError {
         let OpenSession { client, stream, first, source } = opened;
-        let (facts, routes) = (self.parts.facts.clone(), self.parts.wiring.routes());
-        let certificate = self.parts.certificate.clone();
+        let (facts, node_facts) = (self.parts.facts.clone(), self.node_facts());
         let (session_id, period) = (first.session_id.clone(), first.heartbeat_period_ms);
         self.assignment.session_begins();
         self.generations().session_begins();
@@ -235,20 +235,41 @@ impl Sessions {
             ended = link.probe(orders_rx, &self.parts.checkup) => ended,
             ended = link.beat(period, source) => ended,
             ended = link.report(generations, applied) => ended,
-            ended = link.describe(facts, (routes, certificate), described) => ended,
+            ended = link.describe(facts, node_facts, described) => ended,
         };
         error
     }
 
     fn describe(&self) -> NodeDescription {
         let facts = self.parts.facts.borrow();
-        let routes = self.parts.wiring.routes().borrow().clone();
-        let certificate = self.parts.certificate.borrow().clone();
-        describe(&self.parts.daemon, facts.as_ref(), (routes, certificate), &self.description)
+        describe(&self.parts.daemon, facts.as_ref(), self.node_facts().read(), &self.description)
+    }
+
+    fn node_facts(&self) -> NodeFactChannels {
+        let SessionParts { wiring, certificate, .. } = &self.parts;
+        let (routes, encryption) = (wiring.routes(), wiring.encryption());
+        NodeFactChannels { routes, certificate: certificate.clone(), encryption }
     }
 
     fn generations(&self) -> MutexGuard<'_, GenerationMap> {
         locked(&self.generations)
+    }
+}
+
+/// Channels with the fields of [`NodeFacts`].
+struct NodeFactChannels {
+    routes: watch::Receiver<Vec<Ipv4Network>>,
+    certificate: watch::Receiver<NodeCertificate>,
+    encryption: watch::Receiver<Option<NodeEncryption>>,
+}
+
+impl NodeFactChannels {
+    fn read(&mut self) -> NodeFacts {
+        NodeFacts {
+            routes: self.routes.borrow_and_update().clone(),
+            certificate: self.certificate.borrow_and_update().clone(),
+            encryption: self.encryption.borrow_and_update().clone(),
+        }
     }
 }
 
@@ -344,15 +365,12 @@ impl SessionCalls {
     async fn describe(
         &self,
         mut facts: watch::Receiver<Option<EngineFacts>>,
-        (mut routes, mut certificate): (
-            watch::Receiver<Vec<Ipv4Network>>,
-            watch::Receiver<NodeCertificate>,
-        ),
+        mut node_facts: NodeFactChannels,
         mut described: NodeDescription,
     ) -> Result<std::convert::Infallible, SessionError> {
         let mut client = self.client.clone();
         loop {
-            let own = (routes.borrow_and_update().clone(), certificate.borrow_and_update().clone());
+            let own = node_facts.read();
             let present =
                 describe(&self.daemon, facts.borrow_and_update().as_ref(), own, &described);
             if present != described {
@@ -370,8 +388,9 @@ impl SessionCalls {
                     Ok(())
                 }
                 changed = facts.changed() => changed,
-                changed = routes.changed() => changed,
-                changed = certificate.changed() => changed,
+                changed = node_facts.routes.changed() => changed,
+                changed = node_facts.certificate.changed() => changed,
+                changed = node_facts.encryption.changed() => changed,
             };
             changed.map_err(|_| SessionError::Ended)?;
         }

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use ipnetwork::Ipv4Network;
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{
     Attachment, Clock, DesiredState, FileData, FileReference, Findings, NetworkId, NodeId,
@@ -74,6 +75,7 @@ pub(crate) fn networks() -> TaskNetworks {
 pub(crate) struct FakeWiring {
     applied: watch::Sender<u64>,
     routes: watch::Sender<Vec<Ipv4Network>>,
+    encryption: watch::Sender<Option<NodeEncryption>>,
     released: Mutex<Vec<TaskId>>,
     /// True if no reservation can be stored.
     full_disk: AtomicBool,
@@ -101,6 +103,10 @@ impl Wiring for FakeWiring {
 
     fn routes(&self) -> watch::Receiver<Vec<Ipv4Network>> {
         self.routes.subscribe()
+    }
+
+    fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {
+        self.encryption.subscribe()
     }
 
     fn take_call(&self) -> Option<SocketAddrV4> {

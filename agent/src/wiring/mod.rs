@@ -19,6 +19,7 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use ipnetwork::Ipv4Network;
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::{
     Attachment, Findings, NetworkId, NodeNetworkAttachment, NodeView, PredefinedNetwork, Task,
     TaskId,
@@ -123,6 +124,9 @@ pub trait Wiring: Send + Sync + 'static {
 
     /// Returns the networks that the host's routes lead to.
     fn routes(&self) -> watch::Receiver<Vec<Ipv4Network>>;
+
+    /// Returns the report on this node's encrypted tunnel.
+    fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>>;
 
     /// Returns the address of a manager that has called this node; each call is returned once.
     fn take_call(&self) -> Option<SocketAddrV4>;

@@ -47,6 +47,8 @@ pub enum PluginError {
     Journal(#[from] io::Error),
     #[error(transparent)]
     Port(#[from] ClaimError),
+    #[error("this server cannot encrypt: {reason}")]
+    NoEncryption { reason: String },
     #[error("wiring failed: {reason}")]
     Wiring { reason: String },
     #[error("swarmnet is stopping")]

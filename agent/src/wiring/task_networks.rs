@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::view::{Backend, NetworkItem, NodeView, backends, network};
+use swarmnet_model::encryption::EncryptionScope;
+use swarmnet_model::view::{Backend, NetworkItem, NodeView, backends, encryption_scope, network};
 use swarmnet_model::{Attachment, NodeId, PredefinedNetwork, Task, TaskId};
 
 use crate::wiring::{EngineNetworkSpec, PrepareError, TaskNetwork};
@@ -33,6 +34,13 @@ pub fn needs_gateway(task: &Task, view: &NodeView) -> bool {
     !all_internal(&task.attachments, view)
         || !task.endpoint_spec.ports.is_empty()
         || task.spec.predefined == Some(PredefinedNetwork::Bridge)
+}
+
+/// True if other nodes reach the task's published ports only through the encrypted tunnel.
+pub fn has_encrypted_ports(task: &Task, view: &NodeView) -> bool {
+    let encrypted = |a: &Attachment| network(view, &a.network_id).is_some_and(|n| n.encrypted);
+    task.attachments.iter().any(encrypted)
+        || task.has_ingress_ports() && encryption_scope(view) == EncryptionScope::AllPorts
 }
 
 /// True if all attachments are to internal networks, so that the task has no way out; false without

@@ -1,9 +1,8 @@
 //! Dropped frames, with their drop reasons.
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::map::*;
 
-use crate::world::{OTHER, OVERLAY, T, TG, World};
+use crate::world::{OTHER, TG, World};
 
 #[test]
 fn a_task_can_only_speak_for_itself() {
@@ -110,20 +109,6 @@ fn an_outside_client_cannot_have_an_address_that_no_reply_would_reach() {
         up: tcp 0.0.0.0:4000 > 10.20.20.100:30000 S => drop MESH_CLIENT
         up: tcp 224.1.1.1:4000 > 10.20.20.100:30000 S => drop MESH_CLIENT
         up: tcp 127.0.0.1:4000 > 10.20.20.100:22 S => pass
-        ",
-    );
-}
-
-#[test]
-fn an_encrypted_network_fails_closed_in_both_directions() {
-    let world = World::new();
-    world.maps.set::<Vnis>(&OVERLAY, &VniValue { flags: VNI_ENCRYPTED, first: T }).unwrap();
-    world.iface(T, OVERLAY, "10.0.1.3", 1, IFACE_ENCRYPTED);
-    world.check(
-        "
-        t: udp 10.0.1.3:1 > 10.0.1.5:2 => drop ENCRYPT_REQUIRED
-        net 1 4096: udp 10.0.1.5:1 > 10.0.1.3:2 => drop ENCRYPT_REQUIRED
-        t: udp 10.0.1.3:1 > 10.0.1.4:2 => peer b: udp 10.0.1.3:1 > 10.0.1.4:2
         ",
     );
 }

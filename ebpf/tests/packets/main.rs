@@ -7,6 +7,7 @@
 mod budget;
 mod checksums;
 mod decap;
+mod encryption;
 mod fragments;
 mod frame;
 mod guards;

@@ -2,7 +2,8 @@
 //!
 //! Where: `t b t2` (tasks), `tg bg` (their gateways), `up` (uplink), `host` (swn-hostp), `dns` (the
 //! resolver), `net NODE VNI` (the tunnel), `vxlan NODE VNI` (the same on the uplink, inside its outer
-//! packet). Result: `pass`, `drop REASON`, `peer t: …`, `node 1 vni 4096: …`, `out up: …`,
+//! packet), `encrypted NODE VNI` (the encrypted tunnel).
+//! Result: `pass`, `drop REASON`, `peer t: …`, `[encrypted] node 1 vni 4096: …`, `out up: …`,
 //! `neigh up: …`, `host: …`, `dns: …`; `[REASON]` follows the place if the original counts under a
 //! reason (a refusal). `gso=N` at the end of a frame makes it a train of N byte segments.
 //!
@@ -91,15 +92,18 @@ impl World {
             ["unknown"] => (Hook::Task, on(99), task([10, 0, 1, 3]), [2; 6]),
             ["unknown-gw"] => (Hook::Gateway, on(99), task([10, 0, 1, 3]), [2; 6]),
             ["net-nokey"] => (Hook::Tunnel, on(VX), VMAC, [2; 6]),
-            [way @ ("net" | "vxlan"), node, vni] => {
+            [way @ ("net" | "vxlan" | "encrypted"), node, vni] => {
                 let remote = match node {
                     "1" => ip("10.20.20.110"),
                     "2" => ip("10.20.20.120"),
                     other => ip(other),
                 };
                 let vni = vni.parse().unwrap();
-                let (hook, ifindex, has_key) =
-                    if way == "net" { (Hook::Tunnel, VX, 1) } else { (Hook::Uplink, UP, 0) };
+                let (hook, ifindex, has_key) = match way {
+                    "net" => (Hook::Tunnel, VX, 1),
+                    "encrypted" => (Hook::Tunnel, WX, 1),
+                    _ => (Hook::Uplink, UP, 0),
+                };
                 (hook, TestIn { ifindex, has_key, vni, remote }, VMAC, [2; 6])
             }
             _ => panic!("unknown place {place}"),
@@ -158,9 +162,10 @@ impl World {
                 format!("peer {}{reason}: {text}", device(out.ifindex))
             }
             ACT_TUNNEL => {
-                assert_eq!(out.ifindex, VX);
+                assert!([VX, WX].contains(&out.ifindex));
+                let tunnel = if out.ifindex == WX { "encrypted " } else { "" };
                 let node = self.maps.get::<Peers>(&out.remote).unwrap().map_or(0, |p| p.node);
-                format!("node {node} vni {}{reason}: {text}", out.vni)
+                format!("{tunnel}node {node} vni {}{reason}: {text}", out.vni)
             }
             ACT_EGRESS => {
                 if out.ifindex == UP && reason.is_empty() {

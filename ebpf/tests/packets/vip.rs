@@ -3,7 +3,7 @@
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
 
-use crate::world::{B, T, VIP_SVC, World, ip};
+use crate::world::{B, VIP_SVC, World, ip};
 
 #[test]
 fn a_vip_leads_to_a_local_backend_and_the_reply_comes_from_the_vip() {
@@ -283,12 +283,4 @@ fn two_vips_with_one_backend_cannot_share_a_tuple() {
         t: tcp 10.0.1.3:4000 > 10.0.1.22:80 S => drop CT_COLLISION
         ",
     );
-}
-
-#[test]
-fn an_encrypted_network_does_not_send_vip_flows_in_the_clear() {
-    let world = World::new();
-    world.iface(T, 4096, "10.0.1.3", 1, IFACE_ENCRYPTED);
-    world.vip_to(&[42]);
-    world.check("t: udp 10.0.1.3:1 > 10.0.1.2:2 => drop ENCRYPT_REQUIRED");
 }

@@ -18,6 +18,8 @@ pub(crate) const TG: u32 = 21;
 pub(crate) const BG: u32 = 22;
 pub(crate) const UP: u32 = 2;
 pub(crate) const VX: u32 = 5;
+/// VXLAN device of the encrypted tunnel.
+pub(crate) const WX: u32 = 9;
 pub(crate) const HOST: u32 = 6;
 pub(crate) const HOSTP: u32 = 7;
 /// Leads to the resolver.
@@ -192,7 +194,7 @@ impl World {
     pub(crate) fn mesh_target(&self, gw: &str, ifindex: u32, proto: u8, nets: &[Net]) {
         let key = MeshKey { gw_addr: ip(gw), port: Be16::new(80), proto, pad: 0 };
         let mut target = MeshTarget { ifindex, mac: task_mac(ip(gw).addr()), ..Default::default() };
-        target.nets = nets.len() as u16;
+        target.nets = nets.len() as u8;
         target.net[..nets.len()].copy_from_slice(nets);
         self.maps.set::<MeshLocal>(&key, &target).unwrap();
     }

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use ipnetwork::Ipv4Network;
 use serde_json::Value;
+use swarmnet_model::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{CallError, Document, IpamConfig, NetworkSpec, NodeNetworkSpec};
 
 use crate::error::ApiError;
@@ -77,6 +78,10 @@ pub(crate) fn node_spec(
         (body.attachable, "attachable swarm networks of drivers other than overlay are"),
         (body.ingress, "ingress networks of drivers other than overlay are"),
         (body.config_only, "configuration networks of the swarm are"),
+        (
+            body.options.contains_key(ENCRYPTED_OPTION),
+            "encrypted networks of drivers other than overlay are",
+        ),
     ];
     if let Some((_, what)) = cases.iter().find(|(present, _)| *present) {
         return Err(ApiError::unsupported(what));
@@ -92,8 +97,7 @@ pub(crate) fn node_spec(
 /// Reads the spec of a swarm network.
 ///
 /// # Errors
-/// 400 and 403 with Docker's texts, 501 for unsupported settings: no setting is ignored silently,
-/// above all not encryption.
+/// 400 and 403 with Docker's texts, 501 for unsupported settings: no setting is ignored silently.
 pub(crate) fn spec(body: NetworkBody, document: &Value) -> Result<NetworkSpec, ApiError> {
     check_scope(&body)?;
     refuse_unsupported(&body)?;
@@ -128,7 +132,6 @@ fn refuse_unsupported(body: &NetworkBody) -> Result<(), ApiError> {
         (body.enable_ipv6 || body.enable_ipv4 == Some(false), IPV6),
         (body.config_only || body.config_from.is_some_and_named(), "configuration networks are"),
         (!matches!(ipam_driver, "default" | ""), "IPAM drivers other than default are"),
-        (body.options.contains_key("encrypted"), "encrypted networks are"),
     ];
     match cases.iter().find(|(present, _)| *present) {
         Some((_, what)) => Err(ApiError::unsupported(what)),
@@ -262,7 +265,6 @@ mod tests {
     #[test]
     fn what_cannot_be_done_is_never_left_out_silently() {
         for (config, text) in [
-            (r#""Options":{"encrypted":""}"#, "encrypted networks are not supported"),
             (r#""EnableIPv6":true"#, "swarm networks with IPv6 are not supported"),
             (r#""EnableIPv4":false"#, "swarm networks with IPv6 are not supported"),
             (r#""Driver":"weave","Scope":"swarm""#, "drivers other than overlay"),

@@ -108,6 +108,7 @@ fn description(description: Option<&NodeDescription>, tls: &TlsInfo) -> Value {
         routes: _,         // Managers choose subnets by them.
         certificate: _,    // `tls` tells of it.
         data_path_addr: _, // Docker has no place for it.
+        encryption: _,     // Nor for this.
     } = known;
     let mut engine = json!({"EngineVersion": engine_version, "Plugins": plugins(known)});
     if !engine_labels.is_empty() {

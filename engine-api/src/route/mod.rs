@@ -2,6 +2,7 @@
 
 pub(crate) mod attach;
 pub(crate) mod container;
+mod encryption;
 pub(crate) mod events;
 pub(crate) mod file_object;
 pub(crate) mod info;

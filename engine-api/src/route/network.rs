@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use swarmnet_model::moment;
 use swarmnet_model::{Call, CallError, Code, Network, NetworkId, PredefinedNetwork, Tables};
 
+use super::encryption;
 use crate::app::{App, Exchange};
 use crate::body;
 use crate::control_plane::LocalState;
@@ -124,10 +125,14 @@ async fn create_for_swarm(
     let warning = |path: &String| format!("{path} is stored but has no effect");
     let mut warnings: Vec<String> = without_effect.iter().map(warning).collect();
     if let Ok(tables) = x.app.tables().await {
-        let hidden = hidden_route(&tables, &NetworkId::from_text(&id));
-        // The docker CLI does not show this warning.
-        hidden.iter().for_each(|text| tracing::warn!(network = name, "{text}"));
-        warnings.extend(hidden);
+        let id = NetworkId::from_text(&id);
+        let mut of_nodes: Vec<_> = hidden_route(&tables, &id).into_iter().collect();
+        if tables.networks.get(&id).is_some_and(|network| network.encrypted) {
+            of_nodes.extend(encryption::warning(&x.app).await);
+        }
+        // The docker CLI does not show these warnings.
+        of_nodes.iter().for_each(|text| tracing::warn!(network = name, "{text}"));
+        warnings.extend(of_nodes);
     }
     reply::created(&json!({"Id": id, "Warning": warnings.join("; ")}))
 }

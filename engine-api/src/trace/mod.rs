@@ -245,8 +245,10 @@ impl Tracer<'_> {
             self.visited.insert(node.clone());
             let host = self.host(&node);
             steps.into_iter().for_each(|what| self.add_step(&host, what));
-            let (to, vni, frame, is_answer) = match end {
-                End::Tunnel { to, vni, frame, is_answer } => (to, vni, frame, is_answer),
+            let (to, vni, frame, is_answer, encrypted) = match end {
+                End::Tunnel { to, vni, frame, is_answer, encrypted } => {
+                    (to, vni, frame, is_answer, encrypted)
+                }
                 End::Answered => return Ok(()),
                 End::Host => {
                     self.add_step(&host, "leaves by the routes of the server".to_owned());
@@ -268,7 +270,7 @@ impl Tracer<'_> {
                 return Ok(());
             };
             node = next.id.clone();
-            start = Start::Tunnel { from, vni, frame, is_answer };
+            start = Start::Tunnel { from, vni, frame, is_answer, encrypted };
         }
         Err(ApiError::unavailable("the packet goes round in the swarm"))
     }

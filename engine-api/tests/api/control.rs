@@ -467,6 +467,7 @@ pub(crate) fn master() -> Node {
             certificate: None,
             generic: Vec::new(),
             data_path_addr: None,
+            encryption: None,
         }),
         status: NodeStatus {
             state: NodeState::Ready,
@@ -490,6 +491,7 @@ fn network(id: &str, name: &str, index: u8, ingress: bool) -> Network {
         vni: Vni::new(4096 + u32::from(index)).unwrap(),
         subnet: Subnet { subnet, range: None, gateway: subnet.nth(1).unwrap() },
         pending_delete: false,
+        encrypted: false,
     }
 }
 

@@ -193,6 +193,11 @@ fn attachment(
         let text = format!("network {} not manually attachable", wanted.network);
         return Err(CallError::manager(Code::PermissionDenied, text));
     }
+    let node = tables.nodes.get(&container.node_id).filter(|_| network.encrypted);
+    if let Some(reason) = node.and_then(|node| node.encryption_obstacle()) {
+        let text = format!("this server cannot encrypt: {reason}");
+        return Err(CallError::manager(Code::FailedPrecondition, text));
+    }
     let held = container.attachments.iter().find(|held| held.network_id == network.id);
     let mut aliases = held.map(|held| held.aliases.clone()).unwrap_or_default();
     let further = wanted.aliases.iter().filter(|alias| !aliases.contains(alias));

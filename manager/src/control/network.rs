@@ -1,14 +1,14 @@
 //! Pure: network calls: create, remove.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use swarmnet_model::encryption::FIRST_VERSION;
 use swarmnet_model::name::check_dns_name;
-use swarmnet_model::network::{MTU_MIN, MTU_OPTION, VXLAN_OVERHEAD};
+use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
 use swarmnet_model::{
-    CallError, Code, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, NodeNetwork,
-    NodeNetworkSpec, PublishMode, Service, Tables, Timestamp, Vni,
+    CallError, Code, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, Node, NodeNetwork,
+    NodeNetworkSpec, NodeState, PublishMode, Service, Tables, Timestamp, Vni,
 };
 
 use super::subnet;
@@ -18,9 +18,8 @@ use crate::store::Change;
 
 /// Driver option that sets the VXLAN identifier.
 const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
-/// MTU of the packets between nodes: what an IPv4 packet can be, and enough for a task's packet.
-const MTU_RANGE: RangeInclusive<u32> = MTU_MIN + VXLAN_OVERHEAD..=65_535;
-const ENCRYPTED_OPTION: &str = "encrypted";
+/// Longest IPv4 packet between nodes.
+const MTU_MAX: u32 = 65_535;
 /// Users named in a refusal; a network may have thousands.
 const USERS_NAMED_MAX: usize = 5;
 /// Network names that the engine reserves.
@@ -35,7 +34,10 @@ pub(super) fn create(
 ) -> Result<CallDecision, CallError> {
     check_name(tables, &spec.name)?;
     check_ingress(tables, spec)?;
-    check_options(spec)?;
+    check_mtu(spec)?;
+    if spec.asks_for_encryption() {
+        check_versions(tables)?;
+    }
     let subnet = subnet::choose(tables, spec)?;
     let vni = vni(tables, spec)?;
     let id = NetworkId::generate(ids);
@@ -48,6 +50,7 @@ pub(super) fn create(
         vni,
         subnet,
         pending_delete: false,
+        encrypted: spec.asks_for_encryption(),
     };
     Ok(CallDecision::created(Change::CreateNetwork(Box::new(network)), id))
 }
@@ -147,14 +150,25 @@ fn check_ingress(tables: &Tables, spec: &NetworkSpec) -> Result<(), CallError> {
     }
 }
 
-fn check_options(spec: &NetworkSpec) -> Result<(), CallError> {
-    if spec.options.contains_key(ENCRYPTED_OPTION) {
-        // Refused and not ignored: traffic of an encrypted network must never be sent in clear.
-        let message = "encrypted networks are not supported by this version of swarmnet";
-        return Err(CallError::manager(Code::Unimplemented, message));
-    }
+/// Refuses encryption while a node could not take part: an older manager refuses the log entry, and
+/// an older entry node finds no backends. Workers that are down do not count.
+fn check_versions(tables: &Tables) -> Result<(), CallError> {
+    let counts = |node: &&Arc<Node>| node.manager.is_some() || node.status.state != NodeState::Down;
+    let Some(old) = tables.nodes.values().filter(counts).find(|node| node.predates_encryption())
+    else {
+        return Ok(());
+    };
+    let ((major, minor), host) = (FIRST_VERSION, old.hostname());
+    let message = format!(
+        "encrypted networks need swarmnet {major}.{minor} or newer on every server: upgrade {host}"
+    );
+    Err(CallError::manager(Code::FailedPrecondition, message))
+}
+
+fn check_mtu(spec: &NetworkSpec) -> Result<(), CallError> {
+    let range = MTU_MIN + tunnel_overhead(spec.asks_for_encryption())..=MTU_MAX;
     let mtu = spec.options.get(MTU_OPTION);
-    match mtu.filter(|text| !text.parse().is_ok_and(|mtu| MTU_RANGE.contains(&mtu))) {
+    match mtu.filter(|text| !text.parse().is_ok_and(|mtu| range.contains(&mtu))) {
         Some(text) => Err(CallError::invalid(format!("invalid value for {MTU_OPTION}: '{text}'"))),
         None => Ok(()),
     }

@@ -1,6 +1,9 @@
 //! Tests of calls that create and remove networks.
 
+use serde_json::Value;
 use swarmnet_model::NodeNetworkAttachment;
+use swarmnet_model::encryption::ENCRYPTED_OPTION;
+use swarmnet_proto::document::{decode_whole, encode};
 
 use super::*;
 use crate::world::{START, World};
@@ -98,9 +101,47 @@ fn there_is_one_ingress_network_and_it_is_not_attachable() {
 }
 
 #[test]
-fn an_encrypted_network_is_never_made_in_clear() {
-    let error = created(with_option(ENCRYPTED_OPTION, "")).unwrap_err();
-    assert!(error.starts_with("rpc error: code = Unimplemented"), "{error}");
+fn every_value_of_the_option_encrypts() {
+    for value in ["", "true", "false"] {
+        assert!(created(with_option(ENCRYPTED_OPTION, value)).unwrap().encrypted, "{value}");
+    }
+    assert!(!created(|_| {}).unwrap().encrypted);
+}
+
+#[test]
+fn an_older_manager_refuses_an_encrypted_network() {
+    /// Stored network of version 0.1.
+    #[derive(serde::Deserialize)]
+    #[expect(dead_code, reason = "only decoded")]
+    struct OlderNetwork {
+        id: Value,
+        version: Value,
+        created_at: Value,
+        updated_at: Value,
+        spec: NetworkSpec,
+        vni: Value,
+        subnet: Value,
+        pending_delete: bool,
+    }
+    let is_read = |network| decode_whole::<OlderNetwork>(&encode(&network)).is_ok();
+    assert!(is_read(created(|_| {}).unwrap()));
+    assert!(!is_read(created(with_option(ENCRYPTED_OPTION, "")).unwrap()));
+}
+
+#[test]
+fn encryption_waits_until_every_server_is_new_enough() {
+    let mut spec = NetworkSpec { name: "new".to_owned(), ..NetworkSpec::default() };
+    with_option(ENCRYPTED_OPTION, "")(&mut spec);
+    let refusal = |nodes| create(&World::given(nodes).tables, &spec, START, &mut || 1).err();
+    for old in ["node a\nnode b version=0.1.0", "node b down manager version=0.1.0"] {
+        let text = "encrypted networks need swarmnet 0.2 or newer on every server: upgrade b";
+        assert_eq!(refusal(old).unwrap().message, text);
+    }
+    assert_eq!(refusal("node a\nnode b down version=0.1.0"), None);
+}
+
+#[test]
+fn an_mtu_must_leave_room_for_the_tunnel() {
     assert!(created(with_option(MTU_OPTION, "9000")).is_ok());
     for wrong in ["big", "117", "70000"] {
         assert!(created(with_option(MTU_OPTION, wrong)).is_err(), "{wrong}");

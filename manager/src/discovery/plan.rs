@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use swarmnet_model::encryption::EncryptionScope;
 use swarmnet_model::publish::{self, PublishRules};
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
@@ -20,7 +21,12 @@ const SHORT_ID: usize = 12;
 
 /// Returns the item of a key for nodes with these networks. Separate functions make peers and the
 /// node's own tasks.
-pub(super) fn item(tables: &Tables, networks: &BTreeSet<NetworkId>, key: &ItemKey) -> Option<Item> {
+pub(super) fn item(
+    tables: &Tables,
+    networks: &BTreeSet<NetworkId>,
+    scope: EncryptionScope,
+    key: &ItemKey,
+) -> Option<Item> {
     match key {
         ItemKey::Settings => settings(tables),
         ItemKey::Network(id) => {
@@ -32,7 +38,7 @@ pub(super) fn item(tables: &Tables, networks: &BTreeSet<NetworkId>, key: &ItemKe
             service_item(service, networks)
         }
         ItemKey::Backend(id) => match tables.tasks.get(id) {
-            Some(task) => backend(tables, task, networks),
+            Some(task) => backend(tables, task, networks, scope),
             None => plain(tables, tables.attached.get(id)?, networks),
         },
         ItemKey::Peer(_) | ItemKey::Task(_) => None,
@@ -41,10 +47,13 @@ pub(super) fn item(tables: &Tables, networks: &BTreeSet<NetworkId>, key: &ItemKe
 
 fn settings(tables: &Tables) -> Option<Item> {
     let cluster = tables.cluster.as_ref()?;
+    let ingress = tables.ingress_network();
     let settings = Settings {
         cluster_id: cluster.id.clone(),
         data_path_port: cluster.data_path_port,
-        ingress: tables.ingress_network().map(|network| network_item(network)),
+        // Only listed, so it has the shape that every agent reads.
+        ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
+        encryption: tables.encryption_scope(),
     };
     Some(Item::Settings(settings))
 }
@@ -64,6 +73,7 @@ pub(super) fn peers(tables: &Tables) -> impl Iterator<Item = (ItemKey, Item)> {
             node_id: node.id.clone(),
             hostname: node.hostname().to_owned(),
             addr: node.data_path_addr(),
+            tunnel_key: node.tunnel_key(),
         };
         (ItemKey::Peer(node.id.clone()), Item::Peer(peer))
     })
@@ -87,7 +97,12 @@ pub(super) fn publishes(service: &Service) -> bool {
     endpoint.is_some_and(|e| e.ports.iter().any(|p| p.mode == PublishMode::Ingress))
 }
 
-fn backend(tables: &Tables, task: &Task, networks: &BTreeSet<NetworkId>) -> Option<Item> {
+fn backend(
+    tables: &Tables,
+    task: &Task,
+    networks: &BTreeSet<NetworkId>,
+    scope: EncryptionScope,
+) -> Option<Item> {
     // A global task names a node before the task has addresses.
     if task.status.state.is_terminal() || task.status.state < TaskState::Assigned {
         return None;
@@ -98,6 +113,7 @@ fn backend(tables: &Tables, task: &Task, networks: &BTreeSet<NetworkId>) -> Opti
     if attachments.is_empty() && !published() {
         return None;
     }
+    let encrypted = scope == EncryptionScope::AllPorts || tables.is_on_encrypted_network(task);
     Some(Item::Backend(Backend {
         task_id: task.id.clone(),
         task_name: task.name(),
@@ -106,7 +122,8 @@ fn backend(tables: &Tables, task: &Task, networks: &BTreeSet<NetworkId>) -> Opti
         node_id: task.node_id.clone()?,
         state: backend_state(tables, task),
         attachments,
-        gateway: task.status.gateway,
+        gateway: task.status.gateway.filter(|_| !encrypted),
+        encrypted_gateway: task.status.gateway.filter(|_| encrypted),
     }))
 }
 
@@ -167,6 +184,7 @@ fn plain(
         state,
         attachments,
         gateway: None,
+        encrypted_gateway: None,
     }))
 }
 
@@ -197,6 +215,7 @@ fn network_item(network: &Network) -> NetworkItem {
         internal: network.spec.internal,
         attachable: network.spec.attachable,
         mtu: network.spec.task_mtu(),
+        encrypted: network.encrypted,
         shown: NetworkShown {
             removed: network.pending_delete,
             created_at: network.created_at,

@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
+use swarmnet_model::task::NetworkAttachmentSpec;
+use swarmnet_model::view::backends;
 use swarmnet_model::{
     Attachment, ContainerSpec, DesiredState, EndpointSpec, NetworkSpec, NodeDescription, NodeId,
     NodeSpec, NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId,
@@ -61,8 +63,16 @@ impl World {
             vni: Vni::new(vni).unwrap(),
             subnet,
             pending_delete: false,
+            encrypted: false,
         };
         self.0.networks.insert(network.id.clone(), Arc::new(network));
+    }
+
+    /// Adds a network, encrypted or not; the name `ingress` makes it the ingress network.
+    fn encrypted_network(&mut self, id: &str, encrypted: bool) {
+        self.network(id, 5_000);
+        let network = Arc::make_mut(self.0.networks.get_mut(&NetworkId::from_text(id)).unwrap());
+        (network.encrypted, network.spec.ingress) = (encrypted, id == "ingress");
     }
 
     fn service(&mut self, id: &str, network: Option<&str>, port: Option<u16>) {
@@ -208,6 +218,7 @@ fn change(world: &mut World, (what, a, b): (u8, u8, u8)) {
     let networks = ["net0", "net1"];
     match what {
         0 => world.node(&node, b % 4, [NodeState::Ready, NodeState::Down][usize::from(b % 2)]),
+        1 if b > 3 => world.encrypted_network("ingress", a > 2),
         1 => world.network(networks[usize::from(a % 2)], 4_097 + u32::from(b % 2)),
         2 => {
             let network = networks.get(usize::from(a % 3)).copied();
@@ -512,4 +523,25 @@ fn an_address_belongs_to_the_node_that_uses_it_now() {
             peer n1 10.20.20.1
         "#]],
     );
+}
+
+#[test]
+fn an_entry_node_learns_which_backends_are_encrypted() {
+    let mut world = World::new();
+    world.encrypted_network("net", true);
+    for service in ["clear", "safe"] {
+        world.service(service, None, Some(30_000));
+        world.task(service, service, "n1", TaskState::Running);
+    }
+    let network_id = NetworkId::from_text("net");
+    let wanted = NetworkAttachmentSpec { network_id, aliases: vec![], driver_options: [].into() };
+    let safe = world.0.tasks.get_mut(&TaskId::from_text("safe")).unwrap();
+    Arc::make_mut(safe).spec.networks.push(wanted);
+    let gateways = |world: &World| -> Vec<_> {
+        let view = world.views().of(&NodeId::from_text("n2")).shared;
+        backends(&view).map(|it| (it.gateway.is_some(), it.encrypted_gateway.is_some())).collect()
+    };
+    assert_eq!(gateways(&world), [(true, false), (false, true)]);
+    world.encrypted_network("ingress", true);
+    assert_eq!(gateways(&world), [(false, true); 2]);
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
+use swarmnet_model::encryption::EncryptionScope;
 use swarmnet_model::{
     Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeView, Service,
     ServiceId, Tables, Task, TaskId, TaskState,
@@ -25,6 +26,8 @@ type Place<'a> = (&'a NodeId, &'a ServiceId);
 #[derive(Clone, Debug)]
 pub struct NodeViews {
     tables: Arc<Tables>,
+    /// Encrypted parts of `tables`; finding them takes a walk over all networks.
+    scope: EncryptionScope,
     /// Assigned tasks by node and by service.
     by_node: BTreeMap<NodeId, BTreeSet<TaskId>>,
     by_service: BTreeMap<ServiceId, BTreeSet<TaskId>>,
@@ -73,6 +76,7 @@ impl Default for NodeViews {
     fn default() -> Self {
         Self {
             tables: Arc::default(),
+            scope: EncryptionScope::Nothing,
             by_node: BTreeMap::new(),
             by_service: BTreeMap::new(),
             attached: BTreeMap::new(),
@@ -97,8 +101,9 @@ impl NodeViews {
         self.note_services(&old, &mut changed);
         self.note_nodes(&old, &mut changed);
         self.note_networks(&old, &mut changed);
+        self.note_encryption(&mut changed);
         for (networks, view) in &mut self.shared {
-            refresh(tables, networks, view, &changed);
+            refresh((tables, self.scope), networks, view, &changed);
         }
         for (node, tasks) in &changed.nodes {
             self.refresh_own(node, tasks);
@@ -261,6 +266,17 @@ impl NodeViews {
         }
     }
 
+    /// Marks all backends if the ingress network gains or loses its encryption.
+    fn note_encryption(&mut self, changed: &mut ChangedItems) {
+        if !changed.items.contains(&ItemKey::Settings) {
+            return;
+        }
+        let before = std::mem::replace(&mut self.scope, self.tables.encryption_scope());
+        if before != self.scope && [before, self.scope].contains(&EncryptionScope::AllPorts) {
+            changed.items.extend(self.by_service.values().flatten().cloned().map(ItemKey::Backend));
+        }
+    }
+
     fn refresh_own(&mut self, node: &NodeId, tasks: &BTreeSet<TaskId>) {
         let all = self.by_node.get(node);
         let own = self.own.entry(node.clone()).or_default();
@@ -310,12 +326,17 @@ impl NodeViews {
         changed.items.extend(tasks.cloned().map(ItemKey::Backend));
         changed.items.extend(self.tables.attached.keys().cloned().map(ItemKey::Backend));
         let mut view = NodeView::new();
-        refresh(&self.tables, networks, &mut view, &changed);
+        refresh((&self.tables, self.scope), networks, &mut view, &changed);
         view
     }
 }
 
-fn refresh(tables: &Tables, networks: &NetworkSet, view: &mut NodeView, changed: &ChangedItems) {
+fn refresh(
+    (tables, scope): (&Tables, EncryptionScope),
+    networks: &NetworkSet,
+    view: &mut NodeView,
+    changed: &ChangedItems,
+) {
     if changed.peers {
         let peers: NodeView = plan::peers(tables).collect();
         let from = ItemKey::Peer(NodeId::from_text(""));
@@ -326,7 +347,7 @@ fn refresh(tables: &Tables, networks: &NetworkSet, view: &mut NodeView, changed:
         peers.iter().for_each(|(key, item)| put(view, key.clone(), Some(item.clone())));
     }
     for key in &changed.items {
-        put(view, key.clone(), plan::item(tables, networks, key));
+        put(view, key.clone(), plan::item(tables, networks, scope, key));
     }
 }
 

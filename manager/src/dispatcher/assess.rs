@@ -8,7 +8,7 @@ use swarmnet_model::connectivity::{
     Connectivity, Findings, NodeTested, PathFound, PathTested, Problem,
 };
 use swarmnet_model::defaults::DATA_PATH_PORT;
-use swarmnet_model::network::VXLAN_OVERHEAD;
+use swarmnet_model::network::tunnel_overhead;
 use swarmnet_model::{Node, NodeId, NodeState, Tables};
 
 /// Cluster that is tested, and the nodes that were asked.
@@ -27,7 +27,12 @@ pub(super) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, Findings>) 
     for from in &nodes {
         let Some(findings) = found.get(&from.id).filter(|f| f.problem.is_none()) else { continue };
         let others = nodes.iter().filter(|to| to.id != from.id && is_up(scope, &to.id));
-        paths.extend(others.map(|to| path(&NodePair { from, to, port }, findings, found)));
+        for to in others {
+            let clear = NodePair { from, to, port, encrypted: false };
+            let mut tested = path(&clear, findings, found);
+            tested.problem = tested.problem.or_else(|| encrypted_problem(scope, &clear, findings));
+            paths.push(tested);
+        }
     }
     Connectivity { nodes, paths }
 }
@@ -67,6 +72,20 @@ struct NodePair<'a> {
     from: &'a NodeTested,
     to: &'a NodeTested,
     port: u16,
+    /// True for the path through the encrypted tunnel.
+    encrypted: bool,
+}
+
+/// Returns the problem of the encrypted tunnel between two nodes that both have one.
+fn encrypted_problem(
+    scope: &TestScope<'_>,
+    clear: &NodePair<'_>,
+    findings: &Findings,
+) -> Option<Problem> {
+    let found = findings.encrypted_paths.iter().find(|path| path.to == clear.to.id)?;
+    let port = scope.tables.nodes.get(&clear.to.id)?.tunnel_key()?.port;
+    let way = NodePair { port, encrypted: true, ..*clear };
+    way.problem(found, findings.encrypted_mtu, &BTreeMap::new())
 }
 
 fn path(way: &NodePair<'_>, findings: &Findings, all: &BTreeMap<NodeId, Findings>) -> PathTested {
@@ -92,11 +111,14 @@ fn path(way: &NodePair<'_>, findings: &Findings, all: &BTreeMap<NodeId, Findings
 
 impl NodePair<'_> {
     fn at(&self, what: String, fix: String) -> Problem {
-        Problem { hop: format!("{} → {}", self.from.hostname, self.to.hostname), what, fix }
+        let tunnel = if self.encrypted { ", encrypted" } else { "" };
+        Problem {
+            hop: format!("{} → {}{tunnel}", self.from.hostname, self.to.hostname), what, fix
+        }
     }
 
     fn back(&self) -> NodePair<'_> {
-        NodePair { from: self.to, to: self.from, port: self.port }
+        NodePair { from: self.to, to: self.from, ..*self }
     }
 
     fn problem(
@@ -121,6 +143,15 @@ impl NodePair<'_> {
     /// Explains a path without answers: frames are lost either on the way there or on the way back.
     fn silence(&self, found: &PathFound, all: &BTreeMap<NodeId, Findings>) -> Problem {
         let (from, to, port) = (self.from, self.to, self.port);
+        if self.encrypted {
+            // A handshake needs both directions, so the blocked one is not known.
+            let what = format!("nothing encrypted of {} arrives at {}", from.hostname, to.hostname);
+            let fix = format!(
+                "let {port}/udp pass between {} and {}, in both directions: host firewalls, security groups",
+                from.addr, to.addr
+            );
+            return self.at(what, fix);
+        }
         if let Some(refusal) = &found.refused {
             let what = format!("{} refuses to send to {}: {refusal}", from.hostname, to.addr);
             return self.at(what, self.remedy_of_refusal());
@@ -153,7 +184,8 @@ impl NodePair<'_> {
     }
 
     fn too_narrow(&self, found: &PathFound, mtu: u32) -> Problem {
-        let (carried, needed) = (found.largest + VXLAN_OVERHEAD, mtu + VXLAN_OVERHEAD);
+        let overhead = tunnel_overhead(self.encrypted);
+        let (carried, needed) = (found.largest + overhead, mtu + overhead);
         let outcome = match found.whole {
             true => "larger ones travel in fragments, which is slow",
             false => "larger ones are lost",
@@ -256,6 +288,21 @@ mod tests {
         let pieces = result(narrow(true), good("a"));
         assert!(problems(&pieces)[0].ends_with("in fragments, which is slow"));
         assert!(pieces.paths[0].problem.as_ref().unwrap().fix.contains("driver.mtu=1400"));
+    }
+
+    #[test]
+    fn a_blocked_encrypted_tunnel_is_named_with_its_port() {
+        let world = World::given("node a key=1\nnode b key=2");
+        let findings = Findings {
+            mtu: MTU,
+            paths: vec![good("b")],
+            encrypted_paths: vec![silent("b", false)],
+            ..Findings::default()
+        };
+        let found = [(NodeId::from_text("a"), findings)].into();
+        let result = assess(&TestScope { tables: &world.tables, asked: &BTreeSet::new() }, &found);
+        assert_eq!(problems(&result), ["a → b, encrypted: nothing encrypted of a arrives at b"]);
+        assert!(result.paths[0].problem.as_ref().unwrap().fix.starts_with("let 7946/udp pass"));
     }
 
     #[test]

@@ -30,3 +30,4 @@ pub mod service;
 pub mod session;
 mod share;
 mod split_writes;
+mod tunnel_keys;

@@ -30,7 +30,7 @@ use super::inbox::{Inbox, not_leading};
 use super::outgoing::{SendBudget, stream_queue};
 use super::run::LoopRequest;
 use super::share::LogShares;
-use super::split_writes;
+use super::{split_writes, tunnel_keys};
 use crate::store::{Change, ProposeError, Store};
 use crate::{address, control};
 
@@ -88,6 +88,7 @@ impl DispatcherService {
             // Earlier versions refuse entries with this field. The node repeats the new address.
             description.data_path_addr = known.as_ref().and_then(|known| known.data_path_addr);
         }
+        description.encryption = tunnel_keys::accepted(&tables, &id, description.encryption);
         if known.as_ref() == Some(&description) {
             return Ok(());
         }

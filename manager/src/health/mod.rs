@@ -3,6 +3,7 @@
 //! Owns: the texts of alerts, each with host, consequence and remedy. Does not own: asking the
 //! nodes (`dispatcher::health_checker`), the checks of a node on itself (`agent::health`).
 
+mod encryption;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,7 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     let mut alerts = down_alerts(inputs);
     alerts.extend(manager_alert(inputs));
     alerts.extend(own_alerts(inputs));
+    alerts.extend(encryption::alerts(inputs.tables));
     alerts.extend(path_alerts(inputs));
     alerts.extend(services::alerts(inputs.tables, inputs.now));
     alerts.extend(version_alert(inputs.tables));

@@ -130,3 +130,14 @@ fn services_say_why_containers_are_missing() {
     let global = "task web.0 t1 n1 running\ntask web.0 t2 n2 failed";
     assert_eq!(of("global", global), ["service web runs 1 of 2 containers: it died"]);
 }
+
+#[test]
+fn a_server_that_cannot_encrypt_is_named_only_in_a_swarm_that_encrypts() {
+    let nodes = "node n1 manager key=1\nnode n2 key=unable\n";
+    assert_eq!(judged(nodes, &[], &[]), [""; 0]);
+    let unable = "n2: this server cannot encrypt: its kernel has no WireGuard";
+    let network = format!("{nodes}network net 10.0.1.0/24 encrypted\n");
+    assert_eq!(judged(&network, &[], &[]), [format!("Risk {unable}")]);
+    let published = format!("{network}service web net=net publish=80:80\ntask web.1 t1 n1 running");
+    assert_eq!(judged(&published, &[], &[]), [format!("Fault {unable}")]);
+}

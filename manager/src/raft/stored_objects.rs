@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use swarmnet_model::cluster::{ClusterSpec, JoinTokens, RootCa};
 use swarmnet_model::container::{DnsConfig, Healthcheck, LogDriver, Mount, MountKind, Ulimit};
+use swarmnet_model::encryption::{NodeEncryption, PublicKey, TunnelKey};
 use swarmnet_model::endpoint::{
     Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, ServiceEndpoint, Vip,
 };
@@ -346,6 +347,10 @@ pub(super) fn description() -> NodeDescription {
         plugins: vec![("Volume".to_owned(), "local".to_owned())],
         generic: generic(),
         data_path_addr: Some(addr(9)),
+        encryption: Some(NodeEncryption::Ready(TunnelKey {
+            public_key: PublicKey([7; 32]),
+            port: 7946,
+        })),
     }
 }
 
@@ -400,6 +405,7 @@ pub(super) fn network() -> Network {
         vni: Vni::new(4097).unwrap(),
         subnet: Subnet { subnet, range, gateway: addr(1) },
         pending_delete: true,
+        encrypted: true,
     }
 }
 

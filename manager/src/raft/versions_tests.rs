@@ -29,7 +29,7 @@ use super::types::{Entry, SnapshotMeta, Vote};
 use crate::store::Transaction;
 
 /// Newest released format; its files and all earlier ones never change.
-const RELEASED: u32 = 6;
+const RELEASED: u32 = 7;
 /// Fields and changes of earlier formats that were renamed or dropped.
 const GONE: [&str; 2] = ["SetNodeRole", "removed_nodes"];
 

@@ -6,7 +6,8 @@ use std::fmt;
 use swarmnet_model::container::MountKind;
 use swarmnet_model::placement::runs_on;
 use swarmnet_model::{
-    Availability, Constraint, GenericResource, Node, NodeDescription, NodeState, Protocol, Task,
+    Availability, Constraint, GenericResource, Node, NodeDescription, NodeState, Protocol, Tables,
+    Task,
 };
 
 use super::generic;
@@ -25,6 +26,7 @@ pub(super) enum NodeRefusal {
     Engine,
     Resources,
     Plugins,
+    Encryption,
     Constraints,
     Platform,
     HostPort,
@@ -42,6 +44,7 @@ impl NodeRefusal {
             Self::Engine => format!("Docker Engine not answering on {count}"),
             Self::Resources => format!("insufficient resources on {count}"),
             Self::Plugins => format!("missing plugin on {count}"),
+            Self::Encryption => format!("no WireGuard on {count}"),
             Self::Constraints => format!("scheduling constraints not satisfied on {count}"),
             Self::Platform => format!("unsupported platform on {count}"),
             Self::HostPort => format!("host-mode port already in use on {count}"),
@@ -58,6 +61,7 @@ impl fmt::Display for NodeRefusal {
             Self::Engine => "Docker Engine not answering",
             Self::Resources => "insufficient resources",
             Self::Plugins => "missing plugin",
+            Self::Encryption => "no WireGuard",
             Self::Constraints => "scheduling constraints not satisfied",
             Self::Platform => "unsupported platform",
             Self::HostPort => "host-mode port already in use",
@@ -72,10 +76,11 @@ pub(super) struct TaskNeeds<'t> {
     constraints: Vec<Constraint>,
     volume_drivers: BTreeSet<&'t str>,
     named_ports: Vec<(Protocol, u16)>,
+    encryption: bool,
 }
 
 impl<'t> TaskNeeds<'t> {
-    pub(super) fn of(task: &'t Task) -> Self {
+    pub(super) fn of(tables: &Tables, task: &'t Task) -> Self {
         // Expressions were checked when the spec was accepted.
         let constraints = Constraint::parse_all(&task.spec.placement.constraints);
         Self {
@@ -83,6 +88,7 @@ impl<'t> TaskNeeds<'t> {
             constraints: constraints.unwrap_or_default(),
             volume_drivers: volume_drivers(task).collect(),
             named_ports: named_ports(task).collect(),
+            encryption: tables.needs_encryption(task),
         }
     }
 
@@ -93,6 +99,7 @@ impl<'t> TaskNeeds<'t> {
             && self.task.node_id.is_some() == other.node_id.is_some()
             && a.placement == b.placement
             && a.resources == b.resources
+            && a.networks == b.networks
             && self.task.log_driver() == other.log_driver()
             && a.container.mounts == b.container.mounts
             && self.task.endpoint_spec.ports == other.endpoint_spec.ports
@@ -115,6 +122,9 @@ impl<'t> TaskNeeds<'t> {
         let generic = resources(self.task, load).ok_or(NodeRefusal::Resources)?;
         if self.missing_plugin(node).is_some() {
             return Err(NodeRefusal::Plugins);
+        }
+        if self.encryption && node.tunnel_key().is_none() {
+            return Err(NodeRefusal::Encryption);
         }
         if !self.constraints.iter().all(|constraint| constraint.matches(node)) {
             return Err(NodeRefusal::Constraints);
@@ -161,7 +171,7 @@ impl<'t> TaskNeeds<'t> {
             return "no suitable node".to_owned();
         }
         let text = format!("no suitable node ({})", reasons.join("; "));
-        let named = [NodeRefusal::Engine, NodeRefusal::Plugins];
+        let named = [NodeRefusal::Engine, NodeRefusal::Plugins, NodeRefusal::Encryption];
         if !named.iter().any(|refusal| refusals.contains_key(refusal)) {
             return text;
         }
@@ -169,19 +179,24 @@ impl<'t> TaskNeeds<'t> {
             self.check(load, mesh).err().is_some_and(|refusal| named.contains(&refusal))
         };
         let nodes = loads.filter(refused).filter_map(|load| load.node.as_ref());
-        let lacks = nodes.filter_map(|node| {
-            let lack = if is_engine_there(node) {
-                format!("{} is not on", self.missing_plugin(node)?)
-            } else {
-                "no answer from the engine of".to_owned()
-            };
-            Some((lack, node.hostname()))
-        });
+        let lacks = nodes.map(|node| (self.lack(node), node.hostname()));
         format!("{text}: {}", name_nodes(lacks).join("; "))
+    }
+
+    /// Returns the words before the name of a node that lacks its engine, a plugin or encryption.
+    fn lack(&self, node: &Node) -> String {
+        if !is_engine_there(node) {
+            return "no answer from the engine of".to_owned();
+        }
+        match (self.missing_plugin(node), node.encryption_obstacle()) {
+            (Some(plugin), _) => format!("{plugin} is not on"),
+            (None, Some(reason)) => format!("no encryption ({reason}) on"),
+            (None, None) => "no key yet on".to_owned(),
+        }
     }
 }
 
-/// Lists each missing plugin or engine with the nodes concerned.
+/// Lists each lack with the nodes concerned.
 fn name_nodes<'n>(lacks: impl Iterator<Item = (String, &'n str)>) -> Vec<String> {
     let mut nodes_of: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (lack, node) in lacks {

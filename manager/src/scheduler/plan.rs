@@ -56,7 +56,7 @@ impl Scheduler {
         let (plan, placed) = (Plan::default(), Vec::new());
         let (tables, loads) = (&self.tables, &mut self.loads);
         let mut pass = SchedulerPass { tables, loads, mesh, now, plan, placed };
-        for group in groups(waiting) {
+        for group in groups(tables, waiting) {
             pass.group(&group);
         }
         pass.finish()
@@ -67,7 +67,7 @@ impl Scheduler {
     pub fn opinions(tables: &Tables, task: &Task) -> Vec<(String, Option<String>)> {
         let mut scheduler = Self::default();
         scheduler.follow(tables);
-        let (needs, mesh) = (TaskNeeds::of(task), PortPool::observe(tables));
+        let (needs, mesh) = (TaskNeeds::of(tables, task), PortPool::observe(tables));
         // A global task runs on its own node or on none.
         let may_be = |node: &Node| task.node_id.as_ref().is_none_or(|own| *own == node.id);
         let known = scheduler.loads.values().filter_map(|load| Some((load.node.as_ref()?, load)));
@@ -108,7 +108,7 @@ impl Scheduler {
 }
 
 /// Groups tasks with the same requirements, in the order of the first task of each group.
-fn groups<'t>(waiting: Vec<&'t Arc<Task>>) -> Vec<TaskGroup<'t>> {
+fn groups<'t>(tables: &Tables, waiting: Vec<&'t Arc<Task>>) -> Vec<TaskGroup<'t>> {
     let mut groups: Vec<TaskGroup<'t>> = Vec::new();
     let mut of_service: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for task in waiting {
@@ -117,7 +117,7 @@ fn groups<'t>(waiting: Vec<&'t Arc<Task>>) -> Vec<TaskGroup<'t>> {
             Some(index) => groups[*index].tasks.push(task),
             None => {
                 known.push(groups.len());
-                groups.push(TaskGroup { needs: TaskNeeds::of(task), tasks: vec![task] });
+                groups.push(TaskGroup { needs: TaskNeeds::of(tables, task), tasks: vec![task] });
             }
         }
     }

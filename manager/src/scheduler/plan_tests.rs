@@ -569,3 +569,37 @@ fn a_slot_leaves_a_node_where_it_keeps_failing_although_its_tasks_are_forgotten(
     }
     assert_eq!(failed, 5);
 }
+
+#[test]
+fn tasks_of_an_encrypted_network_go_only_to_nodes_with_a_key() {
+    check(
+        "node n1 key=unable
+         node n2 key=2
+         network net 10.0.1.0/24 encrypted
+         service web replicas=2 net=net
+         task web.1 t1 - pending
+         task web.2 t2 - pending",
+        expect![[r#"
+            assign t1 to n2: scheduler assigned task to node
+            assign t2 to n2: scheduler assigned task to node
+        "#]],
+    );
+}
+
+#[test]
+fn an_encrypted_ingress_network_holds_back_only_tasks_with_ports() {
+    check(
+        "node n1 key=unable
+         node n2
+         node n3 version=0.1.0
+         network ingress 10.0.0.0/24 encrypted
+         service web publish=8080:80
+         service job
+         task web.1 t1 - pending
+         task job.1 t2 - pending",
+        expect![[r#"
+            assign t2 to n1: scheduler assigned task to node
+            explain t1: : no suitable node (no WireGuard on 3 nodes): no encryption (its kernel has no WireGuard) on n1; no encryption (its swarmnet is too old) on n3; no key yet on n2
+        "#]],
+    );
+}

@@ -4,8 +4,8 @@
 //!
 //! ```text
 //!   node n1 [down|unknown] [pause|drain] [manager] [label.K=V] [cpus=N] [memory=MIB] [gpu=2|gpu=a,b]
-//!           [engine.K=V] [Volume=nfs]
-//!   network net 10.0.1.0/24 [removed]
+//!           [engine.K=V] [Volume=nfs] [version=0.1.0] [key=7|key=unable]
+//!   network net 10.0.1.0/24 [removed] [encrypted]
 //!   service web [replicas=N|global|job=TOTAL/CONCURRENT|global-job] [image=I] [net=A,B] [publish=8080:80/udp@host] [config=app] [key=value…]
 //!   config app
 //!   task web.1 t1 n1|- STATE [desired=D] [at=S] [ended=S] [image=I] [iteration=N] [address=10.0.1.3]
@@ -98,6 +98,7 @@ impl World {
             vni: Vni::new(vni).unwrap(),
             subnet,
             pending_delete: words.contains(&"removed"),
+            encrypted: words.contains(&"encrypted"),
         };
         self.tables.networks.insert(network.id.clone(), Arc::new(network));
     }
@@ -271,6 +272,7 @@ fn node(id: &str, last: u8, words: &[&str]) -> Node {
             nano_cpus: 2_000_000_000,
             memory_bytes: 4 << 30,
             engine_version: "20.10.24".to_owned(),
+            swarmnet_version: env!("CARGO_PKG_VERSION").to_owned(),
             ..NodeDescription::default()
         }),
         status: NodeStatus {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use swarmnet_model::container::{Healthcheck, LogDriver, Mount, MountKind};
+use swarmnet_model::encryption::{ENCRYPTION_PORT, NodeEncryption, PublicKey, TunnelKey};
 use swarmnet_model::placement::Platform;
 use swarmnet_model::{GenericResource, Node, TaskSpec};
 
@@ -21,6 +22,15 @@ pub(super) fn generic(kind: &str, value: &str) -> Vec<GenericResource> {
     }
 }
 
+/// Parses `key=7` or `key=unable`.
+fn encryption(value: &str) -> NodeEncryption {
+    let key = |byte| TunnelKey { public_key: PublicKey([byte; 32]), port: ENCRYPTION_PORT };
+    match value.parse() {
+        Ok(byte) => NodeEncryption::Ready(key(byte)),
+        Err(_) => NodeEncryption::Unable { reason: "its kernel has no WireGuard".to_owned() },
+    }
+}
+
 pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
     let description = node.description.as_mut().unwrap();
     let text = || value.to_owned();
@@ -32,6 +42,8 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
         match key {
             "cpus" => description.nano_cpus = value.parse::<i64>().unwrap() * CPU,
             "memory" => description.memory_bytes = value.parse::<i64>().unwrap() * MIB,
+            "version" => description.swarmnet_version = text(),
+            "key" => description.encryption = Some(encryption(value)),
             "Volume" | "Log" => description.plugins.push((key.to_owned(), text())),
             _ => description.generic.extend(generic(key, value)),
         }

@@ -26,6 +26,10 @@ pub(super) struct MachineFacts {
     pub(super) kernel: Result<(), String>,
     /// Needed options that the kernel is built without, as far as its configuration is known.
     pub(super) missing_options: Vec<&'static str>,
+    pub(super) has_wireguard: bool,
+    pub(super) encryption_port: u16,
+    /// True if the encrypted tunnel is open.
+    pub(super) encrypts: bool,
     pub(super) engine: EngineState,
     pub(super) engine_path: PathBuf,
     /// True if the engine will not start, because its nftables backend finds forwarding switched off.
@@ -106,6 +110,10 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
         findings.extend(port_is_free(facts, port));
         findings.extend(port_is_open(facts, port));
     }
+    findings.push(encryption(facts));
+    if facts.encrypts {
+        findings.extend(port_is_open(facts, (Protocol::Udp, facts.encryption_port)));
+    }
     findings.extend(lacks_zone(&facts.rules).then(way_out));
     findings.extend(facts.uplink.as_ref().map(mtu));
     findings.push(clock(facts));
@@ -130,6 +138,30 @@ fn kernel(facts: &MachineFacts) -> Finding {
             format!("Linux {linux} lacks something: {error}"),
             "swarmnet needs Linux 6.1 or newer, as Debian 12 and Ubuntu 24.04 have it, and root rights",
         ),
+    }
+}
+
+/// Judges the readiness for encrypted networks. Most swarms have none, so nothing here is a fault.
+fn encryption(facts: &MachineFacts) -> Finding {
+    let port = facts.encryption_port;
+    let taken = facts.taken.iter().find(|it| (it.protocol, it.port) == (Protocol::Udp, port));
+    // The engine frees the port when it leaves its own swarm.
+    let taken = taken.filter(|_| facts.engine != EngineState::InSwarm);
+    match (facts.has_wireguard, taken) {
+        (false, _) => Finding::look(
+            "the kernel has no WireGuard, so containers of encrypted networks do not run here",
+            "install the package with the kernel's modules, then: modprobe wireguard",
+        ),
+        (true, Some(UsedPort { holder, .. })) => Finding::look(
+            format!(
+                "port {port}/udp, which encrypted networks need, is in use by {}",
+                holder.as_deref().unwrap_or("a network device")
+            ),
+            "set encryption-port in /etc/swarmnet/swarmnet.toml to a free port",
+        ),
+        (true, None) => {
+            Finding::good(format!("encrypted networks can use WireGuard, at {port}/udp"))
+        }
     }
 }
 
@@ -258,6 +290,9 @@ mod tests {
             linux: "6.1.0".to_owned(),
             kernel: Ok(()),
             missing_options: Vec::new(),
+            has_wireguard: true,
+            encryption_port: 7946,
+            encrypts: false,
             engine: EngineState::Ready { version: "26.1".to_owned(), live_restore: true },
             engine_path: "/run/docker.sock".into(),
             lacks_forwarding: false,
@@ -314,6 +349,20 @@ mod tests {
             ! this machine has a route to 10.0.0.0/8, from which networks of containers get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14
             ! docker commands reach the Docker Engine, not the swarm | swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for commands about it
         "#]].assert_eq(&told(&facts));
+    }
+
+    #[test]
+    fn obstacles_to_encryption_are_worth_a_look() {
+        let without = told(&MachineFacts { has_wireguard: false, ..facts() });
+        assert!(without.starts_with("! the kernel has no WireGuard"), "{without}");
+        let holder = Some("consul (pid 7)".to_owned());
+        let taken = vec![UsedPort { protocol: Protocol::Udp, port: 7946, holder }];
+        let used = told(&MachineFacts { taken, ..facts() });
+        assert!(used.contains("in use by consul (pid 7) | set encryption-port"), "{used}");
+        let rules = "-P INPUT DROP\n".to_owned();
+        assert!(
+            told(&MachineFacts { encrypts: true, rules, ..facts() }).contains("names 7946/udp")
+        );
     }
 
     #[test]

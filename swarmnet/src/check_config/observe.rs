@@ -6,8 +6,8 @@ use std::path::Path;
 
 use ipnetwork::Ipv4Network;
 use nix::sys::utsname::uname;
-use swarmnet_agent::dataplane::overlay;
 use swarmnet_agent::dataplane::trial::try_kernel;
+use swarmnet_agent::dataplane::{encryption, overlay};
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::netlink::{Netlink, NetlinkError, nft, sysctl};
 use swarmnet_model::Protocol;
@@ -42,7 +42,17 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
     let linux = uname().map(|name| name.release().to_string_lossy().into_owned());
     let linux = linux.unwrap_or_default();
     let configuration = std::fs::read_to_string(format!("/boot/config-{linux}"));
+    let encryption_port = config.node_rules.encryption_port();
+    // A running daemon holds the ports itself.
+    let mut taken = if network.has_swarmnet { Vec::new() } else { taken(network.vxlan) };
+    if !network.encrypts && UdpSocket::bind((Ipv4Addr::UNSPECIFIED, encryption_port)).is_err() {
+        let holder = socket_programs::find(Protocol::Udp, encryption_port);
+        taken.push(UsedPort { protocol: Protocol::Udp, port: encryption_port, holder });
+    }
     MachineFacts {
+        has_wireguard: encryption::apply::has_wireguard().await,
+        encryption_port,
+        encrypts: network.encrypts,
         missing_options: configuration
             .map_or_else(|_| Vec::new(), |it| kernel_options::missing(&it)),
         linux,
@@ -50,8 +60,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         engine: engine::ask(&engine_path).await,
         engine_path,
         lacks_forwarding: has_nftables_backend() && !sysctl::is_forwarding().unwrap_or(true),
-        // A running daemon holds the ports itself.
-        taken: if network.has_swarmnet { Vec::new() } else { taken(network.vxlan) },
+        taken,
         rules: nft::rules().await,
         uplink: network.uplink,
         keeps_time: TIME_KEEPERS.iter().any(|path| Path::new(path).exists()),
@@ -70,6 +79,7 @@ fn has_nftables_backend() -> bool {
 #[derive(Default)]
 struct NetworkFacts {
     has_swarmnet: bool,
+    encrypts: bool,
     /// VXLAN device of another program that has our port.
     vxlan: Option<String>,
     uplink: Option<Uplink>,
@@ -83,6 +93,7 @@ impl NetworkFacts {
         let device = way.and_then(|way| links.values().find(|link| link.index == way.ifindex));
         Ok(Self {
             has_swarmnet: links.contains_key(overlay::DEVICE),
+            encrypts: links.contains_key(encryption::DEVICE),
             vxlan: overlay::other_vxlan(&links, DATA_PATH_PORT).map(str::to_owned),
             uplink: device.map(|link| Uplink { name: link.name.clone(), mtu: link.mtu }),
             routes: netlink.routes().await?.networks,

@@ -161,6 +161,7 @@ fn ingress(cluster: &Cluster) -> anyhow::Result<Network> {
         vni: Vni::new(INGRESS_VNI).context("the VNI of the ingress network")?,
         subnet: Subnet { subnet, range: None, gateway },
         pending_delete: false,
+        encrypted: false,
     })
 }
 

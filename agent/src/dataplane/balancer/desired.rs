@@ -24,7 +24,9 @@ pub fn desired(inputs: &Inputs) -> State {
         let (service, item) = directory.service_of(backend).unzip();
         for (key, attachment) in inputs.ways_to(backend, item, &directory) {
             let Some(id) = numbers.find(&key).copied() else { continue };
-            let Some(value) = entry(inputs, backend, key.vni, attachment) else { continue };
+            let Some(value) = entry(inputs, &directory, backend, key.vni, attachment) else {
+                continue;
+            };
             state.backends.insert(id, value);
             if let Some(service) = service.filter(|_| backend.state == BackendState::Active) {
                 active.push(ActiveBackend { service, vni: key.vni, task: &backend.task_id, id });
@@ -41,16 +43,24 @@ pub fn desired(inputs: &Inputs) -> State {
 /// Returns the map entry of a backend for an attachment, or for the mesh.
 fn entry(
     inputs: &Inputs,
+    directory: &Directory<'_>,
     backend: &view::Backend,
     vni: u32,
     attachment: Option<&Attachment>,
 ) -> Option<Backend> {
-    let place = match (inputs.node_index(&backend.node_id)?, attachment) {
+    let encrypted = match attachment {
+        Some(attachment) => directory.network(&attachment.network_id)?.encrypted,
+        None => backend.encrypted_gateway.is_some(),
+    };
+    // Without a backend, a node that cannot encrypt refuses visitors at once.
+    let encrypted_gateway = || backend.encrypted_gateway.filter(|_| inputs.has_tunnel_key());
+    let place = match (inputs.node_index(&backend.node_id, encrypted)?, attachment) {
         (0, Some(_)) => local(inputs, &backend.task_id, vni).map(place),
         (0, None) => inputs.gateway_of(&backend.task_id).map(place),
         (node, attachment) => attachment
             .map(|a| a.address.ip())
             .or(backend.gateway)
+            .or_else(encrypted_gateway)
             .map(|addr| Backend { addr: Be32::new(addr), node, ..Backend::default() }),
     };
     let kind = if attachment.is_some() { abi::BE_VIP } else { abi::BE_MESH };
@@ -151,6 +161,7 @@ mod tests {
     use std::sync::Arc;
 
     use expect_test::expect;
+    use swarmnet_model::encryption::{PublicKey, TunnelKey};
     use swarmnet_model::{EndpointMode, NetworkId, NodeId, NodeView, ServiceId, Vip, testing};
 
     use super::*;
@@ -249,6 +260,21 @@ mod tests {
         .assert_eq(&held(service(vec![], true), &mut numbers));
         assert!(held(service(vip(), false), &mut numbers).contains("slots=[2]"));
         assert_eq!(held(service(vec![], false), &mut numbers), "", "back to dnsrr: no leftovers");
+    }
+
+    #[test]
+    fn the_mesh_reaches_an_encrypted_backend_through_the_encrypted_tunnel_or_not_at_all() {
+        let clear = backend("t4", 4, BackendState::Active);
+        let task = view::Backend { gateway: None, encrypted_gateway: clear.gateway, ..clear };
+        let mut view = view(Some(service(vec![], true)), &[task]);
+        assert_eq!(
+            holds(view.clone(), &mut Numbers::default()),
+            "service vip=0.0.0.0 slots=[] mesh=0"
+        );
+        let tunnel_key = Some(TunnelKey { public_key: PublicKey([1; 32]), port: 7946 });
+        view.extend([testing::keyed(view::Peer { tunnel_key, ..testing::peer("here", 100) })]);
+        let held = holds(view, &mut Numbers::default());
+        assert!(held.ends_with("172.31.240.4 mesh on node 1 (encrypted) active"), "{held}");
     }
 
     #[test]

@@ -17,7 +17,7 @@ use super::uplinks::uplinks;
 use super::{HOST_DEVICE, Pair, State, Uplink};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::ServiceKey;
-use crate::dataplane::overlay;
+use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::Endpoint;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::link::{Link, LinkKind};
@@ -71,6 +71,7 @@ pub fn local_addrs(inputs: &Inputs) -> BTreeMap<Be32, u32> {
 fn conf(inputs: &Inputs) -> Option<ConfValue> {
     let link = |name: &str| inputs.snapshot.links.get(name);
     let host = link(HOST_DEVICE)?;
+    let encrypted = encryption::observe::vxlan(&inputs.snapshot);
     Some(ConfValue {
         host_netns_cookie: inputs.host_cookie,
         node_addr: Be32::new(inputs.node_addr()?),
@@ -81,6 +82,8 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
         gw_mask: Be32::mask(inputs.pool.prefix()),
         host_mac: host.mac,
         vxlan_port: decap_port(inputs),
+        wx_if: encrypted.filter(|_| inputs.encrypts()).map_or(0, |link| link.index),
+        pad: 0,
     })
 }
 
@@ -176,7 +179,9 @@ fn target_ports(inputs: &Inputs, task: &TaskId) -> BTreeSet<(u8, u16)> {
 }
 
 fn target(inputs: &Inputs, gateway: &Endpoint, link: &Link) -> MeshTarget {
-    let mut target = MeshTarget { ifindex: link.index, mac: gateway.mac, ..MeshTarget::default() };
+    let encrypted = gateway.encrypted.into();
+    let mut target =
+        MeshTarget { ifindex: link.index, mac: gateway.mac, encrypted, ..MeshTarget::default() };
     let overlays =
         inputs.endpoints_of(&gateway.task).filter(|(e, _)| !e.is_gateway()).take(MAX_SUBNETS);
     for (slot, (endpoint, _)) in target.net.iter_mut().zip(overlays) {

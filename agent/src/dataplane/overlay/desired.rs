@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::{self, Be32, Ep, EpKey, Node, Peer, VniValue};
+use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
 
 use super::{Device, State};
@@ -42,14 +43,27 @@ pub fn desired(inputs: &Inputs) -> State {
         state.nodes.insert(*index, Node { addr, src, uplink, mtu });
         state.peers.insert(addr, Peer { node: *index, flags: 0 });
     }
+    if inputs.encrypts() {
+        add_encrypted_tunnels(inputs, &mut state.nodes);
+    }
     let local = inputs.local_endpoints().map(|(endpoint, link)| (endpoint.vni, link.index));
     let first: BTreeMap<_, _> = local.collect();
     for network in inputs.networks() {
-        let flags = if network.internal { abi::VNI_INTERNAL } else { 0 };
+        let internal = if network.internal { abi::VNI_INTERNAL } else { 0 };
+        let flags = internal | if network.encrypted { abi::VNI_ENCRYPTED } else { 0 };
         let vni = network.vni.get();
         state.vnis.insert(vni, VniValue { flags, first: first.get(&vni).copied().unwrap_or(0) });
     }
     state
+}
+
+/// Adds a second entry for each node: the encrypted tunnel, which has one MTU for all nodes and no
+/// short cut to an uplink.
+fn add_encrypted_tunnels(inputs: &Inputs, nodes: &mut BTreeMap<u32, Node>) {
+    let mtu = encrypted_mtu(inputs.attachment_mtu());
+    for (index, Node { addr, .. }) in nodes.clone() {
+        nodes.insert(index | abi::NODE_ENCRYPTED, Node { addr, mtu, ..Node::default() });
+    }
 }
 
 /// Returns the devices to which the programs may send outer packets themselves. Such packets pass by
@@ -99,9 +113,10 @@ fn add_vips(inputs: &Inputs, addresses: &mut Addresses) {
 fn add_placements(inputs: &Inputs, addresses: &mut Addresses) {
     let directory = Directory::of(&inputs.view);
     for backend in inputs.backends().filter(|backend| backend.node_id != inputs.node_id) {
-        let Some(node) = inputs.node_index(&backend.node_id) else { continue };
         for attachment in &backend.attachments {
-            if let Some(network) = directory.network(&attachment.network_id) {
+            if let Some(network) = directory.network(&attachment.network_id)
+                && let Some(node) = inputs.node_index(&backend.node_id, network.encrypted)
+            {
                 let value = Ep { kind: abi::EP_REMOTE, node, ..ep() };
                 addresses.push(place(network, attachment.address.ip(), value));
             }

@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 
 use swarmnet_ebpf::abi::{Be32, Ep, EpKey, Node, Peer, VniValue};
 
+use crate::dataplane::encryption;
 use crate::netlink::link::{Link, LinkKind};
 
 /// The node's VXLAN device.
@@ -31,7 +32,7 @@ pub struct State {
     pub device: Option<Device>,
     /// Nodes of the swarm, by outer address.
     pub peers: BTreeMap<Be32, Peer>,
-    /// Nodes by index; 0 is this node.
+    /// Nodes by index, for each tunnel; 0 is this node.
     pub nodes: BTreeMap<u32, Node>,
     /// Networks in use on this node, by VNI.
     pub vnis: BTreeMap<u32, VniValue>,
@@ -59,7 +60,8 @@ pub fn other_vxlan(links: &BTreeMap<String, Link>, port: u16) -> Option<&str> {
     let has_port = |link: &&Link| {
         link.up && matches!(link.kind, LinkKind::Vxlan { port: theirs, .. } if theirs == port)
     };
-    let mut others = links.values().filter(|link| link.name != DEVICE);
+    let mut others =
+        links.values().filter(|link| ![DEVICE, encryption::DEVICE].contains(&&*link.name));
     others.find(has_port).map(|link| link.name.as_str())
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_ebpf::abi::{EP_GONE, Ep, Node};
+use swarmnet_ebpf::abi::{EP_GONE, Ep, NODE_ENCRYPTED, Node};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Eps, MapError, Nodes, Peers, Vnis};
 use swarmnet_ebpf::offload;
@@ -78,7 +78,11 @@ fn device(kernel: &Kernel) -> Option<Device> {
 /// Reads the nodes up to index `known`. Array elements always exist; a free element is all zeros.
 fn nodes(kernel: &Kernel, known: u32) -> Result<BTreeMap<u32, Node>, MapError> {
     let mut found = BTreeMap::new();
-    for index in 0..=known {
+    // This node's own entry for the encrypted tunnel is written first and removed last.
+    let encrypts =
+        kernel.maps.get::<Nodes>(&NODE_ENCRYPTED)?.unwrap_or_default() != Node::default();
+    let encrypted = (0..=known).take_while(|_| encrypts).map(|index| index | NODE_ENCRYPTED);
+    for index in (0..=known).chain(encrypted) {
         let node = kernel.maps.get::<Nodes>(&index)?.unwrap_or_default();
         if node != Node::default() {
             found.insert(index, node);

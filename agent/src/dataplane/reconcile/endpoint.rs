@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 
 use crate::dataplane::ingress::claim::claim;
@@ -94,6 +95,11 @@ impl Reconciler {
             Some((kernel, _)) => Arc::clone(kernel),
             None => Arc::new(self.read_host(received).await.map_err(wiring)?),
         };
+        if endpoint.encrypted
+            && let Some(NodeEncryption::Unable { reason }) = self.encryption.borrow().clone()
+        {
+            return Err(PluginError::NoEncryption { reason });
+        }
         let inputs = self.inputs(received, &kernel);
         let wanted = sandbox::desired::desired(&inputs);
         let there = sandbox::observe::observe(&kernel);

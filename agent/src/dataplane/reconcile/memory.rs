@@ -9,8 +9,8 @@ use crate::dataplane::reconcile::scope::SettledView;
 /// Interval at which the host is read without any event, to find changes that the kernel does not
 /// report, such as those of BPF maps.
 pub(crate) const LOOK_EVERY_QUIET: Duration = Duration::from_secs(60);
-/// The same interval while such a change is expected: a program has a published port, or a table is
-/// full.
+/// The same interval while such a change is expected: a program has a published port, a table is
+/// full, or the swarm encrypts.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(10);
 /// Longest pause between two readings of the whole large maps.
 const READ_BACK_MAX: Duration = Duration::from_secs(60);

@@ -11,11 +11,13 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{IFACE_LOCAL, PORT_OF_HOST, Port, PortKey};
 use swarmnet_ebpf::map::{Maps, Netns};
 use swarmnet_ebpf::program::Dataplane;
+use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 use tokio::sync::{Notify, watch};
 
 use crate::dataplane::balancer::apply::ServiceWriter;
 use crate::dataplane::config::KernelConfig;
+use crate::dataplane::encryption::observe::own_key;
 use crate::dataplane::error::DataPlaneError;
 use crate::dataplane::gateway_pool;
 use crate::dataplane::ingress::placeholder::Placeholders;
@@ -39,6 +41,7 @@ use crate::managers::received_view::ReceivedView;
 use crate::netlink::link::{Link, LinkKind};
 use crate::netlink::masquerade::MasqueradedNetworks;
 use crate::netlink::nft_rules::{PortAddress, TableSpec};
+use crate::netlink::snapshot::Snapshot;
 use crate::netlink::{Netlink, netns};
 
 /// Highest number of rounds per pass. A pass needs three: for devices, for the map entries with
@@ -73,6 +76,7 @@ pub(crate) struct ReconcilerParts {
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
+    pub(crate) encryption: watch::Sender<Option<NodeEncryption>>,
     pub(crate) sandboxes: watch::Sender<BTreeSet<PathBuf>>,
 }
 
@@ -112,6 +116,7 @@ pub struct Reconciler {
     pub(crate) underlay: Underlay,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
+    pub(crate) encryption: watch::Sender<Option<NodeEncryption>>,
     /// Maps in use, for the sweep of the flow table.
     pub(crate) maps: watch::Sender<Option<Maps>>,
     /// Notified when backends or services have left the maps; sockets that lead to them are then
@@ -144,17 +149,20 @@ impl Reconciler {
             firewall,
             mtu,
             routes,
+            encryption,
             sandboxes,
         } = parts;
         let netlink = Arc::new(Netlink::open()?);
         let host_cookie = netns::own_cookie().map_err(DataPlaneError::Cookie)?;
         let numbers = NumbersFile::open(directory, &journal.read().boot_id);
         let numbers = numbers.map_err(DataPlaneError::State)?;
-        let links = netlink.links().await?;
+        let host = Snapshot::read(&netlink).await?;
+        // The first session must name the key of the last daemon, else all peers would drop it.
+        encryption.send_replace(own_key(&host).map(NodeEncryption::Ready));
         let dropped = journal.update(|journal| {
             // If the engine died with its containers, it may never call Leave.
             let there = |id: &String, endpoint: &Endpoint| {
-                endpoint.sandbox.is_none() || links.contains_key(&device_names(id, endpoint).0)
+                endpoint.sandbox.is_none() || host.links.contains_key(&device_names(id, endpoint).0)
             };
             journal.endpoints.retain(|id, endpoint| there(id, endpoint));
         });
@@ -192,6 +200,7 @@ impl Reconciler {
             underlay: Underlay::default(),
             mtu,
             routes,
+            encryption,
             backends_left: Arc::default(),
             reported: BTreeSet::new(),
             obstacles: BTreeSet::new(),
@@ -227,7 +236,11 @@ impl Reconciler {
 
     /// Returns the longest time between two readings of the host.
     pub(crate) fn look_interval(&self) -> Duration {
-        let is_quiet = self.taken_over && self.port_owners.is_empty() && self.obstacles.is_empty();
+        // The host's monitors do not see the namespace of the encrypted tunnel.
+        let is_quiet = self.taken_over
+            && self.port_owners.is_empty()
+            && self.obstacles.is_empty()
+            && self.encryption.borrow().is_none();
         if is_quiet { LOOK_EVERY_QUIET } else { LOOK_EVERY }
     }
 
@@ -404,6 +417,7 @@ impl Reconciler {
         self.port_owners = PortOwners::default();
         self.write_port_owners();
         self.firewall.send_replace(None);
+        self.encryption.send_replace(None);
         self.cookies = Arc::default();
         self.sandboxes.send_replace(BTreeSet::new());
         self.writer = ServiceWriter::new(self.cgroup.clone());

@@ -1,4 +1,4 @@
-//! Plans of the four subsystems, in one common order.
+//! Plans of the five subsystems, in one common order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,13 +13,14 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
 use crate::dataplane::reconcile::scope::PartialInputs;
-use crate::dataplane::{balancer, ingress, overlay, sandbox};
+use crate::dataplane::{balancer, encryption, ingress, overlay, sandbox};
 use crate::endpoint_journal::JournalFile;
 
 /// Change of one subsystem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Sandbox(sandbox::plan::Action),
+    Encryption(encryption::plan::Action),
     Overlay(overlay::plan::Action),
     Balancer(balancer::plan::Action),
     Ingress(ingress::plan::Action),
@@ -29,6 +30,7 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Sandbox(action) => write!(f, "sandbox: {action}"),
+            Self::Encryption(action) => write!(f, "encryption: {action}"),
             Self::Overlay(action) => write!(f, "overlay: {action}"),
             Self::Balancer(action) => write!(f, "balancer: {action}"),
             Self::Ingress(action) => write!(f, "ingress: {action}"),
@@ -40,6 +42,7 @@ impl Action {
     pub fn is_removal(&self) -> bool {
         match self {
             Self::Sandbox(action) => action.is_removal(),
+            Self::Encryption(action) => action.is_removal(),
             Self::Overlay(action) => action.is_removal(),
             Self::Balancer(action) => action.is_removal(),
             Self::Ingress(action) => action.is_removal(),
@@ -50,6 +53,11 @@ impl Action {
     /// placeholder that cannot be bound as long as a connection of the host has the port.
     pub fn is_harmless(&self) -> bool {
         self.is_removal() || matches!(self, Self::Ingress(ingress::plan::Action::Hold(_)))
+    }
+
+    /// True if the change makes the encrypted tunnel, which some hosts can never have.
+    pub fn opens_tunnel(&self) -> bool {
+        matches!(self, Self::Encryption(encryption::plan::Action::Tunnel(_)))
     }
 
     /// True if the change may leave connected sockets without a backend.
@@ -70,6 +78,7 @@ impl Action {
     ) -> Result<(), ApplyError> {
         match self {
             Self::Sandbox(action) => sandbox::apply::apply(kernel, action).await,
+            Self::Encryption(action) => encryption::apply::apply(kernel, action).await,
             Self::Overlay(action) => overlay::apply::apply(kernel, action).await,
             Self::Balancer(action) => writer.apply(kernel, action),
             Self::Ingress(action) => {
@@ -128,6 +137,11 @@ impl Plans {
                 &sandbox::observe::observe(kernel)?,
             );
             actions.extend(plan.into_iter().map(Action::Sandbox));
+            let plan = encryption::plan::plan(
+                &encryption::desired::desired(input.inputs),
+                &encryption::observe::observe(kernel),
+            );
+            actions.extend(plan.into_iter().map(Action::Encryption));
         }
         let (balancer, nodes, contested) = Self::entries(input, kernel, &mut actions)?;
         if input.host {
@@ -192,7 +206,7 @@ impl Plans {
     }
 
     /// Returns a change that must still be made. A port that another program has, a device that
-    /// takes no program, and as many changes as full tables have refused do not count: they may
+    /// takes no program, and as many changes as the host has `refused` do not count: they may
     /// stay so for good.
     pub fn unsettled(&self, refused: usize) -> Option<&Action> {
         use ingress::plan::Action as Ingress;
@@ -213,9 +227,11 @@ impl Plans {
                 let id = (key.proto, key.port.port());
                 inputs.closes(id) || inputs.node_rules.is_owned(id, key.addr.addr())
             }
-            Action::Sandbox(_) | Action::Overlay(_) | Action::Balancer(_) | Action::Ingress(_) => {
-                false
-            }
+            Action::Sandbox(_)
+            | Action::Encryption(_)
+            | Action::Overlay(_)
+            | Action::Balancer(_)
+            | Action::Ingress(_) => false,
         };
         self.actions.retain(|action| !action.is_removal() || is_left_alone(action));
         self

@@ -9,14 +9,16 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
+use swarmnet_model::encryption::NodeEncryption;
+
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::numbers::NumberedKeys;
-use crate::dataplane::overlay;
 use crate::dataplane::reconcile::pass::{ROUNDS_MAX, Reconciler};
-use crate::dataplane::reconcile::plans::{Action, Plans, RoundInput};
+use crate::dataplane::reconcile::plans::{Action, ApplyStep, Plans, RoundInput};
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::scope::{PartialInputs, SettledView, ViewChange};
+use crate::dataplane::{encryption, overlay};
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::commands::PendingChange;
@@ -30,6 +32,15 @@ struct RoundScope {
     /// Part of the large maps, with the change of the view; `None`: the whole maps.
     part: Option<(PartialInputs, ViewChange)>,
     host: bool,
+}
+
+/// Changes of a plan that the host has refused, and may refuse for good.
+#[derive(Default)]
+struct Refusals {
+    /// Number of entries for which the tables have no room.
+    entries: usize,
+    /// Reason why there is no encrypted tunnel.
+    tunnel: Option<String>,
 }
 
 impl RoundScope {
@@ -110,11 +121,15 @@ impl Reconciler {
         if round.part.is_none() {
             self.earlier_obstacles = std::mem::take(&mut self.obstacles);
         }
-        let refused = match plans.is_empty() {
-            true => 0,
+        let Refusals { entries: refused, tunnel } = match plans.is_empty() {
+            true => Refusals::default(),
             false => self.apply(kernel, &plans, round.part.is_none()).await?,
         };
-        let rest = plans.unsettled(refused).map(|action| format!("still to do: {action}"));
+        let lasting = refused + usize::from(tunnel.is_some());
+        if round.host {
+            self.tell_encryption(&round.inputs, tunnel);
+        }
+        let rest = plans.unsettled(lasting).map(|action| format!("still to do: {action}"));
         if received.is_complete() {
             self.settle(round, &wanted, &plans, rest.is_none()).map_err(|e| chain(&e))?;
         }
@@ -213,6 +228,19 @@ impl Reconciler {
         newest.filter(|newest| newest.generation() > received.generation())
     }
 
+    /// Reports this node's key to the managers, or the reason why the node has none. During a repair,
+    /// the last report stays.
+    fn tell_encryption(&self, inputs: &Inputs, refusal: Option<String>) {
+        let report = match (encryption::observe::own_key(&inputs.snapshot), refusal) {
+            (Some(key), _) => Some(NodeEncryption::Ready(key)),
+            (None, Some(reason)) => Some(NodeEncryption::Unable { reason }),
+            (None, None) if inputs.encrypts() => return,
+            (None, None) => None,
+        };
+        self.encryption
+            .send_if_modified(|known| std::mem::replace(known, report.clone()) != report);
+    }
+
     fn give_numbers(&self, round: &mut RoundScope) {
         let numbers = self.numbers.read();
         if let Some((part, _)) = &mut round.part {
@@ -248,13 +276,18 @@ impl Reconciler {
         self.numbers.forget(&gone)
     }
 
-    /// Applies the plan; returns the number of changes that full tables have refused. A failed
-    /// change does not stop the others: a broken item must not hold up the node.
-    async fn apply(&mut self, kernel: &Kernel, plans: &Plans, all: bool) -> Result<usize, String> {
+    /// Applies the plan. A failed change does not stop the others: a broken item must not hold up
+    /// the node.
+    async fn apply(
+        &mut self,
+        kernel: &Kernel,
+        plans: &Plans,
+        all: bool,
+    ) -> Result<Refusals, String> {
         if all {
             self.writer.read_again();
         }
-        let (mut failures, mut refused) = (Vec::new(), 0);
+        let (mut failures, mut refused) = (Vec::new(), Refusals::default());
         let long = plans.len() > LOGGED_MAX;
         for step in plans.steps() {
             let done =
@@ -266,8 +299,12 @@ impl Reconciler {
                     self.warn_once(&step, &error, "published ports do not answer everywhere");
                 }
                 Err(error) if error.is_full() => {
-                    refused += step.count();
+                    refused.entries += step.count();
                     self.warn_once(&step, &error, "a table of this node is full");
+                }
+                Err(error) if matches!(step, ApplyStep::One(action) if action.opens_tunnel()) => {
+                    refused.tunnel = Some(chain(&error));
+                    self.warn_once(&step, &error, "this server cannot encrypt");
                 }
                 Err(error) => failures.push(format!("{step}: {}", chain(&error))),
             }
@@ -293,15 +330,19 @@ impl Reconciler {
         inputs.numbers = self.numbers.read();
         let input = RoundInput { inputs: &inputs, part: None, host: true };
         let plans = Plans::make(input, &kernel, &self.placeholders).map_err(|e| chain(&e))?;
+        // The managers know the reason, and name it.
+        let is_unable = matches!(*self.encryption.borrow(), Some(NodeEncryption::Unable { .. }));
         let pending = |action: &Action| PendingChange {
             what: action.to_string(),
-            is_harmless: action.is_harmless(),
+            is_harmless: action.is_harmless() || is_unable && action.opens_tunnel(),
         };
         let device = plans.in_order().find_map(|action| match action {
             Action::Overlay(overlay::plan::Action::Device(device)) => Some(device),
-            Action::Overlay(_) | Action::Sandbox(_) | Action::Balancer(_) | Action::Ingress(_) => {
-                None
-            }
+            Action::Overlay(_)
+            | Action::Encryption(_)
+            | Action::Sandbox(_)
+            | Action::Balancer(_)
+            | Action::Ingress(_) => None,
         });
         let links = &kernel.snapshot.links;
         let rival = device.and_then(|device| {

@@ -87,7 +87,8 @@ impl World {
         let mut view = NodeView::new();
         for n in bits(self.peers) {
             let addr = Ipv4Addr::new(10, 20, 20, n + 1);
-            let peer = Peer { node_id: node_id(n), hostname: String::new(), addr };
+            let peer =
+                Peer { node_id: node_id(n), hostname: String::new(), addr, tunnel_key: None };
             view.insert(ItemKey::Peer(node_id(n)), Item::Peer(peer));
         }
         for n in bits(self.networks) {
@@ -127,6 +128,7 @@ impl World {
                     sandbox: Some(PathBuf::from("/s")),
                     resolver_prefix: None,
                     upstreams: Vec::new(),
+                    encrypted: false,
                 };
                 let id = format!("e{n}x{network}xxxx");
                 let name = device_names(&id, &endpoint).0;

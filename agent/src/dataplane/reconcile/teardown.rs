@@ -12,9 +12,9 @@ use swarmnet_ebpf::program::Dataplane;
 
 use crate::dataplane::ingress::{self, HOST_DEVICE, HOST_PEER, firewall};
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::overlay;
 use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox::hook_of;
+use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::JournalFile;
 use crate::error::chain;
 use crate::netlink::{Netlink, NetlinkError, sysctl};
@@ -53,6 +53,7 @@ pub async fn remove_everything(
         failures.extend(failure("socket programs", plane.detach_cgroup()));
     }
     failures.extend(remove_devices(netlink, plane).await);
+    failures.extend(failure("encrypted tunnel", encryption::apply::remove_namespace().await));
     failures.extend(plane.and_then(|plane| failure("pins", plane.remove())));
     failures.extend(failure("firewall", firewall::remove().await));
     failures.extend(failure("reserved ports", unreserve(journal)));
@@ -102,7 +103,7 @@ async fn remove_devices(netlink: &Netlink, plane: Option<&Arc<Dataplane>>) -> Ve
         Ok(links) => links,
         Err(error) => return vec![format!("devices: {}", chain(&error))],
     };
-    let fixed = [overlay::DEVICE, HOST_DEVICE, HOST_PEER];
+    let fixed = [overlay::DEVICE, encryption::DEVICE, HOST_DEVICE, HOST_PEER];
     let ours = links.into_keys().filter(|name| hook_of(name).is_some() || fixed.contains(&&**name));
     let removals = ours.map(|name| {
         let part = format!("device {name}");

@@ -84,6 +84,9 @@ fn iface(inputs: &Inputs, endpoint: &Endpoint) -> Iface {
     if endpoint.internal {
         flags |= abi::IFACE_INTERNAL;
     }
+    if endpoint.encrypted {
+        flags |= abi::IFACE_ENCRYPTED;
+    }
     if endpoint.is_gateway() && publishes(inputs, endpoint) {
         flags |= abi::IFACE_PUBLISHES;
     }
@@ -173,6 +176,7 @@ mod tests {
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),
+            encrypted: false,
         };
         let of = |count| {
             let overlays =

@@ -63,6 +63,7 @@ pub(super) fn network(id: &str, vni: u32, subnet: &str) -> Network {
         vni: Vni::new(vni).unwrap(),
         subnet: Subnet { subnet, range: None, gateway: subnet.ip() },
         pending_delete: false,
+        encrypted: false,
     }
 }
 

@@ -1,0 +1,49 @@
+//! Encrypted tunnel: WireGuard in a network namespace that has no other way out.
+//!
+//! ```text
+//!   host:                 programs ─► swn-wx             UDP socket of swn-wg ─► network card
+//!                                       │ outer packet        ▲
+//!   /run/netns/swarmnet:  VXLAN socket ◄┴─► swn-wg ───────────┘
+//! ```
+//!
+//! Owns: the namespace, `swn-wg` with its key and peers, `swn-wx` with its program. They exist only
+//! while the swarm has an encrypted network. Does not own: the choice of the tunnel for a packet
+//! (`overlay`, `balancer`).
+//!
+//! Whatever is missing of these parts, packets have no route and are dropped: no route or firewall
+//! rule of the host takes part. Inspect: `swarmnet debug overlay`, `ip netns exec swarmnet wg`.
+
+pub mod apply;
+pub mod desired;
+pub mod observe;
+pub mod plan;
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use swarmnet_model::encryption::PublicKey;
+
+/// VXLAN device in the host whose outer packets begin in the namespace. It is made last and removed
+/// first.
+pub const DEVICE: &str = "swn-wx";
+
+/// State of the encrypted tunnel in the kernel: desired or observed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    /// `None` if neither device exists.
+    pub tunnel: Option<Tunnel>,
+    /// Address and port of the other nodes, by their keys.
+    pub peers: BTreeMap<PublicKey, SocketAddrV4>,
+}
+
+/// Settings of this node's end of the tunnel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Tunnel {
+    pub port: u16,
+    /// Address of `swn-wg`: that of the node, so that peers know a frame's sender by its key.
+    pub addr: Option<Ipv4Addr>,
+    /// MTU of `swn-wg`.
+    pub mtu: u32,
+    /// True if both devices are up, with key, route and program.
+    pub complete: bool,
+}

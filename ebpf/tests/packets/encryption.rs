@@ -1,0 +1,110 @@
+//! Encrypted networks: their frames leave and arrive only through the encrypted tunnel.
+
+use swarmnet_ebpf::abi::*;
+use swarmnet_ebpf::map::*;
+
+use crate::world::*;
+
+/// Node 1 through the encrypted tunnel.
+const FAR: u32 = 1 | NODE_ENCRYPTED;
+const ENCRYPTED_MTU: u32 = 1390;
+
+/// Returns a world whose network 4096 is encrypted, with the published port of its task `b`.
+fn encrypted() -> World {
+    let world = World::new();
+    set_device(&world, WX);
+    let far = Node { addr: ip("10.20.20.110"), mtu: ENCRYPTED_MTU, ..Node::default() };
+    world.maps.set::<Nodes>(&FAR, &far).unwrap();
+    world.maps.set::<Vnis>(&OVERLAY, &VniValue { flags: VNI_ENCRYPTED, first: T }).unwrap();
+    world.iface(T, OVERLAY, "10.0.1.3", 1, IFACE_ENCRYPTED);
+    world.ep(OVERLAY, "10.0.1.5", EP_REMOTE, FAR, 0);
+    world.vip_backend(42, "10.0.1.5", FAR, 0, BE_ACTIVE);
+    world.mesh_backend(52, "172.31.0.8", FAR, 0, BE_ACTIVE);
+    for (key, target) in world.maps.entries::<MeshLocal>().unwrap() {
+        let encrypted = u8::from(target.ifindex == BG);
+        world.maps.set::<MeshLocal>(&key, &MeshTarget { encrypted, ..target }).unwrap();
+    }
+    world.vip_to(&[42]);
+    world.mesh_to(&[52]);
+    world
+}
+
+fn set_device(world: &World, wx_if: u32) {
+    let conf = world.maps.get::<Conf>(&0).unwrap().unwrap();
+    world.maps.set::<Conf>(&0, &ConfValue { wx_if, ..conf }).unwrap();
+}
+
+#[test]
+fn each_network_takes_its_own_tunnel_in_both_directions() {
+    encrypted().check(
+        "
+        t: udp 10.0.1.3:1 > 10.0.1.5:2 => encrypted node 1 vni 4096: udp 10.0.1.3:1 > 10.0.1.5:2
+        t: udp 10.0.1.3:7 > 10.0.1.2:2 => encrypted node 1 vni 4096: udp 10.0.1.3:7 > 10.0.1.5:2
+        encrypted 1 4096: udp 10.0.1.5:2 > 10.0.1.3:1 => peer t: udp 10.0.1.5:2 > 10.0.1.3:1
+        encrypted 1 4096: udp 10.0.1.5:2 > 10.0.1.3:7 => peer t: udp 10.0.1.2:2 > 10.0.1.3:7
+        encrypted 2 4096: udp 10.0.1.5:2 > 10.0.1.3:1 => drop VTEP_SRC
+        net 1 4096: udp 10.0.1.5:1 > 10.0.1.3:2 => drop ENCRYPT_REQUIRED
+        net 1 4096: udp 10.0.1.5:1 > 10.0.1.255:2 => drop ENCRYPT_REQUIRED
+        vxlan 1 4096: udp 10.0.1.5:1 > 10.0.1.3:2 => drop ENCRYPT_REQUIRED
+        t: udp 10.0.1.3:1 > 10.0.1.4:2 => peer b: udp 10.0.1.3:1 > 10.0.1.4:2
+        t2: udp 10.0.1.3:1 > 10.0.1.4:2 => node 2 vni 4097: udp 10.0.1.3:1 > 10.0.1.4:2
+        encrypted 2 4097: udp 10.0.1.4:2 > 10.0.1.3:1 => drop ENCRYPT_REQUIRED
+        ",
+    );
+}
+
+#[test]
+fn without_the_encrypted_tunnel_nothing_leaves_or_arrives() {
+    let world = encrypted();
+    set_device(&world, 0);
+    world.check(
+        "
+        t: udp 10.0.1.3:1 > 10.0.1.5:2 => drop ENCRYPT_REQUIRED
+        t: udp 10.0.1.3:1 > 10.0.1.2:2 => drop ENCRYPT_REQUIRED
+        up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S => drop ENCRYPT_REQUIRED
+        encrypted 1 4096: udp 10.0.1.5:2 > 10.0.1.3:1 => drop ENCRYPT_REQUIRED
+        ",
+    );
+}
+
+#[test]
+fn entries_that_name_the_clear_tunnel_lead_nowhere() {
+    let world = encrypted();
+    world.ep(OVERLAY, "10.0.1.5", EP_REMOTE, 1, 0);
+    world.vip_backend(42, "10.0.1.5", 1, 0, BE_ACTIVE);
+    world.check(
+        "
+        t: udp 10.0.1.3:1 > 10.0.1.5:2 => drop ENCRYPT_REQUIRED
+        t: udp 10.0.1.3:1 > 10.0.1.2:2 => drop ENCRYPT_REQUIRED
+        ",
+    );
+}
+
+#[test]
+fn an_entry_node_encrypts_its_clients_and_takes_no_clear_answer() {
+    let world = encrypted();
+    let sent = world.step("up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S");
+    assert!(
+        sent.starts_with("encrypted node 1 vni 1: tcp 10.20.20.50:4000 > 172.31.0.8:80"),
+        "{sent}"
+    );
+    let answer = "1 2: tcp 172.31.0.8:80 > 10.20.20.50:4000 SA";
+    world.check(&format!("net {answer} => drop CT_INVALID"));
+    let answered = world.step(&format!("encrypted {answer}"));
+    assert!(
+        answered.starts_with("out up: tcp 10.20.20.100:30000 > 10.20.20.50:4000"),
+        "{answered}"
+    );
+}
+
+#[test]
+fn a_published_task_is_reached_and_answers_only_through_the_encrypted_tunnel() {
+    encrypted().check(
+        "
+        net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => drop ENCRYPT_REQUIRED
+        vxlan 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => drop ENCRYPT_REQUIRED
+        encrypted 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S
+        bg: tcp 172.31.0.4:80 > 10.20.20.50:4000 SA => encrypted node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.50:4000 SA
+        ",
+    );
+}
