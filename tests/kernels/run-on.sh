@@ -32,7 +32,7 @@ prepare_kernel() {
         no-btf) fetch bookworm "$kernel" user-mode-linux ;;
         *) fetch --with-dependencies "$suite" "$kernel" "linux-image-cloud-$ARCH" ;;
     esac
-    [ ! -s "$kernel/modules.cpio" ] || return 0
+    [ ! "$kernel/modules.cpio" -nt "$0" ] || return 0 # this script chooses the modules
     local modules version folder
     modules=$(find "$kernel" -path '*/modules/*' -name modules.order -printf '%h\n')
     version=$(basename "$modules")
@@ -40,7 +40,7 @@ prepare_kernel() {
     mkdir -p "$folder/lib/modules/$version"
     (
         cd "$modules"
-        find kernel -type f -regex 'kernel/\(net\|lib\|crypto\|arch\|fs/overlayfs\|drivers/net/\(veth\|vxlan\)\).*' |
+        find kernel -type f -regex 'kernel/\(net\|lib\|crypto\|arch\|fs/overlayfs\|drivers/net/\(veth\|vxlan\|wireguard\)\).*' |
             cpio --quiet --pass-through --make-directories "$folder/lib/modules/$version"
         cp modules.order modules.builtin* "$folder/lib/modules/$version"
     )

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the eBPF tests on the kernels that README promises, each in an emulated machine.
 # usage: tests/kernels/test.sh [SUITE…]        SUITE as for run-on.sh; without one: all
-# Per kernel: the daemon starts, then packet tables, then real stacks; with tcx where the kernel has it, and
+# Per kernel: the daemon starts, then packet tables, then real stacks and encrypted networks; with tcx where the kernel has it, and
 # with clsact. Needs what `make build` builds.
 # ARCH=arm64: on a kernel for this processor, with what `ARCH=arm64 packaging/build.sh release` builds.
 set -euo pipefail
@@ -54,6 +54,7 @@ on_kernel() { # suite
     # The tables about what the kernel's helpers do with a packet: sums, room, length.
     run "$suite" packets checksums:: decap:: mtu:: mesh::an_
     run "$suite" ipsec answers_
+    run "$suite" host with_wireguard::
     if [ "$suite" = bookworm ]; then
         in_shell "$suite" "$lack"
         run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way encap::the_kernel

@@ -7,3 +7,4 @@ mod dns;
 mod netlink;
 mod tasks;
 mod test_host;
+mod with_wireguard;

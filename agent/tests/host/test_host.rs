@@ -19,6 +19,8 @@ use tokio::net::UnixListener;
 /// Longest wait for a state.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
+pub(crate) const PLUGIN_SOCKET: &str = "/run/docker/plugins/swarmnet.sock";
+
 /// A host: the test's thread is inside its namespaces.
 pub(crate) struct Host {
     pub(crate) directory: tempfile::TempDir,
@@ -49,15 +51,14 @@ pub(crate) fn on_a_new_host<T: Future<Output = ()>>(test: impl FnOnce(Host) -> T
 /// copies.
 pub(crate) async fn start_data_plane(host: &Host, attach: Attach, resolver: &Sockets) -> DataPlane {
     let (udp, tcp) = (resolver.udp.try_clone().unwrap(), resolver.tcp.try_clone().unwrap());
-    let path = "/run/docker/plugins/swarmnet.sock";
     std::fs::create_dir_all("/run/docker/plugins").unwrap();
-    let _first_start = std::fs::remove_file(path);
+    let _first_start = std::fs::remove_file(PLUGIN_SOCKET);
     DataPlane::start(DataPlaneConfig {
         bpffs: host.bpffs(),
         cgroup2: None,
         attach,
         state_dir: host.state(),
-        plugin_listener: UnixListener::bind(path).unwrap(),
+        plugin_listener: UnixListener::bind(PLUGIN_SOCKET).unwrap(),
         resolver: Sockets { udp, tcp },
         gateway_pool: None,
         node_rules: Default::default(),
@@ -67,7 +68,8 @@ pub(crate) async fn start_data_plane(host: &Host, attach: Attach, resolver: &Soc
 }
 
 impl Host {
-    fn new(parent: &Path) -> Self {
+    /// Moves the calling thread into a new host, whose files are below `parent`.
+    pub(crate) fn new(parent: &Path) -> Self {
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).expect("namespaces need root");
         let nothing: Option<&str> = None;
         let private = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
