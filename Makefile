@@ -46,7 +46,7 @@ kernels: build ## the eBPF tests on the kernels of Debian 12, 13 and sid, and on
 package: deps ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
 	@ARCH=$(ARCH) packaging/build.sh $(or $(PROFILE),dist)
 
-test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel (half an hour)
+test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks there
 	@tests/lab/install-packages.sh machines
 	@packaging/build.sh release
 	@$(SUDO) vagrant/test.sh machines

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers|machines]
-# containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) half an hour.
+# usage, as root, after `make package`: vagrant/test.sh [containers | machines [encryption]]
+# containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
+# Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
 #
 # Each host is a Debian 12 of its own, whose systemd starts the rest.
 # Packages come from Debian's archive before the hosts start; the hosts themselves reach only each other. So
@@ -224,6 +225,12 @@ for host in "${HOSTS[@]}"; do
     tar --directory $DEBIAN --create bin/busybox | on "$host" docker import \
         --change 'CMD ["/bin/busybox", "httpd", "-f", "-h", "/etc"]' - page >/dev/null
 done
+if [ "${1:-}" = machines ]; then
+    # shellcheck source=encryption.sh
+    source vagrant/encryption.sh
+    test_encryption
+    [ "${2:-}" != encryption ] || exit 0
+fi
 user master 'docker service create --quiet --name webserver --publish 8080:80 page'
 user master 'docker service ps webserver'
 wait_for "every node answers" all_answer

@@ -67,6 +67,7 @@ if [ "${1:-}" = machines ]; then
     need systemd-container systemd-nspawn
     need debootstrap debootstrap
     need openssh-client ssh
+    need tcpdump tcpdump
 fi
 
 if [ "${1:-}" = screenshot ]; then

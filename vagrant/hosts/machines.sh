@@ -15,7 +15,7 @@ case $(dpkg --print-architecture) in
         CONSOLE=ttyS0
         ;;
 esac
-TOOLS+=(mke2fs:e2fsprogs ssh:openssh-client)
+TOOLS+=(mke2fs:e2fsprogs ssh:openssh-client tcpdump:tcpdump)
 # What is on every machine beside the common Debian. The packages that the scripts install are there already:
 # emulated machines would need minutes to unpack them.
 MACHINE=target/vagrant/machine
