@@ -230,10 +230,6 @@ impl DataPlane {
         Box::pin(Self::start_parts(config))
     }
 
-    fn new(inner: Inner) -> Self {
-        Self { inner: Arc::new(inner) }
-    }
-
     async fn start_parts(config: DataPlaneConfig) -> Result<Self, DataPlaneError> {
         let journal =
             open_journal(&config.state_dir.join("agent")).map_err(DataPlaneError::State)?;
@@ -252,9 +248,9 @@ impl DataPlane {
         let (routes_tx, routes_rx) = watch::channel(led);
         let (firewall_tx, firewall_rx) = watch::channel(None);
         let (sandboxes_tx, sandboxes_rx) = watch::channel(BTreeSet::new());
-        let plane = Self::new(Inner {
+        let inner = Arc::new(Inner {
             views: views_tx,
-            commands: commands_tx.clone(),
+            commands: commands_tx,
             orders: orders_tx,
             applied: applied_rx,
             routes: routes_rx,
@@ -268,13 +264,8 @@ impl DataPlane {
             tasks: TaskTracker::new(),
             plugin: PluginServer::default(),
         });
-        let plugin = Plugin {
-            journal: Arc::clone(&journal),
-            views: views_rx.clone(),
-            commands: commands_tx,
-            mtu: mtu_rx.clone(),
-        };
-        plane.inner.plugin.start(config.plugin_listener, plugin);
+        let plane = Self { inner };
+        plane.serve_plugin(config.plugin_listener, mtu_rx.clone());
         let Inner { stop, tasks, .. } = &*plane.inner;
         tasks.spawn(flood::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
         let parts = ReconcilerParts {
@@ -307,6 +298,13 @@ impl DataPlane {
         tasks.spawn(firewall::run(firewall_rx, stop.child_token()));
         tasks.spawn(tracking::run(sandboxes_rx, stop.child_token()));
         Ok(plane)
+    }
+
+    /// Starts the server for the engine's plugin calls.
+    fn serve_plugin(&self, listener: UnixListener, mtu: watch::Receiver<u32>) {
+        let Inner { journal, views, commands, plugin, .. } = &*self.inner;
+        let (journal, views, commands) = (Arc::clone(journal), views.subscribe(), commands.clone());
+        plugin.start(listener, Plugin { journal, views, commands, mtu });
     }
 
     /// Starts the DNS server of tasks, and the loop that updates its names from the view.

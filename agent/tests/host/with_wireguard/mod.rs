@@ -30,6 +30,8 @@ const DAMAGES: [&str; 7] = [
     "ip rule flush; sleep 1; ip rule add priority 32766 table main",
 ];
 
+type Step = fn(&mut Scene);
+
 struct Scene {
     swarm: Swarm,
     client: Container,
@@ -49,7 +51,7 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
     traffic::serve(&scene.web);
     traffic::chatter(&scene.client, &[WEB, VIP, BROADCAST]);
     traffic::chatter(&scene.visitor, &[PUBLISHED]);
-    let steps: [(&str, fn(&mut Scene)); 8] = [
+    let steps: [(&str, Step); 8] = [
         ("traffic", all_kinds_of_traffic_are_encrypted),
         ("clear network", the_wire_shows_a_clear_network),
         ("restarts", connections_outlive_restarts_and_upgrades),
