@@ -60,6 +60,11 @@ impl Action {
         matches!(self, Self::Encryption(encryption::plan::Action::Tunnel(_)))
     }
 
+    /// True if the change makes, repairs or removes the devices of the encrypted tunnel.
+    pub fn changes_tunnel(&self) -> bool {
+        self.opens_tunnel() || *self == Self::Encryption(encryption::plan::Action::Close)
+    }
+
     /// True if the change may leave connected sockets without a backend.
     pub fn strands_sockets(&self) -> bool {
         matches!(self, Self::Balancer(action) if action.strands_sockets())

@@ -126,6 +126,10 @@ impl Reconciler {
             false => self.apply(kernel, &plans, round.part.is_none()).await?,
         };
         let lasting = refused + usize::from(tunnel.is_some());
+        if tunnel.is_none() && plans.in_order().any(Action::changes_tunnel) {
+            // The next round must read the host, for the key and the index of the device.
+            self.memory.seen = None;
+        }
         if round.host {
             self.tell_encryption(&round.inputs, tunnel);
         }

@@ -80,7 +80,7 @@ impl Scene {
 
 fn assert_no_tunnel(swarm: &Swarm) {
     for server in [A, B] {
-        wait_for("no report", || swarm.report(server).is_none());
+        assert_eq!(swarm.report(server), None);
         let traces = swarm.servers[server].shell("ip netns; ip link; cat /proc/net/udp");
         assert!(!["swarmnet", "swn-wx", ":1F0A"].iter().any(|it| traces.contains(it)), "{traces}");
     }
@@ -91,6 +91,7 @@ fn a_taken_port_is_reported(swarm: &mut Swarm) {
     let rival = netns::inside(&swarm.servers[A].namespace, || UdpSocket::bind("0.0.0.0:7946"));
     swarm.encrypts = true;
     swarm.tell();
+    assert!(swarm.keys()[B].is_some(), "the key is there as soon as the view is applied");
     let reason = "another program has port 7946/udp: set encryption-port to a free port".to_owned();
     let refusal = format!("this server cannot encrypt: {reason}");
     assert_eq!(swarm.report(A), Some(NodeEncryption::Unable { reason }));
