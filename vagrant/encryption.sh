@@ -64,12 +64,15 @@ kill_daemon_often() {
     printf '\n== the daemon of node02 is killed 20 times, at any moment of its start\n'
     local key round
     key=$(key_of node02)
+    # Else the managers give up a server whose daemon does not come back within 15 seconds.
+    on master docker swarm update --dispatcher-heartbeat 5m
     for round in $(seq 20); do
         on node02 sh -c "systemctl kill --signal KILL --kill-whom main swarmnet; sleep $((round % 4 * 3 + 2))"
         asks master 8090 $SECRET || fail "no answer after kill $round"
     done
     wait_for "three nodes are ready" three_ready
     [ "$(key_of node02)" = "$key" ] || fail "the key has changed"
+    on master docker swarm update --dispatcher-heartbeat 5s
 }
 
 block_encryption_port() {
