@@ -122,6 +122,7 @@ const NOT_BY_FRAMES: &[&str] = &[
 fn every_drop_reason_has_a_case() {
     let tables = [
         include_str!("checksums.rs"),
+        include_str!("encryption.rs"),
         include_str!("fragments.rs"),
         include_str!("guards.rs"),
         include_str!("malformed.rs"),
