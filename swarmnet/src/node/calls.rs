@@ -13,15 +13,22 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 const CALL_EVERY: Duration = Duration::from_secs(5);
+/// Pause while nodes are awaited. Their tasks are replaced after 15 seconds, and a node that has
+/// moved, too, needs up to ten seconds to notice its new address and to give up the old manager.
+const CALL_AWAITED_EVERY: Duration = Duration::from_secs(1);
 
 /// Calls nodes until `stop`, for the manager that listens on `own` (`host:port`).
 pub(crate) async fn run(manager: Arc<Manager>, own: String, stop: CancellationToken) {
     let Ok(own) = own.parse::<SocketAddrV4>() else { return };
-    while stop.run_until_cancelled(sleep(CALL_EVERY)).await.is_some() {
+    let mut pause = CALL_AWAITED_EVERY;
+    while stop.run_until_cancelled(sleep(pause)).await.is_some() {
+        let tables = manager.store().snapshot();
+        let is_awaited = tables.nodes.values().any(|node| node.status.state == NodeState::Unknown);
+        pause = if is_awaited { CALL_AWAITED_EVERY } else { CALL_EVERY };
         if !manager.leads() {
             continue;
         }
-        if let Err(error) = call_all(own, &lost(&manager.store().snapshot())).await {
+        if let Err(error) = call_all(own, &lost(&tables)).await {
             tracing::debug!(%error, "nodes without a session are not called");
         }
     }
