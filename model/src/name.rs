@@ -1,7 +1,22 @@
 //! Pure: rules for the names of objects.
 
+use std::fmt::Display;
+
 use crate::error::CallError;
 use crate::limits::{FILE_OBJECT_NAME_LENGTH_MAX, NAME_LENGTH_MAX};
+
+/// Names that a message lists; further ones are only counted.
+const LISTED_MAX: usize = 5;
+
+/// Returns names as a list for a message, such as `web, api and 3 more`.
+pub fn short_list(names: impl IntoIterator<Item = impl Display>) -> String {
+    let mut names = names.into_iter();
+    let listed: Vec<_> = names.by_ref().take(LISTED_MAX).map(|name| name.to_string()).collect();
+    match names.count() {
+        0 => listed.join(", "),
+        more => format!("{} and {more} more", listed.join(", ")),
+    }
+}
 
 /// Checks the name of a service, network or node: a DNS component of at most 63 characters.
 ///

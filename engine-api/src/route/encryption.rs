@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use swarmnet_model::name::short_list;
 use swarmnet_model::{Node, NodeState, Tables};
 use tokio::time::{Instant, sleep};
 
@@ -12,8 +13,6 @@ use crate::app::App;
 /// encrypted network, and tasks that come sooner would gather on the fastest node.
 const REPORTS_WAIT: Duration = Duration::from_secs(5);
 const POLL_PAUSE: Duration = Duration::from_millis(50);
-/// Servers named in the warning; further ones are only counted.
-const NAMED_MAX: usize = 5;
 
 /// Waits for the keys of the nodes, and names the nodes that cannot encrypt.
 pub(super) async fn warning(app: &App) -> Option<String> {
@@ -38,10 +37,10 @@ fn unable_nodes(tables: &Tables) -> Option<String> {
         |node: &Arc<Node>| Some(format!("{} ({})", node.hostname(), node.encryption_obstacle()?));
     let mut unable: Vec<_> = ready_nodes(tables).filter_map(named).collect();
     unable.sort();
-    let more = unable.len().saturating_sub(NAMED_MAX);
-    unable.truncate(NAMED_MAX);
-    unable.extend((more > 0).then(|| format!("{more} more servers")));
     (!unable.is_empty()).then(|| {
-        format!("{} cannot encrypt and will not run containers of this network", unable.join(", "))
+        format!(
+            "{} cannot encrypt and will not run containers of this network",
+            short_list(&unable)
+        )
     })
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::iter;
 use swarmnet_model::look::Question;
+use swarmnet_model::name::short_list;
 use swarmnet_model::view::services;
 use swarmnet_model::{EndpointSpec, NodePort, NodeState, PortOwner, Tables};
 use tokio::time::sleep;
@@ -17,8 +18,6 @@ use crate::trace::ask::ask;
 /// Longest wait for the answers of the nodes: a warning must not delay a service.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 const NODES_ASKED_AT_ONCE: usize = 32;
-/// Largest number of nodes in a warning.
-const NODES_NAMED: usize = 5;
 
 /// Returns warnings about programs on the ports that a service is about to publish, without ports
 /// that the service published before.
@@ -81,15 +80,11 @@ fn texts(answers: Vec<(&str, Vec<PortOwner>)>) -> Vec<String> {
         &(NodePort, String, Option<Ipv4Addr>),
         &BTreeSet<&str>,
     )| {
-        let mut named: Vec<_> = nodes.iter().take(NODES_NAMED).map(ToString::to_string).collect();
-        if nodes.len() > NODES_NAMED {
-            named.push(format!("{} more", nodes.len() - NODES_NAMED));
-        }
         let at = address.map_or_else(String::new, |address| format!(" at {address}"));
         format!(
             "port {port}{at} belongs to {program} on {}: there, visitors reach that program and not \
              the service",
-            named.join(", ")
+            short_list(nodes)
         )
     };
     places.iter().map(text).collect()
@@ -111,8 +106,10 @@ mod tests {
             nodes.into_iter().zip(0..).map(|(node, pid)| (node, vec![owner(pid)])).collect();
         assert_eq!(
             texts(answers),
-            ["port 22/tcp belongs to sshd on node0, node1, node2, node3, node4, 2 more: there, \
-              visitors reach that program and not the service"]
+            [
+                "port 22/tcp belongs to sshd on node0, node1, node2, node3, node4 and 2 more: there, \
+              visitors reach that program and not the service"
+            ]
         );
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use swarmnet_model::encryption::FIRST_VERSION;
-use swarmnet_model::name::check_dns_name;
+use swarmnet_model::name::{check_dns_name, short_list};
 use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
 use swarmnet_model::{
     CallError, Code, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, Node, NodeNetwork,
@@ -20,8 +20,6 @@ use crate::store::Change;
 const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 /// Longest IPv4 packet between nodes.
 const MTU_MAX: u32 = 65_535;
-/// Users named in a refusal; a network may have thousands.
-const USERS_NAMED_MAX: usize = 5;
 /// Network names that the engine reserves.
 const PREDEFINED: [&str; 4] = ["bridge", "default", "host", "none"];
 
@@ -112,13 +110,8 @@ fn publishing(tables: &Tables) -> impl Iterator<Item = NetworkUser<'_>> {
     tables.services.values().filter(publishes).map(|service| NetworkUser::Service(service))
 }
 
-/// Returns names as a list, such as `web, api and 3 more`.
 fn names(users: &[NetworkUser<'_>]) -> String {
-    let shown: Vec<_> = users.iter().take(USERS_NAMED_MAX).map(NetworkUser::name).collect();
-    match users.len() - shown.len() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
+    short_list(users.iter().map(NetworkUser::name))
 }
 
 fn check_name(tables: &Tables, name: &str) -> Result<(), CallError> {

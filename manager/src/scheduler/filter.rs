@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use swarmnet_model::container::MountKind;
+use swarmnet_model::name::short_list;
 use swarmnet_model::placement::runs_on;
 use swarmnet_model::{
     Availability, Constraint, GenericResource, Node, NodeDescription, NodeState, Protocol, Tables,
@@ -15,9 +16,6 @@ use super::granted::{GrantedResources, named_ports};
 use super::nodes::NodeLoad;
 use crate::allocator::ports::PortPool;
 use crate::scheduler::ports::choose_ports;
-
-/// Number of nodes that a reason names; further nodes are only counted.
-const NAMED_NODES: usize = 5;
 
 /// Filter that refused a node, in the order of the checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -204,10 +202,7 @@ fn name_nodes<'n>(lacks: impl Iterator<Item = (String, &'n str)>) -> Vec<String>
     }
     let tell = |(lack, mut nodes): (String, Vec<&str>)| {
         nodes.sort_unstable();
-        let more = nodes.len().saturating_sub(NAMED_NODES);
-        nodes.truncate(NAMED_NODES);
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{lack} {}{more}", nodes.join(", "))
+        format!("{lack} {}", short_list(nodes))
     };
     nodes_of.into_iter().map(tell).collect()
 }
