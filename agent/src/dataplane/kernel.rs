@@ -45,8 +45,10 @@ pub enum ApplyError {
     NoWireguard,
     #[error("another program has port {port}/udp: set encryption-port to a free port")]
     EncryptionPort { port: u16 },
-    #[error("the network namespace swarmnet has a device of another program, {device}")]
+    #[error("the network namespace swarmnet has a device of another program: remove {device}")]
     ForeignDevice { device: String },
+    #[error("the network namespace swarmnet cannot be read ({reason}): ip netns del swarmnet")]
+    UnreadableTunnel { reason: String },
     #[error("no free range of {count} slots")]
     NoSlots { count: usize },
 }

@@ -28,6 +28,7 @@ pub mod tunnel_namespace;
 pub mod wireguard;
 pub mod xfrm;
 
+use std::fs::File;
 use std::future::Future;
 use std::io;
 use std::time::Duration;
@@ -82,6 +83,14 @@ impl Netlink {
     /// `Socket` if the kernel refuses a socket or a thread.
     pub fn open() -> Result<Self, NetlinkError> {
         Self::try_open().map_err(NetlinkError::Socket)
+    }
+
+    /// Opens a connection inside a network namespace.
+    ///
+    /// # Errors
+    /// `Socket`, also if the process may not enter the namespace.
+    pub fn open_inside(namespace: &File) -> Result<Self, NetlinkError> {
+        swarmnet_ebpf::netns::inside(namespace, Self::try_open).map_err(NetlinkError::Socket)
     }
 
     fn try_open() -> io::Result<Self> {

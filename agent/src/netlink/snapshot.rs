@@ -7,7 +7,7 @@ use super::addr::Address;
 use super::link::{Link, LinkKind};
 use super::neighbor::Neighbor;
 use super::route::{HostRoute, Routes};
-use super::tunnel_namespace::{TunnelContents, TunnelNamespace};
+use super::tunnel_namespace::TunnelContents;
 use super::{Netlink, NetlinkError, xfrm};
 
 /// Devices, addresses, host routes and permanent neighbours of the host.
@@ -47,12 +47,8 @@ impl Snapshot {
     pub async fn read(netlink: &Netlink) -> Result<Self, NetlinkError> {
         let links = netlink.links().await?;
         let policies = xfrm::policies().map_err(NetlinkError::Policies)?;
-        let tunnel = match TunnelNamespace::open().map_err(NetlinkError::Namespace)? {
-            Some(namespace) => Some(namespace.contents().await?),
-            None => None,
-        };
         Ok(Self {
-            tunnel,
+            tunnel: TunnelContents::read().await,
             spoils_checksums: has_driver(&links, VMWARE_DRIVER),
             links,
             addresses: netlink.addresses().await?,

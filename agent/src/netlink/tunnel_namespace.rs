@@ -18,6 +18,7 @@ use super::addr::Address;
 use super::link::Link;
 use super::wireguard::{Wireguard, WireguardDevice};
 use super::{Netlink, NetlinkError};
+use crate::error::chain;
 
 const DIRECTORY: &str = "/run/netns";
 const PATH: &str = "/run/netns/swarmnet";
@@ -45,6 +46,25 @@ pub struct TunnelContents {
     pub has_default_route: bool,
     /// Name of a device that is up and not ours: another way out.
     pub foreign: Option<String>,
+    /// Reason why the namespace cannot be read; the other fields are empty then.
+    pub unreadable: Option<String>,
+}
+
+impl TunnelContents {
+    /// Reads the namespace, if it exists. A failure is part of the result, because it must not hold
+    /// up clear networks.
+    pub async fn read() -> Option<Self> {
+        let attempt = async || match TunnelNamespace::open().map_err(NetlinkError::Namespace)? {
+            Some(namespace) => namespace.contents().await.map(Some),
+            None => Ok(None),
+        };
+        // A device that vanishes between two dumps spoils only one attempt.
+        if let Ok(contents) = attempt().await {
+            return contents;
+        }
+        let failed = |error| Some(Self { unreadable: Some(chain(&error)), ..Self::default() });
+        attempt().await.unwrap_or_else(failed)
+    }
 }
 
 impl TunnelNamespace {
@@ -97,10 +117,9 @@ impl TunnelNamespace {
     /// Opens rtnetlink inside the namespace.
     ///
     /// # Errors
-    /// `Namespace` if the process may not enter it.
+    /// `Socket` if the process may not enter it.
     pub fn netlink(&self) -> Result<Netlink, NetlinkError> {
-        netns::inside(&self.file, || Netlink::open().map_err(io::Error::other))
-            .map_err(NetlinkError::Namespace)
+        Netlink::open_inside(&self.file)
     }
 
     /// Opens a socket whose datagrams go through WireGuard; it does not block.
@@ -154,6 +173,7 @@ impl TunnelNamespace {
             addresses,
             has_default_route: netlink.way_to(ANY_PEER).await.is_ok(),
             foreign: links.into_values().find(|link| link.up && link.name != "lo").map(|l| l.name),
+            unreadable: None,
         })
     }
 }

@@ -6,7 +6,7 @@ use swarmnet_model::{NodeState, Tables};
 
 const EFFECT: &str = "containers of encrypted networks do not run there, and their published ports \
                       refuse visitors there";
-const REMEDY: &str = "`swarmnet check-config` there; a kernel needs its module: modprobe wireguard";
+const REMEDY: &str = "`swarmnet check-config` on this server";
 
 /// Returns an alert for each server that cannot encrypt: a fault if users notice it already.
 pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {

@@ -73,6 +73,9 @@ async fn shape(kernel: &Kernel, tunnel: Tunnel) -> Result<(), ApplyError> {
     if let Some(device) = inside.foreign {
         return Err(ApplyError::ForeignDevice { device });
     }
+    if let Some(reason) = inside.unreadable {
+        return Err(ApplyError::UnreadableTunnel { reason });
+    }
     if !has_wireguard().await {
         return Err(ApplyError::NoWireguard);
     }

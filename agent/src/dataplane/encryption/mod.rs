@@ -11,7 +11,7 @@
 //! (`overlay`, `balancer`).
 //!
 //! Whatever is missing of these parts, packets have no route and are dropped: no route or firewall
-//! rule of the host takes part. Inspect: `swarmnet debug overlay`, `ip netns exec swarmnet wg`.
+//! rule of the host takes part. Inspect: `swarmnet debug overlay`, `ip -n swarmnet link`.
 
 pub mod apply;
 pub mod desired;

@@ -3,20 +3,18 @@
 //! The name of the host end follows from the namespace. So a pair that leads to the namespace of an
 //! earlier daemon is removed like any device that is no longer wanted.
 
-use std::io;
 use std::os::fd::AsFd as _;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{ASKERS, ASKERS_PREFIX, NEXT_HOP, RESOLVER, VMAC, task_mac};
-use swarmnet_ebpf::netns;
 
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::resolver_namespace::Namespace;
+use crate::netlink::Netlink;
 use crate::netlink::addr::Address;
 use crate::netlink::link::VethEnd;
 use crate::netlink::neighbor::Neighbor;
 use crate::netlink::route::OnlinkRoute;
-use crate::netlink::{Netlink, NetlinkError};
 
 /// Name of the far end, the only device in the namespace besides loopback.
 const FAR: &str = "tasks";
@@ -33,8 +31,7 @@ pub(super) async fn lead_there(kernel: &Kernel) -> Result<u32, ApplyError> {
         let far = VethEnd { name: FAR.to_owned(), mac: task_mac(RESOLVER), index: None };
         kernel.netlink.add_veth_into(file.as_fd(), &near, &far, MTU).await?;
     }
-    let there = netns::inside(file, || Netlink::open().map_err(io::Error::other));
-    let there = there.map_err(NetlinkError::Socket)?;
+    let there = Netlink::open_inside(file)?;
     let ifindex = there.link(FAR).await?.index;
     there.add_address(Address { ifindex, addr: RESOLVER, prefix: 32 }).await?;
     there.set_up(ifindex).await?;

@@ -51,11 +51,12 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
     traffic::serve(&scene.web);
     traffic::chatter(&scene.client, &[WEB, VIP, BROADCAST]);
     traffic::chatter(&scene.visitor, &[PUBLISHED]);
-    let steps: [(&str, Step); 8] = [
+    let steps: [(&str, Step); 9] = [
         ("traffic", all_kinds_of_traffic_are_encrypted),
         ("clear network", the_wire_shows_a_clear_network),
         ("restarts", connections_outlive_restarts_and_upgrades),
         ("damages", damages_are_repaired),
+        ("unreadable namespace", an_unreadable_namespace_holds_up_no_clear_network),
         ("new address", a_server_gets_a_new_address),
         ("forged frames", forged_frames_do_not_arrive),
         ("removed server", a_removed_server_is_cut_off),
@@ -151,6 +152,17 @@ fn damages_are_repaired(scene: &mut Scene) {
         scene.wait_for_answers();
     }
     assert_ne!(scene.swarm.keys()[B], keys[B], "a new device has a new key");
+}
+
+fn an_unreadable_namespace_holds_up_no_clear_network(scene: &mut Scene) {
+    scene.swarm.servers[B].shell("mount --bind /proc/self/ns/uts /run/netns/swarmnet");
+    scene.swarm.manage_until("the reason", |swarm| {
+        matches!(swarm.report(B), Some(NodeEncryption::Unable { reason }) if reason.contains("read"))
+    });
+    // Returns when both servers have applied the view.
+    scene.swarm.tell();
+    scene.swarm.servers[B].shell("umount /run/netns/swarmnet");
+    scene.wait_for_answers();
 }
 
 fn a_server_gets_a_new_address(scene: &mut Scene) {
