@@ -166,7 +166,8 @@ impl NodeViews {
                 let task = task.filter(|task| place_of(task).is_some());
                 plan::networks_of(task.into_iter(), std::iter::empty())
             };
-            let networks_differ = before != after || networks(old) != networks(new);
+            let has_left = before.is_some() && before != after;
+            let networks_differ = has_left || networks(old) != networks(new);
             for (node, _) in [before, after].into_iter().flatten() {
                 changed.nodes.entry(node.clone()).or_default().insert(id.clone());
                 changed.networks_of.extend(networks_differ.then(|| node.clone()));
