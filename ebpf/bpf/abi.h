@@ -175,6 +175,7 @@ enum drop_reason {
 	DROP_PROBE = 37,
 	COUNT_OUTER_FRAG = 38, /* not dropped: travels as fragments of the outer packet */
 	DROP_ASKER_FLOOD = 39,
+	DROP_NOT_FOR_IPV6 = 40,
 };
 
 /* Action of a program on a frame; recorded only in test builds and packet traces (swn_test). */
@@ -207,6 +208,7 @@ struct conf {
 	__be16 vxlan_port; /* VXLAN port for decapsulation on the uplink; 0 = on the VXLAN device */
 	__u32 wx_if;       /* VXLAN device of the encrypted tunnel; 0: none */
 	__u32 pad;
+	__u64 alias_key[2]; /* for the aliases of IPv6 visitors; the same on all nodes */
 };
 
 struct iface {

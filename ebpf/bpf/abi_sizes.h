@@ -4,9 +4,10 @@
 #define SWN_ABI_SIZES_H
 
 #include "abi.h"
+#include "abi_ipv6.h"
 
 #define SWN_SIZE(type, bytes) _Static_assert(sizeof(struct type) == (bytes), #type)
-SWN_SIZE(conf, 48);
+SWN_SIZE(conf, 64);
 SWN_SIZE(iface, 28);
 SWN_SIZE(ep_key, 8);
 SWN_SIZE(ep, 36);
@@ -33,5 +34,8 @@ SWN_SIZE(probe, 16);
 SWN_SIZE(svc_stat, 32);
 SWN_SIZE(traffic_key, 12);
 SWN_SIZE(traffic, 40);
+SWN_SIZE(visitor, 32);
+SWN_SIZE(aliased, 20);
+SWN_SIZE(prefix6_key, 24);
 
 #endif /* SWN_ABI_SIZES_H */

@@ -5,6 +5,7 @@
 
 #include "from_task.h"
 #include "mesh.h"
+#include "visitors.h"
 
 /*
  * True for an address of this host. The next hop of the default route counts, as the gateway of any
@@ -153,7 +154,7 @@ int sn_from_gw(struct __sk_buff *skb)
 	rc = parse(skb, &p);
 	if (rc)
 		DROP(rc);
-	return finish(skb, gw_ip(skb, ifc, &p));
+	return finish_for_visitor(skb, finish(skb, gw_ip(skb, ifc, &p)));
 }
 
 #endif /* SWN_FROM_GW_H */

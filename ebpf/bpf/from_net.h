@@ -6,6 +6,7 @@
 #include "flood.h"
 #include "mesh.h"
 #include "probe.h"
+#include "visitors.h"
 
 /*
  * Delivers an overlay packet. The sender must be the node of the source address, and the
@@ -162,7 +163,7 @@ int sn_from_net(struct __sk_buff *skb)
 		DROP(DROP_IPV6_OFF);
 	if (eth.proto != bpf_htons(ETH_P_IP))
 		DROP(DROP_ETHERTYPE);
-	return net_ip(skb, vni, sender_index(skb, peer));
+	return finish_for_visitor(skb, net_ip(skb, vni, sender_index(skb, peer)));
 }
 
 #endif /* SWN_FROM_NET_H */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * from_uplink.h: program for frames from outside (walks E, F, L). Frames that do not concern the
+ * from_uplink.h: program for frames from outside (walks E, F, L, Q). Frames that do not concern the
  * swarm pass unchanged.
  */
 #ifndef SWN_FROM_UPLINK_H
@@ -8,6 +8,7 @@
 
 #include "encap.h"
 #include "from_net.h"
+#include "from_visitor.h"
 
 /*
  * True if the packet is for an address of this host. The kernel knows a new address before the
@@ -48,6 +49,11 @@ struct plain_head {
 	__be16 sport, dport;
 };
 
+struct plain_head6 {
+	struct ip6 ip;
+	__be16 sport, dport;
+};
+
 /*
  * True for the host's own traffic, as far as a glance at the headers tells: a whole TCP or UDP packet
  * to a port that is neither published nor the tunnel's. Backups and NFS pay for every instruction
@@ -57,10 +63,16 @@ static __noinline int is_plainly_of_host(struct __sk_buff *skb)
 {
 	const struct ether *eth = (void *)(long)skb->data;
 	const struct plain_head *h = (void *)(eth + 1);
+	const struct plain_head6 *h6 = (void *)(eth + 1);
+	const void *end = (void *)(long)skb->data_end;
 	struct conf *c = the_conf();
 
-	if (!c || (void *)(h + 1) > (void *)(long)skb->data_end || eth->proto != bpf_htons(ETH_P_IP))
+	if (!c || (void *)(h + 1) > end)
 		return 0;
+	if (eth->proto != bpf_htons(ETH_P_IP))
+		return eth->proto == bpf_htons(ETH_P_IPV6) && (void *)(h6 + 1) <= end &&
+		       (h6->ip.next == IPPROTO_TCP || h6->ip.next == IPPROTO_UDP) &&
+		       !published_port(host_alias(&h6->ip.dst), h6->dport, h6->ip.next);
 	if (h->ip.ihl != 5 || h->ip.frag_off & bpf_htons(0x3fff))
 		return 0;
 	if (h->ip.protocol != IPPROTO_TCP && (h->ip.protocol != IPPROTO_UDP || h->dport == c->vxlan_port))
@@ -70,7 +82,7 @@ static __noinline int is_plainly_of_host(struct __sk_buff *skb)
 
 static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 {
-	struct entry e = { .ifindex = in_dev(skb) };
+	struct entry e = { .ifindex = in_dev(skb), .flags = skb->cb[4] & FROM_VISITOR };
 	struct conf *c = the_conf();
 	struct pkt p = {};
 	int rc = parse(skb, &p);
@@ -82,8 +94,10 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 		DROP(DROP_VTEP_PEER);
 	if (p.frag == FRAG_LATER && frag_ports(&p, VNI_HOST))
 		return PASS_ON;
-	if (!find_port(&p, &e) || !is_for_host(skb, &p))
+	if (!find_port(&p, &e) || !(e.flags || is_for_host(skb, &p)))
 		return PASS_ON;
+	if (e.flags) /* `admit_packet` has checked the real address */
+		e.port_flags &= ~PORT_ALLOWLIST;
 	/*
 	 * If the agent has found IPsec policies, `vxlan_port` is 0, and packets out of IPsec go to
 	 * the host's stack. Until then, only the first packet of a flow is checked (`is_of_host`).
@@ -99,22 +113,40 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 	return mesh_entry(skb, &p, &e);
 }
 
+/* Drops a translated packet that the mesh has not taken: the host's stack knows no aliases. */
+static __always_inline int finish_from_visitor(struct __sk_buff *skb, int verdict)
+{
+	if (verdict == PASS_ON && skb->cb[4] == FROM_VISITOR)
+		DROP(DROP_CT_INVALID);
+	return verdict;
+}
+
 SEC("classifier")
 int sn_from_uplink(struct __sk_buff *skb)
 {
 	__u32 vni = 0, from = 0;
 	struct ether eth;
+	int verdict;
 
 	if (skb->pkt_type != PKT_HOST || is_plainly_of_host(skb))
 		return PASS_ON;
 	start(skb);
-	if (load_ether(skb, &eth) || is_vlan(skb, &eth) || eth.proto != bpf_htons(ETH_P_IP))
+	if (load_ether(skb, &eth) || is_vlan(skb, &eth))
 		return PASS_ON;
+	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
+		verdict = admit_visitor(skb, L3);
+		if (verdict != TRANSLATED)
+			return verdict;
+	} else if (eth.proto != bpf_htons(ETH_P_IP)) {
+		return PASS_ON;
+	}
 	if (decap(skb, &vni, &from)) {
 		remove_priority(skb);
-		return net_ip(skb, vni, from);
+		verdict = net_ip(skb, vni, from);
+	} else {
+		verdict = finish(skb, finish_from_visitor(skb, uplink_ip(skb, &eth)));
 	}
-	return finish(skb, uplink_ip(skb, &eth));
+	return finish_for_visitor(skb, verdict);
 }
 
 /*
@@ -143,15 +175,24 @@ SEC("classifier")
 int sn_from_l3(struct __sk_buff *skb)
 {
 	struct ether eth = { .proto = bpf_htons(ETH_P_IP) };
+	int verdict;
 
 	start(skb);
-	if (skb->pkt_type != PKT_HOST || skb->protocol != bpf_htons(ETH_P_IP) ||
-	    !may_be_published(skb) || is_from_ipsec(skb))
+	if (skb->pkt_type != PKT_HOST)
 		return PASS_ON;
-	if (bpf_skb_change_head(skb, ETH_HLEN, 0) ||
-	    bpf_skb_store_bytes(skb, 0, &eth, sizeof(eth), 0))
+	if (skb->protocol == bpf_htons(ETH_P_IPV6)) {
+		verdict = admit_visitor(skb, 0);
+		if (verdict != TRANSLATED)
+			return verdict;
+	} else if (skb->protocol != bpf_htons(ETH_P_IP) || !may_be_published(skb) || is_from_ipsec(skb)) {
+		return PASS_ON;
+	} else if (add_ether(skb, 0)) {
 		DROP(DROP_HELPER_FAILED);
-	return finish_by_vxlan(skb, uplink_ip(skb, &eth));
+	}
+	if (bpf_skb_store_bytes(skb, 0, &eth, sizeof(eth), 0))
+		DROP(DROP_HELPER_FAILED);
+	verdict = finish_from_visitor(skb, uplink_ip(skb, &eth));
+	return finish_for_visitor(skb, finish_by_vxlan(skb, verdict));
 }
 
 #endif /* SWN_FROM_UPLINK_H */

@@ -6,6 +6,7 @@
 #ifndef SWN_MESH_H
 #define SWN_MESH_H
 
+#include "alias.h"
 #include "of_host.h"
 #include "vip.h"
 
@@ -18,7 +19,7 @@ struct entry {
 	__u32 ifindex;      /* device towards the client */
 	__be16 target_port;
 	__u16 port_flags;
-	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK */
+	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, FROM_VISITOR */
 	__u8 mac[6];        /* next hop towards the client */
 };
 
@@ -246,8 +247,11 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 		return PASS_ON; /* belongs to a connection of this host itself */
 	if (rc == DROP_PORT_NO_BACKEND)
 		count_flow(e->svc, 1);
-	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE)
+	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {
+		if (e->flags & FROM_VISITOR)
+			mark_for_visitor(skb, p->sport, p->dport);
 		return refuse(skb, p, rc, 1);
+	}
 	if (rc)
 		DROP(rc);
 	count_svc(skb, e->svc);
@@ -291,7 +295,7 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 {
 	struct xlate x = {};
 	struct hop client = {};
-	__u32 flags, limit;
+	__u32 flags, limit, growth;
 	int rc;
 
 	x.saddr = v->xaddr;
@@ -301,8 +305,9 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	flags = v->flags;
 	client.ifindex = v->ifindex;
 	__builtin_memcpy(client.mac, v->mac, 6);
-	if (p->len > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST))) {
-		limit = device_limit(skb, p, client.ifindex);
+	growth = flags & CT_SAME_HOP && is_for_visitor(&x.saddr) ? ipv6_growth(p->proto) : 0;
+	if (p->len + growth > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST))) {
+		limit = device_limit(skb, p, client.ifindex, growth);
 		if (limit)
 			return refuse_reply(skb, p, k->node, limit);
 	}
@@ -312,6 +317,8 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 		rc = apply(skb, p, &x);
 	if (rc)
 		DROP(rc);
+	if (growth)
+		mark_for_visitor(skb, x.dport, x.sport);
 	if (flags & CT_TO_TASK)
 		return to_peer(skb, client.ifindex, client.mac);
 	if (flags & CT_TO_HOST)

@@ -9,12 +9,15 @@
 #ifndef SWN_SOCKET_H
 #define SWN_SOCKET_H
 
+#include "alias.h"
 #include "conntrack.h"
 #include "count.h"
 #include "hash.h"
+#include "of_host.h"
 
 #define MAPPED_PREFIX bpf_htonl(0x0000ffff)
 #define LOCALHOST bpf_htonl(0x7f000001)
+#define LOOPBACK6 { { 0, 0, 0, bpf_htonl(1) } }
 
 /* Kind of the call in which a process names the destination. */
 enum sock_call {
@@ -242,6 +245,70 @@ static __always_inline int sock_read6(struct bpf_sock_addr *ctx, struct sock_dst
 	return 1;
 }
 
+static __always_inline void sock_write6(struct bpf_sock_addr *ctx, const struct addr6 *addr)
+{
+	volatile __u32 *word = ctx->user_ip6;
+
+	word[0] = addr->word[0];
+	word[1] = addr->word[1];
+	word[2] = addr->word[2];
+	word[3] = addr->word[3];
+}
+
+/* True if a socket is not bound to an IPv6 address, and so can reach an IPv4 address. */
+static __always_inline int sock_is_unbound6(struct bpf_sock_addr *ctx)
+{
+	volatile __u32 *word = ctx->sk->src_ip6;
+
+	return !(word[0] | word[1] | word[2] | word[3]);
+}
+
+/*
+ * Handles a host process's call of a published port at ::1 or another IPv6 address of the host: the
+ * socket goes on by IPv4. The kernel allows that only for sockets that connect.
+ */
+static __noinline int sock_host6(struct bpf_sock_addr *ctx)
+{
+	const struct addr6 loopback = LOOPBACK6, mesh = { { 0, 0, MAPPED_PREFIX, bpf_htonl(SWN_MESH_SELF) } };
+	struct sock_dst to = { .addr = mesh.word[3], .port = ctx->user_port, .proto = ctx->protocol }, asked = to;
+	volatile __u32 *word = ctx->user_ip6;
+	struct addr6 addr = { { word[0], word[1], word[2], word[3] } };
+	struct conf *c = the_conf();
+	struct bpf_sock_tuple t = {};
+	struct port *port;
+	__be32 at;
+
+	if (!c || c->host_netns_cookie != bpf_get_netns_cookie(ctx) || !sock_is_unbound6(ctx))
+		return 0;
+	at = same_addr6(&addr, &loopback) ? LOCALHOST : own_alias(&addr);
+	port = at && to.proto != IPPROTO_SCTP ? published_port(at, to.port, to.proto) : 0;
+	if (!port)
+		return 0;
+	to.svc = port->svc;
+	__builtin_memcpy(t.ipv6.saddr, &addr, sizeof(addr));
+	__builtin_memcpy(t.ipv6.daddr, &addr, sizeof(addr));
+	t.ipv6.dport = to.port;
+	if (finds_socket6(ctx, &t, to.proto))
+		return 0;
+	asked.addr = host_alias(&addr);
+	sock_remember(ctx, &to, &asked);
+	sock_write6(ctx, &mesh);
+	return 1;
+}
+
+/* Restores the IPv6 address that a host process has called; returns 0 if `alias` stands for none. */
+static __always_inline int sock_restore6(struct bpf_sock_addr *ctx, __be32 alias)
+{
+	struct addr6 addr = LOOPBACK6, *own = bpf_map_lookup_elem(&local_addrs6, &alias);
+
+	if (own)
+		addr = *own;
+	else if (alias != host_alias(&addr))
+		return 0;
+	sock_write6(ctx, &addr);
+	return 1;
+}
+
 static __always_inline int sock_call4(struct bpf_sock_addr *ctx, enum sock_call call)
 {
 	struct sock_dst d;
@@ -258,7 +325,10 @@ static __always_inline int sock_call6(struct bpf_sock_addr *ctx, enum sock_call 
 {
 	struct sock_dst d;
 
-	if (sock_read6(ctx, &d) && sock_forward(ctx, &d, call)) {
+	if (!sock_read6(ctx, &d)) {
+		if (call == SOCK_CONNECT)
+			sock_host6(ctx);
+	} else if (sock_forward(ctx, &d, call)) {
 		ctx->user_ip6[3] = d.addr;
 		ctx->user_port = d.port;
 	}
@@ -281,7 +351,7 @@ static __always_inline int sock_seen6(struct bpf_sock_addr *ctx)
 {
 	struct sock_dst d;
 
-	if (sock_read6(ctx, &d) && sock_reverse(ctx, &d)) {
+	if (sock_read6(ctx, &d) && sock_reverse(ctx, &d) && !sock_restore6(ctx, d.addr)) {
 		ctx->user_ip6[3] = d.addr;
 		ctx->user_port = d.port;
 	}

@@ -50,15 +50,15 @@ static __always_inline __u32 packet_len(struct __sk_buff *skb, const struct pkt 
 }
 
 /*
- * Returns the MTU of a device if the packet is too long for it, else 0. A redirect checks no length,
- * and the device would drop the packet.
+ * Returns the longest packet for a device if the packet is longer, else 0. A redirect checks no length,
+ * and the device would drop the packet. `growth`: bytes that the packet gains before it leaves.
  */
-static __noinline __u32 device_limit(struct __sk_buff *skb, const struct pkt *p, __u32 ifindex)
+static __noinline __u32 device_limit(struct __sk_buff *skb, const struct pkt *p, __u32 ifindex, __u32 growth)
 {
-	__u32 len = packet_len(skb, p), mtu = len;
+	__u32 len = packet_len(skb, p) + growth, mtu = len;
 
 	bpf_check_mtu(skb, ifindex, &mtu, 0, 0); /* leaves the length if the device is gone */
-	return mtu < len ? mtu : 0;
+	return mtu < len ? mtu - growth : 0;
 }
 
 /*

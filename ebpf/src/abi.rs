@@ -4,12 +4,13 @@
 //! order is part of the type name: [`Be32`] and [`Be16`] are network order, plain integers are host
 //! order. `node` is always an index into the map `nodes`, 0 is this node.
 
+pub use crate::abi_enums::*;
 pub use crate::fixed::{
     ASKERS, ASKERS_PREFIX, ETH_FLOOD, ETH_PROBE, MAX_DROPS, MAX_SUBNETS, MESH_SELF, NEXT_HOP,
     RESOLVER, STAND_IN, VMAC, asker, task_mac,
 };
-pub use crate::plain::{Be16, Be32, EnumLayout, Field, Layout, Plain, SlotRange};
-use crate::plain::{abi_enums, abi_structs, field_sum};
+pub use crate::plain::{Be16, Be32, Be128, EnumLayout, Field, Layout, Plain, SlotRange};
+use crate::plain::{abi_structs, field_sum};
 
 abi_structs! {
     /// Node-wide settings; the only element of map `conf`.
@@ -37,6 +38,8 @@ abi_structs! {
         wx_if: u32,
         /// Zero.
         pad: u32,
+        /// Key for the aliases of IPv6 visitors; the same on all nodes.
+        alias_key: [u64; 2],
     }
     /// Value of map `ifaces`: one of our devices or an uplink; the key is the interface index.
     Iface = "iface" {
@@ -221,6 +224,29 @@ abi_structs! {
         svc: u32,
         /// Client network.
         addr: Be32,
+    }
+    /// Key of the maps `allow_src6` and `routes6` (longest prefix match).
+    Prefix6Key = "prefix6_key" {
+        /// 32 (the owner) + prefix length of the address.
+        prefixlen: u32,
+        /// Service index; in `routes6` a device, or 0 for all devices.
+        owner: u32,
+        /// Network.
+        addr: Be128,
+    }
+    /// Value of map `visitors`: the IPv6 addresses of a flow, by the key of its entry `CT_ENTRY_FWD`.
+    Visitor = "visitor" {
+        /// Address of the visitor.
+        client: Be128,
+        /// Address of this host that the visitor has called.
+        server: Be128,
+    }
+    /// Value of map `aliases`: the last visitor with an alias.
+    Aliased = "aliased" {
+        /// Address of the visitor.
+        addr: Be128,
+        /// Start of the last connection, in seconds of `CLOCK_MONOTONIC_COARSE`.
+        time: u32,
     }
     /// Key of map `ct`.
     CtKey = "ct_key" {
@@ -441,56 +467,5 @@ abi_structs! {
         vni: u32,
         /// Remote of the tunnel key.
         remote: Be32,
-    }
-}
-
-abi_enums! {
-    "reserved_vni" as u32 { VNI_HOST = 0, VNI_MESH_FWD = 1, VNI_MESH_RET = 2, VNI_PROBE = 3, }
-    "node_flag" as u32 { NODE_ENCRYPTED = 4096, }
-    "iface_flag" as u16 {
-        IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
-        IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32,
-    }
-    "ep_kind" as u8 { EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, EP_GONE = 5, }
-    "be_state" as u8 { BE_ACTIVE = 1, BE_DRAINING = 2, BE_DOWN = 3, }
-    "be_kind" as u8 { BE_VIP = 1, BE_MESH = 2, }
-    "vni_flag" as u32 { VNI_ENCRYPTED = 1, VNI_INTERNAL = 2, }
-    "svc_flag" as u32 { SVC_USED = 1, }
-    "port_flag" as u16 {
-        PORT_LOCAL_PREF = 1, PORT_ALLOWLIST = 2, PORT_OF_HOST = 4,
-    }
-    "lflag" as u32 { LFLAG_VIP_FLOWS = 1, }
-    "ct_dir" as u8 {
-        CT_VIP_FWD = 1, CT_VIP_REV = 2, CT_ENTRY_FWD = 3, CT_ENTRY_REV = 4, CT_BACK_FWD = 5,
-        CT_BACK_REV = 6,
-    }
-    "ct_flag" as u16 {
-        CT_SEEN_REPLY = 1, CT_FIN_A = 2, CT_FIN_B = 4, CT_RST = 8, CT_HAIRPIN = 16,
-        CT_CLIENT_RW = 32, CT_LOCAL_ENTRY = 64, CT_TO_HOST = 128, CT_TO_TASK = 256,
-        CT_HAIRPIN_BACK = 512, CT_SAME_HOP = 1024,
-    }
-    "ct_timeout" as u32 {
-        CT_TCP_ESTABLISHED = 21600, CT_TCP_NEW = 60, CT_TCP_CLOSING = 65, CT_OTHER = 120,
-        CT_REQUEST = 30, CT_ICMP = 30,
-    }
-    "probe_kind" as u8 { PROBE_REQUEST = 1, PROBE_WHOLE = 2, PROBE_REPLY = 3, PROBE_CALL = 4, }
-    "drop_reason" as u32 {
-        DROP_NO_IFACE = 1, DROP_MALFORMED = 2, DROP_ETHERTYPE = 3, DROP_VLAN = 4,
-        DROP_IPV6_OFF = 5, DROP_MCAST_BCAST = 6, DROP_SPOOF_MAC = 7, DROP_SPOOF_IP = 8,
-        DROP_SPOOF_ARP = 9, DROP_ARP_UNKNOWN = 10, DROP_NO_ENDPOINT = 11,
-        DROP_ENDPOINT_GONE = 12, DROP_VIP_NO_BACKEND = 13, DROP_PORT_NO_BACKEND = 14,
-        DROP_CT_FULL = 15, DROP_CT_COLLISION = 16, DROP_CT_INVALID = 17,
-        DROP_FRAG_NO_FIRST = 18, DROP_VTEP_NO_KEY = 19, DROP_VTEP_PEER = 20,
-        DROP_VTEP_VNI = 21, DROP_VTEP_SRC = 22, DROP_VTEP_DST = 23,
-        DROP_MESH_NOT_PUBLISHED = 24, DROP_MESH_CLIENT = 25, DROP_GW_ISOLATION = 26,
-        DROP_TTL_EXPIRED = 27, DROP_TOO_BIG = 28, DROP_HELPER_FAILED = 29,
-        DROP_ICMP_BAD_INNER = 30, DROP_NOT_ALLOWED = 31, DROP_ENCRYPT_REQUIRED = 32,
-        DROP_LOOPBACK_SRC = 33, DROP_RESOLVER_ONLY = 35,
-        DROP_ASKER_GONE = 36, DROP_PROBE = 37, COUNT_OUTER_FRAG = 38, DROP_ASKER_FLOOD = 39,
-    }
-    "run_mode" as u32 { RUN_REAL = 0, RUN_TEST = 1, RUN_TRACE = 2, }
-    "test_action" as u32 {
-        ACT_NONE = 0, ACT_PEER = 1, ACT_EGRESS = 2, ACT_INGRESS = 3, ACT_NEIGH = 4,
-        ACT_TUNNEL = 5,
     }
 }

@@ -10,7 +10,7 @@ use crate::abi::{
     CT_BACK_FWD, CT_BACK_REV, CT_ENTRY_FWD, CT_ENTRY_REV, CT_FIN_A, CT_FIN_B, CT_HAIRPIN,
     CT_LOCAL_ENTRY, CT_RST, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue,
 };
-use crate::map::{Ct, CtNew, MapError, Maps};
+use crate::map::{Ct, CtNew, MapError, Maps, Visitors};
 
 /// Time that an entry stays after it has expired, because a BPF program may be refreshing it right
 /// now.
@@ -129,6 +129,12 @@ pub fn collect(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
         // A packet may have refreshed the entry since, because reading a large table takes a while.
         let still = maps.get::<Ct>(&key)?.is_some_and(|value| is_over(&value, now_s));
         removed += usize::from(still && maps.delete::<Ct>(&key)?);
+    }
+    // The programs remove the visitors of flows that close, but not of flows that expire.
+    for key in maps.entries::<Visitors>()?.keys() {
+        if maps.get::<Ct>(key)?.is_none() {
+            removed += usize::from(maps.delete::<Visitors>(key)?);
+        }
     }
     Ok(SweepResult { entries: flows.len(), removed })
 }

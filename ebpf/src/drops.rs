@@ -242,6 +242,12 @@ pub const REASONS: &[Reason] = &[
         "a task had more queries for names waiting than one may have",
         "find the task that asks without waiting for answers",
     ),
+    reason(
+        40,
+        "NOT_FOR_IPV6",
+        "an answer to an IPv6 visitor cannot be sent as IPv6",
+        "let the program send UDP with checksums, and without IP options",
+    ),
 ];
 
 const fn reason(number: u32, name: &'static str, cause: &'static str, fix: &'static str) -> Reason {

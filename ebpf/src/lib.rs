@@ -18,6 +18,8 @@
 //! and `swarmnet debug`. Packet walks are in `bpf/README.md`.
 
 pub mod abi;
+mod abi_enums;
+pub mod alias;
 mod attach;
 mod clsact;
 pub mod conntrack;

@@ -15,9 +15,10 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::abi::{
-    AllowKey, Asked, Asker, Backend, Be32, Budget, ConfValue, Counter, CtKey, CtValue, Ep, EpKey,
-    FragKey, FragValue, Iface, MeshKey, MeshTarget, NetnsValue, Node, Peer, Plain, Port, PortKey,
-    Probe, Service, SlotRange, SockKey, SockValue, SvcStat, Traffic, TrafficKey, VniValue,
+    Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
+    CtValue, Ep, EpKey, FragKey, FragValue, Iface, MeshKey, MeshTarget, NetnsValue, Node, Peer,
+    Plain, Port, PortKey, Prefix6Key, Probe, Service, SlotRange, SockKey, SockValue, SvcStat,
+    Traffic, TrafficKey, Visitor, VniValue,
 };
 
 /// Failed access to a map.
@@ -393,6 +394,18 @@ maps! {
     Lflags = "lflags" Array (MMAPABLE) 8_192, u32 => u32;
     /// Clients allowed to use a port with an allow list.
     AllowSrc = "allow_src" LpmTrie (NO_PREALLOC) 131_072, AllowKey => u32;
+    /// IPv6 addresses of this host, by alias.
+    LocalAddrs6 = "local_addrs6" Hash (NO_PREALLOC) 1_024, Be32 => Be128;
+    /// IPv6 clients allowed to use a port with an allow list.
+    AllowSrc6 = "allow_src6" LpmTrie (NO_PREALLOC) 131_072, Prefix6Key => u32;
+    /// IPv6 routes of the uplinks with the length of their prefix, for ports with an allow list.
+    Routes6 = "routes6" LpmTrie (NO_PREALLOC) 16_384, Prefix6Key => u32;
+    /// IPv6 addresses of established flows.
+    Visitors = "visitors" Hash (NO_PREALLOC) 65_536, CtKey => Visitor;
+    /// IPv6 addresses of flows that are not established yet, or have ended.
+    VisitorsNew = "visitors_new" LruHash (0) 16_384, CtKey => Visitor;
+    /// Recent IPv6 visitors, by alias.
+    Aliases = "aliases" LruHash (0) 16_384, Be32 => Aliased;
     /// Dropped packets by reason.
     Drops = "drops" PercpuArray (0) 64, u32 => Counter;
     /// Packets per service.

@@ -209,10 +209,7 @@ impl Pins {
             if !theirs.is_dir() {
                 continue;
             }
-            // New flows have the layout of established ones, so one hash covers both. `CtNew` is
-            // not part of the hash, because earlier versions have no such map, and their flows must
-            // be found all the same.
-            for map in FLOW_MAPS.into_iter().chain([MapId::CtNew]) {
+            for map in FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS) {
                 let path = self.map(map);
                 pin_also(&other.map(map), &path).map_err(|source| PinError::Kernel {
                     call: "adopting",
@@ -304,6 +301,11 @@ fn pin_also(map: &Path, pin: &Path) -> io::Result<()> {
 /// Maps that packets fill: flows, and the attachments that have some. Flows contain numbers of
 /// nodes, services and backends, which all versions keep until the next boot.
 pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapId::Lflags];
+
+/// Flow maps that earlier versions lack. They are no part of the hash, so that the flows of these
+/// versions are found all the same. A map with another layout needs another name.
+const LATER_FLOW_MAPS: [MapId; 4] =
+    [MapId::CtNew, MapId::Visitors, MapId::VisitorsNew, MapId::Aliases];
 
 const FLOW_STRUCTS: [&str; 6] =
     ["ct_key", "ct_val", "frag_key", "frag_val", "sock_key", "sock_val"];

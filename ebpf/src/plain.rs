@@ -2,12 +2,17 @@
 //! the macros that write both the structs of `abi` and their descriptions for the layout test.
 
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// An IPv4 address or mask in network byte order.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(transparent)]
 pub struct Be32([u8; 4]);
+
+/// An IPv6 address in network byte order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(transparent)]
+pub struct Be128([u8; 16]);
 
 /// A port (or IP id) in network byte order.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,6 +41,20 @@ impl Be32 {
     #[must_use]
     pub const fn addr(self) -> Ipv4Addr {
         Ipv4Addr::new(self.0[0], self.0[1], self.0[2], self.0[3])
+    }
+}
+
+impl Be128 {
+    /// Returns the network-order form of an address.
+    #[must_use]
+    pub const fn new(addr: Ipv6Addr) -> Self {
+        Self(addr.octets())
+    }
+
+    /// Returns the address.
+    #[must_use]
+    pub const fn addr(self) -> Ipv6Addr {
+        Ipv6Addr::from_bits(u128::from_be_bytes(self.0))
     }
 }
 
@@ -124,6 +143,9 @@ unsafe impl Plain for u64 {}
 #[expect(unsafe_code, reason = "a transparent byte array")]
 // SAFETY: transparent over [u8; 4].
 unsafe impl Plain for Be32 {}
+#[expect(unsafe_code, reason = "a transparent byte array")]
+// SAFETY: transparent over [u8; 16].
+unsafe impl Plain for Be128 {}
 
 /// A range of slots with a debugging tag, packed into one word of [`crate::abi::Service`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -67,22 +67,9 @@ pub enum EncryptionScope {
     AllPorts,
 }
 
-/// True if a version of swarmnet, such as `0.2.0+git20261225`, knows encrypted networks.
-pub fn is_known_to(version: &str) -> bool {
-    let mut numbers = version.split('.').map(str::parse::<u32>);
-    matches!((numbers.next(), numbers.next()), (Some(Ok(major)), Some(Ok(minor))) if (major, minor) >= FIRST_VERSION)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn versions_are_compared_as_numbers() {
-        let versions = ["", "0.1.0+git20261225", "0.2.0", "0.10.1+git1", "1.0.0"];
-        assert_eq!(versions.map(is_known_to), [false, false, true, true, true]);
-        assert!(is_known_to(env!("CARGO_PKG_VERSION")));
-    }
 
     #[test]
     fn a_key_of_another_length_is_refused() {

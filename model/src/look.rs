@@ -1,6 +1,6 @@
 //! Pure: questions to a node about itself and the swarm, and the answers.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,10 @@ pub enum Question {
     Drops,
     /// Programs of the host that use any of these ports: a list of [`PortOwner`](crate::PortOwner).
     PortOwners(Vec<NodePort>),
+    /// IPv6 visitors of this node with this alias or address: a list of [`Visitor`].
+    Visitors(IpAddr),
+    /// The same for all nodes, by a manager: [`ClientAnswer`].
+    Client(IpAddr),
     /// All facts of the node about its data plane, by the names of `swarmnet debug`.
     Everything,
     /// States of a task so far, as this manager knows the task: [`Life`].
@@ -50,6 +54,25 @@ pub struct Life {
     pub error: String,
     /// Nodes that cannot take a waiting task, each with the reason.
     pub refused_by: Vec<(String, String)>,
+}
+
+/// IPv6 visitor of a published port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Visitor {
+    /// IPv4 address that tasks see.
+    pub alias: Ipv4Addr,
+    pub address: Ipv6Addr,
+    /// Time since the start of the last connection, if known.
+    pub seconds_ago: Option<u32>,
+}
+
+/// IPv6 visitors with one alias or address.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientAnswer {
+    /// Visitors, each with the name of the entry node.
+    pub seen: Vec<(String, Visitor)>,
+    /// Nodes that have not answered.
+    pub silent: Vec<String>,
 }
 
 /// State of Raft on a manager.

@@ -157,6 +157,12 @@ pub struct NodeDescription {
     pub encryption: Option<NodeEncryption>,
 }
 
+/// True if a version of swarmnet, such as `0.2.0+git20261225`, is before (major, minor), or unknown.
+fn is_before(version: &str, other: (u32, u32)) -> bool {
+    let mut numbers = version.split('.').map(|number| number.parse().ok());
+    numbers.next().flatten().zip(numbers.next().flatten()).is_none_or(|version| version < other)
+}
+
 /// Returns the widest networks, none inside another, which a node reports to the managers.
 pub fn reported_routes(routes: impl IntoIterator<Item = Ipv4Network>) -> Vec<Ipv4Network> {
     let mut all: Vec<_> = routes.into_iter().collect();
@@ -264,13 +270,29 @@ impl Node {
 
     /// True if the node runs a version of swarmnet without encrypted networks.
     pub fn predates_encryption(&self) -> bool {
-        let described = self.description.as_ref();
-        described.is_some_and(|described| !encryption::is_known_to(&described.swarmnet_version))
+        self.is_older_than(encryption::FIRST_VERSION)
+    }
+
+    /// True if the node has reported a version of swarmnet before this (major, minor).
+    pub fn is_older_than(&self, version: (u32, u32)) -> bool {
+        self.description.as_ref().is_some_and(|node| is_before(&node.swarmnet_version, version))
     }
 
     /// Returns the address for VXLAN packets to the node.
     pub fn data_path_addr(&self) -> Ipv4Addr {
         let own = self.description.as_ref().and_then(|description| description.data_path_addr);
         own.unwrap_or(self.status.addr)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_compared_as_numbers() {
+        let versions = ["", "0.1.0+git20261225", "0.2.0", "0.10.1+git1", "1.0.0"];
+        let expected = [true, true, false, false, false];
+        assert_eq!(versions.map(|version| is_before(version, (0, 2))), expected);
     }
 }

@@ -1,8 +1,9 @@
 //! Pure: access rules for the published ports of a service, from the labels of the service.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 
-use ipnetwork::Ipv4Network;
+use ipnetwork::{IpNetwork, Ipv4Network};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::PREFIXES_PER_RULE_MAX;
@@ -20,15 +21,66 @@ pub const ADDRESS_LABEL: &str = "swarmnet.publish.address";
 /// tasks exist.
 pub const PREFER_LABEL: &str = "swarmnet.publish.prefer";
 
+/// First version of swarmnet that reads IPv6 prefixes in the labels, as (major, minor).
+pub const IPV6_SINCE: (u32, u32) = (0, 2);
+/// Prefix that contains no client and no address of a node.
+const NOBODY: IpNetwork =
+    IpNetwork::V4(Ipv4Network::new_checked(Ipv4Addr::UNSPECIFIED, 32).unwrap());
+
 /// Access rules for the published ports of a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(into = "RulesDocument", from = "RulesDocument")]
 pub struct PublishRules {
     /// Allowed clients; empty: every client.
-    pub allow: Vec<Ipv4Network>,
+    pub allow: Vec<IpNetwork>,
     /// Node addresses that serve the ports; empty: every address.
-    pub addresses: Vec<Ipv4Network>,
+    pub addresses: Vec<IpNetwork>,
     pub prefer_local: bool,
+}
+
+impl PublishRules {
+    /// Returns rules that serve no client.
+    pub fn closed() -> Self {
+        Self { allow: vec![NOBODY], ..Self::default() }
+    }
+
+    pub fn has_ipv6(&self) -> bool {
+        self.allow.iter().chain(&self.addresses).any(IpNetwork::is_ipv6)
+    }
+}
+
+/// Rules as a document. Older agents read only the IPv4 lists, and an empty list as no rule. So a rule
+/// with only IPv6 prefixes has [`NOBODY`] there.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct RulesDocument {
+    allow: Vec<IpNetwork>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    allow6: Vec<IpNetwork>,
+    addresses: Vec<IpNetwork>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    addresses6: Vec<IpNetwork>,
+    prefer_local: bool,
+}
+
+impl From<PublishRules> for RulesDocument {
+    fn from(PublishRules { allow, addresses, prefer_local }: PublishRules) -> Self {
+        let [(allow, allow6), (addresses, addresses6)] = [allow, addresses].map(|rule| {
+            let (four, six): (Vec<_>, Vec<_>) = rule.into_iter().partition(IpNetwork::is_ipv4);
+            (if four.is_empty() && !six.is_empty() { vec![NOBODY] } else { four }, six)
+        });
+        Self { allow, allow6, addresses, addresses6, prefer_local }
+    }
+}
+
+impl From<RulesDocument> for PublishRules {
+    fn from(document: RulesDocument) -> Self {
+        let RulesDocument { allow, allow6, addresses, addresses6, prefer_local } = document;
+        let [allow, addresses] = [(allow, allow6), (addresses, addresses6)].map(|(four, six)| {
+            if four == [NOBODY] && !six.is_empty() { six } else { [four, six].concat() }
+        });
+        Self { allow, addresses, prefer_local }
+    }
 }
 
 /// Error for an invalid access rule.
@@ -36,7 +88,9 @@ pub struct PublishRules {
 pub enum BadRule {
     #[error("label {0}: unknown, use one of {ALLOW_LABEL}, {ADDRESS_LABEL}, {PREFER_LABEL}")]
     Unknown(String),
-    #[error("{rule}: {text:?} is no IPv4 address or prefix, such as 192.0.2.7 or 10.0.0.0/8")]
+    #[error(
+        "{rule}: {text:?} is no address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32"
+    )]
     Prefix { rule: String, text: String },
     #[error("{rule}: at most {PREFIXES_PER_RULE_MAX} addresses and prefixes")]
     TooMany { rule: String },
@@ -67,7 +121,7 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<PublishRules, BadRule>
 ///
 /// # Errors
 /// `BadRule::Prefix`, `BadRule::TooMany`; both begin with `rule`.
-pub fn prefixes(rule: &str, text: &str) -> Result<Vec<Ipv4Network>, BadRule> {
+pub fn prefixes(rule: &str, text: &str) -> Result<Vec<IpNetwork>, BadRule> {
     let rule = || rule.to_owned();
     let read = |word: &str| {
         let word = word.trim();
@@ -83,20 +137,20 @@ pub fn prefixes(rule: &str, text: &str) -> Result<Vec<Ipv4Network>, BadRule> {
 }
 
 /// Returns `10.0.0.0/8` for `10.1.2.3/8`.
-fn first_address(prefix: Ipv4Network) -> Ipv4Network {
-    Ipv4Network::new(prefix.network(), prefix.prefix()).expect("the length is that of a prefix")
+fn first_address(prefix: IpNetwork) -> IpNetwork {
+    IpNetwork::new(prefix.network(), prefix.prefix()).expect("the length is that of a prefix")
 }
 
 /// Returns the clients that both lists allow. An empty argument allows all clients. The result `None` means all
 /// clients, but an empty list as result means no client.
-pub fn in_both(a: &[Ipv4Network], b: &[Ipv4Network]) -> Option<Vec<Ipv4Network>> {
+pub fn in_both(a: &[IpNetwork], b: &[IpNetwork]) -> Option<Vec<IpNetwork>> {
     match (a, b) {
         ([], []) => None,
         ([], one) | (one, []) => Some(one.to_vec()),
         (a, b) => {
-            let smaller = |x: Ipv4Network, y: Ipv4Network| {
+            let smaller = |x: IpNetwork, y: IpNetwork| {
                 let (wide, narrow) = if x.prefix() <= y.prefix() { (x, y) } else { (y, x) };
-                narrow.is_subnet_of(wide).then_some(narrow)
+                wide.contains(narrow.network()).then_some(narrow)
             };
             Some(a.iter().flat_map(|x| b.iter().filter_map(|y| smaller(*x, *y))).collect())
         }
@@ -112,7 +166,7 @@ mod tests {
         rules(&labels).map_err(|error| error.to_string())
     }
 
-    fn list(text: &str) -> Vec<Ipv4Network> {
+    fn list(text: &str) -> Vec<IpNetwork> {
         prefixes("", text).unwrap()
     }
 
@@ -129,8 +183,8 @@ mod tests {
         let error = |label, text| read(label, text).unwrap_err();
         assert_eq!(
             error(ALLOW_LABEL, ""),
-            "label swarmnet.publish.allow: \"\" is no IPv4 address or prefix, such as 192.0.2.7 or \
-             10.0.0.0/8"
+            "label swarmnet.publish.allow: \"\" is no address or prefix, such as 192.0.2.7, \
+             10.0.0.0/8 or 2001:db8::/32"
         );
         assert!(error(ADDRESS_LABEL, "10.0.0.1,eth0").contains("\"eth0\""));
         assert!(error("swarmnet.publish.alow", "10.0.0.0/8").contains("alow: unknown, use one of"));
@@ -146,5 +200,7 @@ mod tests {
         let both = in_both(&list("10.0.0.0/8,192.0.2.7"), &list("10.1.0.0/16,192.0.2.0/24"));
         assert_eq!(both, Some(list("10.1.0.0/16,192.0.2.7")));
         assert_eq!(in_both(&list("10.0.0.0/8"), &list("192.0.2.7")), Some(Vec::new()), "nobody");
+        let both = in_both(&list("0.0.0.0/0,fd00::/8"), &list("::/0"));
+        assert_eq!(both, Some(list("fd00::/8")), "a prefix holds only for its kind of address");
     }
 }

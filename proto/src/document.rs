@@ -116,4 +116,19 @@ mod tests {
         let error = decode::<ViewUpdate>("view_update", b"{").unwrap_err();
         assert_eq!(error.to_string(), "field view_update of the message is not valid");
     }
+
+    #[test]
+    fn a_rule_with_only_ipv6_closes_the_port_on_an_older_node() {
+        use swarmnet_model::publish::{PublishRules, prefixes};
+        for (text, older) in [("2001:db8::/32", "0.0.0.0/32"), ("10.0.0.7,fd00::7", "10.0.0.7/32")]
+        {
+            let list = prefixes("", text).unwrap();
+            let rules = PublishRules { allow: list.clone(), addresses: list, prefer_local: false };
+            let document = encode(&rules);
+            assert_eq!(decode::<PublishRules>("rules", &document).unwrap(), rules);
+            let fields: serde_json::Value = decode("rules", &document).unwrap();
+            assert_eq!(fields["allow"], serde_json::json!([older]));
+            assert_eq!(fields["addresses"], fields["allow"]);
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Command line arguments of swarmnet.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -345,6 +346,9 @@ pub(crate) enum DebugView {
     /// Addresses of a DNS name for a container, and the name servers for all other names
     #[command(after_help = "Example:\n  swarmnet debug dns db --from web.1")]
     Dns(DnsArgs),
+    /// IPv6 visitor behind an alias such as 250.1.2.3, or the alias of an IPv6 address
+    #[command(after_help = "Example:\n  swarmnet debug client 250.1.2.3")]
+    Client(ClientArgs),
     /// Traffic of the containers on this server, with dropped packets
     #[command(after_help = "Example:\n  swarmnet debug flows --follow")]
     Flows(FlowsArgs),
@@ -388,6 +392,14 @@ pub(crate) struct DnsArgs {
     /// Container that sends the query, such as `web.1`, or a service
     #[arg(long, value_name = "TASK")]
     pub(crate) from: String,
+    #[command(flatten)]
+    pub(crate) query: DaemonQuery,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ClientArgs {
+    /// Address from the log of an app, or IPv6 address of a visitor
+    pub(crate) address: IpAddr,
     #[command(flatten)]
     pub(crate) query: DaemonQuery,
 }

@@ -52,14 +52,14 @@ on_kernel() { # suite
     # What BTF decides is whether the programs load.
     [ "$suite" != no-btf ] || return 0
     # The tables about what the kernel's helpers do with a packet: sums, room, length.
-    run "$suite" packets checksums:: decap:: mtu:: mesh::an_
+    run "$suite" packets checksums:: decap:: mtu:: mesh::an_ ipv6::errors_
     run "$suite" ipsec answers_
     run "$suite" host with_wireguard::
     if [ "$suite" = bookworm ]; then
         in_shell "$suite" "$lack"
-        run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way encap::the_kernel
+        run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way encap::the_kernel ipv6::visitors_have
     else
-        run "$suite" attach all_walks_work_on_tcx what_is_detached encap::the_kernel
+        run "$suite" attach all_walks_work_on_tcx what_is_detached encap::the_kernel ipv6::visitors_have
     fi
 }
 

@@ -2,9 +2,9 @@
 //! layout.
 
 use swarmnet_ebpf::abi::{
-    Asker, BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, EP_GATEWAY, EP_GONE, EP_LOCAL,
-    EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node, Peer,
-    VniValue,
+    Asker, BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, EP_GATEWAY, EP_GONE,
+    EP_LOCAL, EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node,
+    Peer, VniValue,
 };
 
 /// Value with a short text for the log.
@@ -33,6 +33,12 @@ impl Brief for String {
 impl Brief for Be32 {
     fn brief(&self) -> String {
         self.to_string()
+    }
+}
+
+impl Brief for Be128 {
+    fn brief(&self) -> String {
+        self.addr().to_string()
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
-use ipnetwork::Ipv4Network;
+use ipnetwork::IpNetwork;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::encryption::ENCRYPTION_PORT;
@@ -18,7 +18,7 @@ pub struct NodeRules {
     /// Ports that this node does not serve.
     pub closed: Vec<PortRange>,
     /// Clients that this node serves; empty: every client.
-    pub allow: Vec<Ipv4Network>,
+    pub allow: Vec<IpNetwork>,
     /// Ports on which the host's own programs listen.
     pub owned: OwnedPorts,
     /// True if all packets to other nodes take the VXLAN device, and so the host's output rules.

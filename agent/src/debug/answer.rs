@@ -7,7 +7,9 @@ use serde_json::Value;
 use swarmnet_model::look::Question;
 
 use super::evidence::Evidence;
-use super::{DebugError, connect, drops, ingress, lb, names, overlay, port_owners, traffic, walk};
+use super::{
+    DebugError, connect, drops, ingress, lb, names, overlay, port_owners, traffic, visitors, walk,
+};
 
 /// Answers a question; blocks for up to a second.
 ///
@@ -19,6 +21,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
         Question::PortOwners(ports) => json(&port_owners::of(&evidence, ports)?),
         Question::Name { task, name } => json(&names::of(&evidence, task, name)?),
         Question::Traffic => json(&traffic::of(&evidence)?),
+        Question::Visitors(address) => json(&visitors::of(&evidence, *address)?),
         Question::Walk(start) => json(&walk::walk(&evidence, bpffs, start)?),
         Question::Connect { task, to, port } => {
             json(&connect::connect(&evidence, task, *to, *port)?)
@@ -30,10 +33,12 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
             "drops": drops::of(&evidence)?,
             "flows": traffic::of(&evidence)?,
         })),
-        // `NodeControl::look` answers these questions, with the running manager or agent.
-        Question::Life { .. } | Question::Raft | Question::Connectivity | Question::Differences => {
-            Err(DebugError::NoManager)
-        }
+        // The API or `NodeControl::look` answers these questions, with the running manager or agent.
+        Question::Client(_)
+        | Question::Life { .. }
+        | Question::Raft
+        | Question::Connectivity
+        | Question::Differences => Err(DebugError::NoManager),
         Question::Drops => {
             // Drops of normal noise explain no problem.
             let counts = drops::of(&evidence)?.drops.into_iter().filter(|drop| !drop.quiet);

@@ -6,12 +6,15 @@ use std::path::Path;
 
 use serde::Serialize;
 use swarmnet_ebpf::abi::{Be32, IFACE_UPLINK, PORT_ALLOWLIST, PORT_OF_HOST, SlotRange};
-use swarmnet_ebpf::map::{AllowSrc, Ifaces, LocalAddrs, MeshLocal, Ports, Svc};
+use swarmnet_ebpf::map::{
+    AllowSrc, AllowSrc6, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Svc,
+};
 use swarmnet_model::PublishedPort;
 use swarmnet_model::view::services;
 
 use super::evidence::Evidence;
 use super::{DebugError, table};
+use crate::dataplane::ingress::ipv6;
 use crate::dataplane::ingress::plan::prefix;
 use crate::dataplane::numbers::ServiceKey;
 use crate::host_ports::port_owners::Owner;
@@ -74,11 +77,13 @@ pub fn view(bpffs: &Path, state_dir: &Path) -> Result<IngressView, DebugError> {
 /// `Maps` if a map cannot be read.
 pub fn of(evidence: &Evidence) -> Result<IngressView, DebugError> {
     let addresses = evidence.maps.entries::<LocalAddrs>()?;
+    let addresses6 = evidence.maps.entries::<LocalAddrs6>()?;
+    let addresses6 = addresses6.values().map(|addr| addr.addr().to_string());
     let ifaces = evidence.maps.entries::<Ifaces>()?;
     let uplinks = ifaces.iter().filter(|(_, iface)| iface.flags & IFACE_UPLINK != 0);
     Ok(IngressView {
         ports: ports(evidence)?,
-        addresses: addresses.keys().map(ToString::to_string).collect(),
+        addresses: addresses.keys().map(ToString::to_string).chain(addresses6).collect(),
         uplinks: uplinks.map(|(index, _)| device_name(*index)).collect(),
         targets: targets(evidence)?,
         reserved: evidence.journal.reserved_ports.iter().copied().collect(),
@@ -93,6 +98,16 @@ fn device_name(index: u32) -> String {
 fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
     let keys = evidence.service_keys();
     let allowed = evidence.maps.entries::<AllowSrc>()?;
+    let allowed6 = evidence.maps.entries::<AllowSrc6>()?;
+    let clients = |svc| {
+        let six = allowed6.keys().filter(|key| key.owner == svc).map(ipv6::prefix);
+        allowed.keys().filter(|key| key.svc == svc).map(prefix).chain(six).collect()
+    };
+    let addresses6 = evidence.maps.entries::<LocalAddrs6>()?;
+    let address = |addr: Be32| match addresses6.get(&addr) {
+        Some(real) => real.addr().to_string(),
+        None => addr.to_string(),
+    };
     let mut found = Vec::new();
     let entries = evidence.maps.entries::<Ports>()?;
     for (key, port) in entries.into_iter().filter(|(_, port)| port.flags & PORT_OF_HOST == 0) {
@@ -105,15 +120,14 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
             None => (format!("service {}", port.svc), "unknown"),
         };
         found.push(IngressPort {
-            address: (key.addr != Be32::ZERO).then(|| key.addr.to_string()),
+            address: (key.addr != Be32::ZERO).then(|| address(key.addr)),
             published: key.port.port(),
             protocol: protocol_name(key.proto),
             target: port.target_port.port(),
             service: name,
             mode,
             slots: SlotRange::unpack(service.mg).count,
-            clients: (port.flags & PORT_ALLOWLIST != 0)
-                .then(|| allowed.keys().filter(|key| key.svc == port.svc).map(prefix).collect()),
+            clients: (port.flags & PORT_ALLOWLIST != 0).then(|| clients(port.svc)),
             conflict: false,
             owner: None,
         });
@@ -170,7 +184,11 @@ fn targets(evidence: &Evidence) -> Result<Vec<IngressTarget>, DebugError> {
 /// Returns `8080/tcp`, or `10.0.0.1:8080/tcp` if only one address answers.
 fn published(port: &IngressPort) -> String {
     let number = format!("{}/{}", port.published, port.protocol);
-    port.address.as_ref().map_or_else(|| number.clone(), |address| format!("{address}:{number}"))
+    match &port.address {
+        None => number,
+        Some(address) if address.contains(':') => format!("[{address}]:{number}"),
+        Some(address) => format!("{address}:{number}"),
+    }
 }
 
 impl fmt::Display for IngressView {

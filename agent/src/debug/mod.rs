@@ -25,7 +25,10 @@ mod port_owners;
 mod program;
 pub mod table;
 mod traffic;
+pub mod visitors;
 mod walk;
+
+pub use swarmnet_ebpf::alias::is_visitor_alias;
 
 use swarmnet_ebpf::map::MapError;
 use swarmnet_ebpf::program::DataplaneError;

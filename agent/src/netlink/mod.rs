@@ -12,6 +12,7 @@ pub mod addr;
 pub mod diag_message;
 pub mod engine_resolver;
 pub mod iptables;
+pub mod ipv6;
 pub mod link;
 pub mod masquerade;
 pub mod monitor;

@@ -4,14 +4,14 @@
 use std::io;
 
 use futures::FutureExt as _;
-use netlink_packet_route::RouteNetlinkMessage;
+use netlink_packet_route::{AddressFamily, RouteNetlinkMessage};
 use rtnetlink::MulticastGroup;
 use rtnetlink::packet_core::{NetlinkMessage, NetlinkPayload};
 use rtnetlink::sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE, NETLINK_XFRM};
 use rtnetlink::sys::{AsyncSocket as _, AsyncSocketExt as _, SocketAddr, TokioSocket};
 
-use super::NetlinkError;
 use super::link::{self, Link};
+use super::{NetlinkError, ipv6};
 
 /// Group of messages about nftables (linux/netfilter/nfnetlink.h).
 const NFNLGRP_NFTABLES: u32 = 7;
@@ -30,7 +30,7 @@ pub struct Monitor {
 /// Change of the host's devices or addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HostChange {
-    /// An IPv4 address was added or removed.
+    /// An address was added or removed; link-local IPv6 addresses do not count.
     Address,
     /// A device was added, removed or changed.
     Link(Link),
@@ -44,7 +44,8 @@ impl Monitor {
     /// # Errors
     /// `Socket` if the kernel refuses a socket.
     pub fn open() -> Result<Self, NetlinkError> {
-        let groups = [MulticastGroup::Link, MulticastGroup::Ipv4Ifaddr].map(|group| group as u32);
+        use MulticastGroup::{Ipv4Ifaddr, Ipv6Ifaddr, Link};
+        let groups = [Link, Ipv4Ifaddr, Ipv6Ifaddr].map(|group| group as u32);
         Ok(Self { socket: subscribe(NETLINK_ROUTE, &groups).map_err(NetlinkError::Socket)? })
     }
 
@@ -90,14 +91,14 @@ impl ChangeSignal {
     /// # Errors
     /// `Socket` if the kernel refuses a socket.
     pub fn open(subject: Subject) -> Result<Self, NetlinkError> {
-        use MulticastGroup::{Ipv4Ifaddr, Ipv4Netconf, Ipv4Route, Ipv4Rule, Link, Tc};
+        use MulticastGroup::{Ipv4Ifaddr, Ipv4Netconf, Ipv4Route, Ipv4Rule, Ipv6Route, Link, Tc};
         let socket = match subject {
             Subject::Firewall => subscribe(NETLINK_NETFILTER, &[NFNLGRP_NFTABLES]),
             Subject::IpsecPolicies => {
                 subscribe(NETLINK_XFRM, &[XFRMNLGRP_EXPIRE, XFRMNLGRP_POLICY])
             }
             Subject::Network => {
-                let groups = [Link, Ipv4Ifaddr, Ipv4Route, Ipv4Rule, Ipv4Netconf, Tc];
+                let groups = [Link, Ipv4Ifaddr, Ipv4Route, Ipv4Rule, Ipv4Netconf, Ipv6Route, Tc];
                 subscribe(NETLINK_ROUTE, &groups.map(|group| group as u32))
             }
         };
@@ -146,7 +147,13 @@ fn read(message: &[u8]) -> Option<HostChange> {
     if let RouteNetlinkMessage::NewLink(link) | RouteNetlinkMessage::DelLink(link) = &change {
         return Some(HostChange::Link(link::read(link)));
     }
-    let address =
-        matches!(change, RouteNetlinkMessage::NewAddress(_) | RouteNetlinkMessage::DelAddress(_));
-    address.then_some(HostChange::Address)
+    let (RouteNetlinkMessage::NewAddress(address) | RouteNetlinkMessage::DelAddress(address)) =
+        change
+    else {
+        return None;
+    };
+    // Every veth of the engine's containers gets a link-local address.
+    let counts =
+        address.header.family == AddressFamily::Inet || ipv6::served_address(&address).is_some();
+    counts.then_some(HostChange::Address)
 }

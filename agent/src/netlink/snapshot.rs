@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use super::addr::Address;
+use super::ipv6::Ipv6Config;
 use super::link::{Link, LinkKind};
 use super::neighbor::Neighbor;
 use super::route::{HostRoute, Routes};
@@ -17,6 +18,7 @@ pub struct Snapshot {
     pub links: BTreeMap<String, Link>,
     pub addresses: Vec<Address>,
     pub routes: Routes,
+    pub ipv6: Ipv6Config,
     pub neighbors: Vec<Neighbor>,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
@@ -53,6 +55,7 @@ impl Snapshot {
             links,
             addresses: netlink.addresses().await?,
             routes: netlink.routes().await?,
+            ipv6: netlink.ipv6_config().await?,
             neighbors: netlink.permanent_neighbors().await?,
             protected: policies.inbound > 0,
             encrypts: policies.outbound > 0,

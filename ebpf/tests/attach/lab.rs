@@ -141,7 +141,7 @@ impl Host {
             answer.send(work(plane)).ok();
         });
         self.jobs.send(job).expect("the host's thread runs");
-        result.recv_timeout(Duration::from_secs(60)).expect("the job ended without panic")
+        result.recv_timeout(Duration::from_secs(180)).expect("the job ended without panic")
     }
 
     pub(crate) fn maps(&self) -> Maps {
@@ -402,7 +402,8 @@ impl Lab {
     pub(crate) fn udp(&self, from: &str, to: &str, len: usize) -> Result<(String, usize), String> {
         let to: SocketAddr = to.parse().unwrap();
         inside(&self.ns(from), move || {
-            let socket = UdpSocket::bind("0.0.0.0:0").map_err(|e| e.to_string())?;
+            let any = if to.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" };
+            let socket = UdpSocket::bind(any).map_err(|e| e.to_string())?;
             socket.set_read_timeout(Some(Duration::from_secs(1))).map_err(|e| e.to_string())?;
             let started = Instant::now();
             let mut buffer = vec![0; 65_536];

@@ -7,6 +7,7 @@ mod allowed;
 mod broadcasts;
 mod encap;
 mod fragments;
+mod ipv6;
 mod lab;
 mod offload;
 mod pitfalls;
@@ -187,20 +188,24 @@ fn what_is_detached_is_off_the_device_and_a_lost_device_is_forgotten() {
     }
 }
 
+fn attach_sockets(host: &lab::Host) {
+    let cgroup = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]
+        .into_iter()
+        .find(|path| Path::new(path).join("cgroup.procs").exists())
+        .expect("a cgroup2 root");
+    host.run(move |plane| {
+        plane.as_ref().expect("loaded").attach_cgroup(Path::new(cgroup)).unwrap()
+    });
+}
+
 #[test]
 fn sockets_are_balanced_without_touching_packets_and_others_are_left_alone() {
     let lab = Lab::new("s", AttachMode::Auto);
     for task in &lab::TASKS {
         lab.server(task.name);
     }
-    let cgroup = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]
-        .into_iter()
-        .find(|path| Path::new(path).join("cgroup.procs").exists())
-        .expect("a cgroup2 root");
     for _ in 0..2 {
-        lab.hosts[0].run(move |plane| {
-            plane.as_ref().expect("loaded").attach_cgroup(Path::new(cgroup)).unwrap();
-        });
+        attach_sockets(&lab.hosts[0]);
     }
     let maps = lab.hosts[0].maps();
     let task_ns = Path::new("/var/run/netns").join(lab.ns("t1"));

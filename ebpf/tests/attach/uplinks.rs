@@ -213,14 +213,19 @@ fn carry(mut from: File, mut to: File) {
     });
 }
 
-#[test]
-fn clients_come_by_devices_without_ethernet_headers() {
-    let lab = Lab::new_serving("tun", &["t1", "t3"]);
-    let here = tun(&lab, "h1", "10.8.0.1", "10.8.0.2");
-    let there = tun(&lab, "c", "10.8.0.2", "10.8.0.1");
+/// Connects the client with the first host by the devices `tun0`.
+pub(crate) fn connect_by_tun(lab: &Lab) {
+    let here = tun(lab, "h1", "10.8.0.1", "10.8.0.2");
+    let there = tun(lab, "c", "10.8.0.2", "10.8.0.1");
     carry(here.try_clone().unwrap(), there.try_clone().unwrap());
     carry(there, here);
     serve_on(&lab.hosts[0], Hook::Layer3, "tun0", Some("10.8.0.1"));
+}
+
+#[test]
+fn clients_come_by_devices_without_ethernet_headers() {
+    let lab = Lab::new_serving("tun", &["t1", "t3"]);
+    connect_by_tun(&lab);
     answers(&lab, "c", "10.8.0.1:30000", "10.8.0.2");
     // Ports that are not published belong to the host, without a program in front of them.
     lab.serve("h1", "10.8.0.1:8080");

@@ -125,6 +125,7 @@ fn every_drop_reason_has_a_case() {
         include_str!("encryption.rs"),
         include_str!("fragments.rs"),
         include_str!("guards.rs"),
+        include_str!("ipv6.rs"),
         include_str!("malformed.rs"),
         include_str!("mesh.rs"),
         include_str!("mtu.rs"),

@@ -11,6 +11,7 @@ mod encryption;
 mod fragments;
 mod frame;
 mod guards;
+mod ipv6;
 mod local_bridge;
 mod malformed;
 mod mesh;

@@ -5,6 +5,7 @@
 //! ```
 
 pub(crate) mod ask;
+mod client;
 mod live;
 mod target;
 
@@ -37,6 +38,9 @@ pub(crate) async fn look(mut x: Exchange) -> Answer {
     let bytes = body::read_json(&mut x.request).await?;
     let question: Question = serde_json::from_slice(&bytes)
         .map_err(|error| ApiError::bad_request(format!("no such question: {error}")))?;
+    if let Question::Client(address) = question {
+        return reply::ok(&client::find(&x.app, address).await?);
+    }
     // A manager knows the node of the task.
     match placed(&x.app, &question) {
         Some((node, question)) => reply::ok(&ask::<Value>(&x.app, &node, &question).await?),

@@ -3,7 +3,7 @@
 use swarmnet_model::{
     CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
-    UpdateStatus, Version,
+    UpdateStatus, Version, publish,
 };
 
 use super::file_references::check_existence;
@@ -190,6 +190,7 @@ fn check_surroundings(
     spec: &ServiceSpec,
     own: Option<&ServiceId>,
 ) -> Result<(), CallError> {
+    check_rules_are_understood(tables, spec)?;
     for wanted in &spec.task.networks {
         let id = &wanted.network_id;
         let network =
@@ -216,6 +217,23 @@ fn check_surroundings(
         return Err(CallError::invalid(format!("EndpointSpec: {refusal}")));
     }
     ports::check_conflicts(spec, own, tables).map_err(|error| CallError::invalid(error.to_string()))
+}
+
+/// Refuses IPv6 prefixes in access rules while an older manager may come to lead: it would take the
+/// labels for no rule, and open the ports.
+fn check_rules_are_understood(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
+    if !publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) {
+        return Ok(());
+    }
+    let mut managers = tables.nodes.values().filter(|node| node.manager.is_some());
+    let Some(old) = managers.find(|node| node.is_older_than(publish::IPV6_SINCE)) else {
+        return Ok(());
+    };
+    let ((major, minor), host) = (publish::IPV6_SINCE, old.hostname());
+    let message = format!(
+        "IPv6 in swarmnet.publish labels needs swarmnet {major}.{minor} or newer on every manager: upgrade {host}"
+    );
+    Err(CallError::manager(Code::FailedPrecondition, message))
 }
 
 fn same_kind(a: ServiceMode, b: ServiceMode) -> bool {

@@ -272,3 +272,17 @@ fn an_update_without_a_change_does_not_hide_that_the_last_one_is_complete() {
         assert_eq!(again.update_status.is_some(), stays, "{state:?}");
     }
 }
+
+#[test]
+fn ipv6_in_access_rules_waits_until_every_manager_reads_it() {
+    let refusal = |nodes: &str, allowed: &str| {
+        let tables = World::given(&format!("{nodes}\nservice web")).tables;
+        let mut spec = tables.services.values().next().unwrap().spec.clone();
+        spec.labels.insert(publish::ALLOW_LABEL.to_owned(), allowed.to_owned());
+        check_rules_are_understood(&tables, &spec).err().map(|error| error.message)
+    };
+    let old = "node m manager version=0.1.0";
+    assert!(refusal(old, "10.0.0.0/8,fd00::/8").unwrap().ends_with("every manager: upgrade m"));
+    assert_eq!(refusal(old, "10.0.0.0/8"), None);
+    assert_eq!(refusal("node m manager\nnode w version=0.1.0", "fd00::/8"), None);
+}

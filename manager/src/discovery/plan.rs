@@ -242,8 +242,8 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
             })
             .collect(),
         ports: endpoint.ports.iter().filter(|p| p.mode == PublishMode::Ingress).cloned().collect(),
-        // Labels were checked when the spec was accepted.
-        publish: publish::rules(&service.spec.labels).unwrap_or_default(),
+        // A newer manager may have accepted labels that this one cannot read.
+        publish: publish::rules(&service.spec.labels).unwrap_or_else(|_| PublishRules::closed()),
     };
     let known = !item.ports.is_empty()
         || !item.vips.is_empty()

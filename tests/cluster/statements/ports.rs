@@ -91,9 +91,7 @@ fn a_prune_disturbs_nothing(lab: &Lab) {
         assert!(is_served(lab, host, 8101), "{host}");
         assert!(lab.beside(host, "every", &["ping", "-c", "1", "-W", "3", CLIENT]).ok(), "{host}");
     }
-    // Nobody answers by IPv6, and nobody keeps a client waiting.
-    let by_v6 = lab.on("master", &["curl", "-gsm", "5", "http://[::1]:8101/"]);
-    assert_eq!(by_v6.code, Some(7), "refused: {}", by_v6.text());
+    lab.ok("master", &["curl", "-gsfm", "5", "http://[::1]:8101/"]);
 }
 
 fn wrong_requests_are_refused(lab: &Lab) {

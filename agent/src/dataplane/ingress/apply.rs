@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use swarmnet_ebpf::abi::{MESH_SELF, VMAC};
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::{AllowSrc, Conf, Ifaces, LocalAddrs, MeshLocal, Ports};
+use swarmnet_ebpf::map::{
+    AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
+};
 
 use super::placeholder::Placeholders;
 use super::plan::Action;
@@ -33,11 +35,14 @@ pub async fn apply(
         Action::Conf(conf) => kernel.write::<Conf>(&Edit::Set(0, *conf)),
         Action::Forwarding => sysctl::ensure_forwarding().map(|_| ()).map_err(ApplyError::Sysctl),
         Action::LocalAddr(edit) => kernel.write::<LocalAddrs>(edit),
+        Action::LocalAddr6(edit) => kernel.write::<LocalAddrs6>(edit),
         Action::UplinkIface(edit) => kernel.write::<Ifaces>(edit),
         Action::Uplink(Edit::Set(index, uplink)) => watch_uplink(kernel, *index, uplink),
         Action::Uplink(Edit::Remove(index)) => drop_uplink(kernel, *index),
         Action::MeshTarget(edit) => kernel.write::<MeshLocal>(edit),
         Action::Client(edit) => kernel.write::<AllowSrc>(edit),
+        Action::Client6(edit) => kernel.write::<AllowSrc6>(edit),
+        Action::Route6(edit) => kernel.write::<Routes6>(edit),
         Action::Port(edit) => kernel.write::<Ports>(edit),
         Action::Hold(at) => hold(placeholders, *at),
         Action::LetGo(at) => {

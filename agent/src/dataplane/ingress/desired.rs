@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ipnetwork::Ipv4Network;
+use ipnetwork::{IpNetwork, Ipv4Network};
 use swarmnet_ebpf::abi::{
     self, AllowKey, Be16, Be32, ConfValue, Iface, MAX_SUBNETS, MeshKey, MeshTarget, Net, Port,
     PortKey,
@@ -14,7 +14,7 @@ use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
 use super::port_addresses::PortAddresses;
 use super::uplinks::uplinks;
-use super::{HOST_DEVICE, Pair, State, Uplink};
+use super::{HOST_DEVICE, Pair, State, Uplink, ipv6};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::ServiceKey;
 use crate::dataplane::{encryption, overlay};
@@ -40,7 +40,13 @@ pub fn desired(inputs: &Inputs) -> State {
         state.uplink_ifaces.insert(link.index, Iface { mac, flags, ..Iface::default() });
     }
     state.local_addrs = local_addrs(inputs);
+    state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
     add_ports(inputs, &mut state);
+    if !state.clients6.is_empty() {
+        let routes = inputs.snapshot.ipv6.routes.iter();
+        state.routes6 =
+            ipv6::routes(routes.filter(|route| state.uplinks.contains_key(&route.ifindex)));
+    }
     add_mesh_targets(inputs, &mut state);
     state
 }
@@ -84,6 +90,7 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
         vxlan_port: decap_port(inputs),
         wx_if: encrypted.filter(|_| inputs.encrypts()).map_or(0, |link| link.index),
         pad: 0,
+        alias_key: ipv6::alias_key(&inputs.view),
     })
 }
 
@@ -135,7 +142,12 @@ fn add_port(
     let mut flags = if rules.prefer_local { abi::PORT_LOCAL_PREF } else { 0 };
     if let Some(clients) = in_both(&rules.allow, &inputs.node_rules.allow) {
         flags |= abi::PORT_ALLOWLIST;
-        state.clients.extend(clients.iter().map(|prefix| (client_key(svc, prefix), 1)));
+        for prefix in clients {
+            match prefix {
+                IpNetwork::V4(prefix) => state.clients.insert(client_key(svc, prefix), 1),
+                IpNetwork::V6(prefix) => state.clients6.insert(ipv6::key(svc, prefix), 1),
+            };
+        }
     }
     let value = Port { svc, target_port: Be16::new(port.target_port), flags };
     let id = (port.protocol.number(), port.published_port);
@@ -150,7 +162,7 @@ fn add_port(
     state.held.extend(addresses.held(id));
 }
 
-fn client_key(svc: u32, clients: &Ipv4Network) -> AllowKey {
+fn client_key(svc: u32, clients: Ipv4Network) -> AllowKey {
     let prefixlen = u32::BITS + u32::from(clients.prefix());
     AllowKey { prefixlen, svc, addr: Be32::new(clients.network()) }
 }

@@ -2,7 +2,7 @@
 //! this node.
 //!
 //! Owns: the programs on uplinks, the pair `swn-host`/`swn-hostp` with its routes and neighbour, the
-//! maps `ports`, `allow_src`, `mesh_local`, `local_addrs`, `conf` and the uplinks in `ifaces`; placeholder
+//! maps `ports`, `allow_src`, `mesh_local`, `local_addrs`, those for IPv6, `conf` and the uplinks in `ifaces`; placeholder
 //! sockets and reserved local ports; the firewall rules for the way out. Does not own: backends.
 //!
 //! A published port needs no listener: a placeholder socket, bound and not listening, keeps other
@@ -13,6 +13,7 @@ pub mod apply;
 pub mod claim;
 pub mod desired;
 pub mod firewall;
+pub mod ipv6;
 pub mod observe;
 pub mod placeholder;
 pub mod plan;
@@ -22,7 +23,9 @@ pub mod uplinks;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use swarmnet_ebpf::abi::{AllowKey, Be32, ConfValue, Iface, MeshKey, MeshTarget, Port, PortKey};
+use swarmnet_ebpf::abi::{
+    AllowKey, Be32, Be128, ConfValue, Iface, MeshKey, MeshTarget, Port, PortKey, Prefix6Key,
+};
 use swarmnet_ebpf::hook::Hook;
 
 use crate::dataplane::brief::Brief;
@@ -50,10 +53,15 @@ pub struct State {
     /// Entries of the uplinks in map `ifaces`, by interface index.
     pub uplink_ifaces: BTreeMap<u32, Iface>,
     pub local_addrs: BTreeMap<Be32, u32>,
+    /// IPv6 addresses of the host, by alias.
+    pub local_addrs6: BTreeMap<Be32, Be128>,
     pub mesh_local: BTreeMap<MeshKey, MeshTarget>,
     pub ports: BTreeMap<PortKey, Port>,
     /// Clients that may reach ports with an allow list; the value has no meaning.
     pub clients: BTreeMap<AllowKey, u32>,
+    pub clients6: BTreeMap<Prefix6Key, u32>,
+    /// IPv6 routes of the uplinks; only while `clients6` has entries.
+    pub routes6: BTreeMap<Prefix6Key, u32>,
     /// Ports that our placeholder sockets hold.
     pub held: BTreeSet<PortAddress>,
     /// Local ports that the kernel does not use for outgoing connections, because we reserved them.
@@ -73,6 +81,12 @@ pub struct Uplink {
 impl Brief for Uplink {
     fn brief(&self) -> String {
         self.name.clone()
+    }
+}
+
+impl Brief for Prefix6Key {
+    fn brief(&self) -> String {
+        format!("{} of {}", ipv6::prefix(self), self.owner)
     }
 }
 

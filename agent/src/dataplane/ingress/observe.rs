@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_ebpf::abi::{ConfValue, IFACE_UPLINK, MESH_SELF, VMAC};
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::{AllowSrc, Conf, Ifaces, LocalAddrs, MeshLocal, Ports};
+use swarmnet_ebpf::map::{
+    AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
+};
 
 use super::{HOST_DEVICE, HOST_MAC, HOST_PEER, Pair, State, Uplink};
 use crate::dataplane::kernel::{ApplyError, Kernel};
@@ -31,9 +33,12 @@ pub fn observe(
         uplinks: uplinks(kernel),
         uplink_ifaces,
         local_addrs: kernel.maps.entries::<LocalAddrs>()?,
+        local_addrs6: kernel.maps.entries::<LocalAddrs6>()?,
         mesh_local: kernel.maps.entries::<MeshLocal>()?,
         ports: kernel.maps.entries::<Ports>()?,
         clients: kernel.maps.entries::<AllowSrc>()?,
+        clients6: kernel.maps.entries::<AllowSrc6>()?,
+        routes6: kernel.maps.entries::<Routes6>()?,
         held,
         reserved: reserved.intersection(&in_kernel).copied().collect(),
         forwarding: sysctl::is_forwarding().map_err(ApplyError::Sysctl)?,

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use swarmnet_ebpf::abi::{AllowKey, Be32, ConfValue, Iface, MeshKey, MeshTarget, Port, PortKey};
+use swarmnet_ebpf::abi::{
+    AllowKey, Be32, Be128, ConfValue, Iface, MeshKey, MeshTarget, Port, PortKey, Prefix6Key,
+};
 
 use super::{Pair, State, Uplink};
 use crate::dataplane::edit::Edit;
@@ -15,11 +17,14 @@ pub enum Action {
     Conf(ConfValue),
     Forwarding,
     LocalAddr(Edit<Be32, u32>),
+    LocalAddr6(Edit<Be32, Be128>),
     UplinkIface(Edit<u32, Iface>),
     Uplink(Edit<u32, Uplink>),
     MeshTarget(Edit<MeshKey, MeshTarget>),
     /// Prefix of clients that may reach a service.
     Client(Edit<AllowKey, u32>),
+    Client6(Edit<Prefix6Key, u32>),
+    Route6(Edit<Prefix6Key, u32>),
     Port(Edit<PortKey, Port>),
     Hold(PortAddress),
     LetGo(PortAddress),
@@ -35,6 +40,8 @@ impl Action {
             }
             Self::LetGo(_) => true,
             Self::LocalAddr(edit) => edit.is_removal(),
+            Self::LocalAddr6(edit) => edit.is_removal(),
+            Self::Client6(edit) | Self::Route6(edit) => edit.is_removal(),
             Self::UplinkIface(edit) => edit.is_removal(),
             Self::Uplink(edit) => edit.is_removal(),
             Self::MeshTarget(edit) => edit.is_removal(),
@@ -48,9 +55,15 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pair(pair) => write!(f, "host pair set {pair:?}"),
-            Self::Conf(conf) => write!(f, "conf set {conf:?}"),
+            // Visitors must not learn the key, so no log has it.
+            Self::Conf(conf) => {
+                write!(f, "conf set {:?}", ConfValue { alias_key: [0; 2], ..*conf })
+            }
             Self::Forwarding => f.write_str("forwarding set"),
             Self::LocalAddr(edit) => write!(f, "local address {edit}"),
+            Self::LocalAddr6(edit) => write!(f, "local address {edit}"),
+            Self::Client6(edit) => write!(f, "client {edit}"),
+            Self::Route6(edit) => write!(f, "route {edit}"),
             Self::UplinkIface(edit) => write!(f, "uplink iface {edit}"),
             Self::Uplink(edit) => write!(f, "uplink program {edit}"),
             Self::MeshTarget(edit) => write!(f, "mesh target {edit}"),
@@ -94,6 +107,8 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     }
     let edits = Edit::between(&desired.local_addrs, &observed.local_addrs);
     actions.extend(edits.map(Action::LocalAddr));
+    let edits = Edit::between(&desired.local_addrs6, &observed.local_addrs6);
+    actions.extend(edits.map(Action::LocalAddr6));
     let edits = Edit::between(&desired.uplink_ifaces, &observed.uplink_ifaces);
     actions.extend(edits.map(Action::UplinkIface));
     let edits = Edit::between(&desired.uplinks, &observed.uplinks);
@@ -102,6 +117,8 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     actions.extend(edits.map(Action::MeshTarget));
     let edits = Edit::between(&desired.clients, &observed.clients);
     actions.extend(edits.map(Action::Client));
+    actions.extend(Edit::between(&desired.routes6, &observed.routes6).map(Action::Route6));
+    actions.extend(Edit::between(&desired.clients6, &observed.clients6).map(Action::Client6));
     let edits = Edit::between(&desired.ports, &observed.ports);
     actions.extend(edits.map(Action::Port));
     actions.extend(desired.held.difference(&observed.held).copied().map(Action::Hold));
@@ -147,6 +164,9 @@ mod tests {
             }
             if bit(4) == 1 {
                 state.mesh_local.insert(MeshKey::default(), MeshTarget::default());
+                state.local_addrs6.insert(Be32::ZERO, Be128::default());
+                state.clients6.insert(Prefix6Key::default(), 1);
+                state.routes6.insert(Prefix6Key::default(), 0);
             }
             states.push(state);
         }
@@ -159,6 +179,9 @@ mod tests {
             Action::Conf(conf) => state.conf = Some(conf),
             Action::Forwarding => state.forwarding = true,
             Action::LocalAddr(edit) => edit.fold(&mut state.local_addrs),
+            Action::LocalAddr6(edit) => edit.fold(&mut state.local_addrs6),
+            Action::Client6(edit) => edit.fold(&mut state.clients6),
+            Action::Route6(edit) => edit.fold(&mut state.routes6),
             Action::UplinkIface(edit) => edit.fold(&mut state.uplink_ifaces),
             Action::Uplink(edit) => edit.fold(&mut state.uplinks),
             Action::MeshTarget(edit) => edit.fold(&mut state.mesh_local),

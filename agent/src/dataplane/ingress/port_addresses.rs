@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use ipnetwork::Ipv4Network;
+use ipnetwork::IpNetwork;
 use swarmnet_ebpf::abi::{Be32, MESH_SELF, NEXT_HOP};
 
+use super::ipv6;
 use crate::dataplane::inputs::Inputs;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::nft_rules::PortAddress;
@@ -15,7 +16,8 @@ use crate::netlink::nft_rules::PortAddress;
 /// one per address, and some systems keep thousands of addresses.
 const HELD_MAX: usize = 64;
 
-/// Addresses of one published port; zero stands for every address that is not named.
+/// Addresses of one published port; zero stands for every address that is not named, and an
+/// alias for an IPv6 address.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PortAddresses {
     pub published: Vec<Be32>,
@@ -32,7 +34,7 @@ impl PortAddresses {
     pub fn of(
         inputs: &Inputs,
         id: PortId,
-        wanted: &[Ipv4Network],
+        wanted: &[IpNetwork],
         local: &BTreeMap<Be32, u32>,
     ) -> Self {
         if inputs.closes(id) {
@@ -42,10 +44,13 @@ impl PortAddresses {
         let free = local.iter().filter(|(address, _)| !owned(address.addr()));
         let on_device = |(address, device): (&Be32, &u32)| (*device != 0).then(|| address.addr());
         if !wanted.is_empty() {
-            let is_wanted = |address: &Be32| wanted.iter().any(|p| p.contains(address.addr()));
-            let served = free.filter(|(address, _)| is_wanted(address));
+            let is_wanted = |address| wanted.iter().any(|prefix| prefix.contains(address));
+            let served = free.filter(|(address, _)| is_wanted(address.addr().into()));
             let bound = served.clone().filter_map(on_device).collect();
             let mut published: Vec<_> = served.map(|(address, _)| *address).collect();
+            let mut aliases = ipv6::local_addrs(&inputs.snapshot.ipv6);
+            aliases.retain(|_, address| is_wanted(address.addr().into()));
+            published.extend(aliases.into_keys());
             if !published.is_empty() {
                 // Processes of the host reach the mesh at this address.
                 published.push(Be32::new(MESH_SELF));
@@ -92,6 +97,7 @@ mod tests {
         let mut inputs = Inputs::empty();
         let owned = owned.iter().map(|address| (*address).into()).collect();
         Arc::make_mut(&mut inputs.node_rules).owned.insert(WEB, owned);
+        Arc::make_mut(&mut inputs.snapshot).ipv6.addresses.insert("fd00::1".parse().unwrap());
         let local = [([10, 0, 0, 1], 2), ([10, 0, 0, 2], 2), ([203, 0, 113, 5], 0)];
         let local = local.map(|(address, device)| (Be32::new(address.into()), device)).into();
         let wanted: Vec<_> = wanted.split_whitespace().map(|p| p.parse().unwrap()).collect();
@@ -123,6 +129,8 @@ mod tests {
         assert_eq!(served(&[], "10.0.0.0/31"), format!("10.0.0.1 {own} |  | 10.0.0.1:443/tcp"));
         assert_eq!(served(&[], "203.0.113.0/24"), format!("203.0.113.5 {own} |  | "));
         assert_eq!(served(&[[10, 0, 0, 1]], "10.0.0.0/31"), " |  | ");
-        assert_eq!(served(&[], "192.0.2.0/24"), " |  | ");
+        assert_eq!(served(&[], "192.0.2.0/24 2001:db8::/32"), " |  | ");
+        let alias = swarmnet_ebpf::alias::host_alias("fd00::1".parse().unwrap());
+        assert_eq!(served(&[], "fd00::/8"), format!("{alias} {own} |  | "));
     }
 }

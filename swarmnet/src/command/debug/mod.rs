@@ -2,6 +2,7 @@
 //! the daemon.
 
 mod bundle;
+mod client;
 mod dns;
 mod drops;
 mod flows;
@@ -25,6 +26,7 @@ pub(super) fn run(view: &DebugView) -> anyhow::Result<()> {
         DebugView::Verify(args) => verify::run(args),
         DebugView::Trace(args) => trace::run(args),
         DebugView::Dns(args) => dns::run(args),
+        DebugView::Client(args) => client::run(args),
         DebugView::Flows(args) => flows::run(args),
         DebugView::Task(args) => task::run(args),
         DebugView::Raft(args) => raft::run(args),

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* abi_ipv6.h: keys and values for IPv6 visitors; the rules of abi.h hold. */
+#ifndef SWN_ABI_IPV6_H
+#define SWN_ABI_IPV6_H
+
+#include <linux/types.h>
+
+/* Aliases: IPv4 addresses that stand for IPv6 addresses in flows and tasks (host byte order). */
+#define SWN_HOST_ALIASES 0xf0000000u    /* 240.0.0.0/5: addresses of this host */
+#define SWN_VISITOR_ALIASES 0xf8000000u /* 248.0.0.0/5 */
+#define SWN_ALIAS_MASK 0xf8000000u
+
+struct addr6 {
+	__be32 word[4];
+};
+
+struct visitor { /* real addresses of a flow, by the key of its entry ENTRY_FWD */
+	struct addr6 client;
+	struct addr6 server;
+};
+
+struct aliased { /* the last visitor with an alias */
+	struct addr6 addr;
+	__u32 time; /* seconds, CLOCK_MONOTONIC_COARSE */
+};
+
+struct prefix6_key { /* longest prefix match: prefixlen includes owner (32 + n) */
+	__u32 prefixlen;
+	__u32 owner; /* allow_src6: service; routes6: device, 0 for all devices */
+	struct addr6 addr;
+};
+
+#endif /* SWN_ABI_IPV6_H */

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * visitors.h: real addresses of the flows of IPv6 visitors, and the last step of a reply (walk Q).
+ *
+ * Like its flow, a visitor begins in a table that evicts (`visitors_new`), and is in `visitors` while
+ * the flow is established. So a flood from forged addresses evicts no connected visitor.
+ */
+#ifndef SWN_VISITORS_H
+#define SWN_VISITORS_H
+
+#include "conntrack.h"
+#include "translate.h"
+
+static __always_inline struct visitor *find_visitor(const struct ct_key *k)
+{
+	struct visitor *v = bpf_map_lookup_elem(&visitors, k);
+
+	return v ? v : bpf_map_lookup_elem(&visitors_new, k);
+}
+
+static __always_inline int same_visitor(const struct visitor *a, const struct visitor *b)
+{
+	return same_addr6(&a->client, &b->client) && same_addr6(&a->server, &b->server);
+}
+
+enum visitor_step {
+	VISITOR_WAITS,   /* a reply, or a packet that needs no earlier reply */
+	VISITOR_GOES_ON, /* establishes the flow, if the backend has answered */
+	VISITOR_RESETS,
+};
+
+/* Moves a visitor to the table for the state of its flow. */
+CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, __u32 step)
+{
+	struct aliased last;
+	struct ct_val *flow;
+	struct visitor ends;
+	struct ct_key key;
+	int is_open;
+
+	if (!k || !v)
+		return 0;
+	key = *k;
+	ends = *v;
+	flow = ct_find(&key);
+	is_open = flow && !ct_closing(flow) && step != VISITOR_RESETS;
+	if (bpf_map_lookup_elem(&visitors, &key)) {
+		if (is_open)
+			return 0;
+		bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY);
+		bpf_map_delete_elem(&visitors, &key);
+	} else if (is_open && step == VISITOR_GOES_ON && flow->flags & CT_SEEN_REPLY) {
+		last.addr = ends.client;
+		last.time = now_s();
+		bpf_map_update_elem(&visitors, &key, &ends, BPF_ANY);
+		bpf_map_update_elem(&aliases, &key.src, &last, BPF_ANY);
+	}
+	return 0;
+}
+
+/*
+ * Records the addresses of a visitor's packet; returns 0 or a drop reason. Two visitors may have one
+ * alias, but not with the same port at the same time.
+ */
+CHECKED_ONCE int claim_visitor(const struct ct_key *k, const struct visitor *v)
+{
+	struct visitor ends, *known;
+	struct ct_val *flow;
+	struct ct_key key;
+
+	if (!k || !v)
+		return DROP_MALFORMED;
+	key = *k;
+	ends = *v;
+	known = find_visitor(&key);
+	if (known && same_visitor(known, &ends))
+		return 0;
+	if (known) {
+		flow = ct_find(&key);
+		if (flow && !ct_dead(flow))
+			return DROP_CT_COLLISION;
+		bpf_map_delete_elem(&visitors, &key);
+	}
+	return bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY) ? DROP_CT_FULL : 0;
+}
+
+/* Turns a marked packet into IPv6; returns 0 or a drop reason. */
+static __noinline int reply_to_ipv6(struct __sk_buff *skb)
+{
+	struct ct_key k = { .sport = skb->cb[3] >> 16, .dport = skb->cb[3], .dir = CT_ENTRY_FWD };
+	struct visitor to, *known;
+	struct error4 head = {};
+	int is_error;
+
+	if (bpf_skb_load_bytes(skb, L3, &head.ip, sizeof(head.ip)) || head.ip.ihl != 5 || !head.ip.tot_len)
+		return DROP_NOT_FOR_IPV6;
+	is_error = head.ip.protocol == IPPROTO_ICMP;
+	if (is_error && bpf_skb_load_bytes(skb, L3, &head, sizeof(head)))
+		return DROP_NOT_FOR_IPV6;
+	k.src = head.ip.daddr;
+	k.dst = head.ip.saddr;
+	k.proto = is_error ? head.quoted.protocol : head.ip.protocol;
+	known = find_visitor(&k);
+	if (!known)
+		return DROP_CT_INVALID;
+	to = *known;
+	if (is_error)
+		return error_to_ipv6(skb, &head, &to);
+	keep_visitor(&k, &to, VISITOR_WAITS);
+	return packet_to_ipv6(skb, &head.ip, &to);
+}
+
+/*
+ * Last step of a program that may answer a visitor. The kernel carries a redirect out after the
+ * program, so the frame can still change.
+ */
+static __always_inline int finish_for_visitor(struct __sk_buff *skb, int verdict)
+{
+	int rc;
+
+	if (skb->cb[4] != TO_VISITOR || verdict != TC_ACT_REDIRECT)
+		return verdict;
+	rc = reply_to_ipv6(skb);
+	if (rc)
+		DROP(rc);
+	return verdict;
+}
+
+#endif /* SWN_VISITORS_H */

@@ -1,0 +1,37 @@
+//! Pure: IPv4 aliases of IPv6 addresses, as in `bpf/alias.h`.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+const HOST_ALIASES: u32 = 0xf000_0000;
+const VISITOR_ALIASES: u32 = 0xf800_0000;
+
+/// Returns the alias of an address of this host, in 240.0.0.0/5.
+#[must_use]
+pub fn host_alias(addr: Ipv6Addr) -> Ipv4Addr {
+    let octets = addr.octets();
+    let words = octets.as_chunks().0.iter().map(|word| u32::from_be_bytes(*word));
+    let hash = words.fold(0_u32, |hash, word| (hash ^ hash >> 16 ^ word).wrapping_mul(0x9e37_79b1));
+    Ipv4Addr::from_bits(HOST_ALIASES | hash >> 5)
+}
+
+/// True for an address of 248.0.0.0/5, which tasks see in place of an IPv6 visitor.
+#[must_use]
+pub const fn is_visitor_alias(addr: Ipv4Addr) -> bool {
+    addr.to_bits() >= VISITOR_ALIASES
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn neighbouring_addresses_of_a_host_have_different_aliases() {
+        let addr = |net, host| Ipv6Addr::new(0x2001, 0xdb8, net, 0, 0, 0, 0, host);
+        let all = (0..8).flat_map(|net| (0..128).map(move |host| host_alias(addr(net, host))));
+        let aliases: BTreeSet<_> = all.collect();
+        assert_eq!(aliases.len(), 1_024);
+        assert!(aliases.iter().all(|alias| alias.octets()[0] & 0xf8 == 240));
+    }
+}

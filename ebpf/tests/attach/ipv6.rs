@@ -1,0 +1,171 @@
+//! IPv6 visitors of published ports, on real stacks. The hosts do not forward IPv6.
+
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+
+use swarmnet_ebpf::abi::*;
+use swarmnet_ebpf::alias::{host_alias, is_visitor_alias};
+use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::map::*;
+
+use crate::lab::{Host, Lab, inside, must};
+use crate::pitfalls::counted;
+use crate::traffic::DEADLINE;
+use crate::uplinks::{connect_by_tun, serve_on};
+use crate::{BULK, attach_sockets};
+
+const PORT: &str = "[fd20::100]:30000";
+
+fn add_address(lab: &Lab, name: &str, device: &str, addr: &str) {
+    must(&format!("ip -n {} addr add {addr}/64 dev {device} nodad", lab.ns(name)));
+}
+
+/// Gives a host an address, and serves visitors there as the agent does.
+fn serve_at(lab: &Lab, host: usize, device: &str, addr: &str) {
+    add_address(lab, ["h1", "h2"][host], device, addr);
+    let addr: Ipv6Addr = addr.parse().unwrap();
+    let alias = Be32::new(host_alias(addr));
+    lab.hosts[host].maps().set::<LocalAddrs6>(&alias, &Be128::new(addr)).unwrap();
+}
+
+fn dual_stack(tag: &str) -> Lab {
+    let lab = Lab::new_serving(tag, &["t1", "t3"]);
+    add_address(&lab, "c", "wan0", "fd20::50");
+    serve_at(&lab, 0, "wan0", "fd20::100");
+    serve_at(&lab, 1, "wan0", "fd20::110");
+    lab
+}
+
+/// Calls with a task of each host behind the port; returns the alias that both have seen.
+fn alias_seen(lab: &Lab, from: &str, to: &str) -> Ipv4Addr {
+    let drops = || lab.hosts.iter().map(Host::drops).collect::<String>();
+    let [here, there] = [1, 3].map(|backend| {
+        lab.serve_by(&[backend]);
+        let (alias, server) = lab.tcp(from, to, BULK).unwrap_or_else(|e| panic!("t{backend}: {e}"));
+        assert_eq!(server, to);
+        for len in [100, 1_400, 9_000] {
+            let answer = lab.udp(from, to, len);
+            assert_eq!(answer, Ok((alias.clone(), len)), "t{backend}: {}", drops());
+        }
+        alias
+    });
+    assert_eq!(here, there);
+    let alias = here.parse().unwrap();
+    assert!(is_visitor_alias(alias), "{alias}");
+    alias
+}
+
+#[test]
+fn visitors_have_one_alias_on_all_hosts_whatever_the_devices_offload() {
+    let lab = dual_stack("6");
+    let alias = alias_seen(&lab, "c", PORT);
+    let single = "tso off gso off gro off tx off";
+    // Without offloads the host computes checksums and cuts trains, and the client verifies both.
+    for (client, hosts) in [(single, "gro on"), ("rx off", single)] {
+        must(&format!("ip netns exec {} ethtool -K wan0 {client}", lab.ns("c")));
+        for host in &lab.hosts {
+            must(&format!("ip netns exec {} ethtool -K wan0 {hosts}", host.name));
+        }
+        assert_eq!(alias_seen(&lab, "c", "[fd20::110]:30000"), alias, "{client}, {hosts}");
+    }
+}
+
+#[test]
+fn visitors_come_by_devices_without_ethernet_headers() {
+    let lab = Lab::new_serving("6tun", &["t1", "t3"]);
+    connect_by_tun(&lab);
+    add_address(&lab, "c", "tun0", "fd08::2");
+    serve_at(&lab, 0, "tun0", "fd08::1");
+    alias_seen(&lab, "c", "[fd08::1]:30000");
+}
+
+/// Puts the visitor `t5` behind the router `c`, on a link with the smallest MTU of IPv6.
+fn behind_a_narrow_link(lab: &Lab) {
+    let (router, visitor) = (lab.ns("c"), lab.ns("t5"));
+    must(&format!("ip netns add {visitor}"));
+    must(&format!("ip -n {router} link add far type veth peer name eth0 netns {visitor}"));
+    must(&format!("ip -n {router} link set far mtu 1280 up"));
+    // The visitor announces long segments, but sends short ones.
+    must(&format!("ip -n {visitor} link set eth0 up"));
+    add_address(lab, "c", "far", "fd30::1");
+    add_address(lab, "t5", "eth0", "fd30::5");
+    must(&format!("ip -n {visitor} route add default via fd30::1 mtu 1280 advmss 1440"));
+    must(&format!("ip netns exec {router} sysctl -qw net.ipv6.conf.all.forwarding=1"));
+}
+
+#[test]
+fn tasks_learn_the_mtu_of_the_way_to_a_visitor() {
+    let lab = dual_stack("6mtu");
+    behind_a_narrow_link(&lab);
+    alias_seen(&lab, "t5", PORT);
+    // Now the host's own card is the narrow place.
+    must(&format!("ip -n {} link set wan0 mtu 1280", lab.ns("c")));
+    must(&format!("ip -n {} link add card2 link wan0 mtu 1280 type macvlan", lab.ns("h1")));
+    must(&format!("ip -n {} link set card2 up", lab.ns("h1")));
+    add_address(&lab, "c", "wan0", "fd21::50");
+    serve_at(&lab, 0, "card2", "fd21::100");
+    serve_on(&lab.hosts[0], Hook::Uplink, "card2", None);
+    alias_seen(&lab, "c", "[fd21::100]:30000");
+    assert!(counted(&lab.hosts[0], DROP_TOO_BIG) > 0);
+}
+
+/// Sends a datagram from a connected socket; returns the answer's source, or the kind of the error.
+fn ask(lab: &Lab, from: &str, to: &str) -> Result<SocketAddr, ErrorKind> {
+    let socket = inside(&lab.ns(from), || UdpSocket::bind("[::]:0").unwrap());
+    socket.set_read_timeout(Some(DEADLINE)).unwrap();
+    socket.connect(to).unwrap();
+    socket.send(b"hello").unwrap();
+    socket.recv_from(&mut [0; 64]).map(|(_, source)| source).map_err(|error| error.kind())
+}
+
+#[test]
+fn visitors_are_refused_at_once_if_nobody_listens() {
+    let lab = dual_stack("6no");
+    for backends in [&[][..], &[2], &[4]] {
+        lab.serve_by(backends);
+        assert!(lab.tcp("c", PORT, 1).unwrap_err().contains("refused"), "{backends:?}");
+        assert_eq!(ask(&lab, "c", PORT), Err(ErrorKind::ConnectionRefused), "{backends:?}");
+    }
+}
+
+#[test]
+fn the_host_calls_its_own_addresses_and_its_programs_keep_their_visitors() {
+    let lab = dual_stack("6own");
+    attach_sockets(&lab.hosts[0]);
+    lab.serve_by(&[3]);
+    for to in ["[::1]:30000", PORT] {
+        assert_eq!(lab.tcp("h1", to, BULK), Ok(("10.20.20.100".to_owned(), to.to_owned())));
+        assert_eq!(ask(&lab, "h1", to), Ok(to.parse().unwrap()));
+    }
+    lab.serve("h1", PORT);
+    assert_eq!(lab.tcp("c", PORT, BULK).unwrap().0, "fd20::50");
+    assert_eq!(lab.udp("c", PORT, 9_000).unwrap().0, "fd20::50");
+    assert_eq!(lab.tcp("h1", PORT, 1).unwrap().0, "fd20::100");
+    assert_eq!(lab.tcp("h1", "[::1]:30000", 1).unwrap().0, "10.20.20.100");
+    lab.hosts[0].run(|plane| plane.as_ref().expect("loaded").detach_cgroup().unwrap());
+}
+
+#[test]
+fn a_flood_of_new_addresses_takes_nothing_from_an_idle_visitor() {
+    let lab = dual_stack("6fl");
+    lab.serve_by(&[4]);
+    let listener = inside(&lab.ns("t4"), || TcpListener::bind("0.0.0.0:80").unwrap());
+    let mut visitor = inside(&lab.ns("c"), || TcpStream::connect(PORT).unwrap());
+    let mut server = listener.accept().unwrap().0;
+    let maps = lab.hosts[0].maps();
+    let key = *maps.entries::<Visitors>().unwrap().keys().next().expect("an established visitor");
+    must(&format!("ip netns exec {} sysctl -qw net.ipv6.ip_nonlocal_bind=1", lab.ns("c")));
+    inside(&lab.ns("c"), || {
+        for n in 0..50_000 {
+            let forged = UdpSocket::bind((Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, n), 0));
+            forged.unwrap().send_to(b"flood", PORT).unwrap();
+        }
+    });
+    assert!(maps.entries::<VisitorsNew>().unwrap().len() > 8_000, "the flood has filled its table");
+    // The kernel evicts late what another CPU has written.
+    maps.delete::<VisitorsNew>(&key).unwrap();
+    assert_eq!(maps.entries::<Visitors>().unwrap().len(), 1);
+    server.write_all(b"news").unwrap();
+    visitor.set_read_timeout(Some(DEADLINE)).unwrap();
+    visitor.read_exact(&mut [0; 4]).unwrap();
+}

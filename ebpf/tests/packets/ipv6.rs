@@ -1,0 +1,211 @@
+//! IPv6 visitors of published ports: translation, guards, and the tables of visitors.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use swarmnet_ebpf::abi::*;
+use swarmnet_ebpf::alias::host_alias;
+use swarmnet_ebpf::conntrack;
+use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::testing::TestFrame;
+
+use crate::frame::{self, checksum};
+use crate::step::{has_checksum_complete, reasons};
+use crate::world::{MESH_SVC, UP, World};
+
+const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
+/// SipHash-1-3 of the visitor with the key zero. Nodes of all versions must compute the same.
+const ALIAS: Ipv4Addr = Ipv4Addr::new(255, 234, 129, 225);
+const HOST: Ipv6Addr = Ipv6Addr::new(0xfd20, 0, 0, 0, 0, 0, 0, 0x100);
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+const ICMP6: u8 = 58;
+
+/// Node with an IPv6 address, and a task of its own behind port 30000.
+fn dual_stack() -> World {
+    let world = World::new();
+    world.maps.set::<LocalAddrs6>(&Be32::new(host_alias(HOST)), &Be128::new(HOST)).unwrap();
+    world.mesh_to(&[51]);
+    world
+}
+
+/// Builds an IPv6 packet, and computes the checksum of its payload.
+fn packet6(ends: [Ipv6Addr; 2], hops: u8, next: u8, payload: &[u8]) -> Vec<u8> {
+    let len = (payload.len() as u16).to_be_bytes();
+    let ends = ends.map(|addr| addr.octets()).concat();
+    let at = match next {
+        TCP => 16,
+        UDP => 6,
+        _ => 2,
+    };
+    let mut payload = payload.to_vec();
+    payload[at..at + 2].fill(0);
+    let sum = checksum(&[&ends, &len, &[0, next], &payload]);
+    payload[at..at + 2].copy_from_slice(&sum.to_be_bytes());
+    [&[0x60, 0, 0, 0][..], &len, &[next, hops], &ends, &payload].concat()
+}
+
+/// Builds an IPv6 packet with the payload of an IPv4 packet, such as `tcp 1 > 2 S`, between two ports.
+fn between(ends: [Ipv6Addr; 2], hops: u8, text: &str) -> Vec<u8> {
+    let text = text.replacen(' ', " 0.0.0.0:", 1).replace("> ", "> 0.0.0.0:");
+    let four = frame::packet(&text);
+    packet6(ends, hops, four[9], &four[20..])
+}
+
+fn request(text: &str) -> Vec<u8> {
+    between([VISITOR, HOST], 64, text)
+}
+
+/// Runs a packet; returns the packet that leaves, or `pass` or `drop` with the counted reasons.
+fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, String> {
+    let (hook, input, src, dst) = world.place(place);
+    let ethertype = if packet[0] >> 4 == 6 { [0x86, 0xdd] } else { [8, 0] };
+    let frame = [&dst[..], &src, &ethertype, packet].concat();
+    let runner = world.plane.runner(hook, has_checksum_complete()).unwrap();
+    let arrival = TestFrame { frame, input, gso_size: 0 };
+    let outcome = runner.run(&arrival).expect("the run, and the sum of the whole packet");
+    let counted = reasons(outcome.out.reasons).join("+");
+    match outcome.verdict {
+        7 => Ok(outcome.frame),
+        2 => Err(format!("drop {counted}")),
+        _ => {
+            assert_eq!(outcome.frame, arrival.frame, "the host gets its frames unchanged");
+            Err(format!("pass {counted}").trim().to_owned())
+        }
+    }
+}
+
+/// Sends a packet to the uplink; returns the packet that the task gets as text, or the verdict.
+fn visit(world: &World, packet: &[u8]) -> String {
+    run(world, "up", packet).map_or_else(|verdict| verdict, |frame| frame::text(&frame))
+}
+
+/// Sends a packet of the task, in which `ALIAS` is the visitor; returns the IPv6 packet that leaves.
+fn reply(world: &World, text: &str) -> Result<Vec<u8>, String> {
+    let text = text.replace("ALIAS", &ALIAS.to_string());
+    let frame = run(world, "bg", &frame::packet(&text))?;
+    assert_eq!(frame[12..14], [0x86, 0xdd]);
+    Ok(frame[14..].to_vec())
+}
+
+fn assert_arrives(world: &World, packet: &[u8], beginning: &str) {
+    let text = visit(world, packet);
+    let beginning = beginning.replace("ALIAS", &ALIAS.to_string());
+    assert!(text.starts_with(&beginning) && !text.contains("BAD"), "{text}");
+}
+
+fn establish(world: &World) {
+    assert_arrives(world, &request("tcp 4000 > 30000 S"), "tcp ALIAS:4000 > 172.31.0.4:80 S");
+    let answer = reply(world, "tcp 172.31.0.4:80 > ALIAS:4000 SA");
+    assert_eq!(answer, Ok(between([HOST, VISITOR], 63, "tcp 30000 > 4000 SA")));
+    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 0, "the address may be forged");
+    assert_arrives(world, &request("tcp 4000 > 30000 A"), "tcp ALIAS:4000 > 172.31.0.4:80 A");
+    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 1);
+}
+
+#[test]
+fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
+    let world = dual_stack();
+    establish(&world);
+    reply(&world, "tcp 172.31.0.4:80 > ALIAS:4000 FA").unwrap();
+    visit(&world, &request("tcp 4000 > 30000 FA"));
+    reply(&world, "tcp 172.31.0.4:80 > ALIAS:4000 A").unwrap();
+    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 0);
+    let remembered = world.maps.get::<Aliases>(&Be32::new(ALIAS)).unwrap();
+    assert_eq!(remembered.unwrap().addr.addr(), VISITOR);
+
+    establish(&world);
+    conntrack::collect(&world.maps, conntrack::now_s()).unwrap();
+    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 1);
+    conntrack::collect(&world.maps, conntrack::now_s() + 2 * CT_TCP_ESTABLISHED).unwrap();
+    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 0);
+}
+
+#[test]
+fn a_visitor_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
+    let world = dual_stack();
+    establish(&world);
+    let (key, own) = world.maps.entries::<Visitors>().unwrap().pop_first().unwrap();
+    let twin = Visitor { client: Be128::new(HOST), ..own };
+    world.maps.set::<Visitors>(&key, &twin).unwrap();
+    assert_eq!(visit(&world, &request("tcp 4000 > 30000 R")), "drop CT_COLLISION");
+    assert_arrives(&world, &request("tcp 4001 > 30000 S"), "tcp ALIAS:4001");
+}
+
+#[test]
+fn errors_are_translated_with_their_quotes() {
+    let world = dual_stack();
+    assert_arrives(&world, &request("udp 4000 > 30000"), "udp ALIAS:4000 > 172.31.0.4:80");
+    let sent = reply(&world, "udp 172.31.0.4:80 > ALIAS:4000").unwrap();
+    assert_eq!(sent, between([HOST, VISITOR], 63, "udp 30000 > 4000"));
+    let router = "2001:db8:1::1".parse().unwrap();
+    let too_big = |quote: &[u8]| {
+        packet6([router, HOST], 64, ICMP6, &[&[2, 0, 0, 0, 0, 0, 5, 0], quote].concat())
+    };
+    assert_arrives(&world, &too_big(&sent), "needfrag ALIAS > 172.31.0.4 mtu=1252");
+    let of_host = between([HOST, VISITOR], 63, "udp 30000 > 4001");
+    assert_eq!(visit(&world, &too_big(&of_host)), "pass");
+
+    let closed = "unreach 172.31.0.4 > ALIAS about (udp ALIAS:4000 > 172.31.0.4:80)";
+    let error = reply(&world, closed).unwrap();
+    assert_eq!(error, packet6([HOST, VISITOR], 63, ICMP6, &error[40..]), "header and checksum");
+    assert_eq!(error[40..42], [1, 4], "port unreachable");
+    assert_eq!(error[56..92], request("udp 4000 > 30000")[8..44], "quoted addresses and ports");
+}
+
+#[test]
+fn replies_that_ipv6_cannot_carry_are_counted() {
+    let world = dual_stack();
+    visit(&world, &request("udp 4000 > 30000"));
+    for option in ["zerosum", "opts"] {
+        let sent = reply(&world, &format!("udp 172.31.0.4:80 > ALIAS:4000 {option}"));
+        assert_eq!(sent.unwrap_err(), "drop NOT_FOR_IPV6");
+    }
+}
+
+#[test]
+fn other_packets_stay_the_hosts() {
+    let world = dual_stack();
+    let syn =
+        |ends: [&str; 2]| between(ends.map(|end| end.parse().unwrap()), 64, "tcp 1 > 30000 S");
+    let mut with_options = request("tcp 4000 > 30000 S");
+    with_options[6] = 60;
+    for (packet, kind) in [
+        (request("tcp 4000 > 22 S"), "another port"),
+        (request("tcp 4000 > 30000 SA"), "an answer to the host"),
+        (syn(["2001:db8::7", "fd20::101"]), "for another host"),
+        (syn(["::1", "fd20::100"]), "from loopback"),
+        (syn(["::ffff:10.0.0.1", "fd20::100"]), "from IPv4"),
+        (syn(["ff02::1", "fd20::100"]), "from a group"),
+        (request("tcp 4000 > 30000 S")[..60].to_vec(), "shorter than it says"),
+        (with_options, "an extension header"),
+    ] {
+        assert_eq!(visit(&world, &packet), "pass", "{kind}");
+    }
+    let alias = host_alias(HOST);
+    assert_eq!(world.step(&format!("up: tcp 10.20.20.50:1 > {alias}:30000 S ttl=1")), "pass");
+}
+
+#[test]
+fn an_allowed_visitor_must_come_by_the_device_of_its_route() {
+    let world = dual_stack();
+    world.publish(30000, TCP, 80, PORT_ALLOWLIST);
+    let key = |owner, bits: u32| {
+        let net = Ipv6Addr::from_bits(VISITOR.to_bits() & !(u128::MAX >> bits));
+        Prefix6Key { prefixlen: 32 + bits, owner, addr: Be128::new(net) }
+    };
+    let add_route = |device, bits| {
+        for owner in [0, device] {
+            world.maps.set::<Routes6>(&key(owner, bits), &bits).unwrap();
+        }
+    };
+    let syn = request("tcp 4000 > 30000 S");
+    add_route(UP, 0);
+    let all_of_ipv4 = AllowKey { prefixlen: 32, svc: MESH_SVC, addr: Be32::ZERO };
+    world.maps.set::<AllowSrc>(&all_of_ipv4, &1).unwrap();
+    assert_eq!(visit(&world, &syn), "pass NOT_ALLOWED");
+    world.maps.delete::<AllowSrc>(&all_of_ipv4).unwrap();
+    world.maps.set::<AllowSrc6>(&key(MESH_SVC, 32), &1).unwrap();
+    assert_arrives(&world, &syn, "tcp ALIAS:4000");
+    add_route(UP + 1, 48);
+    assert_eq!(visit(&world, &syn), "pass NOT_ALLOWED");
+}

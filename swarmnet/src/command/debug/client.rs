@@ -1,0 +1,49 @@
+//! `swarmnet debug client`.
+
+use std::fmt;
+use std::io::{Write, stdout};
+use std::net::IpAddr;
+
+use anyhow::ensure;
+use swarmnet_agent::debug::{is_visitor_alias, table};
+use swarmnet_model::look::{ClientAnswer, Question, Visitor};
+use swarmnet_model::name::short_list;
+
+use crate::cli::{ClientArgs, Output};
+use crate::command::api::ask_json;
+
+struct VisitorTable<'a>(&'a [(String, Visitor)]);
+
+pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<()> {
+    let address = address.to_canonical();
+    if let IpAddr::V4(address) = address {
+        ensure!(
+            is_visitor_alias(address),
+            "{address} stands for no IPv6 visitor: aliases begin with 248 to 255"
+        );
+    }
+    let question = Question::Client(address);
+    let answer: ClientAnswer = ask_json(&query.daemon.socket, "POST /swarm/look", &question)?;
+    match query.output {
+        Output::Json => writeln!(stdout(), "{}", serde_json::to_string_pretty(&answer)?)?,
+        Output::Table if answer.seen.is_empty() => {}
+        Output::Table => write!(stdout(), "{}", VisitorTable(&answer.seen))?,
+    }
+    if !answer.silent.is_empty() {
+        eprintln!("no answer from {}", short_list(&answer.silent));
+    }
+    ensure!(!answer.seen.is_empty(), "no server remembers the visitor {address}");
+    Ok(())
+}
+
+impl fmt::Display for VisitorTable<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let row = |(host, visitor): &(String, Visitor)| {
+            let last = visitor.seconds_ago.map(|seconds| format!("{seconds} s ago"));
+            let [alias, address] = [visitor.alias.to_string(), visitor.address.to_string()];
+            vec![alias, address, host.clone(), last.unwrap_or_default()]
+        };
+        let rows: Vec<_> = self.0.iter().map(row).collect();
+        table::write(f, &["ALIAS", "VISITOR", "SERVER", "LAST CONNECTION"], &rows)
+    }
+}

@@ -1,0 +1,127 @@
+//! IPv6 visitors of published ports.
+
+use swarmnet_tests::harness::lab::binaries;
+
+use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
+use crate::mesh::REQUESTS;
+
+const VISITOR: &str = "fd20::50";
+const ADDRESSES: [(&str, &str); 4] = [
+    ("client", VISITOR),
+    ("master", "fd20::100"),
+    ("node01", "fd20::110"),
+    ("node02", "fd20::120"),
+];
+/// Server without a container of the service.
+const ENTRY: &str = "[fd20::110]";
+const LARGE: u64 = 100_000_000;
+
+fn change_addresses(lab: &Lab, verb: &str) {
+    for (host, address) in ADDRESSES {
+        lab.ok(host, &["ip", "addr", verb, &format!("{address}/64"), "dev", "eth0", "nodad"]);
+    }
+}
+
+/// Returns the client that the app has seen, or curl's exit code.
+fn seen(lab: &Lab, from: &str, at: &str) -> Result<String, Option<i32>> {
+    let answer = lab.on(from, &["curl", "-gsfm", "5", &format!("http://{at}/")]);
+    let client = answer.stdout.lines().find_map(|line| line.strip_prefix("Remote: "));
+    Ok(client.and_then(|client| client.split(':').next()).ok_or(answer.code)?.to_owned())
+}
+
+fn is_refused(lab: &Lab, at: &str) -> bool {
+    seen(lab, "client", at) == Err(Some(7))
+}
+
+fn debug(lab: &Lab, host: &str, line: &str) -> String {
+    lab.sh(host, &format!("{} debug {line}", binaries().join("swarmnet").display())).text()
+}
+
+pub(crate) fn visitors_reach_published_ports(lab: &Lab) {
+    lab.form();
+    let ports = "-p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80";
+    lab.create(&format!("--name who --constraint node.hostname==node02 {ports} whoami"));
+    change_addresses(lab, "add");
+    let alias = every_server_answers(lab);
+    the_alias_is_explained(lab, &alias);
+    large_transfers_outlive_the_daemon(lab);
+    rules_take_ipv6_prefixes(lab);
+    an_update_loses_no_request(lab);
+    change_addresses(lab, "del");
+}
+
+/// Returns the visitor's alias.
+fn every_server_answers(lab: &Lab) -> String {
+    let at_servers = ADDRESSES[1..].iter().map(|(_, address)| format!("[{address}]:8080"));
+    let places: Vec<_> = at_servers.chain(["[fd20::120]:8081".to_owned()]).collect();
+    wait_for("answers by IPv6", || places.iter().all(|at| seen(lab, "client", at).is_ok()));
+    let alias = seen(lab, "client", &places[0]).unwrap();
+    for at in &places {
+        assert_eq!(seen(lab, "client", at), Ok(alias.clone()), "one alias on all servers: {at}");
+    }
+    let by_udp = ["bash", "-c", "exec 3<>/dev/udp/fd20::110/8080; echo hi >&3; timeout 1 cat <&3"];
+    wait_for("an answer by UDP", || lab.on("client", &by_udp).stdout.contains(&alias));
+    for host in HOSTS {
+        for at in ["[::1]:8080", &format!("{ENTRY}:8080")] {
+            assert!(seen(lab, host, at).is_ok(), "{host} calls {at}");
+        }
+    }
+    assert!(is_refused(lab, &format!("{ENTRY}:8081")), "a port in host mode is on one server");
+    alias
+}
+
+fn the_alias_is_explained(lab: &Lab, alias: &str) {
+    for address in [alias, VISITOR] {
+        let table = debug(lab, "master", &format!("client {address}"));
+        let rows = table.lines().map(|line| line.split_whitespace().take(3).collect::<Vec<_>>());
+        let rows: Vec<_> = rows.collect();
+        assert!(HOSTS.iter().all(|host| rows.contains(&vec![alias, VISITOR, host])), "{table}");
+    }
+    assert_contains(&debug(lab, "master", "client 2001:db8::1"), "no server remembers");
+    assert_contains(&debug(lab, "master", "client 10.0.0.1"), "stands for no IPv6 visitor");
+}
+
+fn large_transfers_outlive_the_daemon(lab: &Lab) {
+    let curl = format!("curl -gsf --max-time 80 --limit-rate 25M 'http://{ENTRY}:8080/");
+    let line = format!(
+        "head -c {LARGE} /dev/zero | {curl}' --data-binary @- >/dev/null && {curl}?size={LARGE}' | wc -c"
+    );
+    let client = lab.spawn("client", &["sh", "-c", &line]);
+    for host in ["node01", "node02"] {
+        lab.lab_ok(&["kill", host, "daemon"]);
+        assert!(seen(lab, "client", &format!("{ENTRY}:8080")).is_ok(), "without {host}'s daemon");
+        lab.lab_ok(&["start", host, "daemon"]);
+    }
+    let received = String::from_utf8(client.wait_with_output().unwrap().stdout).unwrap();
+    assert!(received.trim().parse::<u64>().is_ok_and(|bytes| bytes >= LARGE), "{received:?}");
+    wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
+}
+
+fn rules_take_ipv6_prefixes(lab: &Lab) {
+    let label = |options: &str| lab.docker(&format!("service update --detach {options} who"));
+    let (by_ipv6, by_ipv4) = (format!("{ENTRY}:8080"), "node01:8080");
+    let answers = |at: &str| seen(lab, "client", at).is_ok();
+    label("--label-add swarmnet.publish.allow=0.0.0.0/0");
+    wait_for("only IPv4 is allowed", || is_refused(lab, &by_ipv6) && answers(by_ipv4));
+    label(&format!("--label-add swarmnet.publish.allow={VISITOR}"));
+    wait_for("only the visitor is allowed", || answers(&by_ipv6) && !answers(by_ipv4));
+    assert_eq!(seen(lab, "master", &by_ipv6), Err(Some(7)));
+    assert_contains(&debug(lab, "node01", "ingress"), "fd20::50/128");
+
+    label("--label-rm swarmnet.publish.allow --label-add swarmnet.publish.address=fd20::110");
+    wait_for("one address answers", || {
+        is_refused(lab, by_ipv4) && is_refused(lab, "[fd20::100]:8080")
+    });
+    assert!(answers(&by_ipv6));
+    assert_contains(&debug(lab, "node01", "ingress"), "[fd20::110]:8080/tcp");
+    label("--label-rm swarmnet.publish.address");
+    wait_for("all addresses answer", || answers(by_ipv4));
+}
+
+fn an_update_loses_no_request(lab: &Lab) {
+    lab.docker("service update --quiet --publish-rm mode=host,published=8081,target=80 --update-monitor 1s who");
+    let client = lab.spawn("client", &["sh", "-c", REQUESTS, ENTRY]);
+    lab.docker("service update --quiet --force --update-order start-first who");
+    let failed = client.wait_with_output().unwrap().stdout;
+    assert_eq!(String::from_utf8_lossy(&failed).trim(), "0", "failed requests");
+}
