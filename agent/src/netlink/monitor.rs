@@ -78,6 +78,7 @@ pub enum Subject {
     IpsecPolicies,
     /// Devices, addresses, routes, routing rules, forwarding and tc filters.
     Network,
+    Ipv4Addresses,
 }
 
 /// Netlink socket that tells that its subject has changed, without reading the change.
@@ -97,6 +98,7 @@ impl ChangeSignal {
             Subject::IpsecPolicies => {
                 subscribe(NETLINK_XFRM, &[XFRMNLGRP_EXPIRE, XFRMNLGRP_POLICY])
             }
+            Subject::Ipv4Addresses => subscribe(NETLINK_ROUTE, &[Ipv4Ifaddr as u32]),
             Subject::Network => {
                 let groups = [Link, Ipv4Ifaddr, Ipv4Route, Ipv4Rule, Ipv4Netconf, Ipv6Route, Tc];
                 subscribe(NETLINK_ROUTE, &groups.map(|group| group as u32))

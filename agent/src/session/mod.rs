@@ -108,9 +108,12 @@ impl Sessions {
             self.await_facts().await;
             let mut backoff = Backoff::new(RECONNECT_WAITS.0, RECONNECT_WAITS.1, seed);
             loop {
-                if self.try_all().await {
-                    backoff.reset();
+                // A call from before the last session may name an address that is gone.
+                self.parts.wiring.take_call();
+                while !self.try_all().await {
+                    sleep(backoff.next_wait()).await;
                 }
+                backoff.reset();
                 sleep(backoff.next_wait()).await;
             }
         };

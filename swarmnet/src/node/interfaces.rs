@@ -2,24 +2,44 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
 
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 use swarmnet_agent::netlink::monitor::{ChangeSignal, Subject};
 use swarmnet_model::{CallError, Code};
+use tokio::time::{sleep, timeout};
 
 use super::advertise::Interface;
+
+/// Pause after a change of addresses, in which the routes follow; it also limits the listings.
+const ADDRESS_PAUSE: Duration = Duration::from_millis(300);
 
 /// Tells whether a new [`list`] may differ from the last one: listing costs time for each container.
 pub(crate) struct Changes {
     /// `None` if the kernel refused the socket.
     signal: Option<ChangeSignal>,
+    addresses: Option<ChangeSignal>,
     is_first: bool,
 }
 
 impl Changes {
     pub(crate) fn watch() -> Self {
-        Self { signal: ChangeSignal::open(Subject::Network).ok(), is_first: true }
+        let [signal, addresses] =
+            [Subject::Network, Subject::Ipv4Addresses].map(|it| ChangeSignal::open(it).ok());
+        Self { signal, addresses, is_first: true }
+    }
+
+    /// Returns after `period`, or soon after a change of addresses. A leader that went on with a lost
+    /// address would take a silent node for dead, and replace its tasks.
+    pub(crate) async fn wait(&self, period: Duration) {
+        let changed = async {
+            match &self.addresses {
+                Some(signal) if signal.next().await.is_ok() => sleep(ADDRESS_PAUSE).await,
+                _ => std::future::pending().await,
+            }
+        };
+        let _elapsed = timeout(period, changed).await;
     }
 
     /// True at the first call, and if devices or addresses may have changed since the last call.

@@ -151,7 +151,7 @@ impl Node {
                 },
                 () = until(answer_by) => self.answer_late(),
                 () = other_role => self.change_role().await,
-                () = tokio::time::sleep(LOOK_EVERY) => if !self.look_after(&mut changes).await { continue },
+                () = changes.wait(LOOK_EVERY) => if !self.look_after(&mut changes).await { continue },
             }
             self.publish();
         }
