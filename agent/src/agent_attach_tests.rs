@@ -17,6 +17,7 @@ fn request(id: &str) -> AttachRequest {
         network: "net".to_owned(),
         address: None,
         aliases: vec!["cache".to_owned()],
+        address6: None,
     };
     AttachRequest {
         id: TaskId::from_text(id),

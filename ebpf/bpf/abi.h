@@ -10,7 +10,7 @@
 #ifndef SWN_ABI_H
 #define SWN_ABI_H
 
-#include <linux/types.h>
+#include "abi_ipv6.h"
 
 /* ---- limits ---- */
 #define SWN_MAX_SUBNETS 8
@@ -255,6 +255,8 @@ struct node {
 struct vni {
 	__u32 flags; /* enum vni_flag */
 	__u32 first; /* an attachment of the network on this node, where a broadcast begins its way round */
+	__be32 addr, mask;   /* IPv4 subnet of a dual-stack network */
+	struct addr6 prefix; /* IPv6 subnet; zero: none */
 };
 
 /* ---- services ---- */
@@ -340,8 +342,8 @@ struct ct_key {
 	__be16 sport;
 	__be16 dport;
 	__u8 proto;
-	__u8 dir; /* enum ct_dir */
-	__u16 pad;
+	__u8 dir;  /* enum ct_dir */
+	__u16 pad; /* 1: the flow is IPv6 on an overlay */
 };
 
 /*
@@ -376,7 +378,7 @@ struct frag_key {
 	__be32 dst;
 	__be16 id;
 	__u8 proto;
-	__u8 pad;
+	__u8 pad; /* as in ct_key */
 };
 
 struct frag_val {

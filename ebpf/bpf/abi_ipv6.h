@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* abi_ipv6.h: keys and values for IPv6 visitors; the rules of abi.h hold. */
+/* abi_ipv6.h: keys and values for IPv6; the rules of abi.h hold. */
 #ifndef SWN_ABI_IPV6_H
 #define SWN_ABI_IPV6_H
 
@@ -14,9 +14,19 @@ struct addr6 {
 	__be32 word[4];
 };
 
-struct visitor { /* real addresses of a flow, by the key of its entry ENTRY_FWD */
-	struct addr6 client;
-	struct addr6 server;
+/* fd73:776e::1: address at which each task receives IPv6 visitors (host byte order) */
+#define SWN_TASK6_FIRST 0xfd73776eu
+#define SWN_TASK6_LAST 1
+
+/* Real addresses in the key of a flow entry: ENTRY_FWD, and BACK_REV if the task gets IPv6. */
+struct visitor {
+	struct addr6 src;
+	struct addr6 dst;
+};
+
+struct listener { /* task that can receive IPv6 visitors, by its gateway address */
+	__u32 netns; /* id of its network namespace in the host's */
+	__u32 udp;   /* 1: also by UDP */
 };
 
 struct aliased { /* the last visitor with an alias */

@@ -4,7 +4,6 @@
 #define SWN_ABI_SIZES_H
 
 #include "abi.h"
-#include "abi_ipv6.h"
 
 #define SWN_SIZE(type, bytes) _Static_assert(sizeof(struct type) == (bytes), #type)
 SWN_SIZE(conf, 64);
@@ -13,7 +12,7 @@ SWN_SIZE(ep_key, 8);
 SWN_SIZE(ep, 36);
 SWN_SIZE(peer, 8);
 SWN_SIZE(node, 16);
-SWN_SIZE(vni, 8);
+SWN_SIZE(vni, 32);
 SWN_SIZE(svc, 64);
 SWN_SIZE(be, 28);
 SWN_SIZE(port_key, 8);
@@ -35,6 +34,7 @@ SWN_SIZE(svc_stat, 32);
 SWN_SIZE(traffic_key, 12);
 SWN_SIZE(traffic, 40);
 SWN_SIZE(visitor, 32);
+SWN_SIZE(listener, 8);
 SWN_SIZE(aliased, 20);
 SWN_SIZE(prefix6_key, 24);
 

@@ -28,6 +28,11 @@ static __always_inline int is_host_alias(__be32 addr)
 	return in_net(addr, bpf_htonl(SWN_HOST_ALIASES), bpf_htonl(SWN_ALIAS_MASK));
 }
 
+static __always_inline int is_visitor_alias(__be32 addr)
+{
+	return in_net(addr, bpf_htonl(SWN_VISITOR_ALIASES), bpf_htonl(SWN_ALIAS_MASK));
+}
+
 /* Returns the alias of an address if this host has the address, else 0. */
 static __always_inline __be32 own_alias(const struct addr6 *addr)
 {
@@ -93,13 +98,17 @@ CHECKED_ONCE __u32 visitor_alias(const struct addr6 *addr)
 
 /* Marks in `skb->cb[4]`. */
 #define FROM_VISITOR CT_SAME_HOP /* the packet was IPv6; the mark is also the flag of its flow */
-#define TO_VISITOR 1             /* the packet must become IPv6; `skb->cb[3]` has the ports */
+#define TO_VISITOR 1             /* the packet must become IPv6 */
+#define TO_LISTENER 2            /* the packet of a visitor becomes IPv6 if its task listens on IPv6 */
 
-/* Marks a packet for `finish_for_visitor`. Fragments lack the ports by which a visitor is found. */
-static __always_inline void mark_for_visitor(struct __sk_buff *skb, __be16 client, __be16 published)
+/*
+ * Marks a packet for `finish_for_visitor`. `skb->cb[3]` gets its ports, by which a visitor is found:
+ * fragments lack them.
+ */
+static __always_inline void mark_for_ipv6(struct __sk_buff *skb, __u32 mark, __be16 sport, __be16 dport)
 {
-	skb->cb[3] = (__u32)client << 16 | published;
-	skb->cb[4] = TO_VISITOR;
+	skb->cb[3] = (__u32)dport << 16 | sport;
+	skb->cb[4] = mark;
 }
 
 /* True if a flow's published address stands for an IPv6 address. Some hosts use 240.0.0.0/4, too. */
@@ -108,10 +117,12 @@ static __always_inline int is_for_visitor(const __be32 *published)
 	return is_host_alias(*published) && !bpf_map_lookup_elem(&local_addrs, published);
 }
 
+#define IPV6_GROWTH 20 /* bytes by which the header of IPv6 is longer */
+
 /* Returns the bytes that IPv6 adds to a packet: a longer header, and for datagrams that of fragments. */
 static __always_inline __u32 ipv6_growth(__u8 proto)
 {
-	return proto == IPPROTO_TCP ? 20 : 28;
+	return proto == IPPROTO_TCP ? IPV6_GROWTH : IPV6_GROWTH + 8;
 }
 
 #endif /* SWN_ALIAS_H */

@@ -108,7 +108,7 @@ static __noinline int encap(struct __sk_buff *skb)
 	/* bpf_redirect_neigh would drop a frame with a multicast MAC. */
 	if (bpf_skb_load_bytes(skb, 0, &o.eth, sizeof(o) - offsetof(struct outer, eth)) || o.eth.dst[0] & 1)
 		return TO_NODE;
-	len = inner_len(skb, &o);
+	len = o.eth.proto == bpf_htons(ETH_P_IP) ? inner_len(skb, &o) : 0;
 	if (!len || len > n->mtu)
 		return TO_NODE;
 	fill_outer(skb, &o, n, c->vxlan_port);

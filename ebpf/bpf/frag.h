@@ -90,6 +90,18 @@ static __noinline int release(struct __sk_buff *skb, const struct frag_key *k)
 	return put_frame(skb, first);
 }
 
+/* Fills the ports that the first fragment of a datagram had; returns 0 if they are not known. */
+static __always_inline int recall_ports(const struct frag_key *key, __be16 *sport, __be16 *dport)
+{
+	struct frag_val *first = bpf_map_lookup_elem(&frags, key);
+
+	if (!first || first->time + FRAG_SECONDS < now_s())
+		return 0;
+	*sport = first->sport;
+	*dport = first->dport;
+	return 1;
+}
+
 /*
  * Records the ports of a first fragment, or fills in the ports of a later fragment; returns 0 or a
  * drop reason.
@@ -98,7 +110,6 @@ static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __
 {
 	struct frag_key key = { .vni = vni };
 	struct frag_val val = {};
-	struct frag_val *seen;
 
 	if (p->frag == FRAG_NONE || p->err)
 		return 0;
@@ -106,6 +117,7 @@ static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __
 	key.dst = p->odst;
 	key.id = p->id;
 	key.proto = p->proto;
+	key.pad = p->v6;
 	if (p->frag == FRAG_FIRST) {
 		val.sport = p->sport;
 		val.dport = p->dport;
@@ -113,14 +125,10 @@ static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __
 		bpf_map_update_elem(&frags, &key, &val, BPF_ANY);
 		return vni == VNI_HOST ? release(skb, &key) : 0;
 	}
-	seen = bpf_map_lookup_elem(&frags, &key);
-	if (!seen && vni == VNI_HOST && hold(skb, p, &key))
-		seen = bpf_map_lookup_elem(&frags, &key); /* another CPU may have met the first fragment meanwhile */
-	if (!seen || seen->time + FRAG_SECONDS < now_s())
+	/* While the copy is made, another CPU may meet the first fragment. */
+	if (vni == VNI_HOST && !bpf_map_lookup_elem(&frags, &key) && !hold(skb, p, &key))
 		return DROP_FRAG_NO_FIRST;
-	p->sport = seen->sport;
-	p->dport = seen->dport;
-	return 0;
+	return recall_ports(&key, &p->sport, &p->dport) ? 0 : DROP_FRAG_NO_FIRST;
 }
 
 /* Like DROP, this macro uses the variable `skb` of the calling function. */

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_gw.h: program for frames that a task sends to its gateway (walks E and F back, H, J, N). */
+/* from_gw.h: program for frames that a task sends to its gateway (walks E and F back, H, J, N, R). */
 #ifndef SWN_FROM_GW_H
 #define SWN_FROM_GW_H
 
 #include "from_task.h"
+#include "listeners.h"
 #include "mesh.h"
-#include "visitors.h"
 
 /*
  * True for an address of this host. The next hop of the default route counts, as the gateway of any
@@ -151,10 +151,12 @@ int sn_from_gw(struct __sk_buff *skb)
 		DROP(rc);
 	if (eth.proto == bpf_htons(ETH_P_ARP))
 		return arp_gateway(skb, ifc);
-	rc = parse(skb, &p);
+	if (eth.proto == bpf_htons(ETH_P_IPV6))
+		rc = reply_to_ipv4(skb, ifc->addr);
+	rc = rc ?: parse(skb, &p);
 	if (rc)
 		DROP(rc);
-	return finish_for_visitor(skb, finish(skb, gw_ip(skb, ifc, &p)));
+	return finish(skb, finish_for_visitor(skb, gw_ip(skb, ifc, &p)));
 }
 
 #endif /* SWN_FROM_GW_H */

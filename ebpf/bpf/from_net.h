@@ -4,9 +4,9 @@
 #define SWN_FROM_NET_H
 
 #include "flood.h"
+#include "listeners.h"
 #include "mesh.h"
 #include "probe.h"
-#include "visitors.h"
 
 /*
  * Delivers an overlay packet. The sender must be the node of the source address, and the
@@ -92,6 +92,8 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 		rc = apply(skb, p, &x);
 	if (rc)
 		DROP(rc);
+	if (is_visitor_alias(x.saddr))
+		mark_for_ipv6(skb, TO_LISTENER, x.sport, x.dport);
 	return to_hop(skb, &h, VNI_HOST);
 }
 
@@ -112,10 +114,10 @@ static __noinline int net_mesh_return(struct __sk_buff *skb, struct pkt *p, __u3
 	return mesh_reply(skb, p, &k, v);
 }
 
-static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from)
+static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from, int v6)
 {
 	struct pkt p = {};
-	int rc = parse(skb, &p);
+	int rc = v6 ? parse_overlay6(skb, vni, &p) : parse(skb, &p);
 
 	end_silence(from);
 	if (rc)
@@ -159,11 +161,10 @@ int sn_from_net(struct __sk_buff *skb)
 		return net_probe(skb, &eth, sender_index(skb, peer));
 	if (is_tagged(skb, &eth))
 		DROP(DROP_VLAN);
-	if (eth.proto == bpf_htons(ETH_P_IPV6))
-		DROP(DROP_IPV6_OFF);
-	if (eth.proto != bpf_htons(ETH_P_IP))
+	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_IPV6))
 		DROP(DROP_ETHERTYPE);
-	return finish_for_visitor(skb, net_ip(skb, vni, sender_index(skb, peer)));
+	rc = net_ip(skb, vni, sender_index(skb, peer), eth.proto == bpf_htons(ETH_P_IPV6));
+	return finish_for_visitor(skb, rc);
 }
 
 #endif /* SWN_FROM_NET_H */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_task.h: program for frames that a task sends into an overlay (walks A, B, C, I, K, N). */
+/* from_task.h: program for frames that a task sends into an overlay (walks A, B, C, I, K, N, S). */
 #ifndef SWN_FROM_TASK_H
 #define SWN_FROM_TASK_H
 
+#include "answers6.h"
 #include "arp.h"
 #include "encap.h"
 #include "flood.h"
@@ -39,11 +40,11 @@ static __noinline int route_task(struct __sk_buff *skb, const struct iface *ifc,
 	return to_overlay(skb, p, &h);
 }
 
-static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *ifc)
+static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *ifc, int v6)
 {
 	struct traffic_key pair = { .vni = ifc->vni, .src = ifc->addr };
 	struct pkt p = {};
-	int rc = parse(skb, &p);
+	int rc = v6 ? parse_overlay6(skb, ifc->vni, &p) : parse(skb, &p);
 
 	if (rc)
 		DROP(rc);
@@ -58,7 +59,7 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 	pair.dst = p.odst;
 	rc = route_task(skb, ifc, &p);
 	count_traffic(skb, &pair, is_syn(&p));
-	return rc;
+	return rc == REFUSED6 ? refuse6(skb, ifc, &p) : rc;
 }
 
 /* Checks the Ethernet header of a task's frame; returns 0 or a drop reason. */
@@ -71,9 +72,8 @@ static __always_inline int check_ether(struct __sk_buff *skb, const struct iface
 		return DROP_VLAN;
 	if (!same_mac(eth->src, ifc->mac))
 		return DROP_SPOOF_MAC;
-	if (eth->proto == bpf_htons(ETH_P_IPV6))
-		return DROP_IPV6_OFF;
-	if (eth->proto != bpf_htons(ETH_P_IP) && eth->proto != bpf_htons(ETH_P_ARP))
+	if (eth->proto != bpf_htons(ETH_P_IP) && eth->proto != bpf_htons(ETH_P_ARP) &&
+	    eth->proto != bpf_htons(ETH_P_IPV6))
 		return DROP_ETHERTYPE;
 	return 0;
 }
@@ -94,7 +94,9 @@ int sn_from_task(struct __sk_buff *skb)
 		DROP(rc);
 	if (eth.proto == bpf_htons(ETH_P_ARP))
 		return arp_overlay(skb, ifc);
-	return finish(skb, task_ip(skb, ifc));
+	if (eth.proto == bpf_htons(ETH_P_IPV6) && is_discovery(skb))
+		return advertise_neighbor(skb, ifc);
+	return finish(skb, task_ip(skb, ifc, eth.proto == bpf_htons(ETH_P_IPV6)));
 }
 
 #endif /* SWN_FROM_TASK_H */

@@ -106,6 +106,8 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 		return PASS_ON;
 	if (!is_client(c, p.osrc) || !is_client(c, p.src))
 		DROP(DROP_MESH_CLIENT);
+	if (p.ihl == INTRODUCTION_IHL && !e.flags && is_visitor_alias(p.src)) /* a forged introduction */
+		DROP(DROP_MESH_CLIENT);
 	if (p.frag == FRAG_FIRST)
 		frag_ports(&p, VNI_HOST);
 	__builtin_memcpy(e.mac, eth->src, 6);
@@ -142,7 +144,7 @@ int sn_from_uplink(struct __sk_buff *skb)
 	}
 	if (decap(skb, &vni, &from)) {
 		remove_priority(skb);
-		verdict = net_ip(skb, vni, from);
+		verdict = net_ip(skb, vni, from, 0);
 	} else {
 		verdict = finish(skb, finish_from_visitor(skb, uplink_ip(skb, &eth)));
 	}

@@ -6,9 +6,7 @@
 #ifndef SWN_FROM_VISITOR_H
 #define SWN_FROM_VISITOR_H
 
-#include "frag.h"
-#include "of_host.h"
-#include "visitors.h"
+#include "listeners.h"
 
 #define TRANSLATED 65 /* verdict: the packet is IPv4 now */
 #define WHOLE_PREFIX (32 + 128)
@@ -16,7 +14,7 @@
 /* True unless the address is multicast, loopback, unspecified or IPv4 in IPv6. */
 static __always_inline int is_client6(const struct addr6 *addr)
 {
-	return addr->word[0] && bpf_ntohl(addr->word[0]) >> 24 != 0xff;
+	return addr->word[0] && !is_multicast6(addr);
 }
 
 /*
@@ -48,20 +46,7 @@ static __noinline int has_socket6(struct __sk_buff *skb, const struct pkt6 *p)
 	__builtin_memcpy(t.ipv6.saddr, &p->ip.src, 32);
 	t.ipv6.sport = p->sport;
 	t.ipv6.dport = p->dport;
-	return finds_socket6(skb, &t, p->proto);
-}
-
-/* Fills the ports of a later fragment; returns 0 unless the first one was for a published port. */
-static __noinline int fragment_ports(const struct pkt6 *p, struct ct_key *k)
-{
-	struct frag_key key = { .src = k->src, .dst = k->dst, .id = fragment_id(p), .proto = p->proto };
-	struct frag_val *first = bpf_map_lookup_elem(&frags, &key);
-
-	if (!first || first->time + FRAG_SECONDS < now_s())
-		return 0;
-	k->sport = first->sport;
-	k->dport = first->dport;
-	return 1;
+	return finds_socket6(skb, &t, p->proto, BPF_F_CURRENT_NETNS);
 }
 
 /* Gives a frame of a device without Ethernet the header that every later step expects. */
@@ -74,14 +59,11 @@ static __always_inline int add_ether(struct __sk_buff *skb, __u32 l3)
 static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct pkt6 *p)
 {
 	struct ct_key k = { .dir = CT_ENTRY_FWD };
-	__u8 type = bpf_ntohs(p->sport) >> 8;
 	struct visitor *known;
 	struct pkt6 quoted;
 	int rc;
 
-	if ((type != ICMP6_UNREACH && type != ICMP6_TOO_BIG) || p->ip.next != NEXT_ICMP6 ||
-	    !parse6(skb, l3 + sizeof(p->ip) + sizeof(struct icmp), &quoted) ||
-	    sizeof(struct icmp) + quoted.head + 8 > bpf_ntohs(p->ip.len))
+	if (!parse_quoted6(skb, l3, p, &quoted))
 		return PASS_ON;
 	k.src = visitor_alias(&quoted.ip.dst);
 	k.dst = host_alias(&p->ip.dst);
@@ -89,7 +71,7 @@ static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct 
 	k.dport = quoted.sport;
 	k.proto = quoted.proto;
 	known = find_visitor(&k);
-	if (!known || !same_addr6(&known->client, &quoted.ip.dst) || !same_addr6(&known->server, &p->ip.dst))
+	if (!known || !same_addr6(&known->src, &quoted.ip.dst) || !same_addr6(&known->dst, &p->ip.dst))
 		return PASS_ON;
 	rc = add_ether(skb, l3) ?: error_to_ipv4(skb, p, &quoted, &k);
 	if (rc)
@@ -129,6 +111,8 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 		return PASS_ON;
 	}
 	rc = claim_visitor(&k, ends) ?: add_ether(skb, l3) ?: packet_to_ipv4(skb, p, &k);
+	if (!rc && needs_introduction(skb, p, &k))
+		rc = introduce(skb, &p->ip.src);
 	if (rc)
 		DROP(rc);
 	keep_visitor(&k, ends, step_of(p));
@@ -139,13 +123,9 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 static __noinline int admit_visitor(struct __sk_buff *skb, __u32 l3)
 {
 	struct pkt6 p;
-	__u32 len;
 	int verdict;
 
-	if (!parse6(skb, l3, &p))
-		return PASS_ON;
-	len = sizeof(p.ip) + bpf_ntohs(p.ip.len);
-	if (len <= p.head || len > 0xffff || l3 + len > skb->len)
+	if (!parse6(skb, l3, &p) || !is_whole6(skb, l3, &p))
 		return PASS_ON;
 	verdict = p.proto == NEXT_ICMP6 ? admit_error(skb, l3, &p) : admit_packet(skb, l3, &p);
 	if (verdict == TRANSLATED)

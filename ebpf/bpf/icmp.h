@@ -79,29 +79,36 @@ static __always_inline int replace_packet(struct __sk_buff *skb, const void *pac
 	return 0;
 }
 
-/* Writes the reset that a closed port would send (RFC 9293, 3.10.7.1). */
+/* Fills the reset with which a closed port would answer the segment `t` (RFC 9293, 3.10.7.1). */
+static __always_inline void fill_rst(struct tcphdr *rst, const struct tcphdr *t, const struct pkt *p)
+{
+	__u32 used = p->len - (p->l4 - L3) - t->doff * 4 + t->syn + t->fin;
+
+	__builtin_memset(rst, 0, sizeof(*rst));
+	rst->source = t->dest;
+	rst->dest = t->source;
+	rst->doff = 5;
+	rst->rst = 1;
+	if (t->ack) {
+		rst->seq = t->ack_seq;
+	} else {
+		rst->ack = 1;
+		rst->ack_seq = bpf_htonl(bpf_ntohl(t->seq) + used);
+	}
+}
+
+/* Replaces a TCP segment by its reset. */
 static __noinline int make_rst(struct __sk_buff *skb, struct pkt *p)
 {
 	struct rst_packet r;
 	struct tcphdr t;
-	__u32 used, partial;
+	__u32 partial;
 
 	if (bpf_skb_load_bytes(skb, p->l4, &t, sizeof(t)))
 		return DROP_MALFORMED;
 	partial = is_partial(skb, p->l4 + 16);
 	make_ip(&r.ip, p, IPPROTO_TCP, sizeof(r));
-	__builtin_memset(&r.tcp, 0, sizeof(r.tcp));
-	r.tcp.source = t.dest;
-	r.tcp.dest = t.source;
-	r.tcp.doff = 5;
-	r.tcp.rst = 1;
-	if (t.ack) {
-		r.tcp.seq = t.ack_seq;
-	} else {
-		used = p->len - (p->l4 - L3) - t.doff * 4 + t.syn + t.fin;
-		r.tcp.ack = 1;
-		r.tcp.ack_seq = bpf_htonl(bpf_ntohl(t.seq) + used);
-	}
+	fill_rst(&r.tcp, &t, p);
 	if (partial)
 		r.tcp.check = fold(pseudo_sum(&r.ip));
 	else
@@ -167,6 +174,12 @@ static __always_inline int may_answer(const struct pkt *p)
 }
 
 /*
+ * Verdict for an IPv6 packet that needs an answer, with `mtu` and `reset` in `skb->cb`. The program
+ * ends with `refuse6` (answers6.h): there the stack has room for the headers.
+ */
+#define REFUSED6 66
+
+/*
  * Tells the sender why its packet does not arrive, and counts the packet under `reason`. With
  * `mtu`, the answer is the longest allowed packet (RFC 1191); with `reset`, TCP gets an RST;
  * otherwise the answer is ICMP port unreachable.
@@ -180,6 +193,11 @@ static __noinline int answer(struct __sk_buff *skb, struct pkt *p, __u32 reason,
 	if (!may_answer(p) || load_ether(skb, &eth))
 		DROP(reason);
 	count_drop(skb, reason);
+	if (p->v6) {
+		skb->cb[1] = mtu;
+		skb->cb[2] = reset;
+		return REFUSED6;
+	}
 	if (mtu)
 		rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, 0);
 	else if (reset && p->proto == IPPROTO_TCP)

@@ -56,12 +56,13 @@ PINNED_MAP(allow_src, LPM, 131072, LAZY, struct allow_key, __u32);
 PINNED_MAP(local_addrs6, HASH, 1024, LAZY, __be32, struct addr6); /* by alias */
 PINNED_MAP(allow_src6, LPM, 131072, LAZY, struct prefix6_key, __u32);
 PINNED_MAP(routes6, LPM, 16384, LAZY, struct prefix6_key, __u32); /* -> length of the prefix */
+PINNED_MAP(listeners6, HASH, 16384, LAZY, __be32, struct listener);
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
 PINNED_MAP(ct, LRU, 131072, 0, struct ct_key, struct ct_val); /* established */
 PINNED_MAP(ct_new, LRU, 131072, 0, struct ct_key, struct ct_val); /* not established yet, or ended */
-PINNED_MAP(visitors, HASH, 65536, LAZY, struct ct_key, struct visitor); /* of established flows */
+PINNED_MAP(visitors, HASH, 131072, LAZY, struct ct_key, struct visitor); /* of established flows */
 PINNED_MAP(visitors_new, LRU, 16384, 0, struct ct_key, struct visitor);
 PINNED_MAP(aliases, LRU, 16384, 0, __be32, struct aliased); /* only for `swarmnet debug client` */
 PINNED_MAP(frags, LRU, 8192, 0, struct frag_key, struct frag_val);

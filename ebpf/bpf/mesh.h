@@ -7,6 +7,7 @@
 #define SWN_MESH_H
 
 #include "alias.h"
+#include "introduction.h"
 #include "of_host.h"
 #include "vip.h"
 
@@ -248,8 +249,11 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc == DROP_PORT_NO_BACKEND)
 		count_flow(e->svc, 1);
 	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {
-		if (e->flags & FROM_VISITOR)
-			mark_for_visitor(skb, p->sport, p->dport);
+		if (e->flags & FROM_VISITOR) {
+			mark_for_ipv6(skb, TO_VISITOR, p->dport, p->sport);
+			if (withdraw_introduction(skb, p))
+				DROP(DROP_HELPER_FAILED);
+		}
 		return refuse(skb, p, rc, 1);
 	}
 	if (rc)
@@ -263,6 +267,8 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 		rc = apply(skb, p, &x);
 	if (rc)
 		DROP(rc);
+	if (e->flags & FROM_VISITOR && !h.node)
+		mark_for_ipv6(skb, TO_LISTENER, x.sport, x.dport);
 	return to_hop(skb, &h, VNI_MESH_FWD);
 }
 
@@ -295,7 +301,7 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 {
 	struct xlate x = {};
 	struct hop client = {};
-	__u32 flags, limit, growth;
+	__u32 flags, limit, growth, spare;
 	int rc;
 
 	x.saddr = v->xaddr;
@@ -307,9 +313,11 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	__builtin_memcpy(client.mac, v->mac, 6);
 	growth = flags & CT_SAME_HOP && is_for_visitor(&x.saddr) ? ipv6_growth(p->proto) : 0;
 	if (p->len + growth > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST))) {
-		limit = device_limit(skb, p, client.ifindex, growth);
+		/* A whole datagram needs no fragment header, but the limit leaves room for one. */
+		spare = growth && !p->frag ? growth - IPV6_GROWTH : 0;
+		limit = device_limit(skb, p, client.ifindex, growth - spare);
 		if (limit)
-			return refuse_reply(skb, p, k->node, limit);
+			return refuse_reply(skb, p, k->node, limit - spare);
 	}
 	ct_update(k, v, p, 1);
 	rc = dec_ttl(skb, p);
@@ -318,7 +326,7 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc)
 		DROP(rc);
 	if (growth)
-		mark_for_visitor(skb, x.dport, x.sport);
+		mark_for_ipv6(skb, TO_VISITOR, x.sport, x.dport);
 	if (flags & CT_TO_TASK)
 		return to_peer(skb, client.ifindex, client.mac);
 	if (flags & CT_TO_HOST)

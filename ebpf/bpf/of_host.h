@@ -47,15 +47,15 @@ static __always_inline int has_udp(struct __sk_buff *skb, struct bpf_sock_tuple 
 	return found;
 }
 
-/* True if the host has any IPv6 socket for the tuple; `ctx` is a frame or the call of a socket. */
-static __always_inline int finds_socket6(void *ctx, struct bpf_sock_tuple *t, __u8 proto)
+/* True if a network namespace has any IPv6 socket for the tuple; `ctx` is a frame or the call of a socket. */
+static __always_inline int finds_socket6(void *ctx, struct bpf_sock_tuple *t, __u8 proto, __u64 netns)
 {
 	struct bpf_sock *sk = 0;
 
 	if (proto == IPPROTO_TCP)
-		sk = bpf_skc_lookup_tcp(ctx, t, sizeof(t->ipv6), BPF_F_CURRENT_NETNS, 0);
+		sk = bpf_skc_lookup_tcp(ctx, t, sizeof(t->ipv6), netns, 0);
 	else if (proto == IPPROTO_UDP)
-		sk = bpf_sk_lookup_udp(ctx, t, sizeof(t->ipv6), BPF_F_CURRENT_NETNS, 0);
+		sk = bpf_sk_lookup_udp(ctx, t, sizeof(t->ipv6), netns, 0);
 	if (!sk)
 		return 0;
 	bpf_sk_release(sk);

@@ -74,6 +74,7 @@ struct pkt {
 	__u8 ttl;
 	__u8 ihl;
 	__u8 df;             /* must not be fragmented */
+	__u8 v6;             /* IPv6 on an overlay: the addresses are the IPv4 twins (overlay6.h) */
 };
 
 static const __u8 vmac[6] = { 0x02, 0x73, 0x77, 0x6e, 0x00, 0x01 };

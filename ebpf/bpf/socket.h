@@ -288,7 +288,7 @@ static __noinline int sock_host6(struct bpf_sock_addr *ctx)
 	__builtin_memcpy(t.ipv6.saddr, &addr, sizeof(addr));
 	__builtin_memcpy(t.ipv6.daddr, &addr, sizeof(addr));
 	t.ipv6.dport = to.port;
-	if (finds_socket6(ctx, &t, to.proto))
+	if (finds_socket6(ctx, &t, to.proto, BPF_F_CURRENT_NETNS))
 		return 0;
 	asked.addr = host_alias(&addr);
 	sock_remember(ctx, &to, &asked);

@@ -7,79 +7,13 @@
 #define SWN_TRANSLATE_H
 
 #include "alias.h"
-#include "icmp.h"
+#include "introduction.h"
 
-#define NEXT_FRAGMENT 44
-#define NEXT_ICMP6 58
 #define IP_DF 0x4000
 #define IP_MF 0x2000
 #define IP_OFFSET 0x1fff
-#define IPV6_MTU_MIN 1280
 
-enum { ICMP6_UNREACH = 1, ICMP6_TOO_BIG = 2 };
-enum { UNREACH_HOST = 1, UNREACH6_ADDRESS = 3, UNREACH6_PORT = 4 };
-
-struct ip6 {
-	__be32 first; /* version, traffic class, flow label */
-	__be16 len;   /* without this header */
-	__u8 next;
-	__u8 hops;
-	struct addr6 src, dst;
-};
-
-struct fragment6 {
-	__u8 next;
-	__u8 pad;
-	__be16 offset; /* in bytes; bit 0: more fragments follow */
-	__be32 id;
-};
-
-/* Parsed IPv6 packet. `ip` and `fragment` are as on the wire. */
-struct pkt6 {
-	struct ip6 ip;
-	struct fragment6 fragment; /* zero if the packet has none */
-	__be16 sport, dport;       /* zero in a later fragment */
-	__u8 proto;
-	__u8 tcp;  /* TCP flags */
-	__u16 head; /* length of both headers */
-};
-
-static __always_inline __u32 sum_of(const void *bytes, __u32 len)
-{
-	return fold(bpf_csum_diff(0, 0, (__be32 *)bytes, len, 0));
-}
-
-static __always_inline int is_later6(const struct pkt6 *p)
-{
-	return !!(p->fragment.offset & bpf_htons(0xfff8));
-}
-
-/* Returns the identification of a fragment as IPv4 has it. */
-static __always_inline __be16 fragment_id(const struct pkt6 *p)
-{
-	return bpf_htons(bpf_ntohl(p->fragment.id));
-}
-
-/* Parses the headers at `off`; returns 0 if they are cut off or no IPv6. */
-static __noinline int parse6(struct __sk_buff *skb, __u32 off, struct pkt6 *p)
-{
-	__builtin_memset(p, 0, sizeof(*p));
-	if (bpf_skb_load_bytes(skb, off, &p->ip, sizeof(p->ip)) || bpf_ntohl(p->ip.first) >> 28 != 6)
-		return 0;
-	p->proto = p->ip.next;
-	p->head = sizeof(p->ip);
-	if (p->proto == NEXT_FRAGMENT) {
-		if (bpf_skb_load_bytes(skb, off + p->head, &p->fragment, sizeof(p->fragment)))
-			return 0;
-		p->proto = p->fragment.next;
-		p->head += sizeof(p->fragment);
-	}
-	if (is_later6(p))
-		return 1;
-	if (p->proto == IPPROTO_TCP)
-		bpf_skb_load_bytes(skb, off + p->head + 13, &p->tcp, 1);
-	return !bpf_skb_load_bytes(skb, off + p->head, &p->sport, 4);
-}
+enum { UNREACH_HOST = 1 };
 
 /* Fills the IPv4 header for `p`, whose addresses the caller has set, and the checksum. */
 static __always_inline void fill_ip4(struct iphdr *ip, const struct pkt6 *p, __u8 proto, __u32 cut)
@@ -144,12 +78,12 @@ static __noinline int packet_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p
 	return change_addresses(skb, L3 + sizeof(ip), p->proto, sum_of(&p->ip.src, 32), sum_of(&ip.saddr, 8));
 }
 
-/* Turns a packet with the header `ip` into IPv6 for a visitor; returns 0 or a drop reason. */
+/* Turns a packet with the header `ip` into IPv6, in reply to the addresses `to`; returns 0 or a drop reason. */
 static __noinline int packet_to_ipv6(struct __sk_buff *skb, const struct iphdr *ip, const struct visitor *to)
 {
 	__u16 frag = bpf_ntohs(ip->frag_off) & (IP_MF | IP_OFFSET), check = 1;
 	struct fragment6 fragment = { .next = ip->protocol, .id = bpf_htonl(bpf_ntohs(ip->id)) };
-	struct ip6 head = { .src = to->server, .dst = to->client };
+	struct ip6 head = { .src = to->dst, .dst = to->src };
 	__u32 more = frag ? sizeof(fragment) : 0;
 
 	if (ip->protocol == IPPROTO_UDP && !(frag & IP_OFFSET))
@@ -181,14 +115,8 @@ struct error6 {
 	struct ip6 quoted;
 };
 
-/* Returns the sum of the pseudo-header that the checksum of ICMPv6 covers. */
-static __always_inline __u32 pseudo_sum6(const struct ip6 *ip)
-{
-	return sum_of(&ip->src, 32) + ip->len + bpf_htons(NEXT_ICMP6);
-}
-
 /*
- * Turns the ICMPv6 error `p` about the reply `quoted` into IPv4, as if the visitor of `k` had sent
+ * Turns the ICMPv6 error `p` about the packet `quoted` into IPv4, as if the source of `k` had sent
  * the error. Returns 0 or a drop reason.
  */
 static __noinline int error_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p, const struct pkt6 *quoted,
@@ -219,24 +147,34 @@ static __noinline int error_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p,
 	return 0;
 }
 
-/* Turns the ICMP error `was` into ICMPv6 for a visitor; returns 0 or a drop reason. */
+/* Returns the sum of the introduction that the ICMP error of an older node quotes. */
+static __noinline __u32 quoted_option_sum(struct __sk_buff *skb)
+{
+	__u8 option[INTRODUCTION_BYTES] __attribute__((aligned(4))) = {};
+
+	bpf_skb_load_bytes(skb, L3 + sizeof(struct error4), option, sizeof(option));
+	return sum_of(option, sizeof(option));
+}
+
+/* Turns the ICMP error `was` into ICMPv6, in reply to the addresses `to`; returns 0 or a drop reason. */
 static __noinline int error_to_ipv6(struct __sk_buff *skb, const struct error4 *was, const struct visitor *to)
 {
-	struct error6 e = { .ip = { .src = to->server, .dst = to->client },
-			    .quoted = { .src = to->client, .dst = to->server } };
-	const __u32 more = sizeof(e.quoted) - sizeof(was->quoted);
-	__u32 now;
+	struct error6 e = { .ip = { .src = to->dst, .dst = to->src }, .quoted = { .src = to->src, .dst = to->dst } };
+	__u32 option = was->quoted.ihl == INTRODUCTION_IHL ? INTRODUCTION_BYTES : 0;
+	__u32 mtu = bpf_ntohs(was->icmp.seq) + IPV6_GROWTH, old;
 
-	if (was->icmp.type != ICMP_UNREACH || was->icmp.code == UNREACH_FRAG_NEEDED || was->quoted.ihl != 5 ||
+	if (was->icmp.type != ICMP_UNREACH || (was->quoted.ihl != 5 && !option) ||
 	    was->ip.frag_off & bpf_htons(IP_MF | IP_OFFSET))
 		return DROP_NOT_FOR_IPV6;
-	fill_ip6(&e.ip, &was->ip, NEXT_ICMP6, more);
-	fill_ip6(&e.quoted, &was->quoted, was->quoted.protocol, 0);
-	e.icmp.type = ICMP6_UNREACH;
-	e.icmp.code = was->icmp.code == UNREACH_PORT ? UNREACH6_PORT : UNREACH6_ADDRESS;
-	now = pseudo_sum6(&e.ip) + sum_of(&e.icmp, sizeof(e) - sizeof(e.ip));
-	e.icmp.check = fold(sum_of(&was->icmp, sizeof(*was) - sizeof(was->ip)) + (__u16)~fold(now));
-	if (change_version(skb, bpf_htons(ETH_P_IPV6), more) ||
+	fill_ip6(&e.ip, &was->ip, NEXT_ICMP6, IPV6_GROWTH - option);
+	fill_ip6(&e.quoted, &was->quoted, was->quoted.protocol, -option);
+	if (was->icmp.code == UNREACH_FRAG_NEEDED)
+		fill_too_big(&e.icmp, mtu);
+	else
+		fill_unreach6(&e.icmp, was->icmp.code == UNREACH_PORT ? UNREACH6_PORT : UNREACH6_ADDRESS);
+	old = sum_of(&was->icmp, sizeof(*was) - sizeof(was->ip)) + (option ? quoted_option_sum(skb) : 0);
+	e.icmp.check = fold(old + (__u16)~fold(pseudo_sum6(&e.ip) + sum_of(&e.icmp, sizeof(e) - sizeof(e.ip))));
+	if (change_version(skb, bpf_htons(ETH_P_IPV6), IPV6_GROWTH - option) ||
 	    bpf_skb_store_bytes(skb, L3, &e, sizeof(e), BPF_F_RECOMPUTE_CSUM))
 		return DROP_HELPER_FAILED;
 	return 0;

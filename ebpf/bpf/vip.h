@@ -11,6 +11,7 @@
 #include "frag.h"
 #include "icmp.h"
 #include "hash.h"
+#include "overlay6.h"
 
 /* Marks an attachment: from now on, packets to `lidx` need a look-up of VIP_REV. */
 static __always_inline void mark_vip_flows(__u32 lidx)
@@ -143,7 +144,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	x.daddr = k.dst;
 	x.sport = p->sport;
 	x.dport = p->dport;
-	rc = apply(skb, p, &x);
+	rc = apply_on_overlay(skb, p, &x);
 	if (rc)
 		DROP(rc);
 	return to_hop(skb, &h, ifc->vni);
@@ -169,7 +170,7 @@ static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	x.sport = p->sport;
 	x.dport = p->dport;
 	ct_update(&k, v, p, 1);
-	return apply(skb, p, &x);
+	return apply_on_overlay(skb, p, &x);
 }
 
 /* Sends a packet to an overlay address of this or another node (walks A and B). */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * visitors.h: real addresses of the flows of IPv6 visitors, and the last step of a reply (walk Q).
+ * visitors.h: real addresses of the flows of IPv6 visitors (walk Q).
  *
  * Like its flow, a visitor begins in a table that evicts (`visitors_new`), and is in `visitors` while
  * the flow is established. So a flood from forged addresses evicts no connected visitor.
@@ -9,6 +9,7 @@
 #define SWN_VISITORS_H
 
 #include "conntrack.h"
+#include "frag.h"
 #include "translate.h"
 
 static __always_inline struct visitor *find_visitor(const struct ct_key *k)
@@ -20,7 +21,7 @@ static __always_inline struct visitor *find_visitor(const struct ct_key *k)
 
 static __always_inline int same_visitor(const struct visitor *a, const struct visitor *b)
 {
-	return same_addr6(&a->client, &b->client) && same_addr6(&a->server, &b->server);
+	return same_addr6(&a->src, &b->src) && same_addr6(&a->dst, &b->dst);
 }
 
 enum visitor_step {
@@ -50,10 +51,11 @@ CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, _
 		bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY);
 		bpf_map_delete_elem(&visitors, &key);
 	} else if (is_open && step == VISITOR_GOES_ON && flow->flags & CT_SEEN_REPLY) {
-		last.addr = ends.client;
+		last.addr = ends.src;
 		last.time = now_s();
 		bpf_map_update_elem(&visitors, &key, &ends, BPF_ANY);
-		bpf_map_update_elem(&aliases, &key.src, &last, BPF_ANY);
+		if (key.dir == CT_ENTRY_FWD)
+			bpf_map_update_elem(&aliases, &key.src, &last, BPF_ANY);
 	}
 	return 0;
 }
@@ -84,46 +86,12 @@ CHECKED_ONCE int claim_visitor(const struct ct_key *k, const struct visitor *v)
 	return bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY) ? DROP_CT_FULL : 0;
 }
 
-/* Turns a marked packet into IPv6; returns 0 or a drop reason. */
-static __noinline int reply_to_ipv6(struct __sk_buff *skb)
+/* Fills the ports of a later fragment; returns 0 unless the first one was for a published port. */
+static __noinline int fragment_ports(const struct pkt6 *p, struct ct_key *k)
 {
-	struct ct_key k = { .sport = skb->cb[3] >> 16, .dport = skb->cb[3], .dir = CT_ENTRY_FWD };
-	struct visitor to, *known;
-	struct error4 head = {};
-	int is_error;
+	struct frag_key key = { .src = k->src, .dst = k->dst, .id = fragment_id(p), .proto = p->proto };
 
-	if (bpf_skb_load_bytes(skb, L3, &head.ip, sizeof(head.ip)) || head.ip.ihl != 5 || !head.ip.tot_len)
-		return DROP_NOT_FOR_IPV6;
-	is_error = head.ip.protocol == IPPROTO_ICMP;
-	if (is_error && bpf_skb_load_bytes(skb, L3, &head, sizeof(head)))
-		return DROP_NOT_FOR_IPV6;
-	k.src = head.ip.daddr;
-	k.dst = head.ip.saddr;
-	k.proto = is_error ? head.quoted.protocol : head.ip.protocol;
-	known = find_visitor(&k);
-	if (!known)
-		return DROP_CT_INVALID;
-	to = *known;
-	if (is_error)
-		return error_to_ipv6(skb, &head, &to);
-	keep_visitor(&k, &to, VISITOR_WAITS);
-	return packet_to_ipv6(skb, &head.ip, &to);
-}
-
-/*
- * Last step of a program that may answer a visitor. The kernel carries a redirect out after the
- * program, so the frame can still change.
- */
-static __always_inline int finish_for_visitor(struct __sk_buff *skb, int verdict)
-{
-	int rc;
-
-	if (skb->cb[4] != TO_VISITOR || verdict != TC_ACT_REDIRECT)
-		return verdict;
-	rc = reply_to_ipv6(skb);
-	if (rc)
-		DROP(rc);
-	return verdict;
+	return recall_ports(&key, &k->sport, &k->dport);
 }
 
 #endif /* SWN_VISITORS_H */

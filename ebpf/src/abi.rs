@@ -7,7 +7,7 @@
 pub use crate::abi_enums::*;
 pub use crate::fixed::{
     ASKERS, ASKERS_PREFIX, ETH_FLOOD, ETH_PROBE, MAX_DROPS, MAX_SUBNETS, MESH_SELF, NEXT_HOP,
-    RESOLVER, STAND_IN, VMAC, asker, task_mac,
+    RESOLVER, STAND_IN, TASK6, VMAC, asker, task_mac,
 };
 pub use crate::plain::{Be16, Be32, Be128, EnumLayout, Field, Layout, Plain, SlotRange};
 use crate::plain::{abi_structs, field_sum};
@@ -116,6 +116,12 @@ abi_structs! {
         /// Attachment of the network on this node where a broadcast begins its way round; 0 if there
         /// is none.
         first: u32,
+        /// IPv4 subnet of a dual-stack network.
+        addr: Be32,
+        /// Mask of that subnet.
+        mask: Be32,
+        /// IPv6 subnet; zero if the network has none.
+        prefix: Be128,
     }
     /// Value of map `svc`; the key is the service index.
     Service = "svc" {
@@ -234,12 +240,20 @@ abi_structs! {
         /// Network.
         addr: Be128,
     }
-    /// Value of map `visitors`: the IPv6 addresses of a flow, by the key of its entry `CT_ENTRY_FWD`.
+    /// Value of map `visitors`: the real addresses in the key of a flow entry. The entry is
+    /// `CT_ENTRY_FWD`, or `CT_BACK_REV` of a task that gets the flow as IPv6.
     Visitor = "visitor" {
-        /// Address of the visitor.
-        client: Be128,
-        /// Address of this host that the visitor has called.
-        server: Be128,
+        /// Source.
+        src: Be128,
+        /// Destination.
+        dst: Be128,
+    }
+    /// Value of map `listeners6`; the key is the gateway address of a task.
+    Listener = "listener" {
+        /// Id of the task's network namespace in that of the host.
+        netns: u32,
+        /// 1 if the task can answer by UDP, too.
+        udp: u32,
     }
     /// Value of map `aliases`: the last visitor with an alias.
     Aliased = "aliased" {
@@ -266,7 +280,7 @@ abi_structs! {
         proto: u8,
         /// `CT_VIP_FWD` … `CT_BACK_REV`.
         dir: u8,
-        /// Zero.
+        /// 1 if the flow is IPv6 on an overlay; the addresses are then the IPv4 twins.
         pad: u16,
     }
     /// Value of map `ct`; the meaning of x and c per direction is in `abi.h`.
@@ -308,7 +322,7 @@ abi_structs! {
         id: Be16,
         /// IP protocol number.
         proto: u8,
-        /// Zero.
+        /// As in [`CtKey`].
         pad: u8,
     }
     /// Value of map `frags`.

@@ -1,6 +1,6 @@
 //! Pure: limits and addresses that `bpf/abi.h` fixes for every node.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// Highest number of subnets of a sandbox or a published task (`SWN_MAX_SUBNETS`).
 pub const MAX_SUBNETS: usize = 8;
@@ -20,6 +20,8 @@ pub const ASKERS_PREFIX: u8 = 19;
 pub const MESH_SELF: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 1);
 /// Client address for a task that could not answer the client's real address.
 pub const STAND_IN: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 2);
+/// Address at which each task receives IPv6 visitors (`SWN_TASK6_*`).
+pub const TASK6: Ipv6Addr = Ipv6Addr::new(0xfd73, 0x776e, 0, 0, 0, 0, 0, 1);
 /// Ethertype of frames of the connectivity test (`SWN_ETH_PROBE`).
 pub const ETH_PROBE: u16 = 0x88b5;
 /// Ethertype of broadcasts that the programs hand to the agent (`SWN_ETH_FLOOD`).

@@ -16,8 +16,8 @@ use thiserror::Error;
 
 use crate::abi::{
     Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
-    CtValue, Ep, EpKey, FragKey, FragValue, Iface, MeshKey, MeshTarget, NetnsValue, Node, Peer,
-    Plain, Port, PortKey, Prefix6Key, Probe, Service, SlotRange, SockKey, SockValue, SvcStat,
+    CtValue, Ep, EpKey, FragKey, FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node,
+    Peer, Plain, Port, PortKey, Prefix6Key, Probe, Service, SlotRange, SockKey, SockValue, SvcStat,
     Traffic, TrafficKey, Visitor, VniValue,
 };
 
@@ -400,8 +400,10 @@ maps! {
     AllowSrc6 = "allow_src6" LpmTrie (NO_PREALLOC) 131_072, Prefix6Key => u32;
     /// IPv6 routes of the uplinks with the length of their prefix, for ports with an allow list.
     Routes6 = "routes6" LpmTrie (NO_PREALLOC) 16_384, Prefix6Key => u32;
+    /// Tasks that can receive IPv6 visitors with their real addresses.
+    Listeners6 = "listeners6" Hash (NO_PREALLOC) 16_384, Be32 => Listener;
     /// IPv6 addresses of established flows.
-    Visitors = "visitors" Hash (NO_PREALLOC) 65_536, CtKey => Visitor;
+    Visitors = "visitors" Hash (NO_PREALLOC) 131_072, CtKey => Visitor;
     /// IPv6 addresses of flows that are not established yet, or have ended.
     VisitorsNew = "visitors_new" LruHash (0) 16_384, CtKey => Visitor;
     /// Recent IPv6 visitors, by alias.

@@ -46,8 +46,7 @@ pub fn for_memory(bytes: u64) -> BTreeMap<MapId, u32> {
     [
         (MapId::Ct, flows.max(wanted)),
         (MapId::CtNew, flows),
-        // A flow has two entries, and one visitor.
-        (MapId::Visitors, flows.max(wanted) / 2),
+        (MapId::Visitors, flows.max(wanted)),
         (MapId::Eps, places),
         (MapId::Backends, places),
     ]

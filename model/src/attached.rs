@@ -3,7 +3,7 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +40,9 @@ pub struct WantedAttachment {
     pub network: String,
     /// Requested address; `None`: any free address.
     pub address: Option<Ipv4Addr>,
+    /// Requested IPv6 address; its twin is then the IPv4 address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address6: Option<Ipv6Addr>,
     pub aliases: Vec<String>,
 }
 
@@ -92,6 +95,7 @@ pub struct AttachedEndpoint {
     pub network_id: Option<NetworkId>,
     pub engine_name: String,
     pub address: Ipv4Addr,
+    pub address6: Option<Ipv6Addr>,
     /// Options for the network plugin.
     pub driver_options: BTreeMap<String, String>,
 }

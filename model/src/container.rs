@@ -45,6 +45,13 @@ pub struct ContainerSpec {
     pub security_options: Vec<String>,
 }
 
+impl ContainerSpec {
+    /// True if the user has switched IPv6 off in the container.
+    pub fn disables_ipv6(&self) -> bool {
+        self.sysctls.get("net.ipv6.conf.all.disable_ipv6").is_some_and(|value| value != "0")
+    }
+}
+
 /// Health check of a container; `test` as in Docker (`["NONE"]`, `["CMD", …]`, `["CMD-SHELL", x]`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -19,6 +19,7 @@ pub mod container;
 pub mod defaults;
 pub mod difference;
 pub mod document;
+pub mod dual_stack;
 pub mod encryption;
 pub mod endpoint;
 pub mod error;

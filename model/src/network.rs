@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use ipnetwork::Ipv4Network;
+use ipnetwork::{Ipv4Network, Ipv6Network};
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
 use crate::document::Document;
+use crate::dual_stack::{DualStack, Ipv6Spec};
 use crate::encryption::{ENCRYPTED_OPTION, WIREGUARD_OVERHEAD};
 use crate::id::NetworkId;
 use crate::version::Version;
@@ -41,6 +42,9 @@ pub struct NetworkSpec {
     pub ingress: bool,
     /// Address settings with at most one IPv4 subnet; empty: the allocator chooses.
     pub ipam: Vec<IpamConfig>,
+    /// `None`: the network has only IPv4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ipv6: Option<Ipv6Spec>,
     /// Driver options (`com.docker.network.driver.mtu`, …).
     pub options: BTreeMap<String, String>,
     /// The whole create request as the user wrote it.
@@ -77,6 +81,15 @@ pub struct Subnet {
     /// First address of the subnet unless the user chose an address; no program listens on the
     /// gateway.
     pub gateway: Ipv4Addr,
+    /// IPv6 subnet of a dual-stack network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ipv6: Option<Ipv6Network>,
+}
+
+impl Subnet {
+    pub fn dual_stack(&self) -> Option<DualStack> {
+        self.ipv6.map(|ipv6| DualStack { ipv4: self.subnet, ipv6 })
+    }
 }
 
 /// Network with the managers' bookkeeping.

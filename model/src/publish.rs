@@ -21,8 +21,6 @@ pub const ADDRESS_LABEL: &str = "swarmnet.publish.address";
 /// tasks exist.
 pub const PREFER_LABEL: &str = "swarmnet.publish.prefer";
 
-/// First version of swarmnet that reads IPv6 prefixes in the labels, as (major, minor).
-pub const IPV6_SINCE: (u32, u32) = (0, 2);
 /// Prefix that contains no client and no address of a node.
 const NOBODY: IpNetwork =
     IpNetwork::V4(Ipv4Network::new_checked(Ipv4Addr::UNSPECIFIED, 32).unwrap());

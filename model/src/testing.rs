@@ -83,7 +83,7 @@ pub fn network(id: &str, number: u8) -> NetworkItem {
 pub fn subnet(text: &str) -> Subnet {
     let subnet: ipnetwork::Ipv4Network = text.parse().expect("the test names a valid subnet");
     let gateway = Ipv4Addr::from(u32::from(subnet.network()) + 1);
-    Subnet { subnet, range: None, gateway }
+    Subnet { subnet, range: None, gateway, ipv6: None }
 }
 
 /// Returns an attachment to a network, with an address such as `10.0.1.5/24`.

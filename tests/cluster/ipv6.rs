@@ -1,5 +1,7 @@
 //! IPv6 visitors of published ports.
 
+use std::net::SocketAddr;
+
 use swarmnet_tests::harness::lab::binaries;
 
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
@@ -26,7 +28,8 @@ fn change_addresses(lab: &Lab, verb: &str) {
 fn seen(lab: &Lab, from: &str, at: &str) -> Result<String, Option<i32>> {
     let answer = lab.on(from, &["curl", "-gsfm", "5", &format!("http://{at}/")]);
     let client = answer.stdout.lines().find_map(|line| line.strip_prefix("Remote: "));
-    Ok(client.and_then(|client| client.split(':').next()).ok_or(answer.code)?.to_owned())
+    let client = client.and_then(|client| client.parse::<SocketAddr>().ok());
+    Ok(client.ok_or(answer.code)?.ip().to_string())
 }
 
 fn is_refused(lab: &Lab, at: &str) -> bool {
@@ -50,7 +53,32 @@ pub(crate) fn visitors_reach_published_ports(lab: &Lab) {
     change_addresses(lab, "del");
 }
 
-/// Returns the visitor's alias.
+pub(crate) fn apps_see_real_addresses(lab: &Lab) {
+    lab.form();
+    let place = "--constraint node.hostname==node02";
+    let ports = "-p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80";
+    lab.create(&format!("--name who {place} {ports} whoami --ipv6"));
+    change_addresses(lab, "add");
+    assert_eq!(every_server_answers(lab), VISITOR);
+    assert_eq!(seen(lab, "client", "node01:8080").as_deref(), Ok("10.20.20.50"));
+    large_transfers_outlive_the_daemon(lab);
+    assert_eq!(seen(lab, "client", &format!("{ENTRY}:8080")).as_deref(), Ok(VISITOR));
+    an_update_loses_no_request(lab);
+
+    lab.create(&format!("--name tcp {place} -p 8082:80 whoami --ipv6"));
+    assert_eq!(seen(lab, "client", &format!("{ENTRY}:8082")).as_deref(), Ok(VISITOR));
+    let inside = |line: &str| lab.beside("node02", "tcp", &["sh", "-c", line]).text();
+    assert_eq!(inside("ip -6 addr show scope global"), "", "the app has no new address");
+    assert_contains(&inside(&format!("ip route get {VISITOR}")), "unreachable");
+
+    let without = "--sysctl net.ipv6.conf.all.disable_ipv6=1";
+    lab.create(&format!("--name off {place} {without} -p 8083:80 whoami --ipv6"));
+    let alias = seen(lab, "client", &format!("{ENTRY}:8083")).unwrap();
+    assert!(alias.parse::<std::net::Ipv4Addr>().is_ok(), "{alias}");
+    change_addresses(lab, "del");
+}
+
+/// Returns the visitor as the app sees it.
 fn every_server_answers(lab: &Lab) -> String {
     let at_servers = ADDRESSES[1..].iter().map(|(_, address)| format!("[{address}]:8080"));
     let places: Vec<_> = at_servers.chain(["[fd20::120]:8081".to_owned()]).collect();

@@ -33,6 +33,7 @@ mod global;
 mod guard;
 mod host_ports;
 mod ipv6;
+mod ipv6_networks;
 mod jobs;
 mod logs;
 mod mesh;
@@ -152,6 +153,8 @@ const CASES: &[Case] = &[
     ("a_stack_runs_encrypted_or_says_why_not", encryption::a_stack_runs_encrypted_or_says_why_not),
     ("networks_keep_away_from_the_routes_of_nodes", networks::keep_away_from_the_routes_of_nodes),
     ("ipv6_visitors_reach_published_ports", ipv6::visitors_reach_published_ports),
+    ("ipv6_apps_see_real_addresses", ipv6::apps_see_real_addresses),
+    ("ipv6_networks_carry_both_versions", ipv6_networks::carry_both_versions),
     ("labels_say_who_may_reach_a_port", publish::labels_say_who_may_reach_a_port),
     ("labels_say_where_a_port_answers", publish::labels_say_where_a_port_answers),
     ("ports_of_programs_stay_with_them", host_ports::stay_with_their_programs),

@@ -152,9 +152,7 @@ pub(crate) fn wrong_requests(lab: &Lab) {
         ("--subnet 127.0.0.0/24 x", "127.0.0.0/8 is reserved for loopback"),
         ("--subnet 224.0.1.0/24 x", "224.0.0.0/4 is reserved for multicast"),
         ("--subnet 10.9.0.0/24 --subnet 10.10.0.0/24 x", "a network has one IPv4 subnet"),
-        ("--ipv6 x", "swarm networks with IPv6 are not supported"),
-        ("--ipv6 --subnet 2001:db8::/64 x", "swarm networks with IPv6 are not supported"),
-        ("--subnet 2001:db8::/64 x", "swarm networks with IPv6 are not supported"),
+        ("--ipv6 --subnet 2001:db8::/124 x", "the prefix has at most 120 bits"),
         (
             "-o com.docker.network.driver.mtu=big x",
             "invalid value for com.docker.network.driver.mtu",

@@ -133,6 +133,7 @@ fn attached(
     lease: Lease,
 ) -> AttachedNetworks {
     let endpoints = networks.networks.into_iter().map(|network| AttachedEndpoint {
+        address6: network.address6(),
         network_id: network.network_id,
         engine_name: network.engine_name,
         address: network.address,

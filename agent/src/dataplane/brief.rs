@@ -100,7 +100,10 @@ impl Brief for Node {
 
 impl Brief for VniValue {
     fn brief(&self) -> String {
-        format!("flags={}", self.flags)
+        match self.prefix.addr() {
+            prefix if prefix.is_unspecified() => format!("flags={}", self.flags),
+            prefix => format!("flags={} ipv6={prefix}", self.flags),
+        }
     }
 }
 

@@ -42,7 +42,8 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::map::Maps;
+use swarmnet_ebpf::abi::Be32;
+use swarmnet_ebpf::map::{Listeners6, Maps};
 use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::{Attachment, Findings, NodePort, NodeView, Task, TaskId};
 use tokio::net::UnixListener;
@@ -56,11 +57,12 @@ use crate::dataplane::ingress::firewall;
 use crate::dataplane::inputs::MTU_AT_FIRST;
 use crate::dataplane::reconcile::pass::{Reconciler, ReconcilerParts, ViewChannels};
 use crate::dataplane::resolver_namespace::Namespace;
-use crate::dataplane::sandbox::tracking;
+use crate::dataplane::sandbox::{listener, tracking};
 use crate::dns::counters::Counters;
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
 use crate::endpoint_journal::{EndpointJournal, JOURNAL, JournalFile};
+use crate::error::chain;
 use crate::etc_files::TaskFiles;
 use crate::etc_files::resolv::resolv_conf_here;
 use crate::figures::Figures;
@@ -144,7 +146,7 @@ impl Wiring for DataPlane {
     }
 
     fn take_call(&self) -> Option<SocketAddrV4> {
-        self.inner.maps.get()?.borrow().as_ref().and_then(call::take_call)
+        call::take_call(&self.maps()?)
     }
 
     async fn prepare(&self, task: &Task, view: &NodeView) -> Result<TaskNetworks, PrepareError> {
@@ -173,7 +175,23 @@ impl Wiring for DataPlane {
         self.wire(id, attachments, view, gateway)
     }
 
+    async fn admit_visitors(&self, task: &Task) {
+        let journal = self.inner.journal.read();
+        let gateway = journal.gateway_of(&task.id).filter(|_| !task.endpoint_spec.ports.is_empty());
+        let Some((maps, (id, gateway))) = self.maps().zip(gateway) else { return };
+        if let Err(error) = listener::admit(&maps, task, (id, gateway)).await {
+            let error = chain(&error);
+            tracing::warn!(error, task.id = %task.id, "the task sees IPv6 visitors by their aliases");
+        }
+    }
+
     async fn release(&self, task: &TaskId) {
+        let gateway = self.inner.journal.read().gateways.get(task).copied();
+        if let Some((maps, address)) = self.maps().zip(gateway)
+            && let Err(error) = maps.delete::<Listeners6>(&Be32::new(address))
+        {
+            tracing::warn!(%error, task.id = %task, "removing the task from the IPv6 listeners");
+        }
         if let Err(error) = self.inner.journal.update(|journal| journal.release(task)) {
             tracing::warn!(%error, task.id = %task, "writing the plugin journal");
         }
@@ -202,9 +220,8 @@ impl Wiring for DataPlane {
     }
 
     fn figures(&self) -> Figures {
-        let maps = self.inner.maps.get().and_then(|maps| maps.borrow().clone());
         Figures {
-            drops: maps.map(|maps| look::drops(&maps)).unwrap_or_default(),
+            drops: self.maps().map(|maps| look::drops(&maps)).unwrap_or_default(),
             names: self.inner.answered.outcomes(),
             applied: *self.inner.applied.borrow(),
             ..Figures::default()
@@ -212,8 +229,7 @@ impl Wiring for DataPlane {
     }
 
     async fn look(&self) -> PlaneState {
-        let maps = self.inner.maps.get().and_then(|maps| maps.borrow().clone());
-        look::look(self.would_do().await, maps.as_ref(), self.inner.journal.directory())
+        look::look(self.would_do().await, self.maps().as_ref(), self.inner.journal.directory())
     }
 }
 
@@ -336,6 +352,11 @@ impl DataPlane {
         tasks.spawn(conntrack::run(maps(), stop.child_token()));
         let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
+    }
+
+    /// Returns the maps in use; `None` outside a swarm.
+    fn maps(&self) -> Option<Maps> {
+        self.inner.maps.get()?.borrow().clone()
     }
 
     fn wire(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use swarmnet_ebpf::abi::{Be32, Be128};
+use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Aliases, Ct, CtNew, Visitors, VisitorsNew};
 use swarmnet_model::look::Visitor;
@@ -26,9 +26,10 @@ pub fn of(evidence: &Evidence, wanted: IpAddr) -> Result<Vec<Visitor>, DebugErro
     }
     // Single datagrams establish no flow, and an old connection may have lost its place in `aliases`.
     let flows = maps.entries::<VisitorsNew>()?.into_iter().chain(maps.entries::<Visitors>()?);
-    for (key, visitor) in flows.filter(|(key, visitor)| is_wanted(key.src, visitor.client)) {
+    let flows = flows.filter(|(key, _)| key.dir == CT_ENTRY_FWD);
+    for (key, visitor) in flows.filter(|(key, visitor)| is_wanted(key.src, visitor.src)) {
         let flow = maps.get::<Ct>(&key)?.or(maps.get::<CtNew>(&key)?);
-        let last = last_start.entry((key.src, visitor.client)).or_default();
+        let last = last_start.entry((key.src, visitor.src)).or_default();
         *last = flow.map(|flow| flow.created).max(*last);
     }
     let visitor = |((alias, addr), start): ((Be32, Be128), Option<u32>)| Visitor {

@@ -1,10 +1,10 @@
 //! Pure: a DNS message and the task that sent it → the reply, or a request to forward the query.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::message::write_code;
 use super::message::{
-    A, ANY, HEADER, IN, META, PTR, Query, QueryError, Rcode, Reply, SRV, Transport,
+    A, AAAA, ANY, HEADER, IN, META, PTR, Query, QueryError, Rcode, Reply, SRV, Transport,
 };
 use super::name::labels;
 use super::zone::{Asker, ResolvedName, Upstreams, Zone};
@@ -82,6 +82,10 @@ fn known(query: &Query, found: ResolvedName<'_>, turn: u32, out: &mut Vec<u8>) -
         A | ANY => {
             let _ = in_turn().all(|addr| reply.answer(A, &[&addr.octets()]));
         }
+        AAAA => {
+            let mut twins = in_turn().filter_map(|addr| Some(found.dual_stack?.ipv6_of(addr)));
+            let _ = twins.all(|addr| reply.answer(AAAA, &[&addr.octets()]));
+        }
         SRV => {
             for port in found.ports {
                 let data =
@@ -102,7 +106,8 @@ fn known(query: &Query, found: ResolvedName<'_>, turn: u32, out: &mut Vec<u8>) -
 /// Answers reverse queries. Addresses of this node's overlays are never forwarded, even if hidden
 /// from the asker.
 fn reverse(query: &Query, zone: &Zone, asker: &Asker, out: &mut Vec<u8>) -> Option<Verdict> {
-    let addr = asked_address(query.name())?;
+    let name = query.name();
+    let addr = asked_ipv4(name).map(IpAddr::V4).or_else(|| asked_ipv6(name).map(IpAddr::V6))?;
     let Some(name) = asker.name_of(addr) else {
         return zone.owns(addr).then(|| empty(query, Rcode::NoSuchName, out));
     };
@@ -115,7 +120,7 @@ fn reverse(query: &Query, zone: &Zone, asker: &Asker, out: &mut Vec<u8>) -> Opti
 }
 
 /// Returns the address in a reverse name such as `4.3.2.1.in-addr.arpa`.
-fn asked_address(name: &[u8]) -> Option<Ipv4Addr> {
+fn asked_ipv4(name: &[u8]) -> Option<Ipv4Addr> {
     let digits = name.strip_suffix(b"\x07in-addr\x04arpa")?;
     let mut octets = [0; 4];
     let mut parts = labels(digits);
@@ -123,6 +128,17 @@ fn asked_address(name: &[u8]) -> Option<Ipv4Addr> {
         *octet = std::str::from_utf8(parts.next()?).ok()?.parse().ok()?;
     }
     parts.next().is_none().then(|| octets.into())
+}
+
+/// Returns the address in a reverse name of 32 digits below `ip6.arpa`.
+fn asked_ipv6(name: &[u8]) -> Option<Ipv6Addr> {
+    let mut digits = labels(name.strip_suffix(b"\x03ip6\x04arpa")?);
+    let mut bits = 0;
+    for shift in (0..Ipv6Addr::BITS).step_by(4) {
+        let [digit] = digits.next()? else { return None };
+        bits |= u128::from(char::from(*digit).to_digit(16)?) << shift;
+    }
+    digits.next().is_none().then(|| Ipv6Addr::from_bits(bits))
 }
 
 fn rotated(addresses: &[Ipv4Addr], turn: u32) -> impl Iterator<Item = Ipv4Addr> {

@@ -371,6 +371,21 @@ fn a_named_port_tells_where_it_is() {
 }
 
 #[test]
+fn names_on_a_dual_stack_network_have_ipv6_twins() {
+    let zone = World::of(&WORLD.replace("10.0.2.0/24", "10.0.2.0/24 fd00:2::/64")).zone();
+    let reverse = |last: &str| format!("{last}.{}2.0.0.0.0.0.d.f.ip6.arpa PTR", "0.".repeat(22));
+    for (question, answer) in [
+        ("web AAAA".to_owned(), "NoError fd00:2::2"),
+        ("tasks.db AAAA".to_owned(), "NoError fd00:2::b fd00:2::c"),
+        ("box AAAA".to_owned(), "NoError"),
+        (reverse("B.0"), &ask(&zone, WEB, "11.2.0.10.in-addr.arpa PTR")),
+        (reverse("9.9"), "NXDomain"),
+    ] {
+        assert_eq!(ask(&zone, WEB, &question).replace("AAAA ", ""), answer, "{question}");
+    }
+}
+
+#[test]
 fn a_known_name_without_the_asked_kind_has_no_data() {
     check(
         &[

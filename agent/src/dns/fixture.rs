@@ -11,7 +11,7 @@ use swarmnet_model::view::{
     AssignedTask, Backend, BackendState, NetworkItem, ServiceItem, ServiceNetwork,
 };
 use swarmnet_model::{
-    Attachment, Item, ItemKey, NetworkId, NodeView, ServiceId, TaskId, Vni, testing,
+    Attachment, Item, ItemKey, NetworkId, NodeView, ServiceId, Subnet, TaskId, Vni, testing,
 };
 
 use super::answer::{Verdict, answer};
@@ -31,7 +31,7 @@ impl World {
     /// Reads lines:
     ///
     /// ```text
-    /// network NAME SUBNET [internal]
+    /// network NAME SUBNET [IPV6-SUBNET] [internal]
     /// service NAME vip|dnsrr [NETWORK=VIP,ALIAS…]… [port:NAME:NUMBER] [stack:NAME]
     /// task SERVICE.SLOT STATE [NETWORK=ADDRESS,ALIAS…]… [host:NAME]
     /// plain NAME STATE [NETWORK=ADDRESS,ALIAS…]…
@@ -62,7 +62,10 @@ impl World {
         let vni = 4_096 + u32::try_from(self.view.len()).unwrap();
         let item = NetworkItem {
             vni: Vni::new(vni).unwrap(),
-            subnet: testing::subnet(words[1]),
+            subnet: Subnet {
+                ipv6: words.iter().find_map(|it| it.parse().ok()),
+                ..testing::subnet(words[1])
+            },
             internal: words.contains(&"internal"),
             attachable: true,
             ..testing::network(words[0], 0)

@@ -28,6 +28,7 @@ pub const IN: u16 = 1;
 pub const A: u16 = 1;
 const SOA: u16 = 6;
 pub const PTR: u16 = 12;
+pub const AAAA: u16 = 28;
 pub const SRV: u16 = 33;
 const OPT_TYPE: u16 = 41;
 /// Zone transfers and other types without data; `ANY` (255) is not included.

@@ -21,10 +21,11 @@
 
 use std::collections::btree_map::Entry as MapEntry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
+use swarmnet_model::dual_stack::DualStack;
 use swarmnet_model::view::{
     Backend, NetworkItem, OrdMap, ServiceItem, backends, networks, service, services,
 };
@@ -46,6 +47,7 @@ pub struct Names {
 pub struct Network {
     name: Option<Name>,
     subnet: Ipv4Network,
+    dual_stack: Option<DualStack>,
     /// A persistent map: changing a single name does not copy the rest.
     entries: OrdMap<Name, Arc<NameEntry>>,
     reverse: OrdMap<Ipv4Addr, Arc<AddressEntry>>,
@@ -80,7 +82,15 @@ impl Network {
         self.find(before(name, self.name.as_ref()?.as_bytes())?)
     }
 
-    pub fn name_of(&self, addr: Ipv4Addr) -> Option<&Name> {
+    pub fn dual_stack(&self) -> Option<DualStack> {
+        self.dual_stack
+    }
+
+    pub fn name_of(&self, addr: IpAddr) -> Option<&Name> {
+        let addr = match addr {
+            IpAddr::V4(addr) => addr,
+            IpAddr::V6(addr) => self.dual_stack?.ipv4_of(addr)?,
+        };
         self.reverse.get(&addr).map(|entry| &entry.name)
     }
 
@@ -163,8 +173,11 @@ impl Names {
     }
 
     /// True if the address belongs to an overlay of this node.
-    pub fn own(&self, addr: Ipv4Addr) -> bool {
-        self.networks.values().any(|network| network.subnet.contains(addr))
+    pub fn own(&self, addr: IpAddr) -> bool {
+        self.networks.values().any(|network| match addr {
+            IpAddr::V4(addr) => network.subnet.contains(addr),
+            IpAddr::V6(addr) => network.dual_stack.is_some_and(|both| both.ipv6.contains(addr)),
+        })
     }
 
     pub(super) fn networks(&self) -> impl Iterator<Item = (&NetworkId, &Arc<Network>)> {
@@ -357,6 +370,7 @@ impl<'a> NetworkDraft<'a> {
         Arc::new(Network {
             name: self.name,
             subnet: self.network.subnet.subnet,
+            dual_stack: self.network.subnet.dual_stack(),
             entries: entries.collect(),
             reverse: self.reverse.into_iter().map(|(addr, it)| (addr, it.finish())).collect(),
         })

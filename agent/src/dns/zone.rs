@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use swarmnet_model::dual_stack::DualStack;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{assigned, network};
 use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
@@ -44,6 +45,8 @@ pub struct ResolvedName<'a> {
     /// Sorted, without duplicates.
     pub addresses: &'a [Ipv4Addr],
     pub ports: &'a [Port],
+    /// Subnets of the name's network, if the addresses have IPv6 twins.
+    pub dual_stack: Option<DualStack>,
 }
 
 /// Name servers for queries outside the zone.
@@ -101,7 +104,7 @@ impl Zone {
     }
 
     /// True if the address belongs to an overlay of this node, visible to the asker or not.
-    pub fn owns(&self, addr: Ipv4Addr) -> bool {
+    pub fn owns(&self, addr: IpAddr) -> bool {
         self.names.own(addr)
     }
 }
@@ -125,14 +128,15 @@ impl Asker {
         &'a self,
         look_up: impl Fn(&'a Network) -> Option<&'a NameEntry>,
     ) -> Option<ResolvedName<'a>> {
-        let mut known = self.networks.iter().filter_map(|network| look_up(network));
+        let mut known = self.networks.iter().filter_map(|it| Some((it, look_up(it)?)));
         let first = known.next()?;
         let of_stack = self.stack.as_deref().and_then(|stack| {
             let mut all = std::iter::once(first).chain(known);
-            all.find_map(|entry| Some((entry, entry.addresses_of(stack)?)))
+            all.find_map(|found| Some((found, found.1.addresses_of(stack)?)))
         });
-        let (entry, addresses) = of_stack.unwrap_or_else(|| (first, first.addresses()));
-        Some(ResolvedName { addresses, ports: &entry.ports })
+        let ((network, entry), addresses) =
+            of_stack.unwrap_or_else(|| (first, first.1.addresses()));
+        Some(ResolvedName { addresses, ports: &entry.ports, dual_stack: network.dual_stack() })
     }
 
     /// Returns the names of the asker's networks, in search order.
@@ -142,7 +146,7 @@ impl Asker {
     }
 
     /// Returns the name of an address on the asker's networks.
-    pub fn name_of(&self, addr: Ipv4Addr) -> Option<&Name> {
+    pub fn name_of(&self, addr: IpAddr) -> Option<&Name> {
         self.networks.iter().find_map(|network| network.name_of(addr))
     }
 }

@@ -316,6 +316,7 @@ fn endpoint(network: &TaskNetwork) -> EndpointRequest {
     let settings = EndpointSettings {
         ipam_config: Some(EndpointIpamConfig {
             ipv4_address: Some(network.address.to_string()),
+            ipv6_address: network.address6().map(|address| address.to_string()),
             ..Default::default()
         }),
         aliases: filled(network.aliases.clone()),

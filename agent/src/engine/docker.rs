@@ -357,13 +357,16 @@ impl Engine for DockerEngine {
         name: &str,
         spec: &EngineNetworkSpec,
     ) -> Result<String, EngineError> {
+        let subnets = [Some(spec.subnet.to_string()), spec.subnet6.map(|it| it.to_string())];
+        let pools: Vec<_> = subnets.iter().flatten().map(|it| json!({"Subnet": it})).collect();
         // Without `CheckDuplicate`, engines before 25 create a second network with the same name.
         let body = json!({
             "Name": name, "CheckDuplicate": true, "Driver": spec.driver,
+            "EnableIPv6": spec.subnet6.is_some(),
             "Internal": spec.internal, "Options": spec.options, "Labels": spec.labels,
             "IPAM": {
                 "Driver": spec.ipam_driver, "Options": spec.ipam_options,
-                "Config": [{"Subnet": spec.subnet.to_string()}]
+                "Config": pools
             }
         });
         self.post("/networks/create", &body).await

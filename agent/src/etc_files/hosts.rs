@@ -5,15 +5,13 @@
 //! (`hostname -i`), which could not reach the gateway address.
 
 use std::fmt::Write as _;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use swarmnet_ebpf::abi::NEXT_HOP;
 use swarmnet_model::ContainerSpec;
 
 /// Path of the file in containers.
 pub const TARGET: &str = "/etc/hosts";
-/// Sysctl by which users switch off IPv6 in a container.
-const NO_IPV6: &str = "net.ipv6.conf.all.disable_ipv6";
 /// Placeholder for the host's address, as in `docker run --add-host`.
 const HOST_GATEWAY: &str = "host-gateway";
 /// Lines that the engine writes into every container.
@@ -31,12 +29,13 @@ ff02::2\tip6-allrouters
 /// is true if the host has IPv6.
 pub(crate) fn hosts(
     hostname: &str,
-    addresses: &[Ipv4Addr],
+    addresses: &[IpAddr],
     spec: &ContainerSpec,
     has_ipv6: bool,
 ) -> String {
     let mut text = LOCAL.to_owned();
-    if has_ipv6 && spec.sysctls.get(NO_IPV6).is_none_or(|value| value == "0") {
+    let has_ipv6 = has_ipv6 && !spec.disables_ipv6();
+    if has_ipv6 {
         text += LOCAL_6;
     }
     // Each line is `IP name [alias…]`.
@@ -48,7 +47,7 @@ pub(crate) fn hosts(
     }
     // Docker adds the part before the first dot as an alias.
     let short = hostname.split_once('.').map(|(short, _)| format!(" {short}")).unwrap_or_default();
-    for address in addresses {
+    for address in addresses.iter().filter(|address| has_ipv6 || address.is_ipv4()) {
         _ = writeln!(text, "{address}\t{hostname}{short}");
     }
     text
@@ -75,7 +74,7 @@ mod tests {
         let with_domain = file("a.example.org", &spec, true);
         assert!(with_domain.contains("::1\tlocalhost"));
         assert!(with_domain.ends_with("10.0.2.7\ta.example.org a\n"));
-        spec.sysctls.insert(NO_IPV6.to_owned(), "1".to_owned());
+        spec.sysctls.insert("net.ipv6.conf.all.disable_ipv6".to_owned(), "1".to_owned());
         assert!(!file("peer-1", &spec, true).contains("::1"));
     }
 }

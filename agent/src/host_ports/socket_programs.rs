@@ -66,6 +66,14 @@ pub fn socket_beside(process: &str, protocol: Protocol, port: u16) -> Option<Str
     })
 }
 
+/// Returns the ports that only IPv4 sockets serve by UDP, in the network namespace of this thread.
+pub fn only_udp4(ports: &BTreeSet<u16>) -> BTreeSet<u16> {
+    let read = |table| fs::read_to_string(format!("/proc/thread-self/net/{table}"));
+    let [ipv4, ipv6] = ["udp", "udp6"].map(|table| read(table).unwrap_or_default());
+    let serves = |table, port| socket(table, Protocol::Udp, port).is_some();
+    ports.iter().copied().filter(|port| serves(&ipv4, *port) && !serves(&ipv6, *port)).collect()
+}
+
 /// Returns the socket that serves the port, as links below `/proc/<pid>/fd` name it.
 fn socket(table: &str, protocol: Protocol, port: u16) -> Option<String> {
     table.lines().skip(1).find_map(|line| {

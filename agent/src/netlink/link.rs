@@ -88,6 +88,20 @@ impl Netlink {
         }
     }
 
+    /// Returns the id by which this namespace knows the namespace at the far end of a veth pair;
+    /// `None` if both ends are here.
+    ///
+    /// # Errors
+    /// The kernel refused, or has no such device.
+    pub async fn peer_namespace(&self, name: &str) -> Result<Option<u32>, NetlinkError> {
+        let dump = self.handle.link().get().match_name(name).execute().try_collect::<Vec<_>>();
+        let found = self.call(|| format!("looking up device {name}"), dump).await?;
+        Ok(found.iter().flat_map(|link| &link.attributes).find_map(|attribute| {
+            let LinkAttribute::LinkNetNsId(id) = attribute else { return None };
+            u32::try_from(*id).ok()
+        }))
+    }
+
     /// Makes a veth pair; `host` comes up, `peer` stays down for the engine to move.
     ///
     /// # Errors

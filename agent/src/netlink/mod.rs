@@ -26,6 +26,7 @@ pub mod snapshot;
 pub mod sock_diag;
 pub mod sysctl;
 pub mod tunnel_namespace;
+mod visitor_routes;
 pub mod wireguard;
 pub mod xfrm;
 

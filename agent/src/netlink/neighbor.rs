@@ -38,11 +38,19 @@ impl Netlink {
     /// # Errors
     /// The kernel refused.
     pub async fn set_neighbor(&self, neighbor: Neighbor) -> Result<(), NetlinkError> {
-        let Neighbor { ifindex, addr, mac } = neighbor;
+        self.set_neighbor_of(neighbor.ifindex, neighbor.addr.into(), neighbor.mac).await
+    }
+
+    pub(super) async fn set_neighbor_of(
+        &self,
+        ifindex: u32,
+        addr: IpAddr,
+        mac: Mac,
+    ) -> Result<(), NetlinkError> {
         let request = self
             .handle
             .neighbours()
-            .add(ifindex, IpAddr::V4(addr))
+            .add(ifindex, addr)
             .link_layer_address(&mac)
             .state(NeighbourState::Permanent)
             .replace();

@@ -34,6 +34,17 @@ pub fn disable_ipv6(device: &str) -> io::Result<bool> {
     }
 }
 
+/// Enables IPv6 on a device, without a link-local address.
+///
+/// # Errors
+/// `/proc/sys` cannot be written, or the device cannot have IPv6.
+pub fn enable_bare_ipv6(device: &str) -> io::Result<()> {
+    for (key, value) in [("addr_gen_mode", "1"), ("accept_ra", "0"), ("disable_ipv6", "0")] {
+        ensure(&format!("net/ipv6/conf/{device}/{key}"), value)?;
+    }
+    Ok(())
+}
+
 /// Returns the ports that the kernel does not use for outgoing connections.
 ///
 /// # Errors

@@ -16,8 +16,6 @@ pub struct RequestPool {
     pub pool: String,
     #[serde(deserialize_with = "null_is_empty")]
     pub options: BTreeMap<String, String>,
-    #[serde(rename = "V6")]
-    pub v6: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -1,14 +1,15 @@
 //! Answers of the running daemon to the engine's network plugin calls: one function per call.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnetwork::Ipv4Network;
+use ipnetwork::{IpNetwork, Ipv4Network};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, task_mac};
+use swarmnet_model::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::{NetworkItem, assigned, network};
 use swarmnet_model::{ItemKey, NetworkId, TaskId};
@@ -189,6 +190,8 @@ impl Plugin {
         }
         let NetworkItem { vni, internal, encrypted, mtu, .. } = *network;
         let mtu = mtu.unwrap_or_else(|| default_mtu(encrypted));
+        // On a narrower path, the outer packets are fragmented.
+        let mtu = if network.subnet.ipv6.is_some() { mtu.max(IPV6_MTU_MIN) } else { mtu };
         Ok(NetworkProperties { vni: vni.get(), internal, encrypted, mtu })
     }
 
@@ -283,19 +286,20 @@ fn network_kind(id: &str) -> NetworkKind {
 /// every later call, also after restarts. The gateway in `Data` tells the engine to ask for no
 /// gateway address.
 fn request_pool(call: &RequestPool) -> Result<Value, PluginError> {
-    if call.v6 {
-        return Err(PluginError::Ipv6);
-    }
     let bad = || PluginError::BadAddress { text: call.pool.clone() };
-    let pool: Ipv4Network = call.pool.parse().map_err(|_| bad())?;
+    let pool: IpNetwork = call.pool.parse().map_err(|_| bad())?;
     let Some(id) = call.options.get(NETWORK_OPTION) else {
         return Err(PluginError::UnknownNetwork { network: call.pool.clone() });
     };
     Ok(json!({
         "PoolID": format!("{id}|{pool}"),
         "Pool": pool.to_string(),
-        "Data": { "com.docker.network.gateway": format!("0.0.0.0/{}", pool.prefix()) },
+        "Data": { "com.docker.network.gateway": no_gateway(pool) },
     }))
+}
+
+fn no_gateway(pool: IpNetwork) -> String {
+    format!("{}/{}", if pool.is_ipv4() { "0.0.0.0" } else { "::" }, pool.prefix())
 }
 
 /// Answers with the requested address: the managers have given it (overlays), or it was reserved
@@ -303,15 +307,15 @@ fn request_pool(call: &RequestPool) -> Result<Value, PluginError> {
 fn request_address(call: &RequestAddress) -> Result<Value, PluginError> {
     let bad = || PluginError::BadAddress { text: call.address.clone() };
     let (id, pool) = call.pool_id.split_once('|').ok_or_else(bad)?;
-    let pool: Ipv4Network = pool.parse().map_err(|_| bad())?;
+    let pool: IpNetwork = pool.parse().map_err(|_| bad())?;
     let for_gateway = call.options.get("RequestAddressType").map(String::as_str);
     if for_gateway == Some("com.docker.network.gateway") {
-        return Ok(json!({ "Address": format!("0.0.0.0/{}", pool.prefix()) }));
+        return Ok(json!({ "Address": no_gateway(pool) }));
     }
     if call.address.is_empty() {
         return Err(PluginError::NoTask);
     }
-    let address: Ipv4Addr = call.address.parse().map_err(|_| bad())?;
+    let address: IpAddr = call.address.parse().map_err(|_| bad())?;
     if !pool.contains(address) {
         return Err(bad());
     }
@@ -398,8 +402,8 @@ mod tests {
             "Options":{"swarmnet.network":"net60"},"V6":false}"#;
         expect![[r#"{"PoolID":"net60|10.0.60.0/24","Pool":"10.0.60.0/24","Data":{"com.docker.network.gateway":"0.0.0.0/24"}}"#]]
             .assert_eq(&request_pool(&parse(body).unwrap()).unwrap().to_string());
-        let v6 = RequestPool { v6: true, ..RequestPool::default() };
-        assert!(matches!(request_pool(&v6), Err(PluginError::Ipv6)));
+        let v6 = RequestPool { pool: "fd00::/64".to_owned(), ..parse(body).unwrap() };
+        assert_eq!(request_pool(&v6).unwrap()["Data"]["com.docker.network.gateway"], "::/64");
     }
 
     #[test]

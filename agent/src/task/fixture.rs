@@ -52,6 +52,7 @@ pub(crate) fn networks() -> TaskNetworks {
             options: Default::default(),
             labels: Default::default(),
             internal: false,
+            subnet6: None,
         },
         address: Ipv4Addr::from(address),
         driver_options: [("swarmnet.task".to_owned(), "web-1".to_owned())].into(),
@@ -132,6 +133,8 @@ impl Wiring for FakeWiring {
         wired.gateway = wired.gateway.filter(|_| gateway);
         Ok(wired)
     }
+
+    async fn admit_visitors(&self, _task: &Task) {}
 
     async fn forget(&self, _task: &TaskId) {}
 

@@ -1,6 +1,7 @@
 //! Prepares a task: networks, image, container. Every part is idempotent.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -168,9 +169,9 @@ fn write_hosts(
     let hostname = request.body.hostname.as_deref().unwrap_or(short);
     let overlays = networks.networks.iter().filter(|network| network.network_id.is_some());
     // The engine orders devices by network name, so the address of eth0 comes first.
-    let addresses: BTreeMap<_, _> =
-        overlays.map(|network| (&network.engine_name, network.address)).collect();
-    let addresses: Vec<_> = addresses.into_values().collect();
+    let overlays: BTreeMap<_, _> = overlays.map(|it| (&it.engine_name, it)).collect();
+    let twins = overlays.values().filter_map(|network| network.address6().map(IpAddr::V6));
+    let addresses: Vec<_> = overlays.values().map(|it| it.address.into()).chain(twins).collect();
     let has_ipv6 = Path::new("/proc/sys/net/ipv6").exists();
     let text = hosts(hostname, &addresses, &task.spec.container, has_ipv6);
     Ok(etc_files::write(path, &text).map_err(PrepareError::EtcFile)?)

@@ -14,7 +14,7 @@ use super::listening;
 use super::prepare::Preparer;
 use super::step::{self, step};
 use super::turns::CallLimit;
-use crate::engine::{ContainerFacts, Engine, EngineError};
+use crate::engine::{ContainerFacts, ContainerState, Engine, EngineError, Health};
 use crate::error::chain;
 use crate::managers::task_reports::Reporter;
 use crate::task::obstacle::PATIENCE;
@@ -44,6 +44,7 @@ pub(super) struct TaskMemory {
     /// Start of the current series of temporary errors; `None` after a success.
     hindered_since: Option<Instant>,
     listens: bool,
+    admits_visitors: bool,
     unhealthy: bool,
     released: bool,
 }
@@ -136,6 +137,7 @@ impl Worker {
     async fn steps(&self, job: &mut Job) -> Result<NextJob, EngineError> {
         loop {
             let container = self.look(job).await?;
+            self.admit_visitors(job, container.as_ref()).await;
             let action = self.settle(job, container.as_ref());
             match self.act(job, action, container.as_ref()).await? {
                 ActionResult::Look => {}
@@ -161,6 +163,21 @@ impl Worker {
         }
         job.memory.container = None;
         Ok(None)
+    }
+
+    /// Prepares a serving container for IPv6 visitors, before the task is reported as running.
+    async fn admit_visitors(&self, job: &mut Job, container: Option<&ContainerFacts>) {
+        let Some(ContainerState::Running { health, .. }) = container.map(|it| &it.state) else {
+            return;
+        };
+        let serves = job.memory.listens
+            || *health == Health::Healthy
+            || self.status(job).state == TaskState::Running;
+        let is_due = serves && !job.memory.admits_visitors && !job.goal.is_end();
+        if let Some(task) = job.task.as_ref().filter(|_| is_due) {
+            self.wiring.admit_visitors(task).await;
+            job.memory.admits_visitors = true;
+        }
     }
 
     /// Steps until an action is left, and reports every new status.

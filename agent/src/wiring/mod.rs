@@ -14,11 +14,12 @@ pub mod plugin_error;
 pub mod task_networks;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4};
 use std::path::PathBuf;
 
 use async_trait::async_trait;
-use ipnetwork::Ipv4Network;
+use ipnetwork::{Ipv4Network, Ipv6Network};
+use swarmnet_model::dual_stack::DualStack;
 use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::{
     Attachment, Findings, NetworkId, NodeNetworkAttachment, NodeView, PredefinedNetwork, Task,
@@ -63,6 +64,14 @@ pub struct TaskNetwork {
     pub aliases: Vec<String>,
 }
 
+impl TaskNetwork {
+    /// Returns the container's IPv6 address on a dual-stack network.
+    pub fn address6(&self) -> Option<Ipv6Addr> {
+        let both = DualStack { ipv4: self.create.subnet, ipv6: self.create.subnet6? };
+        Some(both.ipv6_of(self.address))
+    }
+}
+
 /// Settings for creating an engine network.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EngineNetworkSpec {
@@ -70,6 +79,7 @@ pub struct EngineNetworkSpec {
     pub ipam_driver: String,
     pub ipam_options: BTreeMap<String, String>,
     pub subnet: Ipv4Network,
+    pub subnet6: Option<Ipv6Network>,
     pub options: BTreeMap<String, String>,
     /// [`NETWORK_LABEL`] is added by the runner.
     pub labels: BTreeMap<String, String>,
@@ -152,6 +162,10 @@ pub trait Wiring: Send + Sync + 'static {
         view: &NodeView,
         gateway: bool,
     ) -> Result<TaskNetworks, PrepareError>;
+
+    /// Lets a running task see the real addresses of IPv6 visitors, if it publishes ports. Idempotent.
+    /// After a failure the task sees aliases.
+    async fn admit_visitors(&self, task: &Task);
 
     /// Releases the reservations of a task whose container is stopped or removed.
     async fn release(&self, task: &TaskId);

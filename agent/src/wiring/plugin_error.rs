@@ -35,10 +35,8 @@ pub enum PluginError {
     Ended { network: String },
     #[error("endpoint {endpoint} is not known")]
     UnknownEndpoint { endpoint: String },
-    #[error("{text} is not an IPv4 address of the network")]
+    #[error("{text} is not an address of the network")]
     BadAddress { text: String },
-    #[error("IPv6 is not available on swarm networks")]
-    Ipv6,
     #[error("address {address} is in use by another task")]
     AddressTaken { address: Ipv4Addr },
     #[error("this node has no room for another endpoint")]

@@ -70,7 +70,10 @@ fn task_network(task: &TaskId, attachment: &Attachment, network: &NetworkItem) -
     TaskNetwork {
         engine_name: engine_name(network),
         network_id: Some(network.id.clone()),
-        create: create(network.id.as_str(), network.subnet.subnet, network.internal),
+        create: EngineNetworkSpec {
+            subnet6: network.subnet.ipv6,
+            ..create(network.id.as_str(), network.subnet.subnet, network.internal)
+        },
         address: attachment.address.ip(),
         driver_options: endpoint_options(task, network.id.as_str()),
         aliases: attachment.aliases.clone(),
@@ -120,6 +123,7 @@ fn create(id: &str, subnet: Ipv4Network, internal: bool) -> EngineNetworkSpec {
         ipam_driver: DRIVER.to_owned(),
         ipam_options: options.clone(),
         subnet,
+        subnet6: None,
         options,
         labels: BTreeMap::new(),
         internal,

@@ -8,7 +8,7 @@ use swarmnet_ebpf::alias::{host_alias, is_visitor_alias};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
 
-use crate::lab::{Host, Lab, inside, must};
+use crate::lab::{Host, Lab, TASKS, inside, must, output};
 use crate::pitfalls::counted;
 use crate::traffic::DEADLINE;
 use crate::uplinks::{connect_by_tun, serve_on};
@@ -16,7 +16,7 @@ use crate::{BULK, attach_sockets};
 
 const PORT: &str = "[fd20::100]:30000";
 
-fn add_address(lab: &Lab, name: &str, device: &str, addr: &str) {
+pub(crate) fn add_address(lab: &Lab, name: &str, device: &str, addr: &str) {
     must(&format!("ip -n {} addr add {addr}/64 dev {device} nodad", lab.ns(name)));
 }
 
@@ -36,28 +36,58 @@ fn dual_stack(tag: &str) -> Lab {
     lab
 }
 
-/// Calls with a task of each host behind the port; returns the alias that both have seen.
-fn alias_seen(lab: &Lab, from: &str, to: &str) -> Ipv4Addr {
+/// Prepares all tasks for real addresses as the agent does. `t2` and `t4` listen on IPv6.
+fn with_listeners(lab: Lab) -> Lab {
+    for task in &TASKS {
+        let (ns, host) = (lab.ns(task.name), &lab.hosts[task.host]);
+        must(&format!("ip -n {ns} neigh add fe80::1 lladdr 02:73:77:6e:00:01 dev gw0"));
+        must(&format!("ip -n {ns} addr add {TASK6}/128 dev gw0 nodad"));
+        must(&format!("ip -n {ns} -6 route add default via fe80::1 dev gw0"));
+        let link = output(&format!("ip -n {} -j link show swg-{}", host.name, task.name)).1;
+        let id =
+            link.split("\"link_netnsid\":").nth(1).and_then(|rest| rest.split([',', '}']).next());
+        let listener = Listener { netns: id.expect(&link).parse().unwrap(), udp: 1 };
+        host.maps().set::<Listeners6>(&Be32::new(task.gateway), &listener).unwrap();
+    }
+    ["t2", "t4"].iter().for_each(|name| lab.serve(name, "[::]:80"));
+    lab
+}
+
+/// Calls with a task of each host behind the port; returns the client that both have seen.
+fn client_seen(lab: &Lab, from: &str, to: &str, backends: [u32; 2]) -> String {
     let drops = || lab.hosts.iter().map(Host::drops).collect::<String>();
-    let [here, there] = [1, 3].map(|backend| {
+    let [here, there] = backends.map(|backend| {
         lab.serve_by(&[backend]);
-        let (alias, server) = lab.tcp(from, to, BULK).unwrap_or_else(|e| panic!("t{backend}: {e}"));
+        let (client, server) =
+            lab.tcp(from, to, BULK).unwrap_or_else(|e| panic!("t{backend}: {e}"));
         assert_eq!(server, to);
-        for len in [100, 1_400, 9_000] {
+        for len in [100, 1_232, 1_400, 9_000] {
             let answer = lab.udp(from, to, len);
-            assert_eq!(answer, Ok((alias.clone(), len)), "t{backend}: {}", drops());
+            assert_eq!(answer, Ok((client.clone(), len)), "t{backend}: {}", drops());
         }
-        alias
+        client
     });
     assert_eq!(here, there);
-    let alias = here.parse().unwrap();
+    here
+}
+
+/// Returns the alias that the tasks which listen on IPv4 see.
+fn alias_seen(lab: &Lab, from: &str, to: &str) -> Ipv4Addr {
+    let alias = client_seen(lab, from, to, [1, 3]).parse().unwrap();
     assert!(is_visitor_alias(alias), "{alias}");
     alias
 }
 
+/// Returns the address that the tasks which listen on IPv6 see.
+fn address_seen(lab: &Lab, from: &str, to: &str) -> String {
+    client_seen(lab, from, to, [2, 4])
+}
+
 #[test]
-fn visitors_have_one_alias_on_all_hosts_whatever_the_devices_offload() {
-    let lab = dual_stack("6");
+fn tasks_see_one_alias_or_the_real_address_whatever_the_devices_offload() {
+    let lab = with_listeners(dual_stack("6"));
+    assert_eq!(address_seen(&lab, "c", PORT), "fd20::50");
+    assert_eq!(address_seen(&lab, "c", "10.20.20.100:30000"), "::ffff:10.20.20.50");
     let alias = alias_seen(&lab, "c", PORT);
     let single = "tso off gso off gro off tx off";
     // Without offloads the host computes checksums and cuts trains, and the client verifies both.
@@ -67,16 +97,18 @@ fn visitors_have_one_alias_on_all_hosts_whatever_the_devices_offload() {
             must(&format!("ip netns exec {} ethtool -K wan0 {hosts}", host.name));
         }
         assert_eq!(alias_seen(&lab, "c", "[fd20::110]:30000"), alias, "{client}, {hosts}");
+        assert_eq!(address_seen(&lab, "c", "[fd20::110]:30000"), "fd20::50", "{client}, {hosts}");
     }
 }
 
 #[test]
 fn visitors_come_by_devices_without_ethernet_headers() {
-    let lab = Lab::new_serving("6tun", &["t1", "t3"]);
+    let lab = with_listeners(Lab::new_serving("6tun", &["t1", "t3"]));
     connect_by_tun(&lab);
     add_address(&lab, "c", "tun0", "fd08::2");
     serve_at(&lab, 0, "tun0", "fd08::1");
     alias_seen(&lab, "c", "[fd08::1]:30000");
+    assert_eq!(address_seen(&lab, "c", "[fd08::1]:30000"), "fd08::2");
 }
 
 /// Puts the visitor `t5` behind the router `c`, on a link with the smallest MTU of IPv6.
@@ -95,9 +127,10 @@ fn behind_a_narrow_link(lab: &Lab) {
 
 #[test]
 fn tasks_learn_the_mtu_of_the_way_to_a_visitor() {
-    let lab = dual_stack("6mtu");
+    let lab = with_listeners(dual_stack("6mtu"));
     behind_a_narrow_link(&lab);
     alias_seen(&lab, "t5", PORT);
+    assert_eq!(address_seen(&lab, "t5", PORT), "fd30::5");
     // Now the host's own card is the narrow place.
     must(&format!("ip -n {} link set wan0 mtu 1280", lab.ns("c")));
     must(&format!("ip -n {} link add card2 link wan0 mtu 1280 type macvlan", lab.ns("h1")));
@@ -106,11 +139,12 @@ fn tasks_learn_the_mtu_of_the_way_to_a_visitor() {
     serve_at(&lab, 0, "card2", "fd21::100");
     serve_on(&lab.hosts[0], Hook::Uplink, "card2", None);
     alias_seen(&lab, "c", "[fd21::100]:30000");
+    assert_eq!(address_seen(&lab, "c", "[fd21::100]:30000"), "fd21::50");
     assert!(counted(&lab.hosts[0], DROP_TOO_BIG) > 0);
 }
 
 /// Sends a datagram from a connected socket; returns the answer's source, or the kind of the error.
-fn ask(lab: &Lab, from: &str, to: &str) -> Result<SocketAddr, ErrorKind> {
+pub(crate) fn ask(lab: &Lab, from: &str, to: &str) -> Result<SocketAddr, ErrorKind> {
     let socket = inside(&lab.ns(from), || UdpSocket::bind("[::]:0").unwrap());
     socket.set_read_timeout(Some(DEADLINE)).unwrap();
     socket.connect(to).unwrap();

@@ -8,6 +8,7 @@ mod broadcasts;
 mod encap;
 mod fragments;
 mod ipv6;
+mod ipv6_overlay;
 mod lab;
 mod offload;
 mod pitfalls;

@@ -15,7 +15,10 @@ fn encrypted() -> World {
     set_device(&world, WX);
     let far = Node { addr: ip("10.20.20.110"), mtu: ENCRYPTED_MTU, ..Node::default() };
     world.maps.set::<Nodes>(&FAR, &far).unwrap();
-    world.maps.set::<Vnis>(&OVERLAY, &VniValue { flags: VNI_ENCRYPTED, first: T }).unwrap();
+    world
+        .maps
+        .set::<Vnis>(&OVERLAY, &VniValue { flags: VNI_ENCRYPTED, first: T, ..VniValue::default() })
+        .unwrap();
     world.iface(T, OVERLAY, "10.0.1.3", 1, IFACE_ENCRYPTED);
     world.ep(OVERLAY, "10.0.1.5", EP_REMOTE, FAR, 0);
     world.vip_backend(42, "10.0.1.5", FAR, 0, BE_ACTIVE);

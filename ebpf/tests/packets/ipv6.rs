@@ -1,6 +1,6 @@
-//! IPv6 visitors of published ports: translation, guards, and the tables of visitors.
+//! IPv6 of visitors and on overlays: translation, guards, and the tables of visitors.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::alias::host_alias;
@@ -10,7 +10,7 @@ use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame::{self, checksum};
 use crate::step::{has_checksum_complete, reasons};
-use crate::world::{MESH_SVC, UP, World};
+use crate::world::{MESH_SVC, OVERLAY, UP, World, ip};
 
 const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
 /// SipHash-1-3 of the visitor with the key zero. Nodes of all versions must compute the same.
@@ -125,7 +125,7 @@ fn a_visitor_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
     let world = dual_stack();
     establish(&world);
     let (key, own) = world.maps.entries::<Visitors>().unwrap().pop_first().unwrap();
-    let twin = Visitor { client: Be128::new(HOST), ..own };
+    let twin = Visitor { src: Be128::new(HOST), ..own };
     world.maps.set::<Visitors>(&key, &twin).unwrap();
     assert_eq!(visit(&world, &request("tcp 4000 > 30000 R")), "drop CT_COLLISION");
     assert_arrives(&world, &request("tcp 4001 > 30000 S"), "tcp ALIAS:4001");
@@ -208,4 +208,111 @@ fn an_allowed_visitor_must_come_by_the_device_of_its_route() {
     assert_arrives(&world, &syn, "tcp ALIAS:4000");
     add_route(UP + 1, 48);
     assert_eq!(visit(&world, &syn), "pass NOT_ALLOWED");
+}
+
+/// Node whose tasks listen on IPv6: the socket is in the namespace of the test.
+fn with_listener() -> (World, TcpListener) {
+    let world = dual_stack();
+    let own_namespace = Listener { netns: u32::MAX, udp: 0 };
+    world.maps.set::<Listeners6>(&ip("172.31.0.4"), &own_namespace).unwrap();
+    (world, TcpListener::bind("[::]:80").unwrap())
+}
+
+/// Builds the error "port unreachable" that quotes a packet with its options.
+fn refusal_of_older_node(packet: &[u8]) -> Vec<u8> {
+    let mut icmp = [&[3, 3, 0, 0, 0, 0, 0, 0], packet].concat();
+    let sum = checksum(&[&icmp]);
+    icmp[2..4].copy_from_slice(&sum.to_be_bytes());
+    let len = (20 + icmp.len() as u16).to_be_bytes();
+    let mut ip =
+        [&[0x45, 0][..], &len, &[0, 0, 0, 0, 64, 1, 0, 0], &packet[16..20], &packet[12..16]]
+            .concat();
+    let sum = checksum(&[&ip]);
+    ip[10..12].copy_from_slice(&sum.to_be_bytes());
+    [ip, icmp].concat()
+}
+
+#[test]
+fn the_first_packets_introduce_a_visitor_to_the_node_of_its_task() {
+    let world = dual_stack();
+    world.mesh_to(&[52]);
+    let syn = run(&world, "up", &request("tcp 4000 > 30000 S")).unwrap();
+    assert_eq!(syn[34..54], [&[30, 20, 0, 0][..], &VISITOR.octets()].concat());
+    let answer = frame::packet(&format!("tcp 172.31.0.8:80 > {ALIAS}:4000 SA"));
+    run(&world, "net 1 2", &answer).unwrap();
+    assert_eq!(run(&world, "up", &request("tcp 4000 > 30000 A")).unwrap()[14], 0x45, "no option");
+
+    let datagram = run(&world, "up", &request("udp 4000 > 30000")).unwrap();
+    let error = run(&world, "net 1 2", &refusal_of_older_node(&datagram[14..])).unwrap();
+    assert_eq!(
+        error[14..],
+        packet6([HOST, VISITOR], 63, ICMP6, &error[54..]),
+        "header and checksum"
+    );
+    assert_eq!(error[70..106], request("udp 4000 > 30000")[8..44], "quoted addresses and ports");
+
+    let mut forged = syn[14..].to_vec();
+    forged[16..20].copy_from_slice(&[10, 20, 20, 100]);
+    forged[42..44].copy_from_slice(&30_000_u16.to_be_bytes());
+    assert_eq!(visit(&world, &forged), "drop MESH_CLIENT");
+}
+
+#[test]
+fn a_task_answers_by_ipv6_only_its_visitors() {
+    let (world, _socket) = with_listener();
+    let answer = |ends, port| between(ends, 64, &format!("tcp 80 > {port} SA"));
+    let syn = run(&world, "up", &request("tcp 4000 > 30000 S")).unwrap();
+    assert_eq!(syn[14..], between([VISITOR, TASK6], 63, "tcp 4000 > 80 S"));
+    let sent = run(&world, "bg", &answer([TASK6, VISITOR], 4000)).unwrap();
+    assert_eq!(sent[14..], between([HOST, VISITOR], 63, "tcp 30000 > 4000 SA"));
+    for (place, packet, verdict) in [
+        ("bg", answer([TASK6, VISITOR], 4001), "drop CT_INVALID"),
+        ("bg", answer([TASK6, HOST], 4000), "drop CT_INVALID"),
+        ("bg", answer([HOST, VISITOR], 4000), "drop IPV6_OFF"),
+        ("tg", answer([TASK6, VISITOR], 4000), "drop IPV6_OFF"),
+    ] {
+        assert_eq!(run(&world, place, &packet).unwrap_err(), verdict);
+    }
+}
+
+#[test]
+fn a_connection_keeps_its_ip_version_while_listeners_come_and_go() {
+    let (world, socket) = with_listener();
+    let version = |text: &str| run(&world, "up", &request(text)).unwrap()[14] >> 4;
+    assert_eq!(version("tcp 4000 > 30000 S"), 6);
+    drop(socket);
+    assert_eq!(version("tcp 4001 > 30000 S"), 4);
+    assert_eq!(version("tcp 4000 > 30000 A"), 6);
+    let _socket = TcpListener::bind("[::]:80").unwrap();
+    assert_eq!(version("tcp 4001 > 30000 A"), 4);
+}
+
+#[test]
+fn overlays_carry_ipv6_only_between_their_own_addresses() {
+    let world = World::new();
+    let prefix = Be128::new("fd01::".parse().unwrap());
+    let net = VniValue { flags: 0, first: 0, addr: ip("10.0.1.0"), mask: Be32::mask(24), prefix };
+    world.maps.set::<Vnis>(&OVERLAY, &net).unwrap();
+    world.vip_to(&[41]);
+    let udp = |ends: [&str; 2]| between(ends.map(|end| end.parse().unwrap()), 64, "udp 1 > 2");
+    let arrived = |place, ends| run(&world, place, &udp(ends)).map(|frame| frame[14..].to_vec());
+    for (place, sent, received) in [
+        ("t", ["fd01::3", "fd01::2"], ["fd01::3", "fd01::4"]),
+        ("net 1 4096", ["fd01::5", "fd01::3"], ["fd01::5", "fd01::3"]),
+    ] {
+        assert_eq!(arrived(place, sent), Ok(udp(received)));
+    }
+    for (place, ends, reason) in [
+        ("t", ["fd01::4", "fd01::5"], "SPOOF_IP"),
+        ("t", ["fe80::3", "fd01::5"], "SPOOF_IP"),
+        ("t", ["fd01::3", "fd02::5"], "NO_ENDPOINT"),
+        ("t", ["fd01::3", "fd01::ff"], "NO_ENDPOINT"),
+        ("t", ["fd01::3", "ff02::1"], "MCAST_BCAST"),
+        ("t2", ["fd01::3", "fd01::4"], "IPV6_OFF"),
+        ("net 2 4096", ["fd01::5", "fd01::3"], "VTEP_SRC"),
+        ("net 1 4096", ["fd01::5", "fd01::ff"], "VTEP_DST"),
+        ("net 1 1", ["fd01::5", "fd01::3"], "IPV6_OFF"),
+    ] {
+        assert_eq!(arrived(place, ends), Err(format!("drop {reason}")), "{place}: {ends:?}");
+    }
 }

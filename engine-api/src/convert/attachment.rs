@@ -1,8 +1,8 @@
 //! Pure: plain containers on swarm networks: the user's request → the engine's request.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::path::Path;
+use std::str::FromStr;
 
 use serde_json::{Value, json};
 use swarmnet_model::container::DnsConfig;
@@ -189,20 +189,16 @@ pub(crate) fn wanted(
     let endpoint = endpoint.cloned().unwrap_or_default();
     check_mac(network, &endpoint.mac)?;
     check_interface_name(network, &endpoint.driver_options)?;
-    if !endpoint.ipam.ipv6.is_empty() {
-        let address = endpoint.ipam.ipv6;
-        let text = format!("Could not attach to network {network}: the IPv6 address {address} is");
-        return Err(ApiError::unsupported(&text));
-    }
-    let text = endpoint.ipam.ipv4;
-    let bad = |_| ApiError::bad_request(format!("invalid IPv4 address: {text}"));
-    let address: Option<Ipv4Addr> = match text.as_str() {
-        "" => None,
-        text => Some(text.parse().map_err(bad)?),
-    };
+    let address = asked_address(&endpoint.ipam.ipv4, "IPv4")?;
+    let address6 = asked_address(&endpoint.ipam.ipv6, "IPv6")?;
     let mut aliases = endpoint.aliases;
     aliases.extend(links(endpoint.links)?);
-    Ok(WantedAttachment { network: network.to_owned(), address, aliases })
+    Ok(WantedAttachment { network: network.to_owned(), address, address6, aliases })
+}
+
+fn asked_address<T: FromStr>(text: &str, version: &str) -> Result<Option<T>, ApiError> {
+    let bad = |_| ApiError::bad_request(format!("invalid {version} address: {text}"));
+    (!text.is_empty()).then(|| text.parse().map_err(bad)).transpose()
 }
 
 /// Endpoint for the engine: the engine's name of the network, and the endpoint settings.
@@ -216,6 +212,9 @@ impl EngineEndpoint {
     /// Combines the user's settings with the address from the managers.
     pub(crate) fn of(given: &AttachedEndpoint, mut settings: Value) -> Self {
         member(&mut settings, "IPAMConfig")["IPv4Address"] = json!(given.address.to_string());
+        if let Some(address6) = given.address6 {
+            member(&mut settings, "IPAMConfig")["IPv6Address"] = json!(address6.to_string());
+        }
         let options = member(&mut settings, "DriverOpts");
         for (key, value) in &given.driver_options {
             options[key] = json!(value);
@@ -399,8 +398,9 @@ mod tests {
         AttachedEndpoint {
             network_id: None,
             engine_name: "n1.abc".to_owned(),
-            address: Ipv4Addr::new(10, 0, 1, 7),
+            address: [10, 0, 1, 7].into(),
             driver_options: [(ATTACHMENT_OPTION.to_owned(), "t1".to_owned())].into(),
+            address6: None,
         }
     }
 
@@ -478,11 +478,6 @@ mod tests {
                 r#"{"NetworkingConfig":{"EndpointsConfig":{"n1":{"DriverOpts":
                     {"com.docker.network.endpoint.ifname":"lan0"}}}}}"#,
                 "the interface name lan0 (com.docker.network.endpoint.ifname) is",
-            ),
-            (
-                r#"{"NetworkingConfig":{"EndpointsConfig":{"n1":{"IPAMConfig":
-                    {"IPv6Address":"fd00::1"}}}}}"#,
-                "the IPv6 address fd00::1 is",
             ),
         ] {
             let error = wanted(body).unwrap_err();

@@ -117,9 +117,9 @@ struct OverlayFields<'a> {
 impl OverlayFields<'_> {
     fn render(mut self, version: ApiVersion) -> Value {
         self.options.insert(VNI_OPTION.to_owned(), self.vni.to_string());
-        let mut config = ipam_config(self.subnet);
+        let mut configs = ipam_configs(self.subnet);
         if !self.auxiliary.is_empty() {
-            config["AuxiliaryAddresses"] = json!(self.auxiliary);
+            configs[0]["AuxiliaryAddresses"] = json!(self.auxiliary);
         }
         let mut value = json!({
             "Name": self.name,
@@ -127,8 +127,8 @@ impl OverlayFields<'_> {
             "Created": self.created.to_string(),
             "Scope": "swarm",
             "Driver": "overlay",
-            "EnableIPv6": false,
-            "IPAM": {"Driver": "default", "Options": null, "Config": [config]},
+            "EnableIPv6": self.subnet.ipv6.is_some(),
+            "IPAM": {"Driver": "default", "Options": null, "Config": configs},
             "Internal": self.internal,
             "Attachable": self.attachable,
             "Ingress": self.ingress,
@@ -145,12 +145,16 @@ impl OverlayFields<'_> {
     }
 }
 
-fn ipam_config(of: &Subnet) -> Value {
+/// Renders the IPv4 subnet and, after it, the IPv6 subnet.
+fn ipam_configs(of: &Subnet) -> Vec<Value> {
     let mut config = json!({"Subnet": of.subnet.to_string(), "Gateway": of.gateway.to_string()});
     if let Some(range) = of.range {
         config["IPRange"] = json!(range.to_string());
     }
-    config
+    let config6 = of.dual_stack().map(|both| {
+        json!({"Subnet": both.ipv6.to_string(), "Gateway": both.ipv6_of(of.gateway).to_string()})
+    });
+    std::iter::once(config).chain(config6).collect()
 }
 
 /// Renders a network inside a task's attachment.
@@ -163,9 +167,12 @@ pub(crate) fn attached_network(network: &Network) -> Value {
         "IPAMOptions": {"Driver": {}},
         "Scope": "swarm",
     });
-    for (name, present) in
-        [("Ingress", spec.ingress), ("Internal", spec.internal), ("Attachable", spec.attachable)]
-    {
+    for (name, present) in [
+        ("Ingress", spec.ingress),
+        ("Internal", spec.internal),
+        ("Attachable", spec.attachable),
+        ("IPv6Enabled", spec.ipv6.is_some()),
+    ] {
         if present {
             shown[name] = json!(true);
         }
@@ -179,7 +186,7 @@ pub(crate) fn attached_network(network: &Network) -> Value {
         "DriverState": {"Name": "overlay", "Options": {VNI_OPTION: network.vni.to_string()}},
         "IPAMOptions": {
             "Driver": {"Name": "default"},
-            "Configs": [ipam_config(&network.subnet)],
+            "Configs": ipam_configs(&network.subnet),
         },
     })
 }

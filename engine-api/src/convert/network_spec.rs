@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
-use ipnetwork::Ipv4Network;
 use serde_json::Value;
+use swarmnet_model::dual_stack::Ipv6Spec;
 use swarmnet_model::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{CallError, Document, IpamConfig, NetworkSpec, NodeNetworkSpec};
 
 use crate::error::ApiError;
 use crate::json::wire;
 
-const IPV6: &str = "swarm networks with IPv6 are";
 const OVERLAY: &str = "overlay";
 
 wire! {
@@ -101,13 +100,16 @@ pub(crate) fn node_spec(
 pub(crate) fn spec(body: NetworkBody, document: &Value) -> Result<NetworkSpec, ApiError> {
     check_scope(&body)?;
     refuse_unsupported(&body)?;
+    let (configs6, configs): (Vec<_>, Vec<_>) =
+        body.ipam.config.iter().partition(|config| config.subnet.contains(':'));
     Ok(NetworkSpec {
+        ipv6: ipv6(body.enable_ipv6, &configs6)?,
         name: body.name,
         labels: body.labels,
         internal: body.internal,
         attachable: body.attachable,
         ingress: body.ingress,
-        ipam: body.ipam.config.iter().map(ipam).collect::<Result<_, _>>()?,
+        ipam: configs.into_iter().map(ipam).collect::<Result<_, _>>()?,
         options: body.options,
         document: Document(document.to_string()),
     })
@@ -129,7 +131,7 @@ fn refuse_unsupported(body: &NetworkBody) -> Result<(), ApiError> {
     let ipam_driver = body.ipam.driver.as_str();
     let cases = [
         (!matches!(driver, OVERLAY | ""), "swarm networks of drivers other than overlay are"),
-        (body.enable_ipv6 || body.enable_ipv4 == Some(false), IPV6),
+        (body.enable_ipv4 == Some(false), "swarm networks without IPv4 are"),
         (body.config_only || body.config_from.is_some_and_named(), "configuration networks are"),
         (!matches!(ipam_driver, "default" | ""), "IPAM drivers other than default are"),
     ];
@@ -165,6 +167,22 @@ fn ipam(body: &IpamBody) -> Result<IpamConfig, ApiError> {
     Ok(config)
 }
 
+/// Reads the IPv6 settings. An IPv6 subnet enables IPv6, too, because stack files have no other way.
+fn ipv6(is_enabled: bool, configs: &[&IpamBody]) -> Result<Option<Ipv6Spec>, ApiError> {
+    match configs {
+        [] => Ok(is_enabled.then(Ipv6Spec::default)),
+        [config] if config.range.is_empty() && config.auxiliary.is_empty() => {
+            let subnet = prefix(&config.subnet, "subnet ")?;
+            Ok(Some(Ipv6Spec { subnet, gateway: read(&config.gateway, "gateway ", true)? }))
+        }
+        [config] => Err(refused(&format!(
+            "subnet {}: set ranges and auxiliary addresses on the IPv4 subnet, which IPv6 addresses follow",
+            config.subnet
+        ))),
+        [..] => Err(refused("a network has one IPv6 subnet")),
+    }
+}
+
 fn check_inside(config: &IpamConfig, body: &IpamBody) -> Result<(), ApiError> {
     let inside = |addr: Ipv4Addr| config.subnet.is_none_or(|subnet| subnet.contains(addr));
     let outside = |what: &str| refused(&format!("subnet {} does not contain {what}", body.subnet));
@@ -182,7 +200,7 @@ fn check_inside(config: &IpamConfig, body: &IpamBody) -> Result<(), ApiError> {
 }
 
 /// Reads a prefix as Go does: digits after the slash, no mask. Empty = absent.
-fn prefix(text: &str, what: &str) -> Result<Option<Ipv4Network>, ApiError> {
+fn prefix<T: FromStr>(text: &str, what: &str) -> Result<Option<T>, ApiError> {
     let length = text.split_once('/').map(|(_, length)| length);
     let digits = length.is_some_and(|length| length.bytes().all(|byte| byte.is_ascii_digit()));
     read(text, what, digits)
@@ -195,7 +213,6 @@ fn address(text: &str, what: &str) -> Result<Option<Ipv4Addr>, ApiError> {
 fn read<T: FromStr>(text: &str, what: &str, well_formed: bool) -> Result<Option<T>, ApiError> {
     match text {
         "" => Ok(None),
-        _ if text.contains(':') => Err(ApiError::unsupported(&format!("{what}{text}: {IPV6}"))),
         _ => match text.parse() {
             Ok(value) if well_formed => Ok(Some(value)),
             _ => Err(refused(&format!("invalid {what}{text}"))),
@@ -265,8 +282,7 @@ mod tests {
     #[test]
     fn what_cannot_be_done_is_never_left_out_silently() {
         for (config, text) in [
-            (r#""EnableIPv6":true"#, "swarm networks with IPv6 are not supported"),
-            (r#""EnableIPv4":false"#, "swarm networks with IPv6 are not supported"),
+            (r#""EnableIPv4":false"#, "swarm networks without IPv4 are not supported"),
             (r#""Driver":"weave","Scope":"swarm""#, "drivers other than overlay"),
             (r#""ConfigOnly":true"#, "configuration networks"),
             (r#""ConfigFrom":{"Network":"x"}"#, "configuration networks"),
@@ -285,17 +301,16 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_is_named_as_the_reason_wherever_it_is_asked_for() {
-        for (config, asked) in [
-            (r#"{"Subnet":"2001:db8::/64"}"#, "subnet 2001:db8::/64"),
-            (r#"{"Subnet":"::ffff:10.9.0.0/120"}"#, "subnet ::ffff:10.9.0.0/120"),
-            (r#"{"Subnet":"10.9.0.0/24","Gateway":"fd00::1"}"#, "gateway fd00::1"),
-            (r#"{"Subnet":"10.9.0.0/24","IPRange":"fd00::/64"}"#, "range fd00::/64"),
+    fn wrong_ipv6_settings_are_named() {
+        for (config, text) in [
+            (r#"{"Subnet":"2001:db8::"}"#, "invalid subnet 2001:db8::"),
+            (r#"{"Subnet":"fd00::/64","Gateway":"10.9.0.1"}"#, "invalid gateway 10.9.0.1"),
+            (r#"{"Subnet":"10.9.0.0/24","Gateway":"fd00::1"}"#, "invalid gateway fd00::1"),
+            (r#"{"Subnet":"fd00::/64","IPRange":"fd00::/80"}"#, "on the IPv4 subnet"),
+            (r#"{"Subnet":"fd00::/64"},{"Subnet":"fd01::/64"}"#, "one IPv6 subnet"),
         ] {
-            let wanted = format!(
-                "{asked}: swarm networks with IPv6 are not supported by this version of swarmnet"
-            );
-            assert_eq!(refused(&format!(r#""IPAM":{{"Config":[{config}]}}"#)), wanted);
+            let message = refused(&format!(r#""IPAM":{{"Config":[{config}]}}"#));
+            assert!(message.contains(text), "{config}: {message}");
         }
     }
 }

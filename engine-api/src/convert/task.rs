@@ -157,11 +157,13 @@ fn of_node(of: &NodeNetworkAttachment) -> Value {
 }
 
 fn attachment(of: &Attachment, tables: &Tables) -> Value {
-    let network = match tables.networks.get(&of.network_id) {
-        Some(network) => attached_network(network),
-        None => json!({"ID": of.network_id}),
+    let Some(network) = tables.networks.get(&of.network_id) else {
+        return json!({"Network": {"ID": of.network_id}, "Addresses": [of.address.to_string()]});
     };
-    json!({"Network": network, "Addresses": [of.address.to_string()]})
+    let both = network.subnet.dual_stack();
+    let twin = both.map(|both| format!("{}/{}", both.ipv6_of(of.address.ip()), both.ipv6.prefix()));
+    let addresses: Vec<_> = std::iter::once(of.address.to_string()).chain(twin).collect();
+    json!({"Network": attached_network(network), "Addresses": addresses})
 }
 
 #[cfg(test)]

@@ -378,6 +378,7 @@ impl ControlPlane for FakeControl {
                 engine_name: format!("{}.plugin", network.spec.name),
                 address: wanted.address.unwrap_or([10, 0, 1, 7].into()),
                 driver_options: [("swarmnet.task".to_owned(), "t1".to_owned())].into(),
+                address6: None,
             });
         }
         let gateway = request.gateway.then(|| AttachedEndpoint {
@@ -385,6 +386,7 @@ impl ControlPlane for FakeControl {
             engine_name: "swarmnet_gateway".to_owned(),
             address: [172, 31, 240, 2].into(),
             driver_options: Default::default(),
+            address6: None,
         });
         Ok(AttachedNetworks {
             id: request.id,
@@ -489,7 +491,7 @@ fn network(id: &str, name: &str, index: u8, ingress: bool) -> Network {
         updated_at: now(),
         spec: NetworkSpec { name: name.to_owned(), ingress, ..NetworkSpec::default() },
         vni: Vni::new(4096 + u32::from(index)).unwrap(),
-        subnet: Subnet { subnet, range: None, gateway: subnet.nth(1).unwrap() },
+        subnet: Subnet { subnet, range: None, gateway: subnet.nth(1).unwrap(), ipv6: None },
         pending_delete: false,
         encrypted: false,
     }

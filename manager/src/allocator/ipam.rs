@@ -167,7 +167,7 @@ pub fn complete(subnet: Ipv4Network, config: &IpamConfig) -> Result<Subnet, Subn
         let (name, address) = (name.clone(), *address);
         return Err(SubnetError::AuxiliaryOutside { subnet, name, address });
     }
-    let complete = Subnet { subnet, range: config.range, gateway };
+    let complete = Subnet { subnet, range: config.range, gateway, ipv6: None };
     let mut pool = AddressPool::new(&complete);
     config.auxiliary.values().for_each(|address| pool.reserve(*address));
     match pool.take() {

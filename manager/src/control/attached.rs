@@ -2,16 +2,18 @@
 //!
 //! The certificate names the calling node, and a node can change only its own containers.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::id::ID_LENGTH;
 use swarmnet_model::limits::{
     ALIASES_PER_ATTACHMENT_MAX, ATTACHED_PER_NODE_MAX, CONTAINER_NAME_LENGTH_MAX,
     NETWORKS_PER_TASK_MAX,
 };
 use swarmnet_model::{
-    AttachCall, AttachedContainer, Attachment, CallError, Code, Network, NodeId, Tables, TaskId,
-    Timestamp, WantedAttachment,
+    AttachCall, AttachedContainer, Attachment, CallError, Code, Network, Node, NodeId, Tables,
+    TaskId, Timestamp, WantedAttachment,
 };
 
 use crate::allocator;
@@ -193,11 +195,10 @@ fn attachment(
         let text = format!("network {} not manually attachable", wanted.network);
         return Err(CallError::manager(Code::PermissionDenied, text));
     }
-    let node = tables.nodes.get(&container.node_id).filter(|_| network.encrypted);
-    if let Some(reason) = node.and_then(|node| node.encryption_obstacle()) {
-        let text = format!("this server cannot encrypt: {reason}");
+    if let Some(text) = tables.nodes.get(&container.node_id).and_then(|it| obstacle(it, network)) {
         return Err(CallError::manager(Code::FailedPrecondition, text));
     }
+    let asked = asked_address(network, wanted)?;
     let held = container.attachments.iter().find(|held| held.network_id == network.id);
     let mut aliases = held.map(|held| held.aliases.clone()).unwrap_or_default();
     let further = wanted.aliases.iter().filter(|alias| !aliases.contains(alias));
@@ -208,16 +209,45 @@ fn attachment(
     }
     aliases.iter().try_for_each(|alias| check_name("alias", alias))?;
     let address = match held.map(|held| held.address) {
-        Some(held) if wanted.address.is_none_or(|address| address == held.ip()) => held,
+        Some(held) if asked.is_none_or(|address| address == held.ip()) => held,
         Some(held) => {
             let text = format!("the container has the address {} there", held.ip());
             return Err(CallError::manager(Code::AlreadyExists, text));
         }
-        None => allocator::address(tables, network, wanted.address).map_err(|shortage| {
+        None => allocator::address(tables, network, asked).map_err(|shortage| {
             CallError::manager(Code::FailedPrecondition, shortage.to_string())
         })?,
     };
     Ok(Attachment { network_id: network.id.clone(), address, aliases })
+}
+
+/// Returns the reason why a node cannot take part in a network.
+fn obstacle(node: &Node, network: &Network) -> Option<String> {
+    if network.subnet.ipv6.is_some() && node.is_older_than(IPV6_SINCE) {
+        return Some("the swarmnet of this server is too old for IPv6".to_owned());
+    }
+    let reason = node.encryption_obstacle().filter(|_| network.encrypted)?;
+    Some(format!("this server cannot encrypt: {reason}"))
+}
+
+/// Returns the IPv4 address that the user has asked for, directly or by its IPv6 twin.
+fn asked_address(
+    network: &Network,
+    wanted: &WantedAttachment,
+) -> Result<Option<Ipv4Addr>, CallError> {
+    let Some(address6) = wanted.address6 else { return Ok(wanted.address) };
+    let invalid = |why: &str| CallError::invalid(format!("invalid IPv6 address {address6}: {why}"));
+    let both = network.subnet.dual_stack().ok_or_else(|| invalid("the network has no IPv6"))?;
+    match (wanted.address, both.ipv4_of(address6)) {
+        (Some(address), twin) if twin != Some(address) => {
+            Err(invalid(&format!("beside {address} it must be {}", both.ipv6_of(address))))
+        }
+        (_, Some(twin)) => Ok(Some(twin)),
+        (_, None) => {
+            let (first, end) = (both.ipv6.network(), both.ipv6_of(both.ipv4.broadcast()));
+            Err(invalid(&format!("it must lie between {first} and {end}")))
+        }
+    }
 }
 
 fn check_count(networks: usize) -> Result<(), CallError> {

@@ -7,7 +7,7 @@ use crate::world::{START, StillClock, World};
 
 const GIVEN: &str = "node n1
     node n2
-    network net 10.0.1.0/24
+    network net 10.0.1.0/24 fd00::/64
     network other 10.0.2.0/24
     network closed 10.0.3.0/24
     service web net=net
@@ -30,7 +30,12 @@ fn id(digit: char) -> TaskId {
 
 fn wanted(network: &str, address: Option<[u8; 4]>) -> WantedAttachment {
     let address = address.map(Into::into);
-    WantedAttachment { network: network.to_owned(), address, aliases: vec!["db".to_owned()] }
+    WantedAttachment {
+        network: network.to_owned(),
+        address,
+        aliases: vec!["db".to_owned()],
+        address6: None,
+    }
 }
 
 fn call(digit: char, networks: Vec<WantedAttachment>) -> AttachCall {
@@ -209,4 +214,20 @@ async fn an_address_given_meanwhile_is_not_given_twice() {
     assert!(matches!(store.propose(second).await, Err(ProposeError::Refused(_))));
     let raced = call('b', vec![wanted("net", None)]);
     assert_eq!(asked(&store, "n1", raced).await, "net=10.0.1.4/24 ");
+}
+
+#[tokio::test]
+async fn a_wished_ipv6_address_brings_its_twin_or_is_refused_with_the_reason() {
+    let store = store();
+    for (network, address, address6, answer) in [
+        ("net", Some([10, 0, 1, 9]), "fd00::4d", "beside 10.0.1.9 it must be fd00::9"),
+        ("net", None, "fd00::100", "it must lie between fd00:: and fd00::ff"),
+        ("other", None, "fd00::4d", "the network has no IPv6"),
+        ("net", None, "fd00::4d", "net=10.0.1.77/24"),
+        ("net", Some([10, 0, 1, 77]), "fd00::4d", "net=10.0.1.77/24"),
+    ] {
+        let wish = WantedAttachment { address6: address6.parse().ok(), ..wanted(network, address) };
+        let given = asked(&store, "n1", call('a', vec![wish])).await;
+        assert!(given.contains(answer), "{address6}: {given}");
+    }
 }

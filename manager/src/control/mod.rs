@@ -11,6 +11,7 @@ mod network;
 mod node;
 mod service;
 mod subnet;
+mod subnet6;
 mod validate;
 
 pub use attached::attached;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use swarmnet_model::dual_stack::{IPV6_MTU_MIN, IPV6_SINCE};
 use swarmnet_model::encryption::FIRST_VERSION;
 use swarmnet_model::name::{check_dns_name, short_list};
 use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
@@ -11,7 +12,7 @@ use swarmnet_model::{
     NodeNetworkSpec, NodeState, PublishMode, Service, Tables, Timestamp, Vni,
 };
 
-use super::subnet;
+use super::{subnet, subnet6};
 use crate::allocator::vni;
 use crate::control::decision::CallDecision;
 use crate::store::Change;
@@ -34,9 +35,13 @@ pub(super) fn create(
     check_ingress(tables, spec)?;
     check_mtu(spec)?;
     if spec.asks_for_encryption() {
-        check_versions(tables)?;
+        check_versions(tables, "encrypted networks", FIRST_VERSION)?;
     }
-    let subnet = subnet::choose(tables, spec)?;
+    let mut subnet = subnet::choose(tables, spec)?;
+    if let Some(ipv6) = &spec.ipv6 {
+        check_versions(tables, "networks with IPv6", IPV6_SINCE)?;
+        subnet.ipv6 = Some(subnet6::choose(tables, ipv6, &subnet)?);
+    }
     let vni = vni(tables, spec)?;
     let id = NetworkId::generate(ids);
     let network = Network {
@@ -143,23 +148,27 @@ fn check_ingress(tables: &Tables, spec: &NetworkSpec) -> Result<(), CallError> {
     }
 }
 
-/// Refuses encryption while a node could not take part: an older manager refuses the log entry, and
-/// an older entry node finds no backends. Workers that are down do not count.
-fn check_versions(tables: &Tables) -> Result<(), CallError> {
+/// Refuses a kind of networks while a node could not take part: an older manager refuses the log
+/// entry, and an older agent lacks the data path. Workers that are down do not count.
+fn check_versions(tables: &Tables, kind: &str, since: (u32, u32)) -> Result<(), CallError> {
     let counts = |node: &&Arc<Node>| node.manager.is_some() || node.status.state != NodeState::Down;
-    let Some(old) = tables.nodes.values().filter(counts).find(|node| node.predates_encryption())
+    let Some(old) = tables.nodes.values().filter(counts).find(|node| node.is_older_than(since))
     else {
         return Ok(());
     };
-    let ((major, minor), host) = (FIRST_VERSION, old.hostname());
-    let message = format!(
-        "encrypted networks need swarmnet {major}.{minor} or newer on every server: upgrade {host}"
-    );
+    let ((major, minor), host) = (since, old.hostname());
+    let message =
+        format!("{kind} need swarmnet {major}.{minor} or newer on every server: upgrade {host}");
     Err(CallError::manager(Code::FailedPrecondition, message))
 }
 
 fn check_mtu(spec: &NetworkSpec) -> Result<(), CallError> {
-    let range = MTU_MIN + tunnel_overhead(spec.asks_for_encryption())..=MTU_MAX;
+    let overhead = tunnel_overhead(spec.asks_for_encryption());
+    if spec.ipv6.is_some() && spec.task_mtu().is_some_and(|mtu| mtu < IPV6_MTU_MIN) {
+        let least = IPV6_MTU_MIN + overhead;
+        return Err(CallError::invalid(format!("{MTU_OPTION}: IPv6 needs at least {least}")));
+    }
+    let range = MTU_MIN + overhead..=MTU_MAX;
     let mtu = spec.options.get(MTU_OPTION);
     match mtu.filter(|text| !text.parse().is_ok_and(|mtu| range.contains(&mtu))) {
         Some(text) => Err(CallError::invalid(format!("invalid value for {MTU_OPTION}: '{text}'"))),

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use swarmnet_model::NodeNetworkAttachment;
+use swarmnet_model::dual_stack::Ipv6Spec;
 use swarmnet_model::encryption::ENCRYPTED_OPTION;
 use swarmnet_proto::document::{decode_whole, encode};
 
@@ -10,7 +11,7 @@ use crate::world::{START, World};
 
 const GIVEN: &str = "
     network ingress 10.0.0.0/24
-    network net 10.0.1.0/24";
+    network net 10.0.1.0/24 fd00:1::/48";
 
 fn created(edit: impl FnOnce(&mut NetworkSpec)) -> Result<Network, String> {
     let mut spec = NetworkSpec { name: "new".to_owned(), ..NetworkSpec::default() };
@@ -252,4 +253,52 @@ fn a_network_that_the_nodes_make_has_a_name_of_its_own_and_stays_while_it_is_use
     world.edit("web", |service| service.spec.task.node_networks.clear());
     world.write(remove(&world.tables, &id).unwrap().changes);
     assert!(world.tables.node_networks.is_empty());
+}
+
+fn with_ipv6(subnet: &str, gateway: &str) -> impl FnOnce(&mut NetworkSpec) {
+    let ipv6 = Ipv6Spec { subnet: subnet.parse().ok(), gateway: gateway.parse().ok() };
+    |spec| spec.ipv6 = Some(ipv6)
+}
+
+#[test]
+fn networks_get_the_next_ipv6_subnet_of_the_cluster() {
+    let first = created(with_ipv6("", "")).unwrap().subnet.ipv6.unwrap();
+    let [site, _, _, number, ..] = first.ip().segments();
+    assert_eq!((site >> 8, number, first.prefix()), (0xfd, 0, 64));
+    let tables = World::given(&format!("network net 10.0.1.0/24 {first} removed")).tables;
+    let ipv4 = swarmnet_model::testing::subnet("10.0.2.0/24");
+    let next = subnet6::choose(&tables, &Ipv6Spec::default(), &ipv4).unwrap();
+    assert_eq!(next.ip().to_bits() - first.ip().to_bits(), 1 << 64);
+}
+
+#[test]
+fn an_ipv6_subnet_is_taken_or_refused_with_the_reason() {
+    let taken = created(with_ipv6("2001:db8::7/120", "2001:db8::1")).unwrap();
+    assert_eq!(taken.subnet.ipv6.unwrap().to_string(), "2001:db8::/120");
+    for (subnet, gateway, reason) in [
+        ("fd00:2::/121", "", "beside 10.0.2.0/24 the prefix has at most 120 bits"),
+        ("fe80::/64", "", "a part of 2000::/3 or fc00::/7"),
+        ("::ffff:10.9.0.0/120", "", "a part of 2000::/3 or fc00::/7"),
+        ("2000::/2", "", "a part of 2000::/3 or fc00::/7"),
+        ("fd00:1:0:5::/64", "", "overlaps with subnet fd00:1::/48 of network net"),
+        ("fd00::/16", "", "overlaps with subnet fd00:1::/48 of network net"),
+        ("fd00:2::/64", "fd00:2::fe", "with the IPv4 gateway 10.0.2.1 it must be fd00:2::1"),
+    ] {
+        let error = created(with_ipv6(subnet, gateway)).unwrap_err();
+        assert!(error.contains(reason), "{subnet}: {error}");
+    }
+}
+
+#[test]
+fn ipv6_needs_its_mtu_and_new_servers() {
+    let mut spec = NetworkSpec { name: "new".to_owned(), ..NetworkSpec::default() };
+    with_ipv6("", "")(&mut spec);
+    let refusal = |spec: &NetworkSpec| {
+        let tables = World::given("node b version=0.1.0").tables;
+        create(&tables, spec, START, &mut || 1).err().unwrap().message
+    };
+    let old = "networks with IPv6 need swarmnet 0.2 or newer on every server: upgrade b";
+    assert_eq!(refusal(&spec), old);
+    with_option(MTU_OPTION, "1329")(&mut spec);
+    assert_eq!(refusal(&spec), format!("{MTU_OPTION}: IPv6 needs at least 1330"));
 }

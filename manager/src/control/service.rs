@@ -1,5 +1,6 @@
 //! Pure: service calls: create, update, roll back, remove.
 
+use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::{
     CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
@@ -226,10 +227,10 @@ fn check_rules_are_understood(tables: &Tables, spec: &ServiceSpec) -> Result<(),
         return Ok(());
     }
     let mut managers = tables.nodes.values().filter(|node| node.manager.is_some());
-    let Some(old) = managers.find(|node| node.is_older_than(publish::IPV6_SINCE)) else {
+    let Some(old) = managers.find(|node| node.is_older_than(IPV6_SINCE)) else {
         return Ok(());
     };
-    let ((major, minor), host) = (publish::IPV6_SINCE, old.hostname());
+    let ((major, minor), host) = (IPV6_SINCE, old.hostname());
     let message = format!(
         "IPv6 in swarmnet.publish labels needs swarmnet {major}.{minor} or newer on every manager: upgrade {host}"
     );

@@ -7,7 +7,7 @@ use swarmnet_model::{CallError, Code, IpamConfig, NetworkSpec, Subnet, Tables};
 use crate::allocator::ipam;
 
 /// Docker's words.
-const OVERLAP: &str = "Pool overlaps with other one on this address space";
+pub(super) const OVERLAP: &str = "Pool overlaps with other one on this address space";
 /// Docker's words.
 const EXHAUSTED: &str = "could not find an available, non-overlapping IPv4 address pool among the \
                          defaults to assign to the network";

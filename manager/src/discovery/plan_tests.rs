@@ -53,6 +53,7 @@ impl World {
             subnet: "10.0.1.0/24".parse().unwrap(),
             range: None,
             gateway: [10, 0, 1, 1].into(),
+            ipv6: None,
         };
         let network = Network {
             id: NetworkId::from_text(id),

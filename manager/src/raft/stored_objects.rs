@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use swarmnet_model::cluster::{ClusterSpec, JoinTokens, RootCa};
 use swarmnet_model::container::{DnsConfig, Healthcheck, LogDriver, Mount, MountKind, Ulimit};
+use swarmnet_model::dual_stack::Ipv6Spec;
 use swarmnet_model::encryption::{NodeEncryption, PublicKey, TunnelKey};
 use swarmnet_model::endpoint::{
     Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, ServiceEndpoint, Vip,
@@ -382,6 +383,7 @@ pub(super) fn node() -> Node {
 pub(super) fn network() -> Network {
     let subnet = "10.0.1.0/24".parse().unwrap();
     let range = Some("10.0.1.128/25".parse().unwrap());
+    let ipv6 = Some("fd00::/64".parse().unwrap());
     Network {
         id: NetworkId::from_text("network"),
         version: VERSION,
@@ -399,11 +401,12 @@ pub(super) fn network() -> Network {
                 gateway: Some(addr(1)),
                 auxiliary: [("router".to_owned(), addr(250))].into(),
             }],
+            ipv6: Some(Ipv6Spec { subnet: ipv6, gateway: "fd00::1".parse().ok() }),
             options: labels("driver"),
             document: document("backend"),
         },
         vni: Vni::new(4097).unwrap(),
-        subnet: Subnet { subnet, range, gateway: addr(1) },
+        subnet: Subnet { subnet, range, gateway: addr(1), ipv6 },
         pending_delete: true,
         encrypted: true,
     }

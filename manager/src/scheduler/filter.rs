@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use swarmnet_model::container::MountKind;
+use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::name::short_list;
 use swarmnet_model::placement::runs_on;
 use swarmnet_model::{
@@ -25,6 +26,7 @@ pub(super) enum NodeRefusal {
     Resources,
     Plugins,
     Encryption,
+    Ipv6,
     Constraints,
     Platform,
     HostPort,
@@ -43,6 +45,7 @@ impl NodeRefusal {
             Self::Resources => format!("insufficient resources on {count}"),
             Self::Plugins => format!("missing plugin on {count}"),
             Self::Encryption => format!("no WireGuard on {count}"),
+            Self::Ipv6 => format!("swarmnet too old for IPv6 on {count}"),
             Self::Constraints => format!("scheduling constraints not satisfied on {count}"),
             Self::Platform => format!("unsupported platform on {count}"),
             Self::HostPort => format!("host-mode port already in use on {count}"),
@@ -60,6 +63,7 @@ impl fmt::Display for NodeRefusal {
             Self::Resources => "insufficient resources",
             Self::Plugins => "missing plugin",
             Self::Encryption => "no WireGuard",
+            Self::Ipv6 => "swarmnet too old for IPv6",
             Self::Constraints => "scheduling constraints not satisfied",
             Self::Platform => "unsupported platform",
             Self::HostPort => "host-mode port already in use",
@@ -75,6 +79,7 @@ pub(super) struct TaskNeeds<'t> {
     volume_drivers: BTreeSet<&'t str>,
     named_ports: Vec<(Protocol, u16)>,
     encryption: bool,
+    ipv6: bool,
 }
 
 impl<'t> TaskNeeds<'t> {
@@ -87,6 +92,7 @@ impl<'t> TaskNeeds<'t> {
             volume_drivers: volume_drivers(task).collect(),
             named_ports: named_ports(task).collect(),
             encryption: tables.needs_encryption(task),
+            ipv6: tables.is_on_dual_stack_network(task),
         }
     }
 
@@ -123,6 +129,9 @@ impl<'t> TaskNeeds<'t> {
         }
         if self.encryption && node.tunnel_key().is_none() {
             return Err(NodeRefusal::Encryption);
+        }
+        if self.ipv6 && node.is_older_than(IPV6_SINCE) {
+            return Err(NodeRefusal::Ipv6);
         }
         if !self.constraints.iter().all(|constraint| constraint.matches(node)) {
             return Err(NodeRefusal::Constraints);

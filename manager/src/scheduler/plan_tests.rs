@@ -587,6 +587,19 @@ fn tasks_of_an_encrypted_network_go_only_to_nodes_with_a_key() {
 }
 
 #[test]
+fn tasks_of_a_network_with_ipv6_avoid_older_nodes() {
+    check(
+        "node n1 version=0.1.0
+         network net 10.0.1.0/24 fd00::/64
+         service web net=net
+         task web.1 t1 - pending",
+        expect![[r#"
+            explain t1: : no suitable node (swarmnet too old for IPv6 on 1 node)
+        "#]],
+    );
+}
+
+#[test]
 fn an_encrypted_ingress_network_holds_back_only_tasks_with_ports() {
     check(
         "node n1 key=unable

@@ -86,7 +86,8 @@ impl World {
     }
 
     fn put_network(&mut self, words: &[&str]) {
-        let subnet = ipam::complete(words[2].parse().unwrap(), &IpamConfig::default()).unwrap();
+        let mut subnet = ipam::complete(words[2].parse().unwrap(), &IpamConfig::default()).unwrap();
+        subnet.ipv6 = words.iter().find_map(|word| word.parse().ok());
         let vni = Vni::FIRST_AUTOMATIC + u32::try_from(self.tables.networks.len()).unwrap();
         let ingress = words[1] == "ingress";
         let network = Network {

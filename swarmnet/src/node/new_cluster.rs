@@ -159,7 +159,7 @@ fn ingress(cluster: &Cluster) -> anyhow::Result<Network> {
             ..NetworkSpec::default()
         },
         vni: Vni::new(INGRESS_VNI).context("the VNI of the ingress network")?,
-        subnet: Subnet { subnet, range: None, gateway },
+        subnet: Subnet { subnet, range: None, gateway, ipv6: None },
         pending_delete: false,
         encrypted: false,
     })

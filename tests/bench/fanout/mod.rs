@@ -165,7 +165,12 @@ fn change(nodes: &[Node], desk: &Desk, origin: &str, number: u32) -> (Duration, 
     let comes = number.is_multiple_of(2);
     let call = if comes {
         let network = NETWORK.to_owned();
-        let wanted = WantedAttachment { network, address: Some(address), aliases: Vec::new() };
+        let wanted = WantedAttachment {
+            network,
+            address: Some(address),
+            aliases: Vec::new(),
+            address6: None,
+        };
         AttachCall::Attach { id, name: name.clone(), networks: vec![wanted] }
     } else {
         AttachCall::Detach { id, from: None }

@@ -51,8 +51,12 @@ impl Node {
     pub(super) fn open(lab: &str, name: &str, network: &str, vni: u32, limit: Duration) -> Self {
         let id = TaskId::from_text(format!("{:0>25}", format!("base{name}")));
         let (lab, name, network) = (lab.to_owned(), name.to_owned(), network.to_owned());
-        let wanted =
-            WantedAttachment { network: network.clone(), address: None, aliases: Vec::new() };
+        let wanted = WantedAttachment {
+            network: network.clone(),
+            address: None,
+            aliases: Vec::new(),
+            address6: None,
+        };
         let call = AttachCall::Attach {
             id: id.clone(),
             name: format!("base-{name}"),

@@ -1,8 +1,9 @@
 //! Pure: a DNS question for an address, and what its answer says.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 const TYPE_A: u16 = 1;
+const TYPE_AAAA: u16 = 28;
 const CLASS_IN: u16 = 1;
 
 /// Returns a query for the IPv4 addresses of a name.
@@ -24,8 +25,8 @@ pub(crate) fn question_for(name: &str, kind: u16) -> Vec<u8> {
     bytes
 }
 
-/// Returns the response code and the IPv4 addresses of an answer; `None` if it cannot be read.
-pub(crate) fn addresses(answer: &[u8]) -> Option<(String, Vec<Ipv4Addr>)> {
+/// Returns the response code and the addresses of an answer; `None` if it cannot be read.
+pub(crate) fn addresses(answer: &[u8]) -> Option<(String, Vec<IpAddr>)> {
     let code = answer.get(3)? & 0x0f;
     let [questions, answers] = [4, 6].map(|at| number(answer, at));
     let mut at = 12;
@@ -37,8 +38,10 @@ pub(crate) fn addresses(answer: &[u8]) -> Option<(String, Vec<Ipv4Addr>)> {
         at = after_name(answer, at)?;
         let length = usize::from(number(answer, at + 8)?);
         let data = answer.get(at + 10..at + 10 + length)?;
-        if number(answer, at)? == TYPE_A {
-            found.push(Ipv4Addr::from(<[u8; 4]>::try_from(data).ok()?));
+        match number(answer, at)? {
+            TYPE_A => found.push(<[u8; 4]>::try_from(data).ok()?.into()),
+            TYPE_AAAA => found.push(<[u8; 16]>::try_from(data).ok()?.into()),
+            _ => {}
         }
         at += 10 + length;
     }

@@ -3,7 +3,7 @@
 
 use std::fs::File;
 use std::io::{BufWriter, Read, Write};
-use std::net::{Ipv4Addr, SocketAddrV4, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4, TcpStream, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -98,7 +98,9 @@ fn resolve(name: &str) -> Option<(String, Vec<Ipv4Addr>)> {
     socket.send(&query::question(name)).ok()?;
     let mut answer = [0; 1500];
     let length = socket.recv(&mut answer).ok()?;
-    query::addresses(&answer[..length])
+    let (code, addresses) = query::addresses(&answer[..length])?;
+    let ipv4 = |address| if let IpAddr::V4(address) = address { Some(address) } else { None };
+    Some((code, addresses.into_iter().map(ipv4).collect::<Option<_>>()?))
 }
 
 fn page(address: SocketAddrV4) -> std::io::Result<String> {

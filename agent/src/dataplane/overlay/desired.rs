@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use swarmnet_ebpf::abi::{self, Be32, Ep, EpKey, Node, Peer, VniValue};
+use swarmnet_ebpf::abi::{self, Be32, Be128, Ep, EpKey, Node, Peer, VniValue};
+use swarmnet_model::dual_stack::DualStack;
 use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
 
@@ -49,12 +50,20 @@ pub fn desired(inputs: &Inputs) -> State {
     let local = inputs.local_endpoints().map(|(endpoint, link)| (endpoint.vni, link.index));
     let first: BTreeMap<_, _> = local.collect();
     for network in inputs.networks() {
-        let internal = if network.internal { abi::VNI_INTERNAL } else { 0 };
-        let flags = internal | if network.encrypted { abi::VNI_ENCRYPTED } else { 0 };
         let vni = network.vni.get();
-        state.vnis.insert(vni, VniValue { flags, first: first.get(&vni).copied().unwrap_or(0) });
+        state.vnis.insert(vni, vni_value(network, first.get(&vni).copied().unwrap_or(0)));
     }
     state
+}
+
+fn vni_value(network: &NetworkItem, first: u32) -> VniValue {
+    let internal = if network.internal { abi::VNI_INTERNAL } else { 0 };
+    let flags = internal | if network.encrypted { abi::VNI_ENCRYPTED } else { 0 };
+    let Some(DualStack { ipv4, ipv6 }) = network.subnet.dual_stack() else {
+        return VniValue { flags, first, ..VniValue::default() };
+    };
+    let (addr, mask) = (Be32::new(ipv4.network()), Be32::mask(ipv4.prefix()));
+    VniValue { flags, first, addr, mask, prefix: Be128::new(ipv6.network()) }
 }
 
 /// Adds a second entry for each node: the encrypted tunnel, which has one MTU for all nodes and no

@@ -120,7 +120,7 @@ mod tests {
                 let device = Device { port, up: true, program: eps != 3, own_checksums: eps == 2 };
                 let mut state = State { device: Some(device), ..State::default() };
                 state.nodes.insert(0, Node { uplink: eps & 1, ..Node::default() });
-                state.vnis.insert(4097 + eps, VniValue { flags: 0, first: eps & 1 });
+                state.vnis.insert(4097 + eps, VniValue { first: eps & 1, ..VniValue::default() });
                 state.peers.insert(key(1).addr, Peer { node: eps, flags: 0 });
                 if eps > 0 {
                     state.eps.insert(key(5), remote(eps));

@@ -61,7 +61,7 @@ pub(super) fn network(id: &str, vni: u32, subnet: &str) -> Network {
         updated_at: Timestamp(99),
         spec: NetworkSpec { name: format!("name of {id}"), ..NetworkSpec::default() },
         vni: Vni::new(vni).unwrap(),
-        subnet: Subnet { subnet, range: None, gateway: subnet.ip() },
+        subnet: Subnet { subnet, range: None, gateway: subnet.ip(), ipv6: None },
         pending_delete: false,
         encrypted: false,
     }

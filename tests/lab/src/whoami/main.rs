@@ -6,7 +6,7 @@
 //! `/fail` makes it fail. On SIGTERM it ends in good order: what waits to be accepted is accepted,
 //! requests under way are answered, connections are closed after an answer that says so.
 //!
-//! Usage: `whoami [--port PORT]` (or `PORT`, default 80); `whoami healthcheck [--port PORT]` asks
+//! Usage: `whoami [--ipv6] [--port PORT]` (or `PORT`, default 80); `whoami healthcheck [--port PORT]` asks
 //! `/health` of a server on this host and ends with status 0 or 1; `whoami call` is a client, and
 //! `whoami volume-plugin` serves the Docker Engine. Started as `nc` it is one.
 
@@ -21,6 +21,7 @@ mod udp;
 mod volume_plugin;
 mod volumes;
 
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -36,6 +37,8 @@ const DEFAULT_PORT: u16 = 80;
 #[derive(Debug, PartialEq, Eq)]
 enum Mode {
     Serve,
+    /// Listens on `[::]`, for both versions of IP.
+    ServeDualStack,
     HealthCheck,
 }
 
@@ -70,7 +73,10 @@ fn run() -> Result<ExitCode> {
     let (mode, port) = options(&args, std::env::var("PORT").ok().as_deref())?;
     match mode {
         Mode::HealthCheck => Ok(health::check(port)),
-        Mode::Serve => serve(port).map(|()| ExitCode::SUCCESS),
+        Mode::Serve => serve(Ipv4Addr::UNSPECIFIED.into(), port).map(|()| ExitCode::SUCCESS),
+        Mode::ServeDualStack => {
+            serve(Ipv6Addr::UNSPECIFIED.into(), port).map(|()| ExitCode::SUCCESS)
+        }
     }
 }
 
@@ -83,15 +89,16 @@ fn block_signals() -> Result<SigSet> {
     Ok(signals)
 }
 
-fn serve(port: u16) -> Result<()> {
+fn serve(any: IpAddr, port: u16) -> Result<()> {
     let signals = block_signals()?;
     let server = Arc::new(Server {
         draining: AtomicBool::new(false),
         failing: AtomicBool::new(std::env::var_os("FAIL").is_some()),
         identity: reply::Identity::read(),
     });
-    let acceptor = tcp::start(port, Arc::clone(&server))?;
-    udp::start(port, Arc::clone(&server))?;
+    let acceptor = tcp::start(any, port, Arc::clone(&server))?;
+    let start_udp = if any.is_ipv6() { udp::start_dual_stack } else { udp::start };
+    start_udp(port, Arc::clone(&server))?;
     println!("serving on port {port} as {}", server.identity.hostname);
     let signal = signals.wait().context("waiting for a signal")?;
     println!("{signal}: finishing");
@@ -105,8 +112,11 @@ fn options(args: &[String], environment: Option<&str>) -> Result<(Mode, u16)> {
     while let Some(word) = words.next() {
         match word.as_str() {
             "healthcheck" => mode = Mode::HealthCheck,
+            "--ipv6" => mode = Mode::ServeDualStack,
             "--port" => port = Some(words.next().context("--port needs a number")?.clone()),
-            other => bail!("unknown argument {other:?}; usage: whoami [healthcheck] [--port PORT]"),
+            other => bail!(
+                "unknown argument {other:?}; usage: whoami [healthcheck | --ipv6] [--port PORT]"
+            ),
         }
     }
     let port = match port {

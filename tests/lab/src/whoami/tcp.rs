@@ -1,7 +1,7 @@
 //! Connections: one thread each, bounded in number, and an end without a lost request.
 
 use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::JoinHandle;
@@ -40,9 +40,9 @@ impl Drop for Slot {
 }
 
 /// Starts accepting on all addresses.
-pub(crate) fn start(port: u16, server: Arc<Server>) -> Result<Acceptor> {
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
-        .with_context(|| format!("opening port {port}/tcp"))?;
+pub(crate) fn start(any: IpAddr, port: u16, server: Arc<Server>) -> Result<Acceptor> {
+    let listener =
+        TcpListener::bind((any, port)).with_context(|| format!("opening port {port}/tcp"))?;
     let open = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&open);
     let thread = std::thread::spawn(move || accept(&listener, &server, &counter));

@@ -1,7 +1,7 @@
 //! Datagrams: each is answered, from the address by which it came.
 
 use std::io::{IoSlice, IoSliceMut};
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::os::fd::AsRawFd as _;
 use std::sync::Arc;
 
@@ -28,6 +28,23 @@ pub(crate) fn start(port: u16, server: Arc<Server>) -> Result<()> {
         let mut buffer = vec![0; DATAGRAM_BYTES];
         loop {
             if let Err(error) = answer_one(&socket, port, &server, &mut buffer) {
+                eprintln!("whoami: datagram: {error}");
+            }
+        }
+    });
+    Ok(())
+}
+
+/// Starts answering by both versions of IP; the kernel chooses the source, as for most servers.
+pub(crate) fn start_dual_stack(port: u16, server: Arc<Server>) -> Result<()> {
+    let local = (IpAddr::V6(Ipv6Addr::UNSPECIFIED), port);
+    let socket = UdpSocket::bind(local).with_context(|| format!("opening port {port}/udp"))?;
+    std::thread::spawn(move || {
+        let mut buffer = vec![0; DATAGRAM_BYTES];
+        while let Ok((bytes, remote)) = socket.recv_from(&mut buffer) {
+            let subject = format!("Datagram: {bytes} bytes");
+            let text = server.identity.answer(local, (remote.ip(), remote.port()), &subject);
+            if let Err(error) = socket.send_to(text.as_bytes(), remote) {
                 eprintln!("whoami: datagram: {error}");
             }
         }
