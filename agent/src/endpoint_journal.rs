@@ -66,6 +66,9 @@ pub struct Endpoint {
     /// True on an encrypted network, and for the gateway of a task whose ports are encrypted.
     #[serde(default)]
     pub encrypted: bool,
+    /// True for a gateway with a way out by IPv6.
+    #[serde(default)]
+    pub ipv6_egress: bool,
 }
 
 impl Endpoint {
@@ -320,6 +323,7 @@ mod tests {
             resolver_prefix: None,
             upstreams: Vec::new(),
             encrypted: false,
+            ipv6_egress: false,
         }
     }
 

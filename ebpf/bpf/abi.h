@@ -56,6 +56,7 @@ enum iface_flag {
 	IFACE_UPLINK = 8,    /* a NIC; `mac` is its own address */
 	IFACE_ENCRYPTED = 16, /* attachment of an encrypted network, or gateway of a task on one */
 	IFACE_LOCAL = 32,     /* uplink: a bridge of this host by which no other node is reached */
+	IFACE_IPV6 = 64,      /* gateway with a way out by IPv6 */
 };
 
 enum ep_kind {

@@ -14,9 +14,8 @@ struct addr6 {
 	__be32 word[4];
 };
 
-/* fd73:776e::1: address at which each task receives IPv6 visitors (host byte order) */
-#define SWN_TASK6_FIRST 0xfd73776eu
-#define SWN_TASK6_LAST 1
+/* fd73:776e::/96, followed by an IPv4 address: IPv6 on gateway devices (host byte order) */
+#define SWN_GATEWAYS6 0xfd73776eu
 
 /* Real addresses in the key of a flow entry: ENTRY_FWD, and BACK_REV if the task gets IPv6. */
 struct visitor {

@@ -56,23 +56,34 @@ static __noinline int is_discovery(struct __sk_buff *skb)
 	return next == NEXT_ICMP6 && type >= ND_ROUTER_SOLICIT && type <= ND_REDIRECT;
 }
 
-/* Answers a neighbour solicitation in place, as `arp_overlay` answers ARP. */
-static __noinline int advertise_neighbor(struct __sk_buff *skb, const struct iface *ifc)
+/* Fills the MAC of a task's neighbour; returns 0 if there is no such neighbour. */
+static __always_inline int find_neighbor(const struct iface *ifc, const struct vni *net, struct neighbor6 *n)
 {
-	struct vni *net = dual_stack(ifc->vni);
-	struct neighbor6 n = { .option = ND_TARGET_MAC, .option_len = 1, .mac = { 0x02, 0x42 } };
 	struct ep_key key = { .vni = ifc->vni };
 
-	if (!net)
+	if (!net) {
+		__builtin_memcpy(n->mac, vmac, sizeof(vmac));
+		return gateway_twin(&n->target) == bpf_htonl(SWN_NEXT_HOP);
+	}
+	key.addr = twin_of(net, &n->target);
+	__builtin_memcpy(n->mac + 2, &key.addr, 4);
+	return key.addr != ifc->addr && bpf_map_lookup_elem(&eps, &key);
+}
+
+/* Answers a neighbour solicitation in place, as arp.h answers ARP. */
+static __noinline int advertise_neighbor(struct __sk_buff *skb, const struct iface *ifc)
+{
+	struct neighbor6 n = { .option = ND_TARGET_MAC, .option_len = 1, .mac = { 0x02, 0x42 } };
+	struct vni *net = dual_stack(ifc->vni);
+
+	if (!net && !(ifc->flags & IFACE_IPV6))
 		DROP(DROP_IPV6_OFF);
 	/* Without a source, a task checks that its own address is free. */
 	if (bpf_skb_load_bytes(skb, L3, &n, offsetof(struct neighbor6, option)) || n.icmp.type != ND_SOLICIT ||
 	    !n.ip.src.word[0])
 		DROP(DROP_MCAST_BCAST);
-	key.addr = twin_of(net, &n.target);
-	if (key.addr == ifc->addr || !bpf_map_lookup_elem(&eps, &key))
+	if (!find_neighbor(ifc, net, &n))
 		DROP(DROP_ARP_UNKNOWN);
-	__builtin_memcpy(n.mac + 2, &key.addr, 4);
 	n.ip.dst = n.target;
 	turn_around(&n.ip, NEXT_ICMP6, sizeof(n) - sizeof(n.ip));
 	n.icmp = (struct icmp){ .type = ND_ADVERT, .id = bpf_htons(ND_SOLICITED_OVERRIDE) };

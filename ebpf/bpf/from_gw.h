@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_gw.h: program for frames that a task sends to its gateway (walks E and F back, H, J, N, R). */
+/* from_gw.h: program for frames that a task sends to its gateway (walks E and F back, H, J, N, R, T). */
 #ifndef SWN_FROM_GW_H
 #define SWN_FROM_GW_H
 
+#include "egress6.h"
 #include "from_task.h"
 #include "listeners.h"
 #include "mesh.h"
@@ -151,8 +152,13 @@ int sn_from_gw(struct __sk_buff *skb)
 		DROP(rc);
 	if (eth.proto == bpf_htons(ETH_P_ARP))
 		return arp_gateway(skb, ifc);
-	if (eth.proto == bpf_htons(ETH_P_IPV6))
+	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
+		if (is_discovery(skb))
+			return advertise_neighbor(skb, ifc);
 		rc = reply_to_ipv4(skb, ifc->addr);
+		if (rc && !skb->cb[4] && ifc->flags & IFACE_IPV6)
+			return egress6(skb, ifc);
+	}
 	rc = rc ?: parse(skb, &p);
 	if (rc)
 		DROP(rc);

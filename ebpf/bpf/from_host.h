@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_host.h: program for calls of host processes to the mesh, through swn-host (walk G). */
+/* from_host.h: program for frames of the host's stack through swn-host (walks G and T). */
 #ifndef SWN_FROM_HOST_H
 #define SWN_FROM_HOST_H
 
+#include "egress6.h"
 #include "encap.h"
 #include "mesh.h"
 
@@ -46,7 +47,7 @@ int sn_from_host(struct __sk_buff *skb)
 	if (is_tagged(skb, &eth))
 		DROP(DROP_VLAN);
 	if (eth.proto == bpf_htons(ETH_P_IPV6))
-		DROP(DROP_IPV6_OFF);
+		return ingress6(skb);
 	if (eth.proto != bpf_htons(ETH_P_IP))
 		DROP(DROP_ETHERTYPE);
 	return finish(skb, host_ip(skb, c, &eth));

@@ -12,8 +12,6 @@
 #include "of_host.h"
 #include "visitors.h"
 
-#define TASK6 { { bpf_htonl(SWN_TASK6_FIRST), 0, 0, bpf_htonl(SWN_TASK6_LAST) } }
-
 /* True until the backend has answered the flow `k`. A train would repeat the option in each segment. */
 static __always_inline int needs_introduction(struct __sk_buff *skb, const struct pkt6 *p, const struct ct_key *k)
 {
@@ -56,7 +54,7 @@ static __noinline int task_listens(struct __sk_buff *skb, const struct ct_key *k
 /* Removes the introduction, and decides the IP version of the flow `k`; returns 0 or a drop reason. */
 static __noinline int take_introduction(struct __sk_buff *skb, const struct ct_key *k)
 {
-	struct visitor ends = { .src = TASK6 }, *known;
+	struct visitor ends = { .src = GATEWAY6(k->src) }, *known;
 	struct introduction head;
 	__u8 tcp = TCP_SYN;
 	int listens;
@@ -152,14 +150,16 @@ static __noinline int task_error_to_ipv4(struct __sk_buff *skb, const struct pkt
 	return ct_find(k) ? error_to_ipv4(skb, p, &quoted, k) : DROP_ICMP_BAD_INNER;
 }
 
-/* Turns the reply of the task with the address `gateway` into IPv4; returns 0 or a drop reason. */
+/*
+ * Turns the reply of the task with the address `gateway` into IPv4; returns 0 or a drop reason. A
+ * packet that is no reply to a visitor stays unchanged.
+ */
 static __noinline int reply_to_ipv4(struct __sk_buff *skb, __be32 gateway)
 {
 	struct ct_key k = { .src = gateway, .dir = CT_BACK_REV };
-	const struct addr6 task = TASK6;
 	struct pkt6 p;
 
-	if (!parse6(skb, L3, &p) || !same_addr6(&p.ip.src, &task) || !bpf_map_lookup_elem(&listeners6, &k.src))
+	if (!parse6(skb, L3, &p) || gateway_twin(&p.ip.src) != gateway || !bpf_map_lookup_elem(&listeners6, &k.src))
 		return DROP_IPV6_OFF;
 	if (!is_whole6(skb, L3, &p))
 		return DROP_MALFORMED;

@@ -87,6 +87,15 @@ static __always_inline __u8 icmp6_type(const struct pkt6 *p)
 	return bpf_ntohs(p->sport) >> 8;
 }
 
+/* Initializer of the IPv6 twin of an address on a gateway device. */
+#define GATEWAY6(addr) { { bpf_htonl(SWN_GATEWAYS6), 0, 0, addr } }
+
+/* Returns the IPv4 twin of an address on a gateway device; 0 for other addresses. */
+static __always_inline __be32 gateway_twin(const struct addr6 *addr)
+{
+	return addr->word[0] == bpf_htonl(SWN_GATEWAYS6) && !addr->word[1] && !addr->word[2] ? addr->word[3] : 0;
+}
+
 static __always_inline int is_multicast6(const struct addr6 *addr)
 {
 	return bpf_ntohl(addr->word[0]) >> 24 == 0xff;

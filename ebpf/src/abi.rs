@@ -6,8 +6,8 @@
 
 pub use crate::abi_enums::*;
 pub use crate::fixed::{
-    ASKERS, ASKERS_PREFIX, ETH_FLOOD, ETH_PROBE, MAX_DROPS, MAX_SUBNETS, MESH_SELF, NEXT_HOP,
-    RESOLVER, STAND_IN, TASK6, VMAC, asker, task_mac,
+    ASKERS, ASKERS_PREFIX, ETH_FLOOD, ETH_PROBE, GATEWAYS6, GATEWAYS6_PREFIX, MAX_DROPS,
+    MAX_SUBNETS, MESH_SELF, NEXT_HOP, RESOLVER, STAND_IN, VMAC, asker, gateway6, task_mac,
 };
 pub use crate::plain::{Be16, Be32, Be128, EnumLayout, Field, Layout, Plain, SlotRange};
 use crate::plain::{abi_structs, field_sum};

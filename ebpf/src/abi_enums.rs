@@ -7,7 +7,7 @@ abi_enums! {
     "node_flag" as u32 { NODE_ENCRYPTED = 4096, }
     "iface_flag" as u16 {
         IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
-        IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32,
+        IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32, IFACE_IPV6 = 64,
     }
     "ep_kind" as u8 { EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, EP_GONE = 5, }
     "be_state" as u8 { BE_ACTIVE = 1, BE_DRAINING = 2, BE_DOWN = 3, }

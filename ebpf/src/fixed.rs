@@ -20,8 +20,10 @@ pub const ASKERS_PREFIX: u8 = 19;
 pub const MESH_SELF: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 1);
 /// Client address for a task that could not answer the client's real address.
 pub const STAND_IN: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 2);
-/// Address at which each task receives IPv6 visitors (`SWN_TASK6_*`).
-pub const TASK6: Ipv6Addr = Ipv6Addr::new(0xfd73, 0x776e, 0, 0, 0, 0, 0, 1);
+/// Network of the IPv6 addresses on gateway devices, see [`gateway6`].
+pub const GATEWAYS6: Ipv6Addr = Ipv6Addr::new(0xfd73, 0x776e, 0, 0, 0, 0, 0, 0);
+/// Prefix length of [`GATEWAYS6`].
+pub const GATEWAYS6_PREFIX: u8 = 96;
 /// Ethertype of frames of the connectivity test (`SWN_ETH_PROBE`).
 pub const ETH_PROBE: u16 = 0x88b5;
 /// Ethertype of broadcasts that the programs hand to the agent (`SWN_ETH_FLOOD`).
@@ -38,4 +40,10 @@ pub const fn task_mac(addr: Ipv4Addr) -> [u8; 6] {
 #[must_use]
 pub const fn asker(lidx: u32) -> Ipv4Addr {
     Ipv4Addr::from_bits(ASKERS.to_bits() | (lidx & !(u32::MAX << (32 - ASKERS_PREFIX))))
+}
+
+/// Returns the IPv6 twin of an address on a gateway device.
+#[must_use]
+pub const fn gateway6(addr: Ipv4Addr) -> Ipv6Addr {
+    Ipv6Addr::from_bits(GATEWAYS6.to_bits() | addr.to_bits() as u128)
 }

@@ -175,6 +175,9 @@ pub(crate) struct DaemonArgs {
     /// UDP port at which other servers reach this one on encrypted networks [default: 7946]
     #[arg(long, value_name = "PORT", env = "SWARMNET_ENCRYPTION_PORT")]
     pub(crate) encryption_port: Option<String>,
+    /// Whether new containers reach IPv6 addresses outside; the server then forwards IPv6 [default: false]
+    #[arg(long, value_name = "BOOL", env = "SWARMNET_IPV6_EGRESS", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) ipv6_egress: Option<String>,
     /// Log filter, such as `info` or `warn,swarmnet_agent=debug` [default: info,openraft=off]
     #[arg(long, value_name = "FILTER", env = "SWARMNET_LOG")]
     pub(crate) log: Option<String>,

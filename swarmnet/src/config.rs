@@ -26,7 +26,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 15] = [
+const KEYS: [&str; 16] = [
     "socket",
     "engine",
     "state-dir",
@@ -35,6 +35,7 @@ const KEYS: [&str; 15] = [
     "attach-mode",
     "encapsulation",
     "encryption-port",
+    "ipv6-egress",
     "log",
     "log-format",
     "closed-ports",
@@ -103,6 +104,8 @@ pub(crate) enum ConfigError {
     Address { key: &'static str, value: String },
     #[error("encryption-port `{value}`: use a free UDP port, such as 7946")]
     EncryptionPort { value: String },
+    #[error("ipv6-egress: this kernel has no IPv6")]
+    NoIpv6,
     #[error("{key} must be an absolute path, not `{value}`")]
     Relative { key: &'static str, value: String },
     #[error(
@@ -191,11 +194,23 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
     });
     Ok(NodeRules {
         encryption_port: port.transpose()?,
+        ipv6_egress: ipv6_egress(args, file)?,
         kernel_encapsulates: encapsulation == Encapsulation::Kernel,
         closed: NodeRules::read_ports(&options::ports(&closed))?,
         allow: prefixes.unwrap_or_default(),
         ..NodeRules::default()
     })
+}
+
+fn ipv6_egress(args: &DaemonArgs, file: &FileOptions) -> Result<bool, ConfigError> {
+    let key = "ipv6-egress";
+    let value = given(args.ipv6_egress.as_ref(), key, file).unwrap_or_default();
+    match value.to_lowercase().as_str() {
+        "" | "false" | "no" | "off" | "0" => Ok(false),
+        "true" | "yes" | "on" | "1" if Path::new("/proc/sys/net/ipv6").exists() => Ok(true),
+        "true" | "yes" | "on" | "1" => Err(ConfigError::NoIpv6),
+        _ => Err(ConfigError::NoChoice { key, value, choices: "true, false".to_owned() }),
+    }
 }
 
 fn gateway_pool(args: &DaemonArgs, file: &FileOptions) -> Result<Option<Ipv4Network>, ConfigError> {
@@ -416,6 +431,16 @@ mod tests {
         assert_eq!(Config::merge(&empty, &file("log = \"warn\"").unwrap()).unwrap().log, "warn");
         let all = Config::merge(&empty, &file("allowed-clients = \"all\"").unwrap()).unwrap();
         assert_eq!(all.node_rules.allow, []);
+    }
+
+    #[test]
+    fn ipv6_egress_is_a_switch() {
+        let is_on = |text: &str| {
+            let file = FileOptions::parse(Path::new("options"), text).unwrap();
+            ipv6_egress(&DaemonArgs::default(), &file).ok()
+        };
+        let texts = ["", "ipv6-egress = true", "ipv6_egress = \"No\"", "ipv6-egress = \"nat\""];
+        assert_eq!(texts.map(is_on), [Some(false), Some(true), Some(false), None]);
     }
 
     #[test]

@@ -103,7 +103,7 @@ pub(crate) fn are_shared_by_address(lab: &Lab) {
 }
 
 /// Restarts the daemon of a host.
-fn restart_daemon(lab: &Lab, host: &str) {
+pub(crate) fn restart_daemon(lab: &Lab, host: &str) {
     lab.lab_ok(&["stop", host, "daemon"]);
     lab.lab_ok(&["start", host, "daemon"]);
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use swarmnet_tests::harness::lab::binaries;
 
+use crate::host_ports::restart_daemon;
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 use crate::mesh::REQUESTS;
 
@@ -75,6 +76,52 @@ pub(crate) fn apps_see_real_addresses(lab: &Lab) {
     lab.create(&format!("--name off {place} {without} -p 8083:80 whoami --ipv6"));
     let alias = seen(lab, "client", &format!("{ENTRY}:8083")).unwrap();
     assert!(alias.parse::<std::net::Ipv4Addr>().is_ok(), "{alias}");
+    change_addresses(lab, "del");
+}
+
+pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
+    lab.form();
+    change_addresses(lab, "add");
+    let whoami = binaries().join("whoami");
+    // The server ends with its input.
+    let server = format!("{} --ipv6 --port 8099 & read -r _; kill $!", whoami.display());
+    let outside = lab.spawn("client", &["sh", "-c", &server]);
+    let place = "--constraint node.hostname==node02";
+    lab.create(&format!("--name old {place} whoami"));
+    let options = "mkdir -p /etc/swarmnet && mount -t tmpfs options /etc/swarmnet && \
+                   echo 'ipv6-egress = true' >/etc/swarmnet/swarmnet.toml";
+    assert!(lab.sh("node02", options).ok());
+    restart_daemon(lab, "node02");
+    lab.create(&format!("--name who {place} -p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80 whoami --ipv6"));
+    let call = |service, query: &str| {
+        let url = format!("http://[{VISITOR}]:8099/{query}");
+        lab.beside("node02", service, &["curl", "-gsm", "20", &url])
+    };
+    wait_for("an answer from outside", || call("who", "").stdout.contains("Remote: [fd20::120]:"));
+    assert!(call("who", "?size=10000000").stdout.len() >= 10_000_000);
+    assert_eq!(call("old", "").code, Some(7), "a running container stays as it is");
+    assert_eq!(every_server_answers(lab), VISITOR);
+    let setting = |key: &str| lab.ok("node02", &["sysctl", "-n", &format!("net.ipv6.conf.{key}")]);
+    assert_eq!(setting("eth0.accept_ra").trim(), "2", "the server still listens to its router");
+
+    let shown =
+        lab.beside("node02", "who", &["ip", "-6", "-br", "addr", "show", "scope", "global"]);
+    let own = shown.stdout.split([' ', '/']).find(|word| word.starts_with("fd73:")).unwrap();
+    lab.ok("client", &["ip", "route", "add", own, "via", "fd20::120"]);
+    let routed = lab.on("client", &["curl", "-gsm", "1", &format!("http://[{own}]/")]);
+    assert_eq!(routed.code, Some(28), "a route to the container opens none of its ports");
+    lab.ok("client", &["ip", "route", "del", own]);
+
+    assert!(lab.sh("node02", "umount /etc/swarmnet && rmdir /etc/swarmnet").ok());
+    restart_daemon(lab, "node02");
+    wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
+    assert!(call("who", "").ok(), "a running container keeps its way out");
+    lab.remove_all_services();
+    wait_for("IPv6 is off again", || setting("swn-host.disable_ipv6").trim() == "1");
+    let restore = "sysctl -qw net.ipv6.conf.all.forwarding=0 net.ipv6.conf.eth0.accept_ra=1; \
+                   nft delete table ip6 swarmnet";
+    assert!(lab.sh("node02", restore).ok());
+    outside.wait_with_output().unwrap();
     change_addresses(lab, "del");
 }
 

@@ -154,6 +154,7 @@ const CASES: &[Case] = &[
     ("networks_keep_away_from_the_routes_of_nodes", networks::keep_away_from_the_routes_of_nodes),
     ("ipv6_visitors_reach_published_ports", ipv6::visitors_reach_published_ports),
     ("ipv6_apps_see_real_addresses", ipv6::apps_see_real_addresses),
+    ("ipv6_containers_reach_the_outside_on_request", ipv6::containers_reach_the_outside_on_request),
     ("ipv6_networks_carry_both_versions", ipv6_networks::carry_both_versions),
     ("labels_say_who_may_reach_a_port", publish::labels_say_who_may_reach_a_port),
     ("labels_say_where_a_port_answers", publish::labels_say_where_a_port_answers),

@@ -133,6 +133,11 @@ impl Inputs {
         encryption_scope(&self.view) != EncryptionScope::Nothing
     }
 
+    /// True while new or running containers have a way out by IPv6.
+    pub fn has_ipv6_egress(&self) -> bool {
+        self.node_rules.ipv6_egress || self.journal.joined().any(|(_, it)| it.ipv6_egress)
+    }
+
     /// True if the other nodes know a key of this node.
     pub fn has_tunnel_key(&self) -> bool {
         peer(&self.view, &self.node_id).is_some_and(|own| own.tunnel_key.is_some())

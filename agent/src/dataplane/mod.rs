@@ -281,7 +281,7 @@ impl DataPlane {
             plugin: PluginServer::default(),
         });
         let plane = Self { inner };
-        plane.serve_plugin(config.plugin_listener, mtu_rx.clone());
+        plane.serve_plugin(config.plugin_listener, mtu_rx.clone(), config.node_rules.ipv6_egress);
         let Inner { stop, tasks, .. } = &*plane.inner;
         tasks.spawn(flood::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
         let parts = ReconcilerParts {
@@ -317,10 +317,10 @@ impl DataPlane {
     }
 
     /// Starts the server for the engine's plugin calls.
-    fn serve_plugin(&self, listener: UnixListener, mtu: watch::Receiver<u32>) {
+    fn serve_plugin(&self, listener: UnixListener, mtu: watch::Receiver<u32>, ipv6_egress: bool) {
         let Inner { journal, views, commands, plugin, .. } = &*self.inner;
         let (journal, views, commands) = (Arc::clone(journal), views.subscribe(), commands.clone());
-        plugin.start(listener, Plugin { journal, views, commands, mtu });
+        plugin.start(listener, Plugin { journal, views, commands, mtu, ipv6_egress });
     }
 
     /// Starts the DNS server of tasks, and the loop that updates its names from the view.

@@ -25,6 +25,8 @@ pub struct NodeRules {
     pub kernel_encapsulates: bool,
     /// UDP port of the encrypted tunnel; `None`: the default.
     pub encryption_port: Option<u16>,
+    /// True if new containers get a way out by IPv6.
+    pub ipv6_egress: bool,
 }
 
 /// Range of ports of one protocol, or of all protocols.

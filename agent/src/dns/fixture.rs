@@ -158,6 +158,7 @@ impl World {
             resolver_prefix: None,
             upstreams: Vec::new(),
             encrypted: false,
+            ipv6_egress: false,
         }
     }
 }

@@ -21,16 +21,24 @@ const RULES: [&str; 4] = [
 /// Number of rules that a host without IPsec needs: the first ones.
 const USUAL: usize = 2;
 
+/// Our rules for IPv6, where all tasks are behind a single device.
+const RULES6: [&str; 2] =
+    ["-i swn-host -j ACCEPT", "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT"];
+
 /// Adds our missing rules and returns their number. Without the chain, no rule is needed.
 ///
 /// # Errors
 /// `FirewallError`.
 pub async fn ensure_accepts(spec: &TableSpec) -> Result<usize, FirewallError> {
-    let Some(listing) = listing().await? else { return Ok(0) };
-    let wanted = if spec.protected { &RULES[..] } else { &RULES[..USUAL] };
+    let added = add("iptables", if spec.protected { &RULES } else { &RULES[..USUAL] }).await?;
+    Ok(added + if spec.ipv6_egress { add("ip6tables", &RULES6).await? } else { 0 })
+}
+
+async fn add(program: &'static str, wanted: &[&'static str]) -> Result<usize, FirewallError> {
+    let Some(listing) = listing(program).await? else { return Ok(0) };
     let (missing, place) = (missing(wanted, &listing), place(&listing).to_string());
     for rule in &missing {
-        change(&["-I", CHAIN, &place], rule).await?;
+        change(program, &["-I", CHAIN, &place], rule).await?;
     }
     Ok(missing.len())
 }
@@ -40,10 +48,12 @@ pub async fn ensure_accepts(spec: &TableSpec) -> Result<usize, FirewallError> {
 /// # Errors
 /// `FirewallError`.
 pub async fn remove_accepts() -> Result<(), FirewallError> {
-    let Some(listing) = listing().await? else { return Ok(()) };
-    let gone = missing(&RULES, &listing);
-    for rule in RULES.iter().filter(|rule| !gone.contains(rule)) {
-        change(&["-D", CHAIN], rule).await?;
+    for (program, rules) in [("iptables", &RULES[..]), ("ip6tables", &RULES6)] {
+        let Some(listing) = listing(program).await? else { continue };
+        let gone = missing(rules, &listing);
+        for rule in rules.iter().filter(|rule| !gone.contains(rule)) {
+            change(program, &["-D", CHAIN], rule).await?;
+        }
     }
     Ok(())
 }
@@ -55,18 +65,18 @@ pub async fn is_legacy() -> bool {
 
 /// Returns the listing of the chain; `None` without the chain, or without iptables, because the
 /// engine makes the chain with iptables.
-async fn listing() -> Result<Option<String>, FirewallError> {
-    match run("iptables", &["-w", "2", "-S", CHAIN], "").await {
+async fn listing(program: &'static str) -> Result<Option<String>, FirewallError> {
+    match run(program, &["-w", "2", "-S", CHAIN], "").await {
         Ok(text) => Ok(Some(text)),
         Err(FirewallError::Refused { .. } | FirewallError::Start { .. }) => Ok(None),
         Err(error) => Err(error),
     }
 }
 
-async fn change(verb: &[&str], rule: &str) -> Result<(), FirewallError> {
+async fn change(program: &'static str, verb: &[&str], rule: &str) -> Result<(), FirewallError> {
     let arguments: Vec<_> =
         ["-w", "2"].iter().chain(verb).copied().chain(rule.split(' ')).collect();
-    run("iptables", &arguments, "").await?;
+    run(program, &arguments, "").await?;
     Ok(())
 }
 

@@ -11,6 +11,7 @@
 pub mod addr;
 pub mod diag_message;
 pub mod engine_resolver;
+mod gateway_routes6;
 pub mod iptables;
 pub mod ipv6;
 pub mod link;
@@ -26,7 +27,6 @@ pub mod snapshot;
 pub mod sock_diag;
 pub mod sysctl;
 pub mod tunnel_namespace;
-mod visitor_routes;
 pub mod wireguard;
 pub mod xfrm;
 

@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 
 use super::masquerade::{self, MasqueradedNetworks};
 use super::netns;
-use super::nft_rules::{Fingerprint, TABLE, TableSpec, fingerprint_of};
+use super::nft_rules::{Family, Fingerprint, TABLE, TableSpec, fingerprint_of};
 
 /// Longest run of a child process; nft waits for the lock of concurrent transactions.
 const RUN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,11 +40,14 @@ pub enum FirewallError {
 /// # Errors
 /// `FirewallError`; in this case the earlier table is unchanged.
 pub async fn ensure_table(spec: &TableSpec) -> Result<bool, FirewallError> {
-    if observed().await? == Some(spec.fingerprint()) {
-        return Ok(false);
+    let mut is_written = false;
+    for family in spec.families() {
+        if observed(family).await? != Some(spec.fingerprint(family)) {
+            run("nft", &["-f", "-"], &spec.script(family)).await?;
+            is_written = true;
+        }
     }
-    run("nft", &["-f", "-"], &spec.script()).await?;
-    Ok(true)
+    Ok(is_written)
 }
 
 /// Removes the table; a missing table is no error.
@@ -52,8 +55,11 @@ pub async fn ensure_table(spec: &TableSpec) -> Result<bool, FirewallError> {
 /// # Errors
 /// `FirewallError`.
 pub async fn remove_table() -> Result<(), FirewallError> {
-    let script = format!("add table ip {TABLE}\ndelete table ip {TABLE}\n");
-    run("nft", &["-f", "-"], &script).await?;
+    run("nft", &["-f", "-"], &Family::Ipv4.removal()).await?;
+    // A kernel without IPv6 refuses both commands.
+    if observed(Family::Ipv6).await.is_ok_and(|table| table.is_some()) {
+        run("nft", &["-f", "-"], &Family::Ipv6.removal()).await?;
+    }
     Ok(())
 }
 
@@ -79,8 +85,8 @@ pub async fn masqueraded() -> Result<MasqueradedNetworks, FirewallError> {
 }
 
 /// Returns the fingerprint of the kernel's table; `None` without a table.
-async fn observed() -> Result<Option<Fingerprint>, FirewallError> {
-    let listing = match run("nft", &["-j", "list", "table", "ip", TABLE], "").await {
+async fn observed(family: Family) -> Result<Option<Fingerprint>, FirewallError> {
+    let listing = match run("nft", &["-j", "list", "table", family.name(), TABLE], "").await {
         Ok(text) => text,
         Err(FirewallError::Refused { message, .. }) if message.contains("No such file") => {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Pure: text of the nft table `swarmnet`, and its comparison with a listing.
+//! Pure: text of the nft tables `swarmnet`, and their comparison with a listing.
 //!
 //! Each rule carries a comment made of its own text, so a listing is compared by comments: nft
 //! prints rules in another form than the written text.
@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{MESH_SELF, NEXT_HOP};
+use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, MESH_SELF, NEXT_HOP};
 
 use super::masquerade::MasqueradedNetworks;
 use super::protocol::protocol_name;
@@ -39,6 +39,8 @@ pub struct TableSpec {
     pub node_bridges: BTreeSet<String>,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
+    /// True if tasks have a way out by IPv6.
+    pub ipv6_egress: bool,
     /// Networks that other programs masquerade; read from the kernel when the table is written.
     pub masqueraded: MasqueradedNetworks,
 }
@@ -64,6 +66,28 @@ impl Display for PortAddress {
 /// Chain name and comment of each rule, in order.
 pub type Fingerprint = Vec<(String, String)>;
 
+/// Version of IP; each has a table of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    Ipv4,
+    Ipv6,
+}
+
+impl Family {
+    /// Returns the name for nft.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ipv4 => "ip",
+            Self::Ipv6 => "ip6",
+        }
+    }
+
+    /// Returns the script that removes the table, whether it exists or not.
+    pub fn removal(self) -> String {
+        format!("add table {0} {TABLE}\ndelete table {0} {TABLE}\n", self.name())
+    }
+}
+
 struct Chain {
     name: &'static str,
     hook: &'static str,
@@ -71,12 +95,28 @@ struct Chain {
 }
 
 impl TableSpec {
-    fn chains(&self) -> Vec<Chain> {
-        let Self { pool, host, vxlan_port, published, .. } = self;
-        // Masqueraded connections need source ports that are not published: otherwise their replies
-        // would be taken for requests to the mesh.
-        let gap = largest_gap(&published.iter().map(|at| at.port).collect());
-        let outside = format!("ip saddr {pool} oifname != \"swg*\"");
+    /// Returns the families that need a table.
+    pub fn families(&self) -> impl Iterator<Item = Family> + use<> {
+        std::iter::once(Family::Ipv4).chain(self.ipv6_egress.then_some(Family::Ipv6))
+    }
+
+    fn chains(&self, family: Family) -> Vec<Chain> {
+        if family == Family::Ipv4 {
+            return self.chains4();
+        }
+        let outside = format!("ip6 saddr {GATEWAYS6}/{GATEWAYS6_PREFIX} iifname \"swn-host\"");
+        vec![masquerading(&outside, &self.free_source_ports()), self.isolation("swn-host")]
+    }
+
+    /// Returns source ports for masqueraded connections that are not published: otherwise their
+    /// replies would be taken for requests to the mesh.
+    fn free_source_ports(&self) -> RangeInclusive<u16> {
+        largest_gap(&self.published.iter().map(|at| at.port).collect())
+    }
+
+    fn chains4(&self) -> Vec<Chain> {
+        let Self { pool, host, vxlan_port, .. } = self;
+        let gap = self.free_source_ports();
         let notrack = vec![format!("udp dport {vxlan_port} notrack")];
         let to_host = |host| format!("iifname \"swg*\" ip daddr {NEXT_HOP} dnat to {host}");
         vec![
@@ -92,23 +132,8 @@ impl TableSpec {
                 hook: "type nat hook postrouting priority srcnat - 1",
                 rules: self.neighbour_source_ports(&gap),
             },
-            Chain {
-                name: "postrouting",
-                hook: "type nat hook postrouting priority srcnat",
-                rules: vec![
-                    format!(
-                        "{outside} meta l4proto {{ tcp, udp }} masquerade to :{}-{}",
-                        gap.start(),
-                        gap.end()
-                    ),
-                    format!("{outside} masquerade"),
-                ],
-            },
-            Chain {
-                name: "forward",
-                hook: "type filter hook forward priority filter",
-                rules: self.isolation(),
-            },
+            masquerading(&format!("ip saddr {pool} oifname != \"swg*\""), &gap),
+            self.isolation("swg*"),
             Chain {
                 name: "input",
                 hook: "type filter hook input priority filter",
@@ -196,20 +221,22 @@ impl TableSpec {
     /// from each other, even if another table accepts the packets. No task reaches a container
     /// behind a local bridge. Packets that are routed through this host reach a task only by an
     /// address translation of the operator; published ports do not pass here.
-    fn isolation(&self) -> Vec<String> {
+    fn isolation(&self, tasks: &str) -> Chain {
         let but = all_but("oifname", &self.outer_bridges);
-        vec![
-            "oifname \"swg*\" ct state != { established, related } ct status & dnat == 0 drop"
-                .to_owned(),
-            format!("iifname \"swg*\" meta oifkind \"bridge\"{but} drop"),
-        ]
+        let rules = vec![
+            format!(
+                "oifname \"{tasks}\" ct state != {{ established, related }} ct status & dnat == 0 drop"
+            ),
+            format!("iifname \"{tasks}\" meta oifkind \"bridge\"{but} drop"),
+        ];
+        Chain { name: "forward", hook: "type filter hook forward priority filter", rules }
     }
 
     /// Returns the script that replaces any earlier table in one transaction.
-    pub fn script(&self) -> String {
-        let mut text = format!("add table ip {TABLE}\ndelete table ip {TABLE}\n");
-        let _ = writeln!(text, "table ip {TABLE} {{");
-        for chain in self.chains() {
+    pub fn script(&self, family: Family) -> String {
+        let mut text = family.removal();
+        let _ = writeln!(text, "table {} {TABLE} {{", family.name());
+        for chain in self.chains(family) {
             let _ = writeln!(text, "  chain {} {{\n    {}; policy accept;", chain.name, chain.hook);
             for rule in &chain.rules {
                 let _ = writeln!(text, "    {rule} comment \"{}\"", comment(rule));
@@ -221,13 +248,23 @@ impl TableSpec {
     }
 
     /// Returns the fingerprint of the intact table.
-    pub fn fingerprint(&self) -> Fingerprint {
+    pub fn fingerprint(&self, family: Family) -> Fingerprint {
         let rules = |chain: Chain| {
             let name = chain.name.to_owned();
             chain.rules.into_iter().map(move |rule| (name.clone(), comment(&rule)))
         };
-        self.chains().into_iter().flat_map(rules).collect()
+        self.chains(family).into_iter().flat_map(rules).collect()
     }
+}
+
+/// Returns the chain that masquerades the packets with the match `outside`.
+fn masquerading(outside: &str, ports: &RangeInclusive<u16>) -> Chain {
+    let (first, last) = (ports.start(), ports.end());
+    let rules = vec![
+        format!("{outside} meta l4proto {{ tcp, udp }} masquerade to :{first}-{last}"),
+        format!("{outside} masquerade"),
+    ];
+    Chain { name: "postrouting", hook: "type nat hook postrouting priority srcnat", rules }
 }
 
 /// Protocols with published ports: number and name.
@@ -326,6 +363,7 @@ mod tests {
             node_bridges: BTreeSet::new(),
             protected: false,
             masqueraded: MasqueradedNetworks::default(),
+            ipv6_egress: false,
         }
     }
 
@@ -366,13 +404,13 @@ mod tests {
               }
             }
         "#]]
-        .assert_eq(&spec(&[]).script());
+        .assert_eq(&spec(&[]).script(Family::Ipv4));
     }
 
     #[test]
     fn tasks_reach_bridges_that_lead_to_other_machines() {
         let outer_bridges = ["br0".to_owned(), "br1".to_owned()].into();
-        let script = TableSpec { outer_bridges, ..spec(&[]) }.script();
+        let script = TableSpec { outer_bridges, ..spec(&[]) }.script(Family::Ipv4);
         let rule = r#"meta oifkind "bridge" oifname != { "br0", "br1" } drop"#;
         assert!(script.contains(rule), "{script}");
     }
@@ -380,7 +418,7 @@ mod tests {
     #[test]
     fn other_nodes_come_by_their_bridges_alone() {
         let node_bridges = ["br0".to_owned()].into();
-        let script = TableSpec { node_bridges, ..spec(&[]) }.script();
+        let script = TableSpec { node_bridges, ..spec(&[]) }.script(Family::Ipv4);
         let rule = r#"meta iifkind "bridge" iifname != { "br0" } udp dport 4789 drop"#;
         assert!(script.contains(rule), "{script}");
     }
@@ -390,7 +428,7 @@ mod tests {
         let all = Ipv4Addr::UNSPECIFIED;
         let published = [at(6, all, 80), at(6, all, 443), at(17, [10, 0, 0, 1], 53)].into();
         let of_host = [at(6, [10, 0, 0, 2], 443)].into();
-        let script = TableSpec { published, of_host, ..spec(&[]) }.script();
+        let script = TableSpec { published, of_host, ..spec(&[]) }.script(Family::Ipv4);
         let rules = [
             "ip daddr . tcp dport { 10.0.0.2 . 443 } accept",
             "ip daddr . udp dport { 10.0.0.1 . 53 } drop",
@@ -402,11 +440,14 @@ mod tests {
 
     #[test]
     fn clients_out_of_ipsec_reach_the_mesh_by_the_hosts_stack() {
-        let script = TableSpec { protected: true, ..spec(&[80]) }.script();
+        let script = TableSpec { protected: true, ..spec(&[80]) }.script(Family::Ipv4);
         let rule = "meta ipsec exists fib daddr type local tcp dport { 80 } dnat to 169.254.87.1";
         assert!(script.contains(rule), "{script}");
         assert!(script.contains("udp dport 4789 fib saddr . iif oif missing drop"), "{script}");
-        assert!(!spec(&[80]).script().contains("ipsec"), "kernels without it refuse the match");
+        assert!(
+            !spec(&[80]).script(Family::Ipv4).contains("ipsec"),
+            "kernels without it refuse the match"
+        );
     }
 
     #[test]
@@ -416,12 +457,15 @@ mod tests {
             sources: network("172.17.0.0/16"),
             spared: network("10.0.0.0/8"),
         };
-        let script = TableSpec { masqueraded, ..spec(&[40_000]) }.script();
+        let script = TableSpec { masqueraded, ..spec(&[40_000]) }.script(Family::Ipv4);
         let rule = "ip saddr { 172.17.0.0/16 } ip daddr != { 10.0.0.0/8, 172.17.0.0/16 } \
                     tcp sport { 40000 } masquerade to :40001-60999";
         assert!(script.contains(rule), "{script}");
         assert!(!script.contains("udp sport"), "{script}");
-        assert!(!spec(&[40_000]).script().contains("sport"), "nobody else is masqueraded");
+        assert!(
+            !spec(&[40_000]).script(Family::Ipv4).contains("sport"),
+            "nobody else is masqueraded"
+        );
     }
 
     #[test]
@@ -434,7 +478,7 @@ mod tests {
 
     #[test]
     fn a_changed_rule_changes_the_fingerprint() {
-        assert_ne!(spec(&[]).fingerprint(), spec(&[50_000]).fingerprint());
+        assert_ne!(spec(&[]).fingerprint(Family::Ipv4), spec(&[50_000]).fingerprint(Family::Ipv4));
         let listing = serde_json::json!({"nftables": [
             {"metainfo": {}}, {"table": {"name": "swarmnet"}},
             {"rule": {"chain": "output", "comment": "swarmnet 1"}}, {"rule": {"chain": "x"}},

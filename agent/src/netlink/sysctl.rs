@@ -23,6 +23,35 @@ pub fn is_forwarding() -> io::Result<bool> {
     Ok(read("net/ipv4/ip_forward")? == "1")
 }
 
+/// Lets the host forward IPv6 packets of tasks. A host that forwards ignores router advertisements and
+/// would lose its default route, so devices that accept them are first told to go on.
+///
+/// # Errors
+/// `/proc/sys` cannot be written.
+pub fn ensure_forwarding6() -> io::Result<()> {
+    if is_forwarding6()? {
+        return Ok(());
+    }
+    for device in std::fs::read_dir("/proc/sys/net/ipv6/conf")? {
+        let settings = format!("net/ipv6/conf/{}", device?.file_name().display());
+        // A device may vanish at any time.
+        let is =
+            |key: &str, value: &str| read(&format!("{settings}/{key}")).is_ok_and(|it| it == value);
+        if is("accept_ra", "1") && is("forwarding", "0") {
+            write(&format!("{settings}/accept_ra"), "2")?;
+        }
+    }
+    write("net/ipv6/conf/all/forwarding", "1")
+}
+
+/// True if the host forwards IPv6 packets.
+///
+/// # Errors
+/// `/proc/sys` cannot be read, or the kernel has no IPv6.
+pub fn is_forwarding6() -> io::Result<bool> {
+    Ok(read("net/ipv6/conf/all/forwarding")? != "0")
+}
+
 /// Disables IPv6 on one of our devices, where its packets would only be dropped.
 ///
 /// # Errors

@@ -3,6 +3,7 @@
 //! Field names are Docker's. Unknown fields are ignored; missing fields are empty.
 
 use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -77,6 +78,8 @@ pub struct EndpointCall {
 pub struct Joined {
     pub interface_name: InterfaceName,
     pub gateway: String,
+    #[serde(rename = "GatewayIPv6", skip_serializing_if = "Option::is_none")]
+    pub gateway_ipv6: Option<Ipv6Addr>,
     pub static_routes: Vec<StaticRoute>,
     pub disable_gateway_service: bool,
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ipnetwork::{IpNetwork, Ipv4Network};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, task_mac};
+use swarmnet_ebpf::abi::{NEXT_HOP, RESOLVER, gateway6, task_mac};
 use swarmnet_model::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::{NetworkItem, assigned, network};
@@ -44,6 +44,8 @@ pub struct Plugin {
     pub commands: mpsc::Sender<Command>,
     /// MTU of attachments whose network sets none; it follows the routes to other nodes.
     pub mtu: watch::Receiver<u32>,
+    /// True if new gateways get a way out by IPv6.
+    pub ipv6_egress: bool,
 }
 
 /// Fields of an endpoint that follow from its network.
@@ -101,11 +103,9 @@ impl Plugin {
         Ok(json!({}))
     }
 
-    /// Creates an endpoint. The answer contains only the fields that the engine has left open,
-    /// because it refuses an answer to a field that it has set itself.
     fn create_endpoint(&self, call: &CreateEndpoint) -> Result<Value, PluginError> {
         let endpoint = self.endpoint(call)?;
-        let mac = endpoint.mac;
+        let answer = json!({ "Interface": open_fields(call, &endpoint) });
         let address = endpoint.address.ip();
         let inserted = self.journal.update(|journal| {
             let taken = journal.endpoints.iter().any(|(id, other)| {
@@ -124,11 +124,7 @@ impl Plugin {
             Ok(())
         })?;
         inserted?;
-        if call.interface.mac_address.is_empty() {
-            Ok(json!({ "Interface": { "MacAddress": mac_text(mac) } }))
-        } else {
-            Ok(json!({ "Interface": {} }))
-        }
+        Ok(answer)
     }
 
     fn endpoint(&self, call: &CreateEndpoint) -> Result<Endpoint, PluginError> {
@@ -149,6 +145,7 @@ impl Plugin {
             text => parse_mac(text).ok_or_else(|| PluginError::BadAddress { text: text.into() })?,
         };
         let NetworkProperties { vni, internal, encrypted, mtu } = self.properties(&kind, &task)?;
+        let ipv6_egress = self.ipv6_egress && kind == NetworkKind::Gateway && mtu >= IPV6_MTU_MIN;
         Ok(Endpoint {
             network: kind,
             task,
@@ -162,6 +159,7 @@ impl Plugin {
             resolver_prefix: None,
             upstreams: upstreams(option(UPSTREAMS_OPTION)),
             encrypted,
+            ipv6_egress,
         })
     }
 
@@ -323,6 +321,19 @@ fn request_address(call: &RequestAddress) -> Result<Value, PluginError> {
     Ok(json!({ "Address": format!("{address}/{prefix}") }))
 }
 
+/// Returns the fields of an interface that the engine has left open: it refuses an answer to a field
+/// that it has set itself. The gateway network has no IPv6 subnet, so that it outlives the option.
+fn open_fields(call: &CreateEndpoint, endpoint: &Endpoint) -> Value {
+    let mut fields = json!({});
+    if call.interface.mac_address.is_empty() {
+        fields["MacAddress"] = json!(mac_text(endpoint.mac));
+    }
+    if endpoint.ipv6_egress {
+        fields["AddressIPv6"] = json!(format!("{}/128", gateway6(endpoint.address.ip())));
+    }
+    fields
+}
+
 /// Returns interface name and routes for the sandbox. An overlay has a route to the resolver, and
 /// never adds the engine's own gateway bridge. The gateway network has the default route, over a
 /// next hop that only our BPF program answers for.
@@ -335,8 +346,10 @@ fn join_answer(id: &str, endpoint: &Endpoint) -> Joined {
         route_type: ROUTE_CONNECTED,
         next_hop: String::new(),
     };
+    let next_hop6 = endpoint.ipv6_egress.then(|| gateway6(NEXT_HOP));
     let routes = if gateway {
-        vec![connected(format!("{NEXT_HOP}/32"))]
+        let hops = [Some(IpAddr::V4(NEXT_HOP)), next_hop6.map(IpAddr::V6)].into_iter().flatten();
+        hops.map(|hop| connected(IpNetwork::from(hop).to_string())).collect()
     } else {
         let around = |length| Ipv4Network::new(RESOLVER, length).ok();
         let net = endpoint.resolver_prefix.and_then(around);
@@ -347,6 +360,7 @@ fn join_answer(id: &str, endpoint: &Endpoint) -> Joined {
     Joined {
         interface_name: InterfaceName { src_name, dst_prefix },
         gateway: if gateway { NEXT_HOP.to_string() } else { String::new() },
+        gateway_ipv6: next_hop6,
         static_routes: routes,
         disable_gateway_service: !gateway,
     }
@@ -393,6 +407,7 @@ mod tests {
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),
+            ipv6_egress: false,
         }
     }
 

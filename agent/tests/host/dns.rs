@@ -36,6 +36,7 @@ fn endpoint(task: &str, lidx: u32) -> Endpoint {
         resolver_prefix: None,
         upstreams: Vec::new(),
         encrypted: false,
+        ipv6_egress: false,
     }
 }
 

@@ -138,6 +138,7 @@ fn table() -> TableSpec {
         node_bridges: ["br0".to_owned()].into(),
         protected: true,
         masqueraded: MasqueradedNetworks::default(),
+        ipv6_egress: false,
     }
 }
 

@@ -41,7 +41,7 @@ fn with_listeners(lab: Lab) -> Lab {
     for task in &TASKS {
         let (ns, host) = (lab.ns(task.name), &lab.hosts[task.host]);
         must(&format!("ip -n {ns} neigh add fe80::1 lladdr 02:73:77:6e:00:01 dev gw0"));
-        must(&format!("ip -n {ns} addr add {TASK6}/128 dev gw0 nodad"));
+        must(&format!("ip -n {ns} addr add {}/128 dev gw0 nodad", gateway6(task.gateway)));
         must(&format!("ip -n {ns} -6 route add default via fe80::1 dev gw0"));
         let link = output(&format!("ip -n {} -j link show swg-{}", host.name, task.name)).1;
         let id =

@@ -10,12 +10,13 @@ use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame::{self, checksum};
 use crate::step::{has_checksum_complete, reasons};
-use crate::world::{MESH_SVC, OVERLAY, UP, World, ip};
+use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, UP, World, ip};
 
 const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
 /// SipHash-1-3 of the visitor with the key zero. Nodes of all versions must compute the same.
 const ALIAS: Ipv4Addr = Ipv4Addr::new(255, 234, 129, 225);
 const HOST: Ipv6Addr = Ipv6Addr::new(0xfd20, 0, 0, 0, 0, 0, 0, 0x100);
+const TASK6: Ipv6Addr = gateway6(Ipv4Addr::new(172, 31, 0, 4));
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const ICMP6: u8 = 58;
@@ -315,4 +316,24 @@ fn overlays_carry_ipv6_only_between_their_own_addresses() {
     ] {
         assert_eq!(arrived(place, ends), Err(format!("drop {reason}")), "{place}: {ends:?}");
     }
+}
+
+#[test]
+fn the_way_out_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() {
+    let (world, _socket) = with_listener();
+    let call = |ends, port| between(ends, 64, &format!("tcp {port} > 443 S"));
+    assert_eq!(run(&world, "bg", &call([TASK6, VISITOR], 5000)).unwrap_err(), "drop CT_INVALID");
+    world.iface(BG, 0, "172.31.0.4", 4, IFACE_GW | IFACE_IPV6);
+    let sent = run(&world, "bg", &call([TASK6, VISITOR], 5000)).unwrap();
+    assert_eq!((&sent[..6], &sent[14..]), (&HOST_MAC[..], &call([TASK6, VISITOR], 5000)[..]));
+    let neighbor = gateway6(Ipv4Addr::new(172, 31, 0, 3));
+    for (packet, reason) in [
+        (call([neighbor, VISITOR], 5000), "SPOOF_IP"),
+        (call([TASK6, neighbor], 5000), "GW_ISOLATION"),
+        (call([TASK6, "ff02::1".parse().unwrap()], 5000), "MCAST_BCAST"),
+        (call([TASK6, VISITOR], 80), "CT_INVALID"),
+    ] {
+        assert_eq!(run(&world, "bg", &packet), Err(format!("drop {reason}")));
+    }
+    assert_eq!(run(&world, "host", &call([HOST, neighbor], 1)).unwrap_err(), "drop NO_ENDPOINT");
 }

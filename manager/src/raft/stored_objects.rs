@@ -334,6 +334,7 @@ pub(super) fn member() -> ManagerMember {
 }
 
 pub(super) fn description() -> NodeDescription {
+    let key = TunnelKey { public_key: PublicKey([7; 32]), port: 7946 };
     NodeDescription {
         hostname: "node01".to_owned(),
         os: "linux".to_owned(),
@@ -348,10 +349,7 @@ pub(super) fn description() -> NodeDescription {
         plugins: vec![("Volume".to_owned(), "local".to_owned())],
         generic: generic(),
         data_path_addr: Some(addr(9)),
-        encryption: Some(NodeEncryption::Ready(TunnelKey {
-            public_key: PublicKey([7; 32]),
-            port: 7946,
-        })),
+        encryption: Some(NodeEncryption::Ready(key)),
     }
 }
 
@@ -382,8 +380,7 @@ pub(super) fn node() -> Node {
 
 pub(super) fn network() -> Network {
     let subnet = "10.0.1.0/24".parse().unwrap();
-    let range = Some("10.0.1.128/25".parse().unwrap());
-    let ipv6 = Some("fd00::/64".parse().unwrap());
+    let (range, ipv6) = ("10.0.1.128/25".parse().ok(), "fd00::/64".parse().ok());
     Network {
         id: NetworkId::from_text("network"),
         version: VERSION,

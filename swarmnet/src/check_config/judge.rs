@@ -34,6 +34,8 @@ pub(super) struct MachineFacts {
     pub(super) engine_path: PathBuf,
     /// True if the engine will not start, because its nftables backend finds forwarding switched off.
     pub(super) lacks_forwarding: bool,
+    /// True if the option `ipv6-egress` will switch IPv6 forwarding on.
+    pub(super) will_forward_ipv6: bool,
     pub(super) taken: Vec<UsedPort>,
     /// Firewall rules as printed by `nft` and `iptables`.
     pub(super) rules: String,
@@ -106,6 +108,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     let mut findings = vec![kernel(facts)];
     findings.extend(engine(facts));
     findings.extend(facts.lacks_forwarding.then(forwarding));
+    findings.extend(facts.will_forward_ipv6.then(forwarding6));
     for port in [(Protocol::Tcp, CONTROL_PORT), (Protocol::Udp, DATA_PATH_PORT)] {
         findings.extend(port_is_free(facts, port));
         findings.extend(port_is_open(facts, port));
@@ -183,6 +186,13 @@ fn engine(facts: &MachineFacts) -> Vec<Finding> {
             vec![Finding::bad(what, remedy)]
         }
     }
+}
+
+fn forwarding6() -> Finding {
+    Finding::look(
+        "ipv6-egress makes this machine forward IPv6; systemd-networkd then ignores its router",
+        "if the router announces your addresses or routes, set IPv6AcceptRA=yes (netplan: accept-ra: true)",
+    )
 }
 
 fn forwarding() -> Finding {
@@ -296,6 +306,7 @@ mod tests {
             engine: EngineState::Ready { version: "26.1".to_owned(), live_restore: true },
             engine_path: "/run/docker.sock".into(),
             lacks_forwarding: false,
+            will_forward_ipv6: false,
             taken: Vec::new(),
             rules: String::new(),
             uplink: Some(Uplink { name: "eth0".to_owned(), mtu: 1500 }),
@@ -363,6 +374,12 @@ mod tests {
         assert!(
             told(&MachineFacts { encrypts: true, rules, ..facts() }).contains("names 7946/udp")
         );
+    }
+
+    #[test]
+    fn forwarding_of_ipv6_is_explained_before_it_begins() {
+        let told = told(&MachineFacts { will_forward_ipv6: true, ..facts() });
+        assert!(told.contains("IPv6AcceptRA=yes"), "{told}");
     }
 
     #[test]

@@ -60,6 +60,8 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         engine: engine::ask(&engine_path).await,
         engine_path,
         lacks_forwarding: has_nftables_backend() && !sysctl::is_forwarding().unwrap_or(true),
+        will_forward_ipv6: config.node_rules.ipv6_egress
+            && !sysctl::is_forwarding6().unwrap_or(true),
         taken,
         rules: nft::rules().await,
         uplink: network.uplink,

@@ -65,8 +65,9 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
         netlink.add_veth(&host, &peer, HOST_MTU).await?;
     }
     let (host, peer) = (netlink.link(HOST_DEVICE).await?, netlink.link(HOST_PEER).await?);
-    for name in [HOST_DEVICE, HOST_PEER] {
-        sysctl::disable_ipv6(name).map_err(ApplyError::Sysctl)?;
+    sysctl::disable_ipv6(HOST_PEER).map_err(ApplyError::Sysctl)?;
+    if !pair.ipv6 {
+        sysctl::disable_ipv6(HOST_DEVICE).map_err(ApplyError::Sysctl)?;
     }
     if host.mac != HOST_MAC {
         netlink.set_mac(host.index, HOST_MAC).await?;
@@ -78,6 +79,11 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
     let (ifindex, addr) = (host.index, MESH_SELF);
     netlink.set_host_route(HostRoute { addr, ifindex, source: pair.source }).await?;
     netlink.set_neighbor(Neighbor { ifindex, addr, mac: VMAC }).await?;
+    if pair.ipv6 {
+        sysctl::enable_bare_ipv6(HOST_DEVICE).map_err(ApplyError::Sysctl)?;
+        sysctl::ensure_forwarding6().map_err(ApplyError::Sysctl)?;
+        netlink.route_gateways6(ifindex).await?;
+    }
     Ok(())
 }
 

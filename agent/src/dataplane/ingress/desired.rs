@@ -30,7 +30,7 @@ pub fn desired(inputs: &Inputs) -> State {
     }
     state.conf = conf(inputs);
     let source = inputs.host_addr();
-    state.pair = Some(Pair { up: true, program: true, source });
+    state.pair = Some(Pair { up: true, program: true, source, ipv6: inputs.has_ipv6_egress() });
     state.forwarding = true;
     let outer = inputs.snapshot.outer_bridges(source);
     for (link, hook) in uplinks(&inputs.snapshot) {

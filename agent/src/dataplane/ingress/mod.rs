@@ -97,4 +97,6 @@ pub struct Pair {
     pub program: bool,
     /// Source of the host's own packets into the mesh.
     pub source: Option<Ipv4Addr>,
+    /// True if the host forwards IPv6 packets of tasks through the pair.
+    pub ipv6: bool,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_ebpf::abi::{ConfValue, IFACE_UPLINK, MESH_SELF, VMAC};
+use swarmnet_ebpf::abi::{ConfValue, GATEWAYS6, IFACE_UPLINK, MESH_SELF, VMAC};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
@@ -74,5 +74,11 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
         up: host.up && peer.up,
         program: kernel.has_program(Hook::HostPair, peer.index),
         source: route.source,
+        ipv6: snapshot
+            .ipv6
+            .routes
+            .iter()
+            .any(|it| (it.ifindex, it.net.ip()) == (host.index, GATEWAYS6))
+            && sysctl::is_forwarding6().unwrap_or(false),
     })
 }

@@ -11,7 +11,7 @@ use crate::netlink::snapshot::Snapshot;
 
 /// Name prefixes of our own devices. The last two belong to far ends of veth pairs that the engine
 /// has not moved yet.
-const OWN: [&str; 5] = ["swn-", "swo", "swg", "swpo", "swpg"];
+const OWN: [&str; 6] = ["swn-", "swd", "swo", "swg", "swpo", "swpg"];
 
 /// Returns the uplinks among the host's devices, with the program that reads their frames.
 pub fn uplinks(snapshot: &Snapshot) -> impl Iterator<Item = (&Link, Hook)> {

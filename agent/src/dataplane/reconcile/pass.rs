@@ -343,6 +343,7 @@ impl Reconciler {
             outer_bridges: inputs.snapshot.outer_bridges(inputs.host_addr()),
             node_bridges: node_bridges.map(|link| link.name.clone()).collect(),
             protected: inputs.snapshot.protected,
+            ipv6_egress: inputs.has_ipv6_egress(),
             masqueraded: MasqueradedNetworks::default(),
         };
         self.firewall.send_if_modified(|current| {

@@ -129,6 +129,7 @@ impl World {
                     resolver_prefix: None,
                     upstreams: Vec::new(),
                     encrypted: false,
+                    ipv6_egress: false,
                 };
                 let id = format!("e{n}x{network}xxxx");
                 let name = device_names(&id, &endpoint).0;

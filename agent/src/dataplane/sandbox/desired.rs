@@ -87,6 +87,9 @@ fn iface(inputs: &Inputs, endpoint: &Endpoint) -> Iface {
     if endpoint.encrypted {
         flags |= abi::IFACE_ENCRYPTED;
     }
+    if endpoint.ipv6_egress {
+        flags |= abi::IFACE_IPV6;
+    }
     if endpoint.is_gateway() && publishes(inputs, endpoint) {
         flags |= abi::IFACE_PUBLISHES;
     }
@@ -177,6 +180,7 @@ mod tests {
             resolver_prefix: None,
             upstreams: Vec::new(),
             encrypted: false,
+            ipv6_egress: false,
         };
         let of = |count| {
             let overlays =

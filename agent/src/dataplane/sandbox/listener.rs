@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 
-use swarmnet_ebpf::abi::{Be32, Listener};
+use swarmnet_ebpf::abi::{Be32, Listener, gateway6};
 use swarmnet_ebpf::map::{Listeners6, Maps};
 use swarmnet_ebpf::netns::inside;
 use swarmnet_model::dual_stack::IPV6_MTU_MIN;
@@ -62,7 +62,7 @@ async fn prepare(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None), // a kernel without IPv6
         other => other.map_err(ApplyError::Sysctl)?,
     };
-    netlink.route_visitors(device.index, &udp_ports).await?;
+    netlink.route_visitors(device.index, gateway6(gateway.address.ip()), &udp_ports).await?;
     let netns = Netlink::open()?.peer_namespace(&device_names(id, gateway).0).await?;
     Ok(netns.map(|netns| Listener { netns, udp: (!udp_ports.is_empty()).into() }))
 }

@@ -1,6 +1,6 @@
-//! IPv6 on the gateway device of a task, for visitors of its published ports.
+//! IPv6 routes of gateway devices: in a task for its visitors, on the host for the way out of tasks.
 //!
-//! Programs in the task must behave as before. So the visitors' destination is a local route, and no
+//! Visitors must not change how the programs of a task behave. So the visitors' destination is a local route, and no
 //! address that programs could list or announce. Only replies find a route out, by rules; a program
 //! that calls an IPv6 address is still refused at once. UDP needs a real address, because the kernel
 //! chooses the source of each reply.
@@ -13,11 +13,11 @@ use netlink_packet_route::address::AddressHeaderFlags;
 use netlink_packet_route::route::RouteType;
 use netlink_packet_route::rule::{RuleAction, RuleAttribute, RulePortRange};
 use rtnetlink::{RouteMessageBuilder, RuleAddRequest};
-use swarmnet_ebpf::abi::{TASK6, VMAC};
+use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, MESH_SELF, VMAC, gateway6};
 
 use super::{Netlink, NetlinkError};
 
-/// Next hop of replies; a permanent neighbour, so the device needs no link-local address.
+/// Next hop on both kinds of device; a permanent neighbour, so a device needs no link-local address.
 const NEXT_HOP6: Ipv6Addr = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1);
 /// Routing table of replies.
 const TABLE: u32 = 0x7377;
@@ -27,7 +27,7 @@ const RULE_FIRST: u32 = 1;
 const RULE_LAST: u32 = 32_767;
 
 impl Netlink {
-    /// Lets the namespace receive visitors on a device, and answer by TCP and from `udp_ports`.
+    /// Lets the namespace receive visitors at the address `own` of a device, and answer by TCP and from `udp_ports`.
     /// Idempotent.
     ///
     /// # Errors
@@ -35,16 +35,17 @@ impl Netlink {
     pub async fn route_visitors(
         &self,
         ifindex: u32,
+        own: Ipv6Addr,
         udp_ports: &BTreeSet<u16>,
     ) -> Result<(), NetlinkError> {
         self.set_neighbor_of(ifindex, NEXT_HOP6.into(), VMAC).await?;
         let route = || RouteMessageBuilder::<Ipv6Addr>::new().output_interface(ifindex);
-        let local = route().destination_prefix(TASK6, 128).kind(RouteType::Local);
+        let local = route().destination_prefix(own, 128).kind(RouteType::Local);
         for route in [route().gateway(NEXT_HOP6).table_id(TABLE), local.table_id(TABLE_LOCAL)] {
             let request = self.handle.route().add(route.build()).execute();
             self.add_once("a route for IPv6 visitors", request).await?;
         }
-        let replies = self.rule(RULE_FIRST).source_prefix(TASK6, 128);
+        let replies = self.rule(RULE_FIRST).source_prefix(own, 128);
         self.add_once("the rule for replies", replies.execute()).await?;
         for port in udp_ports {
             let mut rule = self.rule(RULE_LAST);
@@ -54,12 +55,27 @@ impl Netlink {
             ]);
             self.add_once("a rule for replies by UDP", rule.execute()).await?;
         }
-        if udp_ports.is_empty() {
-            return Ok(());
-        }
-        let mut address = self.handle.address().add(ifindex, TASK6.into(), 128);
+        if udp_ports.is_empty() { Ok(()) } else { self.add_address6(ifindex, own).await }
+    }
+
+    /// Leads the IPv6 gateway addresses of all tasks through a device of the host. Idempotent.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub async fn route_gateways6(&self, ifindex: u32) -> Result<(), NetlinkError> {
+        self.set_neighbor_of(ifindex, NEXT_HOP6.into(), VMAC).await?;
+        // The source of the host's ICMPv6 errors, if the host has no other address.
+        self.add_address6(ifindex, gateway6(MESH_SELF)).await?;
+        let route = RouteMessageBuilder::<Ipv6Addr>::new().output_interface(ifindex);
+        let route = route.destination_prefix(GATEWAYS6, GATEWAYS6_PREFIX).gateway(NEXT_HOP6);
+        self.add_once("the IPv6 route to tasks", self.handle.route().add(route.build()).execute())
+            .await
+    }
+
+    async fn add_address6(&self, ifindex: u32, addr: Ipv6Addr) -> Result<(), NetlinkError> {
+        let mut address = self.handle.address().add(ifindex, addr.into(), 128);
         address.message_mut().header.flags = AddressHeaderFlags::Nodad;
-        self.add_once("the address for IPv6 visitors", address.execute()).await
+        self.add_once("an IPv6 address", address.execute()).await
     }
 
     fn rule(&self, priority: u32) -> RuleAddRequest<Ipv6Addr> {
