@@ -1,7 +1,7 @@
 //! Running agent of a node: starts and stops all parts in order.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +55,7 @@ pub struct AgentConfig {
     /// `host:port` of managers to try; managers named by the cluster are tried first.
     pub managers: watch::Receiver<Vec<String>>,
     /// Address of this node for its peers; `None` for the address that the managers see.
-    pub advertise_addr: Option<Ipv4Addr>,
+    pub advertise_addr: Option<IpAddr>,
     pub state_dir: PathBuf,
     /// Directory for the secrets and configs of tasks; a tmpfs is mounted there.
     pub files_dir: PathBuf,

@@ -243,7 +243,7 @@ struct ep {
 
 struct peer {
 	__u32 node;
-	__u32 flags;
+	__u32 ipv6; /* 1: the key is the alias of the node's IPv6 address */
 };
 
 struct node {
@@ -251,6 +251,7 @@ struct node {
 	__be32 src;  /* own outer address; 0: chosen by the route */
 	__u32 uplink; /* device that may get outer packets from the programs; 0: all take the VXLAN device */
 	__u32 mtu;   /* longest IP packet in the tunnel without fragments; 0: unknown */
+	struct addr6 src6, addr6; /* outer addresses in a swarm by IPv6; `src` and `addr` are then aliases */
 };
 
 struct vni {

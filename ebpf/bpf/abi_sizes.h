@@ -11,7 +11,7 @@ SWN_SIZE(iface, 28);
 SWN_SIZE(ep_key, 8);
 SWN_SIZE(ep, 36);
 SWN_SIZE(peer, 8);
-SWN_SIZE(node, 16);
+SWN_SIZE(node, 48);
 SWN_SIZE(vni, 32);
 SWN_SIZE(svc, 64);
 SWN_SIZE(be, 28);

@@ -23,6 +23,12 @@ static __always_inline __be32 host_alias(const struct addr6 *addr)
 	return bpf_htonl(SWN_HOST_ALIASES | hash >> 5);
 }
 
+/* Returns the alias of a node. It differs from `host_alias`, which marks the flows of visitors. */
+static __always_inline __be32 node_alias(const struct addr6 *addr)
+{
+	return host_alias(addr) ^ bpf_htonl(1);
+}
+
 static __always_inline int is_host_alias(__be32 addr)
 {
 	return in_net(addr, bpf_htonl(SWN_HOST_ALIASES), bpf_htonl(SWN_ALIAS_MASK));

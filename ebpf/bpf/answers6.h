@@ -128,7 +128,7 @@ static __noinline int make_unreach6(struct __sk_buff *skb, const struct pkt *p, 
 	return replace_packet(skb, &u, offsetof(struct unreach6, quote) + quote);
 }
 
-/* Answers a packet with the verdict REFUSED6. */
+/* Answers a packet with the mark REFUSED6. */
 static __always_inline int refuse6(struct __sk_buff *skb, const struct iface *ifc, const struct pkt *p)
 {
 	int rc = skb->cb[2] && p->proto == IPPROTO_TCP ? make_rst6(skb, p) : make_unreach6(skb, p, skb->cb[1]);

@@ -106,7 +106,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	if (*vni == VNI_PROBE || !holder)
 		return 0;
 	peer = bpf_map_lookup_elem(&peers, &o.ip.saddr);
-	if (!peer)
+	if (!peer || peer->ipv6)
 		return 0;
 	/*
 	 * Nearly all frames arrive on the device with this node's address, which is no local

@@ -103,7 +103,7 @@ static __noinline int encap(struct __sk_buff *skb)
 	struct conf *c = the_conf();
 	struct outer o = {};
 
-	if (is_encrypted(index) || !n || !c || !n->uplink || !c->vxlan_port)
+	if (is_encrypted(index) || !n || !c || !n->uplink || n->addr6.word[0] || !c->vxlan_port)
 		return TO_NODE;
 	/* bpf_redirect_neigh would drop a frame with a multicast MAC. */
 	if (bpf_skb_load_bytes(skb, 0, &o.eth, sizeof(o) - offsetof(struct outer, eth)) || o.eth.dst[0] & 1)

@@ -1,11 +1,39 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_host.h: program for frames of the host's stack through swn-host (walks G and T). */
+/* from_host.h: program for frames of the host's stack through swn-host (walks G, T and U). */
 #ifndef SWN_FROM_HOST_H
 #define SWN_FROM_HOST_H
 
 #include "egress6.h"
 #include "encap.h"
 #include "mesh.h"
+#include "translate.h"
+
+/*
+ * Sends a fragment of an outer packet to a node with an IPv6 address. The VXLAN device has sent the
+ * packet to the node's alias, and the host's stack has cut it; the node gets IPv6 fragments.
+ */
+static __noinline int fragment_to_node(struct __sk_buff *skb, const struct conf *c, const struct pkt *p)
+{
+	struct peer *peer = bpf_map_lookup_elem(&peers, &p->odst);
+	struct node *n = peer && peer->ipv6 ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
+	struct visitor ends;
+	struct iphdr ip;
+	__u32 uplink;
+	int rc;
+
+	if (!n || p->osrc != c->node_addr || p->proto != IPPROTO_UDP || p->err ||
+	    bpf_skb_load_bytes(skb, L3, &ip, sizeof(ip)) || ip.ihl != 5)
+		DROP(DROP_NO_ENDPOINT);
+	uplink = n->uplink;
+	if (!uplink || !n->src6.word[0]) /* the packet would pass by IPsec, or has no known source */
+		DROP(DROP_TOO_BIG);
+	ends.src = n->addr6;
+	ends.dst = n->src6;
+	rc = packet_to_ipv6(skb, &ip, &ends);
+	if (rc)
+		DROP(rc);
+	return to_client_neigh(uplink);
+}
 
 static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const struct ether *eth)
 {
@@ -15,6 +43,8 @@ static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const
 
 	if (rc)
 		DROP(rc);
+	if (is_host_alias(p.odst))
+		return fragment_to_node(skb, c, &p);
 	rc = frag_ports(&p, VNI_HOST);
 	if (rc)
 		DROP(rc);

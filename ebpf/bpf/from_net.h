@@ -140,31 +140,33 @@ static __always_inline __u32 sender_index(struct __sk_buff *skb, const struct pe
 SEC("classifier")
 int sn_from_net(struct __sk_buff *skb)
 {
+	struct tunnel_source outer = {};
 	struct ether eth;
 	struct peer *peer;
-	__be32 remote = 0;
-	__u32 vni = 0;
+	__u32 from;
 	int rc;
 
 	start(skb);
-	rc = tunnel_source(skb, &vni, &remote);
+	rc = tunnel_source(skb, &outer);
 	if (rc)
 		DROP(rc);
 	if (load_ether(skb, &eth))
 		DROP(DROP_MALFORMED);
-	if (vni == VNI_PROBE && is_call(skb, &eth))
+	if (outer.vni == VNI_PROBE && is_call(skb, &eth))
 		return TC_ACT_UNSPEC; /* no part of the stack handles this ethertype */
-	peer = bpf_map_lookup_elem(&peers, &remote);
+	peer = bpf_map_lookup_elem(&peers, &outer.remote);
 	if (!peer)
 		DROP(DROP_VTEP_PEER);
-	if (vni == VNI_PROBE)
-		return net_probe(skb, &eth, sender_index(skb, peer));
+	from = sender_index(skb, peer);
+	if (peer->ipv6 != outer.ipv6 && !is_encrypted(from)) /* aliases travel only inside WireGuard */
+		DROP(DROP_VTEP_PEER);
+	if (outer.vni == VNI_PROBE)
+		return net_probe(skb, &eth, from);
 	if (is_tagged(skb, &eth))
 		DROP(DROP_VLAN);
 	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_IPV6))
 		DROP(DROP_ETHERTYPE);
-	rc = net_ip(skb, vni, sender_index(skb, peer), eth.proto == bpf_htons(ETH_P_IPV6));
-	return finish_for_visitor(skb, rc);
+	return finish_for_visitor(skb, net_ip(skb, outer.vni, from, eth.proto == bpf_htons(ETH_P_IPV6)));
 }
 
 #endif /* SWN_FROM_NET_H */

@@ -174,10 +174,10 @@ static __always_inline int may_answer(const struct pkt *p)
 }
 
 /*
- * Verdict for an IPv6 packet that needs an answer, with `mtu` and `reset` in `skb->cb`. The program
- * ends with `refuse6` (answers6.h): there the stack has room for the headers.
+ * Mark in `skb->cb[4]` for an IPv6 packet that needs an answer, with `mtu` and `reset` beside it. The
+ * program ends with `refuse6` (answers6.h): there the stack has room for the headers.
  */
-#define REFUSED6 66
+#define REFUSED6 4
 
 /*
  * Tells the sender why its packet does not arrive, and counts the packet under `reason`. With
@@ -196,7 +196,8 @@ static __noinline int answer(struct __sk_buff *skb, struct pkt *p, __u32 reason,
 	if (p->v6) {
 		skb->cb[1] = mtu;
 		skb->cb[2] = reset;
-		return REFUSED6;
+		skb->cb[4] = REFUSED6;
+		return TC_ACT_SHOT;
 	}
 	if (mtu)
 		rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, 0);

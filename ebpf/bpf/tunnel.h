@@ -3,7 +3,7 @@
 #ifndef SWN_TUNNEL_H
 #define SWN_TUNNEL_H
 
-#include "guard.h"
+#include "alias.h"
 
 #define OUTER_TTL 64
 
@@ -100,6 +100,7 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
 	struct conf *c = the_conf();
 	struct bpf_tunnel_key key = {};
+	__u64 flags = BPF_F_ZERO_CSUM_TX;
 	__u32 device;
 
 	if (!n || !c)
@@ -113,14 +114,38 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 	key.remote_ipv4 = bpf_ntohl(n->addr);
 	key.tunnel_ttl = OUTER_TTL;
 	key.local_ipv4 = bpf_ntohl(n->src);
-	if (bpf_skb_set_tunnel_key(skb, &key, sizeof(key), BPF_F_ZERO_CSUM_TX))
+	/* By IPv6 the device makes no fragments: a long frame goes to the alias, see `fragment_to_node`. */
+	if (n->addr6.word[0])
+		flags = *(volatile __u32 *)&skb->gso_size || skb->len - L3 <= n->mtu ? BPF_F_TUNINFO_IPV6 : 0;
+	if (flags == BPF_F_TUNINFO_IPV6) {
+		__builtin_memcpy(key.remote_ipv6, &n->addr6, sizeof(n->addr6));
+		__builtin_memcpy(key.local_ipv6, &n->src6, sizeof(n->src6));
+	}
+	if (bpf_skb_set_tunnel_key(skb, &key, sizeof(key), flags))
 		DROP(DROP_HELPER_FAILED);
 	note(ACT_TUNNEL, device, vni, n->addr);
 	return bpf_redirect(device, 0);
 }
 
-/* Reads VNI and outer source of a frame from the VXLAN device. */
-static __always_inline int tunnel_source(struct __sk_buff *skb, __u32 *vni, __be32 *remote)
+/* Returns the alias of the node with an IPv6 address; 0 if no node has the address. */
+static __always_inline __be32 alias_of_peer(const struct addr6 *addr)
+{
+	__be32 alias = node_alias(addr);
+	struct peer *peer = bpf_map_lookup_elem(&peers, &alias);
+	struct node *n = peer ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
+
+	return n && same_addr6(&n->addr6, addr) ? alias : 0;
+}
+
+/* Outer packet of a frame from a VXLAN device. */
+struct tunnel_source {
+	__u32 vni;
+	__be32 remote; /* address, or alias */
+	__u32 ipv6;
+};
+
+/* Reads the outer packet of a frame; returns 0 or a drop reason. */
+static __noinline int tunnel_source(struct __sk_buff *skb, struct tunnel_source *from)
 {
 	struct bpf_tunnel_key key = {};
 
@@ -129,14 +154,16 @@ static __always_inline int tunnel_source(struct __sk_buff *skb, __u32 *vni, __be
 
 		if (!t || !t->has_key)
 			return DROP_VTEP_NO_KEY;
-		*vni = t->vni;
-		*remote = t->remote;
+		from->vni = t->vni;
+		from->remote = t->remote;
 		return 0;
 	}
-	if (bpf_skb_get_tunnel_key(skb, &key, offsetof(struct bpf_tunnel_key, local_ipv6), 0))
+	from->ipv6 = !!bpf_skb_get_tunnel_key(skb, &key, offsetof(struct bpf_tunnel_key, local_ipv6), 0);
+	if (from->ipv6 &&
+	    bpf_skb_get_tunnel_key(skb, &key, offsetof(struct bpf_tunnel_key, local_ipv6), BPF_F_TUNINFO_IPV6))
 		return DROP_VTEP_NO_KEY;
-	*vni = key.tunnel_id;
-	*remote = bpf_htonl(key.remote_ipv4);
+	from->vni = key.tunnel_id;
+	from->remote = from->ipv6 ? alias_of_peer((void *)key.remote_ipv6) : bpf_htonl(key.remote_ipv4);
 	return 0;
 }
 

@@ -94,8 +94,8 @@ abi_structs! {
     Peer = "peer" {
         /// Node index.
         node: u32,
-        /// Zero.
-        flags: u32,
+        /// 1 if the key is the alias of an IPv6 address.
+        ipv6: u32,
     }
     /// Value of map `nodes`; the key is the node index.
     Node = "node" {
@@ -108,6 +108,10 @@ abi_structs! {
         /// Longest IP packet that the tunnel to this node carries without fragments; zero if
         /// unknown.
         mtu: u32,
+        /// Own outer address in a swarm by IPv6; zero: chosen by the route.
+        src6: Be128,
+        /// Outer address in a swarm by IPv6, where `addr` and `src` are aliases; else zero.
+        addr6: Be128,
     }
     /// Value of map `vnis`; the key is the VNI.
     VniValue = "vni" {

@@ -1,8 +1,11 @@
 //! Pure: IPv4 aliases of IPv6 addresses, as in `bpf/alias.h`.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-const HOST_ALIASES: u32 = 0xf000_0000;
+/// Network of the aliases of hosts and nodes.
+pub const HOST_ALIASES: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);
+/// Prefix length of [`HOST_ALIASES`].
+pub const ALIAS_PREFIX: u8 = 5;
 const VISITOR_ALIASES: u32 = 0xf800_0000;
 
 /// Returns the alias of an address of this host, in 240.0.0.0/5.
@@ -11,7 +14,17 @@ pub fn host_alias(addr: Ipv6Addr) -> Ipv4Addr {
     let octets = addr.octets();
     let words = octets.as_chunks().0.iter().map(|word| u32::from_be_bytes(*word));
     let hash = words.fold(0_u32, |hash, word| (hash ^ hash >> 16 ^ word).wrapping_mul(0x9e37_79b1));
-    Ipv4Addr::from_bits(HOST_ALIASES | hash >> 5)
+    Ipv4Addr::from_bits(HOST_ALIASES.to_bits() | hash >> ALIAS_PREFIX)
+}
+
+/// Returns the address by which maps and the encrypted tunnel know a node: its IPv4 address, or an
+/// alias in 240.0.0.0/5.
+#[must_use]
+pub fn node_alias(addr: IpAddr) -> Ipv4Addr {
+    match addr {
+        IpAddr::V4(addr) => addr,
+        IpAddr::V6(addr) => Ipv4Addr::from_bits(host_alias(addr).to_bits() ^ 1),
+    }
 }
 
 /// True for an address of 248.0.0.0/5, which tasks see in place of an IPv6 visitor.

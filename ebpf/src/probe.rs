@@ -19,15 +19,20 @@ pub fn now_ns() -> u64 {
 /// lost. The path MTU that the kernel has learned does not matter.
 ///
 /// # Errors
-/// The descriptor is no IPv4 socket.
-pub fn allow_fragments(socket: BorrowedFd<'_>, allow: bool) -> io::Result<()> {
+/// The descriptor is no socket of this IP version.
+pub fn allow_fragments(socket: BorrowedFd<'_>, is_ipv6: bool, allow: bool) -> io::Result<()> {
+    let (level, option) = match is_ipv6 {
+        true => (libc::IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER),
+        false => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER),
+    };
+    // Both versions have the same values.
     let value = if allow { libc::IP_PMTUDISC_DONT } else { libc::IP_PMTUDISC_PROBE };
     // SAFETY: `value` is a C int, as the length says, during the call.
     let rc = unsafe {
         libc::setsockopt(
             socket.as_raw_fd(),
-            libc::IPPROTO_IP,
-            libc::IP_MTU_DISCOVER,
+            level,
+            option,
             std::ptr::from_ref(&value).cast(),
             libc::socklen_t::try_from(size_of_val(&value)).unwrap_or(4),
         )

@@ -5,7 +5,7 @@
 //! API only maps the class of an error to an HTTP status.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub struct LocalNode {
     pub state: LocalState,
     pub is_manager: bool,
     pub node_id: Option<NodeId>,
-    pub addr: Option<Ipv4Addr>,
+    pub addr: Option<IpAddr>,
     /// Known managers: node id and `host:port`. During a join: the address asked, without an id.
     pub managers: Vec<(Option<NodeId>, String)>,
     pub error: String,

@@ -3,7 +3,7 @@
 //! Every node sends tunnel traffic to the address that a peer advertises, and accepts tunnel traffic from there. A node
 //! that advertised another node's address would take over that node's traffic.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 use swarmnet_model::{NodeId, NodeState, Tables};
 
@@ -12,10 +12,10 @@ use swarmnet_model::{NodeId, NodeState, Tables};
 pub(crate) fn rival<'a>(
     tables: &'a Tables,
     claimant: Option<&NodeId>,
-    addr: Ipv4Addr,
+    addr: IpAddr,
     seen: Option<IpAddr>,
 ) -> Option<&'a NodeId> {
-    if seen.is_some_and(|seen| seen.to_canonical() == IpAddr::V4(addr)) {
+    if seen.is_some_and(|seen| seen.to_canonical() == addr) {
         return None;
     }
     let others = tables.nodes.values().filter(|node| Some(&node.id) != claimant);
@@ -24,6 +24,22 @@ pub(crate) fn rival<'a>(
         .filter(|node| node.status.state != NodeState::Down)
         .map(|node| &node.id);
     holders.next()
+}
+
+/// Returns the refusal of an address whose IP version the other nodes do not use: a tunnel needs the
+/// same version at both ends.
+pub(crate) fn other_version(
+    tables: &Tables,
+    claimant: Option<&NodeId>,
+    addr: IpAddr,
+) -> Option<String> {
+    let others = tables.nodes.values().filter(|node| Some(&node.id) != claimant);
+    let mut known = others.map(|node| node.status.addr).filter(|other| !other.is_unspecified());
+    let other = known.next().filter(|other| other.is_ipv4() != addr.is_ipv4())?;
+    let version = if other.is_ipv4() { "IPv4" } else { "IPv6" };
+    Some(format!(
+        "the servers of this swarm meet by {version}, so {addr} cannot be used: give the node an {version} address"
+    ))
 }
 
 #[cfg(test)]
@@ -36,14 +52,13 @@ mod tests {
     #[test]
     fn an_address_is_its_nodes_until_that_is_down_or_somebody_calls_from_there() {
         let mut tables = World::given("node n1\nnode n2\nnode n3 down").tables;
-        let data_path = Ipv4Addr::new(10, 77, 0, 2);
+        let data_path = IpAddr::from([10, 77, 0, 2]);
         let n2 = Arc::make_mut(tables.nodes.get_mut(&NodeId::from_text("n2")).unwrap());
         n2.description.as_mut().unwrap().data_path_addr = Some(data_path);
         let addr_of = |id: &str| tables.nodes[&NodeId::from_text(id)].status.addr;
         let n1 = NodeId::from_text("n1");
-        let rival = |addr, seen: Option<Ipv4Addr>| {
-            rival(&tables, Some(&n1), addr, seen.map(IpAddr::V4)).map(NodeId::as_str)
-        };
+        let rival =
+            |addr, seen: Option<IpAddr>| rival(&tables, Some(&n1), addr, seen).map(NodeId::as_str);
         assert_eq!(rival(addr_of("n1"), None), None);
         assert_eq!(rival(addr_of("n2"), Some(addr_of("n1"))), Some("n2"));
         assert_eq!(rival(addr_of("n2"), Some(addr_of("n2"))), None);

@@ -7,7 +7,7 @@
 //! sleeping host to another. So the order of events counts, too.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use swarmnet_model::{IdSource, Node, NodeState, NodeStatus, Tables, Timestamp};
@@ -50,7 +50,7 @@ fn is_over(node: &Node, joined: Timestamp) -> bool {
 
 /// Returns hostname and address, which are equal for two nodes of the same host; `None` until the node has reported
 /// both.
-fn host(node: &Node) -> Option<(&str, Ipv4Addr)> {
+fn host(node: &Node) -> Option<(&str, IpAddr)> {
     let name = node.description.as_ref()?.hostname.as_str();
     let known = !name.is_empty() && !node.status.addr.is_unspecified();
     known.then_some((name, node.status.addr))
@@ -141,7 +141,7 @@ mod tests {
         for id in ["old", "new"] {
             let id = NodeId::from_text(id);
             let mut node = Node::clone(&world.tables.nodes[&id]);
-            node.status.addr = Ipv4Addr::UNSPECIFIED;
+            node.status.addr = [0; 4].into();
             node.description.as_mut().unwrap().hostname = "host".to_owned();
             world.tables.nodes.insert(id, node.into());
         }

@@ -1,6 +1,6 @@
 //! Pure: the connectivity test: orders to nodes, findings of nodes, and the result for the user.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -77,7 +77,7 @@ impl Connectivity {
 pub struct NodeTested {
     pub id: NodeId,
     pub hostname: String,
-    pub addr: Ipv4Addr,
+    pub addr: IpAddr,
     pub problem: Option<Problem>,
 }
 

@@ -1,7 +1,7 @@
 //! Pure: placement constraints: `key==value` and `key!=value`, parsed once and matched often.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
 
@@ -171,9 +171,9 @@ fn label(value: Option<&String>) -> &str {
 }
 
 /// Returns whether an address or CIDR contains `addr`; `None` if the text is neither.
-fn contains(text: &str, addr: Ipv4Addr) -> Option<bool> {
+fn contains(text: &str, addr: IpAddr) -> Option<bool> {
     let network: IpNetwork = text.parse().ok()?;
-    Some(network.contains(IpAddr::V4(addr)))
+    Some(network.contains(addr))
 }
 
 /// True for at least two characters: a letter or `_`, then letters, digits, `-`, `_`, `.`.
@@ -220,7 +220,7 @@ mod tests {
             status: NodeStatus {
                 state: NodeState::Ready,
                 message: String::new(),
-                addr: Ipv4Addr::new(10, 20, 20, 110),
+                addr: [10, 20, 20, 110].into(),
             },
             role: Role::Worker,
             keys: Vec::new(),

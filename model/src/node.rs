@@ -1,7 +1,7 @@
 //! Pure: nodes of the cluster.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
@@ -100,7 +100,7 @@ pub struct NodeStatus {
     pub state: NodeState,
     pub message: String,
     /// Advertised or observed address of the node.
-    pub addr: Ipv4Addr,
+    pub addr: IpAddr,
 }
 
 impl NodeStatus {
@@ -151,7 +151,7 @@ pub struct NodeDescription {
     pub certificate: Option<NodeCertificate>,
     /// Address for VXLAN packets to this node; `None`: the node's address.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub data_path_addr: Option<Ipv4Addr>,
+    pub data_path_addr: Option<IpAddr>,
     /// State of the encrypted tunnel; `None` while the node knows of no encrypted network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
@@ -279,7 +279,7 @@ impl Node {
     }
 
     /// Returns the address for VXLAN packets to the node.
-    pub fn data_path_addr(&self) -> Ipv4Addr {
+    pub fn data_path_addr(&self) -> IpAddr {
         let own = self.description.as_ref().and_then(|description| description.data_path_addr);
         own.unwrap_or(self.status.addr)
     }

@@ -59,7 +59,7 @@ pub fn peer(id: &str, last: u8) -> Peer {
     Peer {
         node_id: NodeId::from_text(id),
         hostname: id.to_owned(),
-        addr: Ipv4Addr::new(10, 20, 20, last),
+        addr: [10, 20, 20, last].into(),
         tunnel_key: None,
     }
 }

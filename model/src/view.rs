@@ -7,7 +7,7 @@
 //! same generation, so that "generation G is applied" has a single meaning.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 pub use imbl::OrdMap;
@@ -71,7 +71,7 @@ pub struct Settings {
 pub struct Peer {
     pub node_id: NodeId,
     pub hostname: String,
-    pub addr: Ipv4Addr,
+    pub addr: IpAddr,
     /// The node's end of the encrypted tunnel, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel_key: Option<TunnelKey>,
@@ -344,7 +344,7 @@ pub fn peer<'a>(view: &'a NodeView, node: &NodeId) -> Option<&'a Peer> {
 }
 
 /// Returns the address of a node in a view.
-pub fn node_addr(view: &NodeView, node: &NodeId) -> Option<Ipv4Addr> {
+pub fn node_addr(view: &NodeView, node: &NodeId) -> Option<IpAddr> {
     peer(view, node).map(|peer| peer.addr)
 }
 

@@ -132,7 +132,7 @@ pub(crate) fn few() -> NodeView {
     let peer = |id: &str, last| Peer {
         node_id: NodeId::from_text(id),
         hostname: id.to_owned(),
-        addr: Ipv4Addr::new(10, 20, 20, last),
+        addr: Ipv4Addr::new(10, 20, 20, last).into(),
         tunnel_key: None,
     };
     let cluster_id = ClusterId::from_text("cluster1");

@@ -8,8 +8,8 @@ use crate::host_ports::restart_daemon;
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 use crate::mesh::REQUESTS;
 
-const VISITOR: &str = "fd20::50";
-const ADDRESSES: [(&str, &str); 4] = [
+pub(crate) const VISITOR: &str = "fd20::50";
+pub(crate) const ADDRESSES: [(&str, &str); 4] = [
     ("client", VISITOR),
     ("master", "fd20::100"),
     ("node01", "fd20::110"),
@@ -19,14 +19,14 @@ const ADDRESSES: [(&str, &str); 4] = [
 const ENTRY: &str = "[fd20::110]";
 const LARGE: u64 = 100_000_000;
 
-fn change_addresses(lab: &Lab, verb: &str) {
+pub(crate) fn change_addresses(lab: &Lab, verb: &str) {
     for (host, address) in ADDRESSES {
         lab.ok(host, &["ip", "addr", verb, &format!("{address}/64"), "dev", "eth0", "nodad"]);
     }
 }
 
 /// Returns the client that the app has seen, or curl's exit code.
-fn seen(lab: &Lab, from: &str, at: &str) -> Result<String, Option<i32>> {
+pub(crate) fn seen(lab: &Lab, from: &str, at: &str) -> Result<String, Option<i32>> {
     let answer = lab.on(from, &["curl", "-gsfm", "5", &format!("http://{at}/")]);
     let client = answer.stdout.lines().find_map(|line| line.strip_prefix("Remote: "));
     let client = client.and_then(|client| client.parse::<SocketAddr>().ok());
@@ -37,7 +37,7 @@ fn is_refused(lab: &Lab, at: &str) -> bool {
     seen(lab, "client", at) == Err(Some(7))
 }
 
-fn debug(lab: &Lab, host: &str, line: &str) -> String {
+pub(crate) fn debug(lab: &Lab, host: &str, line: &str) -> String {
     lab.sh(host, &format!("{} debug {line}", binaries().join("swarmnet").display())).text()
 }
 
@@ -156,7 +156,7 @@ fn the_alias_is_explained(lab: &Lab, alias: &str) {
     assert_contains(&debug(lab, "master", "client 10.0.0.1"), "stands for no IPv6 visitor");
 }
 
-fn large_transfers_outlive_the_daemon(lab: &Lab) {
+pub(crate) fn large_transfers_outlive_the_daemon(lab: &Lab) {
     let curl = format!("curl -gsf --max-time 80 --limit-rate 25M 'http://{ENTRY}:8080/");
     let line = format!(
         "head -c {LARGE} /dev/zero | {curl}' --data-binary @- >/dev/null && {curl}?size={LARGE}' | wc -c"

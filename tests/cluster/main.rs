@@ -34,6 +34,7 @@ mod guard;
 mod host_ports;
 mod ipv6;
 mod ipv6_networks;
+mod ipv6_servers;
 mod jobs;
 mod logs;
 mod mesh;
@@ -156,6 +157,7 @@ const CASES: &[Case] = &[
     ("ipv6_apps_see_real_addresses", ipv6::apps_see_real_addresses),
     ("ipv6_containers_reach_the_outside_on_request", ipv6::containers_reach_the_outside_on_request),
     ("ipv6_networks_carry_both_versions", ipv6_networks::carry_both_versions),
+    ("ipv6_servers_form_a_swarm", ipv6_servers::form_a_swarm),
     ("labels_say_who_may_reach_a_port", publish::labels_say_who_may_reach_a_port),
     ("labels_say_where_a_port_answers", publish::labels_say_where_a_port_answers),
     ("ports_of_programs_stay_with_them", host_ports::stay_with_their_programs),

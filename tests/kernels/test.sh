@@ -57,9 +57,9 @@ on_kernel() { # suite
     run "$suite" host with_wireguard::
     if [ "$suite" = bookworm ]; then
         in_shell "$suite" "$lack"
-        run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way encap::the_kernel ipv6::visitors_have
+        run "$suite" attach all_walks_work_on_clsact an_answer_that_is_under_way encap::the_kernel ipv6::tasks_see_one
     else
-        run "$suite" attach all_walks_work_on_tcx what_is_detached encap::the_kernel ipv6::visitors_have
+        run "$suite" attach all_walks_work_on_tcx what_is_detached encap::the_kernel ipv6::tasks_see_one
     fi
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -43,12 +43,12 @@ const SERVERS_VALID: Duration = Duration::from_secs(1);
 /// Servers with containers of the same networks.
 #[derive(Debug, Default)]
 struct MemberServers {
-    by_vni: BTreeMap<u32, Vec<SocketAddrV4>>,
+    by_vni: BTreeMap<u32, Vec<SocketAddr>>,
     read: Option<Instant>,
 }
 
 impl MemberServers {
-    fn of(&mut self, vni: u32, received: &ReceivedView) -> &[SocketAddrV4] {
+    fn of(&mut self, vni: u32, received: &ReceivedView) -> &[SocketAddr] {
         if self.read.is_none_or(|read| read.elapsed() > SERVERS_VALID) {
             *self = Self { read: Some(Instant::now()), ..Self::default() };
         }
@@ -57,7 +57,7 @@ impl MemberServers {
 }
 
 /// Returns the data addresses of the other servers with containers on a network.
-fn member_servers(vni: u32, received: &ReceivedView) -> Vec<SocketAddrV4> {
+fn member_servers(vni: u32, received: &ReceivedView) -> Vec<SocketAddr> {
     let view = &received.view;
     let Some(network) = networks(view).find(|network| network.vni.get() == vni) else {
         return Vec::new();
@@ -68,7 +68,9 @@ fn member_servers(vni: u32, received: &ReceivedView) -> Vec<SocketAddrV4> {
     let others = peers(view).filter(|peer| peer.node_id != received.node_id);
     let members = others.filter(|peer| nodes.contains(&peer.node_id));
     let port = if network.encrypted { INNER_PORT } else { data_path_port(view) };
-    members.map(|peer| SocketAddrV4::new(peer.addr, port)).collect()
+    members
+        .map(|peer| SocketAddr::new(path::address_in_tunnel(peer, network.encrypted), port))
+        .collect()
 }
 
 /// Turns a frame from the programs into the payload of a VXLAN datagram. Returns its VNI, too.
@@ -134,7 +136,7 @@ pub(super) async fn run(
 /// Socket for datagrams to other servers, with the number of datagrams in this second.
 #[derive(Default)]
 struct Sender {
-    socket: Option<(Ipv4Addr, UdpSocket)>,
+    socket: Option<(IpAddr, UdpSocket)>,
     /// Socket in the namespace of the encrypted tunnel; closed each second, because it would keep a
     /// deleted namespace alive.
     encrypted: Option<UdpSocket>,
@@ -146,10 +148,10 @@ impl Sender {
     /// Sends a datagram to each server. A lost one is no fault: nobody waits for an answer.
     async fn send(
         &mut self,
-        own: Ipv4Addr,
+        own: IpAddr,
         encrypted: bool,
         datagram: &[u8],
-        servers: &[SocketAddrV4],
+        servers: &[SocketAddr],
     ) {
         if self.second.is_none_or(|second| second.elapsed() > Duration::from_secs(1)) {
             (self.second, self.sent, self.encrypted) = (Some(Instant::now()), 0, None);

@@ -1,12 +1,13 @@
 //! Pure: inputs of one pass of the data plane, with the questions that its planners ask.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi;
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::encryption::EncryptionScope;
 use swarmnet_model::network::{MTU_MIN, VXLAN_OVERHEAD};
 use swarmnet_model::view::{
@@ -29,6 +30,8 @@ use crate::netlink::snapshot::Snapshot;
 const UNDERLAY_MTU: u32 = 1_500;
 /// MTU of attachments until the routes to other nodes are known.
 pub const MTU_AT_FIRST: u32 = UNDERLAY_MTU - VXLAN_OVERHEAD;
+/// Bytes by which the header of IPv6 is longer.
+const IPV6_GROWTH: u32 = 20;
 /// Longest IPv4 packet, less the VXLAN overhead.
 const MTU_MAX: u32 = 65_535 - VXLAN_OVERHEAD;
 
@@ -51,7 +54,7 @@ pub struct Inputs {
     pub has_cgroup2: bool,
     /// Routes to the other nodes, by their address; also the route to this node's own address if no
     /// device has that address.
-    pub ways: Arc<BTreeMap<Ipv4Addr, ResolvedRoute>>,
+    pub ways: Arc<BTreeMap<IpAddr, ResolvedRoute>>,
 }
 
 impl Inputs {
@@ -102,18 +105,29 @@ impl Inputs {
         assigned(&self.view, id)
     }
 
-    /// Returns the address of this node; `None` until the view contains this node's peer item.
-    pub fn node_addr(&self) -> Option<Ipv4Addr> {
+    /// Returns the address at which other nodes reach this node; `None` until the view contains this
+    /// node's peer item.
+    pub fn underlay_addr(&self) -> Option<IpAddr> {
         node_addr(&self.view, &self.node_id)
     }
 
-    /// Returns the address of this host that stands for the node: the advertised address if a
-    /// device holds it. Otherwise (elastic addresses, 1:1 NAT) it is the source of packets that
-    /// leave towards the advertised address, or towards another node.
+    /// Returns the address of this node in the maps: for an IPv6 address, its alias.
+    pub fn node_addr(&self) -> Option<Ipv4Addr> {
+        self.underlay_addr().map(node_alias)
+    }
+
+    /// True if the nodes reach each other by IPv6.
+    pub fn has_ipv6_underlay(&self) -> bool {
+        self.underlay_addr().is_some_and(|addr| addr.is_ipv6())
+    }
+
+    /// Returns the IPv4 address of this host that stands for the node: the advertised address or its
+    /// alias, if a device holds it. Otherwise (elastic addresses, 1:1 NAT) it is the source of packets
+    /// that leave towards the advertised address, or towards another node.
     pub fn host_addr(&self) -> Option<Ipv4Addr> {
         let own = self.node_addr()?;
         let held = self.snapshot.holder_of(own).map(|_| own);
-        held.or_else(|| self.ways.get(&own).or_else(|| self.ways.values().next())?.source)
+        held.or_else(|| self.ways.get(&own.into()).or_else(|| self.ways.values().next())?.source)
     }
 
     pub fn data_path_port(&self) -> u16 {
@@ -145,20 +159,24 @@ impl Inputs {
 
     /// Returns the MTU of attachments whose network sets none.
     pub fn attachment_mtu(&self) -> u32 {
-        let own = self.node_addr();
+        let own = self.underlay_addr();
         let others = self.ways.iter().filter(|(addr, _)| Some(**addr) != own);
         let ways: Vec<_> = others.map(|(_, way)| *way).collect();
-        overlay_mtu(&ways, self.uplink(), &self.snapshot.links)
+        self.mtu_on(&ways)
     }
 
     /// Returns the longest packet that the tunnel to a node carries without fragments.
-    pub fn tunnel_mtu(&self, peer: Ipv4Addr) -> u32 {
+    pub fn tunnel_mtu(&self, peer: IpAddr) -> u32 {
         let way: Vec<_> = self.ways.get(&peer).copied().into_iter().collect();
-        overlay_mtu(&way, self.uplink(), &self.snapshot.links)
+        self.mtu_on(&way)
     }
 
-    fn uplink(&self) -> Option<&Link> {
-        self.snapshot.holder_of(self.host_addr()?)
+    fn mtu_on(&self, ways: &[ResolvedRoute]) -> u32 {
+        let own = self.underlay_addr().filter(IpAddr::is_ipv6);
+        let uplink = own.or(self.host_addr().map(IpAddr::V4));
+        let uplink = uplink.and_then(|addr| self.snapshot.holder_of(addr));
+        let mtu = overlay_mtu(ways, uplink, &self.snapshot.links);
+        if own.is_some() { mtu.saturating_sub(IPV6_GROWTH).max(MTU_MIN) } else { mtu }
     }
 
     /// Returns a node's index in the maps, for the clear or the encrypted tunnel: 0 for this node.

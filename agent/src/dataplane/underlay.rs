@@ -6,7 +6,7 @@
 //! `overlay`, which tells tasks how long a packet to a node may be.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,14 +20,14 @@ pub(crate) const ASK_EVERY: Duration = Duration::from_secs(5);
 /// Routes to the other nodes, as last read.
 #[derive(Debug, Default)]
 pub struct Underlay {
-    peers: BTreeSet<Ipv4Addr>,
+    peers: BTreeSet<IpAddr>,
     asked: Option<Instant>,
-    ways: Arc<BTreeMap<Ipv4Addr, ResolvedRoute>>,
+    ways: Arc<BTreeMap<IpAddr, ResolvedRoute>>,
 }
 
 impl Underlay {
     /// Returns the routes to the other nodes, as last read.
-    pub const fn ways(&self) -> &Arc<BTreeMap<Ipv4Addr, ResolvedRoute>> {
+    pub const fn ways(&self) -> &Arc<BTreeMap<IpAddr, ResolvedRoute>> {
         &self.ways
     }
 
@@ -47,7 +47,7 @@ impl Underlay {
 
 /// Asks the kernel for the routes. Nodes without a route are left out, because no packet can reach
 /// such a node.
-async fn ways(netlink: &Netlink, peers: &BTreeSet<Ipv4Addr>) -> BTreeMap<Ipv4Addr, ResolvedRoute> {
+async fn ways(netlink: &Netlink, peers: &BTreeSet<IpAddr>) -> BTreeMap<IpAddr, ResolvedRoute> {
     let mut ways = BTreeMap::new();
     for peer in peers {
         match netlink.way_to(*peer).await {

@@ -89,11 +89,11 @@ pub fn of(evidence: &Evidence) -> Result<OverlayView, DebugError> {
     for (addr, peer) in evidence.maps.entries::<Peers>()? {
         // The VTEP guard checks senders by `peers`, but packets are sent by `nodes`: the view shows
         // a difference.
-        let sends_to = evidence.maps.get::<Nodes>(&peer.node)?.unwrap_or_default().addr;
-        let address = if sends_to == addr {
-            addr.to_string()
-        } else {
-            format!("{addr} (sends to {sends_to})")
+        let sends_to = evidence.maps.get::<Nodes>(&peer.node)?.unwrap_or_default();
+        let address = match (sends_to.addr == addr, peer.ipv6) {
+            (true, 0) => addr.to_string(),
+            (true, _) => format!("{} (alias {addr})", sends_to.addr6.addr()),
+            (false, _) => format!("{addr} (sends to {})", sends_to.addr),
         };
         let asked_ns = evidence.maps.get::<Unanswered>(&peer.node)?.unwrap_or_default();
         let asked_s = Duration::from_nanos(asked_ns).as_secs();

@@ -15,6 +15,7 @@ use swarmnet_ebpf::abi::{
     ACT_EGRESS, ACT_INGRESS, ACT_NEIGH, ACT_PEER, ACT_TUNNEL, Backend, Be32, COUNT_OUTER_FRAG,
     IFACE_GW, IFACE_UPLINK, Iface, NODE_ENCRYPTED, TestIn, TestOut, VMAC, VNI_PROBE,
 };
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::drops::{Reason, reason_of};
 use swarmnet_ebpf::hook::Hook;
@@ -300,7 +301,7 @@ impl PacketTracer<'_> {
 
     /// Returns host name and address of the node at the far end of the tunnel.
     fn node_at(&self, addr: Ipv4Addr) -> String {
-        let known = peers(&self.evidence.view).find(|peer| peer.addr == addr);
+        let known = peers(&self.evidence.view).find(|peer| node_alias(peer.addr) == addr);
         known.map_or_else(|| addr.to_string(), |peer| format!("{} ({addr})", peer.hostname))
     }
 }

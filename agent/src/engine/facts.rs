@@ -1,7 +1,7 @@
 //! Pure: engine facts → description of the node for the managers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use bollard::models::{GenericResourcesInner, SystemInfo};
 use ipnetwork::Ipv4Network;
@@ -149,7 +149,7 @@ pub struct DaemonFacts {
     /// Version of swarmnet.
     pub version: String,
     /// Address that the user has chosen for VXLAN packets to this node.
-    pub data_path_addr: Option<Ipv4Addr>,
+    pub data_path_addr: Option<IpAddr>,
 }
 
 /// Facts about the node that change while the daemon runs, and do not come from the engine.

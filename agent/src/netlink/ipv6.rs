@@ -1,6 +1,6 @@
 //! IPv6 addresses and routes of the host.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
 use futures::TryStreamExt;
@@ -15,7 +15,8 @@ use super::{Netlink, NetlinkError};
 /// IPv6 configuration of the host; empty on a host without an address beyond its links.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ipv6Config {
-    pub addresses: BTreeSet<Ipv6Addr>,
+    /// Addresses, each with the index of its device.
+    pub addresses: BTreeMap<Ipv6Addr, u32>,
     /// Routes of all tables: a VPN often has a table of its own.
     pub routes: Vec<Route6>,
 }
@@ -37,7 +38,8 @@ impl Netlink {
         request.message_mut().header.family = AddressFamily::Inet6;
         let dump = request.execute().try_collect::<Vec<_>>();
         let messages = self.call(|| "listing IPv6 addresses".to_owned(), dump).await?;
-        let addresses: BTreeSet<_> = messages.iter().filter_map(served_address).collect();
+        let on_device = |it: &AddressMessage| Some((served_address(it)?, it.header.index));
+        let addresses: BTreeMap<_, _> = messages.iter().filter_map(on_device).collect();
         if addresses.is_empty() {
             return Ok(Ipv6Config::default());
         }

@@ -41,6 +41,8 @@ pub struct TableSpec {
     pub protected: bool,
     /// True if tasks have a way out by IPv6.
     pub ipv6_egress: bool,
+    /// True if the nodes reach each other by IPv6.
+    pub ipv6_underlay: bool,
     /// Networks that other programs masquerade; read from the kernel when the table is written.
     pub masqueraded: MasqueradedNetworks,
 }
@@ -97,7 +99,8 @@ struct Chain {
 impl TableSpec {
     /// Returns the families that need a table.
     pub fn families(&self) -> impl Iterator<Item = Family> + use<> {
-        std::iter::once(Family::Ipv4).chain(self.ipv6_egress.then_some(Family::Ipv6))
+        let has_ipv6 = self.ipv6_egress || self.ipv6_underlay;
+        std::iter::once(Family::Ipv4).chain(has_ipv6.then_some(Family::Ipv6))
     }
 
     fn chains(&self, family: Family) -> Vec<Chain> {
@@ -105,7 +108,12 @@ impl TableSpec {
             return self.chains4();
         }
         let outside = format!("ip6 saddr {GATEWAYS6}/{GATEWAYS6_PREFIX} iifname \"swn-host\"");
-        vec![masquerading(&outside, &self.free_source_ports()), self.isolation("swn-host")]
+        let egress =
+            [masquerading(&outside, &self.free_source_ports()), self.isolation("swn-host")];
+        // No BPF program knows VXLAN frames of IPv6 on bridges.
+        let tunnel = self.tunnel_chains(Vec::new(), true);
+        let egress = egress.into_iter().filter(|_| self.ipv6_egress);
+        egress.chain(tunnel.into_iter().filter(|_| self.ipv6_underlay)).collect()
     }
 
     /// Returns source ports for masqueraded connections that are not published: otherwise their
@@ -115,11 +123,10 @@ impl TableSpec {
     }
 
     fn chains4(&self) -> Vec<Chain> {
-        let Self { pool, host, vxlan_port, .. } = self;
+        let Self { pool, host, .. } = self;
         let gap = self.free_source_ports();
-        let notrack = vec![format!("udp dport {vxlan_port} notrack")];
         let to_host = |host| format!("iifname \"swg*\" ip daddr {NEXT_HOP} dnat to {host}");
-        vec![
+        let mut chains = vec![
             Chain {
                 name: "gateway",
                 hook: "type nat hook prerouting priority dstnat",
@@ -134,15 +141,27 @@ impl TableSpec {
             },
             masquerading(&format!("ip saddr {pool} oifname != \"swg*\""), &gap),
             self.isolation("swg*"),
+        ];
+        chains.extend(self.tunnel_chains(self.drop_before_attach(), self.protected));
+        chains
+    }
+
+    /// Returns the chains for VXLAN frames, with further rules for `input`. `forwarded`: no BPF program
+    /// drops the frames that containers send to other hosts with the address of a node.
+    fn tunnel_chains(&self, input: Vec<String>, forwarded: bool) -> [Chain; 3] {
+        let notrack = vec![format!("udp dport {} notrack", self.vxlan_port)];
+        let frames = self.foreign_vxlan_frames();
+        let forged = forwarded.then(|| format!("{frames} fib saddr . iif oif missing drop"));
+        [
             Chain {
                 name: "input",
                 hook: "type filter hook input priority filter",
-                rules: [vec![self.foreign_vxlan_input()], self.drop_before_attach()].concat(),
+                rules: [vec![self.foreign_vxlan_input()], input].concat(),
             },
             Chain {
                 name: "prerouting",
                 hook: "type filter hook prerouting priority raw",
-                rules: self.foreign_vxlan_forward().into_iter().chain(notrack.clone()).collect(),
+                rules: forged.into_iter().chain(notrack.clone()).collect(),
             },
             Chain { name: "output", hook: "type filter hook output priority raw", rules: notrack },
         ]
@@ -194,13 +213,6 @@ impl TableSpec {
     fn foreign_vxlan_frames(&self) -> String {
         let but = all_but("iifname", &self.node_bridges);
         format!("meta iifkind \"bridge\"{but} udp dport {}", self.vxlan_port)
-    }
-
-    /// Returns the rule against the same frames on their way to another host, with the address of a
-    /// node as their source. Without IPsec policies, the BPF programs handle them.
-    fn foreign_vxlan_forward(&self) -> Option<String> {
-        let frames = self.foreign_vxlan_frames();
-        self.protected.then(|| format!("{frames} fib saddr . iif oif missing drop"))
     }
 
     /// Returns the rules for packets to published ports that reach the host's stack. This happens
@@ -364,6 +376,7 @@ mod tests {
             protected: false,
             masqueraded: MasqueradedNetworks::default(),
             ipv6_egress: false,
+            ipv6_underlay: false,
         }
     }
 

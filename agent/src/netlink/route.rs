@@ -1,7 +1,7 @@
 //! Routes of the main table: to one address through a device, and to a network through a neighbour.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use futures::TryStreamExt;
 use ipnetwork::Ipv4Network;
@@ -35,6 +35,8 @@ pub struct Routes {
 pub struct OnlinkRoute {
     pub net: Ipv4Network,
     pub via: Ipv4Addr,
+    /// `None`: the MTU of the device.
+    pub mtu: Option<u32>,
     pub ifindex: u32,
 }
 
@@ -68,13 +70,15 @@ impl Netlink {
     /// The kernel refused.
     pub async fn set_onlink_route(&self, route: OnlinkRoute) -> Result<(), NetlinkError> {
         let what = || format!("routing {} by {}", route.net, route.via);
-        let message = RouteMessageBuilder::<Ipv4Addr>::new()
+        let mut message = RouteMessageBuilder::<Ipv4Addr>::new()
             .destination_prefix(route.net.network(), route.net.prefix())
             .gateway(route.via)
             .output_interface(route.ifindex)
             .protocol(RouteProtocol::Static)
             .onlink()
             .build();
+        let metrics = route.mtu.map(|mtu| RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu)]));
+        message.attributes.extend(metrics);
         self.call(what, self.handle.route().add(message).replace().execute()).await
     }
 
@@ -115,8 +119,19 @@ impl Netlink {
     ///
     /// # Errors
     /// The kernel has no route.
-    pub async fn way_to(&self, addr: Ipv4Addr) -> Result<Option<ResolvedRoute>, NetlinkError> {
-        let lookup = RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(addr, 32).build();
+    pub async fn way_to(
+        &self,
+        addr: impl Into<IpAddr>,
+    ) -> Result<Option<ResolvedRoute>, NetlinkError> {
+        let addr = addr.into();
+        let lookup = match addr {
+            IpAddr::V4(to) => {
+                RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(to, 32).build()
+            }
+            IpAddr::V6(to) => {
+                RouteMessageBuilder::<Ipv6Addr>::new().destination_prefix(to, 128).build()
+            }
+        };
         let answer = self.handle.route().get(lookup).execute().try_collect::<Vec<_>>();
         let messages = self.call(|| format!("looking up the route to {addr}"), answer).await?;
         Ok(messages.iter().find_map(way))

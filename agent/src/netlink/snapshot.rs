@@ -1,7 +1,7 @@
 //! Snapshot of the host's network, from which every subsystem reads its observed state.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use super::addr::Address;
 use super::ipv6::Ipv6Config;
@@ -63,8 +63,11 @@ impl Snapshot {
     }
 
     /// Returns the device that holds an address.
-    pub fn holder_of(&self, addr: Ipv4Addr) -> Option<&Link> {
-        let index = self.addresses.iter().find(|a| a.addr == addr)?.ifindex;
+    pub fn holder_of(&self, addr: impl Into<IpAddr>) -> Option<&Link> {
+        let index = match addr.into() {
+            IpAddr::V4(addr) => self.addresses.iter().find(|a| a.addr == addr)?.ifindex,
+            IpAddr::V6(addr) => *self.ipv6.addresses.get(&addr)?,
+        };
         self.links.values().find(|link| link.index == index)
     }
 

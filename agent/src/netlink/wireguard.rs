@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use netlink_packet_generic::ctrl::nlas::GenlCtrlAttrs;
 use netlink_packet_generic::ctrl::{GenlCtrl, GenlCtrlCmd};
@@ -20,6 +20,7 @@ use rtnetlink::packet_core::{
 };
 use rtnetlink::sys::Socket;
 use rtnetlink::sys::protocols::NETLINK_GENERIC;
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::Timestamp;
 use swarmnet_model::encryption::PublicKey;
 
@@ -131,20 +132,20 @@ impl Wireguard {
         self.set(name, vec![Attribute::ListenPort(port), Attribute::PrivateKey(rand::random())])
     }
 
-    /// Adds or changes a peer, which may send only from the address of its endpoint.
+    /// Adds or changes a peer, which may send only from the address of its endpoint, or its alias.
     ///
     /// # Errors
     /// The kernel refused.
-    pub fn set_peer(&self, name: &str, key: PublicKey, endpoint: SocketAddrV4) -> io::Result<()> {
+    pub fn set_peer(&self, name: &str, key: PublicKey, endpoint: SocketAddr) -> io::Result<()> {
         let allowed = WireguardAllowedIp(vec![
             AllowedAttribute::Family(WireguardAddressFamily::Ipv4),
-            AllowedAttribute::IpAddr(IpAddr::V4(*endpoint.ip())),
+            AllowedAttribute::IpAddr(node_alias(endpoint.ip()).into()),
             AllowedAttribute::Cidr(32),
         ]);
         let peer = WireguardPeer(vec![
             PeerAttribute::PublicKey(key.0),
             PeerAttribute::Flags(WireguardPeerFlags::ReplaceAllowedIps),
-            PeerAttribute::Endpoint(endpoint.into()),
+            PeerAttribute::Endpoint(endpoint),
             PeerAttribute::PersistentKeepalive(KEEPALIVE_S),
             PeerAttribute::AllowedIps(vec![allowed]),
         ]);

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream;
-use swarmnet_ebpf::abi::NODE_ENCRYPTED;
+use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED};
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
 use swarmnet_model::Findings;
 use swarmnet_model::connectivity::PathFound;
@@ -114,7 +115,7 @@ async fn test_all(settings: path::TestSettings, peers: Vec<Peer>) -> Vec<PathFou
 
 /// Tests a peer, and then checks whether the peer's own frames arrive here.
 async fn test(settings: Arc<path::TestSettings>, peer: Peer) -> PathFound {
-    let node = settings.maps.get::<Peers>(&swarmnet_ebpf::abi::Be32::new(peer.addr));
+    let node = settings.maps.get::<Peers>(&Be32::new(node_alias(peer.addr)));
     let Ok(Some(node)) = node.map(|found| found.map(|peer| peer.node)) else {
         let refused = Some("this node does not know that peer yet".to_owned());
         return path::untested(peer.node_id.clone(), refused);

@@ -1,12 +1,13 @@
 //! Tests the path to a peer: reachability, round trip time, largest packet.
 
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use swarmnet_ebpf::abi::{PROBE_REQUEST, PROBE_WHOLE, Probe};
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::map::{MapError, Maps, Probes};
 use swarmnet_ebpf::probe::{allow_fragments, now_ns};
 use swarmnet_model::NodeId;
@@ -36,7 +37,7 @@ static NONCES: AtomicU64 = AtomicU64::new(0);
 /// Settings shared by the tests of all peers.
 pub(super) struct TestSettings {
     pub(super) maps: Maps,
-    pub(super) own: Ipv4Addr,
+    pub(super) own: IpAddr,
     /// True for the paths through the encrypted tunnel.
     pub(super) encrypted: bool,
     pub(super) port: u16,
@@ -112,7 +113,7 @@ pub(super) async fn test(
     found.round_trip_us = answers.fastest_ns.map(|ns| ns / 1_000);
     if answers.count > 0 {
         found.largest = way.largest(settings.mtu).await?;
-        allow_fragments(way.socket.as_fd(), true)?;
+        allow_fragments(way.socket.as_fd(), way.socket.local_addr()?.is_ipv6(), true)?;
         found.whole = way.passes(PROBE_WHOLE, settings.mtu, PATIENCE).await?;
     }
     Ok(found)
@@ -122,12 +123,12 @@ pub(super) async fn test(
 ///
 /// # Errors
 /// The system has no socket left.
-pub(crate) async fn bind(own: Ipv4Addr) -> io::Result<UdpSocket> {
+pub(crate) async fn bind(own: IpAddr) -> io::Result<UdpSocket> {
     match UdpSocket::bind((own, 0)).await {
         // No device has the address, for example behind NAT: the sender's address is then replaced
         // on the way.
         Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
-            UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await
+            UdpSocket::bind(if own.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" }).await
         }
         bound => bound,
     }
@@ -141,6 +142,11 @@ pub(crate) fn bind_encrypted() -> io::Result<UdpSocket> {
     UdpSocket::from_std(TunnelNamespace::existing()?.udp_socket()?)
 }
 
+/// Returns the address of a peer for the clear tunnel, or inside the encrypted one.
+pub(crate) fn address_in_tunnel(peer: &Peer, encrypted: bool) -> IpAddr {
+    if encrypted { node_alias(peer.addr).into() } else { peer.addr }
+}
+
 struct PathProber<'a> {
     maps: &'a Maps,
     socket: UdpSocket,
@@ -152,8 +158,8 @@ impl<'a> PathProber<'a> {
     async fn open(settings: &'a TestSettings, peer: &Peer, node: u32) -> Result<Self, PathError> {
         // ICMP errors arrive at this socket.
         let socket = if settings.encrypted { bind_encrypted() } else { bind(settings.own).await }?;
-        socket.connect((peer.addr, settings.port)).await?;
-        allow_fragments(socket.as_fd(), false)?;
+        socket.connect((address_in_tunnel(peer, settings.encrypted), settings.port)).await?;
+        allow_fragments(socket.as_fd(), socket.local_addr()?.is_ipv6(), false)?;
         Ok(Self { maps: &settings.maps, socket, node, test: settings.test })
     }
 

@@ -1,6 +1,6 @@
 //! Dependencies of the sessions.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use swarmnet_model::{CertificateOrder, LogOrder, NodeCertificate, NodeId, NodeView, RelayOrder};
@@ -19,7 +19,7 @@ pub struct SessionParts {
     pub connect: Connect,
     pub node_id: NodeId,
     pub daemon: DaemonFacts,
-    pub advertise_addr: Option<Ipv4Addr>,
+    pub advertise_addr: Option<IpAddr>,
     /// `host:port` of the managers that were known when the agent started.
     pub managers: watch::Receiver<Vec<String>>,
     pub facts: watch::Receiver<Option<EngineFacts>>,

@@ -75,7 +75,7 @@ fn routes_and_neighbors_read_back_as_they_were_written() {
         netlink.delete_host_route(route).await.unwrap();
         assert!(netlink.routes().await.unwrap().hosts.is_empty());
         let net = "169.254.192.0/19".parse().unwrap();
-        let onlink = OnlinkRoute { net, via: Ipv4Addr::new(169, 254, 1, 1), ifindex };
+        let onlink = OnlinkRoute { net, via: Ipv4Addr::new(169, 254, 1, 1), ifindex, mtu: None };
         for _ in 0..2 {
             netlink.set_onlink_route(onlink).await.unwrap();
         }
@@ -139,6 +139,7 @@ fn table() -> TableSpec {
         protected: true,
         masqueraded: MasqueradedNetworks::default(),
         ipv6_egress: false,
+        ipv6_underlay: false,
     }
 }
 

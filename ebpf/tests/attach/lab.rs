@@ -462,8 +462,12 @@ pub(crate) fn fill_node(host: &Host, index: usize, addr: Ipv4Addr) {
     maps.set::<Ifaces>(&uplink, &own).unwrap();
     maps.set::<LocalAddrs>(&Be32::new(addr), &uplink).unwrap();
     let other = Be32::new(NODES[1 - index]);
-    maps.set::<Nodes>(&1, &Node { addr: other, src: Be32::new(addr), uplink, mtu: 1450 }).unwrap();
-    maps.set::<Peers>(&other, &Peer { node: 1, flags: 0 }).unwrap();
+    maps.set::<Nodes>(
+        &1,
+        &Node { addr: other, src: Be32::new(addr), uplink, mtu: 1450, ..Node::default() },
+    )
+    .unwrap();
+    maps.set::<Peers>(&other, &Peer { node: 1, ipv6: 0 }).unwrap();
     for vni in [OVERLAY, OTHER] {
         maps.set::<Vnis>(&vni, &VniValue::default()).unwrap();
     }

@@ -3,14 +3,14 @@
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::alias::host_alias;
+use swarmnet_ebpf::alias::{host_alias, node_alias};
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame::{self, checksum};
 use crate::step::{has_checksum_complete, reasons};
-use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, UP, World, ip};
+use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
 const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
 /// SipHash-1-3 of the visitor with the key zero. Nodes of all versions must compute the same.
@@ -288,12 +288,40 @@ fn a_connection_keeps_its_ip_version_while_listeners_come_and_go() {
     assert_eq!(version("tcp 4001 > 30000 A"), 4);
 }
 
-#[test]
-fn overlays_carry_ipv6_only_between_their_own_addresses() {
+/// Node whose overlay has the prefix fd01::/64.
+fn with_prefix() -> World {
     let world = World::new();
     let prefix = Be128::new("fd01::".parse().unwrap());
     let net = VniValue { flags: 0, first: 0, addr: ip("10.0.1.0"), mask: Be32::mask(24), prefix };
     world.maps.set::<Vnis>(&OVERLAY, &net).unwrap();
+    world
+}
+
+#[test]
+fn ipv6_of_an_encrypted_network_takes_no_clear_tunnel() {
+    let world = with_prefix();
+    let net = world.maps.get::<Vnis>(&OVERLAY).unwrap().unwrap();
+    world.maps.set::<Vnis>(&OVERLAY, &VniValue { flags: VNI_ENCRYPTED, ..net }).unwrap();
+    world.iface(T, OVERLAY, "10.0.1.3", 1, IFACE_ENCRYPTED);
+    let [here, there] = ["fd01::3", "fd01::5"].map(|addr| addr.parse().unwrap());
+    for (place, ends) in [("t", [here, there]), ("net 1 4096", [there, here])] {
+        let verdict = run(&world, place, &between(ends, 64, "udp 1 > 2"));
+        assert_eq!(verdict.unwrap_err(), "drop ENCRYPT_REQUIRED");
+    }
+}
+
+#[test]
+fn errors_for_tasks_quote_their_packet() {
+    let world = with_prefix();
+    let [task, vip] = ["fd01::3", "fd01::2"].map(|addr| addr.parse().unwrap());
+    let sent = between([task, vip], 64, "udp 1 > 2");
+    let error = [&[1, 4, 0, 0, 0, 0, 0, 0], &sent[..48]].concat();
+    assert_eq!(run(&world, "t", &sent).unwrap()[14..], packet6([vip, task], 255, ICMP6, &error));
+}
+
+#[test]
+fn overlays_carry_ipv6_only_between_their_own_addresses() {
+    let world = with_prefix();
     world.vip_to(&[41]);
     let udp = |ends: [&str; 2]| between(ends.map(|end| end.parse().unwrap()), 64, "udp 1 > 2");
     let arrived = |place, ends| run(&world, place, &udp(ends)).map(|frame| frame[14..].to_vec());
@@ -336,4 +364,26 @@ fn the_way_out_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() 
         assert_eq!(run(&world, "bg", &packet), Err(format!("drop {reason}")));
     }
     assert_eq!(run(&world, "host", &call([HOST, neighbor], 1)).unwrap_err(), "drop NO_ENDPOINT");
+}
+
+#[test]
+fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() {
+    let world = World::new();
+    let (alias, addr6) = (Be32::new(node_alias(VISITOR.into())), Be128::new(VISITOR));
+    let node = Node { addr: alias, addr6, src6: Be128::new(HOST), uplink: UP, ..Node::default() };
+    world.maps.set::<Nodes>(&1, &node).unwrap();
+    world.maps.set::<Peers>(&alias, &Peer { node: 1, ipv6: 1 }).unwrap();
+    let outer =
+        |source| frame::packet(&format!("udp {source}:1 > {alias}:4789 frag=first len=100"));
+    let sent = run(&world, "host", &outer("10.20.20.100")).unwrap();
+    assert_eq!(
+        (sent[20], &sent[22..54]),
+        (44, &[HOST, VISITOR].map(|it| it.octets()).concat()[..])
+    );
+    assert_eq!(run(&world, "host", &outer("10.20.20.7")).unwrap_err(), "drop NO_ENDPOINT");
+    world.maps.set::<Nodes>(&1, &Node { uplink: 0, ..node }).unwrap();
+    assert_eq!(run(&world, "host", &outer("10.20.20.100")).unwrap_err(), "drop TOO_BIG", "IPsec");
+
+    world.maps.set::<Peers>(&ip("10.20.20.110"), &Peer { node: 1, ipv6: 1 }).unwrap();
+    world.check("net 1 4096: udp 10.0.1.5:1 > 10.0.1.3:2 => drop VTEP_PEER");
 }

@@ -123,7 +123,7 @@ impl World {
         m.set::<LocalAddrs>(&ip("10.20.20.100"), &UP).unwrap();
         for (index, addr) in [(1, "10.20.20.110"), (2, "10.20.20.120")] {
             m.set::<Nodes>(&index, &Node { addr: ip(addr), ..Node::default() }).unwrap();
-            m.set::<Peers>(&ip(addr), &Peer { node: index, flags: 0 }).unwrap();
+            m.set::<Peers>(&ip(addr), &Peer { node: index, ipv6: 0 }).unwrap();
         }
     }
 

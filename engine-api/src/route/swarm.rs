@@ -277,6 +277,8 @@ fn with_port(what: &str, addr: &str) -> Result<String, ApiError> {
         |reason: &str| ApiError::bad_request(format!("invalid {what} {addr:?}: {reason}"));
     match addr.rsplit_once(':') {
         _ if addr.is_empty() => Err(invalid("invalid empty address")),
+        _ if addr.parse::<std::net::Ipv6Addr>().is_ok() => Ok(format!("[{addr}]:{CONTROL_PORT}")),
+        _ if addr.ends_with(']') => Ok(format!("{addr}:{CONTROL_PORT}")),
         None => Ok(format!("{addr}:{CONTROL_PORT}")),
         Some((_, port)) if port.parse::<u16>().is_ok() => Ok(addr.to_owned()),
         Some(_) => Err(invalid("invalid port")),

@@ -186,7 +186,7 @@ impl Tracer<'_> {
         self.add_step(host, format!("{} uses the network of {host}", task.name()));
         let (name, _) = split(target);
         if node(self.tables, name).is_some() {
-            return self.client_calls(own.status.addr, target);
+            return self.client_calls(target::ipv4_of(own)?, target);
         }
         self.trace.lost = Some(Loss {
             host: host.to_owned(),
@@ -206,7 +206,7 @@ impl Tracer<'_> {
         let (name, port) = split(target);
         let tables = self.tables;
         let to_node = |node: &Node, port| {
-            let start = Start::Client { client, to: node.status.addr, port };
+            let start = Start::Client { client, to: target::ipv4_of(node)?, port };
             Ok(Some(TraceStart { node: node.id.clone(), start }))
         };
         let published = service(tables, name).and_then(published).map(|port| port.published_port);
@@ -265,7 +265,7 @@ impl Tracer<'_> {
                     return Ok(());
                 }
             };
-            let from = self.tables.nodes.get(&node).map(|node| node.status.addr);
+            let from = self.tables.nodes.get(&node).map(|it| target::ipv4_of(it)).transpose()?;
             let next = target::node(self.tables, &to.to_string());
             let (Some(from), Some(next)) = (from, next) else {
                 let why = format!("it goes to {to}, which is no server of the swarm");

@@ -1,7 +1,8 @@
 //! Pure: the two ends of a connection, as users name them.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
+use crate::error::ApiError;
 use swarmnet_model::look::Loss;
 use swarmnet_model::{
     Node, NodeState, Protocol, PublishMode, PublishedPort, Service, Tables, Task, TaskState,
@@ -35,12 +36,23 @@ pub(super) fn caller<'a>(tables: &'a Tables, text: &str) -> Option<Caller<'a>> {
             || task.service_name == text
     };
     let task = tables.tasks.values().map(|task| &**task).filter(runs).find(is_it);
-    task.map(Caller::Task).or_else(|| Some(Caller::Client(node(tables, text)?.status.addr)))
+    task.map(Caller::Task).or_else(|| Some(Caller::Client(ipv4_of(node(tables, text)?).ok()?)))
+}
+
+/// Returns the address of a node for a traced packet.
+///
+/// # Errors
+/// 501 for a node with an IPv6 address.
+pub(super) fn ipv4_of(node: &Node) -> Result<Ipv4Addr, ApiError> {
+    match node.status.addr {
+        IpAddr::V4(addr) => Ok(addr),
+        IpAddr::V6(_) => Err(ApiError::unsupported("traces between servers with IPv6 are")),
+    }
 }
 
 /// Returns a node by its name or address.
 pub(super) fn node<'a>(tables: &'a Tables, text: &str) -> Option<&'a Node> {
-    let addr: Option<Ipv4Addr> = text.parse().ok();
+    let addr: Option<IpAddr> = text.parse().ok();
     let is_it = |node: &&Node| {
         node.hostname() == text || node.id.as_str() == text || addr == Some(node.status.addr)
     };

@@ -1,6 +1,6 @@
 //! gRPC service `Ca`: join, renewal and return of nodes.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use futures::future::BoxFuture;
@@ -40,7 +40,7 @@ pub struct CaService {
 struct JoinRequest {
     role: Role,
     availability: Availability,
-    addr: Ipv4Addr,
+    addr: IpAddr,
     key: KeyId,
 }
 
@@ -69,6 +69,9 @@ impl CaService {
             addr: advertised(&issue_request.advertise_addr, source)?,
             key,
         };
+        if let Some(text) = address::other_version(&tables, None, joiner.addr) {
+            return Err(Status::invalid_argument(text));
+        }
         if let Some(rival) = address::rival(&tables, None, joiner.addr, Some(source)) {
             let text = format!("{} is the address of node {rival}", joiner.addr);
             return Err(Status::already_exists(text));
@@ -283,18 +286,10 @@ fn availability(text: &str) -> Result<Availability, Status> {
 }
 
 /// Returns the node's advertised address, or else the source address of the request.
-fn advertised(text: &str, source: IpAddr) -> Result<Ipv4Addr, Status> {
-    if !text.is_empty() {
-        return text.parse().map_err(|_| {
-            Status::invalid_argument(format!("invalid advertise address {text:?}: not IPv4"))
-        });
-    }
-    match source {
-        IpAddr::V4(addr) => Ok(addr),
-        IpAddr::V6(addr) => Err(Status::invalid_argument(format!(
-            "the node is seen under {addr}, which is not IPv4: give it an advertise address"
-        ))),
-    }
+fn advertised(text: &str, source: IpAddr) -> Result<IpAddr, Status> {
+    let invalid = |_| Status::invalid_argument(format!("invalid advertise address {text:?}"));
+    let addr: IpAddr = if text.is_empty() { source } else { text.parse().map_err(invalid)? };
+    Ok(addr.to_canonical())
 }
 
 fn new_node(id: NodeId, joiner: JoinRequest) -> Node {

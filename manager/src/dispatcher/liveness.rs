@@ -1,7 +1,7 @@
 //! Pure: turns the state of each node's session into the status of the node. `run` decides when a session
 //! is lost.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use swarmnet_model::{NodeId, NodeState, NodeStatus, Tables};
@@ -12,7 +12,7 @@ use crate::store::Change;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionState {
     /// The node has a session.
-    Alive { addr: Ipv4Addr },
+    Alive { addr: IpAddr },
     /// The session ended for lack of heartbeats.
     Lost,
     /// The node has announced that it leaves the swarm.
@@ -71,7 +71,7 @@ pub fn plan(tables: &Tables, mut seen: impl FnMut(&NodeId) -> SessionState) -> V
     changed.take(STATUSES_PER_ENTRY).collect()
 }
 
-fn expected_status(status: &NodeStatus, seen: SessionState) -> (NodeState, &str, Ipv4Addr) {
+fn expected_status(status: &NodeStatus, seen: SessionState) -> (NodeState, &str, IpAddr) {
     match (seen, status.state) {
         (SessionState::Alive { addr }, _) => (NodeState::Ready, "", addr),
         (SessionState::Awaited, NodeState::Ready | NodeState::Disconnected) => {

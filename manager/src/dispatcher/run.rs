@@ -1,7 +1,7 @@
 //! The dispatcher's loop on the leader, which owns all sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use crate::store::Store;
 #[derive(Debug)]
 pub enum LoopRequest {
     /// A node opens a session; an older session of the same node ends.
-    Open { node_id: NodeId, addr: Ipv4Addr, stream: mpsc::Sender<v1::SessionMessage> },
+    Open { node_id: NodeId, addr: IpAddr, stream: mpsc::Sender<v1::SessionMessage> },
     /// A node sends a heartbeat; the reply is the time until the next heartbeat, or `None` if the
     /// session has ended.
     Heartbeat { node_id: NodeId, session_id: String, reply: oneshot::Sender<Option<Duration>> },

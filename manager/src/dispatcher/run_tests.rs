@@ -46,7 +46,7 @@ fn node(id: &str) -> Node {
         status: NodeStatus {
             state: NodeState::Unknown,
             message: String::new(),
-            addr: Ipv4Addr::UNSPECIFIED,
+            addr: [0; 4].into(),
         },
         role: Role::Worker,
         keys: Vec::new(),

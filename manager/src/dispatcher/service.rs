@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::mem;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -82,6 +82,11 @@ impl DispatcherService {
         {
             let text = format!("{addr} is the data path address of node {rival}");
             return Err(Status::already_exists(text));
+        }
+        if let Some(addr) = description.data_path_addr
+            && let Some(text) = address::other_version(&tables, Some(&id), addr)
+        {
+            return Err(Status::invalid_argument(text));
         }
         let known = tables.nodes.get(&id).and_then(|n| n.description.clone());
         if !managers_have_one_version(&tables) {
@@ -162,27 +167,17 @@ fn bad_document(error: document::BadDocument) -> Status {
 
 /// Returns the node's address (the advertised one, else the source of the call) and the source of
 /// the call.
-fn node_addr(request: &Request<v1::SessionRequest>) -> Result<(Ipv4Addr, Option<IpAddr>), Status> {
+fn node_addr(request: &Request<v1::SessionRequest>) -> Result<(IpAddr, Option<IpAddr>), Status> {
     let wished = &request.get_ref().advertise_addr;
     let seen = request.extensions().get::<PeerAddr>().map(|peer| peer.0.ip().to_canonical());
-    if !wished.is_empty() {
-        let invalid = |_| Status::invalid_argument("advertise_addr: not an IPv4 address");
-        return Ok((wished.parse().map_err(invalid)?, seen));
-    }
-    match seen {
-        Some(IpAddr::V4(addr)) => Ok((addr, seen)),
-        Some(IpAddr::V6(_)) | None => Err(no_ipv4()),
-    }
+    let addr = if wished.is_empty() { seen } else { wished.parse().ok() };
+    Ok((addr.ok_or_else(|| Status::invalid_argument("advertise_addr: not an IP address"))?, seen))
 }
 
 fn managers_have_one_version(tables: &Tables) -> bool {
     let managers = tables.nodes.values().filter(|node| node.manager.is_some());
     let versions = managers.filter_map(|node| Some(&node.description.as_ref()?.swarmnet_version));
     versions.collect::<BTreeSet<_>>().len() <= 1
-}
-
-fn no_ipv4() -> Status {
-    Status::invalid_argument("advertise_addr: the node calls from no IPv4 address")
 }
 
 #[tonic::async_trait]
@@ -198,6 +193,9 @@ impl Dispatcher for DispatcherService {
         let (addr, seen) = node_addr(&request)?;
         if let Some(rival) = address::rival(&self.store.snapshot(), Some(&node_id), addr, seen) {
             return Err(Status::already_exists(format!("{addr} is the address of node {rival}")));
+        }
+        if let Some(text) = address::other_version(&self.store.snapshot(), Some(&node_id), addr) {
+            return Err(Status::invalid_argument(text));
         }
         self.describe_node(node_id.clone(), &request.get_ref().description).await?;
         let (stream, receiver) = stream_queue();

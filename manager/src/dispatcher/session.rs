@@ -1,6 +1,6 @@
 //! Pure: state of an agent's session: sent view, applied generation, heartbeat deadline.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,7 +24,7 @@ pub struct EncodedUpdate {
 pub struct Session {
     pub id: String,
     /// Advertised address of the node, or the source address of the node's call.
-    pub addr: Ipv4Addr,
+    pub addr: IpAddr,
     /// Time of the last message from the node.
     heard: Instant,
     /// Time at which the node counts as down, unless a message arrives before.
@@ -40,7 +40,7 @@ pub struct Session {
 
 impl Session {
     /// Creates a session that has sent only the heartbeat interval.
-    pub fn new(id: String, addr: Ipv4Addr, now: Instant, interval: Duration) -> Self {
+    pub fn new(id: String, addr: IpAddr, now: Instant, interval: Duration) -> Self {
         Self {
             id,
             addr,

@@ -1,7 +1,7 @@
 //! Admits a manager to Raft: writes Raft id and address of the manager to the tables. Once the
 //! manager listens, the leader's membership loop adds the manager to Raft.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::node::ManagerMember;
@@ -24,17 +24,17 @@ pub(super) fn checked_addr(addr: &str, seen: Option<IpAddr>) -> Result<String, S
         Some((host, port)) => (host, port.parse::<u16>().map_err(|_| bad())?),
         None => (addr, CONTROL_PORT),
     };
-    let unspecified = host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-    let host = match (host.is_empty() || unspecified, seen) {
-        (false, _) => host.to_owned(),
-        (true, Some(seen)) => seen.to_string(),
-        (true, None) => return Err(bad()),
-    };
+    let ip = format!("{host}:{port}").parse::<SocketAddr>().ok().map(|addr| addr.ip());
     let plain = |c: char| c.is_ascii_alphanumeric() || ".-_".contains(c);
-    if port == 0 || !host.chars().all(plain) {
-        return Err(bad());
+    match ip.filter(|ip| !ip.is_unspecified()) {
+        _ if port == 0 => Err(bad()),
+        Some(ip) => Ok(SocketAddr::new(ip, port).to_string()),
+        None if ip.is_some() || host.is_empty() => {
+            Ok(SocketAddr::new(seen.ok_or_else(bad)?.to_canonical(), port).to_string())
+        }
+        None if host.chars().all(plain) => Ok(format!("{host}:{port}")),
+        None => Err(bad()),
     }
-    Ok(format!("{host}:{port}"))
 }
 
 /// Returns the node's Raft id, and writes a new id if needed. A repeated request gets the same id,

@@ -348,13 +348,13 @@ pub(super) fn description() -> NodeDescription {
         engine_labels: labels("engine"),
         plugins: vec![("Volume".to_owned(), "local".to_owned())],
         generic: generic(),
-        data_path_addr: Some(addr(9)),
+        data_path_addr: Some(addr(9).into()),
         encryption: Some(NodeEncryption::Ready(key)),
     }
 }
 
 pub(super) fn node_status() -> NodeStatus {
-    NodeStatus { state: NodeState::Down, message: "message".to_owned(), addr: addr(1) }
+    NodeStatus { state: NodeState::Down, message: "message".to_owned(), addr: addr(1).into() }
 }
 
 pub(super) fn node() -> Node {

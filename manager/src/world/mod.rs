@@ -279,7 +279,7 @@ fn node(id: &str, last: u8, words: &[&str]) -> Node {
         status: NodeStatus {
             state: NodeState::Ready,
             message: String::new(),
-            addr: Ipv4Addr::new(10, 20, 20, last),
+            addr: Ipv4Addr::new(10, 20, 20, last).into(),
         },
         role: Role::Worker,
         keys: Vec::new(),

@@ -1,26 +1,36 @@
 //! Pure: chooses the addresses on which a node listens and which it announces; error texts are
 //! Docker's.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::{CallError, Code};
 
-/// Network interface with its global IPv4 addresses, in the kernel's order.
+/// Network interface with its global addresses, in the kernel's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interface {
     pub(crate) name: String,
     pub(crate) addrs: Vec<Ipv4Addr>,
+    pub(crate) addrs6: Vec<Ipv6Addr>,
+}
+
+impl Interface {
+    fn of_version(&self, ipv4: bool) -> Vec<IpAddr> {
+        match ipv4 {
+            true => self.addrs.iter().copied().map(IpAddr::V4).collect(),
+            false => self.addrs6.iter().copied().map(IpAddr::V6).collect(),
+        }
+    }
 }
 
 /// Addresses of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeAddresses {
-    pub(crate) listen: (Ipv4Addr, u16),
+    pub(crate) listen: (IpAddr, u16),
     /// `None` if the manager should use the address that it sees (only when joining).
-    pub(crate) advertise: Option<(Ipv4Addr, u16)>,
+    pub(crate) advertise: Option<(IpAddr, u16)>,
     /// Address for VXLAN packets to this node; `None`: the advertise address.
-    pub(crate) data_path: Option<Ipv4Addr>,
+    pub(crate) data_path: Option<IpAddr>,
 }
 
 /// Addresses as given by the user; empty if not given.
@@ -49,7 +59,7 @@ pub(crate) fn for_init(
         None if listen.0.is_unspecified() => (system_address(interfaces)?, listen.1),
         None => listen,
     };
-    Ok(NodeAddresses { listen, advertise: Some(advertise), data_path })
+    same_version(NodeAddresses { listen, advertise: Some(advertise), data_path })
 }
 
 /// Returns the addresses for `swarm join`. Without an advertise address, the manager uses the
@@ -65,17 +75,28 @@ pub(crate) fn for_join(
     let data_path = data_path(given.data_path, interfaces)?;
     let chosen = advertise(given.advertise, listen.1, interfaces)?;
     let advertise = chosen.or((!listen.0.is_unspecified()).then_some(listen));
-    Ok(NodeAddresses { listen, advertise, data_path })
+    same_version(NodeAddresses { listen, advertise, data_path })
 }
 
-fn listen(text: &str, interfaces: &[Interface]) -> Result<(Ipv4Addr, u16), CallError> {
+fn same_version(addresses: NodeAddresses) -> Result<NodeAddresses, CallError> {
+    match addresses.advertise.zip(addresses.data_path) {
+        Some(((advertise, _), data_path)) if advertise.is_ipv4() != data_path.is_ipv4() => {
+            Err(refused(&format!(
+                "data path address {data_path} and advertise address {advertise} must have the same IP version"
+            )))
+        }
+        _ => Ok(addresses),
+    }
+}
+
+fn listen(text: &str, interfaces: &[Interface]) -> Result<(IpAddr, u16), CallError> {
     let bad = || {
         refused(
             "listen address must be an IP address or network interface (with optional port number)",
         )
     };
     if text.is_empty() {
-        return Ok((Ipv4Addr::UNSPECIFIED, CONTROL_PORT));
+        return Ok((Ipv4Addr::UNSPECIFIED.into(), CONTROL_PORT));
     }
     let (host, port) = host_and_port(text).ok_or_else(bad)?;
     let addr = resolve(host, interfaces).transpose()?.ok_or_else(bad)?;
@@ -86,7 +107,7 @@ fn advertise(
     text: &str,
     listen_port: u16,
     interfaces: &[Interface],
-) -> Result<Option<(Ipv4Addr, u16)>, CallError> {
+) -> Result<Option<(IpAddr, u16)>, CallError> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -104,7 +125,7 @@ fn advertise(
     }
 }
 
-fn data_path(text: &str, interfaces: &[Interface]) -> Result<Option<Ipv4Addr>, CallError> {
+fn data_path(text: &str, interfaces: &[Interface]) -> Result<Option<IpAddr>, CallError> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -117,9 +138,10 @@ fn data_path(text: &str, interfaces: &[Interface]) -> Result<Option<Ipv4Addr>, C
     })
 }
 
-/// Splits `host[:port]`; port 0 is invalid.
+/// Splits `host[:port]`, where an IPv6 address needs brackets only before a port; port 0 is invalid.
 fn host_and_port(text: &str) -> Option<(&str, Option<u16>)> {
-    match text.rsplit_once(':') {
+    let is_bare = text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok();
+    match text.rsplit_once(':').filter(|_| !is_bare) {
         None => Some((text, None)),
         Some((host, port)) => {
             let port = port.parse().ok().filter(|port| *port != 0)?;
@@ -129,29 +151,30 @@ fn host_and_port(text: &str) -> Option<(&str, Option<u16>)> {
 }
 
 /// Returns the address, or the address of the named interface; `None` if the text is neither.
-fn resolve(host: &str, interfaces: &[Interface]) -> Option<Result<Ipv4Addr, CallError>> {
-    if let Ok(addr) = host.parse() {
+fn resolve(host: &str, interfaces: &[Interface]) -> Option<Result<IpAddr, CallError>> {
+    if let Ok(addr) = host.trim_matches(['[', ']']).parse() {
         return Some(Ok(addr));
     }
     let interface = interfaces.iter().find(|interface| interface.name == host)?;
-    Some(match interface.addrs.as_slice() {
+    Some(match interface.of_version(!interface.addrs.is_empty()).as_slice() {
         [] => Err(refused(&format!("interface {host} has no usable IPv4 or IPv6 address"))),
         [only] => Ok(*only),
         [first, second, ..] => Err(refused(&format!(
-            "interface {host} has more than one IPv4 address ({first} and {second})"
+            "interface {host} has more than one IPv{} address ({first} and {second})",
+            if first.is_ipv4() { 4 } else { 6 }
         ))),
     })
 }
 
-/// Returns the machine's address if there is only a single candidate.
-fn system_address(interfaces: &[Interface]) -> Result<Ipv4Addr, CallError> {
+/// Returns the machine's address if there is only a single candidate; IPv6 counts only without IPv4.
+fn system_address(interfaces: &[Interface]) -> Result<IpAddr, CallError> {
     let ours = |interface: &&Interface| {
         !FOREIGN_DEVICES.iter().any(|prefix| interface.name.starts_with(prefix))
     };
-    let mut candidates = interfaces
-        .iter()
-        .filter(ours)
-        .flat_map(|interface| interface.addrs.iter().map(|addr| (interface.name.as_str(), *addr)));
+    let has_ipv4 = interfaces.iter().filter(ours).any(|interface| !interface.addrs.is_empty());
+    let mut candidates = interfaces.iter().filter(ours).flat_map(|interface| {
+        interface.of_version(has_ipv4).into_iter().map(|addr| (interface.name.as_str(), addr))
+    });
     let Some((name, addr)) = candidates.next() else {
         return Err(refused("could not find the system's IP address"));
     };
@@ -177,7 +200,7 @@ mod tests {
 
     fn interface(name: &str, addrs: &[&str]) -> Interface {
         let addrs = addrs.iter().map(|addr| addr.parse().unwrap()).collect();
-        Interface { name: name.to_owned(), addrs }
+        Interface { name: name.to_owned(), addrs, addrs6: Vec::new() }
     }
 
     fn given<'a>(listen: &'a str, advertise: &'a str) -> UserAddresses<'a> {
@@ -188,6 +211,28 @@ mod tests {
         let chosen = for_init(given, interfaces).map_err(|error| error.to_string())?;
         let (addr, port) = chosen.advertise.unwrap();
         Ok(format!("{}:{} {addr}:{port}", chosen.listen.0, chosen.listen.1))
+    }
+
+    #[test]
+    fn ipv6_is_chosen_on_request_or_without_ipv4() {
+        let addrs6 = vec!["fd20::100".parse().unwrap()];
+        let only = Interface { name: "eth0".to_owned(), addrs: Vec::new(), addrs6 };
+        let both = Interface { addrs: vec![[10, 0, 2, 15].into()], ..only.clone() };
+        for (text, interface, expected) in [
+            ("", &only, "[fd20::100]:2377"),
+            ("eth0:99", &only, "[fd20::100]:99"),
+            ("", &both, "10.0.2.15:2377"),
+            ("eth0", &both, "10.0.2.15:2377"),
+            ("fd20::100", &both, "[fd20::100]:2377"),
+            ("[fd20::100]", &both, "[fd20::100]:2377"),
+            ("[fd20::100]:99", &both, "[fd20::100]:99"),
+        ] {
+            let chosen = for_init(given("", text), std::slice::from_ref(interface)).unwrap();
+            let advertise = chosen.advertise.map(std::net::SocketAddr::from).unwrap();
+            assert_eq!(advertise.to_string(), expected, "{text}");
+        }
+        let mixed = UserAddresses { data_path: "fd20::100", ..given("", "") };
+        assert!(for_init(mixed, &[both]).unwrap_err().message.ends_with("the same IP version"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Interface of the agent for the node's state machine.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -20,9 +20,9 @@ pub(crate) struct AgentParts {
     pub(crate) managers: Vec<String>,
     /// Address that the user has chosen for this node; `None` for the address that the managers
     /// see.
-    pub(crate) advertise: Option<Ipv4Addr>,
+    pub(crate) advertise: Option<IpAddr>,
     /// Address for VXLAN packets to this node; `None`: the node's address.
-    pub(crate) data_path: Option<Ipv4Addr>,
+    pub(crate) data_path: Option<IpAddr>,
 }
 
 /// Starts agents.

@@ -1,7 +1,7 @@
 //! Calls nodes without a session from the leading manager: after a move or a restore on another
 //! host, nodes do not know the manager's new address.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const CALL_EVERY: Duration = Duration::from_secs(5);
 /// moved, too, needs up to ten seconds to notice its new address and to give up the old manager.
 const CALL_AWAITED_EVERY: Duration = Duration::from_secs(1);
 
-/// Calls nodes until `stop`, for the manager that listens on `own` (`host:port`).
+/// Calls nodes until `stop`, for the manager that listens on `own` (`host:port`). Calls are IPv4.
 pub(crate) async fn run(manager: Arc<Manager>, own: String, stop: CancellationToken) {
     let Ok(own) = own.parse::<SocketAddrV4>() else { return };
     let mut pause = CALL_AWAITED_EVERY;
@@ -39,7 +39,9 @@ fn lost(tables: &Tables) -> Vec<SocketAddrV4> {
     let Some(cluster) = &tables.cluster else { return Vec::new() };
     let nodes = tables.nodes.values().map(|node| &node.status);
     let lost = nodes.filter(|node| node.state != NodeState::Ready && !node.addr.is_unspecified());
-    lost.map(|node| SocketAddrV4::new(node.addr, cluster.data_path_port)).collect()
+    let ipv4 =
+        lost.filter_map(|node| if let IpAddr::V4(addr) = node.addr { Some(addr) } else { None });
+    ipv4.map(|addr| SocketAddrV4::new(addr, cluster.data_path_port)).collect()
 }
 
 async fn call_all(own: SocketAddrV4, nodes: &[SocketAddrV4]) -> std::io::Result<()> {

@@ -1,6 +1,6 @@
 //! `node.json`: addresses and Raft id of this node, stored beside the certificate.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -18,10 +18,10 @@ static WRITING: Mutex<()> = Mutex::new(());
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeFile {
     /// Listen address of a manager on this node.
-    pub(crate) listen: SocketAddrV4,
+    pub(crate) listen: SocketAddr,
     /// Address that the user has chosen for this node; `None` for the address that the managers
     /// see.
-    pub(crate) advertise: Option<SocketAddrV4>,
+    pub(crate) advertise: Option<SocketAddr>,
     /// `host:port` of the managers from the latest session; after a join, the answering manager
     /// first.
     pub(crate) managers: Vec<String>,
@@ -31,7 +31,7 @@ pub(crate) struct NodeFile {
     pub(crate) place: Option<DeviceAddress>,
     /// Address for VXLAN packets to this node; `None`: the node's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) data_path: Option<Ipv4Addr>,
+    pub(crate) data_path: Option<IpAddr>,
 }
 
 /// Address with its device.
@@ -51,8 +51,8 @@ impl NodeFile {
         interfaces: &[Interface],
     ) -> Self {
         let (addr, port) = addresses.listen;
-        let advertise = addresses.advertise.map(|(addr, port)| SocketAddrV4::new(addr, port));
-        let listen = SocketAddrV4::new(addr, port);
+        let advertise = addresses.advertise.map(|(addr, port)| SocketAddr::new(addr, port));
+        let listen = SocketAddr::new(addr, port);
         let data_path = addresses.data_path;
         let mut file = Self { listen, advertise, managers, raft_id: None, place: None, data_path };
         file.place = file.own_addr().and_then(|addr| place_of(addr, interfaces));
@@ -66,9 +66,9 @@ impl NodeFile {
     pub(crate) fn of_only_manager(
         addresses: &NodeAddresses,
         raft_id: u64,
-    ) -> std::io::Result<(Self, SocketAddrV4)> {
+    ) -> std::io::Result<(Self, SocketAddr)> {
         let (addr, port) = addresses.advertise.unwrap_or(addresses.listen);
-        let advertise = SocketAddrV4::new(addr, port);
+        let advertise = SocketAddr::new(addr, port);
         let file = Self::new(addresses, vec![advertise.to_string()], &interfaces::list()?);
         Ok((Self { raft_id: Some(raft_id), ..file }, advertise))
     }
@@ -77,14 +77,15 @@ impl NodeFile {
     /// address still exists, or if the device has no new address or several.
     pub(crate) fn moved(&self, interfaces: &[Interface]) -> Option<Self> {
         let old = self.place.as_ref()?;
-        if place_of(old.addr, interfaces).is_some() {
+        if place_of(old.addr.into(), interfaces).is_some() {
             return None;
         }
         let device = interfaces.iter().find(|interface| interface.name == old.device)?;
         let new: Vec<_> = device.addrs.iter().filter(|addr| !old.beside.contains(addr)).collect();
         let [new] = new.as_slice() else { return None };
-        let renamed = |addr: SocketAddrV4| match *addr.ip() == old.addr {
-            true => SocketAddrV4::new(**new, addr.port()),
+        let new = IpAddr::V4(**new);
+        let renamed = |addr: SocketAddr| match addr.ip() == old.addr {
+            true => SocketAddr::new(new, addr.port()),
             false => addr,
         };
         let managers = self.managers.iter().map(|manager| match manager.parse() {
@@ -97,21 +98,21 @@ impl NodeFile {
             advertise: self.advertise.map(renamed),
             managers: managers.collect(),
             raft_id: self.raft_id,
-            place: place_of(**new, interfaces),
-            data_path: self.data_path.map(|addr| if addr == old.addr { **new } else { addr }),
+            place: place_of(new, interfaces),
+            data_path: self.data_path.map(|addr| if addr == old.addr { new } else { addr }),
         })
     }
 
     /// Returns this node's address: the chosen address, else the local address of the route to a
     /// manager.
-    pub(crate) fn own_addr(&self) -> Option<Ipv4Addr> {
-        let chosen = self.advertise.map(|addr| *addr.ip());
+    pub(crate) fn own_addr(&self) -> Option<IpAddr> {
+        let chosen = self.advertise.map(|addr| addr.ip());
         chosen.or_else(|| self.managers.iter().find_map(|addr| source_towards(addr)))
     }
 
     /// Returns the address at which other managers reach a manager on this node.
-    pub(crate) fn own_control_addr(&self) -> Option<SocketAddrV4> {
-        let seen = || Some(SocketAddrV4::new(self.own_addr()?, self.listen.port()));
+    pub(crate) fn own_control_addr(&self) -> Option<SocketAddr> {
+        let seen = || Some(SocketAddr::new(self.own_addr()?, self.listen.port()));
         self.advertise.or_else(seen)
     }
 
@@ -119,12 +120,24 @@ impl NodeFile {
     /// addresses, 1:1 NAT).
     pub(crate) fn translated_manager(&self) -> Option<OwnManager> {
         let advertised = self.advertise?.to_string();
-        let held = source_towards(&advertised) == self.advertise.map(|addr| *addr.ip());
+        let held = source_towards(&advertised) == self.advertise.map(|addr| addr.ip());
         let mut listening = self.listen;
-        if listening.ip().is_unspecified() {
-            listening.set_ip(Ipv4Addr::LOCALHOST);
+        match listening.ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => listening.set_ip(Ipv4Addr::LOCALHOST.into()),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => listening.set_ip(Ipv6Addr::LOCALHOST.into()),
+            IpAddr::V4(_) | IpAddr::V6(_) => {}
         }
-        (!held).then_some(OwnManager { advertised, listening: listening.into() })
+        (!held).then_some(OwnManager { advertised, listening })
+    }
+
+    /// Returns the address of a manager's socket. The docker CLI's default, 0.0.0.0, stands for all
+    /// addresses of a node with IPv6, too.
+    pub(crate) fn listening(&self) -> SocketAddr {
+        let is_ipv6 = self.own_addr().is_some_and(|addr| addr.is_ipv6());
+        match is_ipv6 && self.listen.ip().is_unspecified() {
+            true => (Ipv6Addr::UNSPECIFIED, self.listen.port()).into(),
+            false => self.listen,
+        }
     }
 
     /// Calls [`Self::moved`] with the host's current addresses.
@@ -135,7 +148,7 @@ impl NodeFile {
     /// Stores the device with this node's address, and the device's further addresses.
     pub(crate) fn look_around(&mut self, state_dir: &Path) {
         // Files of early versions name no device.
-        let addr = self.place.as_ref().map(|place| place.addr).or_else(|| self.own_addr());
+        let addr = self.place.as_ref().map(|place| place.addr.into()).or_else(|| self.own_addr());
         let (Some(addr), Ok(interfaces)) = (addr, interfaces::list()) else { return };
         let now = place_of(addr, &interfaces);
         if now.is_none() || now == self.place {
@@ -193,7 +206,9 @@ impl NodeFile {
     }
 }
 
-fn place_of(addr: Ipv4Addr, interfaces: &[Interface]) -> Option<DeviceAddress> {
+/// Returns the device of an address. IPv6 addresses are not followed: a device has many.
+fn place_of(addr: IpAddr, interfaces: &[Interface]) -> Option<DeviceAddress> {
+    let IpAddr::V4(addr) = addr else { return None };
     let device = interfaces.iter().find(|interface| interface.addrs.contains(&addr))?;
     let beside = device.addrs.iter().copied().filter(|other| *other != addr).collect();
     Some(DeviceAddress { addr, device: device.name.clone(), beside })
@@ -207,6 +222,7 @@ mod tests {
         Interface {
             name: name.to_owned(),
             addrs: addrs.iter().copied().map(Ipv4Addr::from).collect(),
+            addrs6: Vec::new(),
         }
     }
 
@@ -214,7 +230,7 @@ mod tests {
     fn a_node_follows_the_address_of_its_device() {
         let (old, new) = ([10, 20, 20, 100], [10, 20, 20, 101]);
         let addresses = NodeAddresses {
-            listen: (Ipv4Addr::UNSPECIFIED, 2377),
+            listen: (Ipv4Addr::UNSPECIFIED.into(), 2377),
             advertise: Some((old.into(), 2377)),
             data_path: Some(old.into()),
         };
@@ -258,7 +274,7 @@ mod tests {
     fn what_two_change_at_once_is_all_on_disk() {
         let dir = tempfile::tempdir().unwrap();
         let addresses = NodeAddresses {
-            listen: (Ipv4Addr::UNSPECIFIED, 2377),
+            listen: (Ipv4Addr::UNSPECIFIED.into(), 2377),
             advertise: None,
             data_path: None,
         };
@@ -281,8 +297,11 @@ mod tests {
     fn a_manager_is_reached_locally_if_no_device_holds_its_address() {
         let translated = |addr: [u8; 4]| {
             let advertise = Some((addr.into(), 2377));
-            let addresses =
-                NodeAddresses { listen: (Ipv4Addr::UNSPECIFIED, 2378), advertise, data_path: None };
+            let addresses = NodeAddresses {
+                listen: (Ipv4Addr::UNSPECIFIED.into(), 2378),
+                advertise,
+                data_path: None,
+            };
             NodeFile::new(&addresses, vec![], &[]).translated_manager()
         };
         let listening = "127.0.0.1:2378".parse().unwrap();
@@ -296,7 +315,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(NodeFile::load(dir.path()).unwrap(), None);
         let addresses = NodeAddresses {
-            listen: (Ipv4Addr::UNSPECIFIED, 2377),
+            listen: (Ipv4Addr::UNSPECIFIED.into(), 2377),
             advertise: None,
             data_path: None,
         };

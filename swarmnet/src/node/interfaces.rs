@@ -1,7 +1,7 @@
 //! Network interfaces of the machine, as input for `advertise`.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, UdpSocket};
 use std::time::Duration;
 
 use nix::ifaddrs::getifaddrs;
@@ -48,7 +48,7 @@ impl Changes {
     }
 }
 
-/// Returns the active interfaces with their global IPv4 addresses, without loopback.
+/// Returns the active interfaces with their global addresses, without loopback.
 ///
 /// # Errors
 /// Error of the kernel.
@@ -57,14 +57,22 @@ pub(crate) fn list() -> io::Result<Vec<Interface>> {
     for entry in getifaddrs()? {
         let usable = entry.flags.contains(InterfaceFlags::IFF_UP)
             && !entry.flags.contains(InterfaceFlags::IFF_LOOPBACK);
-        let address = entry.address.as_ref().and_then(|address| address.as_sockaddr_in());
-        let Some(addr) = address.map(|address| address.ip()).filter(|_| usable) else { continue };
-        if addr.is_link_local() {
-            continue;
-        }
-        match interfaces.iter_mut().find(|known| known.name == entry.interface_name) {
-            Some(known) => known.addrs.push(addr),
-            None => interfaces.push(Interface { name: entry.interface_name, addrs: vec![addr] }),
+        let Some(address) = entry.address.filter(|_| usable) else { continue };
+        let addr = address.as_sockaddr_in().map(|it| it.ip()).filter(|it| !it.is_link_local());
+        let addr6 =
+            address.as_sockaddr_in6().map(|it| it.ip()).filter(|it| !it.is_unicast_link_local());
+        let name = entry.interface_name;
+        match interfaces.iter_mut().find(|known| known.name == name) {
+            _ if addr.is_none() && addr6.is_none() => {}
+            Some(known) => {
+                known.addrs.extend(addr);
+                known.addrs6.extend(addr6);
+            }
+            None => interfaces.push(Interface {
+                name,
+                addrs: Vec::from_iter(addr),
+                addrs6: Vec::from_iter(addr6),
+            }),
         }
     }
     Ok(interfaces)
@@ -78,14 +86,13 @@ pub(crate) fn known() -> Result<Vec<Interface>, CallError> {
     list().map_err(|error| CallError::api(Code::Internal, error.to_string()))
 }
 
-/// Returns the local address of the route to `addr` (`host:port`); sends no packet.
-pub(crate) fn source_towards(addr: &str) -> Option<Ipv4Addr> {
-    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    socket.connect(addr).ok()?;
-    match socket.local_addr().ok()? {
-        SocketAddr::V4(local) => Some(*local.ip()),
-        SocketAddr::V6(_) => None,
-    }
+/// Returns the local address of the route to `addr` (`host:port`), by IPv4 if possible; sends no packet.
+pub(crate) fn source_towards(addr: &str) -> Option<IpAddr> {
+    ["0.0.0.0:0", "[::]:0"].into_iter().find_map(|any| {
+        let socket = UdpSocket::bind(any).ok()?;
+        socket.connect(addr).ok()?;
+        Some(socket.local_addr().ok()?.ip().to_canonical())
+    })
 }
 
 #[cfg(test)]
@@ -100,6 +107,6 @@ mod tests {
 
     #[test]
     fn the_source_towards_loopback_is_loopback() {
-        assert_eq!(source_towards("127.0.0.1:9"), Some(Ipv4Addr::LOCALHOST));
+        assert_eq!(source_towards("127.0.0.1:9"), Some([127, 0, 0, 1].into()));
     }
 }

@@ -1,7 +1,7 @@
 //! Joins a swarm: verifies the root certificate, presents the token, receives a certificate.
 //! Repeats until success or a final refusal.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use swarmnet_engine_api::JoinRequest;
@@ -35,7 +35,7 @@ pub(crate) struct JoinPlan {
     pub(crate) remotes: Vec<String>,
     token: JoinToken,
     availability: &'static str,
-    advertise: Option<Ipv4Addr>,
+    advertise: Option<IpAddr>,
     key: NodeKey,
 }
 
@@ -81,7 +81,7 @@ impl JoinPlan {
     /// `invalid join token`; `at least 1 RemoteAddr is required to join`.
     fn new(
         request: &JoinRequest,
-        advertise: Option<Ipv4Addr>,
+        advertise: Option<IpAddr>,
         known: Option<&SecretText>,
     ) -> Result<Self, CallError> {
         if request.remote_addrs.is_empty() {

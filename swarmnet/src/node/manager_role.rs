@@ -1,6 +1,6 @@
 //! Manager on this node: the control port with the `Manager` behind it.
 
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -30,7 +30,7 @@ impl ManagerRole {
     pub(crate) async fn start(
         config: ManagerConfig,
         files: IdentityFiles,
-        listen: SocketAddrV4,
+        listen: SocketAddr,
     ) -> anyhow::Result<Self> {
         let listener = TcpListener::bind(listen)
             .await

@@ -85,7 +85,7 @@ impl Member {
         let parts = AgentParts {
             tls: tls.clone(),
             managers: file.managers.clone(),
-            advertise: file.advertise.map(|addr| *addr.ip()),
+            advertise: file.advertise.map(|addr| addr.ip()),
             data_path: file.data_path,
         };
         let agent = match agents.start(parts).await {
@@ -316,7 +316,7 @@ async fn start_manager(
         clock: Arc::new(SystemClock),
         bootstrap,
     };
-    ManagerRole::start(config, files.clone(), file.listen).await
+    ManagerRole::start(config, files.clone(), file.listening()).await
 }
 
 /// Returns this manager's Raft id. A manager that was offline asks the others first: they may have

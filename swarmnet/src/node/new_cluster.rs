@@ -1,6 +1,6 @@
 //! Creates a new cluster: keys and first objects.
 
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 
 use anyhow::Context;
 use swarmnet_engine_api::InitRequest;
@@ -41,7 +41,7 @@ pub(crate) struct NewCluster {
 /// Only internal errors: the request has been checked.
 pub(crate) fn new_cluster(
     request: &InitRequest,
-    advertise: SocketAddrV4,
+    advertise: SocketAddr,
     now: Timestamp,
 ) -> anyhow::Result<NewCluster> {
     let root_ca = match &request.root_ca {
@@ -115,7 +115,7 @@ pub(crate) fn node(
     identity: &NodeIdentity,
     availability: Availability,
     raft_id: u64,
-    advertise: SocketAddrV4,
+    advertise: SocketAddr,
 ) -> anyhow::Result<Node> {
     let own = PeerIdentity::from_pem(&identity.certificate_pem)?;
     Ok(Node {
@@ -129,7 +129,7 @@ pub(crate) fn node(
         status: NodeStatus {
             state: NodeState::Unknown,
             message: String::new(),
-            addr: *advertise.ip(),
+            addr: advertise.ip(),
         },
         role: Role::Manager,
         keys: vec![own.key],

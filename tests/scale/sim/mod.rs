@@ -180,7 +180,7 @@ pub(crate) fn known(
         updated_at: Timestamp::UNSET,
         spec: NodeSpec { role, ..NodeSpec::default() },
         description: None,
-        status: NodeStatus { state: NodeState::Down, message: String::new(), addr },
+        status: NodeStatus { state: NodeState::Down, message: String::new(), addr: addr.into() },
         role,
         keys: Vec::new(),
         manager,

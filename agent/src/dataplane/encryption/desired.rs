@@ -1,6 +1,6 @@
 //! Pure: view → the encrypted tunnel with its peers.
 
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 
 use swarmnet_model::network::{VXLAN_OVERHEAD, encrypted_mtu};
 
@@ -22,7 +22,7 @@ pub fn desired(inputs: &Inputs) -> State {
     let others = inputs.peers().filter(|peer| peer.node_id != inputs.node_id);
     let peers = others.filter_map(|peer| {
         let key = peer.tunnel_key?;
-        Some((key.public_key, SocketAddrV4::new(peer.addr, key.port)))
+        Some((key.public_key, SocketAddr::new(peer.addr, key.port)))
     });
     State { tunnel: Some(tunnel), peers: peers.collect() }
 }

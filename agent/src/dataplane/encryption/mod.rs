@@ -19,7 +19,7 @@ pub mod observe;
 pub mod plan;
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use swarmnet_model::encryption::PublicKey;
 
@@ -33,7 +33,7 @@ pub struct State {
     /// `None` if neither device exists.
     pub tunnel: Option<Tunnel>,
     /// Address and port of the other nodes, by their keys.
-    pub peers: BTreeMap<PublicKey, SocketAddrV4>,
+    pub peers: BTreeMap<PublicKey, SocketAddr>,
 }
 
 /// Settings of this node's end of the tunnel.

@@ -1,6 +1,6 @@
 //! Reads the encrypted tunnel from the snapshot of the host.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_model::encryption::TunnelKey;
@@ -35,7 +35,7 @@ pub fn observe(kernel: &Kernel) -> State {
     };
     let peers = device.peers.iter().map(|(key, peer)| {
         let (addr, port) = peer.addr().zip(peer.port).unwrap_or((Ipv4Addr::UNSPECIFIED, 0));
-        (*key, SocketAddrV4::new(addr, port))
+        (*key, SocketAddr::new(addr.into(), port))
     });
     State { tunnel: Some(tunnel), peers: peers.collect() }
 }

@@ -1,8 +1,9 @@
 //! Pure: (desired, observed) → actions on the encrypted tunnel.
 
 use std::fmt;
-use std::net::SocketAddrV4;
+use std::net::SocketAddr;
 
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::encryption::PublicKey;
 
 use super::{State, Tunnel};
@@ -11,7 +12,7 @@ use super::{State, Tunnel};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Tunnel(Tunnel),
-    SetPeer(PublicKey, SocketAddrV4),
+    SetPeer(PublicKey, SocketAddr),
     RemovePeer(PublicKey),
     /// Removes both devices, with key and peers, and the namespace.
     Close,
@@ -46,8 +47,9 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     }
     // The port is not compared: WireGuard follows a peer to the port that a NAT gives it, and a node
     // that changes its port makes a new key.
-    let is_right =
-        |key, to: &SocketAddrV4| observed.peers.get(key).is_some_and(|at| at.ip() == to.ip());
+    let is_right = |key, to: &SocketAddr| {
+        observed.peers.get(key).is_some_and(|at| node_alias(at.ip()) == node_alias(to.ip()))
+    };
     if observed.tunnel.is_some_and(|tunnel| tunnel.complete) {
         let wrong = desired.peers.iter().filter(|(key, endpoint)| !is_right(key, endpoint));
         actions.extend(wrong.map(|(key, endpoint)| Action::SetPeer(*key, *endpoint)));

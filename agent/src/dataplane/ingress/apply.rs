@@ -1,8 +1,11 @@
 //! Applies planned changes of published ports to the kernel.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
+use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{MESH_SELF, VMAC};
+use swarmnet_ebpf::alias::{ALIAS_PREFIX, HOST_ALIASES};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
@@ -10,14 +13,15 @@ use swarmnet_ebpf::map::{
 
 use super::placeholder::Placeholders;
 use super::plan::Action;
-use super::{HOST_DEVICE, HOST_MAC, HOST_MTU, HOST_PEER, Pair, Uplink, observe};
+use super::{ALIAS_MTU, HOST_DEVICE, HOST_MAC, HOST_MTU, HOST_PEER, Pair, Uplink, observe};
 use crate::dataplane::edit::Edit;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::endpoint_journal::JournalFile;
+use crate::netlink::addr::Address;
 use crate::netlink::link::VethEnd;
 use crate::netlink::neighbor::Neighbor;
 use crate::netlink::nft_rules::PortAddress;
-use crate::netlink::route::HostRoute;
+use crate::netlink::route::{HostRoute, OnlinkRoute};
 use crate::netlink::sysctl;
 
 /// Applies an action.
@@ -77,6 +81,7 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
         netlink.set_up(link.index).await?;
     }
     let (ifindex, addr) = (host.index, MESH_SELF);
+    set_alias(kernel, ifindex, pair.alias).await?;
     netlink.set_host_route(HostRoute { addr, ifindex, source: pair.source }).await?;
     netlink.set_neighbor(Neighbor { ifindex, addr, mac: VMAC }).await?;
     if pair.ipv6 {
@@ -85,6 +90,24 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
         netlink.route_gateways6(ifindex).await?;
     }
     Ok(())
+}
+
+/// Gives the host the alias of its node, and leads packets for other aliases to the programs.
+async fn set_alias(
+    kernel: &Kernel,
+    ifindex: u32,
+    alias: Option<Ipv4Addr>,
+) -> Result<(), ApplyError> {
+    let netlink = &kernel.netlink;
+    let held = kernel.snapshot.addresses.iter().filter(|it| it.ifindex == ifindex);
+    for old in held.filter(|it| Some(it.addr) != alias) {
+        netlink.delete_address(*old).await?;
+    }
+    let Some(addr) = alias else { return Ok(()) };
+    netlink.add_address(Address { ifindex, addr, prefix: 32 }).await?;
+    let net = Ipv4Network::new(HOST_ALIASES, ALIAS_PREFIX).expect("a prefix of 5 bits");
+    let route = OnlinkRoute { net, via: MESH_SELF, ifindex, mtu: Some(ALIAS_MTU) };
+    Ok(netlink.set_onlink_route(route).await?)
 }
 
 /// Attaches the program to an uplink. Other programs may remove the device at any moment; a missing

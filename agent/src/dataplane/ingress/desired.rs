@@ -30,7 +30,9 @@ pub fn desired(inputs: &Inputs) -> State {
     }
     state.conf = conf(inputs);
     let source = inputs.host_addr();
-    state.pair = Some(Pair { up: true, program: true, source, ipv6: inputs.has_ipv6_egress() });
+    let alias = inputs.node_addr().filter(|_| inputs.has_ipv6_underlay());
+    state.pair =
+        Some(Pair { up: true, program: true, source, ipv6: inputs.has_ipv6_egress(), alias });
     state.forwarding = true;
     let outer = inputs.snapshot.outer_bridges(source);
     for (link, hook) in uplinks(&inputs.snapshot) {

@@ -15,7 +15,7 @@ const ANY_DEVICE: u32 = 0;
 
 /// Returns the host's addresses by their aliases, as many as the map holds.
 pub fn local_addrs(host: &Ipv6Config) -> BTreeMap<Be32, Be128> {
-    let all = host.addresses.iter().map(|addr| (Be32::new(host_alias(*addr)), Be128::new(*addr)));
+    let all = host.addresses.keys().map(|addr| (Be32::new(host_alias(*addr)), Be128::new(*addr)));
     all.take(capacity(MapId::LocalAddrs6)).collect()
 }
 

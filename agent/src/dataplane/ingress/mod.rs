@@ -41,6 +41,8 @@ pub const HOST_MAC: Mac = [0x02, 0x73, 0x77, 0x6e, 0x00, 0x02];
 /// MTU of the veth pair: between processes of one host, only the IPv4 packet length limits a
 /// packet.
 pub const HOST_MTU: u32 = 65_535;
+/// MTU of the route to the aliases of nodes: as IPv6 fragments, the packets have 1,280 bytes.
+const ALIAS_MTU: u32 = 1_252;
 
 /// State of ingress in the kernel: desired or observed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -99,4 +101,6 @@ pub struct Pair {
     pub source: Option<Ipv4Addr>,
     /// True if the host forwards IPv6 packets of tasks through the pair.
     pub ipv6: bool,
+    /// Alias of a node with an IPv6 address: the pair has this address, and the route to all aliases.
+    pub alias: Option<Ipv4Addr>,
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_ebpf::abi::{ConfValue, GATEWAYS6, IFACE_UPLINK, MESH_SELF, VMAC};
+use swarmnet_ebpf::alias::HOST_ALIASES;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
@@ -74,6 +75,12 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
         up: host.up && peer.up,
         program: kernel.has_program(Hook::HostPair, peer.index),
         source: route.source,
+        alias: snapshot
+            .addresses
+            .iter()
+            .find(|it| it.ifindex == host.index)
+            .map(|it| it.addr)
+            .filter(|_| snapshot.routes.networks.iter().any(|net| net.ip() == HOST_ALIASES)),
         ipv6: snapshot
             .ipv6
             .routes

@@ -97,7 +97,7 @@ mod tests {
         let mut inputs = Inputs::empty();
         let owned = owned.iter().map(|address| (*address).into()).collect();
         Arc::make_mut(&mut inputs.node_rules).owned.insert(WEB, owned);
-        Arc::make_mut(&mut inputs.snapshot).ipv6.addresses.insert("fd00::1".parse().unwrap());
+        Arc::make_mut(&mut inputs.snapshot).ipv6.addresses.insert("fd00::1".parse().unwrap(), 2);
         let local = [([10, 0, 0, 1], 2), ([10, 0, 0, 2], 2), ([203, 0, 113, 5], 0)];
         let local = local.map(|(address, device)| (Be32::new(address.into()), device)).into();
         let wanted: Vec<_> = wanted.split_whitespace().map(|p| p.parse().unwrap()).collect();

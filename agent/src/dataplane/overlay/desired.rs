@@ -1,9 +1,10 @@
 //! Pure: view and journal → peers, networks and overlay addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use swarmnet_ebpf::abi::{self, Be32, Be128, Ep, EpKey, Node, Peer, VniValue};
+use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::dual_stack::DualStack;
 use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
@@ -12,7 +13,7 @@ use super::{Device, State};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::Directory;
 use crate::dataplane::numbers::ServiceKey;
-use crate::netlink::link::Framing;
+use crate::netlink::link::{Framing, Link};
 
 /// Entries of map `eps`; for one address, the most specific source comes last.
 type Addresses = Vec<(EpKey, Ep)>;
@@ -22,7 +23,7 @@ type Addresses = Vec<(EpKey, Ep)>;
 /// Addresses are keyed by (VNI, address). If two sources name one address, the more specific source
 /// wins: local endpoint, then placement, then VIP, then the network's gateway.
 pub fn desired(inputs: &Inputs) -> State {
-    let Some(own) = inputs.node_addr() else { return State::default() };
+    let Some(own) = inputs.underlay_addr() else { return State::default() };
     let mut state = addresses(inputs);
     state.device = Some(Device {
         port: inputs.data_path_port(),
@@ -30,19 +31,19 @@ pub fn desired(inputs: &Inputs) -> State {
         program: true,
         own_checksums: inputs.snapshot.spoils_checksums,
     });
-    // 0 leaves the source address to the route: if no device holds the node's address, it is
-    // translated on the way.
-    let src = inputs.snapshot.holder_of(own).map_or(Be32::ZERO, |_| Be32::new(own));
-    state.nodes.insert(0, Node { addr: Be32::new(own), src, ..Node::default() });
+    // Without a source, the route chooses: if no device holds the node's address, it is translated on
+    // the way.
+    let source = inputs.snapshot.holder_of(own).map(|_| own);
+    state.nodes.insert(0, node(own, source));
     let direct = direct_uplinks(inputs);
     for peer in inputs.peers() {
         let Some(index) = inputs.numbers.nodes.get(&peer.node_id) else { continue };
-        let addr = Be32::new(peer.addr);
         let mtu = inputs.tunnel_mtu(peer.addr);
         let way = inputs.ways.get(&peer.addr).map(|way| way.ifindex);
-        let uplink = way.filter(|index| src != Be32::ZERO && direct.contains(index)).unwrap_or(0);
-        state.nodes.insert(*index, Node { addr, src, uplink, mtu });
-        state.peers.insert(addr, Peer { node: *index, flags: 0 });
+        let uplink = way.filter(|index| source.is_some() && direct.contains(index)).unwrap_or(0);
+        let node = Node { uplink, mtu, ..node(peer.addr, source) };
+        state.nodes.insert(*index, node);
+        state.peers.insert(node.addr, Peer { node: *index, ipv6: peer.addr.is_ipv6().into() });
     }
     if inputs.encrypts() {
         add_encrypted_tunnels(inputs, &mut state.nodes);
@@ -54,6 +55,15 @@ pub fn desired(inputs: &Inputs) -> State {
         state.vnis.insert(vni, vni_value(network, first.get(&vni).copied().unwrap_or(0)));
     }
     state
+}
+
+fn node(addr: IpAddr, source: Option<IpAddr>) -> Node {
+    let both = |addr| match addr {
+        IpAddr::V4(ipv4) => (Be32::new(ipv4), Be128::default()),
+        IpAddr::V6(ipv6) => (Be32::new(node_alias(addr)), Be128::new(ipv6)),
+    };
+    let ((addr, addr6), (src, src6)) = (both(addr), source.map(both).unwrap_or_default());
+    Node { addr, src, addr6, src6, ..Node::default() }
 }
 
 fn vni_value(network: &NetworkItem, first: u32) -> VniValue {
@@ -79,11 +89,14 @@ fn add_encrypted_tunnels(inputs: &Inputs, nodes: &mut BTreeMap<u32, Node>) {
 /// IPsec, by the firewall, and by the VXLAN device that finishes checksums.
 fn direct_uplinks(inputs: &Inputs) -> BTreeSet<u32> {
     let host = &inputs.snapshot;
-    if inputs.node_rules.kernel_encapsulates || host.encrypts || host.spoils_checksums {
+    if inputs.node_rules.kernel_encapsulates || host.encrypts {
         return BTreeSet::new();
     }
-    let ethernet = host.links.values().filter(|link| link.framing == Framing::Ethernet);
-    ethernet.map(|link| link.index).collect()
+    // By IPv6 the programs send only fragments, which are complete and suit every device.
+    let suits = |link: &&Link| {
+        inputs.has_ipv6_underlay() || link.framing == Framing::Ethernet && !host.spoils_checksums
+    };
+    host.links.values().filter(suits).map(|link| link.index).collect()
 }
 
 /// Returns only the overlay addresses.

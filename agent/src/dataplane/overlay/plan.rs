@@ -121,7 +121,7 @@ mod tests {
                 let mut state = State { device: Some(device), ..State::default() };
                 state.nodes.insert(0, Node { uplink: eps & 1, ..Node::default() });
                 state.vnis.insert(4097 + eps, VniValue { first: eps & 1, ..VniValue::default() });
-                state.peers.insert(key(1).addr, Peer { node: eps, flags: 0 });
+                state.peers.insert(key(1).addr, Peer { node: eps, ipv6: 0 });
                 if eps > 0 {
                     state.eps.insert(key(5), remote(eps));
                 }

@@ -87,8 +87,12 @@ impl World {
         let mut view = NodeView::new();
         for n in bits(self.peers) {
             let addr = Ipv4Addr::new(10, 20, 20, n + 1);
-            let peer =
-                Peer { node_id: node_id(n), hostname: String::new(), addr, tunnel_key: None };
+            let peer = Peer {
+                node_id: node_id(n),
+                hostname: String::new(),
+                addr: addr.into(),
+                tunnel_key: None,
+            };
             view.insert(ItemKey::Peer(node_id(n)), Item::Peer(peer));
         }
         for n in bits(self.networks) {

@@ -36,7 +36,7 @@ pub(super) async fn lead_there(kernel: &Kernel) -> Result<u32, ApplyError> {
     there.add_address(Address { ifindex, addr: RESOLVER, prefix: 32 }).await?;
     there.set_up(ifindex).await?;
     let net = Ipv4Network::new(ASKERS, ASKERS_PREFIX).expect("a constant prefix length");
-    there.set_onlink_route(OnlinkRoute { net, via: NEXT_HOP, ifindex }).await?;
+    there.set_onlink_route(OnlinkRoute { net, via: NEXT_HOP, ifindex, mtu: None }).await?;
     there.set_neighbor(Neighbor { ifindex, addr: NEXT_HOP, mac: VMAC }).await?;
     Ok(kernel.netlink.link(device).await?.index)
 }

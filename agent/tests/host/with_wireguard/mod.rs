@@ -51,7 +51,7 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
     traffic::serve(&scene.web);
     traffic::chatter(&scene.client, &[WEB, VIP, BROADCAST]);
     traffic::chatter(&scene.visitor, &[PUBLISHED]);
-    let steps: [(&str, Step); 9] = [
+    let steps: [(&str, Step); 10] = [
         ("traffic", all_kinds_of_traffic_are_encrypted),
         ("clear network", the_wire_shows_a_clear_network),
         ("restarts", connections_outlive_restarts_and_upgrades),
@@ -60,6 +60,7 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
         ("new address", a_server_gets_a_new_address),
         ("forged frames", forged_frames_do_not_arrive),
         ("removed server", a_removed_server_is_cut_off),
+        ("IPv6", the_servers_meet_by_ipv6),
         ("last network", the_tunnel_goes_with_the_last_network),
     ];
     for (name, step) in steps {
@@ -216,6 +217,21 @@ fn a_removed_server_is_cut_off(scene: &mut Scene) {
     scene.swarm.has_b = true;
     scene.swarm.tell();
     scene.wait_for_answers();
+}
+
+fn the_servers_meet_by_ipv6(scene: &mut Scene) {
+    for (server, last) in scene.swarm.servers.iter().zip(scene.swarm.addresses) {
+        server.shell(&format!(
+            "ip -4 address flush dev eth0; ip address add fd20::{last}/64 dev eth0 nodad"
+        ));
+    }
+    scene.swarm.by_ipv6 = true;
+    scene.swarm.tell();
+    scene.wait_for_answers();
+    exchange(&connect(&scene.client, VIP));
+    wait_for("a datagram in fragments", || {
+        is_echoed(&scene.visitor, PUBLISHED, &SECRET.repeat(200))
+    });
 }
 
 /// The containers are still there, and go on sending.

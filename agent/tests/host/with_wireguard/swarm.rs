@@ -48,6 +48,8 @@ pub(super) struct Swarm {
     /// False while server `b` is removed: it gets no views, and `a` does not know it.
     pub(super) has_b: bool,
     pub(super) encrypts: bool,
+    /// True if the servers meet at `fd20::` and the last number of their addresses.
+    pub(super) by_ipv6: bool,
     pub(super) wire: Wire,
     generation: u64,
     /// Keys in the last views.
@@ -101,8 +103,17 @@ impl Swarm {
         }
         let (wire, told) = (Wire::tap(&switch), [None; 2]);
         let (has_b, encrypts, generation) = (true, false, 0);
-        let mut swarm =
-            Self { servers, addresses, has_b, encrypts, wire, generation, told, _switch: switch };
+        let mut swarm = Self {
+            servers,
+            addresses,
+            by_ipv6: false,
+            has_b,
+            encrypts,
+            wire,
+            generation,
+            told,
+            _switch: switch,
+        };
         swarm.tell();
         swarm
     }
@@ -162,7 +173,9 @@ impl Swarm {
         let mut items: Vec<Item> = vec![settings.into(), testing::network("public", 2).into()];
         for server in (A..=B).filter(|server| *server == A || self.has_b) {
             let peer = testing::peer(NAMES[server], self.addresses[server]);
-            items.push(Peer { tunnel_key: self.told[server], ..peer }.into());
+            let addr6 = format!("fd20::{}", self.addresses[server]).parse().unwrap();
+            let addr = if self.by_ipv6 { addr6 } else { peer.addr };
+            items.push(Peer { tunnel_key: self.told[server], addr, ..peer }.into());
         }
         if self.encrypts {
             let secret = NetworkItem { encrypted: true, ..testing::network("secret", 1) };

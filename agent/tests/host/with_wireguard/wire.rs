@@ -22,6 +22,8 @@ const PROTOCOL_AT: usize = 23;
 const PORT_AT: usize = 36;
 const VNI_AT: usize = 46;
 const UDP: u8 = 17;
+const PROTOCOL6_AT: usize = 20;
+const IPV6_GROWTH: usize = 20;
 
 /// Packets that were seen.
 #[derive(Clone, Debug, Default)]
@@ -72,11 +74,14 @@ impl Seen {
             let digits = frame.get(at..at + bytes).unwrap_or_default();
             digits.iter().fold(0, |number, byte| number << 8 | u32::from(*byte))
         };
+        let is_ipv6 = number(12, 2) == 0x86dd;
+        let (protocol_at, more) =
+            if is_ipv6 { (PROTOCOL6_AT, IPV6_GROWTH) } else { (PROTOCOL_AT, 0) };
         let is_to = |port: u16| {
-            frame.get(PROTOCOL_AT) == Some(&UDP) && number(PORT_AT, 2) == u32::from(port)
+            frame.get(protocol_at) == Some(&UDP) && number(PORT_AT + more, 2) == u32::from(port)
         };
         let is_vxlan = is_to(4789) || is_to(DATA_PATH_PORT);
-        if has(SECRET) || is_vxlan && ![CLEAR_VNI, VNI_PROBE].contains(&number(VNI_AT, 3)) {
+        if has(SECRET) || is_vxlan && ![CLEAR_VNI, VNI_PROBE].contains(&number(VNI_AT + more, 3)) {
             self.leaks.push(frame.iter().take(100).copied().collect());
         }
         self.public += usize::from(has(PUBLIC));
