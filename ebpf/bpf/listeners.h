@@ -159,7 +159,7 @@ static __noinline int reply_to_ipv4(struct __sk_buff *skb, __be32 gateway)
 	struct ct_key k = { .src = gateway, .dir = CT_BACK_REV };
 	struct pkt6 p;
 
-	if (!parse6(skb, L3, &p) || gateway_twin(&p.ip.src) != gateway || !bpf_map_lookup_elem(&listeners6, &k.src))
+	if (!parse6(skb, L3, &p) || gateway_twin(&p.ip.src) != gateway)
 		return DROP_IPV6_OFF;
 	if (!is_whole6(skb, L3, &p))
 		return DROP_MALFORMED;

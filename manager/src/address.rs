@@ -27,13 +27,14 @@ pub(crate) fn rival<'a>(
 }
 
 /// Returns the refusal of an address whose IP version the other nodes do not use: a tunnel needs the
-/// same version at both ends.
+/// same version at both ends. Nodes that are down do not count: a backup may be restored anywhere.
 pub(crate) fn other_version(
     tables: &Tables,
     claimant: Option<&NodeId>,
     addr: IpAddr,
 ) -> Option<String> {
     let others = tables.nodes.values().filter(|node| Some(&node.id) != claimant);
+    let others = others.filter(|node| node.status.state != NodeState::Down);
     let mut known = others.map(|node| node.status.addr).filter(|other| !other.is_unspecified());
     let other = known.next().filter(|other| other.is_ipv4() != addr.is_ipv4())?;
     let version = if other.is_ipv4() { "IPv4" } else { "IPv6" };
@@ -48,6 +49,16 @@ mod tests {
 
     use super::*;
     use crate::world::World;
+
+    #[test]
+    fn a_node_needs_the_ip_version_of_the_living_nodes() {
+        let refusal = |nodes, addr: &str| {
+            other_version(&World::given(nodes).tables, None, addr.parse().unwrap())
+        };
+        assert!(refusal("node n1", "fd20::1").unwrap().contains("meet by IPv4"));
+        assert_eq!(refusal("node n1", "10.9.9.9"), None);
+        assert_eq!(refusal("node n1 down", "fd20::1"), None);
+    }
 
     #[test]
     fn an_address_is_its_nodes_until_that_is_down_or_somebody_calls_from_there() {

@@ -47,7 +47,7 @@ use swarmnet_ebpf::map::{Listeners6, Maps};
 use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::{Attachment, Findings, NodePort, NodeView, Task, TaskId};
 use tokio::net::UnixListener;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -78,6 +78,8 @@ use crate::wiring::{PrepareError, TaskNetworks, Wiring};
 /// Size of the queue of commands. Few of them wait, because the engine connects the networks of a
 /// container one after the other.
 const COMMANDS_MAX: usize = 64;
+/// Most tasks that are prepared for IPv6 visitors at a time; each takes three threads.
+const ADMISSIONS_MAX: usize = 4;
 
 /// Handle to the running data plane; cheap to clone.
 #[derive(Clone, Debug)]
@@ -97,6 +99,7 @@ struct Inner {
     encryption: watch::Sender<Option<NodeEncryption>>,
     files: TaskFiles,
     answered: Arc<Counters>,
+    admissions: Semaphore,
     /// Maps in use; set as soon as the programs are loaded.
     maps: OnceLock<watch::Receiver<Option<Maps>>>,
     stop: CancellationToken,
@@ -179,6 +182,7 @@ impl Wiring for DataPlane {
         let journal = self.inner.journal.read();
         let gateway = journal.gateway_of(&task.id).filter(|_| !task.endpoint_spec.ports.is_empty());
         let Some((maps, (id, gateway))) = self.maps().zip(gateway) else { return };
+        let _turn = self.inner.admissions.acquire().await;
         if let Err(error) = listener::admit(&maps, task, (id, gateway)).await {
             let error = chain(&error);
             tracing::warn!(error, task.id = %task.id, "the task sees IPv6 visitors by their aliases");
@@ -275,6 +279,7 @@ impl DataPlane {
             pool,
             files: TaskFiles::of(&config.state_dir).map_err(DataPlaneError::State)?,
             answered: Arc::default(),
+            admissions: Semaphore::new(ADMISSIONS_MAX),
             maps: OnceLock::new(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),

@@ -17,7 +17,7 @@ use swarmnet_model::{Protocol, Task};
 use crate::dataplane::kernel::ApplyError;
 use crate::endpoint_journal::{Endpoint, device_names};
 use crate::host_ports::socket_programs::only_udp4;
-use crate::netlink::{Netlink, NetlinkError, sysctl};
+use crate::netlink::{Netlink, sysctl};
 
 /// Prepares the task with the gateway endpoint `id`, unless it cannot have IPv6.
 ///
@@ -36,7 +36,10 @@ pub async fn admit(
         // An earlier task may have had the address.
         Ok(None) | Err(_) => drop(maps.delete::<Listeners6>(&key)?),
     }
-    prepared.map(drop)
+    match prepared {
+        Err(ApplyError::Netlink(error)) if error.is_absent() => Ok(()),
+        other => other.map(drop),
+    }
 }
 
 async fn prepare(
@@ -45,7 +48,8 @@ async fn prepare(
     gateway: &Endpoint,
 ) -> Result<Option<Listener>, ApplyError> {
     let Some(path) = &gateway.sandbox else { return Ok(None) };
-    let namespace = File::open(path).map_err(NetlinkError::Socket)?;
+    // The container may end at any time.
+    let Ok(namespace) = File::open(path) else { return Ok(None) };
     let netlink = Netlink::open_inside(&namespace)?;
     let mut links = netlink.links().await?.into_values();
     let Some(device) = links.find(|link| link.mac == gateway.mac) else { return Ok(None) };
