@@ -192,13 +192,13 @@ static __noinline int answer(struct __sk_buff *skb, struct pkt *p, __u32 reason,
 
 	if (!may_answer(p) || load_ether(skb, &eth))
 		DROP(reason);
-	count_drop(skb, reason);
 	if (p->v6) {
 		skb->cb[1] = mtu;
 		skb->cb[2] = reset;
 		skb->cb[4] = REFUSED6;
-		return TC_ACT_SHOT;
+		DROP(reason);
 	}
+	count_drop(skb, reason);
 	if (mtu)
 		rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, 0);
 	else if (reset && p->proto == IPPROTO_TCP)

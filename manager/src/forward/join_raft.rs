@@ -107,10 +107,12 @@ mod tests {
             ("node01.docker-dca.example:99", "node01.docker-dca.example:99"),
             ("", "10.20.20.110:2377"),
             ("0.0.0.0:99", "10.20.20.110:99"),
+            ("[::]:99", "10.20.20.110:99"),
+            ("[fd20::110]:2377", "[fd20::110]:2377"),
         ] {
             assert_eq!(checked_addr(given, seen).unwrap(), expected, "{given}");
         }
-        for bad in ["10.20.20.1:", "10.20.20.1:0", "10.20.20.1:70000", "a b:1", "a/b:1", "[::]:1"] {
+        for bad in ["10.20.20.1:", "10.20.20.1:0", "10.20.20.1:70000", "a b:1", "a/b:1", "[a]:1"] {
             assert!(checked_addr(bad, seen).is_err(), "{bad}");
         }
         assert!(checked_addr("", None).is_err());
