@@ -59,7 +59,8 @@ pub(crate) fn for_init(
         None if listen.0.is_unspecified() => (system_address(interfaces)?, listen.1),
         None => listen,
     };
-    same_version(NodeAddresses { listen, advertise: Some(advertise), data_path })
+    check_version(Some(advertise.0), data_path)?;
+    Ok(NodeAddresses { listen, advertise: Some(advertise), data_path })
 }
 
 /// Returns the addresses for `swarm join`. Without an advertise address, the manager uses the
@@ -75,17 +76,22 @@ pub(crate) fn for_join(
     let data_path = data_path(given.data_path, interfaces)?;
     let chosen = advertise(given.advertise, listen.1, interfaces)?;
     let advertise = chosen.or((!listen.0.is_unspecified()).then_some(listen));
-    same_version(NodeAddresses { listen, advertise, data_path })
+    Ok(NodeAddresses { listen, advertise, data_path })
 }
 
-fn same_version(addresses: NodeAddresses) -> Result<NodeAddresses, CallError> {
-    match addresses.advertise.zip(addresses.data_path) {
-        Some(((advertise, _), data_path)) if advertise.is_ipv4() != data_path.is_ipv4() => {
-            Err(refused(&format!(
-                "data path address {data_path} and advertise address {advertise} must have the same IP version"
-            )))
-        }
-        _ => Ok(addresses),
+/// Checks that the data path has the IP version of the node's address, if both are known.
+///
+/// # Errors
+/// The versions differ.
+pub(crate) fn check_version(
+    own: Option<IpAddr>,
+    data_path: Option<IpAddr>,
+) -> Result<(), CallError> {
+    match own.zip(data_path) {
+        Some((own, data_path)) if own.is_ipv4() != data_path.is_ipv4() => Err(refused(&format!(
+            "data path address must be of the same IP version as the node's address {own}, not {data_path}"
+        ))),
+        _ => Ok(()),
     }
 }
 
@@ -232,7 +238,7 @@ mod tests {
             assert_eq!(advertise.to_string(), expected, "{text}");
         }
         let mixed = UserAddresses { data_path: "fd20::100", ..given("", "") };
-        assert!(for_init(mixed, &[both]).unwrap_err().message.ends_with("the same IP version"));
+        assert!(for_init(mixed, &[both]).unwrap_err().message.contains("the same IP version"));
     }
 
     #[test]

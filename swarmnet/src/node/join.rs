@@ -71,6 +71,10 @@ pub(crate) fn plan(
     };
     let addresses = advertise::for_join(given, &interfaces::known()?)?;
     let plan = JoinPlan::new(request, addresses.advertise.map(|(addr, _)| addr), known)?;
+    let seen = || plan.remotes.iter().find_map(|remote| interfaces::source_towards(remote));
+    if addresses.data_path.is_some() {
+        advertise::check_version(plan.advertise.or_else(seen), addresses.data_path)?;
+    }
     Ok((plan, addresses))
 }
 
