@@ -6,6 +6,7 @@
 #include "alias.h"
 
 #define OUTER_TTL 64
+#define NEEDS_FRAGMENTS 8 /* bit in `skb->cb[4]`: the packet or its segments are too long for the tunnel */
 
 /* True if a node index stands for the encrypted tunnel to the node. */
 static __always_inline int is_encrypted(__u32 node_index)
@@ -77,6 +78,7 @@ static __noinline __u32 tunnel_limit(struct __sk_buff *skb, const struct pkt *p,
 	if (tell && p->df)
 		return n->mtu;
 	count_drop(skb, COUNT_OUTER_FRAG);
+	skb->cb[4] |= NEEDS_FRAGMENTS;
 	return 0;
 }
 
@@ -92,6 +94,14 @@ static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u3
 	skb->cb[1] = node_index;
 	skb->cb[2] = vni;
 	return TO_NODE;
+}
+
+/* True if a frame needs outer fragments. Only `tunnel_limit` knows the length of a train's segments. */
+static __always_inline int is_too_long(struct __sk_buff *skb, __u32 mtu)
+{
+	if (*(volatile __u32 *)&skb->gso_size)
+		return skb->cb[4] & NEEDS_FRAGMENTS;
+	return skb->len - L3 > mtu;
 }
 
 /* Sends the frame to a node through the VXLAN device of its tunnel. */
@@ -116,7 +126,7 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 	key.local_ipv4 = bpf_ntohl(n->src);
 	/* By IPv6 the device makes no fragments: a long frame goes to the alias, see `fragment_to_node`. */
 	if (n->addr6.word[0])
-		flags = *(volatile __u32 *)&skb->gso_size || skb->len - L3 <= n->mtu ? BPF_F_TUNINFO_IPV6 : 0;
+		flags = is_too_long(skb, n->mtu) ? 0 : BPF_F_TUNINFO_IPV6;
 	if (flags == BPF_F_TUNINFO_IPV6) {
 		__builtin_memcpy(key.remote_ipv6, &n->addr6, sizeof(n->addr6));
 		__builtin_memcpy(key.local_ipv6, &n->src6, sizeof(n->src6));

@@ -18,7 +18,7 @@ pub(crate) fn form_a_swarm(lab: &Lab) {
     }
     lab.docker("swarm init");
     servers_join_by_ipv6(lab);
-    lab.docker("network create -d overlay net");
+    lab.docker("network create -d overlay --ipv6 --subnet fd06::/64 net");
     let create = |name: &str, host: &str, options: &str| {
         let place = format!("--no-resolve-image --constraint node.ip=={host}");
         lab.create(&format!("--name {name} --network net {place} {options}"));
@@ -27,6 +27,7 @@ pub(crate) fn form_a_swarm(lab: &Lab) {
     create("caller", "fd20::100", "whoami");
     packets_travel_by_ipv6(lab);
     large_transfers_outlive_the_daemon(lab);
+    a_tunnel_below_the_mtu_of_ipv6_carries_trains(lab);
     managers_elect_by_ipv6(lab);
     lab.start_anew();
 }
@@ -78,6 +79,15 @@ fn packets_travel_by_ipv6(lab: &Lab) {
         assert!(ran.ok(), "{}", ran.text());
     }
     assert_contains(&debug(lab, "master", "overlay"), "fd20::120 (alias 24");
+}
+
+fn a_tunnel_below_the_mtu_of_ipv6_carries_trains(lab: &Lab) {
+    lab.ok("node02", &["ip", "route", "add", "fd20::100", "dev", "eth0", "mtu", "1340"]);
+    let vip: std::net::Ipv4Addr = lab.vip("who").parse().unwrap();
+    let url = format!("http://[fd06::{:x}]/?size=3000000", vip.octets()[3]);
+    wait_for("a long answer in fragments", || {
+        lab.beside("master", "caller", &["curl", "-gsm", "5", &url]).stdout.len() >= 3_000_000
+    });
 }
 
 fn managers_elect_by_ipv6(lab: &Lab) {
