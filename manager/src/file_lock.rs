@@ -44,6 +44,10 @@ impl UnlockKey {
         Self(random())
     }
 
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &*self.0
+    }
+
     pub fn to_secret(&self) -> SecretText {
         SecretText::new(format!("{KEY_PREFIX}{}", STANDARD_NO_PAD.encode(*self.0)))
     }

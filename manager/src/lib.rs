@@ -19,6 +19,7 @@ pub mod ca;
 pub mod control;
 pub mod discovery;
 pub mod dispatcher;
+pub mod docker_files;
 pub mod enforcer;
 pub mod events;
 pub mod figures;

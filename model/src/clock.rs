@@ -15,6 +15,11 @@ pub struct Timestamp(pub i64);
 impl Timestamp {
     pub const UNSET: Self = Self(0);
 
+    /// Reads a time such as `2026-01-31T12:00:00.5Z`; `None` also for Go's zero time.
+    pub fn from_rfc3339(text: &str) -> Option<Self> {
+        i64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_nanosecond()).ok().map(Self)
+    }
+
     /// Returns the time `by` later, saturating.
     pub fn plus(self, by: Duration) -> Self {
         Self(self.0.saturating_add(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX)))

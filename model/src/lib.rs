@@ -18,6 +18,7 @@ pub mod constraint;
 pub mod container;
 pub mod defaults;
 pub mod difference;
+pub mod docker_swarm;
 pub mod document;
 pub mod dual_stack;
 pub mod encryption;

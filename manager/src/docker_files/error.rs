@@ -1,0 +1,12 @@
+//! Pure: errors of Docker's files.
+
+/// Reason why a file of Docker Swarm cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DockerFileError {
+    #[error("{file} of Docker Swarm is damaged, or has a format that swarmnet does not know")]
+    Format { file: &'static str },
+    #[error("the key of Docker Swarm's log does not open with the swarm's unlock key")]
+    Locked,
+    #[error("swarmnet does not support swarms in FIPS mode")]
+    Fips,
+}

@@ -1,0 +1,173 @@
+//! Pure: replays a Docker manager's snapshot and log.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+use swarmnet_model::docker_swarm::{DockerStore, StoredService};
+use swarmnet_model::{RegistryAccess, SecretBytes, SecretText};
+
+use super::error::DockerFileError;
+use super::keys::{ClearText, decrypt, log_keys};
+use super::messages::{
+    RaftRequest, Service, ServiceSpec, Snapshot, SnapshotFile, StoreAction, StoreSnapshot,
+};
+use super::raft_log;
+use crate::file_lock::UnlockKey;
+
+/// `LogEntry::kind` of a write; the other kinds change the membership of managers.
+const WRITE: u64 = 0;
+/// Values of `StoreAction::kind`.
+const CREATE: u64 = 1;
+const REMOVE: u64 = 3;
+
+/// Contents of a Docker manager's files; lists are ordered by file name.
+pub struct RaftFiles {
+    pub key_file: SecretText,
+    pub snapshots: Vec<Vec<u8>>,
+    pub logs: Vec<Vec<u8>>,
+}
+
+/// Returns the state after the last readable entry.
+///
+/// # Errors
+/// The keys cannot be read, or the files hold no swarm.
+pub fn read_store(
+    files: &RaftFiles,
+    unlock_key: Option<&UnlockKey>,
+) -> Result<DockerStore, DockerFileError> {
+    let keys = log_keys(files.key_file.expose(), unlock_key)?;
+    let newest = files.snapshots.iter().rev().find_map(|file| snapshot(file, &keys));
+    let (index, StoreSnapshot { services, networks, clusters, secrets, volumes }) =
+        newest.unwrap_or_default();
+    let mut store = DockerStore::default();
+    apply(&mut store, StoreAction { kind: CREATE, services, networks, clusters, secrets, volumes });
+    // Entries up to the snapshot may have a key that is gone.
+    let entries = raft_log::entries(&files.logs);
+    let following = (index.saturating_add(1)..u64::MAX).map_while(|index| entries.get(&index));
+    let writes = following.filter(|entry| entry.kind == WRITE);
+    let requests =
+        writes.map_while(|entry| RaftRequest::decode(decrypt(&entry.data, &keys)?.as_slice()).ok());
+    requests.flat_map(|request| request.actions).for_each(|action| apply(&mut store, action));
+    match store == DockerStore::default() {
+        true => Err(DockerFileError::Format { file: "the Raft log" }),
+        false => Ok(store),
+    }
+}
+
+fn snapshot(file: &[u8], keys: &[ClearText]) -> Option<(u64, StoreSnapshot)> {
+    let outer = SnapshotFile::decode(file).ok()?.snapshot;
+    let inner = Snapshot::decode(decrypt(&outer.data, keys)?.as_slice()).ok()?;
+    Some((outer.metadata.index, inner.store))
+}
+
+fn apply(store: &mut DockerStore, action: StoreAction) {
+    let stays = action.kind != REMOVE;
+    for service in action.services {
+        let stored = (stays && !service.pending_delete).then(|| stored_service(&service));
+        put(&mut store.services, service.id, stored);
+    }
+    for network in action.networks {
+        let name = (stays && !network.pending_delete).then_some(network.spec.annotations.name);
+        put(&mut store.networks, network.id, name);
+    }
+    for secret in action.secrets {
+        put(&mut store.secrets, secret.id, stays.then(|| SecretBytes::new(secret.spec.data)));
+    }
+    for volume in action.volumes {
+        put(&mut store.volumes, volume.id, stays.then_some(volume.spec.annotations.name));
+    }
+    for cluster in action.clusters {
+        store.root_key = SecretText::new(cluster.root_ca.key);
+    }
+}
+
+fn put<T>(objects: &mut BTreeMap<String, T>, id: String, object: Option<T>) {
+    match object {
+        Some(object) => objects.insert(id, object),
+        None => objects.remove(&id),
+    };
+}
+
+fn stored_service(service: &Service) -> StoredService {
+    let credentials = |spec: &ServiceSpec| {
+        let text = &spec.task.container.pull.registry_auth;
+        (!text.is_empty()).then(|| SecretText::new(text))
+    };
+    StoredService {
+        name: service.spec.annotations.name.clone(),
+        version: service.meta.version.index,
+        registry: RegistryAccess {
+            current: credentials(&service.spec),
+            previous: credentials(&service.previous_spec),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
+    use crypto_secretbox::aead::Aead;
+    use crypto_secretbox::{KeyInit, XSalsa20Poly1305};
+
+    use super::super::keys::SECRETBOX;
+    use super::super::messages::{EncryptedRecord, LogEntry, LogRecord, Secret, SecretSpec};
+    use super::*;
+
+    const LOG_KEY: [u8; 32] = [7; 32];
+
+    fn encrypted(key: &[u8], text: &[u8]) -> Vec<u8> {
+        let cipher = XSalsa20Poly1305::new_from_slice(key).unwrap();
+        let data = cipher.encrypt(&[1; 24].into(), text).unwrap();
+        EncryptedRecord { algorithm: SECRETBOX, data, nonce: vec![1; 24] }.encode_to_vec()
+    }
+
+    /// Returns the frame of an entry that creates or removes a secret.
+    fn frame(index: u64, kind: u64, id: &str) -> Vec<u8> {
+        let secrets = vec![Secret { id: id.into(), spec: SecretSpec { data: id.into() } }];
+        let actions = vec![StoreAction { kind, secrets, ..StoreAction::default() }];
+        let data = encrypted(&LOG_KEY, &RaftRequest { actions }.encode_to_vec());
+        let data = LogEntry { kind: WRITE, index, data }.encode_to_vec();
+        let record = LogRecord { kind: raft_log::ENTRY, data }.encode_to_vec();
+        let padding = (8 - record.len() % 8) % 8;
+        let head = record.len() | (0x80 | padding) << 56;
+        [&head.to_le_bytes()[..], &record, &vec![0; padding]].concat()
+    }
+
+    fn files(unlock_key: &UnlockKey, log: Vec<u8>) -> RaftFiles {
+        let header = STANDARD.encode(encrypted(unlock_key.bytes(), &LOG_KEY));
+        let key_file = SecretText::new(format!("kek-version: 9\nraft-dek: {header}\n\n"));
+        RaftFiles { key_file, snapshots: Vec::new(), logs: vec![log] }
+    }
+
+    fn secrets(log: &[u8]) -> Result<Vec<String>, DockerFileError> {
+        let key = UnlockKey::generate();
+        Ok(read_store(&files(&key, log.to_vec()), Some(&key))?.secrets.into_keys().collect())
+    }
+
+    #[test]
+    fn entries_that_a_new_leader_has_replaced_do_not_count() {
+        let old = [frame(1, CREATE, "a"), frame(2, CREATE, "b"), frame(3, REMOVE, "a")].concat();
+        assert_eq!(secrets(&old).unwrap(), ["b"]);
+        assert_eq!(secrets(&[old, frame(2, CREATE, "c")].concat()).unwrap(), ["a", "c"]);
+    }
+
+    #[test]
+    fn a_log_ends_at_a_gap_and_at_any_damage() {
+        let (first, second) = (frame(1, CREATE, "a"), frame(2, CREATE, "b"));
+        assert_eq!(secrets(&[first.clone(), frame(3, CREATE, "c")].concat()).unwrap(), ["a"]);
+        for written in 0..second.len() - 8 {
+            let torn = [&first[..], &second[..written], &[0; 200]].concat();
+            assert_eq!(secrets(&torn).unwrap(), ["a"], "{written} bytes");
+        }
+        assert!(matches!(secrets(&[0xff; 99]), Err(DockerFileError::Format { .. })));
+    }
+
+    #[test]
+    fn a_locked_log_opens_only_with_its_unlock_key() {
+        let files = files(&UnlockKey::generate(), frame(1, CREATE, "a"));
+        for key in [None, Some(&UnlockKey::generate())] {
+            assert_eq!(read_store(&files, key), Err(DockerFileError::Locked));
+        }
+    }
+}
