@@ -28,6 +28,7 @@ mod error;
 mod event;
 mod filters;
 mod host;
+pub mod import;
 mod json;
 mod limits;
 mod log;

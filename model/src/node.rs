@@ -106,6 +106,13 @@ pub struct NodeStatus {
 impl NodeStatus {
     /// Message of a node that has left the swarm.
     pub const LEFT: &str = "node left the swarm";
+
+    /// Message of a node that has yet to move over from Docker Swarm. The node is never taken for
+    /// down, because its containers may still run there, beside the volumes of its tasks.
+    pub const MOVING: &str = "it has not moved over from Docker Swarm yet";
+
+    /// Message of a node without which the swarm has moved over from Docker Swarm.
+    pub const LEFT_OUT: &str = "it was left out of the move from Docker Swarm";
 }
 
 /// Facts about a node's certificate.

@@ -13,7 +13,7 @@ use crate::convert::network_view::{add_plain, service_shown, task_shown};
 use crate::version::ApiVersion;
 
 /// Driver option that carries the VNI.
-const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
+pub(crate) const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 /// Renders a stored network, as a manager shows a network without containers on the manager's node.
 pub(crate) fn network(network: &Network, version: ApiVersion) -> Value {

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use swarmnet_model::task::NetworkAttachmentSpec;
-use swarmnet_model::{NetworkId, PredefinedNetwork, TaskSpec};
+use swarmnet_model::{
+    NetworkId, NodeNetworkAttachment, NodeNetworkSpec, PredefinedNetwork, TaskSpec,
+};
 
 use crate::convert::container::{ContainerBody, container};
 use crate::convert::mount::{DriverBody, driver};
@@ -55,6 +57,24 @@ pub(crate) fn task_spec(body: TemplateBody) -> Result<TaskSpec, ApiError> {
         log_driver: body.log_driver.map(driver),
         force_update: body.force_update,
     })
+}
+
+/// Gives the task spec the specs of the networks that the engine of each node creates.
+pub(crate) fn copy_node_networks(
+    task: &mut TaskSpec,
+    node_network: impl Fn(&NetworkId) -> Option<NodeNetworkSpec>,
+) {
+    for wanted in std::mem::take(&mut task.networks) {
+        match node_network(&wanted.network_id) {
+            None => task.networks.push(wanted),
+            Some(spec) => task.node_networks.push(NodeNetworkAttachment {
+                network_id: wanted.network_id,
+                spec,
+                aliases: wanted.aliases,
+                driver_options: wanted.driver_options,
+            }),
+        }
+    }
 }
 
 fn check_runtime(body: &TemplateBody) -> Result<(), ApiError> {

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::{
-    Call, CallError, NodeNetwork, NodeNetworkAttachment, PredefinedNetwork, Service, ServiceMode,
-    ServiceSpec, Tables, TaskSpec,
+    Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
 };
 use tokio::join;
 
@@ -15,7 +14,7 @@ use crate::app::{App, Exchange};
 use crate::convert::attachment::{INTERFACE_NAME_OPTION, check_interface_name};
 use crate::convert::service as convert;
 use crate::convert::service_document::{complete, gate, set_network_ids};
-use crate::convert::task_template::NetworkBody;
+use crate::convert::task_template::{NetworkBody, copy_node_networks};
 use crate::credentials::{credentials, registry_auth};
 use crate::error::ApiError;
 use crate::filters::Filters;
@@ -159,23 +158,8 @@ async fn read_spec(
     set_network_ids(&mut document, &ids);
     complete(&mut document);
     let mut spec = convert::spec(&document)?;
-    copy_node_networks(&mut spec.task, tables);
+    copy_node_networks(&mut spec.task, |id| Some(tables.node_networks.get(id)?.spec.clone()));
     Ok(spec)
-}
-
-/// Gives the task spec the specs of the networks that the engine of each node creates.
-fn copy_node_networks(task: &mut TaskSpec, tables: &Tables) {
-    for wanted in std::mem::take(&mut task.networks) {
-        match tables.node_networks.get(&wanted.network_id) {
-            None => task.networks.push(wanted),
-            Some(network) => task.node_networks.push(NodeNetworkAttachment {
-                network_id: wanted.network_id,
-                spec: network.spec.clone(),
-                aliases: wanted.aliases,
-                driver_options: wanted.driver_options,
-            }),
-        }
-    }
 }
 
 async fn network_ids(

@@ -78,7 +78,7 @@ pub async fn lead(group: &RaftGroup, store: &Store, sent: &SentCall) -> Result<R
     call(store, sent, store.now(), &mut OsIds).await
 }
 
-fn decide(
+pub(super) fn decide(
     tables: &Tables,
     call: &Call,
     now: Timestamp,

@@ -7,6 +7,7 @@ mod decision;
 mod file_object;
 mod file_references;
 mod image;
+mod import;
 mod network;
 mod node;
 mod service;
@@ -16,3 +17,4 @@ mod validate;
 
 pub use attached::attached;
 pub use call::{call, lead};
+pub use import::import;

@@ -84,6 +84,9 @@ fn expected_status(status: &NodeStatus, seen: SessionState) -> (NodeState, &str,
         | (SessionState::Lost | SessionState::Absent, NodeState::Down) => {
             (status.state, &status.message, status.addr)
         }
+        (SessionState::Absent, NodeState::Unknown) if status.message == NodeStatus::MOVING => {
+            (status.state, &status.message, status.addr)
+        }
         (SessionState::Left, _) => (NodeState::Down, NodeStatus::LEFT, status.addr),
         (SessionState::Lost, _) => (NodeState::Down, LOST, status.addr),
         (SessionState::Absent, _) => (NodeState::Down, SILENT, status.addr),

@@ -104,6 +104,14 @@ fn down_node(node: &Node) -> Alert {
         let remedy = format!("docker node rm {host}");
         return Alert::risk(host, "this server has left the swarm", "it is still listed", &remedy);
     }
+    if message == NodeStatus::MOVING {
+        let remedy = format!(
+            "start the server, and run `swarmnet move` there. To start its containers on other servers, without \
+             its volumes: docker node update --availability drain {host}"
+        );
+        let what = "this server has not moved over from Docker Swarm";
+        return Alert::fault(host, what, "its containers wait for it", &remedy);
+    }
     let reason = if message.is_empty() { String::new() } else { format!(" ({message})") };
     let remedy = format!(
         "start the server and its daemon (systemctl start swarmnet), and let it reach the managers at 2377/tcp. \

@@ -31,6 +31,7 @@ use swarmnet_model::{IdSource, Tables, Task, Timestamp};
 use crate::follow::Follower;
 use crate::plan::Plan;
 use pass::ServicePass;
+pub(crate) use pass::{goal, new_task};
 use update_settings::UpdatePolicy;
 
 /// Brings every service closer to its spec by one step; the next step follows from new tables.

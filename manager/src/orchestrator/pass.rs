@@ -62,31 +62,8 @@ impl<'a> ServicePass<'a> {
             SlotKey::Number(slot) => (*slot, None),
             SlotKey::Node(node) => (0, Some(node.clone())),
         };
-        let cluster = self.tables.cluster.as_ref();
-        let task = Task {
-            id: TaskId::generate(self.ids),
-            version: self.tables.version,
-            created_at: self.now,
-            updated_at: self.now,
-            service_id: service.id.clone(),
-            service_name: service.spec.name.clone(),
-            service_labels: service.spec.labels.clone(),
-            slot,
-            job_iteration: service.job.map(|job| job.iteration),
-            node_id,
-            spec: service.spec.task.clone(),
-            endpoint_spec: service.spec.endpoint.clone(),
-            document: service.spec.document.clone(),
-            desired_state: desired,
-            status: TaskStatus::new(self.now, TaskState::New, "created"),
-            attachments: Vec::new(),
-            assigned_generic: Vec::new(),
-            chosen_ports: Vec::new(),
-            default_log_driver: cluster.and_then(|cluster| cluster.spec.log_driver.clone()),
-            history: Vec::new(),
-            mesh: None,
-            revisions: service.revisions.current.clone(),
-        };
+        let new = new_task(self.tables, service, TaskId::generate(self.ids), self.now);
+        let task = Task { slot, node_id, desired_state: desired, ..new };
         self.plan.changes.push(Change::CreateTask(Box::new(task)));
     }
 
@@ -126,7 +103,36 @@ impl<'a> ServicePass<'a> {
     }
 }
 
+/// Returns a task with the service's present spec, without slot and node.
+pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Timestamp) -> Task {
+    let cluster = tables.cluster.as_ref();
+    Task {
+        id,
+        version: tables.version,
+        created_at: now,
+        updated_at: now,
+        service_id: service.id.clone(),
+        service_name: service.spec.name.clone(),
+        service_labels: service.spec.labels.clone(),
+        slot: 0,
+        job_iteration: service.job.map(|job| job.iteration),
+        node_id: None,
+        spec: service.spec.task.clone(),
+        endpoint_spec: service.spec.endpoint.clone(),
+        document: service.spec.document.clone(),
+        desired_state: goal(service),
+        status: TaskStatus::new(now, TaskState::New, "created"),
+        attachments: Vec::new(),
+        assigned_generic: Vec::new(),
+        chosen_ports: Vec::new(),
+        default_log_driver: cluster.and_then(|cluster| cluster.spec.log_driver.clone()),
+        history: Vec::new(),
+        mesh: None,
+        revisions: service.revisions.current.clone(),
+    }
+}
+
 /// Returns the desired state for the service's tasks.
-pub(super) fn goal(service: &Service) -> DesiredState {
+pub(crate) fn goal(service: &Service) -> DesiredState {
     if service.spec.mode.is_job() { DesiredState::Complete } else { DesiredState::Running }
 }

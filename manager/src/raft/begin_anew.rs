@@ -78,7 +78,24 @@ pub async fn restore(
     let index = tables.version.0 + 1;
     let (tables, accepted) = apply(&tables, index, &Transaction::new(now, changes));
     accepted.map_err(failed)?;
+    lead_alone(state_dir, &tables, lock).await
+}
 
+/// Creates the files with which the only Raft member in the tables leads after its next start.
+///
+/// # Errors
+/// `StartError` if the tables hold no swarm or the files cannot be written.
+pub async fn lead_alone(
+    state_dir: PathBuf,
+    tables: &Tables,
+    lock: FileLock,
+) -> Result<(), StartError> {
+    let member = tables.nodes.values().find_map(|node| Some((&node.id, node.manager.as_ref()?)));
+    let (Some(cluster), Some((node_id, manager))) = (&tables.cluster, member) else {
+        return Err(StartError::NoSwarm);
+    };
+    let own = Member { node_id: node_id.clone(), addr: manager.addr.clone() };
+    let (raft_id, index) = (manager.raft_id, tables.version.0);
     let last = LogId::new(CommittedLeaderId::new(1, raft_id), index);
     let meta = SnapshotMeta {
         last_log_id: Some(last),
@@ -87,7 +104,7 @@ pub async fn restore(
     };
     let opened = open(&state_dir, cluster.id.clone(), own.node_id, lock).await?;
     let Opened { log, closed, mut machine, .. } = opened;
-    let text = Box::new(Cursor::new(document::encode(&tables)));
+    let text = Box::new(Cursor::new(document::encode(tables)));
     let written = machine.install_snapshot(&meta, text).await.map_err(failed);
     drop((log, machine));
     // An error means that the file is closed.

@@ -49,7 +49,7 @@ mod types;
 #[cfg(test)]
 mod versions_tests;
 
-pub use begin_anew::{begin_anew, restore};
+pub use begin_anew::{begin_anew, lead_alone, restore};
 pub use facts::{RaftView, Reachability};
 pub use group::{Leader, RaftConfig, RaftGroup, ReadError};
 pub use log::{DamagedRecord, DataKeyError, LogError, RecordKind, relock};

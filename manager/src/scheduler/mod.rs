@@ -17,6 +17,7 @@ mod ports;
 mod rank;
 
 pub use plan::{Scheduler, plan};
+pub(crate) use ports::open_ports;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use super::nodes::NodeLoad;
 use crate::allocator::ports::PortPool;
 
 /// Returns the host-mode ports without a published port in the spec.
-pub(super) fn open_ports(task: &Task) -> impl Iterator<Item = &PortSpec> {
+pub(crate) fn open_ports(task: &Task) -> impl Iterator<Item = &PortSpec> {
     let ports = task.endpoint_spec.ports.iter();
     ports.filter(|port| port.mode == PublishMode::Host && port.published_port == 0)
 }

@@ -1,0 +1,154 @@
+//! Pure: converts the answers of a Docker Swarm manager's API to swarmnet's objects, for `swarmnet move`.
+//!
+//! Specs pass the converters of ordinary requests. Docker's files add what the API hides, and show whether the API's
+//! lists are complete.
+
+mod answers;
+mod members;
+mod objects;
+mod services;
+mod tasks;
+
+use swarmnet_model::docker_swarm::{DockerStore, ImportedSwarm, Obstacle};
+use swarmnet_model::{FileObjectKind, NodeId};
+
+pub use answers::DockerAnswers;
+use answers::title;
+pub use tasks::tasks;
+
+/// Returns the objects that can move, and the obstacles. Nodes in `absent` count as down.
+///
+/// # Errors
+/// The swarm's own settings cannot move.
+pub fn swarm(
+    answers: &DockerAnswers,
+    store: &DockerStore,
+    absent: &[NodeId],
+    swarmnet_version: &str,
+) -> Result<(ImportedSwarm, Vec<Obstacle>), Obstacle> {
+    let cluster = members::cluster(answers, store);
+    let cluster = cluster.map_err(|error| Obstacle::refused("the swarm", error.message()))?;
+    let mut swarm = ImportedSwarm { cluster, nodes: Vec::new(), objects: Vec::new() };
+    let mut obstacles = unlisted(answers, store);
+    for node in &answers.nodes {
+        match members::node(node, absent, swarmnet_version) {
+            Ok(node) => swarm.nodes.push(node),
+            Err(error) => obstacles.push(Obstacle::refused(&title("node", node), error.message())),
+        }
+    }
+    let networks = objects::with_unique_vnis(&answers.networks);
+    let kinds = [
+        ("network", &networks),
+        ("secret", &answers.secrets),
+        ("config", &answers.configs),
+        ("service", &answers.services),
+    ];
+    for (kind, object) in kinds.iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)))
+    {
+        let converted = match *kind {
+            "network" => objects::network(object),
+            "secret" => objects::file(FileObjectKind::Secret, object, store),
+            "config" => objects::file(FileObjectKind::Config, object, store),
+            _ => services::service(object, store, &swarm.objects),
+        };
+        match converted {
+            Ok(object) => swarm.objects.push(object),
+            Err(error) => obstacles.push(Obstacle::refused(&title(kind, object), error.message())),
+        }
+    }
+    obstacles.extend(answers.services.iter().filter_map(services::unfinished_update));
+    Ok((swarm, obstacles))
+}
+
+/// Returns the stored objects that the API's lists lack.
+fn unlisted(answers: &DockerAnswers, store: &DockerStore) -> Vec<Obstacle> {
+    let (services, networks) = (answers::ids(&answers.services), answers::ids(&answers.networks));
+    let services = store.services.iter().filter(|(id, _)| !services.contains(id.as_str()));
+    let services = services.map(|(_, service)| {
+        Obstacle::refused(&format!("service {}", service.name), "plugin services are not supported")
+    });
+    let networks = store.networks.iter().filter(|(id, name)| {
+        !networks.contains(id.as_str()) && !matches!(name.as_str(), "bridge" | "host")
+    });
+    let networks = networks.map(|(_, name)| {
+        Obstacle::new(format!("Docker Swarm does not list its network {name}"), "try again")
+    });
+    let volumes = store.volumes.values().map(|name| {
+        Obstacle::refused(&format!("volume {name}"), "cluster volumes are not supported")
+    });
+    services.chain(networks).chain(volumes).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use swarmnet_model::Call;
+    use swarmnet_model::docker_swarm::StoredService;
+
+    use super::*;
+    use crate::convert::network::VNI_OPTION;
+
+    fn problems(answers: &DockerAnswers, store: &DockerStore) -> Vec<String> {
+        let obstacles =
+            swarm(answers, store, &[], "0.2.0").map_or_else(|it| vec![it], |(_, all)| all);
+        obstacles.into_iter().map(|obstacle| obstacle.problem).collect()
+    }
+
+    #[test]
+    fn objects_that_only_the_api_or_only_the_files_have_are_obstacles() {
+        let secret =
+            |name, driver| json!({"ID": name, "Spec": {"Name": name, "Driver": {"Name": driver}}});
+        let answers = DockerAnswers {
+            secrets: vec![secret("new", ""), secret("far", "vault")],
+            services: vec![json!({"ID": "web", "Version": {"Index": 2}})],
+            ..DockerAnswers::default()
+        };
+        let stored = |name: &str| {
+            (
+                name.into(),
+                StoredService { name: name.into(), version: 1, ..StoredService::default() },
+            )
+        };
+        let store = DockerStore {
+            services: [stored("web"), stored("plug")].into(),
+            networks: [("1".into(), "host".into()), ("2".into(), "lost".into())].into(),
+            volumes: [("3".into(), "disk".into())].into(),
+            ..DockerStore::default()
+        };
+        expect_test::expect![[r#"
+            service plug: plugin services are not supported
+            Docker Swarm does not list its network lost
+            volume disk: cluster volumes are not supported
+            secret new: its last change is not in the Raft log of this manager
+            secret far: secrets of a driver are not supported by this version of swarmnet
+            service web: its last change is not in the Raft log of this manager"#]]
+        .assert_eq(&problems(&answers, &store).join("\n"));
+    }
+
+    #[test]
+    fn an_external_or_changing_authority_is_an_obstacle() {
+        let of = |swarm: Value| {
+            problems(&DockerAnswers { swarm, ..DockerAnswers::default() }, &DockerStore::default())
+                .concat()
+        };
+        assert!(of(json!({"Spec": {"CAConfig": {"ExternalCAs": [{}]}}})).contains("external"));
+        assert!(of(json!({"RootRotationInProgress": true})).contains("rotation"));
+    }
+
+    #[test]
+    fn a_network_with_the_vni_of_another_comes_last_and_gets_a_new_one() {
+        let network =
+            |id, vnis| json!({"Id": id, "Driver": "overlay", "Options": {VNI_OPTION: vnis}});
+        let networks = vec![network("a", "4097,4098"), network("b", "4097"), network("c", "4098")];
+        let answers = DockerAnswers { networks, ..DockerAnswers::default() };
+        let (swarm, _) = swarm(&answers, &DockerStore::default(), &[], "").unwrap();
+        let vnis = swarm.objects.iter().map(|object| {
+            let Call::CreateNetwork { spec } = &object.call else { panic!("no overlay") };
+            (object.id.as_str(), spec.options.get(VNI_OPTION).map(String::as_str))
+        });
+        assert_eq!(
+            vnis.collect::<Vec<_>>(),
+            [("a", Some("4097")), ("c", Some("4098")), ("b", None)]
+        );
+    }
+}

@@ -1,0 +1,76 @@
+//! Pure: networks, secrets and configs of a Docker swarm.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+use swarmnet_model::docker_swarm::{DockerStore, ImportedObject};
+use swarmnet_model::{Call, FileData, FileObjectKind};
+
+use super::answers::{body, document, id, imported, not_on_disk, text};
+use crate::convert::file_object;
+use crate::convert::network::VNI_OPTION;
+use crate::convert::network_spec::{self, NetworkBody};
+use crate::error::ApiError;
+use crate::json::typed;
+use crate::version::SHAPES_MAX;
+
+/// Keys of a listed network that a request for the network has, too.
+const REQUEST_KEYS: [&str; 11] = [
+    "Name",
+    "Driver",
+    "Scope",
+    "EnableIPv6",
+    "IPAM",
+    "Internal",
+    "Attachable",
+    "Ingress",
+    "ConfigFrom",
+    "Options",
+    "Labels",
+];
+
+/// Returns the networks with a single VNI each; Docker has one for each subnet, and sometimes gives
+/// two networks the same. The second of these loses its VNI, and comes last to get a free one.
+pub(super) fn with_unique_vnis(networks: &[Value]) -> Vec<Value> {
+    let (mut taken, mut kept, mut renumbered) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for old in networks {
+        let mut network = old.clone();
+        match text(&old["Options"][VNI_OPTION]).split(',').next().filter(|vni| !vni.is_empty()) {
+            Some(vni) if taken.insert(vni) => {
+                network["Options"][VNI_OPTION] = json!(vni);
+                kept.push(network);
+            }
+            Some(_) | None => {
+                network["Options"].as_object_mut().map(|options| options.shift_remove(VNI_OPTION));
+                renumbered.push(network);
+            }
+        }
+    }
+    [kept, renumbered].concat()
+}
+
+pub(super) fn network(old: &Value) -> Result<ImportedObject, ApiError> {
+    let request: Map<_, _> =
+        REQUEST_KEYS.map(|key| (key.to_owned(), old[key].clone())).into_iter().collect();
+    let request = document::<NetworkBody>(&Value::Object(request))?;
+    let body: NetworkBody = typed(&request)?;
+    let call = match network_spec::node_spec(&body, &request)? {
+        Some(spec) => Call::CreateNodeNetwork { spec: Box::new(spec) },
+        None => Call::CreateNetwork { spec: Box::new(network_spec::spec(body, &request)?) },
+    };
+    Ok(imported("network", old, call))
+}
+
+pub(super) fn file(
+    kind: FileObjectKind,
+    old: &Value,
+    store: &DockerStore,
+) -> Result<ImportedObject, ApiError> {
+    let mut spec = file_object::spec(kind, body(&old["Spec"])?, SHAPES_MAX)?;
+    if kind == FileObjectKind::Secret {
+        let bytes = store.secrets.get(id(old)).ok_or_else(not_on_disk)?.clone();
+        let is_template = !text(&old["Spec"]["Templating"]["Name"]).is_empty();
+        spec.data = Some(FileData { bytes, is_template });
+    }
+    Ok(imported(kind.as_str(), old, Call::CreateFileObject { spec: Box::new(spec) }))
+}

@@ -1,0 +1,98 @@
+//! Pure: services of a Docker swarm.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use swarmnet_model::docker_swarm::{DockerStore, ImportedObject, ImportedService, Obstacle};
+use swarmnet_model::{
+    Call, EndpointSpec, JobStatus, NetworkId, PortSpec, PredefinedNetwork, PublishMode,
+    ServiceEndpoint, ServiceSpec, Vip,
+};
+
+use super::answers::{body, document, id, imported, list, not_on_disk, text, time};
+use crate::convert::endpoint;
+use crate::convert::service::{self as convert, ServiceBody};
+use crate::convert::service_document::{complete, gate, set_network_ids};
+use crate::convert::task_template::copy_node_networks;
+use crate::error::ApiError;
+use crate::version::SHAPES_MAX;
+
+/// Converts a service; `before` has the networks.
+pub(super) fn service(
+    old: &Value,
+    store: &DockerStore,
+    before: &[ImportedObject],
+) -> Result<ImportedObject, ApiError> {
+    let version = old["Version"]["Index"].as_u64().unwrap_or_default();
+    let stored = store.services.get(id(old)).filter(|stored| stored.version >= version);
+    let registry = stored.ok_or_else(not_on_disk)?.registry.clone();
+    let current = spec(&old["Spec"], store, before)?;
+    let state = ImportedService {
+        // A previous spec that swarmnet refuses could not be rolled back to.
+        previous_spec: old.get("PreviousSpec").and_then(|it| spec(it, store, before).ok()),
+        registry,
+        endpoint: service_endpoint(&old["Endpoint"], &current.endpoint)?,
+        job: old.get("JobStatus").map(|job| JobStatus {
+            iteration: job["JobIteration"]["Index"].as_u64().unwrap_or_default(),
+            last_execution: time(&job["LastExecution"]),
+        }),
+    };
+    let call = Call::CreateService { spec: Box::new(current), registry_auth: None };
+    Ok(ImportedObject { service: Some(state), ..imported("service", old, call) })
+}
+
+/// Returns an obstacle while tasks may run with an older spec: a move would give all tasks the
+/// newest spec, which may be the one that fails.
+pub(super) fn unfinished_update(service: &Value) -> Option<Obstacle> {
+    let (name, state) = (text(&service["Spec"]["Name"]), text(&service["UpdateStatus"]["State"]));
+    let remedy = match state {
+        "" | "completed" | "rollback_completed" => return None,
+        "updating" | "rollback_started" => "wait for its end".to_owned(),
+        _ => format!("docker service rollback {name}, or update it with a spec that works"),
+    };
+    Some(Obstacle::new(format!("service {name}: its update has not ended ({state})"), remedy))
+}
+
+fn spec(
+    old: &Value,
+    store: &DockerStore,
+    before: &[ImportedObject],
+) -> Result<ServiceSpec, ApiError> {
+    let mut document = document::<ServiceBody>(old)?;
+    gate(&mut document, SHAPES_MAX);
+    set_network_ids(&mut document, &predefined_ids(store));
+    complete(&mut document);
+    let mut spec = convert::spec(&document)?;
+    copy_node_networks(&mut spec.task, |id| {
+        let call = &before.iter().find(|object| object.id == id.as_str())?.call;
+        if let Call::CreateNodeNetwork { spec } = call { Some((**spec).clone()) } else { None }
+    });
+    Ok(spec)
+}
+
+/// Returns swarmnet's ids of `bridge` and `host`, by Docker's ids.
+fn predefined_ids(store: &DockerStore) -> BTreeMap<String, String> {
+    let own = |name| PredefinedNetwork::by_reference(name).map(|network| network.id().to_string());
+    store.networks.iter().filter_map(|(id, name)| Some((id.clone(), own(name)?))).collect()
+}
+
+/// Returns the VIPs, and the ports with the numbers that Docker has chosen.
+fn service_endpoint(old: &Value, spec: &EndpointSpec) -> Result<ServiceEndpoint, ApiError> {
+    let is_open = |port: &PortSpec| port.mode == PublishMode::Ingress && port.published_port == 0;
+    let mut chosen = endpoint::spec(body(old)?)?.ports;
+    chosen.retain(|port| !spec.ports.contains(port));
+    let mut ports = spec.ports.clone();
+    for port in ports.iter_mut().filter(|port| is_open(port)) {
+        let answers = |given: &PortSpec| PortSpec { published_port: 0, ..given.clone() } == *port;
+        let index = chosen.iter().position(answers).ok_or_else(|| {
+            ApiError::unavailable(format!("Docker has not published port {}", port.target_port))
+        })?;
+        *port = chosen.remove(index);
+    }
+    let vip = |vip: &Value| {
+        let network_id = NetworkId::from_text(text(&vip["NetworkID"]));
+        Some(Vip { network_id, address: text(&vip["Addr"]).parse().ok()? })
+    };
+    let vips = list(&old["VirtualIPs"]).iter().filter_map(vip).collect();
+    Ok(ServiceEndpoint { spec: spec.clone(), ports, vips })
+}
