@@ -7,6 +7,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use swarmnet_model::NodePort;
 
+use crate::move_args::MoveArgs;
 use crate::options;
 use crate::socket_args::{DaemonSocket, path};
 
@@ -81,6 +82,14 @@ pub(crate) enum Command {
     /// still run find the new manager by themselves, and their containers run on.
     #[command(after_help = "Example:\n  swarmnet restore /root/swarm.backup")]
     Restore(RestoreArgs),
+    /// Move a running Docker swarm to swarmnet, with its services, networks, secrets and configs
+    ///
+    /// Run it on every server, on the managers last. Nothing moves until the last manager has shown the plan and
+    /// asked. Then each container stops and starts once. Exits with 1 if something cannot move.
+    #[command(
+        after_help = "Example:\n  swarmnet move --check\n  swarmnet move\n  swarmnet move --back"
+    )]
+    Move(MoveArgs),
     /// Print the version
     #[command(after_help = "Example:\n  swarmnet version")]
     Version,

@@ -24,6 +24,7 @@ use crate::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
 use crate::free_memory;
+use crate::from_docker::mover::Mover;
 use crate::node::Node;
 use crate::page;
 use crate::sockets::Sockets;
@@ -63,6 +64,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         Node::new(config.state_dir.clone(), config.engine.clone(), agents);
     node.resume().await;
     tasks.spawn(node.run(stop.clone()));
+    tasks.spawn(Mover::new(&config, requests.clone(), status.clone()).run(stop.clone()));
     let directories =
         NodeDirectories { bpffs: config.bpffs.clone(), state_dir: config.state_dir.clone() };
     let control = Arc::new(NodeControl::new(directories, requests, status));

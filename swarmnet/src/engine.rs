@@ -81,8 +81,8 @@ pub(crate) fn complaint(state: &EngineState, socket: &Path) -> Option<String> {
 /// Returns the error for users of `init` and `join`, and for the log.
 pub(crate) fn in_swarm(socket: &Path) -> String {
     format!(
-        "The Docker Engine of this node is part of a swarm of its own. Leave it first with \
-         \"docker -H unix://{} swarm leave --force\" and try again.",
+        "The Docker Engine of this node is part of a swarm of its own. Bring that swarm along with \
+         \"swarmnet move\", or leave it with \"docker -H unix://{} swarm leave --force\" and try again.",
         PathBuf::from(socket).display()
     )
 }

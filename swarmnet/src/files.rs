@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{Flock, FlockArg};
+use nix::fcntl::{AT_FDCWD, Flock, FlockArg, RenameFlags, renameat2};
 use nix::unistd::geteuid;
 use serde::de::DeserializeOwned;
 use swarmnet_agent::replace_file::replace_synced;
@@ -140,6 +140,49 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, S
 /// text is in place, but may be lost in a crash.
 pub(crate) fn write(path: &Path, mode: u32, text: &str) -> Result<(), StateError> {
     replace_synced(path, text.as_bytes(), mode).map_err(StateError::write(path))
+}
+
+/// Renames a file or directory, and writes the new name to the disk.
+///
+/// # Errors
+/// `Write`.
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), StateError> {
+    fs::rename(from, to).map_err(StateError::write(to))?;
+    to.parent().map_or(Ok(()), sync_directory)
+}
+
+/// Writes the names in a directory to the disk.
+///
+/// # Errors
+/// `Write`.
+pub(crate) fn sync_directory(path: &Path) -> Result<(), StateError> {
+    File::open(path).and_then(|directory| directory.sync_all()).map_err(StateError::write(path))
+}
+
+/// Returns an empty directory beside `directory`, for [`replace_directory`].
+///
+/// # Errors
+/// `Write`.
+pub(crate) fn empty_draft(directory: &Path) -> Result<PathBuf, StateError> {
+    let draft = directory.with_extension("draft");
+    remove(&draft)?;
+    ensure_directory(&draft)?;
+    Ok(draft)
+}
+
+/// Replaces a directory whole: after a crash, the directory has the old or the new files.
+///
+/// # Errors
+/// `Write`.
+pub(crate) fn replace_directory(draft: &Path, directory: &Path) -> Result<(), StateError> {
+    sync_directory(draft)?;
+    if !directory.exists() {
+        return rename(draft, directory);
+    }
+    let exchanged = renameat2(AT_FDCWD, draft, AT_FDCWD, directory, RenameFlags::RENAME_EXCHANGE);
+    exchanged.map_err(io::Error::from).map_err(StateError::write(directory))?;
+    directory.parent().map_or(Ok(()), sync_directory)?;
+    remove(draft)
 }
 
 /// Removes a file or directory tree; a missing file is no error.

@@ -35,4 +35,4 @@ pub use interface::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineNetwork, EngineVolume, Health,
     LogBytes, PlainContainer, take_down,
 };
-pub use raw::read;
+pub use raw::{delete, post, read};

@@ -11,7 +11,7 @@ use futures::future::{Either, select};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{Connection, SendRequest, handshake};
-use hyper::{Request, Response};
+use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::net::UnixStream;
 
@@ -24,7 +24,7 @@ const REFUSAL_BYTES_MAX: usize = 64 << 10;
 ///
 /// # Errors
 /// `Away` without a complete answer.
-pub(super) async fn post(
+pub async fn post(
     socket: &Path,
     path: &str,
     document: &serde_json::Value,
@@ -43,6 +43,16 @@ pub(super) async fn post(
 /// `Away` without a complete answer.
 pub async fn read(socket: &Path, path: &str) -> Result<(u16, Bytes), EngineError> {
     send(socket, get_request(path)).await
+}
+
+/// Sends a DELETE request and returns status and body. The caller sets the deadline.
+///
+/// # Errors
+/// `Away` without a complete answer.
+pub async fn delete(socket: &Path, path: &str) -> Result<(u16, Bytes), EngineError> {
+    let mut request = get_request(path);
+    *request.method_mut() = Method::DELETE;
+    send(socket, request).await
 }
 
 fn get_request(path: &str) -> Request<Full<Bytes>> {

@@ -47,8 +47,8 @@ fn refuse_another_swarm(config: &Config) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match runtime.block_on(engine::ask(&config.engine)) {
         EngineState::InSwarm => bail!(
-            "the Docker Engine is in a swarm of its own, and keeps its socket. Leave that swarm first \
-             (docker swarm leave --force), then run: swarmnet docker-socket take"
+            "the Docker Engine is in a swarm of its own, and keeps its socket. Bring that swarm along \
+             (swarmnet move), or leave it (docker swarm leave --force), then run: swarmnet docker-socket take"
         ),
         EngineState::Ready { .. } | EngineState::Away { .. } => Ok(()),
     }

@@ -9,6 +9,7 @@ mod daemon;
 mod debug;
 mod docker_socket;
 mod man_pages;
+mod move_swarm;
 mod port;
 mod status;
 mod version;
@@ -31,6 +32,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         Command::Port { action } => port::run(&action),
         Command::Backup(args) => backup::back_up(&args),
         Command::Restore(args) => backup::restore(&args),
+        Command::Move(args) => move_swarm::run(&args),
         Command::Status(args) => status::run(&args),
         Command::Version => version::run(),
         Command::Completion { shell } => completion::run(shell),

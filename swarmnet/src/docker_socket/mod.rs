@@ -37,7 +37,7 @@ use crate::config::Config;
 use crate::files::{self, PUBLIC, StateError};
 use paths::Paths;
 use plan::{Action, SocketName};
-use watch::DirectoryWatch;
+pub(crate) use watch::DirectoryWatch;
 
 pub(crate) use plan::SocketHolder;
 
@@ -192,6 +192,17 @@ impl DockerSocket {
         let Paths { usual, aside, api } = &self.paths;
         let choice = self.state_dir.join(CHOICE);
         DirectoryWatch::of([usual, aside, api, &choice].map(PathBuf::as_path))
+    }
+
+    /// Gives the usual path back to the engine, without a stored choice that would outlast the next move.
+    ///
+    /// # Errors
+    /// As [`Self::choose`] and [`Self::settle`].
+    pub(crate) fn undo_take(&self) -> anyhow::Result<()> {
+        if self.chosen()? == SocketHolder::Swarmnet {
+            files::remove(&self.state_dir.join(CHOICE))?;
+        }
+        self.settle(SocketHolder::Engine)
     }
 
     /// Restores the engine's socket as before the installation of swarmnet.

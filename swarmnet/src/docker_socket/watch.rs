@@ -14,7 +14,7 @@ use tokio::net::unix::pipe::Receiver;
 const EVENTS_BYTES: usize = 4_096;
 
 /// Kernel's reports about files that come, go or change in some directories.
-pub(super) struct DirectoryWatch {
+pub(crate) struct DirectoryWatch {
     events: Receiver,
 }
 
@@ -23,7 +23,7 @@ impl DirectoryWatch {
     ///
     /// # Errors
     /// The user has no further watch.
-    pub(super) fn of<'a>(files: impl IntoIterator<Item = &'a Path>) -> io::Result<Self> {
+    pub(crate) fn of<'a>(files: impl IntoIterator<Item = &'a Path>) -> io::Result<Self> {
         let watch = Inotify::init(InitFlags::IN_NONBLOCK | InitFlags::IN_CLOEXEC)?;
         let changes = AddWatchFlags::IN_CREATE
             | AddWatchFlags::IN_DELETE
@@ -43,7 +43,7 @@ impl DirectoryWatch {
     ///
     /// # Errors
     /// The events can no longer be read.
-    pub(super) async fn changed(&mut self) -> io::Result<()> {
+    pub(crate) async fn changed(&mut self) -> io::Result<()> {
         self.events.read(&mut [0; EVENTS_BYTES]).await.map(drop)
     }
 }

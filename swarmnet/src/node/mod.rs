@@ -6,6 +6,7 @@
 //! ```text
 //!   outside ─┬─ docker swarm init ── checks, init ── new_cluster ─┐
 //!            ├─ swarmnet restore ─── restore ─────── new_cluster ─┤
+//!            ├─ swarmnet move ────── staged ──────────────────────┤
 //!            └─ docker swarm join ── join ────────── pending_join ┤
 //!   start of the daemon ──────────── file, identity ──────────────┤
 //!                                                                 ▼
@@ -36,14 +37,21 @@ mod member;
 mod new_cluster;
 mod pending_join;
 mod renewal;
+mod request;
 mod restore;
+mod staged;
 mod state_machine;
 mod status;
 #[cfg(test)]
 mod tests;
 pub(crate) mod texts;
 
+pub(crate) use advertise::UserAddresses;
 pub(crate) use agent_role::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 pub(crate) use identity::IdentityFiles;
-pub(crate) use state_machine::{Node, Request};
+pub(crate) use new_cluster::identity as manager_identity;
+pub(crate) use renewal::has_ended;
+pub(crate) use request::{Answer, Request};
+pub(crate) use staged::{stage_first_manager, stage_member};
+pub(crate) use state_machine::Node;
 pub(crate) use status::Status;

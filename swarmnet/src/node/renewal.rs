@@ -231,7 +231,8 @@ fn life(certificate_pem: &[u8]) -> Option<(Timestamp, Timestamp)> {
     ))
 }
 
-fn has_ended(certificate_pem: &[u8], now: Timestamp) -> bool {
+/// True if the certificate has expired.
+pub(crate) fn has_ended(certificate_pem: &[u8], now: Timestamp) -> bool {
     life(certificate_pem).is_some_and(|(_, end)| end <= now)
 }
 

@@ -1,7 +1,7 @@
 //! State machine of the node: outside a swarm, joining, or a member. A single task owns the state, handles requests
 //! in turn and publishes the status through a watch channel.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use swarmnet_engine_api::{InitRequest, JoinRequest, RestoreRequest};
 use swarmnet_model::limits::JOIN_TIMEOUT;
 use swarmnet_model::{CallError, Clock, Code, NodeId, SecretText};
 use swarmnet_proto::transport::TlsContext;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -23,22 +23,14 @@ use super::identity::IdentityFiles;
 use super::join::{JoinPlan, JoinedSwarm};
 use super::member::Member;
 use super::pending_join::PendingJoin;
+use super::request::{Answer, Request};
 use super::status::{Status, inside, joining, outside};
-use super::{checks, init, interfaces, join, leave, locking, restore, texts};
+use super::{checks, init, interfaces, join, leave, locking, restore, staged, texts};
 use crate::clock::SystemClock;
 use crate::engine;
 
 /// Period of the check for a failed manager, and for a new address or name of the host.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-
-/// Request of the API to the node.
-pub(crate) enum Request {
-    Init(Box<InitRequest>, oneshot::Sender<Result<NodeId, CallError>>),
-    Restore(Box<RestoreRequest>, oneshot::Sender<Result<NodeId, CallError>>),
-    Join(Box<JoinRequest>, oneshot::Sender<Result<(), CallError>>),
-    Unlock(SecretText, oneshot::Sender<Result<(), CallError>>),
-    Leave { force: bool, reply: oneshot::Sender<Result<(), CallError>> },
-}
 
 /// Relation of the node to a swarm.
 enum Membership {
@@ -51,7 +43,7 @@ enum Membership {
 struct JoinAttempt {
     remotes: Vec<String>,
     addresses: NodeAddresses,
-    reply: Option<oneshot::Sender<Result<(), CallError>>>,
+    reply: Option<Answer<()>>,
     answer_by: Instant,
 }
 
@@ -168,30 +160,45 @@ impl Node {
     }
 
     async fn serve(&mut self, request: Request) {
-        // A dropped receiver means that the caller has gone.
         match request {
             Request::Init(request, reply) => {
-                let answer = self.init(&request).await;
-                self.publish();
-                let _ = reply.send(answer);
+                self.answer(reply, async |node| node.init(&request).await).await
             }
             Request::Restore(request, reply) => {
-                let answer = self.restore(*request).await;
-                self.publish();
-                let _ = reply.send(answer);
+                self.answer(reply, async |node| node.restore(*request).await).await
             }
             Request::Join(request, reply) => self.join(&request, reply).await,
+            Request::EnterStaged(staged, reply) => {
+                self.answer(reply, async |node| node.enter_staged(&staged).await).await
+            }
             Request::Unlock(key, reply) => {
-                let answer = self.unlock(&key).await;
-                self.publish();
-                let _ = reply.send(answer);
+                self.answer(reply, async |node| node.unlock(&key).await).await
             }
             Request::Leave { force, reply } => {
-                let answer = self.leave(force).await;
-                self.publish();
-                let _ = reply.send(answer);
+                self.answer(reply, async |node| node.leave(force).await).await
             }
         }
+    }
+
+    /// Publishes the status before the answer, so that the caller reads the new status.
+    async fn answer<T>(
+        &mut self,
+        reply: Answer<T>,
+        work: impl AsyncFnOnce(&mut Self) -> Result<T, CallError>,
+    ) {
+        let answer = work(self).await;
+        self.publish();
+        // A dropped receiver means that the caller has gone.
+        let _ = reply.send(answer);
+    }
+
+    async fn enter_staged(&mut self, directory: &Path) -> Result<(), CallError> {
+        if matches!(self.membership, Membership::Outside) {
+            let moved = staged::move_in(directory, self.files.state_dir());
+            moved.map_err(|error| CallError::api(Code::Internal, error.to_string()))?;
+            self.resume().await;
+        }
+        Ok(())
     }
 
     async fn init(&mut self, request: &InitRequest) -> Result<NodeId, CallError> {
@@ -269,7 +276,7 @@ impl Node {
         changed.map(|()| id).map_err(fault)
     }
 
-    async fn join(&mut self, request: &JoinRequest, reply: oneshot::Sender<Result<(), CallError>>) {
+    async fn join(&mut self, request: &JoinRequest, reply: Answer<()>) {
         let planned = match self.require_outside().await {
             Ok(()) => join::plan(request, None),
             Err(error) => Err(error),
@@ -286,12 +293,7 @@ impl Node {
         }
     }
 
-    fn begin_join(
-        &mut self,
-        plan: JoinPlan,
-        addresses: NodeAddresses,
-        reply: Option<oneshot::Sender<Result<(), CallError>>>,
-    ) {
+    fn begin_join(&mut self, plan: JoinPlan, addresses: NodeAddresses, reply: Option<Answer<()>>) {
         let (remotes, answer_by) = (plan.remotes.clone(), Instant::now() + JOIN_TIMEOUT);
         self.error = None;
         self.attempt.spawn(plan.run());

@@ -1,0 +1,28 @@
+//! `swarmnet move`: checks, asks, and gives the daemon its order (`from_docker`).
+
+mod back;
+mod forward;
+mod servers;
+mod terminal;
+mod watch;
+
+use anyhow::{Context, ensure};
+use nix::unistd::geteuid;
+
+use super::api::ping;
+use crate::cli::DaemonArgs;
+use crate::config::Config;
+use crate::move_args::MoveArgs;
+
+pub(super) fn run(args: &MoveArgs) -> anyhow::Result<()> {
+    ensure!(geteuid().is_root(), "a move reads the files of Docker Swarm: run it as root (sudo)");
+    let config =
+        Config::load(&DaemonArgs { config: args.config.clone(), ..DaemonArgs::default() })?;
+    ping(&config.socket).context("the swarmnet daemon does not run (systemctl start swarmnet)")?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    match (args.back, args.forget) {
+        (true, _) => runtime.block_on(back::go_back(&config, args)),
+        (_, true) => back::forget(&config, args),
+        (false, false) => runtime.block_on(forward::run(&config, args)),
+    }
+}

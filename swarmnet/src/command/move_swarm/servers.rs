@@ -1,0 +1,76 @@
+//! Pure: sorts the servers of a Docker swarm by their readiness for the move.
+
+use serde_json::Value;
+use swarmnet_model::NodeId;
+use swarmnet_model::docker_swarm::Obstacle;
+
+use crate::from_docker::advice::hostname;
+use crate::from_docker::api::text;
+use crate::from_docker::waiting::is_ready;
+
+/// Servers that are not ready.
+#[derive(Debug, Default)]
+pub(super) struct UnreadyServers {
+    /// Servers that the user leaves out.
+    pub(super) absent: Vec<NodeId>,
+    /// Servers that the move waits for.
+    pub(super) missing: Vec<Obstacle>,
+    /// True if a running manager is missing: the move can begin there.
+    pub(super) lacks_manager: bool,
+    /// Faults of `--without`.
+    pub(super) mistakes: Vec<Obstacle>,
+}
+
+/// Sorts the other servers. A name in `without` leaves out only servers that are not ready, because a
+/// server that has joined anew shares its name with its former node.
+pub(super) fn unready(nodes: &[Value], own: &NodeId, without: &[String]) -> UnreadyServers {
+    let is_named = |node: &Value, name: &String| hostname(node) == name || node["ID"] == **name;
+    let unknown = without.iter().filter(|name| !nodes.iter().any(|node| is_named(node, name)));
+    let mistake = |name| Obstacle::new(format!("--without: {name} is no node"), "docker node ls");
+    let mut found =
+        UnreadyServers { mistakes: unknown.map(mistake).collect(), ..UnreadyServers::default() };
+    for node in nodes.iter().filter(|node| node["ID"] != own.as_str() && !is_ready(node)) {
+        let (host, is_up) = (hostname(node), node["Status"]["State"] == "ready");
+        let manages = is_up && node["Spec"]["Role"] == "manager";
+        if !without.iter().any(|name| is_named(node, name)) {
+            let state = if is_up { "not ready" } else { "down" };
+            let remedy = format!("run \"swarmnet move\" there, or leave it out: --without {host}");
+            found.missing.push(Obstacle::new(format!("{host} is {state}"), remedy));
+            found.lacks_manager |= manages;
+        } else if manages {
+            let problem = format!("--without: the manager {host} would go on with Docker Swarm");
+            found.mistakes.push(Obstacle::new(problem, format!("docker node demote {host}")));
+        } else {
+            found.absent.push(NodeId::from_text(text(&node["ID"])));
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_name_leaves_out_the_former_node_of_a_server_but_no_running_manager() {
+        let node = |id, host, role, state, driver| {
+            let engine = json!({"Plugins": [{"Type": "Network", "Name": driver}]});
+            json!({"ID": id, "Spec": {"Role": role}, "Status": {"State": state},
+                "Description": {"Hostname": host, "Engine": engine}})
+        };
+        let nodes = [
+            node("old", "a", "worker", "down", "swarmnet"),
+            node("new", "a", "worker", "ready", "swarmnet"),
+            node("m", "b", "manager", "ready", "overlay"),
+        ];
+        let sorted = |names: &[&str]| {
+            let names: Vec<_> = names.iter().map(ToString::to_string).collect();
+            unready(&nodes, &NodeId::from_text("own"), &names)
+        };
+        assert_eq!((sorted(&[]).missing.len(), sorted(&[]).lacks_manager), (2, true));
+        assert_eq!(sorted(&["a"]).absent, [NodeId::from_text("old")]);
+        assert_eq!(sorted(&["a", "b", "typo"]).mistakes.len(), 2);
+    }
+}

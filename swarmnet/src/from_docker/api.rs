@@ -1,0 +1,110 @@
+//! Client of Docker's API, at the engine's socket or at swarmnet's.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::Value;
+use swarmnet_agent::engine::{EngineError, delete, post, read};
+use tokio::time::timeout;
+
+/// Time limit of a call; Docker's own limit for a call to its managers is 20 seconds.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Failed call.
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {message}")]
+pub(crate) struct ApiFailure {
+    path: String,
+    /// `None` without an answer.
+    pub(super) status: Option<u16>,
+    pub(super) message: String,
+}
+
+impl ApiFailure {
+    /// Returns the failure of an engine whose swarm mode starts, or is locked.
+    pub(super) fn not_active(state: &str) -> Self {
+        let message = format!("Docker Swarm is {state} on this server");
+        Self { path: "/info".to_owned(), status: None, message }
+    }
+}
+
+/// Socket with Docker's API.
+#[derive(Clone, Debug)]
+pub(crate) struct Api {
+    socket: PathBuf,
+    patience: Duration,
+}
+
+impl Api {
+    pub(crate) fn new(socket: &Path) -> Self {
+        Self { socket: socket.to_owned(), patience: PATIENCE }
+    }
+
+    /// Returns a client with another time limit.
+    pub(super) fn within(&self, patience: Duration) -> Self {
+        Self { patience, ..self.clone() }
+    }
+
+    /// Returns a client for calls that take so much longer.
+    pub(super) fn longer_by(&self, more: Duration) -> Self {
+        self.within(self.patience.saturating_add(more))
+    }
+
+    pub(crate) async fn get(&self, path: &str) -> Result<Value, ApiFailure> {
+        self.call(path, read(&self.socket, path)).await
+    }
+
+    pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiFailure> {
+        Ok(if let Value::Array(all) = self.get(path).await? { all } else { Vec::new() })
+    }
+
+    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<(), ApiFailure> {
+        self.call(path, post(&self.socket, path, body)).await.map(drop)
+    }
+
+    /// Writes the spec of a listed object, unless the object has changed since; `kind` is like `nodes`.
+    pub(super) async fn update(&self, kind: &str, object: &Value) -> Result<(), ApiFailure> {
+        let (id, version) = (text(&object["ID"]), &object["Version"]["Index"]);
+        self.post(&format!("/{kind}/{id}/update?version={version}"), &object["Spec"]).await
+    }
+
+    /// Removes an object; a missing object is no error.
+    pub(super) async fn delete(&self, path: &str) -> Result<(), ApiFailure> {
+        unless_missing(self.call(path, delete(&self.socket, path)).await.map(drop))
+    }
+
+    async fn call<Body: AsRef<[u8]>>(
+        &self,
+        path: &str,
+        request: impl Future<Output = Result<(u16, Body), EngineError>>,
+    ) -> Result<Value, ApiFailure> {
+        let failure = |status, message| ApiFailure { path: path.to_owned(), status, message };
+        let late = Err(EngineError::TimedOut { after: self.patience });
+        let answer = timeout(self.patience, request).await.unwrap_or(late);
+        let (status, body) = answer.map_err(|error| failure(None, error.to_string()))?;
+        let value = match body.as_ref() {
+            [] => Value::Null,
+            body => {
+                serde_json::from_slice(body).map_err(|it| failure(Some(status), it.to_string()))?
+            }
+        };
+        if status < 400 {
+            Ok(value)
+        } else {
+            Err(failure(Some(status), text(&value["message"]).into()))
+        }
+    }
+}
+
+/// Takes "not found" for success.
+pub(super) fn unless_missing(result: Result<(), ApiFailure>) -> Result<(), ApiFailure> {
+    result.or_else(|failure| if failure.status == Some(404) { Ok(()) } else { Err(failure) })
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}

@@ -1,0 +1,152 @@
+//! This server as a node of Docker Swarm: its state in the engine, and the files in the engine's folder `swarm`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use serde_json::Value;
+use swarmnet_manager::ca::given_root;
+use swarmnet_manager::docker_files::{self, RaftFiles};
+use swarmnet_manager::file_lock::UnlockKey;
+use swarmnet_model::docker_swarm::DockerStore;
+use swarmnet_model::{Clock, Cluster, JoinTokens, NodeId, RootCa, SecretText};
+use swarmnet_proto::transport::{NodeIdentity, PeerIdentity};
+
+use super::api::{Api, ApiFailure, elements, text};
+use super::folder_copy::{CERTIFICATE, KEY, LOGS, ROOT, SETTINGS, SNAPSHOTS, files_in};
+use crate::clock::SystemClock;
+use crate::node::{UserAddresses, manager_identity};
+
+/// Most bytes of Docker's log files, which are read into memory. Docker keeps a few files of 64 MB.
+const LOG_BYTES_MAX: u64 = 4 << 30;
+
+/// State of the engine in Docker Swarm.
+#[derive(Clone, Debug)]
+pub(crate) struct DockerNode {
+    /// Empty outside a swarm, and while a manager is locked.
+    pub(crate) id: NodeId,
+    /// `LocalNodeState`: `inactive`, `pending`, `active`, `locked` or `error`.
+    pub(crate) state: String,
+    pub(crate) is_manager: bool,
+    pub(crate) has_live_restore: bool,
+    pub(super) folder: PathBuf,
+    addr: String,
+}
+
+/// Addresses that the user gave to `docker swarm init` or `join`.
+pub(super) struct DockerAddresses {
+    settings: Value,
+    /// Address that Docker has chosen, if the user gave none.
+    chosen: String,
+}
+
+impl DockerAddresses {
+    pub(super) fn of_member(&self) -> UserAddresses<'_> {
+        let setting = |name: &str| text(&self.settings[name]);
+        let (listen, advertise) = (setting("ListenAddr"), setting("AdvertiseAddr"));
+        UserAddresses { listen, advertise, data_path: setting("DataPathAddr") }
+    }
+
+    /// Returns addresses with an advertise address: the first manager has no manager that would see it.
+    pub(super) fn of_first_manager(&self) -> UserAddresses<'_> {
+        let given = self.of_member();
+        let advertise = if given.advertise.is_empty() { &self.chosen } else { given.advertise };
+        UserAddresses { advertise, ..given }
+    }
+}
+
+impl DockerNode {
+    pub(crate) async fn observe(engine: &Api) -> Result<Self, ApiFailure> {
+        let info = engine.get("/info").await?;
+        let swarm = &info["Swarm"];
+        Ok(Self {
+            id: NodeId::from_text(text(&swarm["NodeID"])),
+            state: text(&swarm["LocalNodeState"]).to_owned(),
+            is_manager: swarm["ControlAvailable"] == true,
+            has_live_restore: info["LiveRestoreEnabled"] == true,
+            folder: Path::new(text(&info["DockerRootDir"])).join("swarm"),
+            addr: text(&swarm["NodeAddr"]).to_owned(),
+        })
+    }
+
+    pub(crate) fn is_in_swarm(&self) -> bool {
+        !matches!(self.state.as_str(), "" | "inactive")
+    }
+
+    /// Returns the identity in Docker's certificate, also while the manager is locked.
+    pub(super) fn certified(&self) -> anyhow::Result<PeerIdentity> {
+        Ok(PeerIdentity::from_pem(&self.read_text(CERTIFICATE)?)?)
+    }
+
+    pub(super) fn root_certificate(&self) -> anyhow::Result<String> {
+        self.read_text(ROOT)
+    }
+
+    /// Returns the `host:port` of Docker's managers.
+    pub(super) fn managers(&self) -> anyhow::Result<Vec<String>> {
+        let listed = self.read_json("state.json")?;
+        Ok(elements(&listed).map(|manager| text(&manager["addr"]).to_owned()).collect())
+    }
+
+    pub(super) fn addresses(&self) -> anyhow::Result<DockerAddresses> {
+        Ok(DockerAddresses { settings: self.read_json(SETTINGS)?, chosen: self.addr.clone() })
+    }
+
+    /// Returns Docker's certificate and key, which swarmnet accepts; `None` if autolock has
+    /// encrypted the key.
+    pub(super) fn identity(&self) -> anyhow::Result<Option<NodeIdentity>> {
+        let (certificate_pem, root_ca_pem) = (self.read_text(CERTIFICATE)?, self.read_text(ROOT)?);
+        let key = docker_files::node_key(&self.read_text(KEY)?);
+        Ok(key.map(|key_pem| NodeIdentity { certificate_pem, key_pem, root_ca_pem }))
+    }
+
+    /// Returns a new certificate and key for a manager with autolock, signed with the root key in its log.
+    pub(super) fn new_identity(&self, unlock_key: &SecretText) -> anyhow::Result<NodeIdentity> {
+        let (own, now) = (self.certified()?, SystemClock.now());
+        let key_pem = self.store(Some(unlock_key))?.root_key;
+        let root = given_root(&RootCa { certificate_pem: self.read_text(ROOT)?, key_pem }, now)?;
+        let tokens = JoinTokens { worker: SecretText::default(), manager: SecretText::default() };
+        manager_identity(&Cluster::new(own.cluster_id, root, tokens), &own.node_id, now)
+    }
+
+    /// Reads a manager's Raft log. The log comes first, because Docker deletes log files after a new snapshot.
+    pub(super) fn store(&self, unlock_key: Option<&SecretText>) -> anyhow::Result<DockerStore> {
+        let (logs, snapshots) = (self.read_all(LOGS)?, self.read_all(SNAPSHOTS)?);
+        let files = RaftFiles { key_file: SecretText::new(self.read_text(KEY)?), snapshots, logs };
+        let unlock_key = unlock_key.map(|key| key.expose().parse::<UnlockKey>()).transpose()?;
+        Ok(docker_files::read_store(&files, unlock_key.as_ref())?)
+    }
+
+    /// Returns the grace periods of this node's tasks, by task id.
+    pub(crate) fn grace_periods(&self) -> anyhow::Result<BTreeMap<String, Duration>> {
+        Ok(docker_files::grace_periods(&read(&self.folder.join("worker/tasks.db"))?)?)
+    }
+
+    fn read_all(&self, kind: (&str, &str)) -> anyhow::Result<Vec<Vec<u8>>> {
+        let paths: Vec<_> =
+            files_in(&self.folder, kind)?.iter().map(|it| self.folder.join(it)).collect();
+        let bytes: u64 = paths.iter().filter_map(|path| Some(path.metadata().ok()?.len())).sum();
+        ensure!(bytes <= LOG_BYTES_MAX, "{} of Docker Swarm has more than 4 GiB", kind.0);
+        paths.iter().map(|path| read(path)).collect()
+    }
+
+    fn read_text(&self, name: &str) -> anyhow::Result<String> {
+        String::from_utf8(read(&self.folder.join(name))?).with_context(|| format!("reading {name}"))
+    }
+
+    fn read_json(&self, name: &str) -> anyhow::Result<Value> {
+        serde_json::from_str(&self.read_text(name)?).with_context(|| format!("reading {name}"))
+    }
+}
+
+/// Returns the swarm's unlock key; `None` without autolock.
+pub(super) async fn unlock_key(engine: &Api) -> Result<Option<SecretText>, ApiFailure> {
+    let answer = engine.get("/swarm/unlockkey").await?;
+    Ok(Some(text(&answer["UnlockKey"])).filter(|key| !key.is_empty()).map(SecretText::new))
+}
+
+fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("reading {}", path.display()))
+}

@@ -1,0 +1,29 @@
+//! Move of a living Docker swarm to swarmnet, and back.
+//!
+//! Owns: the stages of a move on this server, and all calls to Docker Swarm. Does not own: Docker's file formats
+//! (`manager/src/docker_files`), the conversion of objects (`engine-api/src/import`, `manager/src/control/import.rs`).
+//!
+//! `swarmnet move` checks, asks, and writes an order. The daemon carries the order out, so a move outlives the
+//! terminal and reboots. `plan.rs` has the stages.
+//!
+//! ```text
+//!   leading manager: pause all nodes ─► stop containers ─► stage tables, copy ─► leave ─► enter
+//!   other servers:   wait for a swarmnet manager ───────────► copy ─► stop containers, leave ─► enter
+//! ```
+//!
+//! Invariants: before the engine leaves Docker Swarm, the new membership and a copy of Docker's folder are on disk;
+//! a server runs tasks of only one swarm; every step can be repeated after a crash.
+
+pub(crate) mod advice;
+pub(crate) mod api;
+mod containers;
+pub(crate) mod docker_node;
+mod folder_copy;
+pub(crate) mod mover;
+mod order_watch;
+mod pause;
+mod plain_containers;
+pub(crate) mod plan;
+pub(crate) mod record;
+pub(crate) mod survey;
+pub(crate) mod waiting;

@@ -1,0 +1,394 @@
+//! Loop of the daemon that carries out the steps of a move. Without an order it only watches the state directory.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use serde_json::json;
+use swarmnet_engine_api::LocalState;
+use swarmnet_model::{NodeId, SecretText};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::api::{Api, ApiFailure};
+use super::docker_node::{DockerNode, unlock_key};
+use super::folder_copy::OpenFolder;
+use super::order_watch::OrderWatch;
+use super::plan::{self, Order, Stage, Step};
+use super::record::{MoveFolder, Progress};
+use super::{containers, pause, plain_containers, survey, waiting};
+use crate::config::Config;
+use crate::docker_socket::{DockerSocket, SocketHolder};
+use crate::files;
+use crate::node::{self, Answer, Request, Status};
+
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Period in which a waiting server reads Docker's managers again, and renews its sign.
+const WAIT_ROUND: Duration = Duration::from_secs(30);
+/// The same period on a manager with autolock, until Docker has given the unlock key.
+const LOCKED_ROUND: Duration = Duration::from_secs(2);
+/// Time limit for the unlock key: Docker's managers may have lost their majority by the move.
+const UNLOCK_KEY_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Carries out the orders of `swarmnet move`.
+pub(crate) struct Mover {
+    folder: MoveFolder,
+    engine: Api,
+    swarmnet: Api,
+    docker_socket: DockerSocket,
+    requests: mpsc::Sender<Request>,
+    status: watch::Receiver<Status>,
+    /// Key of the staged files of a manager with autolock. After a restart, the user gives the key.
+    unlock_key: Option<SecretText>,
+}
+
+impl Mover {
+    pub(crate) fn new(
+        config: &Config,
+        requests: mpsc::Sender<Request>,
+        status: watch::Receiver<Status>,
+    ) -> Self {
+        Self {
+            folder: MoveFolder::new(&config.state_dir),
+            engine: Api::new(&config.engine),
+            swarmnet: Api::new(&config.socket),
+            docker_socket: DockerSocket::new(config),
+            requests,
+            status,
+            unlock_key: None,
+        }
+    }
+
+    /// Runs until `stop`, which may interrupt any step, as a crash may.
+    pub(crate) async fn run(mut self, stop: CancellationToken) {
+        while let Some(result) = stop.run_until_cancelled(self.turn()).await {
+            if let Err(error) = result {
+                self.report(&error);
+                stop.run_until_cancelled(sleep(RETRY_PAUSE)).await;
+            }
+        }
+    }
+
+    /// Carries out the next step, or waits for an order.
+    async fn turn(&mut self) -> anyhow::Result<()> {
+        // Begins before the order is read, so that no order is missed.
+        let mut orders = OrderWatch::of(&self.folder);
+        let (order, progress) = (self.folder.order()?, self.folder.progress()?);
+        let step = order.as_ref().and_then(|order| plan::next(order, progress.stage));
+        let (Some(order), Some(step)) = (order, step) else {
+            orders.changed().await;
+            return Ok(());
+        };
+        let stage = match self.step(step, &order, &progress, &mut orders).await {
+            Ok(Some(stage)) => stage,
+            Ok(None) => return Ok(self.folder.remove()?),
+            Err(error) if matches!(step, Step::Pause | Step::Stop) && !error.is::<ApiFailure>() => {
+                return self.give_up(&error);
+            }
+            Err(error) if !self.is_overtaken(progress.stage).await => return Err(error),
+            Err(_) => {
+                self.folder.give(&Order::Follow)?;
+                Stage::Unprepared
+            }
+        };
+        self.folder.note(|progress| (progress.stage, progress.error) = (stage, None))?;
+        if stage != progress.stage {
+            tracing::info!(?stage, "move from Docker Swarm");
+        }
+        Ok(())
+    }
+
+    /// Returns the next stage; `None` when the server is in Docker Swarm as before.
+    async fn step(
+        &mut self,
+        step: Step,
+        order: &Order,
+        progress: &Progress,
+        orders: &mut OrderWatch,
+    ) -> anyhow::Result<Option<Stage>> {
+        let node = DockerNode::observe(&self.engine).await?;
+        let id = progress.node_id.as_ref().unwrap_or(&node.id);
+        let absent = if let Order::Lead { absent } = order { absent.as_slice() } else { &[] };
+        Ok(Some(match step {
+            Step::Prepare | Step::AwaitManager if !node.is_in_swarm() => {
+                return self.forget().await;
+            }
+            Step::Forget => return self.forget().await,
+            Step::Pause | Step::Stop if node.is_in_swarm() && node.state != "active" => {
+                return Err(ApiFailure::not_active(&node.state).into());
+            }
+            Step::Prepare => self.prepare(&node).await?,
+            Step::AwaitManager => self.await_manager(&node, orders).await?,
+            Step::BeginPause => {
+                self.folder
+                    .note(|progress| (progress.has_paused, progress.refusal) = (true, None))?;
+                Stage::Pausing
+            }
+            Step::Pause => self.pause(&node, id, absent).await?,
+            Step::Stop => self.stop(&node, id, absent).await?,
+            Step::Leave => self.leave(&node, id).await?,
+            Step::Enter => self.enter(id, progress).await?,
+            Step::PutBack => self.put_back(&node, id).await?,
+            Step::Resume => self.resume(&node, id, progress).await?,
+        }))
+    }
+
+    /// True if another manager has moved first. Docker Swarm may then never answer this one again.
+    async fn is_overtaken(&self, stage: Stage) -> bool {
+        let Ok(node) = DockerNode::observe(&self.engine).await else { return false };
+        stage == Stage::Pausing
+            && waiting::has_manager_moved(&node, RETRY_PAUSE).await.unwrap_or(false)
+    }
+
+    fn report(&self, error: &anyhow::Error) {
+        let text = format!("{error:#}");
+        let noted = self.folder.note(|progress| {
+            if progress.error.replace(text.clone()).as_ref() != Some(&text) {
+                tracing::warn!(error = text, "the move from Docker Swarm waits");
+            }
+        });
+        if let Err(error) = noted {
+            tracing::debug!(%error, "the error of the move is not stored");
+        }
+    }
+
+    /// Undoes a move that cannot go on; the server stays ready.
+    fn give_up(&self, error: &anyhow::Error) -> anyhow::Result<()> {
+        tracing::error!(error = format!("{error:#}"), "the move from Docker Swarm is undone");
+        // The draft may have filled the disk.
+        files::empty_draft(&self.folder.staged())?;
+        files::empty_draft(&self.folder.copy())?;
+        self.folder.note(|progress| progress.refusal = Some(format!("{error:#}")))?;
+        if self.folder.order()? != Some(Order::Back) {
+            self.folder.give(&Order::Follow)?;
+        }
+        Ok(())
+    }
+
+    async fn prepare(&mut self, node: &DockerNode) -> anyhow::Result<Stage> {
+        self.stage_member(node).await?;
+        let id = node.certified()?.node_id;
+        self.folder.note(|progress| progress.node_id = Some(id))?;
+        waiting::show_sign(&self.engine).await?;
+        Ok(Stage::Waiting)
+    }
+
+    async fn stage_member(&mut self, node: &DockerNode) -> anyhow::Result<()> {
+        let (identity, key) = match (node.identity()?, self.unlock_key.clone()) {
+            (Some(identity), _) => (identity, None),
+            (None, Some(key)) => (node.new_identity(&key)?, Some(key)),
+            (None, None) => {
+                let key = unlock_key(&self.engine.within(UNLOCK_KEY_PATIENCE)).await?;
+                let key = key.context("the key of Docker's certificate cannot be read")?;
+                (node.new_identity(&key)?, Some(key))
+            }
+        };
+        let (staged, addresses) = (self.folder.staged(), node.addresses()?);
+        node::stage_member(
+            &staged,
+            (&identity, key.clone()),
+            addresses.of_member(),
+            node.managers()?,
+        )
+        .await?;
+        self.unlock_key = key;
+        Ok(())
+    }
+
+    async fn await_manager(
+        &mut self,
+        node: &DockerNode,
+        orders: &mut OrderWatch,
+    ) -> anyhow::Result<Stage> {
+        waiting::show_sign(&self.engine).await?;
+        let lacks_key = self.unlock_key.is_none() && node.identity()?.is_none();
+        if lacks_key && node.is_manager {
+            self.restage(node).await;
+        }
+        let round = if lacks_key { LOCKED_ROUND } else { WAIT_ROUND };
+        let has_moved = tokio::select! {
+            has_moved = waiting::has_manager_moved(node, round) => has_moved?,
+            () = orders.changed() => false,
+        };
+        if !has_moved {
+            return Ok(Stage::Waiting);
+        }
+        // Docker may have renewed the certificate, or changed role and managers.
+        self.restage(node).await;
+        let id = node.certified()?.node_id;
+        self.folder.note(|progress| progress.node_id = Some(id))?;
+        self.keep_for_way_back(node).await
+    }
+
+    async fn restage(&mut self, node: &DockerNode) {
+        if let Err(error) = self.stage_member(node).await {
+            tracing::warn!(error = format!("{error:#}"), "the move keeps its earlier certificate");
+        }
+    }
+
+    async fn keep_for_way_back(&self, node: &DockerNode) -> anyhow::Result<Stage> {
+        let endpoints = plain_containers::endpoints(&self.engine).await?;
+        self.folder.note(|progress| progress.plain_endpoints = endpoints)?;
+        OpenFolder::open(&node.folder)?.save_as(&self.folder.copy())?;
+        Ok(Stage::Leaving)
+    }
+
+    /// Pauses the nodes, and tries all that can fail while the containers still run.
+    async fn pause(
+        &mut self,
+        node: &DockerNode,
+        id: &NodeId,
+        absent: &[NodeId],
+    ) -> anyhow::Result<Stage> {
+        pause::pause(&self.engine, id).await?;
+        let tasks = survey::tasks(&self.engine).await?;
+        self.folder.note(|progress| progress.tasks = tasks)?;
+        self.stage_first_manager(node, id, absent).await?;
+        self.keep_for_way_back(node).await?;
+        Ok(Stage::Stopping)
+    }
+
+    /// Stops the containers, then reads the swarm again: users may have changed it meanwhile.
+    async fn stop(
+        &mut self,
+        node: &DockerNode,
+        id: &NodeId,
+        absent: &[NodeId],
+    ) -> anyhow::Result<Stage> {
+        pause::pause(&self.engine, id).await?;
+        containers::stop_tasks(&self.engine, id, &node.grace_periods()?).await?;
+        self.stage_first_manager(node, id, absent).await?;
+        self.keep_for_way_back(node).await
+    }
+
+    async fn stage_first_manager(
+        &mut self,
+        node: &DockerNode,
+        id: &NodeId,
+        absent: &[NodeId],
+    ) -> anyhow::Result<()> {
+        let survey =
+            survey::survey(&self.engine, node, &self.folder.progress()?.tasks, absent).await?;
+        if let Some(obstacle) = survey.obstacles.first() {
+            bail!("{}", obstacle.problem);
+        }
+        let key = survey.tables.cluster.as_ref().and_then(|cluster| cluster.unlock_key.clone());
+        let addresses = node.addresses()?;
+        node::stage_first_manager(
+            &self.folder.staged(),
+            (survey.tables, id),
+            addresses.of_first_manager(),
+        )
+        .await?;
+        self.unlock_key = key;
+        Ok(())
+    }
+
+    async fn leave(&self, node: &DockerNode, id: &NodeId) -> anyhow::Result<Stage> {
+        if node.is_in_swarm() {
+            // After a crash while leaving, the engine has a part of its folder, or has made a new swarm.
+            let is_whole = node.certified().is_ok_and(|own| own.node_id == *id);
+            let grace_periods = if is_whole { node.grace_periods()? } else { Default::default() };
+            containers::stop_tasks(&self.engine, id, &grace_periods).await?;
+            let open = OpenFolder::open(&node.folder).ok().filter(|_| is_whole);
+            self.engine.post("/swarm/leave?force=1", &json!({})).await?;
+            // Docker's other managers count on every entry that this one has confirmed.
+            if let Some(Err(error)) = open.map(|open| open.save_as(&self.folder.copy())) {
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "the copy of Docker's log lacks its last entries"
+                );
+            }
+        }
+        // Else the deleted files could be there again after a power cut.
+        files::sync_directory(&node.folder)?;
+        containers::remove_remains(&self.engine, id).await?;
+        waiting::remove_sign(&self.engine).await?;
+        Ok(Stage::Entering)
+    }
+
+    async fn enter(&mut self, id: &NodeId, progress: &Progress) -> anyhow::Result<Stage> {
+        // Before the first task starts, which may mount the socket.
+        if !self.docker_socket.has_choice() {
+            self.docker_socket.choose(SocketHolder::Swarmnet)?;
+        }
+        self.docker_socket.start();
+        self.ask(|reply| Request::EnterStaged(self.folder.staged(), reply)).await?;
+        let local = self.status.borrow().local.clone();
+        ensure!(
+            local.node_id.as_ref() == Some(id),
+            "swarmnet has not entered the swarm: {}",
+            local.error
+        );
+        if local.state == LocalState::Locked {
+            let key = self
+                .unlock_key
+                .take()
+                .context("this manager is locked: run docker swarm unlock")?;
+            self.ask(|reply| Request::Unlock(key, reply)).await?;
+        }
+        let endpoints = &progress.plain_endpoints;
+        let warnings =
+            plain_containers::connect(&self.swarmnet, endpoints, Some(&self.engine)).await?;
+        self.folder.note(|progress| progress.warnings = warnings)?;
+        self.unlock_key = None;
+        Ok(Stage::Moved)
+    }
+
+    async fn put_back(&self, node: &DockerNode, id: &NodeId) -> anyhow::Result<Stage> {
+        let copy = OpenFolder::open(&self.folder.copy())?;
+        let local = self.status.borrow().local.clone();
+        if local.state != LocalState::Inactive {
+            self.ask(|reply| Request::Leave { force: true, reply }).await?;
+        }
+        self.docker_socket.undo_take()?;
+        match node.is_in_swarm() {
+            true => {
+                ensure!(node.certified()?.node_id == *id, "the Docker Engine is in another swarm")
+            }
+            false => copy.write_into(&node.folder)?,
+        }
+        Ok(Stage::Returning)
+    }
+
+    async fn resume(
+        &self,
+        node: &DockerNode,
+        id: &NodeId,
+        progress: &Progress,
+    ) -> anyhow::Result<Stage> {
+        let has_left = progress.stage == Stage::Returning;
+        ensure!(node.is_in_swarm() || !has_left, "the Docker Engine has to restart");
+        if node.is_in_swarm() {
+            ensure!(node.state == "active", ApiFailure::not_active(&node.state));
+            let mut stopped = progress.tasks.clone();
+            stopped.retain(|task| {
+                has_left || progress.stage == Stage::Stopping && task.node_id == *id
+            });
+            if progress.has_paused {
+                pause::resume(&self.engine, id, &stopped).await?;
+            }
+        }
+        self.folder.note(|progress| (progress.tasks, progress.has_paused) = (Vec::new(), false))?;
+        if has_left {
+            for warning in
+                plain_containers::connect(&self.engine, &progress.plain_endpoints, None).await?
+            {
+                tracing::warn!("{warning}");
+            }
+        }
+        Ok(Stage::Unprepared)
+    }
+
+    async fn forget(&mut self) -> anyhow::Result<Option<Stage>> {
+        self.unlock_key = None;
+        waiting::remove_sign(&self.engine).await?;
+        Ok(None)
+    }
+
+    async fn ask(&self, request: impl FnOnce(Answer<()>) -> Request) -> anyhow::Result<()> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(request(reply)).await.ok().context("the daemon stops")?;
+        Ok(answer.await??)
+    }
+}

@@ -1,0 +1,83 @@
+//! Pause of all nodes in Docker Swarm, so that Docker starts no stopped task anew on another server.
+//!
+//! A label on each node names the leading manager and the node's availability before the pause. Nodes are written in
+//! the order of their ids, each with its version: of two managers that begin at the same time, only one goes on.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use serde_json::{Value, json};
+use swarmnet_model::NodeId;
+use swarmnet_model::docker_swarm::ImportedTask;
+
+use super::advice;
+use super::api::{Api, ApiFailure, text};
+
+pub(super) const LABEL: &str = "swarmnet.move";
+/// Time for Docker to replace the waiting tasks of changed services, before any node takes them.
+const REPLACEMENT_TIME: Duration = Duration::from_secs(2);
+
+/// Returns the leading manager and the former availability of a paused node.
+pub(super) fn mark(node: &Value) -> Option<(&str, &str)> {
+    node["Spec"]["Labels"][LABEL].as_str()?.split_once(':')
+}
+
+/// Returns a node as it was before the pause.
+pub(super) fn unpaused(node: &Value) -> Value {
+    let mut before = node.clone();
+    if let Some((_, availability)) = mark(node) {
+        // A user may have drained the node since.
+        if node["Spec"]["Availability"] == "pause" {
+            before["Spec"]["Availability"] = json!(availability);
+        }
+        before["Spec"]["Labels"].as_object_mut().map(|labels| labels.shift_remove(LABEL));
+    }
+    before
+}
+
+/// Pauses all active nodes.
+///
+/// # Errors
+/// Another manager leads a move; failed calls.
+pub(super) async fn pause(engine: &Api, leader: &NodeId) -> anyhow::Result<()> {
+    for mut node in sorted_nodes(engine).await? {
+        match mark(&node) {
+            Some((marker, _)) if marker == leader.as_str() => continue,
+            Some(_) => bail!("another manager has begun the move"),
+            None => {}
+        }
+        let spec = &mut node["Spec"];
+        spec["Labels"][LABEL] = json!(format!("{leader}:{}", text(&spec["Availability"])));
+        if spec["Availability"] == "active" {
+            spec["Availability"] = json!("pause");
+        }
+        engine.update("nodes", &node).await?;
+    }
+    Ok(())
+}
+
+/// Ends this manager's pause, and lets Docker Swarm start the tasks that the move has stopped.
+pub(super) async fn resume(
+    engine: &Api,
+    leader: &NodeId,
+    stopped: &[ImportedTask],
+) -> Result<(), ApiFailure> {
+    for service in engine.list("/services").await? {
+        if let Some(changed) = advice::for_restart(&service, stopped) {
+            engine.update("services", &changed).await?;
+        }
+    }
+    tokio::time::sleep(REPLACEMENT_TIME).await;
+    for node in sorted_nodes(engine).await?.iter().rev() {
+        if mark(node).is_some_and(|(marker, _)| marker == leader.as_str()) {
+            engine.update("nodes", &unpaused(node)).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn sorted_nodes(engine: &Api) -> Result<Vec<Value>, ApiFailure> {
+    let mut nodes = engine.list("/nodes").await?;
+    nodes.sort_by(|a, b| text(&a["ID"]).cmp(text(&b["ID"])));
+    Ok(nodes)
+}

@@ -1,0 +1,90 @@
+//! Pure: chooses the next step of a move.
+
+use serde::{Deserialize, Serialize};
+use swarmnet_model::NodeId;
+
+/// Order of the user to this server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Order {
+    /// Move as soon as a manager has moved.
+    Follow,
+    /// Move now, as the first manager; the swarm does not wait for the absent nodes.
+    Lead {
+        absent: Vec<NodeId>,
+    },
+    Back,
+}
+
+/// Stage of the move on this server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Stage {
+    #[default]
+    Unprepared,
+    Waiting,
+    /// Only on the leading manager, as the next stage. A failure in both stages undoes the move.
+    Pausing,
+    Stopping,
+    /// From here on, failed steps are repeated.
+    Leaving,
+    Entering,
+    Moved,
+    /// Docker's folder is in its place again, for the engine's next start.
+    Returning,
+}
+
+/// Step that the daemon carries out; `mover.rs` has a function for each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Prepare,
+    AwaitManager,
+    BeginPause,
+    Pause,
+    Stop,
+    Leave,
+    Enter,
+    PutBack,
+    Resume,
+    Forget,
+}
+
+/// Returns the next step; `None` if the order is carried out.
+pub(super) fn next(order: &Order, stage: Stage) -> Option<Step> {
+    Some(match (stage, order) {
+        (Stage::Unprepared | Stage::Waiting, Order::Back) => Step::Forget,
+        (Stage::Unprepared, Order::Follow | Order::Lead { .. }) => Step::Prepare,
+        (Stage::Waiting, Order::Follow) => Step::AwaitManager,
+        (Stage::Waiting, Order::Lead { .. }) => Step::BeginPause,
+        (Stage::Pausing, Order::Lead { .. }) => Step::Pause,
+        (Stage::Stopping, Order::Lead { .. }) => Step::Stop,
+        (Stage::Pausing | Stage::Stopping, Order::Follow | Order::Back) | (Stage::Returning, _) => {
+            Step::Resume
+        }
+        // Also on the way back: the engine may have deleted a part of its folder.
+        (Stage::Leaving, _) => Step::Leave,
+        (Stage::Entering | Stage::Moved, Order::Back) => Step::PutBack,
+        (Stage::Entering, Order::Follow | Order::Lead { .. }) => Step::Enter,
+        (Stage::Moved, Order::Follow | Order::Lead { .. }) => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_orders_and_stages_keep_their_text() {
+        let text = r#"[["follow",{"lead":{"absent":["n1"]}},"back"],["unprepared","waiting","pausing","stopping","leaving","entering","moved","returning"]]"#;
+        let read: (Vec<Order>, Vec<Stage>) = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_string(&read).unwrap(), text);
+    }
+
+    #[test]
+    fn the_way_back_restarts_the_engine_only_once_it_has_begun_to_leave() {
+        use Stage::{Entering, Leaving, Moved, Pausing, Stopping, Waiting};
+        let steps = [Waiting, Pausing, Stopping, Leaving, Entering, Moved]
+            .map(|stage| next(&Order::Back, stage).unwrap());
+        assert_eq!(format!("{steps:?}"), "[Forget, Resume, Resume, Leave, PutBack, PutBack]");
+    }
+}

@@ -1,0 +1,97 @@
+//! Files of a move, in `docker-swarm/` of the state directory.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use swarmnet_model::NodeId;
+use swarmnet_model::docker_swarm::ImportedTask;
+
+use super::folder_copy::CERTIFICATE;
+use super::plain_containers::PlainEndpoint;
+use super::plan::{Order, Stage};
+use crate::files::{self, PRIVATE, StateError};
+
+/// State of a move; only the daemon writes it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Progress {
+    pub(crate) stage: Stage,
+    /// Known from `Waiting` on.
+    pub(crate) node_id: Option<NodeId>,
+    /// True on the leading manager, until it has ended the pause of Docker's nodes.
+    pub(super) has_paused: bool,
+    /// Tasks before the first container was stopped; only on the leading manager.
+    pub(crate) tasks: Vec<ImportedTask>,
+    pub(super) plain_endpoints: Vec<PlainEndpoint>,
+    /// Error of the step that is being repeated.
+    pub(crate) error: Option<String>,
+    /// Reason why the last move that this server led was undone.
+    pub(crate) refusal: Option<String>,
+    /// Plain containers that could not be connected again.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// Directory with the files of a move.
+#[derive(Clone, Debug)]
+pub(crate) struct MoveFolder(PathBuf);
+
+impl MoveFolder {
+    pub(crate) fn new(state_dir: &Path) -> Self {
+        Self(state_dir.join("docker-swarm"))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Returns the path of the copy of Docker's folder.
+    pub(super) fn copy(&self) -> PathBuf {
+        self.0.join("copy")
+    }
+
+    /// Returns Docker's certificate in the copy.
+    pub(crate) fn copied_certificate(&self) -> anyhow::Result<Vec<u8>> {
+        let path = self.copy().join(CERTIFICATE);
+        std::fs::read(&path).with_context(|| format!("reading {}", path.display()))
+    }
+
+    pub(super) fn staged(&self) -> PathBuf {
+        self.0.join("staged")
+    }
+
+    pub(super) fn order_file(&self) -> PathBuf {
+        self.0.join("order.json")
+    }
+
+    pub(crate) fn order(&self) -> Result<Option<Order>, StateError> {
+        files::read_json(&self.order_file())
+    }
+
+    pub(crate) fn give(&self, order: &Order) -> Result<(), StateError> {
+        files::ensure_directory(&self.0)?;
+        write(&self.order_file(), order)
+    }
+
+    pub(crate) fn progress(&self) -> Result<Progress, StateError> {
+        Ok(files::read_json(&self.0.join("progress.json"))?.unwrap_or_default())
+    }
+
+    /// Changes the progress; writes only a difference.
+    pub(super) fn note(&self, change: impl FnOnce(&mut Progress)) -> Result<(), StateError> {
+        let before = self.progress()?;
+        let mut progress = before.clone();
+        change(&mut progress);
+        if progress == before { Ok(()) } else { write(&self.0.join("progress.json"), &progress) }
+    }
+
+    /// Removes all files. The order goes first: a crash must not leave an order without its progress.
+    pub(crate) fn remove(&self) -> Result<(), StateError> {
+        files::remove(&self.order_file())?;
+        files::remove(&self.0)
+    }
+}
+
+fn write(path: &Path, content: &impl Serialize) -> Result<(), StateError> {
+    files::write(path, PRIVATE, &serde_json::to_string(content).expect("all keys are texts"))
+}

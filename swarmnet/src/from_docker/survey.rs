@@ -1,0 +1,116 @@
+//! Survey of a Docker swarm on one of its managers: the tables that the swarm would have in swarmnet, and the
+//! obstacles. Changes nothing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::Value;
+use swarmnet_engine_api::import::{self, DockerAnswers};
+use swarmnet_manager::ca::given_root;
+use swarmnet_manager::control;
+use swarmnet_manager::ids::OsIds;
+use swarmnet_model::docker_swarm::{ImportedTask, Obstacle};
+use swarmnet_model::{Clock, NodeId, Tables};
+
+use super::api::{Api, ApiFailure, text};
+use super::docker_node::{DockerNode, unlock_key};
+use super::{advice, pause};
+use crate::clock::SystemClock;
+use crate::version::VERSION;
+
+/// Pause before the second reading of a swarm with obstacles: API and files differ for a moment
+/// after a change.
+const SECOND_LOOK: Duration = Duration::from_secs(1);
+
+/// Result of a survey.
+pub(crate) struct Survey {
+    /// Complete only without obstacles.
+    pub(crate) tables: Tables,
+    pub(crate) obstacles: Vec<Obstacle>,
+    pub(crate) notes: Vec<String>,
+}
+
+/// Returns the swarm's present tasks.
+pub(crate) async fn tasks(engine: &Api) -> Result<Vec<ImportedTask>, ApiFailure> {
+    Ok(import::tasks(&engine.list("/tasks").await?))
+}
+
+/// Reads the swarm.
+///
+/// # Errors
+/// Docker's API or files cannot be read.
+pub(crate) async fn survey(
+    engine: &Api,
+    node: &DockerNode,
+    tasks: &[ImportedTask],
+    absent: &[NodeId],
+) -> anyhow::Result<Survey> {
+    let look = async || convert(answers(engine).await?, node, tasks, absent);
+    match look().await {
+        Ok(survey) if survey.obstacles.is_empty() => return Ok(survey),
+        Ok(_) | Err(_) => tokio::time::sleep(SECOND_LOOK).await,
+    }
+    look().await
+}
+
+async fn answers(engine: &Api) -> Result<DockerAnswers, ApiFailure> {
+    let mut networks = engine.list("/networks").await?;
+    networks.retain(|network| network["Scope"] == "swarm");
+    Ok(DockerAnswers {
+        swarm: engine.get("/swarm").await?,
+        unlock_key: unlock_key(engine).await?,
+        nodes: engine.list("/nodes").await?,
+        networks,
+        secrets: engine.list("/secrets").await?,
+        configs: engine.list("/configs").await?,
+        services: engine.list("/services").await?,
+    })
+}
+
+fn convert(
+    mut answers: DockerAnswers,
+    node: &DockerNode,
+    tasks: &[ImportedTask],
+    absent: &[NodeId],
+) -> anyhow::Result<Survey> {
+    let (store, now) = (node.store(answers.unlock_key.as_ref())?, SystemClock.now());
+    let mut obstacles = Vec::from_iter(other_leader(&answers.nodes, &node.id));
+    answers.nodes = answers.nodes.iter().map(pause::unpaused).collect();
+    let notes =
+        answers.services.iter().flat_map(|it| advice::notes(it, tasks, &answers.nodes)).collect();
+    let (swarm, refused) = match import::swarm(&answers, &store, absent, VERSION) {
+        Ok(converted) => converted,
+        Err(obstacle) => {
+            return Ok(Survey { tables: Tables::default(), obstacles: vec![obstacle], notes });
+        }
+    };
+    let (mut tables, invalid) = control::import(swarm, tasks, now, &mut OsIds);
+    // The services on a refused network have no fault of their own.
+    let lacks_network = |it: &Obstacle| {
+        answers.networks.iter().any(|network| {
+            it.problem.ends_with(&format!("network {} not found", text(&network["Id"])))
+        })
+    };
+    obstacles.extend(refused.into_iter().chain(invalid).filter(|it| !lacks_network(it)));
+    if let Some(cluster) = tables.cluster.as_mut().map(Arc::make_mut) {
+        match given_root(&cluster.root_ca, now) {
+            Ok(root_ca) => cluster.root_ca = root_ca,
+            Err(error) => obstacles.push(Obstacle::new(
+                format!("the swarm's certificate authority: {error}"),
+                "docker swarm ca --rotate",
+            )),
+        }
+    }
+    Ok(Survey { tables, obstacles, notes })
+}
+
+fn other_leader(nodes: &[Value], own: &NodeId) -> Option<Obstacle> {
+    let (id, _) = nodes.iter().filter_map(pause::mark).find(|(id, _)| *id != own.as_str())?;
+    let leader = nodes.iter().find(|node| node["ID"] == id).map_or(id, advice::hostname);
+    let remedy = format!(
+        "wait, or run \"swarmnet move --back\" there. If it is lost, for each node: docker node update \
+         --availability active --label-rm {} NODE",
+        pause::LABEL
+    );
+    Some(Obstacle::new(format!("{leader} has begun the move"), remedy))
+}

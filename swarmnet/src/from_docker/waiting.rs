@@ -1,0 +1,61 @@
+//! Server that is ready to move: its sign for Docker's managers, and its wait for the first swarmnet manager.
+//!
+//! The sign is an engine network of swarmnet's driver. The engine reports the drivers of its networks to its managers,
+//! within 20 seconds. So no port and no token is needed.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use swarmnet_agent::wiring::NETWORK_LABEL;
+use swarmnet_agent::wiring::task_networks::{DRIVER, NETWORK_OPTION};
+use swarmnet_proto::transport::join::channel_to_pinned_root;
+use swarmnet_proto::v1::GetRootRequest;
+use swarmnet_proto::v1::ca_client::CaClient;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::api::{Api, ApiFailure, elements};
+use super::docker_node::DockerNode;
+
+const SIGN: &str = "swarmnet_waits";
+/// Pause between two calls to a manager's port.
+const CALL_PAUSE: Duration = Duration::from_millis(500);
+
+pub(super) async fn show_sign(engine: &Api) -> Result<(), ApiFailure> {
+    if engine.list("/networks").await?.iter().any(|network| network["Name"] == SIGN) {
+        return Ok(());
+    }
+    // With the label, `daemon --cleanup` finds the network.
+    let network = json!({
+        "Name": SIGN, "Driver": DRIVER, "IPAM": {"Driver": "null"}, "EnableIPv6": false,
+        "Options": {NETWORK_OPTION: SIGN}, "Labels": {NETWORK_LABEL: SIGN},
+    });
+    engine.post("/networks/create", &network).await
+}
+
+pub(super) async fn remove_sign(engine: &Api) -> Result<(), ApiFailure> {
+    engine.delete(&format!("/networks/{SIGN}")).await
+}
+
+/// True if a node in Docker's list is up and shows the sign.
+pub(crate) fn is_ready(node: &Value) -> bool {
+    let mut plugins = elements(&node["Description"]["Engine"]["Plugins"]);
+    node["Status"]["State"] == "ready"
+        && plugins.any(|it| it["Type"] == "Network" && it["Name"] == DRIVER)
+}
+
+/// Returns whether a manager of this swarm answers as a swarmnet manager within the time. Docker's
+/// managers have the same certificates, but do not know the call.
+pub(crate) async fn has_manager_moved(node: &DockerNode, within: Duration) -> anyhow::Result<bool> {
+    let (root, mut calls) = (node.root_certificate()?, JoinSet::new());
+    for manager in node.managers()? {
+        let mut client = CaClient::new(channel_to_pinned_root(&manager, &root)?);
+        calls.spawn(async move {
+            while client.get_root(GetRootRequest {}).await.is_err() {
+                sleep(CALL_PAUSE).await;
+            }
+        });
+    }
+    anyhow::ensure!(!calls.is_empty(), "Docker Swarm knows no manager");
+    Ok(matches!(timeout(within, calls.join_next()).await, Ok(Some(Ok(())))))
+}

@@ -1,0 +1,29 @@
+//! Command line arguments of `swarmnet move`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::socket_args::path;
+
+#[derive(Args, Debug)]
+pub(crate) struct MoveArgs {
+    /// Only name whatever cannot move; change nothing
+    #[arg(long, group = "mode")]
+    pub(crate) check: bool,
+    /// Before the move: no longer be ready. After it: return this server to Docker Swarm
+    #[arg(long, group = "mode")]
+    pub(crate) back: bool,
+    /// After the move: delete this server's copy of the old swarm, and with it the way back
+    #[arg(long, group = "mode")]
+    pub(crate) forget: bool,
+    /// Do not wait for these servers (host names or ids); their services start on the others
+    #[arg(long, value_name = "NODE", value_delimiter = ',', conflicts_with_all = ["back", "forget"])]
+    pub(crate) without: Vec<String>,
+    /// Ask no question
+    #[arg(long, short)]
+    pub(crate) yes: bool,
+    /// The daemon's file with options [default: /etc/swarmnet/swarmnet.toml, if it exists]
+    #[arg(long, value_name = "FILE", env = "SWARMNET_CONFIG", value_parser = path)]
+    pub(crate) config: Option<PathBuf>,
+}
