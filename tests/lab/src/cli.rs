@@ -152,10 +152,13 @@ pub(crate) struct Up {
     #[arg(long, value_delimiter = ',', default_value = "master,node01,node02")]
     pub(crate) hosts: Vec<String>,
     /// Form a swarm of all hosts
-    #[arg(long)]
+    #[arg(long, group = "formed")]
     pub(crate) swarm: bool,
+    /// Form a swarm of the Docker Engines themselves, as before `swarmnet move`
+    #[arg(long, group = "formed", conflicts_with = "no_engine")]
+    pub(crate) docker_swarm: bool,
     /// How many hosts, from the first on, are managers
-    #[arg(long, default_value_t = 1, requires = "swarm")]
+    #[arg(long, default_value_t = 1, requires = "formed")]
     pub(crate) managers: usize,
     /// How the daemons attach their BPF programs (auto, tcx, clsact)
     #[arg(long, value_name = "MODE")]

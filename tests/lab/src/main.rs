@@ -60,6 +60,7 @@ use cli::{Cli, Command};
 use faults::{Direction, Fault};
 use spec::{Lab, Spec};
 use status::Show;
+use swarm::SwarmKind;
 use target::{Action, Part, act};
 use up::{Daemons, Engines, Wanted};
 
@@ -119,7 +120,8 @@ fn run(cli: Cli) -> Result<i32> {
 fn wanted(options: cli::Up) -> Wanted {
     Wanted {
         hosts: options.hosts,
-        managers: options.swarm.then_some(options.managers),
+        managers: (options.swarm || options.docker_swarm).then_some(options.managers),
+        kind: if options.docker_swarm { SwarmKind::Docker } else { SwarmKind::Swarmnet },
         swarmnet: options.swarmnet,
         attach_mode: options.attach_mode,
         daemons: if options.no_daemon { Daemons::LeftOut } else { Daemons::Started },

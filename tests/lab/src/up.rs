@@ -20,7 +20,7 @@ use crate::parallel::for_each;
 use crate::release::{self, Release};
 use crate::service::{self, Service};
 use crate::spec::{DaemonOptions, Host, Lab, Role, Spec};
-use crate::swarm;
+use crate::swarm::{self, SwarmKind};
 use crate::switch;
 
 /// Programs the lab needs, and the Debian packages that have them.
@@ -40,6 +40,7 @@ pub(crate) struct Wanted {
     pub(crate) hosts: Vec<String>,
     /// Number of managers of the swarm to form; `None` for no swarm.
     pub(crate) managers: Option<usize>,
+    pub(crate) kind: SwarmKind,
     pub(crate) swarmnet: Option<PathBuf>,
     pub(crate) attach_mode: Option<String>,
     pub(crate) daemons: Daemons,
@@ -68,7 +69,7 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
     if let Some(spec) = Spec::load(lab)? {
         require_running(lab, &spec)?;
         println!("lab {:?} is already up", lab.name());
-        return swarm::form(lab, &spec, wanted.managers);
+        return swarm::form(lab, &spec, wanted.managers, wanted.kind);
     }
     let spec = plan(wanted)?;
     let whoami = beside_this_program("whoami")?;
@@ -91,8 +92,8 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
     }
     ask(lab, hosts::REGISTRY, Request::Start(Service::Registry))?;
     let nodes: Vec<&Host> = spec.nodes().collect();
-    for_each(&nodes, |host| start_node(lab, &spec, host, started))?;
-    swarm::form(lab, &spec, wanted.managers)?;
+    for_each(&nodes, |host| start_node(lab, &spec, host, wanted.kind, started))?;
+    swarm::form(lab, &spec, wanted.managers, wanted.kind)?;
     println!("lab {:?} is ready{}", lab.name(), since(started));
     Ok(())
 }
@@ -121,7 +122,13 @@ pub(crate) fn start_services(lab: &Lab, spec: &Spec, host: &Host) -> Result<()> 
     })
 }
 
-fn start_node(lab: &Lab, spec: &Spec, host: &Host, started: Instant) -> Result<()> {
+fn start_node(
+    lab: &Lab,
+    spec: &Spec,
+    host: &Host,
+    kind: SwarmKind,
+    started: Instant,
+) -> Result<()> {
     if spec.engines {
         ask(lab, &host.name, Request::Start(Service::Engine))?;
         println!("{:8} engine is ready{}", host.name, since(started));
@@ -131,7 +138,7 @@ fn start_node(lab: &Lab, spec: &Spec, host: &Host, started: Instant) -> Result<(
         if let Some(daemon) = &spec.daemon {
             ask(lab, &host.name, Request::Start(Service::Daemon))?;
             println!("{:8} daemon is ready{}", host.name, since(started));
-            if spec.engines {
+            if spec.engines && kind == SwarmKind::Swarmnet {
                 take_docker_socket(lab, host, daemon)?;
             }
         }
