@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers | machines [encryption]]
+# usage, as root, after `make package`: vagrant/test.sh [containers | machines [encryption | move]]
 # containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
 # Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
+# With the word `move`, the hosts begin as a Docker swarm, which moves to swarmnet and back (move.sh).
 #
 # Each host is a Debian 12 of its own, whose systemd starts the rest.
 # Packages come from Debian's archive before the hosts start; the hosts themselves reach only each other. So
@@ -19,6 +20,7 @@ CGROUP=$(findmnt --noheadings --first-only --output TARGET --types cgroup2)/$LAN
 declare -A ADDRESS=([master]=10.20.20.100 [node01]=10.20.20.110 [node02]=10.20.20.120)
 declare -A process=() # host: the process that keeps it
 HOSTS=(master node01 node02)
+PART=${2:-}
 # What the Vagrantfile runs, in its order.
 mapfile -t SCRIPTS < <(grep --only-matching 'provision/[a-z-]*\.sh' vagrant/Vagrantfile)
 
@@ -78,6 +80,7 @@ provision() { # host
         case $script in
             */hosts.sh) for name in "${HOSTS[@]}"; do arguments+=("$name=${ADDRESS[$name]}"); done ;;
             */nfs-server.sh) [ "$1" = master ] || continue ;;
+            */swarmnet.sh) [ "$PART" != move ] || continue ;;
         esac
         printf '\n== %s: %s\n' "$1" "$script"
         [ -e "$DISKS/$1.traces" ] || [[ $script != */swarmnet.sh ]] || traces "$1" >"$DISKS/$1.traces"
@@ -104,6 +107,11 @@ reads() { # host, commands
 user() { # host, command line: shows it, and runs it as one who came by `vagrant ssh`
     printf '\n%s$ %s\n' "$1" "$2" >&2
     on "$1" runuser --login vagrant --command "$2"
+}
+
+import_page() { # host: gives it the image `page`, a web server
+    tar --directory $DEBIAN --create bin/busybox | on "$1" docker import \
+        --change 'CMD ["/bin/busybox", "httpd", "-f", "-h", "/etc"]' - page >/dev/null
 }
 
 ready_nodes() { on master docker node ls --format '{{.Status}}' 2>/dev/null | grep -cx Ready || true; }
@@ -209,6 +217,12 @@ for host in "${HOSTS[@]}"; do
     boot "$host"
     provision "$host"
 done
+if [ "$PART" = move ]; then
+    # shellcheck source=move.sh
+    source vagrant/move.sh
+    test_move
+    exit 0
+fi
 user master 'docker version' | grep swarmnet || { echo "docker does not reach swarmnet" >&2; exit 1; }
 printf '\nmaster# swarmnet check-config\n'
 on master swarmnet check-config
@@ -221,15 +235,12 @@ user node02 "$join"
 wait_for "three nodes are ready" three_ready
 user master 'docker node ls'
 
-for host in "${HOSTS[@]}"; do
-    tar --directory $DEBIAN --create bin/busybox | on "$host" docker import \
-        --change 'CMD ["/bin/busybox", "httpd", "-f", "-h", "/etc"]' - page >/dev/null
-done
+for host in "${HOSTS[@]}"; do import_page "$host"; done
 if [ "${1:-}" = machines ]; then
     # shellcheck source=encryption.sh
     source vagrant/encryption.sh
     test_encryption
-    [ "${2:-}" != encryption ] || exit 0
+    [ "$PART" != encryption ] || exit 0
 fi
 user master 'docker service create --quiet --name webserver --publish 8080:80 page'
 user master 'docker service ps webserver'

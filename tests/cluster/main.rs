@@ -38,6 +38,7 @@ mod ipv6_servers;
 mod jobs;
 mod logs;
 mod mesh;
+mod moving;
 mod mtu;
 mod names;
 mod names_client;
@@ -131,6 +132,11 @@ const ENGINES: &[Case] = &[
 /// In any order, in any lab. The first ones take long.
 const CASES: &[Case] = &[
     ("status_names_faults_of_services", status::names_faults_of_services),
+    ("a_move_outlives_power_cuts", moving::faults::outlives_power_cuts),
+    ("a_move_keeps_locked_managers", moving::faults::keeps_locked_managers),
+    ("a_move_keeps_all_objects", moving::whole::on_the_installed_engine),
+    ("a_move_works_on_engine_26", moving::whole::on_engine_26),
+    ("a_move_names_its_obstacles", moving::obstacles::are_named),
     ("pages_have_commands_that_work", pages::commands_work),
     ("wrong_tokens_are_refused", form::wrong_tokens_are_refused),
     ("a_worker_refuses_manager_commands", form::a_worker_refuses_manager_commands),
@@ -323,6 +329,7 @@ const ON_REQUEST: &[Case] = &[
     ("a_hundred_networks", statements::networks::a_hundred),
     ("mixed_versions", statements::recovery::mixed_versions),
     ("features_of_engine_28", statements::engines::newer_features),
+    ("a_move_works_on_engine_28", moving::whole::on_engine_28),
     ("firewall_backends_of_engine_29", statements::engines::firewall_backends),
 ];
 

@@ -20,6 +20,7 @@ const ON_WHOLE_MACHINES: &str = include_str!("../../vagrant/test.sh");
 const ELSEWHERE: &[(&str, &str)] = &[
     ("make demo", "CI runs these"),
     ("make package", "`vagrant/test.sh` asks for it"),
+    ("swarmnet move", "the cases that begin with a_move_"),
     ("docker swarm init --force-new-cluster", "nodes_that_manage_may_be_lost"),
 ];
 /// What a reader writes in another way, and the lab's way.
@@ -97,9 +98,7 @@ pub(crate) fn commands_work(lab: &Lab) {
     }
     let folder = tempfile::tempdir().unwrap();
     let stack = "services: {app: {image: nginx}}\n";
-    for name in ["stack.yml", "web.yml"] {
-        std::fs::write(folder.path().join(name), format!("version: '3.8'\n{stack}")).unwrap();
-    }
+    std::fs::write(folder.path().join("stack.yml"), format!("version: '3.8'\n{stack}")).unwrap();
     let folder = folder.path().display().to_string();
     let reader = Reader { lab, folder, done: RefCell::default() };
 
@@ -144,9 +143,7 @@ fn types_about_services(reader: &Reader<'_>) {
     reader.types("master", "docs/services.md", "docker service update --label-add");
     reader.types("master", "docs/networking.md", "docker service update --label-add");
     reader.types("master", "docs/services.md", "docker stack deploy");
-    reader.types("master", "docs/moving.md", "docker stack deploy");
-    assert_contains(&reader.types("master", "docs/moving.md", "docker stack ls"), "shop");
-    reader.lab.docker("stack rm shop web");
+    reader.lab.docker("stack rm shop");
     let there = |block: String| block + "docker node ls";
     reader.types_as("master", "docs/install.md", "export DOCKER_HOST=", there);
 }

@@ -1,0 +1,87 @@
+//! Swarms that cannot move, or not with all servers.
+
+use super::docker_swarm::{DockerSwarm, QUICK};
+use crate::lab::{Lab, SLEEPER, assert_contains, wait_for};
+
+pub(crate) fn are_named(_: &Lab) {
+    let swarm = &DockerSwarm::start("move-obstacles", &[]);
+    swarm.get_ready(&["node01"]);
+    swarm.create_database("node01");
+    objects_are_named(swarm);
+    a_failed_move_is_undone(swarm);
+    a_server_is_left_out_and_follows(swarm);
+    swarm.line("master", "swarmnet move --forget --yes");
+    assert_contains(&swarm.try_line("master", "swarmnet move --back").stderr, "no move to undo");
+    swarm.0.stop();
+}
+
+fn objects_are_named(swarm: &DockerSwarm) {
+    for line in [
+        "docker network create --driver overlay --subnet 10.8.0.0/24 --subnet 10.9.0.0/24 double",
+        &format!(
+            "docker service create {QUICK} --name clash --replicas 0 --publish 2377:80 whoami"
+        ),
+        &format!("docker service create {QUICK} --name stuck {SLEEPER}"),
+    ] {
+        swarm.line("master", line);
+    }
+    swarm.await_services(&["stuck 1/1"]);
+    swarm.line("master", "docker service update --detach --no-resolve-image --args false stuck");
+    wait_for("the update pauses", || {
+        swarm.line("master", "docker service inspect stuck").contains("\"paused\"")
+    });
+    let versions = || {
+        swarm.line(
+            "master",
+            "docker node inspect -f '{{.Spec}}' master node01 node02; docker service ps -q db",
+        )
+    };
+    let before = versions();
+    for command in ["swarmnet move --check", "swarmnet move --yes --without node02"] {
+        let ran = swarm.try_line("master", command);
+        assert_eq!(ran.code, Some(1), "{}", ran.text());
+        for title in ["network double", "service clash", "service stuck"] {
+            assert_contains(&ran.stdout, &format!("✗ {title}: "));
+        }
+    }
+    assert_eq!(versions(), before);
+    swarm.line("master", "test ! -e /var/lib/swarmnet/docker-swarm");
+    swarm.line("master", "docker service rm clash stuck; docker network rm double");
+    assert_contains(&swarm.line("master", "swarmnet move --check"), "! node02 is not ready");
+}
+
+fn a_failed_move_is_undone(swarm: &DockerSwarm) {
+    let folder = "/var/lib/swarmnet/docker-swarm";
+    let small_disk =
+        format!("mkdir -m 700 {folder}; mount -t tmpfs -o size=64k,mode=700 small {folder}");
+    // A running daemon would watch the directory below the mount.
+    let without_daemon = |line: &str| {
+        swarm.0.lab_ok(&["stop", "master", "daemon"]);
+        swarm.line("master", line);
+        swarm.0.lab_ok(&["start", "master", "daemon"]);
+    };
+    without_daemon(&small_disk);
+    let ran = swarm.try_line("master", "swarmnet move --yes --without node02");
+    assert_contains(&ran.stderr, "the move is undone");
+    let is_ready = format!("grep -q '\"stage\":\"waiting' {folder}/progress.json");
+    wait_for("the manager is ready again", || swarm.try_line("master", &is_ready).ok());
+    swarm.line("master", "docker node ls | (! grep Pause)");
+    without_daemon(&format!("umount {folder}; rmdir {folder}"));
+    swarm.await_database("node01");
+}
+
+fn a_server_is_left_out_and_follows(swarm: &DockerSwarm) {
+    let token = swarm.line("master", "docker swarm join-token -q worker");
+    let refused = swarm.try_line("master", "swarmnet move --yes");
+    assert_contains(&refused.stdout, "✗ node02 is not ready");
+    swarm.line("master", "swarmnet move --yes --without node02");
+    swarm.await_database("node01");
+    assert_contains(&swarm.line("master", "docker node ls"), "Down");
+    assert_contains(&swarm.line("node02", "swarmnet move"), "This server has moved");
+    swarm.await_moved();
+    swarm.line(
+        "node02",
+        &format!("docker swarm leave; docker swarm join --token {} master:2377", token.trim()),
+    );
+    swarm.await_moved();
+}

@@ -1,0 +1,201 @@
+//! Move of a swarm with every kind of object, and the way back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use serde_json::{Value, json};
+
+use super::docker_swarm::{DockerSwarm, QUICK};
+use crate::lab::{HOSTS, Lab, SLEEPER, address, assert_contains, wait_for};
+
+const DEPLOY: &str = concat!(
+    "docker stack deploy --resolve-image never --compose-file ",
+    env!("CARGO_MANIFEST_DIR"),
+    "/cluster/moving/shop.yml shop"
+);
+const SERVICES: [&str; 8] = [
+    "db 1/1",
+    "shop_web 3/3",
+    "shop_peers 3/3",
+    "shop_client 1/1",
+    "slow 1/1",
+    "on-host 1/1",
+    "private 1/1",
+    "migrate 0/1 (1/1 completed)",
+];
+/// `{"username":"u","password":"p"}` as a header.
+const LOGIN: &str = "eyJ1c2VybmFtZSI6InUiLCJwYXNzd29yZCI6InAifQ==";
+
+pub(crate) fn on_the_installed_engine(_: &Lab) {
+    move_and_return(&DockerSwarm::start("move", &[]));
+}
+
+pub(crate) fn on_engine_26(_: &Lab) {
+    move_and_return(&DockerSwarm::start("move26", &["--engine", "trixie"]));
+}
+
+pub(crate) fn on_engine_28(_: &Lab) {
+    move_and_return(&DockerSwarm::start("move28", &["--engine", "sid"]));
+}
+
+fn move_and_return(swarm: &DockerSwarm) {
+    swarm.get_ready(&["node01", "node02"]);
+    fill(swarm);
+    let before = inspections(swarm);
+    let token = swarm.line("master", "docker swarm join-token -q worker");
+    assert_contains(
+        &swarm.line("master", "swarmnet move --check"),
+        "db keeps data in the volume data on node01",
+    );
+    let declined = swarm.try_line("master", "echo n | swarmnet move");
+    assert_contains(&declined.text(), "the answer was not yes");
+    let began = Instant::now();
+    assert_contains(&swarm.line("master", "echo y | swarmnet move"), "its services run");
+    println!("{} moved in {:.1} s", swarm.0.name(), began.elapsed().as_secs_f32());
+    swarm.await_moved();
+    swarm.await_services(&SERVICES);
+    let after = inspections(swarm);
+    let keys: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    let changed = keys.into_iter().filter(|key| before.get(*key) != after.get(*key));
+    let changed: Vec<_> = changed
+        .map(|key| format!("{key}:\n{}\n{}", json!(before.get(key)), json!(after.get(key))))
+        .collect();
+    assert!(changed.is_empty(), "{}", changed.join("\n"));
+    data_are_kept(swarm);
+    networks_work(swarm);
+    specs_go_on(swarm);
+    swarm.go_back();
+    swarm.await_docker_swarm();
+    swarm.await_services(&SERVICES);
+    swarm.await_database("node01");
+    assert_eq!(swarm.line("master", "docker swarm join-token -q worker"), token);
+    swarm.0.stop();
+}
+
+fn fill(swarm: &DockerSwarm) {
+    swarm.create_database("node01");
+    let on_node02 = "--constraint node.hostname==node02 --mount source=log,target=/log";
+    let private = json!({"Name": "private", "TaskTemplate": {"ContainerSpec": {"Image": "whoami"}, "Resources": {}, "Placement": {}}});
+    for line in [
+        // The database's objects then come from a snapshot, the later ones from the log.
+        "docker swarm update --snapshot-interval 10 --task-history-limit 3",
+        "docker node update --label-add rack=r2 node02",
+        DEPLOY,
+        "docker swarm update --snapshot-interval 10000",
+        "docker network create --scope swarm --driver bridge local",
+        "docker network create --driver overlay --ipv6 --subnet 10.78.0.0/24 --subnet fd78::/64 --gateway fd78::1 both",
+        &format!("docker service create {QUICK} --name on-host --network host {SLEEPER}"),
+        &format!(
+            "docker service create {QUICK} --name migrate --mode replicated-job {on_node02} busybox sh -c 'echo migrated >>/log/lines'"
+        ),
+        // Needs more than the usual grace period.
+        &format!(
+            "docker service create --detach --no-resolve-image --name slow --stop-grace-period 1m {on_node02} busybox \
+             sh -c 'trap \"test -e /log/slept || sleep 12; touch /log/slept; echo flushed >>/log/lines; exit\" TERM; sleep 100000 & wait'"
+        ),
+        &format!(
+            "curl -sf --unix-socket /run/docker.sock -H 'X-Registry-Auth: {LOGIN}' --json '{private}' http://d/services/create"
+        ),
+        "docker service update --detach --no-resolve-image --label-add step=2 private",
+    ] {
+        swarm.line("master", line);
+    }
+    swarm.await_services(&SERVICES);
+    wait_for("the update has ended", || swarm.try_line("master", "swarmnet move --check").ok());
+    swarm.line("node01", "docker run -d --name plain --network shop_front --ip 10.77.0.200 --network-alias old whoami");
+    swarm.line("node01", "docker create --name resting --network shop_front whoami");
+}
+
+/// Returns the parts of all objects that a move keeps, each with its object and path.
+fn inspections(swarm: &DockerSwarm) -> BTreeMap<String, Value> {
+    let get = |path: &str| {
+        swarm.line("master", &format!("curl -sf --unix-socket /run/docker.sock 'http://d/{path}'"))
+    };
+    // The only id that changes.
+    let host =
+        serde_json::from_str::<Value>(&get("networks/host?scope=swarm")).unwrap()["Id"].to_string();
+    let kinds: [(&str, &[&str]); 5] = [
+        ("services", &["/Spec", "/PreviousSpec", "/Endpoint/Ports", "/Endpoint/VirtualIPs"]),
+        ("nodes", &["/Spec", "/Description/Hostname"]),
+        ("secrets", &["/Spec"]),
+        ("configs", &["/Spec"]),
+        (
+            "networks",
+            &["/Name", "/Driver", "/Internal", "/Attachable", "/Labels/zone", "/IPAM/Config"],
+        ),
+    ];
+    let mut all = BTreeMap::new();
+    for (kind, paths) in kinds {
+        let objects: Vec<Value> =
+            serde_json::from_str(&get(kind).replace(&host, "\"host\"")).unwrap();
+        for object in objects.iter().filter(|object| object["Scope"] != "local") {
+            let id = object.get("ID").unwrap_or(&object["Id"]);
+            let part =
+                |path: &&str| Some((format!("{kind} {id} {path}"), plain(object.pointer(path)?)));
+            all.extend(paths.iter().filter_map(part));
+        }
+    }
+    // Docker lists a VIP without an address for the network `host`.
+    all.retain(|_, part| *part != json!([{"NetworkID": "host"}]));
+    all.insert(
+        "keys".to_owned(),
+        json!(swarm.line("master", "docker swarm join-token manager; docker swarm ca")),
+    );
+    all
+}
+
+/// Returns a value without members that are null, and with subnets in order.
+fn plain(value: &Value) -> Value {
+    if let Some(members) = value.as_object() {
+        members
+            .iter()
+            .filter(|(_, it)| !it.is_null())
+            .map(|(key, it)| (key.clone(), plain(it)))
+            .collect()
+    } else if let Some(elements) = value.as_array() {
+        let mut elements: Vec<_> = elements.iter().map(plain).collect();
+        elements.sort_by_key(|element| element["Subnet"].to_string());
+        elements.into()
+    } else {
+        value.clone()
+    }
+}
+
+fn data_are_kept(swarm: &DockerSwarm) {
+    swarm.await_database("node01");
+    assert_eq!(swarm.inside("node02", "shop_client", "cat /page").unwrap(), "master\n");
+    assert_eq!(swarm.inside("node02", "slow", "cat /log/lines").unwrap(), "migrated\nflushed\n");
+    assert_contains(&swarm.0.post("/swarm/backup", "").1, LOGIN);
+    for host in HOSTS {
+        assert!(
+            !swarm.try_line(host, "grep -rqa -e hunter2 -e aHVudGVyMg /var/lib/swarmnet").ok(),
+            "a secret is on disk"
+        );
+    }
+}
+
+fn networks_work(swarm: &DockerSwarm) {
+    for name in ["www", "shop_peers", "old", "10.77.0.200"] {
+        let fetch = format!("timeout 5 wget -qO - http://{name}/");
+        wait_for(name, || swarm.inside("node02", "shop_client", &fetch).is_some());
+    }
+    for host in HOSTS {
+        let url = format!("http://{}:8080/", address(host));
+        assert_contains(&swarm.0.curl("client", &url), "Hostname");
+    }
+    swarm.line("node01", "docker restart plain; docker start resting");
+    for name in ["old", "resting"] {
+        let fetch = format!("timeout 5 wget -qO - http://{name}/");
+        wait_for(name, || swarm.inside("node02", "shop_client", &fetch).is_some());
+    }
+    swarm.line("master", "swarmnet status --wait 60");
+}
+
+fn specs_go_on(swarm: &DockerSwarm) {
+    let tasks = || swarm.line("master", "docker stack ps -q shop | sort");
+    let before = tasks();
+    swarm.line("master", DEPLOY);
+    swarm.line("master", "docker service rollback --quiet private");
+    assert_eq!(swarm.json("docker service inspect -f '{{json .Spec.Labels}}' private"), json!({}));
+    assert_eq!(tasks(), before, "the old stack file changes nothing");
+}
