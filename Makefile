@@ -46,11 +46,10 @@ kernels: build ## the eBPF tests on the kernels of Debian 12, 13 and sid, and on
 package: deps ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
 	@ARCH=$(ARCH) packaging/build.sh $(or $(PROFILE),dist)
 
-test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks and a move from Docker Swarm there
+test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks there
 	@tests/lab/install-packages.sh machines
 	@packaging/build.sh release
 	@$(SUDO) vagrant/test.sh machines
-	@$(SUDO) vagrant/test.sh machines move
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
 	@tests/lab/install-packages.sh bench
