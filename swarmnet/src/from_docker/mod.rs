@@ -22,7 +22,7 @@ mod folder_copy;
 pub(crate) mod mover;
 mod order_watch;
 mod pause;
-mod plain_containers;
+pub(crate) mod plain_containers;
 pub(crate) mod plan;
 pub(crate) mod record;
 pub(crate) mod survey;

@@ -5,9 +5,13 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
+use swarmnet_model::docker_swarm::Obstacle;
 use swarmnet_model::name::check_dns_name;
 
 use super::api::{Api, ApiFailure, text};
+
+/// First major version of the engine that looks up the first network of a container for each connection.
+const FIRST_NETWORK_NEEDED_SINCE: u32 = 25;
 
 /// Plain container on a swarm network.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -43,6 +47,31 @@ pub(super) async fn endpoints(engine: &Api) -> Result<Vec<PlainEndpoint>, ApiFai
             network: network.clone(),
             settings: json!({"Aliases": endpoint["Aliases"], "IPAMConfig": endpoint["IPAMConfig"]}),
         }));
+    }
+    Ok(found)
+}
+
+/// Returns an obstacle for each container that was created on a swarm network. Newer engines connect
+/// and start a container only while its first network exists, and that setting cannot be changed.
+pub(crate) async fn obstacles(engine: &Api) -> Result<Vec<Obstacle>, ApiFailure> {
+    let version = engine.get("/version").await?;
+    let major =
+        text(&version["Version"]).split('.').next().and_then(|major| major.parse::<u32>().ok());
+    if major.is_some_and(|major| major < FIRST_NETWORK_NEEDED_SINCE) {
+        return Ok(Vec::new());
+    }
+    let mut found = Vec::new();
+    for PlainEndpoint { container_id, container_name, network, .. } in endpoints(engine).await? {
+        let container = engine.get(&format!("/containers/{container_id}/json")).await?;
+        let first = text(&container["HostConfig"]["NetworkMode"]);
+        let id = text(&container["NetworkSettings"]["Networks"][&network]["NetworkID"]);
+        if first == network || id.starts_with(first) {
+            found.push(Obstacle::new(
+                format!("container {container_name}: this engine ties it to Docker's network {network}"),
+                "remove it, and create it again after the move; or create it on a local network, and \
+                 add the swarm network with docker network connect",
+            ));
+        }
     }
     Ok(found)
 }

@@ -104,6 +104,19 @@ fn fill(swarm: &DockerSwarm) {
     wait_for("the update has ended", || swarm.try_line("master", "swarmnet move --check").ok());
     swarm.line("node01", "docker run -d --name plain --network shop_front --ip 10.77.0.200 --network-alias old whoami");
     swarm.line("node01", "docker create --name resting --network shop_front whoami");
+    if !swarm.line("node01", "docker version -f {{.Server.Version}}").starts_with("20.") {
+        let refused = swarm.try_line("node01", "swarmnet move --check").stdout;
+        assert_contains(&refused, "✗ container plain: ");
+        assert_contains(&refused, "✗ container resting: ");
+        swarm.line(
+            "node01",
+            "docker rm -f plain resting; docker run -d --name plain whoami; docker create --name resting whoami; \
+             docker network connect shop_front resting",
+        );
+        let connect = "docker network connect --ip 10.77.0.200 --alias old shop_front plain";
+        wait_for("the address is free", || swarm.try_line("node01", connect).ok());
+        swarm.line("node01", "swarmnet move --check");
+    }
 }
 
 /// Returns the parts of all objects that a move keeps, each with its object and path.
