@@ -29,8 +29,8 @@ const REQUEST_KEYS: [&str; 11] = [
     "Labels",
 ];
 
-/// Returns the networks with a single VNI each; Docker has one for each subnet, and sometimes gives
-/// two networks the same. The second of these loses its VNI, and comes last to get a free one.
+/// Returns the networks with a single VNI each; Docker has one for each subnet. Networks without a
+/// VNI of their own come last, so that they get a free one.
 pub(super) fn with_unique_vnis(networks: &[Value]) -> Vec<Value> {
     let (mut taken, mut kept, mut renumbered) = (BTreeSet::new(), Vec::new(), Vec::new());
     for old in networks {

@@ -84,6 +84,8 @@ fn fill(swarm: &DockerSwarm) {
         "docker swarm update --snapshot-interval 10000",
         "docker network create --scope swarm --driver bridge local",
         "docker network create --driver overlay --ipv6 --subnet 10.78.0.0/24 --subnet fd78::/64 --gateway fd78::1 both",
+        // Docker Engine 28 accepts such a network, but never allocates it.
+        "case $(docker version -f {{.Server.Version}}) in 28.*) docker network rm both; esac",
         &format!("docker service create {QUICK} --name on-host --network host {SLEEPER}"),
         &format!(
             "docker service create {QUICK} --name migrate --mode replicated-job {on_node02} busybox sh -c 'echo migrated >>/log/lines'"
