@@ -182,4 +182,6 @@ fn types_about_managers(reader: &Reader<'_>) {
         format!("echo {key} | {}", block.replace("/root/swarm.backup", &file))
     });
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
+    // The block for leaving has released the socket, which later cases in this lab use.
+    lab.ok("master", &[&program, "docker-socket", "take"]);
 }
