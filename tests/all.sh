@@ -89,6 +89,6 @@ printf '%s\n' "${seconds[@]}"
 for stage in "${failed[@]}"; do printf '\nFAILED: %s\n' "$stage"; done
 awk -v failed=${#failed[@]} -v seconds=$SECONDS '
     /^test result:/ { passed += $4; wrong += $6; ignored += $8 }
-    /^test .* \.\.\. (ignored|FAILED)/ { print }
+    /^test .* \.\.\. (ignored|FAILED)/ || /^reason of / { print }
     END { printf "\n%d passed, %d failed, %d ignored (%d s)\n", passed, wrong, ignored, seconds
           exit failed || wrong || !passed }' "$log"

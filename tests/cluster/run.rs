@@ -81,10 +81,14 @@ fn each(lab: &Lab, cases: impl Iterator<Item = &'static Case>) -> usize {
 
 fn passes(lab: &Lab, name: &str, case: fn(&Lab)) -> bool {
     let started = Instant::now();
-    let passed = catch_unwind(AssertUnwindSafe(|| case(lab))).is_ok();
+    let failure = catch_unwind(AssertUnwindSafe(|| case(lab))).err();
+    let (passed, seconds) = (failure.is_none(), started.elapsed().as_secs_f32());
     let result = if passed { "ok" } else { "FAILED" };
-    println!("test {name} ... {result} ({:.1} s, {})", started.elapsed().as_secs_f32(), lab.name());
-    if !passed {
+    println!("test {name} ... {result} ({seconds:.1} s, {})", lab.name());
+    if let Some(failure) = failure {
+        // For the summary of `tests/all.sh`: the panic itself stands among the lines of other labs.
+        let reason = failure.downcast_ref::<String>().map_or("", String::as_str);
+        println!("reason of {name}: {:.400}", reason.replace('\n', " "));
         lab.show_logs();
         // What a failed case has left would fail the next ones.
         lab.start_anew();
