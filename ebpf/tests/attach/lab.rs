@@ -22,7 +22,7 @@ use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::program::{AttachMode, Dataplane, Options};
 use swarmnet_ebpf::{drops, netns};
 
-use crate::traffic::{DEADLINE, answer, call, echo};
+use crate::traffic::{DEADLINE, answer, call, echo, unused_port};
 
 pub(crate) const OVERLAY: u32 = 4096;
 /// A network with the same subnet.
@@ -402,8 +402,8 @@ impl Lab {
     pub(crate) fn udp(&self, from: &str, to: &str, len: usize) -> Result<(String, usize), String> {
         let to: SocketAddr = to.parse().unwrap();
         inside(&self.ns(from), move || {
-            let any = if to.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" };
-            let socket = UdpSocket::bind(any).map_err(|e| e.to_string())?;
+            let any = if to.is_ipv6() { "::" } else { "0.0.0.0" };
+            let socket = UdpSocket::bind((any, unused_port())).map_err(|e| e.to_string())?;
             socket.set_read_timeout(Some(Duration::from_secs(1))).map_err(|e| e.to_string())?;
             let started = Instant::now();
             let mut buffer = vec![0; 65_536];

@@ -4,6 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::AsRawFd as _;
 use std::sync::RwLock;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use nix::sys::socket::{
@@ -13,6 +14,13 @@ use nix::sys::socket::{
 use nix::sys::time::{TimeVal, TimeValLike as _};
 
 pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
+
+/// Returns a source port for a new UDP flow. The kernel may choose the port of an earlier flow,
+/// which keeps its backend.
+pub(crate) fn unused_port() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(12_000);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
 
 /// Reads a whole request; answers with client address, length and the request itself. No answer is
 /// sent while answers are held back.
