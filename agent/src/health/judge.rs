@@ -17,6 +17,8 @@ const DISK_LOW: u64 = 1 << 30;
 /// Number of files that a disk can still take, below which the disk counts as full, whatever its
 /// free space.
 const FILES_FULL: u64 = 1_000;
+/// Age in seconds from which the copy of a Docker swarm that has moved counts as forgotten.
+const OLD_SWARM_S_MAX: i64 = 30 * 86_400;
 
 pub(super) struct NodeObservations<'a> {
     pub(super) hostname: &'a str,
@@ -24,6 +26,8 @@ pub(super) struct NodeObservations<'a> {
     /// Seconds by which this node's clock is ahead of the leader's.
     pub(super) clock_ahead_s: i64,
     pub(super) disks: Vec<DiskSpace>,
+    /// Age in seconds of the copy that a move from Docker Swarm has left.
+    pub(super) old_swarm_age_s: Option<i64>,
     /// All name servers of the host, if none answers.
     pub(super) silent_name_servers: Vec<IpAddr>,
     pub(super) before: PlaneState,
@@ -43,6 +47,7 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
     }
     alerts.extend(seen.disks.iter().filter_map(|disk| disk_alert(host, disk)));
     alerts.extend(clock(host, seen.clock_ahead_s));
+    alerts.extend(seen.old_swarm_age_s.and_then(|age| old_swarm(host, age)));
     alerts.extend(data_plane(host, &seen.before, &seen.now));
     alerts.extend(seen.now.owned_ports.iter().map(|port| owned(host, port)));
     if !seen.silent_name_servers.is_empty() {
@@ -107,6 +112,13 @@ fn clock(host: &str, ahead: i64) -> Option<Alert> {
     (off > CLOCK_S_MAX).then(|| Alert::risk(host, what, "logs are in a wrong order", remedy))
 }
 
+fn old_swarm(host: &str, age: i64) -> Option<Alert> {
+    let what = format!("the copy of the old Docker swarm is {} old", span(age));
+    let effect = "the copy has old keys, and on managers all secrets from the time of the move";
+    let remedy = "if you stay with swarmnet: swarmnet move --forget";
+    (age > OLD_SWARM_S_MAX).then(|| Alert::risk(host, what, effect, remedy))
+}
+
 /// Formats a number of seconds in a suitable unit.
 fn span(seconds: i64) -> String {
     let units = [(2 * 86_400, 86_400, "days"), (7_000, 3_600, "h"), (120, 60, "min")];
@@ -161,6 +173,7 @@ mod tests {
                 free: 20 << 30,
                 files_free: None,
             }],
+            old_swarm_age_s: Some(OLD_SWARM_S_MAX),
             silent_name_servers: Vec::new(),
             before: PlaneState::default(),
             now: PlaneState::default(),

@@ -10,6 +10,7 @@ mod name_servers;
 pub(crate) mod swarm;
 pub(crate) mod verify;
 
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +31,11 @@ use judge::{NodeObservations, judge};
 /// Time between two looks at the data plane: a pass in progress ends in that time, and ongoing
 /// drops increase.
 pub(crate) const SECOND_LOOK: Duration = Duration::from_secs(1);
+
+/// Folder in the state directory for the files of a move from Docker Swarm.
+pub const MOVE_FOLDER: &str = "docker-swarm";
+/// Folder in [`MOVE_FOLDER`] with the copy of the old swarm.
+pub const OLD_SWARM_COPY: &str = "copy";
 
 /// Longest wait for the connectivity test, so that the alerts arrive in time even if many peers do
 /// not answer.
@@ -85,6 +91,7 @@ impl Checkup {
             engine_answers,
             clock_ahead_s: clock_ahead / 1_000_000_000,
             disks: self.disks(),
+            old_swarm_age_s: self.old_swarm_age_s(),
             silent_name_servers,
             before,
             now,
@@ -94,6 +101,11 @@ impl Checkup {
     fn disks(&self) -> Vec<DiskSpace> {
         let engine = self.facts.borrow().as_ref().map(|facts| facts.data_folder.clone());
         DiskSpace::all(&self.state_dir, engine.as_deref())
+    }
+
+    fn old_swarm_age_s(&self) -> Option<i64> {
+        let copy = self.state_dir.join(MOVE_FOLDER).join(OLD_SWARM_COPY).metadata().ok()?;
+        Some(self.clock.now().0 / 1_000_000_000 - copy.mtime())
     }
 
     /// True if the engine answers a request. An open socket is not enough, because a hanging engine
