@@ -235,6 +235,14 @@ impl Engine for DockerEngine {
         Ok(containers.into_iter().filter_map(plain_container).collect())
     }
 
+    async fn is_network_mode(&self, network: &str) -> Result<bool, EngineError> {
+        let options = ListContainersOptionsBuilder::new().all(true).build();
+        let call = |docker: Docker| async move { docker.list_containers(Some(options)).await };
+        let containers = self.call(READ_DEADLINE, call).await?.into_iter();
+        let mut modes = containers.filter_map(|container| container.host_config?.network_mode);
+        Ok(modes.any(|mode| mode == network))
+    }
+
     async fn mounted(&self, files: &BTreeSet<PathBuf>) -> Result<BTreeSet<PathBuf>, EngineError> {
         if files.is_empty() {
             return Ok(BTreeSet::new());

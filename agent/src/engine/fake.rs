@@ -271,6 +271,10 @@ impl Engine for FakeEngine {
         Ok(found)
     }
 
+    async fn is_network_mode(&self, _: &str) -> Result<bool, EngineError> {
+        self.read().map(|_| false)
+    }
+
     async fn mounted(&self, files: &BTreeSet<PathBuf>) -> Result<BTreeSet<PathBuf>, EngineError> {
         let state = self.read()?;
         Ok(files.intersection(&state.mounted).cloned().collect())

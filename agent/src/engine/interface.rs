@@ -142,6 +142,9 @@ pub trait Engine: Send + Sync + 'static {
         networks: &[String],
     ) -> Result<Vec<PlainContainer>, EngineError>;
 
+    /// True if a container, also a stopped one, has this network as its `NetworkMode`.
+    async fn is_network_mode(&self, network: &str) -> Result<bool, EngineError>;
+
     /// Returns those of the given host files that a container mounts, also a stopped container.
     async fn mounted(&self, files: &BTreeSet<PathBuf>) -> Result<BTreeSet<PathBuf>, EngineError>;
 

@@ -13,7 +13,8 @@ use crate::task::leases::Leases;
 use crate::task::obstacle::Obstacle;
 use crate::wiring::task_networks::DRIVER;
 use crate::wiring::{
-    EngineNetworkSpec, GATEWAY_LABEL_VALUE, NETWORK_LABEL, TaskNetwork, TaskNetworks,
+    EngineNetworkSpec, GATEWAY_LABEL_VALUE, NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE, TaskNetwork,
+    TaskNetworks,
 };
 
 /// Creates, lists and removes the agent's engine networks.
@@ -104,9 +105,12 @@ impl EngineNetworks {
         Ok(())
     }
 
-    /// True if a user's container is on a network of the engine's own drivers. A worker's engine
-    /// does not know that the network belongs to the swarm, and lets any container join.
+    /// True if a user's container names a placeholder, or is on a network of the engine's own drivers.
+    /// A worker's engine does not know that the network belongs to the swarm, and lets any container join.
     async fn is_users_too(&self, network: &EngineNetwork) -> Result<bool, EngineError> {
+        if network.label == PLACEHOLDER_LABEL_VALUE {
+            return self.engine.is_network_mode(&network.name).await;
+        }
         if network.driver == DRIVER {
             return Ok(false);
         }

@@ -87,10 +87,14 @@ pub struct EngineNetworkSpec {
 }
 
 /// Label of every engine network that the agent created and may remove. The value is the swarm
-/// network's id, or [`GATEWAY_LABEL_VALUE`].
+/// network's id, [`GATEWAY_LABEL_VALUE`] or [`PLACEHOLDER_LABEL_VALUE`].
 pub const NETWORK_LABEL: &str = "swarmnet.network";
 /// Value of [`NETWORK_LABEL`] on the node's gateway network.
 pub const GATEWAY_LABEL_VALUE: &str = "gateway";
+/// Value of [`NETWORK_LABEL`] on a network that only has a name. After a move from Docker Swarm, the
+/// `NetworkMode` of a plain container names a network that is gone. The mode cannot be changed, and
+/// engines since 24 start or connect a container only while a network of this name exists.
+pub const PLACEHOLDER_LABEL_VALUE: &str = "placeholder";
 
 /// Reason why a task cannot be connected to its networks.
 #[derive(Debug, thiserror::Error)]

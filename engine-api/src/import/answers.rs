@@ -24,11 +24,13 @@ pub struct DockerAnswers {
     pub services: Vec<Value>,
 }
 
-pub(super) fn text(value: &Value) -> &str {
+/// Returns a JSON string; empty for any other value.
+pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-pub(super) fn list(value: &Value) -> &[Value] {
+/// Returns the elements of a JSON array; none for any other value.
+pub fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 

@@ -12,8 +12,8 @@ mod tasks;
 use swarmnet_model::docker_swarm::{DockerStore, ImportedSwarm, Obstacle};
 use swarmnet_model::{FileObjectKind, NodeId};
 
-pub use answers::DockerAnswers;
 use answers::title;
+pub use answers::{DockerAnswers, list, text};
 pub use tasks::tasks;
 
 /// Returns the objects that can move, and the obstacles. Nodes in `absent` count as down.

@@ -8,6 +8,7 @@ use http::StatusCode;
 
 use crate::app::App;
 use crate::control_plane::LocalState;
+use crate::network_name::{PLACEHOLDER, PLUGIN_LABEL};
 use crate::path::encode;
 use crate::route::swarm_networks::SwarmNetworks;
 
@@ -34,15 +35,17 @@ pub(crate) async fn network_scope(
         return NetworkScope::Swarm;
     }
     let in_swarm = app.control.local_node().state == LocalState::Active;
+    let not_local = || {
+        let is_unknown = swarm.is_complete() && swarm.find_by_prefix(reference).is_none();
+        if is_unknown && !by_name { NetworkScope::Unknown } else { NetworkScope::Swarm }
+    };
     match app.engine.get_json(&format!("/networks/{}", encode(reference))).await {
+        Ok(network) if network["Labels"][PLUGIN_LABEL] == PLACEHOLDER => not_local(),
         Ok(network) if !by_name || network["Name"] == reference => NetworkScope::Engine,
         // The engine also accepts the beginning of an id.
         Ok(_) => NetworkScope::Swarm,
         Err(_) if by_name => NetworkScope::Swarm,
-        Err(error) if in_swarm && error.status() == StatusCode::NOT_FOUND => {
-            let is_unknown = swarm.is_complete() && swarm.find_by_prefix(reference).is_none();
-            if is_unknown { NetworkScope::Unknown } else { NetworkScope::Swarm }
-        }
+        Err(error) if in_swarm && error.status() == StatusCode::NOT_FOUND => not_local(),
         // The engine reports the error.
         Err(_) => NetworkScope::Engine,
     }
