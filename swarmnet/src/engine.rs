@@ -65,6 +65,12 @@ fn understand(answer: &[u8]) -> EngineState {
     }
 }
 
+/// Returns the engine's `daemon.json`; null if the file is missing or cannot be read.
+pub(crate) fn settings() -> serde_json::Value {
+    let bytes = std::fs::read("/etc/docker/daemon.json").unwrap_or_default();
+    serde_json::from_slice(&bytes).unwrap_or_default()
+}
+
 /// Returns the problem with a remedy; `None` for a usable engine.
 pub(crate) fn complaint(state: &EngineState, socket: &Path) -> Option<String> {
     match state {

@@ -73,9 +73,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
 
 /// True if the engine's settings choose its nftables backend, which Docker Engine 29 brought.
 fn has_nftables_backend() -> bool {
-    let text = std::fs::read_to_string("/etc/docker/daemon.json").unwrap_or_default();
-    let settings = serde_json::from_str::<serde_json::Value>(&text).unwrap_or_default();
-    settings["firewall-backend"] == "nftables"
+    engine::settings()["firewall-backend"] == "nftables"
 }
 
 #[derive(Default)]

@@ -57,6 +57,19 @@ pub(super) fn for_restart(service: &Value, stopped: &[ImportedTask]) -> Option<V
     (changed != *service).then_some(changed)
 }
 
+/// True if Docker has replaced the tasks of a service that [`for_restart`] has changed.
+pub(super) fn has_only_new_tasks(service: &Value, tasks: &[Value]) -> bool {
+    let changed_part = |spec: &'_ Value| {
+        (spec["Placement"]["Constraints"].clone(), spec["ForceUpdate"].as_u64().unwrap_or_default())
+    };
+    let is_wanted = |task: &&Value| {
+        task["ServiceID"] == service["ID"]
+            && matches!(text(&task["DesiredState"]), "ready" | "running")
+    };
+    let new = changed_part(&service["Spec"]["TaskTemplate"]);
+    tasks.iter().filter(is_wanted).all(|task| changed_part(&task["Spec"]) == new)
+}
+
 pub(crate) fn hostname(node: &Value) -> &str {
     node["Description"]["Hostname"].as_str().unwrap_or(text(&node["ID"]))
 }
@@ -131,6 +144,11 @@ mod tests {
         let pinned = for_restart(&with_volume(json!({})), &running_on(&["n1"])).unwrap();
         assert_eq!(constraints(&pinned).collect::<Vec<_>>(), ["node.id==n1"]);
         assert_eq!(for_restart(&pinned, &running_on(&["n1"])), None);
+        let task =
+            |state, spec: &Value| json!({"ServiceID": "s", "DesiredState": state, "Spec": spec});
+        let new = task("ready", &pinned["Spec"]["TaskTemplate"]);
+        assert!(has_only_new_tasks(&pinned, &[new.clone(), task("shutdown", &json!({}))]));
+        assert!(!has_only_new_tasks(&pinned, &[new, task("running", &json!({}))]));
         assert_eq!(for_restart(&with_volume(json!({})), &running_on(&["n1", "n2"])), None);
         assert_eq!(for_restart(&with_volume(json!({"type": "nfs4"})), &running_on(&["n1"])), None);
     }

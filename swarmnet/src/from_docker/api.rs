@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 use swarmnet_agent::engine::{EngineError, delete, post, read};
+use swarmnet_engine_api::import::list;
+pub(crate) use swarmnet_engine_api::import::text;
 use tokio::time::timeout;
 
 /// Time limit of a call; Docker's own limit for a call to its managers is 20 seconds.
@@ -54,6 +56,14 @@ impl Api {
         self.call(path, read(&self.socket, path)).await
     }
 
+    /// Reads an object; `None` if the object does not exist.
+    pub(super) async fn find(&self, path: &str) -> Result<Option<Value>, ApiFailure> {
+        match self.get(path).await {
+            Err(failure) if failure.status == Some(404) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
     pub(crate) async fn list(&self, path: &str) -> Result<Vec<Value>, ApiFailure> {
         Ok(if let Value::Array(all) = self.get(path).await? { all } else { Vec::new() })
     }
@@ -101,10 +111,6 @@ pub(super) fn unless_missing(result: Result<(), ApiFailure>) -> Result<(), ApiFa
     result.or_else(|failure| if failure.status == Some(404) { Ok(()) } else { Err(failure) })
 }
 
-pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
 pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
+    list(value).iter()
 }

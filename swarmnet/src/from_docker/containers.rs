@@ -3,13 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::bail;
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::{NODE_ID_LABEL, TASK_ID_LABEL};
 use swarmnet_model::NodeId;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
 
 use super::api::{Api, ApiFailure, text, unless_missing};
+
+/// Time limit for the setup of the ingress network; the engine waits 30 seconds for a silent peer.
+const INGRESS_SETUP: Duration = Duration::from_secs(40);
+/// Time limit for a look at a local network. For other networks, the engine asks managers that may be gone.
+const LOCAL_ANSWER: Duration = Duration::from_secs(3);
+const LOOK: Duration = Duration::from_millis(500);
 
 /// Stops the containers of all tasks at once, each within its grace period; leaving would kill them.
 pub(super) async fn stop_tasks(
@@ -29,14 +37,33 @@ pub(super) async fn stop_tasks(
     stops.join_all().await.into_iter().collect()
 }
 
-/// Removes the containers and networks that an engine keeps after leaving. Anonymous volumes stay;
-/// the agent would remove them with the containers.
-pub(super) async fn remove_remains(engine: &Api, node: &NodeId) -> Result<(), ApiFailure> {
+/// Waits while the engine sets up its ingress network, which has no endpoint until then. An engine
+/// that leaves its swarm meanwhile keeps the network, and the VXLAN port, until its next start.
+pub(super) async fn await_ingress(engine: &Api, id: Option<&str>) {
+    let Some(path) = id.map(|id| format!("/networks/{id}")) else { return };
+    let (engine, deadline) = (engine.within(LOCAL_ANSWER), Instant::now() + INGRESS_SETUP);
+    while Instant::now() < deadline
+        && engine.get(&path).await.is_ok_and(|network| network["Containers"] == json!({}))
+    {
+        sleep(LOOK).await;
+    }
+}
+
+/// Removes the containers that an engine keeps after leaving. Anonymous volumes stay; the agent would
+/// remove them with the containers.
+///
+/// # Errors
+/// The engine still has a network of Docker Swarm, which its API cannot remove.
+pub(super) async fn remove_remains(engine: &Api, node: &NodeId) -> anyhow::Result<()> {
     for container in of_tasks(engine, node).await? {
         engine.delete(&format!("/containers/{}?force=1", text(&container["Id"]))).await?;
     }
-    for network in engine.list("/networks").await?.iter().filter(|it| it["Scope"] == "swarm") {
-        engine.delete(&format!("/networks/{}", text(&network["Id"]))).await?;
+    if let Some(network) = engine.list("/networks").await?.iter().find(|it| it["Scope"] == "swarm")
+    {
+        let name = text(&network["Name"]);
+        bail!(
+            "the Docker Engine keeps the old network {name}; if that lasts: systemctl restart docker"
+        );
     }
     Ok(())
 }

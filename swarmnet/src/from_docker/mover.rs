@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::api::{Api, ApiFailure};
+use super::api::{Api, ApiFailure, text};
 use super::docker_node::{DockerNode, unlock_key};
 use super::folder_copy::OpenFolder;
 use super::order_watch::OrderWatch;
@@ -85,8 +85,11 @@ impl Mover {
             Err(error) if matches!(step, Step::Pause | Step::Stop) && !error.is::<ApiFailure>() => {
                 return self.give_up(&error);
             }
-            Err(error) if !self.is_overtaken(progress.stage).await => return Err(error),
-            Err(_) => {
+            Err(error) => {
+                let is_overtaken = progress.stage == Stage::Pausing && self.is_overtaken().await;
+                if !is_overtaken || self.folder.order()? == Some(Order::Back) {
+                    return Err(error);
+                }
                 self.folder.give(&Order::Follow)?;
                 Stage::Unprepared
             }
@@ -126,7 +129,7 @@ impl Mover {
             }
             Step::Pause => self.pause(&node, id, absent).await?,
             Step::Stop => self.stop(&node, id, absent).await?,
-            Step::Leave => self.leave(&node, id).await?,
+            Step::Leave => self.leave(&node, id, progress.ingress.as_deref()).await?,
             Step::Enter => self.enter(id, progress).await?,
             Step::PutBack => self.put_back(&node, id).await?,
             Step::Resume => self.resume(&node, id, progress).await?,
@@ -134,10 +137,9 @@ impl Mover {
     }
 
     /// True if another manager has moved first. Docker Swarm may then never answer this one again.
-    async fn is_overtaken(&self, stage: Stage) -> bool {
+    async fn is_overtaken(&self) -> bool {
         let Ok(node) = DockerNode::observe(&self.engine).await else { return false };
-        stage == Stage::Pausing
-            && waiting::has_manager_moved(&node, RETRY_PAUSE).await.unwrap_or(false)
+        waiting::has_manager_moved(&node, RETRY_PAUSE).await.unwrap_or(false)
     }
 
     fn report(&self, error: &anyhow::Error) {
@@ -227,8 +229,11 @@ impl Mover {
     }
 
     async fn keep_for_way_back(&self, node: &DockerNode) -> anyhow::Result<Stage> {
-        let endpoints = plain_containers::endpoints(&self.engine).await?;
-        self.folder.note(|progress| progress.plain_endpoints = endpoints)?;
+        let networks = self.engine.list("/networks").await?;
+        let endpoints = plain_containers::endpoints(&self.engine, &networks).await?;
+        let ingress = networks.iter().find(|network| network["Ingress"] == true);
+        let ingress = ingress.map(|network| text(&network["Id"]).to_owned());
+        self.folder.note(|it| (it.plain_endpoints, it.ingress) = (endpoints, ingress))?;
         OpenFolder::open(&node.folder)?.save_as(&self.folder.copy())?;
         Ok(Stage::Leaving)
     }
@@ -284,12 +289,20 @@ impl Mover {
         Ok(())
     }
 
-    async fn leave(&self, node: &DockerNode, id: &NodeId) -> anyhow::Result<Stage> {
+    async fn leave(
+        &self,
+        node: &DockerNode,
+        id: &NodeId,
+        ingress: Option<&str>,
+    ) -> anyhow::Result<Stage> {
         if node.is_in_swarm() {
             // After a crash while leaving, the engine has a part of its folder, or has made a new swarm.
             let is_whole = node.certified().is_ok_and(|own| own.node_id == *id);
             let grace_periods = if is_whole { node.grace_periods()? } else { Default::default() };
+            // Also before the stop, so that the usual wait is no outage.
+            containers::await_ingress(&self.engine, ingress).await;
             containers::stop_tasks(&self.engine, id, &grace_periods).await?;
+            containers::await_ingress(&self.engine, ingress).await;
             let open = OpenFolder::open(&node.folder).ok().filter(|_| is_whole);
             self.engine.post("/swarm/leave?force=1", &json!({})).await?;
             // Docker's other managers count on every entry that this one has confirmed.
@@ -327,9 +340,8 @@ impl Mover {
                 .context("this manager is locked: run docker swarm unlock")?;
             self.ask(|reply| Request::Unlock(key, reply)).await?;
         }
-        let endpoints = &progress.plain_endpoints;
-        let warnings =
-            plain_containers::connect(&self.swarmnet, endpoints, Some(&self.engine)).await?;
+        plain_containers::release(&self.engine, &progress.plain_endpoints).await?;
+        let warnings = plain_containers::connect(&self.swarmnet, &progress.plain_endpoints).await?;
         self.folder.note(|progress| progress.warnings = warnings)?;
         self.unlock_key = None;
         Ok(Stage::Moved)
@@ -337,16 +349,16 @@ impl Mover {
 
     async fn put_back(&self, node: &DockerNode, id: &NodeId) -> anyhow::Result<Stage> {
         let copy = OpenFolder::open(&self.folder.copy())?;
+        if node.is_in_swarm() {
+            ensure!(node.certified()?.node_id == *id, "the Docker Engine is in another swarm");
+        }
         let local = self.status.borrow().local.clone();
         if local.state != LocalState::Inactive {
             self.ask(|reply| Request::Leave { force: true, reply }).await?;
         }
         self.docker_socket.undo_take()?;
-        match node.is_in_swarm() {
-            true => {
-                ensure!(node.certified()?.node_id == *id, "the Docker Engine is in another swarm")
-            }
-            false => copy.write_into(&node.folder)?,
+        if !node.is_in_swarm() {
+            copy.write_into(&node.folder)?;
         }
         Ok(Stage::Returning)
     }
@@ -366,13 +378,16 @@ impl Mover {
                 has_left || progress.stage == Stage::Stopping && task.node_id == *id
             });
             if progress.has_paused {
-                pause::resume(&self.engine, id, &stopped).await?;
+                pause::restart(&self.engine, &stopped).await?;
+                // A repeated step must not restart the tasks that Docker has placed by then.
+                self.folder.note(|progress| progress.tasks.clear())?;
+                pause::resume(&self.engine, id).await?;
             }
         }
         self.folder.note(|progress| (progress.tasks, progress.has_paused) = (Vec::new(), false))?;
         if has_left {
             for warning in
-                plain_containers::connect(&self.engine, &progress.plain_endpoints, None).await?
+                plain_containers::connect(&self.engine, &progress.plain_endpoints).await?
             {
                 tracing::warn!("{warning}");
             }

@@ -9,13 +9,16 @@ use anyhow::bail;
 use serde_json::{Value, json};
 use swarmnet_model::NodeId;
 use swarmnet_model::docker_swarm::ImportedTask;
+use tokio::time::{Instant, sleep};
 
 use super::advice;
 use super::api::{Api, ApiFailure, text};
 
 pub(super) const LABEL: &str = "swarmnet.move";
-/// Time for Docker to replace the waiting tasks of changed services, before any node takes them.
-const REPLACEMENT_TIME: Duration = Duration::from_secs(2);
+/// Time limit for Docker to replace the waiting tasks of changed services. Docker replaces only as
+/// many at once as a service's update may, so the limit can be reached.
+const REPLACEMENT_TIME: Duration = Duration::from_secs(10);
+const LOOK: Duration = Duration::from_millis(200);
 
 /// Returns the leading manager and the former availability of a paused node.
 pub(super) fn mark(node: &Value) -> Option<(&str, &str)> {
@@ -56,18 +59,28 @@ pub(super) async fn pause(engine: &Api, leader: &NodeId) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Ends this manager's pause, and lets Docker Swarm start the tasks that the move has stopped.
-pub(super) async fn resume(
-    engine: &Api,
-    leader: &NodeId,
-    stopped: &[ImportedTask],
-) -> Result<(), ApiFailure> {
-    for service in engine.list("/services").await? {
-        if let Some(changed) = advice::for_restart(&service, stopped) {
-            engine.update("services", &changed).await?;
-        }
+/// Changes services so that Docker Swarm starts the tasks that the move has stopped. Waits for their
+/// new tasks, because any node would take a waiting task that lacks the new constraint.
+pub(super) async fn restart(engine: &Api, stopped: &[ImportedTask]) -> Result<(), ApiFailure> {
+    let services = engine.list("/services").await?;
+    let changed: Vec<_> =
+        services.iter().filter_map(|service| advice::for_restart(service, stopped)).collect();
+    for service in &changed {
+        engine.update("services", service).await?;
     }
-    tokio::time::sleep(REPLACEMENT_TIME).await;
+    let deadline = Instant::now() + REPLACEMENT_TIME;
+    while Instant::now() < deadline {
+        let tasks = engine.list("/tasks").await?;
+        if changed.iter().all(|service| advice::has_only_new_tasks(service, &tasks)) {
+            break;
+        }
+        sleep(LOOK).await;
+    }
+    Ok(())
+}
+
+/// Ends this manager's pause.
+pub(super) async fn resume(engine: &Api, leader: &NodeId) -> Result<(), ApiFailure> {
     for node in sorted_nodes(engine).await?.iter().rev() {
         if mark(node).is_some_and(|(marker, _)| marker == leader.as_str()) {
             engine.update("nodes", &unpaused(node)).await?;

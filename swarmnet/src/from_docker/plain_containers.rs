@@ -5,13 +5,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
-use swarmnet_model::docker_swarm::Obstacle;
+use swarmnet_agent::wiring::PLACEHOLDER_LABEL_VALUE;
 use swarmnet_model::name::check_dns_name;
 
-use super::api::{Api, ApiFailure, text};
-
-/// First major version of the engine that looks up the first network of a container for each connection.
-const FIRST_NETWORK_NEEDED_SINCE: u32 = 25;
+use super::api::{Api, ApiFailure, text, unless_missing};
+use super::empty_network;
 
 /// Plain container on a swarm network.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,8 +23,10 @@ pub(super) struct PlainEndpoint {
 
 /// Returns the endpoints on networks other than the engine's local ones. A worker does not list the
 /// swarm network of a stopped container.
-pub(super) async fn endpoints(engine: &Api) -> Result<Vec<PlainEndpoint>, ApiFailure> {
-    let networks = engine.list("/networks").await?;
+pub(super) async fn endpoints(
+    engine: &Api,
+    networks: &[Value],
+) -> Result<Vec<PlainEndpoint>, ApiFailure> {
     let local = networks.iter().filter(|network| network["Scope"] != "swarm");
     let local: BTreeSet<_> = local.flat_map(|it| [text(&it["Name"]), text(&it["Id"])]).collect();
     let is_of_swarm = |(name, _): &(&String, &Value)| {
@@ -51,74 +51,59 @@ pub(super) async fn endpoints(engine: &Api) -> Result<Vec<PlainEndpoint>, ApiFai
     Ok(found)
 }
 
-/// Returns an obstacle for each container that was created on a swarm network. Newer engines connect
-/// and start a container only while its first network exists, and that setting cannot be changed.
-pub(crate) async fn obstacles(engine: &Api) -> Result<Vec<Obstacle>, ApiFailure> {
-    let version = engine.get("/version").await?;
-    let major =
-        text(&version["Version"]).split('.').next().and_then(|major| major.parse::<u32>().ok());
-    if major.is_some_and(|major| major < FIRST_NETWORK_NEEDED_SINCE) {
-        return Ok(Vec::new());
-    }
-    let mut found = Vec::new();
-    for PlainEndpoint { container_id, container_name, network, .. } in endpoints(engine).await? {
-        let container = engine.get(&format!("/containers/{container_id}/json")).await?;
-        let first = text(&container["HostConfig"]["NetworkMode"]);
-        let id = text(&container["NetworkSettings"]["Networks"][&network]["NetworkID"]);
-        if first == network || id.starts_with(first) {
-            found.push(Obstacle::new(
-                format!("container {container_name}: this engine ties it to Docker's network {network}"),
-                "remove it, and create it again after the move; or create it on a local network, and \
-                 add the swarm network with docker network connect",
-            ));
-        }
-    }
-    Ok(found)
-}
-
 fn networks_of(container: &Value) -> impl Iterator<Item = (&String, &Value)> {
     container["NetworkSettings"]["Networks"].as_object().into_iter().flatten()
 }
 
-/// Connects the containers through the swarm's API; returns a warning for each refusal. With
-/// `left_engine`, an engine that has left Docker Swarm, each container then loses the old network.
+/// Connects the containers through the swarm's API; returns a warning for each refusal.
 ///
 /// # Errors
 /// The swarm does not answer yet.
 pub(super) async fn connect(
     swarm: &Api,
     endpoints: &[PlainEndpoint],
-    left_engine: Option<&Api>,
 ) -> Result<Vec<String>, ApiFailure> {
     let mut warnings = Vec::new();
-    for endpoint in endpoints {
-        let PlainEndpoint { container_id, container_name, network, settings } = endpoint;
+    for PlainEndpoint { container_id, container_name, network, settings } in endpoints {
         let request = json!({"Container": container_id, "EndpointConfig": settings});
-        match swarm.post(&format!("/networks/{network}/connect"), &request).await {
-            Err(failure) if matches!(failure.status, None | Some(503)) => return Err(failure),
-            Err(failure) if !failure.message.contains("already exists") => warnings.push(format!(
+        let path = format!("/networks/{network}/connect");
+        let Err(failure) = swarm.post(&path, &request).await else { continue };
+        if matches!(failure.status, None | Some(503)) {
+            return Err(failure);
+        }
+        // A repeated step finds running containers connected, and users remove containers.
+        let container = swarm.find(&format!("/containers/{container_id}/json")).await?;
+        if container.is_some_and(|it| it["State"]["Running"] != true || !is_on(&it, network)) {
+            warnings.push(format!(
                 "the container {container_name} is no longer on the network {network}: {}",
                 failure.message
-            )),
-            Ok(()) | Err(_) => {
-                if let Some(engine) = left_engine
-                    && let Err(error) = drop_old_network(engine, endpoint).await
-                {
-                    warnings.push(format!("the container {container_name} may not start: {error}"));
-                }
-            }
+            ));
         }
     }
     Ok(warnings)
 }
 
-/// Removes Docker Swarm's network from the settings of a stopped container, which would not start with it.
-async fn drop_old_network(engine: &Api, endpoint: &PlainEndpoint) -> Result<(), ApiFailure> {
-    let PlainEndpoint { container_id, network, .. } = endpoint;
-    let container = engine.get(&format!("/containers/{container_id}/json")).await?;
-    if !networks_of(&container).any(|(name, _)| name == network) {
-        return Ok(());
+/// Frees the containers of an engine that has left Docker Swarm from the old networks.
+pub(super) async fn release(engine: &Api, endpoints: &[PlainEndpoint]) -> Result<(), ApiFailure> {
+    let mut modes = BTreeSet::new();
+    for PlainEndpoint { container_id, network, .. } in endpoints {
+        let path = format!("/containers/{container_id}/json");
+        let Some(container) = engine.find(&path).await? else { continue };
+        // A stopped container would not start with the old network in its settings.
+        if is_on(&container, network) {
+            let request = json!({"Container": container_id, "Force": true});
+            let path = format!("/networks/{network}/disconnect");
+            unless_missing(engine.post(&path, &request).await)?;
+        }
+        modes.insert(text(&container["HostConfig"]["NetworkMode"]).to_owned());
     }
-    let request = json!({"Container": container_id, "Force": true});
-    engine.post(&format!("/networks/{network}/disconnect"), &request).await
+    // Last, because the engine forces a running container off only a network that does not exist.
+    for mode in modes.iter().filter(|mode| !matches!(mode.as_str(), "" | "default")) {
+        empty_network::ensure(engine, mode, PLACEHOLDER_LABEL_VALUE).await?;
+    }
+    Ok(())
+}
+
+fn is_on(container: &Value, network: &str) -> bool {
+    networks_of(container).any(|(name, _)| name == network)
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
+use swarmnet_agent::health::{MOVE_FOLDER, OLD_SWARM_COPY};
 use swarmnet_model::NodeId;
 use swarmnet_model::docker_swarm::ImportedTask;
 
@@ -24,6 +25,8 @@ pub(crate) struct Progress {
     /// Tasks before the first container was stopped; only on the leading manager.
     pub(crate) tasks: Vec<ImportedTask>,
     pub(super) plain_endpoints: Vec<PlainEndpoint>,
+    /// Id of Docker's ingress network.
+    pub(super) ingress: Option<String>,
     /// Error of the step that is being repeated.
     pub(crate) error: Option<String>,
     /// Reason why the last move that this server led was undone.
@@ -38,7 +41,7 @@ pub(crate) struct MoveFolder(PathBuf);
 
 impl MoveFolder {
     pub(crate) fn new(state_dir: &Path) -> Self {
-        Self(state_dir.join("docker-swarm"))
+        Self(state_dir.join(MOVE_FOLDER))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -47,7 +50,7 @@ impl MoveFolder {
 
     /// Returns the path of the copy of Docker's folder.
     pub(super) fn copy(&self) -> PathBuf {
-        self.0.join("copy")
+        self.0.join(OLD_SWARM_COPY)
     }
 
     /// Returns Docker's certificate in the copy.

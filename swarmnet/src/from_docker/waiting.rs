@@ -5,9 +5,8 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use swarmnet_agent::wiring::NETWORK_LABEL;
-use swarmnet_agent::wiring::task_networks::{DRIVER, NETWORK_OPTION};
+use serde_json::Value;
+use swarmnet_agent::wiring::task_networks::DRIVER;
 use swarmnet_proto::transport::join::channel_to_pinned_root;
 use swarmnet_proto::v1::GetRootRequest;
 use swarmnet_proto::v1::ca_client::CaClient;
@@ -16,21 +15,14 @@ use tokio::time::{sleep, timeout};
 
 use super::api::{Api, ApiFailure, elements};
 use super::docker_node::DockerNode;
+use super::empty_network;
 
 const SIGN: &str = "swarmnet_waits";
 /// Pause between two calls to a manager's port.
 const CALL_PAUSE: Duration = Duration::from_millis(500);
 
 pub(super) async fn show_sign(engine: &Api) -> Result<(), ApiFailure> {
-    if engine.list("/networks").await?.iter().any(|network| network["Name"] == SIGN) {
-        return Ok(());
-    }
-    // With the label, `daemon --cleanup` finds the network.
-    let network = json!({
-        "Name": SIGN, "Driver": DRIVER, "IPAM": {"Driver": "null"}, "EnableIPv6": false,
-        "Options": {NETWORK_OPTION: SIGN}, "Labels": {NETWORK_LABEL: SIGN},
-    });
-    engine.post("/networks/create", &network).await
+    empty_network::ensure(engine, SIGN, SIGN).await
 }
 
 pub(super) async fn remove_sign(engine: &Api) -> Result<(), ApiFailure> {

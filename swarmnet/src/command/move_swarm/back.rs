@@ -10,6 +10,7 @@ use super::terminal::confirm;
 use super::watch;
 use crate::clock::SystemClock;
 use crate::config::Config;
+use crate::engine;
 use crate::from_docker::api::Api;
 use crate::from_docker::docker_node::DockerNode;
 use crate::from_docker::plan::{Order, Stage};
@@ -50,10 +51,8 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
 }
 
 fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {
-    let settings = std::fs::read("/etc/docker/daemon.json").unwrap_or_default();
-    let settings: serde_json::Value = serde_json::from_slice(&settings).unwrap_or_default();
     ensure!(
-        !node.has_live_restore && settings["live-restore"] != true,
+        !node.has_live_restore && engine::settings()["live-restore"] != true,
         "Docker Swarm does not start with live-restore: write \"live-restore\": false into \
          /etc/docker/daemon.json, then: systemctl reload docker"
     );

@@ -19,7 +19,6 @@ use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine;
 use crate::from_docker::api::{Api, text};
 use crate::from_docker::docker_node::DockerNode;
-use crate::from_docker::plain_containers;
 use crate::from_docker::plan::{Order, Stage};
 use crate::from_docker::record::MoveFolder;
 use crate::from_docker::survey::{self, Survey};
@@ -89,7 +88,6 @@ async fn local_obstacles(
         obstacles
             .push(Obstacle::new(problem, "install the kernel's modules, then: modprobe wireguard"));
     }
-    obstacles.extend(plain_containers::obstacles(engine).await?);
     node.grace_periods()?;
     let socket = DockerSocket::new(config);
     if socket.has_choice() && socket.chosen()? == SocketHolder::Engine {

@@ -65,7 +65,7 @@ pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Pr
     }
     match (folder.order()?, folder.progress()?.refusal) {
         (Some(Order::Follow), Some(refusal)) => {
-            bail!("the move is undone, Docker Swarm goes on: {refusal}")
+            bail!("the move is undone on this server, which stays ready: {refusal}")
         }
         _ => Ok(None),
     }
