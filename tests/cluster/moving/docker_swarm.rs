@@ -19,10 +19,10 @@ impl DockerSwarm {
 
     /// Runs a shell line whose docker commands use `/var/run/docker.sock`.
     pub(super) fn try_line(&self, host: &str, line: &str) -> Ran {
-        self.0.sh(
-            host,
-            &format!("unset DOCKER_HOST; PATH=$PATH:{}; set -e; {line}", binaries().display()),
-        )
+        // `swarmnet move` waits without a limit while the daemon repeats a step.
+        let program = binaries().join("swarmnet");
+        let swarmnet = format!("swarmnet() {{ timeout 300 {} \"$@\"; }}", program.display());
+        self.0.sh(host, &format!("unset DOCKER_HOST; {swarmnet}; set -e; {line}"))
     }
 
     pub(super) fn line(&self, host: &str, line: &str) -> String {

@@ -58,7 +58,7 @@ impl HeldDaemon<'_> {
 
 /// Starts the move on master, without waiting for its end.
 fn lead_in_background(swarm: &DockerSwarm) {
-    swarm.line("master", "swarmnet move --yes >/dev/null 2>&1 &");
+    swarm.line("master", "exec >/dev/null 2>&1; swarmnet move --yes &");
 }
 
 pub(crate) fn outlives_power_cuts(_: &Lab) {
@@ -112,6 +112,8 @@ pub(crate) fn keeps_locked_managers(_: &Lab) {
         })
     };
     ready_together();
+    let declined = swarm.try_line("master", "echo n | swarmnet move");
+    assert_contains(&declined.stdout, "This server is ready");
     swarm.0.lab_ok(&["kill", "node02", "host"]);
     swarm.0.lab_ok(&["start", "node02", "host"]);
     assert_contains(&swarm.try_line("node02", "swarmnet move").stderr, "docker swarm unlock");
@@ -122,7 +124,13 @@ pub(crate) fn keeps_locked_managers(_: &Lab) {
     // The daemon forgets the key, and asks Docker again.
     swarm.0.lab_ok(&["kill", "node01", "daemon"]);
     swarm.0.lab_ok(&["start", "node01", "daemon"]);
-    assert_contains(&swarm.line("master", "swarmnet move --yes"), "its services run");
+    // Two administrators answer at once: one manager leads, the other follows.
+    let told = std::thread::scope(|scope| {
+        ["master", "node02"]
+            .map(|host| scope.spawn(move || swarm.try_line(host, "swarmnet move --yes").text()))
+            .map(|it| it.join().unwrap())
+    });
+    assert_contains(&told.concat(), "its services run");
     swarm.await_moved();
     swarm.await_database("master");
     assert_eq!(swarm.line("node01", "docker swarm unlock-key -q"), key);
@@ -142,5 +150,20 @@ pub(crate) fn keeps_locked_managers(_: &Lab) {
     });
     swarm.await_docker_swarm();
     swarm.await_database("master");
+    swarm.0.stop();
+}
+
+/// An engine whose gossip is blocked needs 30 seconds for its ingress network, as after a reboot.
+pub(crate) fn waits_for_a_busy_engine(_: &Lab) {
+    let swarm = &DockerSwarm::start("move-busy", &["--engine", "trixie"]);
+    swarm.get_ready(&["node01", "node02"]);
+    swarm.try_line("master", "echo n | swarmnet move");
+    swarm.0.lab_ok(&["stop", "node01", "engine"]);
+    swarm.line("node01", "iptables -I INPUT -p tcp --dport 7946 -j DROP");
+    swarm.0.lab_ok(&["start", "node01", "engine"]);
+    let ingress = "docker network inspect -f '{{json .Containers}}' ingress";
+    wait_for("the setup has begun", || swarm.try_line("node01", ingress).stdout.trim() == "{}");
+    swarm.line("master", "swarmnet move --yes");
+    swarm.await_moved();
     swarm.0.stop();
 }

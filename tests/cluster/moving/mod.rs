@@ -3,4 +3,5 @@
 mod docker_swarm;
 pub(crate) mod faults;
 pub(crate) mod obstacles;
+pub(crate) mod outage;
 pub(crate) mod whole;

@@ -10,6 +10,13 @@ pub(crate) fn are_named(_: &Lab) {
     objects_are_named(swarm);
     a_failed_move_is_undone(swarm);
     a_server_is_left_out_and_follows(swarm);
+    swarm.line("master", "touch -d '31 days ago' /var/lib/swarmnet/docker-swarm/copy");
+    let status = swarm.try_line("master", "swarmnet status").stdout;
+    assert_eq!(
+        status.matches("the copy of the old Docker swarm is 31 days old").count(),
+        1,
+        "{status}"
+    );
     swarm.line("master", "swarmnet move --forget --yes");
     assert_contains(&swarm.try_line("master", "swarmnet move --back").stderr, "no move to undo");
     swarm.0.stop();

@@ -23,6 +23,8 @@ const SERVICES: [&str; 8] = [
     "private 1/1",
     "migrate 0/1 (1/1 completed)",
 ];
+/// Second address of node02, for `--data-path-addr`.
+const DATA_PATH: &str = "10.20.20.121";
 /// `{"username":"u","password":"p"}` as a header.
 const LOGIN: &str = "eyJ1c2VybmFtZSI6InUiLCJwYXNzd29yZCI6InAifQ==";
 
@@ -39,6 +41,7 @@ pub(crate) fn on_engine_28(_: &Lab) {
 }
 
 fn move_and_return(swarm: &DockerSwarm) {
+    rejoin_with_data_path(swarm);
     swarm.get_ready(&["node01", "node02"]);
     fill(swarm);
     let before = inspections(swarm);
@@ -63,13 +66,28 @@ fn move_and_return(swarm: &DockerSwarm) {
     assert!(changed.is_empty(), "{}", changed.join("\n"));
     data_are_kept(swarm);
     networks_work(swarm);
+    ipv6_network_works(swarm);
     specs_go_on(swarm);
     swarm.go_back();
     swarm.await_docker_swarm();
     swarm.await_services(&SERVICES);
     swarm.await_database("node01");
+    swarm.line("node01", "docker start plain");
+    let fetch = "timeout 5 wget -qO - http://10.77.0.200/";
+    wait_for("plain is back", || swarm.inside("node02", "shop_client", fetch).is_some());
     assert_eq!(swarm.line("master", "docker swarm join-token -q worker"), token);
     swarm.0.stop();
+}
+
+fn rejoin_with_data_path(swarm: &DockerSwarm) {
+    let token = swarm.line("master", "docker swarm join-token -q worker");
+    swarm.line("master", "docker node rm --force node02");
+    let addresses = format!("--advertise-addr 10.20.20.120 --data-path-addr {DATA_PATH}");
+    let join = format!("docker swarm join --token {} {addresses} master:2377", token.trim());
+    // Docker's overlay needs the route: other nodes drop its packets from another source.
+    let route = format!("ip route add {} dev eth0 src {DATA_PATH}", address("node01"));
+    let second_address = format!("ip addr add {DATA_PATH}/24 dev eth0; {route}");
+    swarm.line("node02", &format!("{second_address}; docker swarm leave --force; {join}"));
 }
 
 fn fill(swarm: &DockerSwarm) {
@@ -106,19 +124,12 @@ fn fill(swarm: &DockerSwarm) {
     wait_for("the update has ended", || swarm.try_line("master", "swarmnet move --check").ok());
     swarm.line("node01", "docker run -d --name plain --network shop_front --ip 10.77.0.200 --network-alias old whoami");
     swarm.line("node01", "docker create --name resting --network shop_front whoami");
-    if !swarm.line("node01", "docker version -f {{.Server.Version}}").starts_with("20.") {
-        let refused = swarm.try_line("node01", "swarmnet move --check").stdout;
-        assert_contains(&refused, "✗ container plain: ");
-        assert_contains(&refused, "✗ container resting: ");
-        swarm.line(
-            "node01",
-            "docker rm -f plain resting; docker run -d --name plain whoami; docker create --name resting whoami; \
-             docker network connect shop_front resting",
-        );
-        let connect = "docker network connect --ip 10.77.0.200 --alias old shop_front plain";
-        wait_for("the address is free", || swarm.try_line("node01", connect).ok());
-        swarm.line("node01", "swarmnet move --check");
-    }
+    let by_id = "--network $(docker network inspect -f {{.Id}} shop_front)";
+    swarm.line("node01", &format!("docker run -d --name by-id {by_id} whoami"));
+    swarm.line(
+        "node01",
+        "docker run -d --name added whoami; docker network connect shop_front added",
+    );
 }
 
 /// Returns the parts of all objects that a move keeps, each with its object and path.
@@ -190,6 +201,7 @@ fn data_are_kept(swarm: &DockerSwarm) {
 }
 
 fn networks_work(swarm: &DockerSwarm) {
+    assert_contains(&swarm.line("master", "swarmnet debug overlay"), DATA_PATH);
     for name in ["www", "shop_peers", "old", "10.77.0.200"] {
         let fetch = format!("timeout 5 wget -qO - http://{name}/");
         wait_for(name, || swarm.inside("node02", "shop_client", &fetch).is_some());
@@ -198,12 +210,40 @@ fn networks_work(swarm: &DockerSwarm) {
         let url = format!("http://{}:8080/", address(host));
         assert_contains(&swarm.0.curl("client", &url), "Hostname");
     }
-    swarm.line("node01", "docker restart plain; docker start resting");
-    for name in ["old", "resting"] {
+    swarm.line(
+        "node01",
+        "docker network prune -f; docker restart plain by-id; docker start resting",
+    );
+    swarm.line("node01", "docker run -d --name new --network shop_front whoami");
+    let listed = swarm.line("node01", "docker network ls -f name=shop_front --format {{.Driver}}");
+    assert_eq!(listed, "overlay\n", "no placeholder is shown");
+    for name in ["old", "resting", "by-id", "added", "new"] {
         let fetch = format!("timeout 5 wget -qO - http://{name}/");
         wait_for(name, || swarm.inside("node02", "shop_client", &fetch).is_some());
     }
     swarm.line("master", "swarmnet status --wait 60");
+    swarm.line("node01", "docker rm -f new by-id");
+    let placeholders =
+        ["engine", "node01", "--", "network", "ls", "-qf", "label=swarmnet.network=placeholder"];
+    wait_for("only the placeholder in use is left", || {
+        swarm.0.lab_ok(&placeholders).lines().count() == 1
+    });
+}
+
+fn ipv6_network_works(swarm: &DockerSwarm) {
+    if swarm.line("master", "docker version -f {{.Server.Version}}").starts_with("28.") {
+        println!("Docker Engine 28 has no network with IPv6 to move");
+        return;
+    }
+    let create =
+        format!("docker service create {QUICK} --network both --constraint node.hostname==");
+    swarm.line("master", &format!("{create}node01 --name six whoami --ipv6"));
+    swarm.line("master", &format!("{create}node02 --name caller busybox sleep 100000"));
+    let fetch =
+        "sh -c 'a=$(nslookup -type=aaaa six | grep -o fd78:.*); timeout 5 wget -qO - http://[$a]/'";
+    wait_for("an answer by IPv6", || {
+        swarm.inside("node02", "caller", fetch).is_some_and(|page| page.contains("fd78:"))
+    });
 }
 
 fn specs_go_on(swarm: &DockerSwarm) {
