@@ -137,7 +137,6 @@ const CASES: &[Case] = &[
     ("a_move_keeps_all_objects", moving::whole::on_the_installed_engine),
     ("a_move_works_on_engine_26", moving::whole::on_engine_26),
     ("a_move_names_its_obstacles", moving::obstacles::are_named),
-    ("a_move_waits_for_a_busy_engine", moving::faults::waits_for_a_busy_engine),
     ("pages_have_commands_that_work", pages::commands_work),
     ("wrong_tokens_are_refused", form::wrong_tokens_are_refused),
     ("a_worker_refuses_manager_commands", form::a_worker_refuses_manager_commands),
@@ -331,6 +330,7 @@ const ON_REQUEST: &[Case] = &[
     ("mixed_versions", statements::recovery::mixed_versions),
     ("features_of_engine_28", statements::engines::newer_features),
     ("a_move_works_on_engine_28", moving::whole::on_engine_28),
+    ("a_move_waits_for_a_busy_engine", moving::faults::waits_for_a_busy_engine),
     ("outage_of_a_move", moving::outage::is_short),
     ("firewall_backends_of_engine_29", statements::engines::firewall_backends),
 ];

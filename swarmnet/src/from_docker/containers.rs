@@ -15,6 +15,8 @@ use super::api::{Api, ApiFailure, text, unless_missing};
 
 /// Time limit for the setup of the ingress network; the engine waits 30 seconds for a silent peer.
 const INGRESS_SETUP: Duration = Duration::from_secs(40);
+/// Time for the rest of the setup, and for the setups that have queued behind it. The API shows neither.
+const QUEUED_SETUPS: Duration = Duration::from_secs(5);
 /// Time limit for a look at a local network. For other networks, the engine asks managers that may be gone.
 const LOCAL_ANSWER: Duration = Duration::from_secs(3);
 const LOOK: Duration = Duration::from_millis(500);
@@ -42,11 +44,14 @@ pub(super) async fn stop_tasks(
 pub(super) async fn await_ingress(engine: &Api, id: Option<&str>) {
     let Some(path) = id.map(|id| format!("/networks/{id}")) else { return };
     let (engine, deadline) = (engine.within(LOCAL_ANSWER), Instant::now() + INGRESS_SETUP);
-    while Instant::now() < deadline
-        && engine.get(&path).await.is_ok_and(|network| network["Containers"] == json!({}))
-    {
+    let is_busy = async || engine.get(&path).await.is_ok_and(|it| it["Containers"] == json!({}));
+    if !is_busy().await {
+        return;
+    }
+    while Instant::now() < deadline && is_busy().await {
         sleep(LOOK).await;
     }
+    sleep(QUEUED_SETUPS).await;
 }
 
 /// Removes the containers that an engine keeps after leaving. Anonymous volumes stay; the agent would
