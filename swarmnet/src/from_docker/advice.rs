@@ -19,8 +19,8 @@ pub(super) fn notes(service: &Value, tasks: &[ImportedTask], nodes: &[Value]) ->
         let node = nodes.iter().find(|node| node["ID"] == id.as_str());
         let host = node.map_or(id.as_str(), hostname);
         notes.push(format!(
-            "{name} keeps data in the volume {volume} on {host}, and starts there again. To keep it \
-             there for good: docker service update --constraint-add node.hostname=={host} {name}"
+            "{name} keeps data in the volume {volume} on {host}, and starts there again. From now on it \
+             waits if {host} fails, instead of starting elsewhere with an empty volume"
         ));
     }
     if is_job(service) && live(service, tasks).next().is_some() {
@@ -38,10 +38,17 @@ pub(super) fn notes(service: &Value, tasks: &[ImportedTask], nodes: &[Value]) ->
     notes
 }
 
+/// True if the move has stopped tasks of a service that is no job.
+pub(super) fn has_stopped_tasks(service: &Value, stopped: &[ImportedTask]) -> bool {
+    !is_job(service) && live(service, stopped).next().is_some()
+}
+
 /// Returns a service changed so that Docker Swarm starts its stopped tasks again, beside their
 /// volumes; `None` if no change is needed.
 pub(super) fn for_restart(service: &Value, stopped: &[ImportedTask]) -> Option<Value> {
-    live(service, stopped).next().filter(|_| !is_job(service))?;
+    if !has_stopped_tasks(service, stopped) {
+        return None;
+    }
     let mut changed = service.clone();
     let template = &mut changed["Spec"]["TaskTemplate"];
     if let Some((_, node)) = unpinned_volume(service, stopped) {
@@ -144,6 +151,7 @@ mod tests {
         let pinned = for_restart(&with_volume(json!({})), &running_on(&["n1"])).unwrap();
         assert_eq!(constraints(&pinned).collect::<Vec<_>>(), ["node.id==n1"]);
         assert_eq!(for_restart(&pinned, &running_on(&["n1"])), None);
+        assert!(has_stopped_tasks(&pinned, &running_on(&["n1"])), "a repeated step waits, too");
         let task =
             |state, spec: &Value| json!({"ServiceID": "s", "DesiredState": state, "Spec": spec});
         let new = task("ready", &pinned["Spec"]["TaskTemplate"]);

@@ -6,10 +6,11 @@ use swarmnet_agent::wiring::task_networks::{DRIVER, NETWORK_OPTION};
 
 use super::api::{Api, ApiFailure};
 
-/// Creates a network, unless the engine finds one by this name. By the label, the agent and
+/// Creates a network, unless the engine has one with this name or id. By the label, the agent and
 /// `daemon --cleanup` find the network.
 pub(super) async fn ensure(engine: &Api, name: &str, label: &str) -> Result<(), ApiFailure> {
-    if engine.find(&format!("/networks/{name}")).await?.is_some() {
+    // `/networks/NAME` would also find a network whose id begins like the name.
+    if engine.list("/networks").await?.iter().any(|it| it["Name"] == name || it["Id"] == name) {
         return Ok(());
     }
     let network = json!({

@@ -340,8 +340,9 @@ impl Mover {
                 .context("this manager is locked: run docker swarm unlock")?;
             self.ask(|reply| Request::Unlock(key, reply)).await?;
         }
-        plain_containers::release(&self.engine, &progress.plain_endpoints).await?;
-        let warnings = plain_containers::connect(&self.swarmnet, &progress.plain_endpoints).await?;
+        let endpoints = &progress.plain_endpoints;
+        let mut warnings = plain_containers::release(&self.engine, endpoints).await?;
+        warnings.extend(plain_containers::connect(&self.swarmnet, endpoints).await?);
         self.folder.note(|progress| progress.warnings = warnings)?;
         self.unlock_key = None;
         Ok(Stage::Moved)

@@ -62,19 +62,28 @@ pub(super) async fn pause(engine: &Api, leader: &NodeId) -> anyhow::Result<()> {
 /// Changes services so that Docker Swarm starts the tasks that the move has stopped. Waits for their
 /// new tasks, because any node would take a waiting task that lacks the new constraint.
 pub(super) async fn restart(engine: &Api, stopped: &[ImportedTask]) -> Result<(), ApiFailure> {
-    let services = engine.list("/services").await?;
-    let changed: Vec<_> =
-        services.iter().filter_map(|service| advice::for_restart(service, stopped)).collect();
-    for service in &changed {
-        engine.update("services", service).await?;
+    let mut awaited = Vec::new();
+    for service in engine.list("/services").await? {
+        if let Some(changed) = advice::for_restart(&service, stopped) {
+            engine.update("services", &changed).await?;
+            awaited.push(changed);
+        } else if advice::has_stopped_tasks(&service, stopped) {
+            // An interrupted attempt may have changed the service.
+            awaited.push(service);
+        }
     }
     let deadline = Instant::now() + REPLACEMENT_TIME;
-    while Instant::now() < deadline {
+    loop {
         let tasks = engine.list("/tasks").await?;
-        if changed.iter().all(|service| advice::has_only_new_tasks(service, &tasks)) {
+        awaited.retain(|service| !advice::has_only_new_tasks(service, &tasks));
+        if awaited.is_empty() || Instant::now() >= deadline {
             break;
         }
         sleep(LOOK).await;
+    }
+    for service in &awaited {
+        let service = text(&service["Spec"]["Name"]);
+        tracing::warn!(service, "Docker Swarm has not replaced all tasks; check where they start");
     }
     Ok(())
 }

@@ -83,27 +83,103 @@ pub(super) async fn connect(
     Ok(warnings)
 }
 
-/// Frees the containers of an engine that has left Docker Swarm from the old networks.
-pub(super) async fn release(engine: &Api, endpoints: &[PlainEndpoint]) -> Result<(), ApiFailure> {
-    let mut modes = BTreeSet::new();
-    for PlainEndpoint { container_id, network, .. } in endpoints {
+/// Frees the containers of an engine that has left Docker Swarm from the old networks; returns a
+/// warning for each refusal, so that one container does not hold up the others.
+///
+/// # Errors
+/// The engine does not answer.
+pub(super) async fn release(
+    engine: &Api,
+    endpoints: &[PlainEndpoint],
+) -> Result<Vec<String>, ApiFailure> {
+    let (mut modes, mut warnings) = (BTreeSet::new(), Vec::new());
+    for PlainEndpoint { container_id, container_name, network, .. } in endpoints {
         let path = format!("/containers/{container_id}/json");
         let Some(container) = engine.find(&path).await? else { continue };
         // A stopped container would not start with the old network in its settings.
         if is_on(&container, network) {
             let request = json!({"Container": container_id, "Force": true});
             let path = format!("/networks/{network}/disconnect");
-            unless_missing(engine.post(&path, &request).await)?;
+            let refused = refusal(unless_missing(engine.post(&path, &request).await))?;
+            warnings.extend(refused.map(|reason| {
+                format!("the container {container_name} keeps the old network {network}: {reason}")
+            }));
         }
         modes.insert(text(&container["HostConfig"]["NetworkMode"]).to_owned());
     }
     // Last, because the engine forces a running container off only a network that does not exist.
-    for mode in modes.iter().filter(|mode| !matches!(mode.as_str(), "" | "default")) {
-        empty_network::ensure(engine, mode, PLACEHOLDER_LABEL_VALUE).await?;
+    for mode in modes.iter().filter(|mode| check_dns_name(mode).is_ok() && *mode != "default") {
+        let refused = refusal(empty_network::ensure(engine, mode, PLACEHOLDER_LABEL_VALUE).await)?;
+        warnings.extend(refused.map(|reason| {
+            format!("containers that were created on the network {mode} may not start: {reason}")
+        }));
     }
-    Ok(())
+    Ok(warnings)
+}
+
+/// Returns the engine's reason for a refusal; a call without an answer stays an error.
+fn refusal(result: Result<(), ApiFailure>) -> Result<Option<String>, ApiFailure> {
+    match result {
+        Err(failure) if failure.status.is_some() => Ok(Some(failure.message)),
+        other => other.map(|()| None),
+    }
 }
 
 fn is_on(container: &Value, network: &str) -> bool {
     networks_of(container).any(|(name, _)| name == network)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::UnixListener;
+
+    use super::*;
+
+    /// Serves as an engine that refuses every change, and has a network whose id begins with `db`.
+    async fn refusing_engine(listener: UnixListener) {
+        let container = json!({
+            "HostConfig": {"NetworkMode": "db"}, "NetworkSettings": {"Networks": {"db": {}}},
+        });
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = [0; 4096];
+            let length = stream.read(&mut request).await.unwrap();
+            let (status, body) = match &request[..length] {
+                line if line.starts_with(b"GET /containers/") => (200, container.clone()),
+                line if line.starts_with(b"GET /networks ") => {
+                    (200, json!([{"Id": "db12", "Name": "bridge"}]))
+                }
+                _ => (500, json!({"message": "refused"})),
+            };
+            let body = body.to_string();
+            let answer =
+                format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn a_refused_container_does_not_hold_up_the_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("engine.sock");
+        let serving = refusing_engine(UnixListener::bind(&socket).unwrap());
+        let endpoints = ["one", "two"].map(|name| PlainEndpoint {
+            container_id: name.to_owned(),
+            container_name: name.to_owned(),
+            network: "db".to_owned(),
+            settings: Value::Null,
+        });
+        let engine = Api::new(&socket);
+        let warnings = tokio::select! {
+            warnings = release(&engine, &endpoints) => warnings.unwrap(),
+            () = serving => unreachable!("the engine serves for ever"),
+        };
+        let expected = [
+            "the container one keeps the old network db: refused",
+            "the container two keeps the old network db: refused",
+            "containers that were created on the network db may not start: refused",
+        ];
+        assert_eq!(warnings, expected);
+    }
 }
