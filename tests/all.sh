@@ -76,7 +76,7 @@ start_cluster
 stage "lints" nice -n 19 $CLIPPY
 # All test programs but the one named cluster; `tests/tidy` keeps this pattern true.
 others=(--no-fail-fast --lib --bins --test '[!c]*')
-stage "build of the other tests" nice -n 19 $TEST "${others[@]}" --no-run
+stage "build of the other tests" env RUSTC_WRAPPER="$PWD/tests/quick-rustc.sh" nice -n 19 $TEST "${others[@]}" --no-run
 # This machine may lack WireGuard: the next stage runs these tests.
 stage "other tests" nice -n 10 $TEST "${others[@]}" -- --include-ignored --skip=with_wireguard::
 stage "other kernels" nice -n 10 tests/kernels/test.sh bookworm trixie no-btf
