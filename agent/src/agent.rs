@@ -22,7 +22,9 @@ use tracing::warn;
 use crate::attach::attacher::NetworkAttacher;
 use crate::attach::follow::AttachmentFollower;
 use crate::backoff::seed;
+use crate::devices::{self, Devices};
 use crate::engine::facts::DaemonFacts;
+use crate::engine::image_store::ImageStore;
 use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
 use crate::figures::Figures;
@@ -38,6 +40,7 @@ use crate::session::leave;
 use crate::session::stored::{LocalError, LocalState, keep_written};
 use crate::session::{SessionParts, Sessions};
 use crate::task::engine_networks::EngineNetworks;
+use crate::task::image_cleanup::ImageCleanup;
 use crate::task::leases::Leases;
 use crate::task::runner::{self, Runner, RunnerParts};
 use crate::wiring::{GATEWAY_LABEL_VALUE, Wiring};
@@ -62,6 +65,8 @@ pub struct AgentConfig {
     /// Socket at which this node serves the Docker API.
     pub api_socket: PathBuf,
     pub engine: Arc<dyn Engine>,
+    /// Images of the engine, for the removal of unused ones; `None` if pulled images stay.
+    pub image_store: Option<ImageStore>,
     /// Running data plane.
     pub wiring: Arc<dyn Wiring>,
     pub clock: Arc<dyn Clock>,
@@ -92,6 +97,7 @@ pub struct Agent {
     networks: watch::Receiver<Vec<EngineNetwork>>,
     idle: watch::Receiver<bool>,
     checkup: Checkup,
+    cleanup: Option<Arc<ImageCleanup>>,
 }
 
 impl Agent {
@@ -106,8 +112,7 @@ impl Agent {
         let kept = watch::Sender::new(Arc::clone(&view));
         let (learned, ordered, facts, networks, idle) = (new(), new(), new(), new(), new());
         let problem = watch::Sender::new(Some(NO_SESSION.to_owned()));
-        let (wake_tx, wake_rx) = mpsc::channel(EVENT_QUEUE);
-        let (plain_tx, plain_rx) = watch::channel(0);
+        let ((wake_tx, wakes), (plain_tx, plain)) = (mpsc::channel(EVENT_QUEUE), watch::channel(0));
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
         let agent = Self {
             sessions: CancellationToken::new(),
@@ -123,9 +128,10 @@ impl Agent {
             networks: networks.subscribe(),
             idle: idle.subscribe(),
             checkup: checkup(&config, &reporter, &views, &problem, &facts),
+            cleanup: cleanup(&config),
         };
         let (rest, spawn) = (|| agent.rest.clone(), &agent.children);
-        spawn.spawn(follower(&config, attacher.clone(), plain_rx).run(rest()));
+        spawn.spawn(follower(&config, attacher.clone(), plain).run(rest()));
         let (log_orders, relay_orders) = agent.serve_managers(config.api_socket);
         let runner = Runner::new(RunnerParts {
             engine: Arc::clone(&config.engine),
@@ -137,9 +143,10 @@ impl Agent {
             facts: facts.clone(),
             lives: Arc::new(runner::lives),
             views: views.subscribe(),
-            wakes: wake_rx,
+            wakes,
             networks: Arc::clone(&attacher.engine_networks),
             files: files(&config.files_dir, &attacher),
+            cleanup: agent.start_cleanup(),
             idle,
         });
         let sessions = SessionParts {
@@ -149,6 +156,7 @@ impl Agent {
             advertise_addr: config.advertise_addr,
             managers: config.managers,
             facts: facts.subscribe(),
+            devices: agent.watch_devices(),
             reporter: Arc::clone(&reporter),
             wiring: config.wiring,
             views,
@@ -185,6 +193,22 @@ impl Agent {
         )
     }
 
+    fn start_cleanup(&self) -> Option<Arc<ImageCleanup>> {
+        let (cleanup, managers) = (self.cleanup.clone()?, Arc::clone(&self.attacher.managers));
+        self.children.spawn(Arc::clone(&cleanup).run(
+            self.views.subscribe(),
+            managers,
+            self.rest.clone(),
+        ));
+        Some(cleanup)
+    }
+
+    fn watch_devices(&self) -> watch::Receiver<Devices> {
+        let (found, receiver) = watch::channel(Devices::new());
+        self.children.spawn(devices::follow(self.views.subscribe(), found, self.rest.clone()));
+        receiver
+    }
+
     /// Stops the agent. Containers, networks and the data plane stay as they are.
     pub async fn stop(&self) {
         self.sessions.cancel();
@@ -211,6 +235,9 @@ impl Agent {
         let mut idle = self.idle.clone();
         let removed = timeout(within, idle.wait_for(|idle| *idle)).await.map(drop);
         self.stop().await;
+        if let Some(cleanup) = &self.cleanup {
+            cleanup.forget_all().await;
+        }
         self.local.remove()?;
         removed.map_err(|_| LeaveError::TasksRemain { within })
     }
@@ -345,6 +372,10 @@ fn checkup(
         problem: problem.subscribe(),
         facts: facts.subscribe(),
     }
+}
+
+fn cleanup(config: &AgentConfig) -> Option<Arc<ImageCleanup>> {
+    Some(Arc::new(ImageCleanup::open(config.image_store.clone()?, &config.state_dir)))
 }
 
 fn follower(

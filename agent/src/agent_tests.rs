@@ -147,6 +147,13 @@ impl Dispatcher for Manager {
         Ok(Response::new(Box::pin(futures::stream::empty())))
     }
 
+    async fn named_images(
+        &self,
+        request: Request<v1::Images>,
+    ) -> Result<Response<v1::Images>, Status> {
+        Ok(Response::new(request.into_inner()))
+    }
+
     async fn leave(
         &self,
         _request: Request<v1::LeaveRequest>,
@@ -282,6 +289,7 @@ impl Stage {
             files_dir: self.directory.path().join("files"),
             api_socket: self.directory.path().join("api.sock"),
             engine: self.engine.clone(),
+            image_store: None,
             wiring: Arc::new(FakeWiring::default()),
             clock: Arc::new(FixedClock),
         })

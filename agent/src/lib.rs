@@ -23,7 +23,7 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   wiring: what tasks, plugin and data plane tell each other
 //!   ──────────────────────────────────────────────────────────────────────────────
-//!   host_ports     etc_files     endpoint_journal     files     probe     relay
+//!   host_ports     etc_files     endpoint_journal     files     probe     relay     devices
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   managers: addresses, view, task reports     netlink: the kernel's network     replace_file
 //! ```
@@ -33,6 +33,7 @@ pub mod attach;
 mod backoff;
 pub mod dataplane;
 pub mod debug;
+mod devices;
 pub mod dns;
 pub mod endpoint_journal;
 pub mod engine;

@@ -91,6 +91,7 @@ enum port_flag {
 	PORT_LOCAL_PREF = 1,
 	PORT_ALLOWLIST = 2,
 	PORT_OF_HOST = 4, /* not published: a program of this host has the port at this address */
+	PORT_STICKY = 8, /* the address of the client alone chooses the backend */
 };
 
 enum lflag {

@@ -52,10 +52,12 @@ static __always_inline __u32 flow_hash(const struct ct_key *k)
  * Returns the hash for published ports. It does not include the entry address, so that all entry
  * nodes choose the same backend.
  */
-static __always_inline __u32 mesh_hash(const struct ct_key *k)
+static __always_inline __u32 mesh_hash(const struct ct_key *k, __u32 port_flags)
 {
 	__u32 h = mix(0x73776e01, k->src);
 
+	if (port_flags & PORT_STICKY)
+		return h;
 	return mix(mix(h, (__u32)k->sport << 16 | k->dport), k->proto);
 }
 

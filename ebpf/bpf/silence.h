@@ -80,7 +80,7 @@ CHECKED_ONCE __u32 pick_answering(__u64 range, __u32 r, __u32 proto)
  */
 static __always_inline __u32 mesh_pick(const struct svc *s, __u32 port_flags, const struct ct_key *k)
 {
-	__u32 hash = mesh_hash(k);
+	__u32 hash = mesh_hash(k, port_flags);
 	__u32 local = port_flags & PORT_LOCAL_PREF ? pick(read_range(&s->mgl), hash) : 0;
 
 	return local ? local : pick_answering(read_range(&s->mg), hash, k->proto);

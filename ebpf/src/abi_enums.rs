@@ -15,7 +15,7 @@ abi_enums! {
     "vni_flag" as u32 { VNI_ENCRYPTED = 1, VNI_INTERNAL = 2, }
     "svc_flag" as u32 { SVC_USED = 1, }
     "port_flag" as u16 {
-        PORT_LOCAL_PREF = 1, PORT_ALLOWLIST = 2, PORT_OF_HOST = 4,
+        PORT_LOCAL_PREF = 1, PORT_ALLOWLIST = 2, PORT_OF_HOST = 4, PORT_STICKY = 8,
     }
     "lflag" as u32 { LFLAG_VIP_FLOWS = 1, }
     "ct_dir" as u8 {

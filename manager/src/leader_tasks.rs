@@ -10,7 +10,7 @@ use crate::dispatcher::run::SilentManagers;
 use crate::enforcer::Enforcer;
 use crate::ids::OsIds;
 use crate::leader::LeaderTask;
-use crate::orchestrator::Orchestrator;
+use crate::orchestrator::{Orchestrator, Rebalancer};
 use crate::raft::RaftGroup;
 use crate::reaper::Reaper;
 use crate::scheduler::Scheduler;
@@ -32,6 +32,10 @@ pub(crate) fn leader_tasks(
         LeaderTask::planner("orchestrator", || {
             let mut orchestrator = Orchestrator::default();
             move |tables, now, ids| orchestrator.plan(tables, now, ids)
+        }),
+        LeaderTask::planner("rebalancer", || {
+            let mut rebalancer = Rebalancer::default();
+            move |tables, now, ids| rebalancer.plan(tables, now, ids)
         }),
         LeaderTask::planner("scheduler", || {
             let mut scheduler = Scheduler::default();

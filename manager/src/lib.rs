@@ -43,6 +43,7 @@ mod orders;
 pub mod plan;
 pub mod raft;
 pub mod reaper;
+mod registry_logins;
 pub mod rejoin;
 mod relay;
 pub mod scheduler;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use swarmnet_model::defaults::{ORPHAN_AFTER, TASK_HISTORY_LIMIT};
+use swarmnet_model::labels::address;
 use swarmnet_model::{
     DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskState, TaskStatus,
     Timestamp, UpdateState,
@@ -18,6 +19,8 @@ use crate::store::Change;
 
 const NODE_REMOVED: &str = "Task belonged to a node that has been deleted";
 const NODE_LOST: &str = "Task belonged to a node that has been down for too long";
+const ADDRESS_NEEDED: &str =
+    "Task belonged to a node that is down, and its fixed address is needed";
 
 /// Failed successors after which a task on a drained node stops without a replacement (`orchestrator/drain.rs`).
 const FAILED_SUCCESSORS_MAX: usize = 3;
@@ -116,6 +119,9 @@ fn end(
     };
     if node.status.state != NodeState::Down {
         return None;
+    }
+    if address::is_held_by(&task.service_labels, task) {
+        return Some((TaskState::Orphaned, ADDRESS_NEEDED));
     }
     let due = node.updated_at.plus(ORPHAN_AFTER);
     if now < due {

@@ -69,6 +69,11 @@ pub const FILE_OBJECTS_BYTES_MAX: usize = 256 << 20;
 pub const FILES_PER_SERVICE_MAX: usize = 1_000;
 /// Routes that a node reports: some hosts have the routes of the whole internet.
 pub const ROUTES_PER_NODE_MAX: usize = 256;
+/// Bytes of the local volumes in a node's description, some hundred names; and of the devices that all
+/// services name, on which each node reports. Both stay well below [`DESCRIPTION_BYTES_MAX`].
+pub const NAME_LIST_BYTES_MAX: usize = 16 << 10;
+/// Bytes that an entry of such a list needs beside the name.
+pub const NAME_ENTRY_BYTES: usize = 24;
 /// Networks of a task.
 pub const NETWORKS_PER_TASK_MAX: usize = 256;
 /// Plain containers of a node on swarm networks: a node that asks without end must not fill the

@@ -17,7 +17,8 @@ pub fn parse(text: &str, now: Timestamp) -> Option<Timestamp> {
     let zoned = text.parse::<jiff::Timestamp>().ok();
     let plain =
         || text.parse::<DateTime>().ok().or_else(|| Some(text.parse::<Date>().ok()?.into()));
-    let utc = |time: DateTime| time.to_zoned(TimeZone::UTC).ok().map(|zoned| zoned.timestamp());
+    let utc =
+        |time: DateTime| time.to_zoned_datetime(TimeZone::UTC).ok().map(|zoned| zoned.timestamp());
     match zoned.or_else(|| plain().and_then(utc)) {
         Some(time) => i64::try_from(time.as_nanosecond()).ok().map(Timestamp),
         None => seconds(text),

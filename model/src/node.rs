@@ -1,10 +1,10 @@
 //! Pure: nodes of the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnetwork::Ipv4Network;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::clock::Timestamp;
 use crate::encryption::{self, NodeEncryption, TunnelKey};
@@ -136,7 +136,7 @@ pub struct CertificateOrder {
 
 /// Description of a node, sent by the node itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, remote = "Self")]
 pub struct NodeDescription {
     pub hostname: String,
     pub os: String,
@@ -162,6 +162,45 @@ pub struct NodeDescription {
     /// State of the encrypted tunnel; `None` while the node knows of no encrypted network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
+    /// Named volumes on the node's own disk; see [`crate::local_volumes`].
+    #[serde(skip)]
+    pub volumes: BTreeSet<String>,
+    /// Devices that services name, each with true if the node has the device.
+    #[serde(skip)]
+    pub devices: BTreeMap<String, bool>,
+}
+
+// In a document, volumes and devices are plugins of these types: managers of the release before keep
+// such entries, but refuse an unknown field.
+const VOLUME: &str = "LocalVolume";
+const DEVICE: &str = "Device";
+const ABSENT_DEVICE: &str = "AbsentDevice";
+
+impl Serialize for NodeDescription {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let volumes = self.volumes.iter().map(|name| (VOLUME, name));
+        let kind = |is_there: bool| if is_there { DEVICE } else { ABSENT_DEVICE };
+        let devices = self.devices.iter().map(|(path, is_there)| (kind(*is_there), path));
+        let mut document = self.clone();
+        document
+            .plugins
+            .extend(volumes.chain(devices).map(|(kind, name)| (kind.into(), name.into())));
+        Self::serialize(&document, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeDescription {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut description = Self::deserialize(deserializer)?;
+        for (kind, name) in std::mem::take(&mut description.plugins) {
+            match kind.as_str() {
+                VOLUME => description.volumes.extend([name]),
+                DEVICE | ABSENT_DEVICE => description.devices.extend([(name, kind == DEVICE)]),
+                _ => description.plugins.push((kind, name)),
+            }
+        }
+        Ok(description)
+    }
 }
 
 /// True if a version of swarmnet, such as `0.2.0+git20261225`, is before (major, minor), or unknown.
@@ -283,6 +322,16 @@ impl Node {
     /// True if the node has reported a version of swarmnet before this (major, minor).
     pub fn is_older_than(&self, version: (u32, u32)) -> bool {
         self.description.as_ref().is_some_and(|node| is_before(&node.swarmnet_version, version))
+    }
+
+    /// Returns whether the node has a device; `None` until the node has looked for the device.
+    pub fn has_device(&self, device: &str) -> Option<bool> {
+        self.description.as_ref()?.devices.get(device).copied()
+    }
+
+    /// False while the node reports that its Docker Engine does not answer.
+    pub fn has_engine(&self) -> bool {
+        self.description.as_ref().is_none_or(|described| !described.engine_version.is_empty())
     }
 
     /// Returns the address for VXLAN packets to the node.

@@ -10,7 +10,7 @@ use crate::limits::PREFIXES_PER_RULE_MAX;
 
 /// Prefix of the labels with access rules. An unknown label with this prefix is refused, because a
 /// typing error must not leave a port open.
-const PREFIX: &str = "swarmnet.publish.";
+pub const PREFIX: &str = "swarmnet.publish.";
 /// Label with the allowed clients, `10.0.0.0/8,192.0.2.7`; without the label, all clients are
 /// served.
 pub const ALLOW_LABEL: &str = "swarmnet.publish.allow";
@@ -20,6 +20,8 @@ pub const ADDRESS_LABEL: &str = "swarmnet.publish.address";
 /// Label with the value `local`: a node sends clients to tasks on the same node as long as such
 /// tasks exist.
 pub const PREFER_LABEL: &str = "swarmnet.publish.prefer";
+/// Label with the value `client`: all connections from an address go to the same task.
+pub const STICKY_LABEL: &str = "swarmnet.publish.sticky";
 
 /// Prefix that contains no client and no address of a node.
 const NOBODY: IpNetwork =
@@ -34,6 +36,7 @@ pub struct PublishRules {
     /// Node addresses that serve the ports; empty: every address.
     pub addresses: Vec<IpNetwork>,
     pub prefer_local: bool,
+    pub sticky: bool,
 }
 
 impl PublishRules {
@@ -59,32 +62,36 @@ struct RulesDocument {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     addresses6: Vec<IpNetwork>,
     prefer_local: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    sticky: bool,
 }
 
 impl From<PublishRules> for RulesDocument {
-    fn from(PublishRules { allow, addresses, prefer_local }: PublishRules) -> Self {
+    fn from(PublishRules { allow, addresses, prefer_local, sticky }: PublishRules) -> Self {
         let [(allow, allow6), (addresses, addresses6)] = [allow, addresses].map(|rule| {
             let (four, six): (Vec<_>, Vec<_>) = rule.into_iter().partition(IpNetwork::is_ipv4);
             (if four.is_empty() && !six.is_empty() { vec![NOBODY] } else { four }, six)
         });
-        Self { allow, allow6, addresses, addresses6, prefer_local }
+        Self { allow, allow6, addresses, addresses6, prefer_local, sticky }
     }
 }
 
 impl From<RulesDocument> for PublishRules {
     fn from(document: RulesDocument) -> Self {
-        let RulesDocument { allow, allow6, addresses, addresses6, prefer_local } = document;
+        let RulesDocument { allow, allow6, addresses, addresses6, prefer_local, sticky } = document;
         let [allow, addresses] = [(allow, allow6), (addresses, addresses6)].map(|(four, six)| {
             if four == [NOBODY] && !six.is_empty() { six } else { [four, six].concat() }
         });
-        Self { allow, addresses, prefer_local }
+        Self { allow, addresses, prefer_local, sticky }
     }
 }
 
 /// Error for an invalid access rule.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRule {
-    #[error("label {0}: unknown, use one of {ALLOW_LABEL}, {ADDRESS_LABEL}, {PREFER_LABEL}")]
+    #[error(
+        "label {0}: unknown, use one of {ALLOW_LABEL}, {ADDRESS_LABEL}, {PREFER_LABEL}, {STICKY_LABEL}"
+    )]
     Unknown(String),
     #[error(
         "{rule}: {text:?} is no address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32"
@@ -94,6 +101,8 @@ pub enum BadRule {
     TooMany { rule: String },
     #[error("label {PREFER_LABEL}: {0:?} is not known, use \"local\"")]
     Preference(String),
+    #[error("label {STICKY_LABEL}: {0:?} is not known, use \"client\"")]
+    Stickiness(String),
 }
 
 /// Reads the rules among the labels of a service.
@@ -108,6 +117,8 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<PublishRules, BadRule>
             ADDRESS_LABEL => rules.addresses = prefixes(&format!("label {label}"), text)?,
             PREFER_LABEL if text == "local" => rules.prefer_local = true,
             PREFER_LABEL => return Err(BadRule::Preference(text.clone())),
+            STICKY_LABEL if text == "client" => rules.sticky = true,
+            STICKY_LABEL => return Err(BadRule::Stickiness(text.clone())),
             _ => return Err(BadRule::Unknown(label.clone())),
         }
     }
@@ -173,6 +184,7 @@ mod tests {
         let rules = read(ALLOW_LABEL, "10.1.2.3/8, 192.0.2.7").unwrap();
         assert_eq!(rules.allow, list("10.0.0.0/8,192.0.2.7/32"));
         assert!(read(PREFER_LABEL, "local").unwrap().prefer_local);
+        assert!(read(STICKY_LABEL, "client").unwrap().sticky);
         assert_eq!(read("traefik.enable", "true").unwrap(), PublishRules::default());
     }
 

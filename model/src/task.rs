@@ -127,6 +127,9 @@ impl TaskStatus {
     /// Error of a task whose container was ended by the stop of its engine or host.
     pub const INTERRUPTED: &str = "the Docker Engine or its host was stopped";
 
+    /// Error of a running task whose container is out of sight because the engine is unavailable.
+    pub const ENGINE_AWAY: &str = "the Docker Engine does not answer";
+
     /// Docker's error of a task whose container has failed its health check.
     pub const UNHEALTHY: &str = "dockerexec: unhealthy container";
 

@@ -51,6 +51,7 @@ pub fn settings() -> Settings {
         data_path_port: DATA_PATH_PORT,
         ingress: None,
         encryption: Default::default(),
+        devices: Default::default(),
     }
 }
 
@@ -156,7 +157,12 @@ pub fn task(id: &str, service: &str) -> Task {
 
 /// Returns the task as the managers assign it: not withdrawn, without registry credentials.
 pub fn assigned(task: Task) -> AssignedTask {
-    AssignedTask { task: task.into(), withdrawn: false, registry_auth: None }
+    AssignedTask {
+        task: task.into(),
+        withdrawn: false,
+        registry_auth: None,
+        newest_registry_auth: None,
+    }
 }
 
 impl From<Settings> for Item {

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use crate::constraint::Constraint;
 use crate::container::ContainerSpec;
 use crate::endpoint::EndpointSpec;
+use crate::labels::{self, schedule};
 use crate::placement::runs_on;
 use crate::service::Service;
 use crate::tables::Tables;
@@ -19,10 +20,15 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
     if task.job_iteration != service.job.map(|job| job.iteration) {
         return false;
     }
+    // An update of a scheduled job holds from the next task on, and repeats no work.
+    if schedule::is_scheduled(&service.spec) {
+        return true;
+    }
     let wanted = &service.spec.task;
     if task.revisions != service.revisions.current
         || !is_same_endpoint(&task.endpoint_spec, &service.spec.endpoint)
         || !is_same_but_placement(&task.spec, wanted)
+        || !labels::is_same_container(task, &service.spec.labels)
     {
         return false;
     }

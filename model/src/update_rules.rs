@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use crate::constraint::Constraint;
 use crate::defaults::UPDATE_DEADLINE;
-use crate::moment;
+use crate::labels::address;
 use crate::node::{Availability, Node, NodeState};
 use crate::placement::runs_on;
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::tables::Tables;
 use crate::{Protocol, UpdateConfig, UpdateOrder};
+use crate::{local_volumes, moment};
 
 /// Label of a service, or of the swarm for all services: the time in which each task of an update
 /// must run (`2m`); `0` waits for ever.
@@ -23,6 +24,10 @@ pub const DEADLINE_LABEL: &str = "swarmnet.update.deadline";
 pub enum StopsFirst {
     /// Two tasks cannot hold the same port of a node.
     HostPort { port: u16, protocol: Protocol },
+    /// Two containers cannot have the same address.
+    FixedAddress,
+    /// The node with a task's local volume may have no room for one more task.
+    LocalVolume { per_node: u64 },
     /// The nodes have no room for one more task.
     MaxReplicas { per_node: u64 },
 }
@@ -33,6 +38,10 @@ impl fmt::Display for StopsFirst {
         match self {
             Self::HostPort { port, protocol } => {
                 write!(f, "two tasks cannot share host port {port}/{}", protocol.as_str())
+            }
+            Self::FixedAddress => write!(f, "two tasks cannot share a fixed address"),
+            Self::LocalVolume { per_node } => {
+                write!(f, "tasks stay with their local volumes, and a node takes only {per_node}")
             }
             Self::MaxReplicas { per_node } => {
                 write!(f, "every node has its {per_node} replicas, there is no room for one more")
@@ -53,10 +62,26 @@ pub fn stops_first(
     if let Some(port) = spec.endpoint.host_ports().next() {
         return Some(StopsFirst::HostPort { port: port.published_port, protocol: port.protocol });
     }
+    if address::of_container(spec).is_some() {
+        return Some(StopsFirst::FixedAddress);
+    }
     let per_node = spec.task.placement.max_replicas;
     let ServiceMode::Replicated { replicas } = spec.mode else { return None };
     let full = per_node > 0 && replicas >= per_node.saturating_mul(nodes(spec, tables));
-    full.then_some(StopsFirst::MaxReplicas { per_node })
+    if full {
+        return Some(StopsFirst::MaxReplicas { per_node });
+    }
+    ((1..=replicas).contains(&per_node) && has_local_volume(spec, tables))
+        .then_some(StopsFirst::LocalVolume { per_node })
+}
+
+/// True if tasks of the service are bound to nodes. A volume that no node reports is a shared one.
+fn has_local_volume(spec: &ServiceSpec, tables: &Tables) -> bool {
+    let described = || tables.nodes.values().filter_map(|node| node.description.as_ref());
+    let is_local =
+        |name: &str| name.contains("{{") || described().any(|it| it.volumes.contains(name));
+    local_volumes::are_sticky(&spec.task.container, &spec.labels, tables)
+        && local_volumes::names(&spec.task.container).any(is_local)
 }
 
 /// Counts the nodes that the service may use. Nodes of unknown state count: after a change of

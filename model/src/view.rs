@@ -6,7 +6,7 @@
 //! view and derives the desired state of every subsystem. All items share the same stream and the
 //! same generation, so that "generation G is applied" has a single meaning.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -64,6 +64,9 @@ pub struct Settings {
     pub ingress: Option<NetworkItem>,
     #[serde(default)]
     pub encryption: EncryptionScope,
+    /// Devices that services name; each node reports which of them it has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub devices: BTreeSet<String>,
 }
 
 /// Node of the cluster as a VTEP; the view also includes the receiving node.
@@ -220,6 +223,9 @@ pub struct AssignedTask {
     /// Registry credentials for the task's image; a node keeps credentials in memory only.
     #[serde(default)]
     pub registry_auth: Option<SecretText>,
+    /// Newest credentials of any service for the same registry, if these are other credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_registry_auth: Option<SecretText>,
 }
 
 /// New view, or the difference to the previous view.

@@ -112,6 +112,27 @@ mod tests {
     }
 
     #[test]
+    fn volumes_and_devices_of_a_node_need_no_new_field() {
+        use swarmnet_model::NodeDescription;
+        let plain = NodeDescription::default();
+        let described = NodeDescription {
+            plugins: vec![("Volume".to_owned(), "local".to_owned())],
+            volumes: ["data".to_owned()].into(),
+            devices: [("/dev/dri".to_owned(), true), ("/dev/fuse".to_owned(), false)].into(),
+            ..plain.clone()
+        };
+        assert_eq!(decode_whole::<NodeDescription>(&encode(&described)).unwrap(), described);
+        let fields = |description| {
+            let fields: serde_json::Map<_, _> =
+                decode("description", &encode(description)).unwrap();
+            fields.keys().cloned().collect::<Vec<_>>()
+        };
+        assert_eq!(fields(&described), fields(&plain));
+        let stored = r#"["LocalVolume","data"],["Device","/dev/dri"],["AbsentDevice","/dev/fuse"]"#;
+        assert!(String::from_utf8_lossy(&encode(&described)).contains(stored));
+    }
+
+    #[test]
     fn a_bad_document_names_its_field() {
         let error = decode::<ViewUpdate>("view_update", b"{").unwrap_err();
         assert_eq!(error.to_string(), "field view_update of the message is not valid");
@@ -123,7 +144,7 @@ mod tests {
         for (text, older) in [("2001:db8::/32", "0.0.0.0/32"), ("10.0.0.7,fd00::7", "10.0.0.7/32")]
         {
             let list = prefixes("", text).unwrap();
-            let rules = PublishRules { allow: list.clone(), addresses: list, prefer_local: false };
+            let rules = PublishRules { allow: list.clone(), addresses: list, ..Default::default() };
             let document = encode(&rules);
             assert_eq!(decode::<PublishRules>("rules", &document).unwrap(), rules);
             let fields: serde_json::Value = decode("rules", &document).unwrap();

@@ -8,6 +8,7 @@ use anyhow::Context;
 use async_trait::async_trait;
 use swarmnet_agent::dataplane::DataPlane;
 use swarmnet_agent::engine::facts::DaemonFacts;
+use swarmnet_agent::engine::image_store::ImageStore;
 use swarmnet_agent::engine::{DockerEngine, Engine, EngineError, take_down};
 use swarmnet_agent::files::remove_all;
 use swarmnet_agent::{Agent, AgentConfig};
@@ -29,6 +30,7 @@ pub(crate) struct EngineAgents {
     engine_socket: PathBuf,
     api_socket: PathBuf,
     state_dir: PathBuf,
+    image_cleanup: bool,
     plane: DataPlane,
 }
 
@@ -38,6 +40,7 @@ impl EngineAgents {
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
+            image_cleanup: config.image_cleanup,
             plane,
         }
     }
@@ -63,6 +66,7 @@ impl Agents for EngineAgents {
             files_dir: PathBuf::from(TASK_FILES),
             api_socket: self.api_socket.clone(),
             engine: Arc::new(DockerEngine::new(self.engine_socket.clone())),
+            image_store: self.image_cleanup.then(|| ImageStore::new(self.engine_socket.clone())),
             wiring: Arc::new(self.plane.clone()),
             clock: Arc::new(SystemClock),
         });

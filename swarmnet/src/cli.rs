@@ -187,6 +187,9 @@ pub(crate) struct DaemonArgs {
     /// Whether new containers reach IPv6 addresses outside; the server then forwards IPv6 [default: false]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_IPV6_EGRESS", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) ipv6_egress: Option<String>,
+    /// Whether images that swarmnet has pulled are removed when no service needs them [default: true]
+    #[arg(long, value_name = "BOOL", env = "SWARMNET_IMAGE_CLEANUP")]
+    pub(crate) image_cleanup: Option<String>,
     /// Log filter, such as `info` or `warn,swarmnet_agent=debug` [default: info,openraft=off]
     #[arg(long, value_name = "FILTER", env = "SWARMNET_LOG")]
     pub(crate) log: Option<String>,

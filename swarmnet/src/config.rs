@@ -26,7 +26,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 17] = [
     "socket",
     "engine",
     "state-dir",
@@ -36,6 +36,7 @@ const KEYS: [&str; 16] = [
     "encapsulation",
     "encryption-port",
     "ipv6-egress",
+    "image-cleanup",
     "log",
     "log-format",
     "closed-ports",
@@ -66,6 +67,7 @@ pub(crate) struct Config {
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,
     pub(crate) node_rules: NodeRules,
+    pub(crate) image_cleanup: bool,
     /// `None` to choose a free range.
     pub(crate) gateway_pool: Option<Ipv4Network>,
     /// `None` to serve metrics only on the API socket.
@@ -164,6 +166,8 @@ impl Config {
             log: options::log_filter(&text(&args.log, "log", DEFAULT_LOG)),
             log_format: choice("log-format", args.log_format, file, LogFormat::Text)?,
             node_rules: node_rules(args, file)?,
+            image_cleanup: switch("image-cleanup", args.image_cleanup.as_ref(), file)?
+                .unwrap_or(true),
             gateway_pool: gateway_pool(args, file)?,
             metrics_addr: address("metrics-addr", args.metrics_addr.as_ref(), file)?,
             page_addr: address("page-addr", args.page_addr.as_ref(), file)?,
@@ -203,12 +207,21 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
 }
 
 fn ipv6_egress(args: &DaemonArgs, file: &FileOptions) -> Result<bool, ConfigError> {
-    let key = "ipv6-egress";
-    let value = given(args.ipv6_egress.as_ref(), key, file).unwrap_or_default();
+    match switch("ipv6-egress", args.ipv6_egress.as_ref(), file)? {
+        Some(true) if !Path::new("/proc/sys/net/ipv6").exists() => Err(ConfigError::NoIpv6),
+        is_on => Ok(is_on.unwrap_or(false)),
+    }
+}
+
+fn switch(
+    key: &'static str,
+    flag: Option<&String>,
+    file: &FileOptions,
+) -> Result<Option<bool>, ConfigError> {
+    let Some(value) = given(flag, key, file) else { return Ok(None) };
     match value.to_lowercase().as_str() {
-        "" | "false" | "no" | "off" | "0" => Ok(false),
-        "true" | "yes" | "on" | "1" if Path::new("/proc/sys/net/ipv6").exists() => Ok(true),
-        "true" | "yes" | "on" | "1" => Err(ConfigError::NoIpv6),
+        "false" | "no" | "off" | "0" => Ok(Some(false)),
+        "true" | "yes" | "on" | "1" => Ok(Some(true)),
         _ => Err(ConfigError::NoChoice { key, value, choices: "true, false".to_owned() }),
     }
 }
@@ -441,6 +454,14 @@ mod tests {
         };
         let texts = ["", "ipv6-egress = true", "ipv6_egress = \"No\"", "ipv6-egress = \"nat\""];
         assert_eq!(texts.map(is_on), [Some(false), Some(true), Some(false), None]);
+    }
+
+    #[test]
+    fn images_are_removed_unless_the_option_is_off() {
+        for (text, expected) in [("", true), ("image-cleanup = false", false)] {
+            let config = Config::merge(&DaemonArgs::default(), &file(text).unwrap()).unwrap();
+            assert_eq!(config.image_cleanup, expected);
+        }
     }
 
     #[test]

@@ -141,6 +141,7 @@ pub(crate) fn few() -> NodeView {
         data_path_port: 4789,
         ingress: None,
         encryption: Default::default(),
+        devices: Default::default(),
     };
     let network = NetworkItem {
         id: network_id(),

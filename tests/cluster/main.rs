@@ -36,6 +36,7 @@ mod ipv6;
 mod ipv6_networks;
 mod ipv6_servers;
 mod jobs;
+mod labels;
 mod logs;
 mod mesh;
 mod moving;
@@ -279,6 +280,13 @@ const CASES: &[Case] = &[
         docker_socket::is_given_back_and_taken_again,
     ),
     ("the_docker_socket_outlives_the_engine", docker_socket::outlives_the_engine),
+    ("labels_give_devices_and_privileges", labels::containers::give_devices_and_privileges),
+    ("labels_keep_visitors_and_addresses", labels::containers::keep_visitors_and_addresses),
+    ("labels_start_after_a_healthy_service", labels::starts::start_after_a_healthy_service),
+    ("labels_run_jobs_by_the_clock", labels::starts::run_jobs_by_the_clock),
+    ("labels_move_tasks_to_an_empty_node", labels::placement::move_tasks_to_an_empty_node),
+    ("tasks_stay_with_their_volumes", labels::placement::tasks_stay_with_their_volumes),
+    ("old_images_are_removed", registry::old_images_are_removed),
     ("a_replicated_job_ends", jobs::a_replicated_job_ends),
     ("a_global_job_ends_on_every_node", jobs::a_global_job_ends_on_every_node),
     ("a_failing_job_is_tried_again", jobs::a_failing_job_is_tried_again),

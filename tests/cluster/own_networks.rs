@@ -125,6 +125,7 @@ pub(crate) fn a_service_has_addresses_of_the_local_network(lab: &Lab) {
     let both = "service create --network lan --publish 8096:80 whoami";
     assert_contains(&lab.refused("master", both), "cannot be combined with");
     lab.docker("service rm on-lan");
+    is_on_an_overlay_too(lab);
     assert_contains(&lab.docker("network prune --force"), "lan\n");
     for host in HOSTS {
         lab.sh(host, "docker network rm lan-config");
@@ -133,4 +134,31 @@ pub(crate) fn a_service_has_addresses_of_the_local_network(lab: &Lab) {
                 .is_empty()
         });
     }
+}
+
+/// A service has a fixed address in the local network, and is a backend on an overlay.
+fn is_on_an_overlay_too(lab: &Lab) {
+    lab.docker("network create -d overlay proxied");
+    let networks = "--network lan --network proxied --label swarmnet.address.lan=10.20.20.201";
+    lab.create(&format!("--name pihole --constraint node.hostname==node01 {networks} whoami"));
+    lab.create("--name proxy --constraint node.hostname==node02 --network proxied whoami");
+    wait_for("an answer in the local network", || {
+        lab.curl("client", "http://10.20.20.201/").contains("Hostname")
+    });
+    for (host, from, to) in [("node02", "proxy", "pihole"), ("node01", "pihole", "proxy")] {
+        let name =
+            lab.beside(host, from, &["busybox", "nslookup", "-type=a", to, "169.254.77.53"]).text();
+        let vip = lab.vip(to);
+        assert_contains(&name, &vip);
+        wait_for("an answer over the overlay", || {
+            lab.beside(host, from, &["curl", "-sm", "2", &format!("http://{vip}/")])
+                .stdout
+                .contains("Hostname")
+        });
+    }
+    assert_contains(
+        &lab.beside("node01", "pihole", &["ip", "route"]).stdout,
+        "default via 10.20.20.",
+    );
+    lab.docker("service rm pihole proxy");
 }

@@ -20,6 +20,7 @@ const ON_WHOLE_MACHINES: &str = include_str!("../../vagrant/test.sh");
 const ELSEWHERE: &[(&str, &str)] = &[
     ("make demo", "CI runs these"),
     ("make package", "`vagrant/test.sh` asks for it"),
+    ("docker service create --detach --name backup", "labels_run_jobs_by_the_clock"),
     ("swarmnet move", "the cases that begin with a_move_"),
     ("docker swarm init --force-new-cluster", "nodes_that_manage_may_be_lost"),
 ];

@@ -1,4 +1,4 @@
-//! Registries that ask who is there: a second one in the lab, with a password, on the same images.
+//! Images of tasks: a second registry in the lab, with a password, and the removal of old images.
 
 use std::process::Child;
 
@@ -69,6 +69,7 @@ pub(crate) fn with_a_password(lab: &Lab) {
     as_user(lab, &format!("login -u {USER} -p {PASSWORD} registry:5001"));
     credentials_alone_reach_every_node(lab);
     digests_are_resolved_and_pulled(lab);
+    the_newest_credentials_serve_all(lab);
     credentials_are_told_to_nobody(lab);
     drop(registry);
     local_images_run_without_a_registry(lab);
@@ -145,6 +146,24 @@ fn digests_are_resolved_and_pulled(lab: &Lab) {
     assert_eq!(image("open").trim(), "registry:5001/whoami:latest");
 }
 
+/// A service whose own password has expired pulls with the password of another service.
+fn the_newest_credentials_serve_all(lab: &Lab) {
+    let expired = r#"$(printf '{"username":"dca","password":"expired"}' | base64 -w0)"#;
+    let spec = json!({"Name": "stale", "Mode": {"Replicated": {"Replicas": 0}},
+        "TaskTemplate": {"ContainerSpec": {"Image": "registry:5001/nginx"}}});
+    let create = format!(
+        "curl -fs --unix-socket ${{DOCKER_HOST#unix://}} -H \"X-Registry-Auth: {expired}\" \
+         -H 'Content-Type: application/json' -d '{spec}' http://d/services/create"
+    );
+    lab.ok("master", &["sh", "-c", &create]);
+    as_user(lab, "service update --detach --with-registry-auth open");
+    lab.docker("service update --detach --replicas 1 stale");
+    wait_for("a pulled image", || {
+        lab.docker("service ps stale --format {{.CurrentState}}").contains("Running")
+    });
+    lab.docker("service rm stale");
+}
+
 /// The password is looked for as it is and in base64, wherever a user or a log could find it.
 fn credentials_are_told_to_nobody(lab: &Lab) {
     let line =
@@ -198,4 +217,34 @@ fn local_images_run_without_a_registry(lab: &Lab) {
     assert!(created.ok(), "{}", created.text());
     assert!(!created.text().contains("digest"), "{}", created.text());
     lab.docker("service rm unasked");
+}
+
+/// Images that swarmnet has pulled go with their last task, unless a spec names them.
+pub(crate) fn old_images_are_removed(lab: &Lab) {
+    lab.form();
+    let engine = |line: &str| {
+        lab.lab(&[&["engine", "node01", "--"], &line.split(' ').collect::<Vec<_>>()[..]].concat())
+    };
+    // Each image needs an id of its own.
+    for version in ["old", "previous", "own"] {
+        let made = engine(&format!("run --name made busybox touch /{version}")).ok()
+            && engine(&format!("commit made registry:5000/shop:{version}")).ok()
+            && engine("rm made").ok()
+            && engine(&format!("push registry:5000/shop:{version}")).ok()
+            && (version == "own" || engine(&format!("rmi registry:5000/shop:{version}")).ok());
+        assert!(made, "the image {version}");
+    }
+    let on_node01 = "--constraint node.hostname==node01 --stop-signal KILL --no-resolve-image";
+    for (name, version) in [("kept", "previous"), ("gone", "old"), ("users", "own")] {
+        lab.create(&format!("--name {name} {on_node01} --update-monitor 1s registry:5000/shop:{version} sleep 100000"));
+    }
+    lab.docker("service update --detach --no-resolve-image --replicas 0 --image registry:5000/shop:present kept");
+    lab.docker("service rm users");
+    wait_for("one container", || lab.task_containers("node01").len() == 1);
+    lab.docker("service rm gone");
+    let has = |version: &str| engine(&format!("image inspect registry:5000/shop:{version}")).ok();
+    assert!(has("old"), "the image stays for a moment");
+    wait_for("the removal", || !has("old"));
+    assert!(has("previous") && has("own"));
+    assert!(engine("rmi registry:5000/shop:previous registry:5000/shop:own").ok());
 }

@@ -7,9 +7,7 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode};
 use hickory_proto::rr::{Name as WireName, RData, Record, RecordType};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use swarmnet_model::endpoint::{EndpointMode, PortSpec, Protocol, PublishMode, Vip};
-use swarmnet_model::view::{
-    AssignedTask, Backend, BackendState, NetworkItem, ServiceItem, ServiceNetwork,
-};
+use swarmnet_model::view::{Backend, BackendState, NetworkItem, ServiceItem, ServiceNetwork};
 use swarmnet_model::{
     Attachment, Item, ItemKey, NetworkId, NodeView, ServiceId, Subnet, TaskId, Vni, testing,
 };
@@ -138,7 +136,7 @@ impl World {
             .map(|stack| ("com.docker.stack.namespace".to_owned(), stack.to_owned()))
             .into_iter()
             .collect();
-        let item = AssignedTask { task: task.into(), withdrawn: false, registry_auth: None };
+        let item = testing::assigned(task);
         self.view.insert(ItemKey::Task(task_id), Item::Task(Box::new(item)));
     }
 

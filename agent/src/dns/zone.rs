@@ -15,7 +15,7 @@ use super::name_targets::{NameEntry, Port};
 use super::records::{Names, Network, link};
 use super::resolv_conf::{ENGINE_RESOLVER, UPSTREAMS_MAX, is_upstream};
 use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
-use crate::wiring::task_networks::engine_name;
+use crate::wiring::task_networks::{engine_name, leaves_by_node_network};
 
 /// Data for answering queries: names, and askers by index of attachment.
 #[derive(Clone, Debug, Default)]
@@ -164,7 +164,8 @@ fn asker(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> As
         })
         .collect();
     let internal = own.iter().all(|endpoint| endpoint.is_gateway() || endpoint.internal)
-        && own.iter().any(|endpoint| !endpoint.is_gateway());
+        && own.iter().any(|endpoint| !endpoint.is_gateway())
+        && !assigned(view, task).is_some_and(|assigned| leaves_by_node_network(&assigned.task));
     let sandbox = own.iter().find_map(|endpoint| endpoint.sandbox.clone());
     let upstreams = match own_servers(view, task, own) {
         // Queries from the sandbox stay on the internal networks, like all packets of the task.

@@ -13,12 +13,14 @@ use bollard::models::{
 };
 use swarmnet_ebpf::abi::RESOLVER;
 use swarmnet_model::container::{DnsConfig, Healthcheck, LogDriver, Ulimit};
+use swarmnet_model::labels::{self, Labels};
 use swarmnet_model::resources::Resources;
 use swarmnet_model::task::TaskSpec;
 use swarmnet_model::template::{ExpandError, TemplateContext, expand_field, variable};
 use swarmnet_model::{ContainerSpec, GenericResource, NodeNetworkAttachment, PredefinedNetwork};
 
 use super::events::{NODE_ID_LABEL, TASK_ID_LABEL};
+use super::host_access::with_labels;
 use super::mounts::{MountError, mounts};
 use crate::wiring::{TaskNetwork, TaskNetworks};
 
@@ -90,7 +92,8 @@ pub fn container_request(
         oom_score_adj: _,
         security_options: _,
     } = &task.spec.container;
-    let of_nodes = networks.node_networks.iter().map(node_endpoint);
+    let of_nodes =
+        networks.node_networks.iter().map(|network| node_endpoint(network, &task.service_labels));
     let mut endpoints = networks.networks.iter().map(endpoint).chain(of_nodes);
     let first = endpoints.next();
     let body = ContainerCreateBody {
@@ -184,7 +187,7 @@ fn host_config(
         mounts: filled(mounts(context, networks, files)?),
         dns: filled(nameservers(&container.dns, networks)),
         log_config: context.task.log_driver().map(log_config),
-        ..limited(resources, host_options(container))
+        ..with_labels(&context.task.service_labels, limited(resources, host_options(container)))
     })
 }
 
@@ -326,9 +329,13 @@ fn endpoint(network: &TaskNetwork) -> EndpointRequest {
     EndpointRequest { network: network.engine_name.clone(), settings }
 }
 
-/// Without an address: the engine assigns the address on its own networks.
-fn node_endpoint(network: &NodeNetworkAttachment) -> EndpointRequest {
+/// Without a fixed address, the engine assigns the address on its own networks.
+fn node_endpoint(network: &NodeNetworkAttachment, of_service: &Labels) -> EndpointRequest {
+    let fixed = labels::address::on(of_service, &network.spec.name).map(|(_, address)| {
+        EndpointIpamConfig { ipv4_address: Some(address.to_string()), ..Default::default() }
+    });
     let settings = EndpointSettings {
+        ipam_config: fixed,
         aliases: filled(network.aliases.clone()),
         driver_opts: Some(network.driver_options.clone().into_iter().collect()),
         ..Default::default()

@@ -433,7 +433,7 @@ impl Engine for DockerEngine {
 
     async fn events(&self) -> Result<BoxStream<'static, EngineEvent>, EngineError> {
         let client = self.client().await?;
-        let types = ["container", "network"].map(str::to_owned).to_vec();
+        let types = ["container", "network", "volume"].map(str::to_owned).to_vec();
         let filters = [("type".to_owned(), types)].into();
         let options = EventsOptionsBuilder::new().filters(&filters).build();
         // The client is moved into the stream, because the connection must live as long as the

@@ -1,7 +1,9 @@
-//! Pure: selects the engine events that concern containers of tasks and plain containers.
+//! Pure: selects the engine events that concern containers and named volumes.
 
 use bollard::models::{EventMessage, EventMessageTypeEnum};
 use swarmnet_model::TaskId;
+
+use super::local_volumes::is_anonymous;
 
 /// Label with the id of the container's task.
 pub const TASK_ID_LABEL: &str = "com.docker.swarm.task.id";
@@ -16,6 +18,8 @@ pub enum EngineEvent {
     Task(TaskId),
     /// Change of a plain container, or of its networks.
     Plain,
+    /// A named volume was created or removed.
+    Volume,
 }
 
 /// Returns the container concerned, or `None` for an event without effect on tasks and networks.
@@ -23,6 +27,11 @@ pub fn engine_event(message: &EventMessage) -> Option<EngineEvent> {
     let action = message.action.as_deref()?;
     if message.typ == Some(EventMessageTypeEnum::NETWORK) {
         return matches!(action, "connect" | "disconnect").then_some(EngineEvent::Plain);
+    }
+    if message.typ == Some(EventMessageTypeEnum::VOLUME) {
+        let is_named = !is_anonymous(message.actor.as_ref()?.id.as_deref()?);
+        return (is_named && matches!(action, "create" | "destroy" | "prune"))
+            .then_some(EngineEvent::Volume);
     }
     let concerns = matches!(action, "create" | "start" | "die" | "destroy" | "oom" | "stop")
         || action == "rename"

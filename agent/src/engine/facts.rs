@@ -28,6 +28,8 @@ pub struct EngineFacts {
     pub root: (u32, u32),
     /// Folder of images, containers and volumes.
     pub data_folder: String,
+    /// Named volumes in this folder, which the watcher of the engine adds.
+    pub volumes: BTreeSet<String>,
 }
 
 /// Engine facts from other sources than `GET /info`.
@@ -80,6 +82,7 @@ pub fn engine_facts(info: &SystemInfo, extra: &ExtraFacts) -> EngineFacts {
         has_bridge: extra.has_bridge,
         root: remapped_root(info.docker_root_dir.as_deref().unwrap_or_default()),
         data_folder: info.docker_root_dir.clone().unwrap_or_default(),
+        volumes: BTreeSet::new(),
     }
 }
 
@@ -158,6 +161,7 @@ pub struct NodeFacts {
     pub routes: Vec<Ipv4Network>,
     pub certificate: NodeCertificate,
     pub encryption: Option<NodeEncryption>,
+    pub devices: BTreeMap<String, bool>,
 }
 
 /// Returns the node's description.
@@ -167,7 +171,7 @@ pub struct NodeFacts {
 pub fn describe(
     daemon: &DaemonFacts,
     facts: Option<&EngineFacts>,
-    NodeFacts { routes, certificate, encryption }: NodeFacts,
+    NodeFacts { routes, certificate, encryption, devices }: NodeFacts,
     previous: &NodeDescription,
 ) -> NodeDescription {
     let certificate = Some(certificate);
@@ -182,6 +186,7 @@ pub fn describe(
             routes,
             certificate,
             encryption,
+            devices,
             ..previous.clone()
         };
     };
@@ -200,6 +205,8 @@ pub fn describe(
         certificate,
         data_path_addr,
         encryption,
+        volumes: facts.volumes.clone(),
+        devices,
     }
 }
 
@@ -246,7 +253,7 @@ mod tests {
     fn own() -> NodeFacts {
         let issued_at = swarmnet_model::Version(7);
         let certificate = NodeCertificate { issued_at, root_digest: "root".to_owned() };
-        NodeFacts { routes: Vec::new(), certificate, encryption: None }
+        NodeFacts { routes: Vec::new(), certificate, encryption: None, devices: BTreeMap::new() }
     }
 
     fn daemon() -> DaemonFacts {
@@ -323,6 +330,8 @@ mod tests {
                 certificate: None,
                 data_path_addr: None,
                 encryption: None,
+                volumes: {},
+                devices: {},
             }
         "#]]
         .assert_debug_eq(&description);

@@ -16,9 +16,12 @@ pub mod facts;
 pub(crate) mod fake;
 #[cfg(test)]
 mod fake_state;
+mod host_access;
 pub mod image;
+pub mod image_store;
 pub mod interface;
 mod legacy_plugins;
+mod local_volumes;
 mod mounts;
 mod pull;
 mod raw;

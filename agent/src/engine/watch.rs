@@ -10,7 +10,7 @@ use tokio::time::{interval, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::{Engine, EngineError, EngineEvent, EngineFacts};
+use super::{Engine, EngineError, EngineEvent, EngineFacts, local_volumes};
 use crate::backoff::Backoff;
 
 /// Period in which the engine's facts are read, as in Docker.
@@ -77,10 +77,15 @@ async fn listen(
                     plain.send_modify(|count| *count += 1);
                     continue;
                 }
+                Some(EngineEvent::Volume) => {
+                    read_volumes(facts).await;
+                    continue;
+                }
                 None => return Ok(()),
             },
             _ = refresh.tick() => {
-                let known = engine.facts().await?;
+                let mut known = engine.facts().await?;
+                known.volumes = local_volumes::list(&known.data_folder).await;
                 let version = known.version.clone();
                 let back = facts.send_replace(Some(known)).is_none();
                 if back {
@@ -98,4 +103,17 @@ async fn listen(
             return Ok(());
         }
     }
+}
+
+/// Reads the engine's volumes again, without a call to the engine.
+async fn read_volumes(facts: &watch::Sender<Option<EngineFacts>>) {
+    let Some(folder) = facts.borrow().as_ref().map(|known| known.data_folder.clone()) else {
+        return;
+    };
+    let volumes = local_volumes::list(&folder).await;
+    facts.send_if_modified(|facts| {
+        facts
+            .as_mut()
+            .is_some_and(|known| std::mem::replace(&mut known.volumes, volumes) != known.volumes)
+    });
 }

@@ -125,6 +125,7 @@ impl Scene {
             task: task.into(),
             withdrawn: false,
             registry_auth: None,
+            newest_registry_auth: None,
         }));
         self.views.send_modify(|received| {
             let view = NodeView::clone(&received.view).update(ItemKey::Task(id.clone()), item);

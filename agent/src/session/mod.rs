@@ -36,6 +36,7 @@ use tonic::Streaming;
 use tracing::{debug, info, warn};
 
 use crate::backoff::Backoff;
+use crate::devices::Devices;
 use crate::engine::EngineFacts;
 use crate::engine::facts::{DaemonFacts, NodeFacts, describe};
 use crate::health::Checkup;
@@ -249,9 +250,14 @@ impl Sessions {
     }
 
     fn node_facts(&self) -> NodeFactChannels {
-        let SessionParts { wiring, certificate, .. } = &self.parts;
+        let SessionParts { wiring, certificate, devices, .. } = &self.parts;
         let (routes, encryption) = (wiring.routes(), wiring.encryption());
-        NodeFactChannels { routes, certificate: certificate.clone(), encryption }
+        NodeFactChannels {
+            routes,
+            certificate: certificate.clone(),
+            encryption,
+            devices: devices.clone(),
+        }
     }
 
     fn generations(&self) -> MutexGuard<'_, GenerationMap> {
@@ -264,6 +270,7 @@ struct NodeFactChannels {
     routes: watch::Receiver<Vec<Ipv4Network>>,
     certificate: watch::Receiver<NodeCertificate>,
     encryption: watch::Receiver<Option<NodeEncryption>>,
+    devices: watch::Receiver<Devices>,
 }
 
 impl NodeFactChannels {
@@ -272,6 +279,7 @@ impl NodeFactChannels {
             routes: self.routes.borrow_and_update().clone(),
             certificate: self.certificate.borrow_and_update().clone(),
             encryption: self.encryption.borrow_and_update().clone(),
+            devices: self.devices.borrow_and_update().clone(),
         }
     }
 }
@@ -394,6 +402,7 @@ impl SessionCalls {
                 changed = node_facts.routes.changed() => changed,
                 changed = node_facts.certificate.changed() => changed,
                 changed = node_facts.encryption.changed() => changed,
+                changed = node_facts.devices.changed() => changed,
             };
             changed.map_err(|_| SessionError::Ended)?;
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use swarmnet_model::{CertificateOrder, LogOrder, NodeCertificate, NodeId, NodeView, RelayOrder};
 use tokio::sync::{mpsc, watch};
 
+use crate::devices::Devices;
 use crate::engine::EngineFacts;
 use crate::engine::facts::DaemonFacts;
 use crate::health::Checkup;
@@ -23,6 +24,7 @@ pub struct SessionParts {
     /// `host:port` of the managers that were known when the agent started.
     pub managers: watch::Receiver<Vec<String>>,
     pub facts: watch::Receiver<Option<EngineFacts>>,
+    pub devices: watch::Receiver<Devices>,
     pub reporter: Arc<Reporter>,
     pub wiring: Arc<dyn Wiring>,
     pub views: watch::Sender<ReceivedView>,

@@ -204,7 +204,7 @@ pub async fn keep_written(
 fn without_secrets(item: &Item) -> Item {
     let mut item = item.clone();
     if let Item::Task(assigned) = &mut item {
-        assigned.registry_auth = None;
+        (assigned.registry_auth, assigned.newest_registry_auth) = (None, None);
     }
     item
 }
@@ -214,7 +214,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use swarmnet_model::view::AssignedTask;
-    use swarmnet_model::{TaskState, Timestamp};
+    use swarmnet_model::{SecretText, TaskState, Timestamp};
 
     use super::*;
     use crate::task::fixture;
@@ -228,6 +228,7 @@ mod tests {
                 task: task.into(),
                 withdrawn: false,
                 registry_auth: None,
+                newest_registry_auth: None,
             })),
         )
     }
@@ -264,6 +265,15 @@ mod tests {
             assert!(swarmnet_model::view::tasks(&view).count() >= 4);
             assert!(local.statuses().unwrap().len() >= 4);
         }
+    }
+
+    #[test]
+    fn no_credentials_are_stored() {
+        let (_, plain) = view().into_iter().next().unwrap();
+        let Item::Task(mut assigned) = plain.clone() else { panic!("the view has a task") };
+        assigned.registry_auth = Some(SecretText::new("own"));
+        assigned.newest_registry_auth = Some(SecretText::new("newest"));
+        assert_eq!(without_secrets(&Item::Task(assigned)), plain);
     }
 
     #[test]

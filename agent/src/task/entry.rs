@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::view::AssignedTask;
-use swarmnet_model::{NodeView, SecretText, Task, TaskId};
+use swarmnet_model::{NodeView, Task, TaskId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::images::Logins;
 use super::worker::{FinishedJob, Job, NextJob, TaskMemory};
 use crate::backoff::{Backoff, seed};
 use crate::task::step_input::Goal;
@@ -17,7 +18,7 @@ const RETRY_WAITS: (Duration, Duration) = (Duration::from_millis(200), Duration:
 
 pub(super) struct TaskEntry {
     task: Option<Arc<Task>>,
-    registry_auth: Option<SecretText>,
+    logins: Logins,
     pub(super) goal: Goal,
     pub(super) memory: TaskMemory,
     /// Time at which the task was asked to end.
@@ -37,7 +38,7 @@ impl TaskEntry {
         let goal = Goal::of(assigned);
         Self {
             task: assigned.map(|assigned| Arc::clone(&assigned.task)),
-            registry_auth: assigned.and_then(|assigned| assigned.registry_auth.clone()),
+            logins: assigned.map(Logins::of).unwrap_or_default(),
             goal,
             memory: TaskMemory::default(),
             ending_since: goal.is_end().then(Instant::now),
@@ -78,7 +79,7 @@ impl TaskEntry {
         let goal = Goal::of(assigned);
         if let Some(assigned) = assigned {
             self.task = Some(Arc::clone(&assigned.task));
-            self.registry_auth.clone_from(&assigned.registry_auth);
+            self.logins = Logins::of(assigned);
         }
         if goal == self.goal {
             return;
@@ -124,7 +125,7 @@ impl TaskEntry {
         Job {
             task_id: task_id.clone(),
             task: self.task.clone(),
-            registry_auth: self.registry_auth.clone(),
+            logins: self.logins.clone(),
             goal: self.goal,
             memory: self.memory.clone(),
             waited: self.ending_since.map_or(Duration::ZERO, |since| since.elapsed()),

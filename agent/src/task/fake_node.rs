@@ -54,6 +54,7 @@ pub(super) fn node(engine: &Arc<FakeEngine>) -> Node {
     let ended = Arc::new(Mutex::new(BTreeSet::new()));
     let gone = Arc::clone(&ended);
     let runner = Runner::new(RunnerParts {
+        cleanup: None,
         engine: engine.clone(),
         wiring: wiring.clone(),
         reporter: reporter.clone(),

@@ -5,9 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use swarmnet_model::SecretText;
+use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::image_cleanup::ImageCleanup;
 use super::shared_pulls::SharedPulls;
 use super::turns::CallLimit;
 use crate::engine::image::is_pinned;
@@ -27,9 +29,24 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(60);
 /// Warning for the user, or the reason why the image is missing.
 type PullResult = Result<Option<String>, EngineError>;
 
+/// Registry credentials for the image of a task.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Logins {
+    own: Option<SecretText>,
+    /// Tried second, because they may belong to an account that cannot read the image.
+    newest: Option<SecretText>,
+}
+
+impl Logins {
+    pub(super) fn of(assigned: &AssignedTask) -> Self {
+        Self { own: assigned.registry_auth.clone(), newest: assigned.newest_registry_auth.clone() }
+    }
+}
+
 /// Makes images available on this node.
 pub(super) struct ImagePuller {
     engine: Arc<dyn Engine>,
+    cleanup: Option<Arc<ImageCleanup>>,
     pulls: CallLimit,
     shared: SharedPulls<PullResult>,
     /// Images whose registry did not answer, with the time of the next attempt.
@@ -37,9 +54,9 @@ pub(super) struct ImagePuller {
 }
 
 impl ImagePuller {
-    pub(super) fn new(engine: Arc<dyn Engine>) -> Self {
+    pub(super) fn new(engine: Arc<dyn Engine>, cleanup: Option<Arc<ImageCleanup>>) -> Self {
         let pulls = CallLimit::new(PULLS_MAX, LONG_PULL);
-        Self { engine, pulls, shared: SharedPulls::new(), silent: Mutex::default() }
+        Self { engine, cleanup, pulls, shared: SharedPulls::new(), silent: Mutex::default() }
     }
 
     /// Pulls an image if absent, or if the name has no digest and may mean a newer image.
@@ -48,19 +65,25 @@ impl ImagePuller {
     ///
     /// # Errors
     /// Only for an absent image: the error of the registry or the engine.
-    pub(super) async fn ensure(&self, image: &str, credentials: Option<&SecretText>) -> PullResult {
-        let key = (image.to_owned(), credentials.cloned());
-        self.shared.run(key, self.pull(image, credentials)).await
+    pub(super) async fn ensure(&self, image: &str, logins: &Logins) -> PullResult {
+        let key = (image.to_owned(), logins.own.clone());
+        self.shared.run(key, self.pull(image, logins)).await
     }
 
-    async fn pull(&self, image: &str, credentials: Option<&SecretText>) -> PullResult {
+    async fn pull(&self, image: &str, logins: &Logins) -> PullResult {
+        if let Some(cleanup) = &self.cleanup {
+            cleanup.settle(image).await;
+        }
         if self.engine.has_image(image).await? {
-            let is_newest = is_pinned(image) || self.refresh(image, credentials).await;
+            let is_newest = is_pinned(image) || self.refresh(image, logins).await;
             let warning = || format!("image {image} may be outdated: its registry does not answer");
             return Ok((!is_newest).then(warning));
         }
-        match self.pulls.run(self.engine.pull_image(image, credentials, None)).await {
-            Ok(()) => Ok(None),
+        match self.pulls.run(self.download(image, logins, None)).await {
+            Ok(()) => {
+                self.note(image, true).await;
+                Ok(None)
+            }
             Err(EngineError::TimedOut { after }) => {
                 let seconds = after.as_secs();
                 let message = format!("pulling {image} failed: nothing arrived for {seconds} s");
@@ -71,12 +94,15 @@ impl ImagePuller {
     }
 
     /// Pulls a present image again; false if the registry does not answer.
-    async fn refresh(&self, image: &str, credentials: Option<&SecretText>) -> bool {
+    async fn refresh(&self, image: &str, logins: &Logins) -> bool {
         if self.is_silent(image) {
             return false;
         }
-        match self.engine.pull_image(image, credentials, Some(REFRESH_ANSWER)).await {
-            Ok(()) => true,
+        match self.download(image, logins, Some(REFRESH_ANSWER)).await {
+            Ok(()) => {
+                self.note(image, false).await;
+                true
+            }
             Err(EngineError::TimedOut { .. }) => {
                 let until = Instant::now() + REFRESH_PAUSE;
                 self.silent().insert(image.to_owned(), until);
@@ -87,6 +113,29 @@ impl ImagePuller {
                 debug!(image, %error, "image not refreshed");
                 true
             }
+        }
+    }
+
+    /// Pulls with the service's own credentials; after a refusal, with the registry's newest. The
+    /// first error counts.
+    async fn download(
+        &self,
+        image: &str,
+        logins: &Logins,
+        answer_within: Option<Duration>,
+    ) -> Result<(), EngineError> {
+        let pull = |credentials| self.engine.pull_image(image, credentials, answer_within);
+        match (pull(logins.own.as_ref()).await, &logins.newest) {
+            (Err(refusal), Some(newest)) if !refusal.is_temporary() => {
+                pull(Some(newest)).await.map_err(|_| refusal)
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn note(&self, image: &str, was_absent: bool) {
+        if let Some(cleanup) = &self.cleanup {
+            cleanup.note(image, was_absent).await;
         }
     }
 

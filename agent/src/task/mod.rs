@@ -16,6 +16,7 @@
 mod creation;
 pub(crate) mod engine_networks;
 mod entry;
+pub mod image_cleanup;
 mod images;
 pub mod leases;
 mod listening;
@@ -28,6 +29,7 @@ mod step;
 mod step_input;
 mod stop;
 mod turns;
+mod unused_images;
 mod unused_networks;
 mod worker;
 

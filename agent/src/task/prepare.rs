@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use futures::TryFutureExt;
 use swarmnet_model::template::TemplateContext;
-use swarmnet_model::{NodeId, NodeView, SecretText, Task};
+use swarmnet_model::{NodeId, NodeView, Task};
 use tokio::sync::watch;
 
 use super::creation::ContainerCreator;
 use super::engine_networks::EngineNetworks;
-use super::images::ImagePuller;
+use super::images::{ImagePuller, Logins};
 use super::obstacle::Obstacle;
 use super::predefined::predefined;
 use crate::engine::container::{ContainerRequest, container_request};
@@ -47,14 +47,13 @@ pub(super) struct Preparer {
 
 impl Preparer {
     pub(super) fn new(
-        engine: Arc<dyn Engine>,
+        (engine, images): (Arc<dyn Engine>, ImagePuller),
         wiring: Arc<dyn Wiring>,
         node: NodeFacts,
         facts: watch::Receiver<Option<EngineFacts>>,
         networks: Arc<EngineNetworks>,
         files: Arc<FileStore>,
     ) -> Self {
-        let images = ImagePuller::new(Arc::clone(&engine));
         let creator = ContainerCreator::new(Arc::clone(&engine));
         Self { engine, wiring, node, facts, images, creator, networks, files }
     }
@@ -68,17 +67,17 @@ impl Preparer {
     pub(super) async fn prepare(
         &self,
         task: &Task,
-        credentials: Option<&SecretText>,
+        logins: &Logins,
         view: &NodeView,
         container: Option<&ContainerFacts>,
     ) -> Result<(PreparedTask, Vec<String>), Obstacle> {
         let facts = self.engine_facts()?;
         let node_networks = task.spec.node_networks.clone();
         let networks = match predefined(task, &facts) {
-            _ if !node_networks.is_empty() => {
+            _ if !node_networks.is_empty() && task.attachments.is_empty() => {
                 TaskNetworks { node_networks, ..TaskNetworks::default() }
             }
-            None => self.wiring.prepare(task, view).await?,
+            None => TaskNetworks { node_networks, ..self.wiring.prepare(task, view).await? },
             predefined => TaskNetworks { predefined, ..TaskNetworks::default() },
         };
         let prepared = PreparedTask { gateway: networks.gateway };
@@ -98,7 +97,7 @@ impl Preparer {
                 // Runs in parallel, so that an error is reported before the end of a long pull.
                 let ((), outdated, ()) = tokio::try_join!(
                     self.networks.ensure(&networks),
-                    self.images.ensure(image, credentials).err_into(),
+                    self.images.ensure(image, logins).err_into(),
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
                 warnings.extend(outdated);

@@ -17,6 +17,8 @@ use tracing::{debug, info, warn};
 
 use super::engine_networks::EngineNetworks;
 use super::entry::TaskEntry;
+use super::image_cleanup::ImageCleanup;
+use super::images::ImagePuller;
 pub use super::listening::lives;
 use super::prepare::{NodeFacts, Preparer};
 use super::unused_networks::NeededNetworks;
@@ -54,6 +56,8 @@ pub struct RunnerParts {
     pub networks: Arc<EngineNetworks>,
     /// Secrets and configs of tasks.
     pub files: Arc<FileStore>,
+    /// `None` if pulled images stay.
+    pub cleanup: Option<Arc<ImageCleanup>>,
     /// True while the node has neither tasks nor networks.
     pub idle: watch::Sender<bool>,
 }
@@ -96,7 +100,7 @@ impl Runner {
     pub fn new(parts: RunnerParts) -> Self {
         let node = NodeFacts { node_id: parts.node_id.clone(), hostname: parts.hostname };
         let preparer = Preparer::new(
-            Arc::clone(&parts.engine),
+            (Arc::clone(&parts.engine), ImagePuller::new(Arc::clone(&parts.engine), parts.cleanup)),
             Arc::clone(&parts.wiring),
             node,
             parts.facts.subscribe(),

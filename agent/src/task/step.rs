@@ -19,8 +19,7 @@ use crate::engine::{ContainerFacts, ContainerState, Health};
 
 /// Exit code of a container that vanished without an exit code; a killed process has the same code.
 const KILLED: i64 = 137;
-/// Error of a running task whose container is out of sight because the engine is unavailable.
-const ENGINE_AWAY: &str = "the Docker Engine does not answer";
+const ENGINE_AWAY: &str = TaskStatus::ENGINE_AWAY;
 
 /// Decides the next step of a task.
 pub(super) fn step(input: &StepInput<'_>) -> StepResult {

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
-use swarmnet_model::{Clock, NodeView, SecretText, Task, TaskId, TaskState, TaskStatus, Timestamp};
+use swarmnet_model::{Clock, NodeView, Task, TaskId, TaskState, TaskStatus, Timestamp};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
+use super::images::Logins;
 use super::listening;
 use super::prepare::Preparer;
 use super::step::{self, step};
@@ -55,7 +56,7 @@ pub(super) struct Job {
     /// Latest assignment, also of a task that is no longer assigned; `None` for a container of an
     /// unknown task.
     pub(super) task: Option<Arc<Task>>,
-    pub(super) registry_auth: Option<SecretText>,
+    pub(super) logins: Logins,
     pub(super) goal: Goal,
     pub(super) memory: TaskMemory,
     pub(super) waited: Duration,
@@ -273,9 +274,8 @@ impl Worker {
 
     async fn prepare(&self, job: &mut Job, container: Option<&ContainerFacts>) -> ActionResult {
         let Some(task) = &job.task else { return ActionResult::End(NextJob::Rest) };
-        let credentials = job.registry_auth.as_ref();
         let prepared = tokio::select! {
-            prepared = self.preparer.prepare(task, credentials, &job.view, container) => prepared,
+            prepared = self.preparer.prepare(task, &job.logins, &job.view, container) => prepared,
             () = job.cancel.cancelled() => return ActionResult::End(NextJob::Rest),
         };
         match prepared {

@@ -46,7 +46,7 @@ pub struct TaskNetworks {
     /// Built-in network of the engine (host or bridge) for the container, instead of swarm
     /// networks.
     pub predefined: Option<PredefinedNetwork>,
-    /// Node-local networks that the engine wires itself, instead of swarm networks.
+    /// Node-local networks that the engine wires itself.
     pub node_networks: Vec<NodeNetworkAttachment>,
 }
 

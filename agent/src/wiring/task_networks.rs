@@ -28,12 +28,21 @@ pub const GATEWAY_VALUE: &str = "gateway";
 /// lists.
 const SHORT_ID: usize = 12;
 
-/// True if the task needs a gateway address: unless all its networks are internal, it publishes no
-/// port, and the user has not asked for the engine's bridge, which the gateway replaces.
+/// True if the task needs a gateway address: as its way out, for published ports, or in place of the
+/// engine's bridge. A task on a network such as macvlan leaves by that network's router.
 pub fn needs_gateway(task: &Task, view: &NodeView) -> bool {
-    !all_internal(&task.attachments, view)
+    !all_internal(&task.attachments, view) && !leaves_by_node_network(task)
         || !task.endpoint_spec.ports.is_empty()
         || task.spec.predefined == Some(PredefinedNetwork::Bridge)
+}
+
+/// True if the task is on a network of the engine's own drivers that is not internal.
+pub fn leaves_by_node_network(task: &Task) -> bool {
+    task.spec.node_networks.iter().any(|network| {
+        let written: serde_json::Value =
+            serde_json::from_str(&network.spec.document.0).unwrap_or_default();
+        written["Internal"] != true
+    })
 }
 
 /// True if other nodes reach the task's published ports only through the encrypted tunnel.

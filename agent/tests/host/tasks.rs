@@ -121,6 +121,7 @@ impl Node {
         let (wake, wakes) = mpsc::channel(EVENT_QUEUE);
         let idle_rx = idle.subscribe();
         let runner = Runner::new(RunnerParts {
+            cleanup: None,
             engine: Arc::clone(&engine),
             wiring: wiring.clone(),
             reporter: reporter.clone(),

@@ -316,6 +316,22 @@ fn local_preference_passes_over_other_nodes() {
 }
 
 #[test]
+fn a_sticky_port_chooses_by_the_address_of_the_client_alone() {
+    let world = World::new();
+    world.mesh_to(&[51, 52]);
+    world.publish(30000, 6, 80, PORT_STICKY);
+    let is_local = |client: u8, port: u16| {
+        let packet = format!("up: tcp 10.20.20.{client}:{port} > 10.20.20.100:30000 S");
+        world.step(&packet).starts_with("peer")
+    };
+    let firsts: Vec<_> = (50..66).map(|client| is_local(client, 4000)).collect();
+    assert!(firsts.contains(&true) && firsts.contains(&false), "clients are spread");
+    for (client, first) in (50..).zip(firsts) {
+        assert!((4001..4009).all(|port| is_local(client, port) == first));
+    }
+}
+
+#[test]
 fn icmp_errors_follow_the_mesh_in_both_directions() {
     let world = World::new();
     world.mesh_to(&[51]);

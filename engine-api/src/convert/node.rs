@@ -108,7 +108,9 @@ fn description(description: Option<&NodeDescription>, tls: &TlsInfo) -> Value {
         routes: _,         // Managers choose subnets by them.
         certificate: _,    // `tls` tells of it.
         data_path_addr: _, // Docker has no place for it.
-        encryption: _,     // Nor for this.
+        encryption: _,     // Nor for these.
+        volumes: _,
+        devices: _,
     } = known;
     let mut engine = json!({"EngineVersion": engine_version, "Plugins": plugins(known)});
     if !engine_labels.is_empty() {

@@ -67,6 +67,7 @@ pub(crate) async fn create(mut x: Exchange) -> Answer {
         generate_name(&mut spec, &tables)?;
     }
     warnings.extend(service_warnings::of_spec(&spec, &tables));
+    warnings.extend(service_warnings::of_schedule(&spec));
     warnings.extend(service_warnings::of_local_volumes(&x.app.engine, &spec, &tables).await);
     let endpoint = spec.endpoint.clone();
     let call = Call::CreateService { spec: Box::new(spec), registry_auth: auth.given() };

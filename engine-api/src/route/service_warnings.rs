@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swarmnet_model::container::MountKind;
+use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::{
-    Constraint, PredefinedNetwork, PublishMode, ServiceMode, ServiceSpec, Tables, update_rules,
+    Constraint, PredefinedNetwork, PublishMode, ServiceMode, ServiceSpec, Tables, labels,
+    local_volumes, publish, update_rules,
 };
 use tokio::time::timeout;
 
@@ -25,7 +26,33 @@ pub(super) fn of_request(unknown: Vec<String>, auth: &Credentials) -> Vec<String
 }
 
 pub(super) fn of_spec(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
-    order(spec, tables).into_iter().chain(ports(spec)).collect()
+    order(spec, tables).into_iter().chain(ports(spec)).chain(idle_labels(spec)).collect()
+}
+
+/// Warns of labels without effect: with a typing error, or on the container instead of the service.
+fn idle_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
+    let is_known = |label: &&str| {
+        labels::is_known(label)
+            || label.starts_with(publish::PREFIX)
+            || *label == update_rules::DEADLINE_LABEL
+    };
+    let unknown = labels::names(&spec.labels).filter(move |label| !is_known(label));
+    let misplaced = labels::names(&spec.task.container.labels).filter(is_known);
+    let place = "use --label, or `deploy: labels:` in a stack";
+    let unknown = unknown.map(|label| format!("label {label} is unknown and has no effect"));
+    unknown
+        .chain(misplaced.map(move |it| format!("label {it} has no effect on a container: {place}")))
+}
+
+/// Tells that a new job does not run yet: the CLI waits for the end of a job.
+pub(super) fn of_schedule(spec: &ServiceSpec) -> Option<String> {
+    let name = &spec.name;
+    is_scheduled(spec).then(|| {
+        format!(
+            "the job runs first at its scheduled time; without --detach, docker waits until then. To run \
+             it now: docker service update --force {name}"
+        )
+    })
 }
 
 /// Warns of updates that cannot follow the requested order.
@@ -79,19 +106,6 @@ fn volumes_on_several_nodes<'s>(spec: &'s ServiceSpec, tables: &Tables) -> BTree
     if nodes < 2 || !matches!(spec.mode, ServiceMode::Replicated { replicas } if replicas > 1) {
         return BTreeSet::new();
     }
-    let mounts = spec.task.container.mounts.iter();
-    let local = mounts.filter(|mount| match &mount.kind {
-        MountKind::Volume { driver, .. } => driver.as_ref().is_none_or(|driver| {
-            matches!(&*driver.name, "" | "local") && driver.options.is_empty()
-        }),
-        MountKind::Bind { .. }
-        | MountKind::Tmpfs { .. }
-        | MountKind::Image { .. }
-        | MountKind::Npipe => false,
-    });
     // A volume name with a template belongs to a single task.
-    local
-        .map(|mount| &*mount.source)
-        .filter(|name| !name.is_empty() && !name.contains("{{"))
-        .collect()
+    local_volumes::names(&spec.task.container).filter(|name| !name.contains("{{")).collect()
 }

@@ -470,6 +470,7 @@ pub(crate) fn master() -> Node {
             generic: Vec::new(),
             data_path_addr: None,
             encryption: None,
+            ..Default::default()
         }),
         status: NodeStatus {
             state: NodeState::Ready,

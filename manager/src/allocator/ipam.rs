@@ -13,6 +13,8 @@ pub struct AddressPool {
     last: u32,
     prefix: u8,
     used: BTreeSet<u32>,
+    /// Fixed addresses of services, which only [`Self::claim`] gives.
+    fixed: BTreeSet<u32>,
     /// The search starts after this address, so that a freed address is not reused at once.
     cursor: Option<u32>,
     full: bool,
@@ -29,6 +31,7 @@ impl AddressPool {
             last: u32::from(range.broadcast()).min(broadcast),
             prefix: whole.prefix(),
             used: [base, broadcast, u32::from(subnet.gateway)].into(),
+            fixed: BTreeSet::new(),
             cursor: None,
             full: false,
         }
@@ -44,6 +47,15 @@ impl AddressPool {
     /// Marks an address as in use; an address outside the pool has no effect.
     pub fn reserve(&mut self, address: Ipv4Addr) {
         self.used.insert(address.into());
+    }
+
+    /// Keeps an address for the service that has it in a label.
+    pub fn fix(&mut self, address: Ipv4Addr) {
+        self.fixed.insert(address.into());
+    }
+
+    pub fn is_fixed(&self, address: Ipv4Addr) -> bool {
+        self.fixed.contains(&address.into())
     }
 
     /// Takes a requested address and returns the address with the subnet's prefix length; `None` if
@@ -78,7 +90,7 @@ impl AddressPool {
             .unwrap_or(self.first);
         let free = (start..=self.last)
             .chain(self.first..start)
-            .find(|address| !self.used.contains(address));
+            .find(|address| !self.used.contains(address) && !self.fixed.contains(address));
         let Some(address) = free else {
             self.full = true;
             return None;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_model::difference::{MapDifference, differences};
+use swarmnet_model::labels::{self, Labels};
 use swarmnet_model::{
     Attachment, EndpointMode, EndpointSpec, IdSource, Network, NetworkId, PublishMode, Service,
     ServiceEndpoint, ServiceId, Tables, Task, TaskId, TaskSpec, TaskState, Timestamp, Vip,
@@ -50,7 +51,7 @@ pub fn address(
         return Err(Shortage::Outside { address });
     }
     let pool = allocator.pools.get_mut(&network.id);
-    let claimed = pool.and_then(|pool| pool.claim(address));
+    let claimed = pool.filter(|pool| !pool.is_fixed(address)).and_then(|pool| pool.claim(address));
     claimed.ok_or(Shortage::InUse { address })
 }
 
@@ -120,6 +121,13 @@ impl<'a> AllocationPass<'a> {
                 pool.reserve(vip.address.ip());
             }
         }
+        for service in tables.services.values().filter(|service| !service.pending_delete) {
+            for id in service.spec.task.networks.iter().map(|wanted| &wanted.network_id) {
+                if let Some(fixed) = fixed_address(tables, &service.spec.labels, id) {
+                    pools.entry(id.clone()).and_modify(|pool| pool.fix(fixed));
+                }
+            }
+        }
         for task in tables.tasks.values().filter(|task| !task.status.state.is_terminal()) {
             for attachment in task.attachments.iter().chain(&task.mesh) {
                 if let Some(pool) = pools.get_mut(&attachment.network_id) {
@@ -132,7 +140,7 @@ impl<'a> AllocationPass<'a> {
                 pool.reserve(attachment.address.ip());
             }
         }
-        for (id, (_, address)) in newest_addresses(tables) {
+        for (id, (_, address)) in newest_addresses(tables, &pools) {
             if let Some(pool) = pools.get_mut(&id) {
                 pool.continue_after(address);
             }
@@ -172,11 +180,12 @@ impl<'a> AllocationPass<'a> {
         let mut vips: Vec<Vip> = Vec::new();
         let mut given = Vec::new();
         for id in vip_networks(service) {
-            if let Some(vip) = held.remove(id) {
-                vips.push(vip.clone());
+            let fixed = fixed_address(self.tables, &service.spec.labels, id);
+            if held.get(id).is_some_and(|vip| fixed.is_none_or(|fixed| fixed == vip.address.ip())) {
+                vips.extend(held.remove(id).cloned());
                 continue;
             }
-            match self.take(id) {
+            match self.take_fixed_or_free(id, fixed) {
                 Ok(vip) => {
                     given.push(vip.clone());
                     vips.push(vip);
@@ -223,7 +232,9 @@ impl<'a> AllocationPass<'a> {
     fn attachments(&mut self, task: &Task) -> Result<Vec<Attachment>, Shortage> {
         let mut given: Vec<Vip> = Vec::new();
         for wanted in &task.spec.networks {
-            match self.take(&wanted.network_id) {
+            let fixed = fixed_address(self.tables, &task.service_labels, &wanted.network_id);
+            let own = fixed.filter(|_| task.endpoint_spec.mode == EndpointMode::Dnsrr);
+            match self.take_fixed_or_free(&wanted.network_id, own) {
                 Ok(vip) => given.push(vip),
                 Err(shortage) => {
                     self.release(&given);
@@ -248,6 +259,16 @@ impl<'a> AllocationPass<'a> {
 
     fn mesh(&self) -> Option<NetworkId> {
         self.tables.ingress_network().map(|network| network.id.clone())
+    }
+
+    fn take_fixed_or_free(
+        &mut self,
+        id: &NetworkId,
+        fixed: Option<Ipv4Addr>,
+    ) -> Result<Vip, Shortage> {
+        let Some(address) = fixed else { return self.take(id) };
+        let claimed = self.pools.get_mut(id).and_then(|pool| pool.claim(address));
+        Ok(Vip { network_id: id.clone(), address: claimed.ok_or(Shortage::InUse { address })? })
     }
 
     fn take(&mut self, id: &NetworkId) -> Result<Vip, Shortage> {
@@ -282,7 +303,19 @@ fn is_settled(service: &Service, tables: &Tables) -> bool {
         endpoint.spec == service.spec.endpoint
             && held().filter(|id| !of_mesh(id)).collect::<BTreeSet<_>>() == vip_networks(service)
             && held().all(|id| known(&id))
+            && endpoint.vips.iter().all(|vip| {
+                let fixed = fixed_address(tables, &service.spec.labels, &vip.network_id);
+                fixed.is_none_or(|fixed| fixed == vip.address.ip())
+            })
     })
+}
+
+/// Returns the address that a service's labels name for a network.
+fn fixed_address(tables: &Tables, labels: &Labels, id: &NetworkId) -> Option<Ipv4Addr> {
+    labels::address::all(labels).next()?;
+    let network = tables.kept_network(id)?;
+    let (_, fixed) = labels::address::on(labels, &network.spec.name)?;
+    network.subnet.subnet.contains(fixed).then_some(fixed)
 }
 
 /// True for services and tasks that clients reach only by published ports. As in Docker Swarm,
@@ -302,10 +335,17 @@ fn vip_networks(service: &Service) -> BTreeSet<&NetworkId> {
 
 /// Returns the last allocated address per network, as far as the tables show it.
 ///
-/// Ended tasks count: their addresses should rest before the next use.
-fn newest_addresses(tables: &Tables) -> BTreeMap<NetworkId, (Timestamp, Ipv4Addr)> {
+/// Ended tasks count: their addresses should rest before the next use. Fixed addresses do not: users
+/// tend to give their neighbours to the next services.
+fn newest_addresses(
+    tables: &Tables,
+    pools: &BTreeMap<NetworkId, AddressPool>,
+) -> BTreeMap<NetworkId, (Timestamp, Ipv4Addr)> {
     let mut newest = BTreeMap::new();
     let mut note = |id: &NetworkId, found: (Timestamp, Ipv4Addr)| {
+        if pools.get(id).is_some_and(|pool| pool.is_fixed(found.1)) {
+            return;
+        }
         let known = newest.entry(id.clone()).or_insert(found);
         *known = found.max(*known);
     };

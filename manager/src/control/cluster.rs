@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use swarmnet_model::{
     CallError, Cluster, ClusterSpec, Code, IdSource, RootCa, SecretText, Tables, Timestamp,
-    Version, update_rules,
+    Version, labels, update_rules,
 };
 
 use crate::ca::{self, JoinToken};
@@ -42,6 +42,7 @@ pub(super) fn update(
     }
     update_rules::deadline_in(&spec.labels)
         .map_err(|error| CallError::invalid(error.to_string()))?;
+    labels::check_switches(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
     let mut cluster = Cluster::clone(present);
     cluster.spec = spec.clone();
     if rotate.worker {

@@ -2,6 +2,8 @@
 
 use std::net::Ipv6Addr;
 
+use swarmnet_model::image_name::is_host_like;
+
 /// Longest name of a repository, including the host.
 const NAME_LENGTH_MAX: usize = 255;
 const TAG_LENGTH_MAX: usize = 128;
@@ -33,13 +35,6 @@ fn is_name(name: &str) -> bool {
         _ => (None, name),
     };
     host.is_none_or(is_host) && path.split('/').all(is_component)
-}
-
-/// True if the first part of a name is a host, and not a folder on Docker Hub.
-fn is_host_like(part: &str) -> bool {
-    part == "localhost"
-        || part.contains(['.', ':'])
-        || part.contains(|c: char| c.is_ascii_uppercase())
 }
 
 fn is_host(text: &str) -> bool {

@@ -8,6 +8,7 @@ mod file_object;
 mod file_references;
 mod image;
 mod import;
+mod labels;
 mod network;
 mod node;
 mod service;

@@ -1,16 +1,18 @@
 //! Pure: service calls: create, update, roll back, remove.
 
-use swarmnet_model::dual_stack::IPV6_SINCE;
+use swarmnet_model::labels::schedule::{self, is_scheduled};
 use swarmnet_model::{
     CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
     SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
-    UpdateStatus, Version, publish,
+    UpdateStatus, Version,
 };
 
 use super::file_references::check_existence;
+use super::labels;
 use super::validate::check_spec;
 use crate::allocator::{own_ports, ports};
 use crate::control::decision::CallDecision;
+use crate::registry_logins::with_origin;
 use crate::store::Change;
 
 /// Creates a service; the orchestrator then creates its tasks.
@@ -25,6 +27,8 @@ pub(super) fn create(
     check_name(tables, &spec.name)?;
     check_surroundings(tables, spec, None)?;
     let id = ServiceId::generate(ids);
+    let credentials =
+        registry_auth.map(|given| with_origin(given, &spec.task.container.image, now));
     let service = Service {
         id: id.clone(),
         version: tables.version,
@@ -37,7 +41,7 @@ pub(super) fn create(
         update_status: None,
         job: spec.mode.is_job().then_some(JobStatus { iteration: 0, last_execution: now }),
         pending_delete: false,
-        registry: RegistryAccess { current: registry_auth.cloned(), previous: None },
+        registry: RegistryAccess { current: credentials, previous: None },
         // Empty: the write itself fills in the newest revisions.
         revisions: FileRevisions::default(),
     };
@@ -46,7 +50,7 @@ pub(super) fn create(
 
 /// Updates the spec of a service. The same write clears the update status, so that no client takes
 /// the end of the last update for the end of this one. A job runs again, even with an unchanged
-/// spec.
+/// spec; a scheduled job only with `--force`.
 pub(super) fn update(
     tables: &Tables,
     id: &ServiceId,
@@ -68,7 +72,7 @@ pub(super) fn update(
     check_spec(spec)?;
     check_surroundings(tables, spec, Some(id))?;
     let mut service = present.clone();
-    let credentials = credentials(present, registry_auth)?;
+    let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     let is_changed = *spec != present.spec;
     let is_update = is_changed || !has_newest_data(tables, present);
     if is_update {
@@ -84,7 +88,8 @@ pub(super) fn update(
         service.update_status = None;
     }
     service.registry.current = credentials;
-    service.execute_again(now);
+    let is_forced = spec.task.force_update > present.spec.task.force_update;
+    renew_job(&mut service, &present.spec, is_forced, now);
     Ok(write(service))
 }
 
@@ -108,7 +113,7 @@ pub(super) fn roll_back(
     service.previous_spec = Some(present.spec.clone());
     service.registry = service.registry.rolled_back();
     service.revisions = service.revisions.rolled_back();
-    service.execute_again(now);
+    renew_job(&mut service, &present.spec, false, now);
     // A job runs again from the start, which is no update of running tasks.
     service.update_status = service.job.is_none().then(|| UpdateStatus {
         state: UpdateState::RollbackStarted,
@@ -125,9 +130,26 @@ pub(super) fn remove(tables: &Tables, id: &ServiceId) -> Result<CallDecision, Ca
     Ok(CallDecision::done(Change::MarkServiceRemoved { id: id.clone() }))
 }
 
-fn credentials(present: &Service, wanted: &RegistryAuth) -> Result<Option<SecretText>, CallError> {
+/// Begins the next execution of a job whose spec was `before`, unless the job waits for its schedule.
+fn renew_job(service: &mut Service, before: &ServiceSpec, is_forced: bool, now: Timestamp) {
+    if is_forced || !is_scheduled(&service.spec) {
+        service.execute_again(now);
+    } else if let Some(job) = &mut service.job
+        && !schedule::is_same(&before.labels, &service.spec.labels)
+    {
+        // Past times of a new schedule were not missed.
+        job.last_execution = now;
+    }
+}
+
+fn credentials(
+    present: &Service,
+    wanted: &RegistryAuth,
+    image: &str,
+    now: Timestamp,
+) -> Result<Option<SecretText>, CallError> {
     match wanted {
-        RegistryAuth::Given(given) => Ok(Some(given.clone())),
+        RegistryAuth::Given(given) => Ok(Some(with_origin(given, image, now))),
         RegistryAuth::OfSpec => Ok(present.registry.current.clone()),
         RegistryAuth::OfPreviousSpec if present.previous_spec.is_none() => {
             Err(CallError::api(Code::FailedPrecondition, "service does not have a previous spec"))
@@ -191,7 +213,7 @@ fn check_surroundings(
     spec: &ServiceSpec,
     own: Option<&ServiceId>,
 ) -> Result<(), CallError> {
-    check_rules_are_understood(tables, spec)?;
+    labels::check(tables, spec, own)?;
     for wanted in &spec.task.networks {
         let id = &wanted.network_id;
         let network =
@@ -218,23 +240,6 @@ fn check_surroundings(
         return Err(CallError::invalid(format!("EndpointSpec: {refusal}")));
     }
     ports::check_conflicts(spec, own, tables).map_err(|error| CallError::invalid(error.to_string()))
-}
-
-/// Refuses IPv6 prefixes in access rules while an older manager may come to lead: it would take the
-/// labels for no rule, and open the ports.
-fn check_rules_are_understood(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
-    if !publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) {
-        return Ok(());
-    }
-    let mut managers = tables.nodes.values().filter(|node| node.manager.is_some());
-    let Some(old) = managers.find(|node| node.is_older_than(IPV6_SINCE)) else {
-        return Ok(());
-    };
-    let ((major, minor), host) = (IPV6_SINCE, old.hostname());
-    let message = format!(
-        "IPv6 in swarmnet.publish labels needs swarmnet {major}.{minor} or newer on every manager: upgrade {host}"
-    );
-    Err(CallError::manager(Code::FailedPrecondition, message))
 }
 
 fn same_kind(a: ServiceMode, b: ServiceMode) -> bool {

@@ -1,5 +1,7 @@
 //! Tests of the changes and refusals of service calls.
 
+use swarmnet_model::publish;
+
 use super::*;
 use crate::world::{START, World, port, show, spec};
 
@@ -279,10 +281,30 @@ fn ipv6_in_access_rules_waits_until_every_manager_reads_it() {
         let tables = World::given(&format!("{nodes}\nservice web")).tables;
         let mut spec = tables.services.values().next().unwrap().spec.clone();
         spec.labels.insert(publish::ALLOW_LABEL.to_owned(), allowed.to_owned());
-        check_rules_are_understood(&tables, &spec).err().map(|error| error.message)
+        labels::check(&tables, &spec, None).err().map(|error| error.message)
     };
     let old = "node m manager version=0.1.0";
     assert!(refusal(old, "10.0.0.0/8,fd00::/8").unwrap().ends_with("every manager: upgrade m"));
     assert_eq!(refusal(old, "10.0.0.0/8"), None);
     assert_eq!(refusal("node m manager\nnode w version=0.1.0", "fd00::/8"), None);
+}
+
+#[test]
+fn an_update_runs_a_scheduled_job_only_by_force() {
+    let mut world = World::given("service web job=1/1 swarmnet.schedule=@daily");
+    let earlier = Timestamp(1);
+    world.edit("web", |service| {
+        service.spec.update = None;
+        service.job = Some(JobStatus { iteration: 4, last_execution: earlier });
+    });
+    let job = |edit: fn(&mut ServiceSpec)| {
+        let job = written(updated(&world, 1, edit).unwrap()).job.unwrap();
+        (job.iteration, job.last_execution)
+    };
+    assert_eq!(job(|spec| "other".clone_into(&mut spec.task.container.image)), (4, earlier));
+    assert_eq!(job(|spec| spec.task.force_update += 1), (5, START));
+    let hourly = |spec: &mut ServiceSpec| {
+        spec.labels.extend([("swarmnet.schedule".into(), "@hourly".into())])
+    };
+    assert_eq!(job(hourly), (4, START), "past times of the new schedule were not missed");
 }

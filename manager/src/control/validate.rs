@@ -12,7 +12,7 @@ use swarmnet_model::template;
 use swarmnet_model::{
     CallError, Code, Constraint, ContainerSpec, EndpointMode, EndpointSpec, GenericResource,
     PredefinedNetwork, Protocol, PublishMode, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig,
-    publish, update_rules,
+    labels, publish, update_rules,
 };
 
 use super::file_references::check_targets;
@@ -33,6 +33,7 @@ pub(super) fn check_spec(spec: &ServiceSpec) -> Result<(), CallError> {
     update_rules::deadline_in(&spec.labels)
         .map_err(|error| CallError::invalid(error.to_string()))?;
     publish::rules(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
+    labels::check(spec).map_err(|error| CallError::invalid(error.to_string()))?;
     check_mode(spec)?;
     check_task(&spec.task)?;
     template::check(spec).map_err(|error| CallError::invalid(error.to_string()))?;
@@ -63,14 +64,12 @@ fn check_host_network(spec: &ServiceSpec) -> Result<(), CallError> {
     }
 }
 
-/// Refuses published ports and overlay networks beside networks of other drivers: both need
-/// interfaces of swarmnet in the same container.
+/// Refuses published ports beside networks of other drivers, by whose routes the answers would leave.
 fn check_node_networks(spec: &ServiceSpec) -> Result<(), CallError> {
     let Some(first) = spec.task.node_networks.first() else { return Ok(()) };
-    let others = !spec.task.networks.is_empty() || spec.task.predefined.is_some();
-    if others || !spec.endpoint.ports.is_empty() {
+    if spec.task.predefined.is_some() || !spec.endpoint.ports.is_empty() {
         let message = format!(
-            "network {} cannot be combined with overlay networks or published ports yet",
+            "network {} cannot be combined with published ports, or with the networks bridge and host",
             first.spec.name
         );
         return Err(CallError::manager(Code::Unimplemented, message));

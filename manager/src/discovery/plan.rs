@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::encryption::EncryptionScope;
+use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::publish::{self, PublishRules};
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
@@ -15,6 +16,8 @@ use swarmnet_model::{
     AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, Node, NodeId, NodeState,
     PublishMode, Service, Tables, Task, TaskState, Timestamp,
 };
+
+use crate::registry_logins::RegistryLogins;
 
 /// Length of a short container id, by which users and the engine name the container.
 const SHORT_ID: usize = 12;
@@ -54,6 +57,7 @@ fn settings(tables: &Tables) -> Option<Item> {
         // Only listed, so it has the shape that every agent reads.
         ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
         encryption: tables.encryption_scope(),
+        devices: tables.services.values().flat_map(|it| needed_devices(&it.spec.labels)).collect(),
     };
     Some(Item::Settings(settings))
 }
@@ -253,10 +257,11 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
 }
 
 /// Returns the item of a task for the task's own node.
-pub(super) fn assigned(tables: &Tables, task: &Arc<Task>, withdrawn: bool) -> Item {
-    let service = tables.services.get(&task.service_id);
-    let registry_auth = service.and_then(|service| service.registry.current.clone());
-    Item::Task(Box::new(AssignedTask { task: Arc::clone(task), withdrawn, registry_auth }))
+pub(super) fn assigned(logins: &RegistryLogins, task: &Arc<Task>, withdrawn: bool) -> Item {
+    let [registry_auth, newest] = logins.of(&task.service_id, &task.spec.container.image);
+    let newest_registry_auth = newest.filter(|_| !task.status.state.is_terminal());
+    let task = Arc::clone(task);
+    Item::Task(Box::new(AssignedTask { task, withdrawn, registry_auth, newest_registry_auth }))
 }
 
 #[cfg(test)]

@@ -10,12 +10,15 @@ use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::encryption::EncryptionScope;
+use swarmnet_model::image_name::registry;
+use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::{
     Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeView, Service,
     ServiceId, Tables, Task, TaskId, TaskState,
 };
 
 use super::plan;
+use crate::registry_logins::RegistryLogins;
 
 /// Networks of a node.
 type NetworkSet = BTreeSet<NetworkId>;
@@ -36,6 +39,7 @@ pub struct NodeViews {
     /// Tasks that must stop and have not.
     stopping: BTreeSet<TaskId>,
     withdrawn: BTreeSet<TaskId>,
+    logins: RegistryLogins,
     shared: BTreeMap<NetworkSet, NodeView>,
     own: BTreeMap<NodeId, OwnView>,
 }
@@ -82,6 +86,7 @@ impl Default for NodeViews {
             attached: BTreeMap::new(),
             stopping: BTreeSet::new(),
             withdrawn: BTreeSet::new(),
+            logins: RegistryLogins::default(),
             shared: [(NetworkSet::new(), NodeView::new())].into(),
             own: BTreeMap::new(),
         }
@@ -99,6 +104,7 @@ impl NodeViews {
         self.note_tasks(&old, &mut changed);
         self.note_attached(&old, &mut changed);
         self.note_services(&old, &mut changed);
+        self.note_logins(&old, &mut changed);
         self.note_nodes(&old, &mut changed);
         self.note_networks(&old, &mut changed);
         self.note_encryption(&mut changed);
@@ -218,18 +224,38 @@ impl NodeViews {
                 let tasks = self.by_service.get(&id).into_iter().flatten().cloned();
                 changed.items.extend(tasks.map(ItemKey::Backend));
             }
-            let credentials = |service: Option<&Arc<Service>>| {
-                service.and_then(|service| service.registry.current.clone())
+            let devices = |service: Option<&Arc<Service>>| {
+                service.map(|service| needed_devices(&service.spec.labels)).unwrap_or_default()
             };
-            if credentials(old) != credentials(new) {
-                for task in self.by_service.get(&id).into_iter().flatten() {
-                    let node = self.tables.tasks.get(task).and_then(|task| task.node_id.clone());
-                    if let Some(node) = node {
-                        changed.nodes.entry(node).or_default().insert(task.clone());
-                    }
-                }
+            if devices(old) != devices(new) {
+                changed.items.insert(ItemKey::Settings);
             }
             changed.items.insert(ItemKey::Service(id));
+        }
+    }
+
+    /// Marks the tasks whose own credentials, or whose registry's newest credentials, have changed.
+    fn note_logins(&mut self, old: &Tables, changed: &mut ChangedItems) {
+        let tables = Arc::clone(&self.tables);
+        let (mut tasks, mut registries) = (Vec::new(), BTreeSet::new());
+        for MapDifference { key, old, new } in differences(&old.services, &tables.services) {
+            let [before, after] =
+                [old, new].map(|it| it.and_then(|it| it.registry.current.as_ref()));
+            if before != after {
+                let own = self.by_service.get(key).into_iter().flatten();
+                tasks.extend(own.filter_map(|id| tables.tasks.get(id)));
+            }
+            registries.extend(self.logins.follow(old.map(AsRef::as_ref), new.map(AsRef::as_ref)));
+        }
+        if !registries.is_empty() {
+            let is_concerned =
+                |task: &&Arc<Task>| registries.contains(registry(&task.spec.container.image));
+            tasks.extend(tables.tasks.values().filter(is_concerned));
+        }
+        for task in tasks {
+            if let Some((node, _)) = place_of(task) {
+                changed.nodes.entry(node.clone()).or_default().insert(task.id.clone());
+            }
         }
     }
 
@@ -286,7 +312,7 @@ impl NodeViews {
             let key = ItemKey::Task(id.clone());
             let task = Some(id).filter(there).and_then(|id| self.tables.tasks.get(id));
             let item =
-                task.map(|task| plan::assigned(&self.tables, task, self.withdrawn.contains(id)));
+                task.map(|task| plan::assigned(&self.logins, task, self.withdrawn.contains(id)));
             put(&mut own.tasks, key, item);
         }
     }

@@ -22,6 +22,7 @@ mod encoded;
 mod files;
 mod findings;
 pub mod health_checker;
+mod images;
 pub mod inbox;
 pub mod liveness;
 mod outgoing;

@@ -26,6 +26,7 @@ use tonic::{Request, Response, Status};
 
 use super::files::{FilesError, files_of};
 use super::health_checker::HealthChecker;
+use super::images::named_images;
 use super::inbox::{Inbox, not_leading};
 use super::outgoing::{SendBudget, stream_queue};
 use super::run::LoopRequest;
@@ -92,6 +93,10 @@ impl DispatcherService {
         if !managers_have_one_version(&tables) {
             // Earlier versions refuse entries with this field. The node repeats the new address.
             description.data_path_addr = known.as_ref().and_then(|known| known.data_path_addr);
+        }
+        if let Some(known) = known.as_ref().filter(|_| description.engine_version.is_empty()) {
+            // Without its engine the node does not know its volumes, and tasks must not leave them.
+            description.volumes.clone_from(&known.volumes);
         }
         description.encryption = tunnel_keys::accepted(&tables, &id, description.encryption);
         if known.as_ref() == Some(&description) {
@@ -308,6 +313,18 @@ impl Dispatcher for DispatcherService {
         };
         let messages = futures::stream::iter(files).map(move |file| Ok(message(file)));
         Ok(Response::new(Box::pin(messages)))
+    }
+
+    async fn named_images(
+        &self,
+        request: Request<v1::Images>,
+    ) -> Result<Response<v1::Images>, Status> {
+        self.caller(&request)?;
+        if !self.inbox.is_open() {
+            return Err(not_leading());
+        }
+        let references = named_images(&self.store.snapshot(), request.into_inner().references);
+        Ok(Response::new(v1::Images { references }))
     }
 
     async fn leave(

@@ -131,7 +131,9 @@ fn is_echo(old: &Item, new: &Item) -> bool {
     if !goes_on(&old.task) || !goes_on(&new.task) {
         return false;
     }
-    if (old.withdrawn, &old.registry_auth) != (new.withdrawn, &new.registry_auth) {
+    if (old.withdrawn, &old.registry_auth, &old.newest_registry_auth)
+        != (new.withdrawn, &new.registry_auth, &new.newest_registry_auth)
+    {
         return false;
     }
     let reported = Task {

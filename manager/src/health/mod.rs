@@ -4,6 +4,7 @@
 //! nodes (`dispatcher::health_checker`), the checks of a node on itself (`agent::health`).
 
 mod encryption;
+mod labels;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,6 +10,8 @@ use swarmnet_model::{
     UpdateStatus,
 };
 
+use super::labels;
+
 /// Start time after which a container without an error counts as late.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time for which the error of a previous container explains a missing container.
@@ -23,8 +25,16 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
     let kept = tables.services.values().filter(|service| !service.pending_delete);
     kept.flat_map(|service| {
         let own = tasks.remove(&service.id).unwrap_or_default();
-        let lack = if service.spec.mode.is_job() { None } else { lack(tables, service, own, now) };
-        lack.into_iter().chain(service.update_status.as_ref().and_then(|it| stuck(service, it)))
+        let mut alerts = labels::waiting_for_volumes(service, &own);
+        if alerts.is_empty() {
+            alerts.extend(match service.spec.mode.is_job() {
+                true => labels::failed_run(service, &own),
+                false => lack(tables, service, own, now),
+            });
+        }
+        alerts.extend(labels::missing_devices(tables, service));
+        alerts.extend(service.update_status.as_ref().and_then(|it| stuck(service, it)));
+        alerts
     })
     .collect()
 }
@@ -108,6 +118,11 @@ fn remedy(name: &str, image: &str, reason: &str) -> String {
         return format!(
             "is the name right, and does the server reach the registry? Try there: docker pull {image}. A private \
              registry needs: docker service update --with-registry-auth {name}"
+        );
+    }
+    if says(&["waits for service"]) {
+        return format!(
+            "mend that service, or: docker service update --label-rm swarmnet.after {name}"
         );
     }
     if says(&["no suitable node"]) {

@@ -21,6 +21,26 @@ fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Alert>)]) -> Vec<String
 }
 
 #[test]
+fn missing_devices_and_failed_runs_are_named() {
+    let mut world = World::given(
+        "node n1 no-device=/dev/dri
+         service render global swarmnet.devices=/dev/dri
+         service backup job=1/1 swarmnet.schedule=@daily
+         task backup.0 t1 n1 failed",
+    );
+    let failed = world.tables.tasks.get_mut(&swarmnet_model::TaskId::from_text("t1")).unwrap();
+    std::sync::Arc::make_mut(failed).status.err = Some("exit 1".to_owned());
+    let named = |world: &World| {
+        let alerts = services::alerts(&world.tables, world.now);
+        alerts.into_iter().map(|alert| alert.what).collect::<Vec<_>>()
+    };
+    let no_device = "no server has the devices of service render: /dev/dri";
+    assert_eq!(named(&world), ["the last run of job backup has not completed: exit 1", no_device]);
+    world.line("task backup.0 t2 n1 complete");
+    assert_eq!(named(&world), [no_device]);
+}
+
+#[test]
 fn a_swarm_that_works_gives_no_alert() {
     let text = "
         node n1 manager

@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use swarmnet_model::labels::container::needed_devices;
+use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::placement::{Platform, runs_on};
-use swarmnet_model::{Availability, Constraint, DesiredState, Node, NodeState, Service, TaskState};
+use swarmnet_model::{
+    Availability, Constraint, DesiredState, Node, NodeState, Service, TaskState, Timestamp,
+};
 
 use super::slot::{Slot, SlotKey};
 use crate::enforcer::violates_constraints;
@@ -14,6 +18,9 @@ use crate::store::Change;
 pub(super) struct EligibleNodes<'s> {
     constraints: Vec<Constraint>,
     platforms: &'s [Platform],
+    devices: Vec<String>,
+    /// Time of a scheduled job's execution: a node that joins later waits for the next.
+    joined_by: Option<Timestamp>,
 }
 
 impl<'s> EligibleNodes<'s> {
@@ -23,6 +30,11 @@ impl<'s> EligibleNodes<'s> {
             // Expressions were checked when the spec was accepted.
             constraints: Constraint::parse_all(&placement.constraints).unwrap_or_default(),
             platforms: &placement.platforms,
+            devices: needed_devices(&service.spec.labels),
+            joined_by: service
+                .job
+                .filter(|_| is_scheduled(&service.spec))
+                .map(|job| job.last_execution),
         }
     }
 
@@ -31,6 +43,7 @@ impl<'s> EligibleNodes<'s> {
         node.spec.availability != Availability::Drain
             && self.constraints.iter().all(|constraint| constraint.matches(node))
             && runs_on(node, self.platforms)
+            && self.devices.iter().all(|device| node.has_device(device) != Some(false))
     }
 
     pub(super) fn takes_new(&self, node: &Node) -> bool {
@@ -39,7 +52,10 @@ impl<'s> EligibleNodes<'s> {
 
     /// As [`Self::takes_new`], for a node that is ready.
     fn would_take_new(&self, node: &Node) -> bool {
-        node.spec.availability == Availability::Active && self.fits(node)
+        node.spec.availability == Availability::Active
+            && self.fits(node)
+            && self.devices.iter().all(|device| node.has_device(device).is_some())
+            && self.joined_by.is_none_or(|time| node.created_at <= time)
     }
 }
 

@@ -16,9 +16,12 @@
 mod drain;
 mod global;
 mod job;
+mod last_node;
 mod pass;
+mod rebalance;
 mod replicated;
 mod restart;
+mod scheduled;
 mod slot;
 mod surplus;
 mod tend;
@@ -32,6 +35,7 @@ use crate::follow::Follower;
 use crate::plan::Plan;
 use pass::ServicePass;
 pub(crate) use pass::{goal, new_task};
+pub use rebalance::{Rebalancer, rebalance};
 use update_settings::UpdatePolicy;
 
 /// Brings every service closer to its spec by one step; the next step follows from new tables.
@@ -73,7 +77,11 @@ impl Orchestrator {
                 ids,
                 plan: so_far,
             };
-            pass.service(service, &tasks);
+            if !scheduled::has_never_run(service, &tasks) {
+                pass.service(service, &tasks);
+            }
+            pass.execute_on_schedule(service, &tasks);
+            last_node::pass_on(service, &tasks, &mut pass.plan.changes);
             *plan = pass.plan;
         })
     }

@@ -8,7 +8,7 @@
 use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
 use swarmnet_model::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::up_to_date::is_up_to_date;
-use swarmnet_model::{DesiredState, Service, SlotRecord, Task, TaskState, Timestamp};
+use swarmnet_model::{DesiredState, Service, SlotRecord, Task, TaskState, Timestamp, labels};
 
 use super::slot::Slot;
 use crate::orchestrator::pass::{ServicePass, goal};
@@ -123,7 +123,10 @@ fn add_end(record: &mut SlotRecord, ended: &Task, restarted_at: Timestamp) {
 }
 
 fn same_spec(a: &Task, b: &Task) -> bool {
-    a.spec == b.spec && a.endpoint_spec == b.endpoint_spec && a.job_iteration == b.job_iteration
+    a.spec == b.spec
+        && a.endpoint_spec == b.endpoint_spec
+        && a.job_iteration == b.job_iteration
+        && labels::is_same_container(a, &b.service_labels)
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 //! Pure: keeps a slot alive: replaces ended and lost tasks, and starts prepared tasks.
 
+use swarmnet_model::labels::address;
+use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::restart::RestartCondition;
 use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{DesiredState, Service, ServiceMode, Task, TaskState};
 
 use super::pass::{ServicePass, goal};
+use super::rebalance::replaces;
 use super::slot::Slot;
 
 impl<'a> ServicePass<'a> {
@@ -12,7 +15,7 @@ impl<'a> ServicePass<'a> {
     /// handover. Returns true if this planned a change.
     pub(super) fn tend(&mut self, service: &Service, slot: &Slot<'a>) -> bool {
         let before = self.plan.changes.len();
-        if !self.evacuate(service, slot) {
+        if !self.evacuate(service, slot) && !self.give_up_move(service, slot) {
             let live: Vec<_> = slot.live().collect();
             match live.as_slice() {
                 [] => self.restart(service, slot),
@@ -57,7 +60,10 @@ impl<'a> ServicePass<'a> {
         if condition != RestartCondition::None && self.move_serving(service, slot, &leaving) {
             return true;
         }
-        if staying.is_empty() && condition != RestartCondition::None {
+        // The run of a scheduled job that a lost node has never begun is no restart.
+        let is_missed = is_scheduled(&service.spec)
+            && leaving.iter().all(|task| task.status.state < TaskState::Starting);
+        if staying.is_empty() && (condition != RestartCondition::None || is_missed) {
             let waits = leaving.iter().any(|task| !self.is_lost(task))
                 || slot.tasks.iter().any(|task| self.is_stopping(task));
             let desired = if waits { DesiredState::Ready } else { goal(service) };
@@ -65,7 +71,11 @@ impl<'a> ServicePass<'a> {
         }
         let is_replicated = matches!(service.spec.mode, ServiceMode::Replicated { .. });
         let may_return = is_replicated && condition != RestartCondition::None;
-        let serves = |task: &Task| task.status.state == TaskState::Running && self.is_lost(task);
+        let serves = |task: &Task| {
+            task.status.state == TaskState::Running
+                && self.is_lost(task)
+                && !address::is_held_by(&task.service_labels, task)
+        };
         let stopped = leaving.into_iter().filter(|task| !(may_return && serves(task)));
         let stopped: Vec<_> = stopped.collect();
         self.set_all_desired(&stopped, DesiredState::Shutdown);
@@ -75,8 +85,10 @@ impl<'a> ServicePass<'a> {
     /// Chooses between two or more live tasks: the best task replaces the rest as soon as it is far
     /// enough.
     pub(super) fn hand_over(&mut self, service: &Service, live: &[&'a Task]) {
-        let (new, old): (Vec<_>, Vec<_>) =
-            live.iter().copied().partition(|task| is_up_to_date(task, service, self.tables));
+        let is_new = |task: &&Task| {
+            is_up_to_date(task, service, self.tables) && !live.iter().any(|it| replaces(it, task))
+        };
+        let (new, old): (Vec<_>, Vec<_>) = live.iter().copied().partition(is_new);
         let candidates = if new.is_empty() { &old } else { &new };
         let best = *candidates
             .iter()
@@ -88,9 +100,10 @@ impl<'a> ServicePass<'a> {
         if new.is_empty() || old.is_empty() {
             return;
         }
-        // An old task that does not run yet must not block its successor.
+        // An old task must not block its successor if it does not run yet, or has the fixed address.
         let idle = old.iter().all(|task| task.status.state < TaskState::Running);
-        if idle || self.can_take_over(service, best) {
+        let has_address = old.iter().any(|task| address::is_held_by(&service.spec.labels, task));
+        if idle || has_address || self.can_take_over(service, best) {
             self.set_all_desired(&old, DesiredState::Shutdown);
         }
     }

@@ -19,18 +19,17 @@ use swarmnet_model::predefined::PredefinedNetwork;
 use swarmnet_model::registry::RegistryAccess;
 use swarmnet_model::resources::Resources;
 use swarmnet_model::restart::{RestartCondition, RestartPolicy};
-use swarmnet_model::secret_text::SecretText;
 use swarmnet_model::service::{JobStatus, ServiceMode, ServiceSpec};
 use swarmnet_model::state::{DesiredState, TaskState};
 use swarmnet_model::task::{ContainerStatus, NetworkAttachmentSpec, TaskSpec, TaskStatus};
 use swarmnet_model::update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
-use swarmnet_model::vni::Vni;
 use swarmnet_model::{
     AttachedContainer, CaRotation, CallId, Cluster, ClusterId, ContainerSpec, Document, FileData,
     FileObject, FileObjectId, FileObjectKind, FileReference, FileRevisions, FileTarget,
     GenericResource, KeyId, Network, NetworkId, Node, NodeCertificate, NodeDescription, NodeId,
     NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec, NodeState, NodeStatus, RecentCalls, Reply,
-    Role, SecretBytes, Service, ServiceId, Tables, Task, TaskId, Timestamp, Version,
+    Role, SecretBytes, SecretText, Service, ServiceId, Tables, Task, TaskId, Timestamp, Version,
+    Vni,
 };
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000_000_000);
@@ -350,6 +349,7 @@ pub(super) fn description() -> NodeDescription {
         generic: generic(),
         data_path_addr: Some(addr(9).into()),
         encryption: Some(NodeEncryption::Ready(key)),
+        ..Default::default() // Volumes and devices are stored among the plugins.
     }
 }
 

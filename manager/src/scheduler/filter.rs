@@ -5,6 +5,8 @@ use std::fmt;
 
 use swarmnet_model::container::MountKind;
 use swarmnet_model::dual_stack::IPV6_SINCE;
+use swarmnet_model::labels::container::needed_devices;
+use swarmnet_model::labels::{self, LABELS_SINCE};
 use swarmnet_model::name::short_list;
 use swarmnet_model::placement::runs_on;
 use swarmnet_model::{
@@ -15,12 +17,14 @@ use swarmnet_model::{
 use super::generic;
 use super::granted::{GrantedResources, named_ports};
 use super::nodes::NodeLoad;
+use super::volume_home::VolumeHome;
 use crate::allocator::ports::PortPool;
 use crate::scheduler::ports::choose_ports;
 
 /// Filter that refused a node, in the order of the checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum NodeRefusal {
+    Volume,
     NotReady,
     Engine,
     Resources,
@@ -29,6 +33,8 @@ pub(super) enum NodeRefusal {
     Ipv6,
     Constraints,
     Platform,
+    Version,
+    Device,
     HostPort,
     MaxReplicas,
 }
@@ -48,6 +54,9 @@ impl NodeRefusal {
             Self::Ipv6 => format!("swarmnet too old for IPv6 on {count}"),
             Self::Constraints => format!("scheduling constraints not satisfied on {count}"),
             Self::Platform => format!("unsupported platform on {count}"),
+            Self::Version => format!("swarmnet too old for this service on {count}"),
+            Self::Device => format!("missing device on {count}"),
+            Self::Volume => format!("local volume not on {count}"),
             Self::HostPort => format!("host-mode port already in use on {count}"),
             Self::MaxReplicas => "max replicas per node limit exceed".to_owned(),
         }
@@ -66,6 +75,9 @@ impl fmt::Display for NodeRefusal {
             Self::Ipv6 => "swarmnet too old for IPv6",
             Self::Constraints => "scheduling constraints not satisfied",
             Self::Platform => "unsupported platform",
+            Self::Version => "swarmnet too old for this service",
+            Self::Device => "missing device",
+            Self::Volume => "the local volume is on another node",
             Self::HostPort => "host-mode port already in use",
             Self::MaxReplicas => "max replicas per node reached",
         })
@@ -80,10 +92,13 @@ pub(super) struct TaskNeeds<'t> {
     named_ports: Vec<(Protocol, u16)>,
     encryption: bool,
     ipv6: bool,
+    new_agent: bool,
+    devices: Vec<String>,
+    home: Option<VolumeHome>,
 }
 
 impl<'t> TaskNeeds<'t> {
-    pub(super) fn of(tables: &Tables, task: &'t Task) -> Self {
+    pub(super) fn of(tables: &Tables, task: &'t Task, home: Option<VolumeHome>) -> Self {
         // Expressions were checked when the spec was accepted.
         let constraints = Constraint::parse_all(&task.spec.placement.constraints);
         Self {
@@ -93,6 +108,10 @@ impl<'t> TaskNeeds<'t> {
             named_ports: named_ports(task).collect(),
             encryption: tables.needs_encryption(task),
             ipv6: tables.is_on_dual_stack_network(task),
+            new_agent: labels::needs_new_agent(task)
+                || !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty(),
+            devices: needed_devices(&task.service_labels),
+            home,
         }
     }
 
@@ -107,6 +126,7 @@ impl<'t> TaskNeeds<'t> {
             && self.task.log_driver() == other.log_driver()
             && a.container.mounts == b.container.mounts
             && self.task.endpoint_spec.ports == other.endpoint_spec.ports
+            && labels::is_same_container(self.task, &other.service_labels)
     }
 
     /// Returns the resources that the node grants to the task, or the first filter that refuses the
@@ -117,10 +137,13 @@ impl<'t> TaskNeeds<'t> {
         mesh: &PortPool,
     ) -> Result<GrantedResources, NodeRefusal> {
         let Some(node) = &load.node else { return Err(NodeRefusal::NotReady) };
+        if self.home.as_ref().is_some_and(|home| !home.nodes.contains(&node.id)) {
+            return Err(NodeRefusal::Volume);
+        }
         if !takes_new_tasks(node) {
             return Err(NodeRefusal::NotReady);
         }
-        if !is_engine_there(node) {
+        if !node.has_engine() {
             return Err(NodeRefusal::Engine);
         }
         let generic = resources(self.task, load).ok_or(NodeRefusal::Resources)?;
@@ -139,6 +162,12 @@ impl<'t> TaskNeeds<'t> {
         if !runs_on(node, &self.task.spec.placement.platforms) {
             return Err(NodeRefusal::Platform);
         }
+        if self.new_agent && node.is_older_than(LABELS_SINCE) {
+            return Err(NodeRefusal::Version);
+        }
+        if self.missing_device(node).is_some() {
+            return Err(NodeRefusal::Device);
+        }
         if self.named_ports.iter().any(|port| load.serves(*port)) {
             return Err(NodeRefusal::HostPort);
         }
@@ -149,6 +178,10 @@ impl<'t> TaskNeeds<'t> {
             return Err(NodeRefusal::MaxReplicas);
         }
         Ok(GrantedResources { generic, ports })
+    }
+
+    fn missing_device(&self, node: &Node) -> Option<&String> {
+        self.devices.iter().find(|device| node.has_device(device) != Some(true))
     }
 
     /// Returns the first plugin that the node lacks, as the text for the user.
@@ -170,6 +203,13 @@ impl<'t> TaskNeeds<'t> {
         loads: impl Iterator<Item = &'l NodeLoad>,
         mesh: &PortPool,
     ) -> String {
+        if let Some(home) = &self.home {
+            return home.explain(loads.filter_map(|load| {
+                let refusal =
+                    self.check(load, mesh).err().filter(|it| *it != NodeRefusal::Volume)?;
+                Some(format!("{}: {refusal}", load.node.as_ref()?.hostname()))
+            }));
+        }
         let mut by_count: Vec<_> = refusals.iter().collect();
         by_count.sort_by_key(|(refusal, nodes)| (std::cmp::Reverse(**nodes), **refusal));
         let reasons: Vec<_> =
@@ -178,7 +218,12 @@ impl<'t> TaskNeeds<'t> {
             return "no suitable node".to_owned();
         }
         let text = format!("no suitable node ({})", reasons.join("; "));
-        let named = [NodeRefusal::Engine, NodeRefusal::Plugins, NodeRefusal::Encryption];
+        let named = [
+            NodeRefusal::Engine,
+            NodeRefusal::Plugins,
+            NodeRefusal::Encryption,
+            NodeRefusal::Device,
+        ];
         if !named.iter().any(|refusal| refusals.contains_key(refusal)) {
             return text;
         }
@@ -190,13 +235,15 @@ impl<'t> TaskNeeds<'t> {
         format!("{text}: {}", name_nodes(lacks).join("; "))
     }
 
-    /// Returns the words before the name of a node that lacks its engine, a plugin or encryption.
+    /// Returns the words before the name of a node that lacks its engine, a plugin, a device or
+    /// encryption.
     fn lack(&self, node: &Node) -> String {
-        if !is_engine_there(node) {
+        if !node.has_engine() {
             return "no answer from the engine of".to_owned();
         }
-        match (self.missing_plugin(node), node.encryption_obstacle()) {
-            (Some(plugin), _) => format!("{plugin} is not on"),
+        let device = || Some(format!("device {}", self.missing_device(node)?));
+        match (self.missing_plugin(node).or_else(device), node.encryption_obstacle()) {
+            (Some(missing), _) => format!("{missing} is not on"),
             (None, Some(reason)) => format!("no encryption ({reason}) on"),
             (None, None) => "no key yet on".to_owned(),
         }
@@ -244,12 +291,6 @@ fn volume_drivers(task: &Task) -> impl Iterator<Item = &str> {
 
 fn takes_new_tasks(node: &Node) -> bool {
     node.status.state == NodeState::Ready && node.spec.availability == Availability::Active
-}
-
-/// False while the node reports that its Docker Engine does not answer: new tasks would only wait
-/// there.
-fn is_engine_there(node: &Node) -> bool {
-    node.description.as_ref().is_none_or(|described| !described.engine_version.is_empty())
 }
 
 /// Returns the generic resources for the task if the node also has enough CPU and memory left.

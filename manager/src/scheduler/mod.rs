@@ -8,6 +8,7 @@
 //!                    └────► refusals by filter ──► ExplainTask
 //! ```
 
+mod balance;
 mod filter;
 mod generic;
 mod granted;
@@ -15,9 +16,13 @@ mod nodes;
 mod plan;
 mod ports;
 mod rank;
+mod start_order;
+mod volume_home;
 
+pub(crate) use balance::Balance;
 pub use plan::{Scheduler, plan};
 pub(crate) use ports::open_ports;
+pub(crate) use volume_home::WAITS_FOR_VOLUME;
 
 #[cfg(test)]
 mod tests;

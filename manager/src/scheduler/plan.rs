@@ -15,6 +15,8 @@ use super::filter::{RefusalCounts, TaskNeeds};
 use super::granted::GrantedResources;
 use super::nodes::{NodeLoad, carrier};
 use super::rank::{CandidateNode, NodeRank, PlacementBatch, RankBase, SpreadTree};
+use super::start_order::StartGate;
+use super::volume_home::VolumeHome;
 use crate::allocator::ports::PortPool;
 use crate::plan::Plan;
 use crate::scheduler::ports::open_ports;
@@ -51,11 +53,17 @@ impl Scheduler {
         let mut waiting: Vec<&Arc<Task>> =
             self.waiting.iter().filter_map(|id| self.tables.tasks.get(id)).collect();
         waiting.sort_by_key(|task| (task.created_at, &task.service_id, task.slot, &task.id));
+        let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables));
+        waiting.retain(|task| {
+            let Some(wait) = gate.wait(task, now) else { return true };
+            plan.wake_by(wait.until);
+            plan.changes.extend(wait.reason.and_then(|reason| explain(task, &reason)));
+            false
+        });
         let asked = waiting.iter().any(|task| open_ports(task).next().is_some());
         let mesh = if asked { PortPool::observe(tables) } else { PortPool::default() };
-        let (plan, placed) = (Plan::default(), Vec::new());
         let (tables, loads) = (&self.tables, &mut self.loads);
-        let mut pass = SchedulerPass { tables, loads, mesh, now, plan, placed };
+        let mut pass = SchedulerPass { tables, loads, mesh, now, plan, placed: Vec::new() };
         for group in groups(tables, waiting) {
             pass.group(&group);
         }
@@ -65,16 +73,22 @@ impl Scheduler {
     /// Returns for each node, by host name, the reason why the node would refuse the task now;
     /// `None`: the node would accept.
     pub fn opinions(tables: &Tables, task: &Task) -> Vec<(String, Option<String>)> {
-        let mut scheduler = Self::default();
-        scheduler.follow(tables);
-        let (needs, mesh) = (TaskNeeds::of(tables, task), PortPool::observe(tables));
+        let (loads, mesh) = (Self::loads_of(tables), PortPool::observe(tables));
+        let needs = TaskNeeds::of(tables, task, VolumeHome::of(tables, task));
         // A global task runs on its own node or on none.
         let may_be = |node: &Node| task.node_id.as_ref().is_none_or(|own| *own == node.id);
-        let known = scheduler.loads.values().filter_map(|load| Some((load.node.as_ref()?, load)));
+        let known = loads.values().filter_map(|load| Some((load.node.as_ref()?, load)));
         let known = known.filter(|(node, _)| may_be(node));
         let opinion =
             |load: &NodeLoad| needs.check(load, &mesh).err().map(|refusal| refusal.to_string());
         known.map(|(node, load)| (node.hostname().to_owned(), opinion(load))).collect()
+    }
+
+    /// Returns the load of each node in a snapshot.
+    pub(super) fn loads_of(tables: &Tables) -> BTreeMap<NodeId, NodeLoad> {
+        let mut scheduler = Self::default();
+        scheduler.follow(tables);
+        scheduler.loads
     }
 
     /// Updates the loads to a newer snapshot.
@@ -112,12 +126,16 @@ fn groups<'t>(tables: &Tables, waiting: Vec<&'t Arc<Task>>) -> Vec<TaskGroup<'t>
     let mut groups: Vec<TaskGroup<'t>> = Vec::new();
     let mut of_service: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for task in waiting {
-        let known = of_service.entry(&task.service_id).or_default();
+        let home = VolumeHome::of(tables, task);
+        let known = of_service.entry((&task.service_id, home.clone())).or_default();
         match known.iter().find(|index| groups[**index].needs.are_those_of(task)) {
             Some(index) => groups[*index].tasks.push(task),
             None => {
                 known.push(groups.len());
-                groups.push(TaskGroup { needs: TaskNeeds::of(tables, task), tasks: vec![task] });
+                groups.push(TaskGroup {
+                    needs: TaskNeeds::of(tables, task, home),
+                    tasks: vec![task],
+                });
             }
         }
     }
@@ -151,7 +169,7 @@ impl<'t> SchedulerPass<'_, 't> {
         }
     }
 
-    /// Assigns a global task to its own node, or explains why that node refuses the task.
+    /// Assigns a task that names its node, or explains why that node refuses the task.
     fn confirm(&mut self, needs: &TaskNeeds<'_>, task: &'t Task) {
         let mut refusals = RefusalCounts::new();
         let checked = own_load(self.loads, task).map(|load| needs.check(load, &self.mesh));

@@ -4,9 +4,9 @@
 //!
 //! ```text
 //!   node n1 [down|unknown] [pause|drain] [manager] [label.K=V] [cpus=N] [memory=MIB] [gpu=2|gpu=a,b]
-//!           [engine.K=V] [Volume=nfs] [version=0.1.0] [key=7|key=unable]
+//!           [engine.K=V] [volume=data] [device=/dev/x] [no-device=/dev/x] [Volume=nfs] [version=0.1.0] [key=7|key=unable]
 //!   network net 10.0.1.0/24 [removed] [encrypted]
-//!   service web [replicas=N|global|job=TOTAL/CONCURRENT|global-job] [image=I] [net=A,B] [publish=8080:80/udp@host] [config=app] [key=value…]
+//!   service web [replicas=N|global|job=TOTAL/CONCURRENT|global-job] [image=I] [net=A,B] [publish=8080:80/udp@host] [config=app] [swarmnet.LABEL=A~B (~ is a space)] [key=value…]
 //!   config app
 //!   task web.1 t1 n1|- STATE [desired=D] [at=S] [ended=S] [image=I] [iteration=N] [address=10.0.1.3]
 //! ```
@@ -384,6 +384,9 @@ fn service_word(service: &mut Service, key: &str, value: &str) -> bool {
         "config" => files::refer(service, value),
         "removed" => service.pending_delete = true,
         "endpoint" => {}
+        _ if key.starts_with("swarmnet.") => {
+            spec.labels.extend([(key.into(), value.replace('~', " "))])
+        }
         _ => return needs::service_word(&mut spec.task, key, value),
     }
     true
@@ -454,7 +457,7 @@ fn task_of(service: &Service, slot: u64) -> Task {
         updated_at: START,
         service_id: service.id.clone(),
         service_name: service.spec.name.clone(),
-        service_labels: BTreeMap::new(),
+        service_labels: service.spec.labels.clone(),
         slot,
         job_iteration: service.job.map(|job| job.iteration),
         node_id: None,

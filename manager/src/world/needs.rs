@@ -44,6 +44,8 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
             "memory" => description.memory_bytes = value.parse::<i64>().unwrap() * MIB,
             "version" => description.swarmnet_version = text(),
             "key" => description.encryption = Some(encryption(value)),
+            "volume" => description.volumes.extend([text()]),
+            "device" | "no-device" => description.devices.extend([(text(), key == "device")]),
             "Volume" | "Log" => description.plugins.push((key.to_owned(), text())),
             _ => description.generic.extend(generic(key, value)),
         }
@@ -77,22 +79,22 @@ pub(super) fn service_word(spec: &mut TaskSpec, key: &str, value: &str) -> bool 
             spec.log_driver = Some(LogDriver { name: value.to_owned(), ..LogDriver::default() });
         }
         "volume-driver" => {
-            let mut mount = mount("/data");
             let driver = LogDriver { name: value.to_owned(), ..LogDriver::default() };
-            mount.kind = MountKind::Volume {
-                no_copy: false,
-                labels: Default::default(),
-                driver: Some(driver),
-                subpath: None,
-            };
-            spec.container.mounts.push(mount);
+            spec.container.mounts.push(volume("", Some(driver)));
         }
+        "volume" => spec.container.mounts.push(volume(value, None)),
         _ => {
             let Some(kind) = key.strip_prefix("reserve-") else { return false };
             spec.resources.reserve_generic.extend(generic(kind, value));
         }
     }
     true
+}
+
+fn volume(name: &str, driver: Option<LogDriver>) -> Mount {
+    let kind =
+        MountKind::Volume { no_copy: false, labels: Default::default(), driver, subpath: None };
+    Mount { kind, source: name.to_owned(), ..mount("/data") }
 }
 
 /// Returns a tmpfs mount at `target`.

@@ -53,6 +53,7 @@ impl World {
         match words.as_slice() {
             ["plan"] => return self.settle(orchestrator::plan),
             ["plan", "once"] => return self.step(orchestrator::plan),
+            ["rebalance"] => return self.settle(orchestrator::rebalance),
             ["reap"] => return self.settle(reaper::plan),
             ["allocate"] => return self.settle(allocator::plan),
             ["schedule"] => return self.settle(scheduler::plan),

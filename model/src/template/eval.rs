@@ -289,7 +289,7 @@ fn show(value: &Value<'_>) -> Result<String, Fault> {
         Value::Number(number) => Ok(number.to_string()),
         Value::Truth(truth) => Ok(truth.to_string()),
         Value::Labels(labels) => {
-            let own = labels.iter().filter(|(key, _)| *key != SLOT_RECORD_LABEL);
+            let own = labels.iter().filter(|(key, _)| !key.starts_with(SLOT_RECORD_LABEL));
             let entries: Vec<_> = own.map(|(k, v)| format!("{k}:{v}")).collect();
             Ok(format!("map[{}]", entries.join(" ")))
         }

@@ -142,6 +142,9 @@ fn add_port(
     rules: &PublishRules,
 ) {
     let mut flags = if rules.prefer_local { abi::PORT_LOCAL_PREF } else { 0 };
+    if rules.sticky {
+        flags |= abi::PORT_STICKY;
+    }
     if let Some(clients) = in_both(&rules.allow, &inputs.node_rules.allow) {
         flags |= abi::PORT_ALLOWLIST;
         for prefix in clients {

@@ -20,6 +20,11 @@ fn what_ends_is_restarted_as_the_policy_says() {
 }
 
 #[test]
+fn labels_and_local_volumes_decide_when_and_where_tasks_run() {
+    check(expect_file!["scenarios/labels.txt"]);
+}
+
+#[test]
 fn updates_replace_what_is_out_of_date() {
     check(expect_file!["scenarios/update.txt"]);
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::{
     DesiredState, FileObjectId, Service, ServiceEndpoint, ServiceId, ServiceSpec, UpdateStatus,
     Version, Vip,
@@ -44,6 +45,8 @@ impl TableWriter<'_> {
         if changed.spec != present.spec
             || changed.job != present.job
             || changed.revisions.current != present.revisions.current
+            // The write of the next execution must not bring older credentials back.
+            || is_scheduled(&changed.spec) && service.registry != present.registry
         {
             changed.spec_version = self.version;
         }

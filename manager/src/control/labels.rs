@@ -1,0 +1,224 @@
+//! Pure: checks the labels `swarmnet.*` of a service against the rest of the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use swarmnet_model::dual_stack::IPV6_SINCE;
+use swarmnet_model::labels::container::{DEVICES_LABEL, needed_devices};
+use swarmnet_model::labels::start_order::{AFTER_LABEL, StartOrder};
+use swarmnet_model::labels::{self, BadLabel, LABELS_SINCE, address};
+use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
+use swarmnet_model::{
+    Attachment, CallError, Code, EndpointMode, Network, Service, ServiceId, ServiceSpec, Tables,
+    Task, publish,
+};
+
+use crate::allocator::ipam::AddressPool;
+
+/// Checks a spec; `own` is the service that gets the spec.
+pub(super) fn check(
+    tables: &Tables,
+    spec: &ServiceSpec,
+    own: Option<&ServiceId>,
+) -> Result<(), CallError> {
+    if labels::names(&spec.labels).next().is_none() {
+        return Ok(());
+    }
+    check_managers_understand(tables, spec)?;
+    let services = tables.services.values().map(AsRef::as_ref);
+    let others: Vec<_> = services.filter(|it| !it.pending_delete && Some(&it.id) != own).collect();
+    check_devices(spec, &others)
+        .and_then(|()| check_start_order(spec, &others))
+        .and_then(|()| check_addresses(tables, spec, own, &others))
+        .map_err(|error| CallError::invalid(error.to_string()))
+}
+
+/// Refuses labels while an older manager may come to lead. Such a manager ignores a label, closes
+/// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes.
+fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
+    let is_new = |label: &&str| labels::is_known(label) || *label == publish::STICKY_LABEL;
+    let (feature, since) = match labels::names(&spec.labels).find(is_new) {
+        Some(label) => (format!("label {label}"), LABELS_SINCE),
+        None if publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) => {
+            ("IPv6 in swarmnet.publish labels".to_owned(), IPV6_SINCE)
+        }
+        None => return Ok(()),
+    };
+    let mut managers = tables.nodes.values().filter(|node| node.manager.is_some());
+    let Some(old) = managers.find(|node| node.is_older_than(since)) else { return Ok(()) };
+    let ((major, minor), host) = (since, old.hostname());
+    let message = format!(
+        "{feature} needs swarmnet {major}.{minor} or newer on every manager: upgrade {host}"
+    );
+    Err(CallError::manager(Code::FailedPrecondition, message))
+}
+
+fn check_devices(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> {
+    let mut devices: BTreeSet<_> = needed_devices(&spec.labels).into_iter().collect();
+    if devices.is_empty() {
+        return Ok(());
+    }
+    devices.extend(others.iter().flat_map(|other| needed_devices(&other.spec.labels)));
+    let bytes: usize = devices.iter().map(|path| path.len() + NAME_ENTRY_BYTES).sum();
+    if bytes <= NAME_LIST_BYTES_MAX {
+        return Ok(());
+    }
+    let reason = format!(
+        "the devices of all services need more than {NAME_LIST_BYTES_MAX} bytes: name folders"
+    );
+    Err(BadLabel::new(DEVICES_LABEL, reason))
+}
+
+/// Refuses services that wait for each other. An unknown service is accepted: `docker stack deploy`
+/// creates services in any order.
+fn check_start_order(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> {
+    let specs = others.iter().map(|other| &other.spec).chain([spec]);
+    let by_name: BTreeMap<_, _> = specs.map(|spec| (spec.name.as_str(), spec)).collect();
+    // Each entry is a service that `spec` waits for, with the first step on the way there.
+    let (mut open, mut seen) = (vec![(spec, None)], BTreeSet::new());
+    while let Some((waiting, first)) = open.pop() {
+        let Ok(Some(order)) = StartOrder::read(&waiting.labels) else { continue };
+        let find = |name: &&str| order.find(name, |name| by_name.get(name).copied());
+        for awaited in order.names.iter().filter_map(find) {
+            let first = first.unwrap_or(&awaited.name);
+            if awaited.name == spec.name {
+                let reason = format!("{} and {first} would wait for each other", spec.name);
+                return Err(BadLabel::new(AFTER_LABEL, reason));
+            }
+            if seen.insert(&awaited.name) {
+                open.push((awaited, Some(first)));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_addresses(
+    tables: &Tables,
+    spec: &ServiceSpec,
+    own: Option<&ServiceId>,
+    others: &[&Service],
+) -> Result<(), BadLabel> {
+    let mut unused: BTreeSet<_> = address::all(&spec.labels).map(|(label, _)| label).collect();
+    for network in &spec.task.node_networks {
+        address::on(&spec.labels, &network.spec.name).map(|(label, _)| unused.remove(label));
+    }
+    for network in spec.task.networks.iter().filter_map(|it| tables.kept_network(&it.network_id)) {
+        let Some((label, fixed)) = address::on(&spec.labels, &network.spec.name) else { continue };
+        unused.remove(label);
+        let (name, subnet) = (&network.spec.name, network.subnet.subnet);
+        // The service's own task ends with the update, unless only the VIP changes.
+        let is_replaced = |task: &Task| {
+            Some(&task.service_id) == own
+                && [task.endpoint_spec.mode, spec.endpoint.mode].contains(&EndpointMode::Dnsrr)
+        };
+        let reason = if !subnet.contains(fixed) {
+            format!("{fixed} is outside the subnet {subnet} of network {name}")
+        } else if AddressPool::of(network).claim(fixed).is_none() {
+            format!("{fixed} is reserved on network {name}")
+        } else if let Some(holder) = holder(tables, (network, fixed), others, is_replaced) {
+            format!("{fixed} is in use by {holder}")
+        } else {
+            continue;
+        };
+        return Err(BadLabel::new(label, reason));
+    }
+    unused
+        .first()
+        .map_or(Ok(()), |label| Err(BadLabel::new(label, "the service is not on this network")))
+}
+
+/// Returns the service, task or container that keeps an address.
+fn holder(
+    tables: &Tables,
+    (network, fixed): (&Network, Ipv4Addr),
+    others: &[&Service],
+    is_replaced: impl Fn(&Task) -> bool,
+) -> Option<String> {
+    let has = |attachments: &[Attachment]| {
+        attachments.iter().any(|it| it.network_id == network.id && it.address.ip() == fixed)
+    };
+    let service = others.iter().find(|other| {
+        let mut vips = other.endpoint.iter().flat_map(|endpoint| &endpoint.vips);
+        let labelled = address::on(&other.spec.labels, &network.spec.name);
+        vips.any(|vip| vip.network_id == network.id && vip.address.ip() == fixed)
+            || other.spec.task.wants(&network.id) && labelled.is_some_and(|(_, it)| it == fixed)
+    });
+    let task =
+        tables.tasks.values().find(|it| it.is_live() && has(&it.attachments) && !is_replaced(it));
+    let container = tables.attached.values().find(|container| has(&container.attachments));
+    service
+        .map(|service| format!("service {}", service.spec.name))
+        .or_else(|| Some(format!("task {}", task?.name())))
+        .or_else(|| Some(format!("container {}", container?.name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::validate::check_spec;
+    use crate::world::{World, service};
+
+    const GIVEN: &str = "
+        network s_net 10.0.1.0/24
+        service s_db net=s_net swarmnet.address.s_net=10.0.1.9 swarmnet.after=s_cache
+        service s_cache swarmnet.after=s_new
+        task s_db.1 t1 n1 running address=10.0.1.3";
+
+    /// Returns the refusal of a new service of the stack `s`; empty if the service is accepted.
+    fn refusal(given: &str, words: &str) -> String {
+        let mut spec = service("s_new", &words.split(' ').collect::<Vec<_>>()).spec;
+        spec.labels.insert("com.docker.stack.namespace".to_owned(), "s".to_owned());
+        let checked =
+            check_spec(&spec).and_then(|()| check(&World::given(given).tables, &spec, None));
+        checked.err().map(|error| error.message).unwrap_or_default()
+    }
+
+    #[test]
+    fn a_wrong_label_is_refused_by_name() {
+        for (words, reason) in [
+            ("swarmnet.privileged=yes", "\"yes\" is not true or false"),
+            ("swarmnet.rebalance=", "\"\" is not true or false"),
+            ("swarmnet.devices=ttyACM0", "is not a list of devices"),
+            ("swarmnet.shm-size=big", "is not a size"),
+            ("swarmnet.schedule=@daily", "only for the modes"),
+            ("swarmnet.schedule=3 job=1/1", "is not a cron expression"),
+            ("swarmnet.schedule.timezone=Berlin", "is not a time zone"),
+            ("swarmnet.after=db,", "is not a list"),
+            ("swarmnet.after=db", "s_new and s_db would wait for each other"),
+            ("swarmnet.address.net=10.0.1.5", "the service is not on this network"),
+            ("swarmnet.address.net=10.0.1 net=s_net", "is not an IPv4 address"),
+            ("swarmnet.address.net=10.0.2.5 net=s_net", "outside the subnet 10.0.1.0/24"),
+            ("swarmnet.address.net=10.0.1.1 net=s_net", "is reserved"),
+            ("swarmnet.address.net=10.0.1.9 net=s_net", "in use by service s_db"),
+            ("swarmnet.address.net=10.0.1.3 net=s_net", "in use by task s_db.1"),
+            ("swarmnet.address.net=10.0.1.5 net=s_net dnsrr replicas=2", "only one replica"),
+        ] {
+            let (text, label) = (refusal(GIVEN, words), words.split('=').next().unwrap());
+            assert!(
+                text.starts_with(&format!("label {label}: ")) && text.contains(reason),
+                "{words}: {text}"
+            );
+        }
+        assert_eq!(
+            refusal(GIVEN, "swarmnet.address.net=10.0.1.5 net=s_net swarmnet.after=later"),
+            ""
+        );
+    }
+
+    #[test]
+    fn the_devices_of_all_services_fit_into_the_description_of_a_node() {
+        let devices: Vec<_> = (0..500).map(|number| format!("/dev/ttyUSB{number}")).collect();
+        assert!(
+            refusal("", &format!("swarmnet.devices={}", devices.join(",")))
+                .ends_with("name folders")
+        );
+    }
+
+    #[test]
+    fn new_labels_wait_for_the_upgrade_of_all_managers() {
+        for words in ["swarmnet.shm-size=1g", "swarmnet.publish.sticky=client"] {
+            assert!(refusal("node m manager version=0.1.0", words).ends_with("upgrade m"));
+        }
+    }
+}

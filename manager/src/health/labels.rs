@@ -1,0 +1,67 @@
+//! Pure: finds tasks that wait for their volumes, failed runs of scheduled jobs, and global services
+//! whose devices no node has.
+
+use std::collections::BTreeSet;
+
+use swarmnet_model::health::Alert;
+use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
+use swarmnet_model::labels::container::needed_devices;
+use swarmnet_model::labels::schedule::is_scheduled;
+use swarmnet_model::name::short_list;
+use swarmnet_model::{Node, Service, Tables, Task, TaskState};
+
+use crate::scheduler::WAITS_FOR_VOLUME;
+
+/// Returns an alert for each task that waits for the node with its local volumes.
+pub(super) fn waiting_for_volumes(service: &Service, tasks: &[&Task]) -> Vec<Alert> {
+    let name = &service.spec.name;
+    let remedy = format!(
+        "bring that server back. To start with an empty volume elsewhere: docker service update \
+         --label-add {STICKY_VOLUMES_LABEL}=false {name}"
+    );
+    let alert = |task: &&Task| {
+        let place =
+            task.status.err.as_deref()?.strip_prefix(WAITS_FOR_VOLUME)?.strip_suffix(')')?;
+        let what = format!("task {} waits for its data: volume {place}", task.name());
+        Some(Alert::fault("swarm", what, "it does not start beside an empty volume", &remedy))
+    };
+    tasks.iter().filter(|task| task.is_live()).filter_map(alert).collect()
+}
+
+/// Returns an alert if a task of a scheduled job's last run has failed or finds no node, and no later
+/// task of the slot has completed.
+pub(super) fn failed_run(service: &Service, tasks: &[&Task]) -> Option<Alert> {
+    let job = service.job.filter(|_| is_scheduled(&service.spec))?;
+    let of_run = || tasks.iter().filter(|task| task.job_iteration == Some(job.iteration));
+    let place =
+        |task: &Task| (task.slot, task.node_id.clone().filter(|_| service.spec.mode.is_per_node()));
+    let complete = of_run().filter(|task| task.status.state == TaskState::Complete);
+    let complete: BTreeSet<_> = complete.map(|task| place(task)).collect();
+    let is_stuck =
+        |task: &Task| task.status.ended_by_itself() || task.status.state <= TaskState::Pending;
+    let mut failed = of_run().filter(|task| is_stuck(task) && !complete.contains(&place(task)));
+    let (name, err) = (&service.spec.name, failed.find_map(|task| task.status.err.as_ref())?);
+    let what = format!("the last run of job {name} has not completed: {err}");
+    let remedy =
+        format!("docker service logs {name}; to run it now: docker service update --force {name}");
+    Some(Alert::risk("swarm", what, "its work is not done", &remedy))
+}
+
+/// Returns an alert for a global service that has no tasks, because no node has its devices.
+pub(super) fn missing_devices(tables: &Tables, service: &Service) -> Option<Alert> {
+    let devices = needed_devices(&service.spec.labels);
+    let lacks = |node: &Node| devices.iter().any(|device| node.has_device(device) != Some(true));
+    if !service.spec.mode.is_per_node()
+        || devices.is_empty()
+        || !tables.nodes.values().all(|it| lacks(it))
+    {
+        return None;
+    }
+    let what = format!(
+        "no server has the devices of service {}: {}",
+        service.spec.name,
+        short_list(&devices)
+    );
+    let remedy = "plug the devices in, or correct the label swarmnet.devices";
+    Some(Alert::fault("swarm", what, "the service has no containers", remedy))
+}

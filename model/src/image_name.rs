@@ -1,0 +1,52 @@
+//! Pure: parts of image references, `[host[:port]/]path[:tag][@digest]`.
+
+const DEFAULT_REGISTRY: &str = "docker.io";
+
+/// True if the first part of a name is a host, and not a folder on Docker Hub.
+pub fn is_host_like(part: &str) -> bool {
+    part == "localhost"
+        || part.contains(['.', ':'])
+        || part.contains(|c: char| c.is_ascii_uppercase())
+}
+
+/// Returns the registry of an image, with its port.
+pub fn registry(image: &str) -> &str {
+    split_registry(image).0
+}
+
+/// Returns the one spelling of all references that mean the same image.
+pub fn canonical(image: &str) -> String {
+    let (registry, rest) = split_registry(image);
+    let (name, digest) = rest.split_once('@').map_or((rest, None), |(name, it)| (name, Some(it)));
+    let (path, tag) = name.split_once(':').unwrap_or((name, "latest"));
+    let folder = if registry == DEFAULT_REGISTRY && !path.contains('/') { "library/" } else { "" };
+    match digest {
+        Some(digest) => format!("{registry}/{folder}{path}@{digest}"),
+        None => format!("{registry}/{folder}{path}:{tag}"),
+    }
+}
+
+fn split_registry(image: &str) -> (&str, &str) {
+    match image.split_once('/') {
+        Some(("index.docker.io", rest)) => (DEFAULT_REGISTRY, rest),
+        Some((first, rest)) if is_host_like(first) => (first, rest),
+        Some(_) | None => (DEFAULT_REGISTRY, image),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn spellings_of_an_image_have_one_form() {
+        for image in ["nginx", "nginx:latest", "library/nginx", "index.docker.io/nginx"] {
+            assert_eq!(canonical(image), "docker.io/library/nginx:latest");
+        }
+        assert_eq!(canonical("r.example:5000/web:1@sha256:ab"), "r.example:5000/web@sha256:ab");
+        assert_eq!(
+            ["team/web", "[fd00::1]:5000/web"].map(registry),
+            ["docker.io", "[fd00::1]:5000"]
+        );
+    }
+}

@@ -1,0 +1,153 @@
+//! Pure: labels for container options that Docker's services lack: devices, GPUs, privileges, `/dev/shm`.
+
+use super::value::{self, BadLabel, Labels};
+
+pub const DEVICES_LABEL: &str = "swarmnet.devices";
+pub const GPUS_LABEL: &str = "swarmnet.gpus";
+pub const PRIVILEGED_LABEL: &str = "swarmnet.privileged";
+pub const SHM_SIZE_LABEL: &str = "swarmnet.shm-size";
+/// Labels whose change replaces the containers.
+pub(super) const LABELS: [&str; 4] = [DEVICES_LABEL, GPUS_LABEL, PRIVILEGED_LABEL, SHM_SIZE_LABEL];
+
+/// Name of NVIDIA's driver among the devices of a node.
+pub const GPU_DEVICE: &str = "NVIDIA GPU";
+
+/// Container options from the labels of a service.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ContainerOptions {
+    pub devices: Vec<Device>,
+    pub gpus: Option<Gpus>,
+    pub privileged: bool,
+    pub shm_bytes: Option<i64>,
+}
+
+/// Device of the host, or folder with devices, as in `docker run --device`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Device {
+    pub host_path: String,
+    pub container_path: String,
+    /// Letters of `rwm`: read, write, make the device file.
+    pub permissions: String,
+}
+
+/// GPUs of a container, as in `docker run --gpus`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Gpus {
+    All,
+    Count(u16),
+    /// Indexes or UUIDs.
+    Named(Vec<String>),
+}
+
+impl ContainerOptions {
+    /// # Errors
+    /// `BadLabel` for the first wrong value.
+    pub fn read(labels: &Labels) -> Result<Self, BadLabel> {
+        let paths =
+            "a list of devices below /dev, such as /dev/ttyACM0,/dev/dri:rw,/dev/sdb:/dev/disk:r";
+        let devices = value::read(labels, DEVICES_LABEL, paths, |text| value::list(text, device))?;
+        Ok(Self {
+            devices: devices.unwrap_or_default(),
+            gpus: value::read(labels, GPUS_LABEL, "all, a number, or device=0,1", gpus)?,
+            privileged: value::switch(labels, PRIVILEGED_LABEL)?.unwrap_or_default(),
+            shm_bytes: value::read(labels, SHM_SIZE_LABEL, "a size such as 512m or 1g", bytes)?,
+        })
+    }
+}
+
+/// Returns the devices that a node must have: paths, and [`GPU_DEVICE`].
+pub fn needed_devices(labels: &Labels) -> Vec<String> {
+    let ContainerOptions { devices, gpus, .. } = ContainerOptions::read(labels).unwrap_or_default();
+    let paths = devices.into_iter().map(|device| device.host_path);
+    paths.chain(gpus.map(|_| GPU_DEVICE.to_owned())).collect()
+}
+
+/// Reads `HOST[:CONTAINER][:PERMISSIONS]`. Names below `/dev/disk/by-path` have colons themselves.
+fn device(text: &str) -> Option<Device> {
+    let is_permissions =
+        |word: &str| (1..=3).contains(&word.len()) && word.chars().all(|c| "rwm".contains(c));
+    let with_permissions = text.rsplit_once(':').filter(|(_, last)| is_permissions(last));
+    let (paths, permissions) = with_permissions.unwrap_or((text, "rwm"));
+    let (host, container) =
+        paths.find(":/").map_or((paths, paths), |colon| (&paths[..colon], &paths[colon + 1..]));
+    let is_plain = |path: &str| {
+        !path.contains(|c: char| c.is_control() || c.is_whitespace())
+            && !path.split('/').any(|part| part == "..")
+    };
+    let has_wrong_permissions = paths
+        .rsplit_once(':')
+        .is_some_and(|(_, last)| last.chars().all(|c| c.is_ascii_alphabetic()));
+    let is_right = host.strip_prefix("/dev/").is_some_and(|name| !name.is_empty())
+        && is_plain(paths)
+        && !has_wrong_permissions;
+    is_right.then(|| Device {
+        host_path: host.to_owned(),
+        container_path: container.to_owned(),
+        permissions: permissions.to_owned(),
+    })
+}
+
+fn gpus(text: &str) -> Option<Gpus> {
+    let id = |id: &str| {
+        let is_id =
+            !id.is_empty() && id.chars().all(|c| c.is_ascii_alphanumeric() || "-:/".contains(c));
+        is_id.then(|| id.to_owned())
+    };
+    match text.strip_prefix("device=") {
+        Some(ids) => value::list(ids, id).map(Gpus::Named),
+        None if text == "all" => Some(Gpus::All),
+        None => text.parse().ok().filter(|count| *count > 0).map(Gpus::Count),
+    }
+}
+
+/// Reads a size as Docker does: `1g`, `1.5GB` and `64MiB` count in powers of 1024.
+fn bytes(text: &str) -> Option<i64> {
+    let text = text.to_ascii_lowercase();
+    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let power = match &text[number.len()..] {
+        "" | "b" => 0,
+        "k" | "kb" | "kib" => 1,
+        "m" | "mb" | "mib" => 2,
+        "g" | "gb" | "gib" => 3,
+        "t" | "tb" | "tib" => 4,
+        _ => return None,
+    };
+    let (whole, fraction) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), ""));
+    let digits: u64 = format!("{whole}{fraction}").parse().ok()?;
+    let divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    i64::try_from((u128::from(digits) << (10 * power)) / divisor).ok().filter(|bytes| *bytes > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn devices_are_written_as_for_docker_run() {
+        let read = |text| {
+            device(text)
+                .map(|it| format!("{} {} {}", it.host_path, it.container_path, it.permissions))
+        };
+        assert_eq!(read("/dev/dri:rw").unwrap(), "/dev/dri /dev/dri rw");
+        assert_eq!(read("/dev/sdb:/dev/disk:r").unwrap(), "/dev/sdb /dev/disk r");
+        let by_path = "/dev/serial/by-path/pci-0000:00:14.0-usb-0:1:1.0:/dev/zigbee";
+        assert!(read(by_path).unwrap().ends_with("usb-0:1:1.0 /dev/zigbee rwm"));
+        for wrong in ["", "ttyACM0", "/dev/", "/etc", "/dev/../etc", "/dev/dri:ro", "/dev/a /dev/b"]
+        {
+            assert_eq!(read(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn sizes_and_gpus_are_written_as_for_docker_run() {
+        let sizes = ["1g", "1.5GB", "64 MiB", "4096"].map(bytes);
+        assert_eq!(sizes, [1 << 30, 3 << 29, 64 << 20, 4096].map(Some));
+        assert_eq!(["", "0", "-1g", "g", "1x", "99999999t", "1.2.3m"].map(bytes), [None; 7]);
+        let named = Gpus::Named(vec!["0".to_owned(), "GPU-3a2".to_owned()]);
+        assert_eq!(
+            ["all", "2", "device=0, GPU-3a2"].map(gpus),
+            [Gpus::All, Gpus::Count(2), named].map(Some)
+        );
+        assert!(["0", "yes", "device="].into_iter().all(|wrong| gpus(wrong).is_none()));
+    }
+}

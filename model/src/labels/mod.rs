@@ -1,0 +1,97 @@
+//! Pure: labels `swarmnet.*`, with which a service asks for features that Docker's API has no field for.
+//!
+//! Labels are checked when a spec is accepted, and read again wherever they count: no stored object
+//! has a field for them. A wrong value that an older version has stored counts as absent.
+//! Labels for published ports are in [`crate::publish`], the update's deadline in [`crate::update_rules`].
+
+pub mod address;
+pub mod container;
+pub mod schedule;
+pub mod start_order;
+mod value;
+
+pub use value::{BadLabel, Labels};
+
+use crate::endpoint::EndpointMode;
+use crate::service::ServiceSpec;
+use crate::tables::Tables;
+use crate::task::Task;
+
+/// First version of swarmnet that knows the labels of this module.
+pub const LABELS_SINCE: (u32, u32) = (0, 2);
+/// Label of a service, or of the swarm for all services: `true` lets tasks move to emptier nodes.
+pub const REBALANCE_LABEL: &str = "swarmnet.rebalance";
+/// Label of a service, or of the swarm for all services: `false` lets tasks leave their local volumes.
+pub const STICKY_VOLUMES_LABEL: &str = "swarmnet.volumes.sticky";
+
+const PREFIX: &str = "swarmnet.";
+const OTHER_LABELS: [&str; 6] = [
+    REBALANCE_LABEL,
+    STICKY_VOLUMES_LABEL,
+    schedule::SCHEDULE_LABEL,
+    schedule::TIMEZONE_LABEL,
+    start_order::AFTER_LABEL,
+    start_order::TIMEOUT_LABEL,
+];
+
+/// Checks the labels of a service, without the rest of the cluster.
+///
+/// # Errors
+/// `BadLabel` for the first fault.
+pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
+    container::ContainerOptions::read(&spec.labels)?;
+    start_order::StartOrder::read(&spec.labels)?;
+    schedule::check(spec)?;
+    address::check(spec)?;
+    check_switches(&spec.labels)
+}
+
+/// Checks the labels that the swarm may have, too.
+///
+/// # Errors
+/// `BadLabel` for the first wrong value.
+pub fn check_switches(labels: &Labels) -> Result<(), BadLabel> {
+    value::switch(labels, REBALANCE_LABEL)?;
+    value::switch(labels, STICKY_VOLUMES_LABEL).map(drop)
+}
+
+/// Returns a switch of a service; without the label, the swarm's switch.
+pub fn switch(label: &str, of_service: &Labels, tables: &Tables) -> Option<bool> {
+    let read = |labels| value::switch(labels, label).ok().flatten();
+    read(of_service).or_else(|| read(&tables.cluster.as_ref()?.spec.labels))
+}
+
+/// Returns the names of all labels that begin with `swarmnet.`.
+pub fn names(labels: &Labels) -> impl Iterator<Item = &str> {
+    value::with_prefix(labels, PREFIX).map(|(label, _)| label.as_str())
+}
+
+/// True for a label of this module.
+pub fn is_known(label: &str) -> bool {
+    container::LABELS.contains(&label)
+        || OTHER_LABELS.contains(&label)
+        || label.starts_with(address::ADDRESS_PREFIX)
+}
+
+/// Returns the labels that have gone into a task's container. A VIP changes without new containers.
+fn of_container<'l>(
+    labels: &'l Labels,
+    task: &Task,
+) -> impl Iterator<Item = (&'l String, &'l String)> {
+    let has_own_address =
+        task.endpoint_spec.mode == EndpointMode::Dnsrr || !task.spec.node_networks.is_empty();
+    value::with_prefix(labels, PREFIX).filter(move |(label, _)| {
+        container::LABELS.contains(&label.as_str())
+            || has_own_address && label.starts_with(address::ADDRESS_PREFIX)
+    })
+}
+
+/// True if the task's container would be the same with these labels.
+pub fn is_same_container(task: &Task, labels: &Labels) -> bool {
+    of_container(&task.service_labels, task).eq(of_container(labels, task))
+}
+
+/// True if an agent before [`LABELS_SINCE`] would leave out a part of the task's container.
+pub fn needs_new_agent(task: &Task) -> bool {
+    of_container(&task.service_labels, task).next().is_some()
+}

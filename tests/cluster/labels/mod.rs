@@ -1,0 +1,6 @@
+//! Labels for features that Docker Swarm lacks, tried with the examples of `docs/services.md`.
+
+pub(crate) mod containers;
+mod example;
+pub(crate) mod placement;
+pub(crate) mod starts;
