@@ -8,6 +8,8 @@ use std::io;
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::sync::PoisonError;
 
+use aya::maps::Map;
+
 use crate::abi::{Plain, TestIn, TestOut};
 use crate::hook::Hook;
 use crate::program::Dataplane;
@@ -84,11 +86,49 @@ impl Dataplane {
         self.programs.iter().map(cost).collect()
     }
 
+    /// Empties all maps, as after the first load. Loading again would take the verifier far longer.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub fn clear_maps(&self) -> io::Result<()> {
+        let cpus = aya::util::nr_cpus().map_err(|(_, error)| error)?;
+        let ebpf = self.ebpf.lock().unwrap_or_else(PoisonError::into_inner);
+        // Sections of the object, such as `.rodata`, are maps of constants.
+        ebpf.maps().filter(|(name, _)| !name.starts_with('.')).try_for_each(|(_, map)| {
+            if let Map::Array(data) | Map::PerCpuArray(data) = map {
+                zero_array(data.fd().as_fd(), cpus)
+            } else if let Map::HashMap(data) | Map::LruHashMap(data) | Map::LpmTrie(data) = map {
+                delete_all(data.fd().as_fd())
+            } else {
+                Err(io::ErrorKind::Unsupported.into())
+            }
+        })
+    }
+
     fn array(&self, name: &str) -> io::Result<std::os::fd::OwnedFd> {
         let ebpf = self.ebpf.lock().unwrap_or_else(PoisonError::into_inner);
         match ebpf.map(name) {
-            Some(aya::maps::Map::Array(data)) => data.fd().as_fd().try_clone_to_owned(),
+            Some(Map::Array(data)) => data.fd().as_fd().try_clone_to_owned(),
             _ => Err(io::ErrorKind::NotFound.into()),
+        }
+    }
+}
+
+fn zero_array(map: BorrowedFd<'_>, cpus: usize) -> io::Result<()> {
+    let info = sys::map_info(map)?;
+    let keys: Vec<u8> = (0..info.max_entries).flat_map(u32::to_ne_bytes).collect();
+    // Enough for a per-CPU array, too.
+    let element = (info.value_size as usize).next_multiple_of(8) * cpus;
+    let zeros = vec![0; element * info.max_entries as usize];
+    sys::map_update_batch(map, &keys, &zeros, info.max_entries).1
+}
+
+fn delete_all(map: BorrowedFd<'_>) -> io::Result<()> {
+    let mut key = vec![0; sys::map_info(map)?.key_size as usize];
+    loop {
+        match sys::map_next_key(map, None, &mut key) {
+            Err(error) if error.raw_os_error() == Some(libc::ENOENT) => return Ok(()),
+            found => found.and_then(|()| sys::map_delete(map, &key))?,
         }
     }
 }

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
-use nix::mount::{MsFlags, mount};
+use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
@@ -34,17 +35,20 @@ pub(crate) const HOST_MAC: [u8; 6] = [0x52, 0x54, 0, 0, 0, 6];
 pub(crate) const CLIENT_MAC: [u8; 6] = [0x52, 0x54, 0, 0, 0, 0x50];
 
 pub(crate) struct World {
-    pub plane: Dataplane,
+    pub plane: Arc<Dataplane>,
     pub maps: Maps,
-    _dir: tempfile::TempDir,
 }
+
+/// Data planes that tests take in turns: in an emulated machine, one load takes a quarter of a minute.
+/// A data plane is free if only this list has it.
+static LOADED: Mutex<Vec<Arc<Dataplane>>> = Mutex::new(Vec::new());
 
 pub(crate) fn ip(text: &str) -> Be32 {
     Be32::new(text.parse::<Ipv4Addr>().unwrap())
 }
 
 /// Gives this thread a bpffs of its own, and a network without routes; they vanish with the thread.
-pub(crate) fn private_bpffs(dir: &Path) {
+fn private_bpffs(dir: &Path) {
     let new = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET;
     unshare(new).expect("these tests need root (namespaces, BPF)");
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
@@ -71,24 +75,40 @@ pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
     .into()
 }
 
+fn load(flows: u32) -> Arc<Dataplane> {
+    let dir = tempfile::tempdir().unwrap();
+    private_bpffs(dir.path());
+    let options = Options {
+        bpffs: dir.path().to_owned(),
+        sizes: small_sizes(flows),
+        test: true,
+        ..Options::default()
+    };
+    let plane = Dataplane::load(&options).unwrap_or_else(|error| panic!("{error:?}"));
+    umount(dir.path()).unwrap();
+    Arc::new(plane)
+}
+
 impl World {
     pub(crate) fn new() -> Self {
-        Self::with_flows(4096)
+        let free = LOADED.lock().unwrap().iter().find(|it| Arc::strong_count(it) == 1).cloned();
+        let Some(plane) = free else {
+            let world = Self::with_flows(4096);
+            LOADED.lock().unwrap().push(Arc::clone(&world.plane));
+            return world;
+        };
+        unshare(CloneFlags::CLONE_NEWNET).expect("a network without routes");
+        plane.clear_maps().unwrap();
+        Self::filled(plane)
     }
 
-    /// A node whose flow table has room for `flows` entries.
+    /// A node whose new flow table has room for `flows` entries.
     pub(crate) fn with_flows(flows: u32) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        private_bpffs(dir.path());
-        let options = Options {
-            bpffs: dir.path().to_owned(),
-            sizes: small_sizes(flows),
-            test: true,
-            ..Options::default()
-        };
-        let plane = Dataplane::load(&options).unwrap_or_else(|error| panic!("{error:?}"));
-        let maps = plane.maps();
-        let world = Self { plane, maps, _dir: dir };
+        Self::filled(load(flows))
+    }
+
+    fn filled(plane: Arc<Dataplane>) -> Self {
+        let world = Self { maps: plane.maps(), plane };
         world.fill_devices();
         world.fill_overlay();
         world.fill_services();
