@@ -5,7 +5,7 @@
 set -euo pipefail
 case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case $CARGO_CRATE_NAME in
-    # These programs need their speed: they simulate, judge times, or also run in emulated machines.
-    swarmnet_manager | swarmnet_agent | swarmnet_proto | scale | host | attach | ipsec | packets) exec "$@" ;;
+    # The simulations of the manager would lose more time than their build saves.
+    swarmnet_manager) exec "$@" ;;
     *) exec "$@" -C opt-level=0 ;;
 esac

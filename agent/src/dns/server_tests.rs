@@ -1,5 +1,6 @@
 //! The whole resolver on loopback addresses, with real sockets.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -249,12 +250,13 @@ async fn one_asker_cannot_take_all_places_of_questions_to_upstreams() {
 }
 
 /// An upstream that answers for `known.example` and is silent about all other names.
-async fn know_one_name(socket: UdpSocket) {
+async fn know_one_name(socket: UdpSocket, asked: tokio::sync::watch::Sender<BTreeSet<String>>) {
     let mut buffer = [0; 512];
     loop {
         let (length, from) = socket.recv_from(&mut buffer).await.unwrap();
         let query = Message::from_vec(&buffer[..length]).unwrap();
         let name = query.queries[0].name().clone();
+        asked.send_if_modified(|asked| asked.insert(name.to_ascii()));
         if name.to_ascii() == "known.example." {
             let mut reply = query.into_response();
             reply.add_answer(Record::from_rdata(name, 60, RData::A(A::new(192, 0, 2, 1))));
@@ -269,7 +271,9 @@ async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
     for greedy in [4, 40] {
         let upstream = wide(UdpSocket::bind(("127.77.0.1", 0)).await.unwrap());
         let bed = TestResolver::start(&["127.77.0.1"], upstream.local_addr().unwrap().port());
-        let _upstream = AbortOnDropHandle::new(TaskTracker::new().spawn(know_one_name(upstream)));
+        let (note, asked) = tokio::sync::watch::channel(BTreeSet::new());
+        let _upstream =
+            AbortOnDropHandle::new(TaskTracker::new().spawn(know_one_name(upstream, note)));
         bed.tell(&(0..=greedy).map(|n| format!("asker 1 t{n} gateway\n")).collect::<String>());
         let lidx = |asker: u32| 1 + asker * 100;
         let mut open = Vec::new();
@@ -280,6 +284,9 @@ async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
                 socket.send(&query(&name)).await.unwrap();
             }
             open.push(socket);
+            // On a busy machine, a backlog of questions would count as the resolver's delay.
+            let last = format!("n63.t{asker}.example.");
+            until("the upstream is asked", || asked.borrow().contains(&last)).await;
         }
         let all = u64::from(greedy) * 64;
         until("all are forwarded", || bed.resolver.counters().forwarded.get() == all).await;
