@@ -130,6 +130,11 @@ const ENGINES: &[Case] = &[
     ),
 ];
 
+/// Only with the engine of Debian 13. Engine 20.10 starts no privileged container on a machine that lacks
+/// any capability, such as a container of a CI service.
+const NEWER_ENGINE: &[Case] =
+    &[("labels_give_devices_and_privileges", labels::containers::give_devices_and_privileges)];
+
 /// In any order, in any lab. The first ones take long.
 const CASES: &[Case] = &[
     ("status_names_faults_of_services", status::names_faults_of_services),
@@ -280,7 +285,6 @@ const CASES: &[Case] = &[
         docker_socket::is_given_back_and_taken_again,
     ),
     ("the_docker_socket_outlives_the_engine", docker_socket::outlives_the_engine),
-    ("labels_give_devices_and_privileges", labels::containers::give_devices_and_privileges),
     ("labels_keep_visitors_and_addresses", labels::containers::keep_visitors_and_addresses),
     ("labels_start_after_a_healthy_service", labels::starts::start_after_a_healthy_service),
     ("labels_run_jobs_by_the_clock", labels::starts::run_jobs_by_the_clock),
@@ -388,8 +392,8 @@ fn main() -> ExitCode {
     }
     let (requested, ignored): (Vec<_>, Vec<_>) =
         chosen(ON_REQUEST).into_iter().partition(|(name, _)| own.iter().any(|word| word == name));
-    let selected =
-        [chosen(FORMING), chosen(ENGINES), [requested, chosen(CASES)].concat(), chosen(LAST)];
+    let any = [requested, chosen(CASES)].concat();
+    let selected = [chosen(FORMING), chosen(ENGINES), chosen(NEWER_ENGINE), any, chosen(LAST)];
     if std::env::args().any(|a| a == "--list") {
         selected.iter().flatten().for_each(|(name, _)| println!("{name}: test"));
         return ExitCode::SUCCESS;

@@ -10,12 +10,13 @@ use std::time::Instant;
 use crate::Case;
 use crate::lab::Lab;
 
-/// Runs the cases (forming, with both engines, any, last) and returns how many failed.
-pub(crate) fn all([forming, engines, any, last]: &[Vec<&'static Case>; 4]) -> usize {
-    if [forming, engines, any, last].into_iter().all(Vec::is_empty) {
+/// Runs the cases (forming, with both engines, with the newer engine, any, last) and returns how many failed.
+pub(crate) fn all([forming, engines, newer, any, last]: &[Vec<&'static Case>; 5]) -> usize {
+    if [forming, engines, newer, any, last].into_iter().all(Vec::is_empty) {
         return 0;
     }
     let waiting = Mutex::new(any.iter().copied().collect());
+    let of_second = [&engines[..], newer].concat();
     let lab = start("cluster", &[]);
     let failed = std::thread::scope(|scope| {
         let waiting = &waiting;
@@ -25,8 +26,8 @@ pub(crate) fn all([forming, engines, any, last]: &[Vec<&'static Case>; 4]) -> us
                 .spawn_scoped(scope, move || beside(name, options, own, waiting))
                 .expect("a thread can be started")
         };
-        let second = (!engines.is_empty() || any.len() > 1)
-            .then(|| spawn("cluster2", &["--engine", "trixie"], &engines[..]));
+        let second = (!of_second.is_empty() || any.len() > 1)
+            .then(|| spawn("cluster2", &["--engine", "trixie"], &of_second[..]));
         let third = (any.len() > 2).then(|| spawn("cluster3", &[], &[]));
         let own = forming.iter().chain(engines).copied().chain(next(waiting));
         let others = [second, third].into_iter().flatten();
