@@ -9,8 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use swarmnet_model::image_name::registry;
-use swarmnet_model::{SecretText, Service, ServiceId, Timestamp};
+use swarmnet_model::image_name::{is_official, registry};
+use swarmnet_model::{RegistryAccess, SecretText, Service, ServiceId, Timestamp};
 
 const ORIGIN_MEMBER: &str = "swarmnet";
 /// Members with a secret. The CLI also sends an object for a user who is not logged in.
@@ -67,6 +67,11 @@ fn shared(service: &Service) -> impl Iterator<Item = (Origin, SecretText)> {
         .chain(previous.and_then(|(credentials, origin)| Some((origin?, credentials))))
 }
 
+/// Returns the parts of a service on which its shared credentials depend.
+fn login_of(service: &Service) -> (&RegistryAccess, &str) {
+    (&service.registry, &service.spec.task.container.image)
+}
+
 /// Credentials of all services, as the users gave them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RegistryLogins {
@@ -77,6 +82,9 @@ pub(crate) struct RegistryLogins {
 impl RegistryLogins {
     /// Notes a change of a service; returns the registries whose newest credentials differ now.
     pub(crate) fn follow(&mut self, old: Option<&Service>, new: Option<&Service>) -> Vec<String> {
+        if old.map(login_of) == new.map(login_of) {
+            return Vec::new();
+        }
         let [before, after]: [Vec<_>; 2] =
             [old, new].map(|it| it.into_iter().flat_map(shared).collect());
         let registries = before.iter().chain(&after).map(|(origin, _)| origin.registry.clone());
@@ -105,10 +113,12 @@ impl RegistryLogins {
     }
 
     /// Returns a service's own credentials, and the newest for the image's registry if these differ.
+    /// A public image of Docker's own brings no password of another service to a node.
     pub(crate) fn of(&self, service: &ServiceId, image: &str) -> [Option<SecretText>; 2] {
         let own = self.own.get(service);
-        [own, self.newest(registry(image)).filter(|newest| Some(*newest) != own)]
-            .map(Option::<&_>::cloned)
+        let is_shared = own.is_some() || !is_official(image);
+        let newest = self.newest(registry(image)).filter(|it| is_shared && Some(*it) != own);
+        [own.cloned(), newest.cloned()]
     }
 
     fn newest(&self, registry: &str) -> Option<&SecretText> {
@@ -143,6 +153,14 @@ mod tests {
         assert_eq!(logins.of(&ServiceId::from_text("web"), "nginx"), [None, None]);
         assert_eq!(logins.follow(Some(&new), None), ["r.example"]);
         assert_eq!(logins.of(&old.id, "r.example/a"), [Some(login("old")), None]);
+    }
+
+    #[test]
+    fn an_official_image_gets_no_credentials_of_other_services() {
+        let (mut logins, web) = (RegistryLogins::default(), ServiceId::from_text("web"));
+        logins.follow(None, Some(&given("shop", "team/shop", "hub", 1)));
+        assert_eq!(logins.of(&web, "nginx:1"), [None, None]);
+        assert_eq!(logins.of(&web, "team/web"), [None, Some(login("hub"))]);
     }
 
     #[test]

@@ -26,6 +26,12 @@ pub fn canonical(image: &str) -> String {
     }
 }
 
+/// True for an official image on Docker Hub, which everybody may pull.
+pub fn is_official(image: &str) -> bool {
+    let (registry, rest) = split_registry(image);
+    registry == DEFAULT_REGISTRY && (!rest.contains('/') || rest.starts_with("library/"))
+}
+
 fn split_registry(image: &str) -> (&str, &str) {
     match image.split_once('/') {
         Some(("index.docker.io", rest)) => (DEFAULT_REGISTRY, rest),

@@ -5,6 +5,15 @@ use std::collections::BTreeSet;
 use swarmnet_model::Tables;
 use swarmnet_model::image_name::canonical;
 
+/// Part of a node's share of the log that reading one service costs: among ten thousand services, a node
+/// may ask every four seconds.
+const BYTES_PER_SERVICE: usize = 100;
+
+/// Returns the cost of a question, in bytes of the asking node's share.
+pub(super) fn cost(tables: &Tables, references: &[String]) -> usize {
+    (tables.services.len() + references.len()) * BYTES_PER_SERVICE
+}
+
 /// Returns the references that the present or previous spec of a service names.
 pub(super) fn named_images(tables: &Tables, mut references: Vec<String>) -> Vec<String> {
     let kept = tables.services.values().filter(|service| !service.pending_delete);

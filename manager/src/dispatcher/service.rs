@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status};
 
 use super::files::{FilesError, files_of};
 use super::health_checker::HealthChecker;
-use super::images::named_images;
+use super::images;
 use super::inbox::{Inbox, not_leading};
 use super::outgoing::{SendBudget, stream_queue};
 use super::run::LoopRequest;
@@ -319,11 +319,15 @@ impl Dispatcher for DispatcherService {
         &self,
         request: Request<v1::Images>,
     ) -> Result<Response<v1::Images>, Status> {
-        self.caller(&request)?;
+        let node = self.caller(&request)?;
         if !self.inbox.is_open() {
             return Err(not_leading());
         }
-        let references = named_images(&self.store.snapshot(), request.into_inner().references);
+        let asked = request.into_inner().references;
+        let cost = images::cost(&self.store.snapshot(), &asked);
+        let turn = self.shares.await_turn(&node, cost).await;
+        turn.map_err(|_| Status::resource_exhausted("this node asks too often about images"))?;
+        let references = images::named_images(&self.store.snapshot(), asked);
         Ok(Response::new(v1::Images { references }))
     }
 

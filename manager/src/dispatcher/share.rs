@@ -26,6 +26,15 @@ impl LogShares {
         store.through(|inner| Arc::new(ThrottledProposer { inner, shares, node }))
     }
 
+    /// Waits for the turn of a node's work that costs as much as a write of `bytes`.
+    ///
+    /// # Errors
+    /// `OverShare` if the wait would be too long.
+    pub(super) async fn await_turn(&self, node: &NodeId, bytes: usize) -> Result<(), ProposeError> {
+        sleep(self.take(node, bytes, Instant::now()).ok_or(ProposeError::OverShare)?).await;
+        Ok(())
+    }
+
     /// Returns the wait before this write; `None` refuses the write.
     fn take(&self, node: &NodeId, bytes: usize, now: Instant) -> Option<Duration> {
         let mut paid = self.0.lock().expect("counting does not panic");
@@ -58,11 +67,9 @@ impl Proposer for ThrottledProposer {
         transaction: Transaction,
         bytes: usize,
     ) -> Result<Version, ProposeError> {
-        let Some(wait) = self.shares.take(&self.node, bytes, Instant::now()) else {
+        self.shares.await_turn(&self.node, bytes).await.inspect_err(|_| {
             tracing::warn!(node.id = %self.node, "a node writes too much into the log: refused");
-            return Err(ProposeError::OverShare);
-        };
-        sleep(wait).await;
+        })?;
         self.inner.propose(transaction, bytes).await
     }
 }
@@ -70,6 +77,18 @@ impl Proposer for ThrottledProposer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn work_beyond_the_burst_waits_and_is_then_refused() {
+        let (shares, node, begin) = (LogShares::default(), NodeId::from_text("n"), Instant::now());
+        shares
+            .await_turn(&node, LOG_BYTES_PER_NODE_BURST + LOG_BYTES_PER_NODE_SECOND)
+            .await
+            .unwrap();
+        shares.await_turn(&node, 2 * LOG_BYTES_PER_NODE_BURST).await.unwrap();
+        assert_eq!(begin.elapsed().as_secs(), 1);
+        assert!(matches!(shares.await_turn(&node, 1).await, Err(ProposeError::OverShare)));
+    }
 
     #[test]
     fn a_node_that_writes_without_end_gets_its_share_and_takes_nothing_from_others() {
