@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::labels::container::{DEVICES_LABEL, needed_devices};
 use swarmnet_model::labels::start_order::{AFTER_LABEL, StartOrder};
-use swarmnet_model::labels::{self, BadLabel, LABELS_SINCE, address};
+use swarmnet_model::labels::{self, BadLabel, LABELS_SINCE, STICKY_VOLUMES_LABEL, address};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
 use swarmnet_model::{
     Attachment, CallError, Code, EndpointMode, Network, Service, ServiceId, ServiceSpec, Tables,
@@ -34,9 +34,12 @@ pub(super) fn check(
 }
 
 /// Refuses labels while an older manager may come to lead. Such a manager ignores a label, closes
-/// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes.
+/// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes. The label for
+/// volumes passes: users set it to keep the older manager's behaviour.
 fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
-    let is_new = |label: &&str| labels::is_known(label) || *label == publish::STICKY_LABEL;
+    let is_new = |label: &&str| {
+        labels::is_known(label) && *label != STICKY_VOLUMES_LABEL || *label == publish::STICKY_LABEL
+    };
     let (feature, since) = match labels::names(&spec.labels).find(is_new) {
         Some(label) => (format!("label {label}"), LABELS_SINCE),
         None if publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) => {
@@ -220,5 +223,6 @@ mod tests {
         for words in ["swarmnet.shm-size=1g", "swarmnet.publish.sticky=client"] {
             assert!(refusal("node m manager version=0.1.0", words).ends_with("upgrade m"));
         }
+        assert_eq!(refusal("node m manager version=0.1.0", "swarmnet.volumes.sticky=false"), "");
     }
 }
