@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::constraint::architecture;
+use crate::constraint::{Constraint, architecture};
 use crate::node::Node;
 
 /// Constraints and limits; constraint expressions were checked when the spec was accepted.
@@ -23,6 +23,27 @@ pub struct Placement {
 pub struct Platform {
     pub architecture: String,
     pub os: String,
+}
+
+/// Parsed constraints and the platforms of a placement.
+pub struct NodeSelector<'p> {
+    constraints: Vec<Constraint>,
+    platforms: &'p [Platform],
+}
+
+impl Placement {
+    pub fn selector(&self) -> NodeSelector<'_> {
+        let constraints = Constraint::parse_all(&self.constraints).unwrap_or_default();
+        NodeSelector { constraints, platforms: &self.platforms }
+    }
+}
+
+impl NodeSelector<'_> {
+    /// True if the node satisfies all constraints, and belongs to one of the platforms.
+    pub fn matches(&self, node: &Node) -> bool {
+        self.constraints.iter().all(|constraint| constraint.matches(node))
+            && runs_on(node, self.platforms)
+    }
 }
 
 /// True if the node belongs to any of the platforms; an empty list or field means any platform.

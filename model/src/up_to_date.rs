@@ -2,11 +2,9 @@
 
 use std::cmp::Ordering;
 
-use crate::constraint::Constraint;
 use crate::container::ContainerSpec;
 use crate::endpoint::EndpointSpec;
 use crate::labels::{self, schedule};
-use crate::placement::runs_on;
 use crate::service::Service;
 use crate::tables::Tables;
 use crate::task::{Task, TaskSpec};
@@ -36,11 +34,7 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
         return true;
     }
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
-    let constraints = Constraint::parse_all(&wanted.placement.constraints);
-    node.zip(constraints.ok()).is_some_and(|(node, constraints)| {
-        constraints.iter().all(|constraint| constraint.matches(node))
-            && runs_on(node, &wanted.placement.platforms)
-    })
+    node.is_some_and(|node| wanted.placement.selector().matches(node))
 }
 
 /// Compares all fields but the placement. The pattern names every field, so that a new field is not

@@ -5,11 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use crate::constraint::Constraint;
 use crate::defaults::UPDATE_DEADLINE;
 use crate::labels::address;
 use crate::node::{Availability, Node, NodeState};
-use crate::placement::runs_on;
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::tables::Tables;
 use crate::{Protocol, UpdateConfig, UpdateOrder};
@@ -87,13 +85,11 @@ fn has_local_volume(spec: &ServiceSpec, tables: &Tables) -> bool {
 /// Counts the nodes that the service may use. Nodes of unknown state count: after a change of
 /// leader, the state is unknown for a moment, but the nodes are not full.
 fn nodes(spec: &ServiceSpec, tables: &Tables) -> u64 {
-    let placement = &spec.task.placement;
-    let constraints = Constraint::parse_all(&placement.constraints).unwrap_or_default();
+    let selector = spec.task.placement.selector();
     let takes = |node: &&std::sync::Arc<Node>| {
         node.status.state != NodeState::Down
             && node.spec.availability == Availability::Active
-            && constraints.iter().all(|constraint| constraint.matches(node))
-            && runs_on(node, &placement.platforms)
+            && selector.matches(node)
     };
     u64::try_from(tables.nodes.values().filter(takes).count()).unwrap_or(u64::MAX)
 }

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::schedule::is_scheduled;
-use swarmnet_model::placement::{Platform, runs_on};
-use swarmnet_model::{
-    Availability, Constraint, DesiredState, Node, NodeState, Service, TaskState, Timestamp,
-};
+use swarmnet_model::placement::NodeSelector;
+use swarmnet_model::{Availability, DesiredState, Node, NodeState, Service, TaskState, Timestamp};
 
 use super::slot::{Slot, SlotKey};
 use crate::enforcer::violates_constraints;
@@ -16,8 +14,7 @@ use crate::store::Change;
 
 /// Rules for the nodes of a global service.
 pub(super) struct EligibleNodes<'s> {
-    constraints: Vec<Constraint>,
-    platforms: &'s [Platform],
+    selector: NodeSelector<'s>,
     devices: Vec<String>,
     /// Time of a scheduled job's execution: a node that joins later waits for the next.
     joined_by: Option<Timestamp>,
@@ -25,11 +22,8 @@ pub(super) struct EligibleNodes<'s> {
 
 impl<'s> EligibleNodes<'s> {
     pub(super) fn of(service: &'s Service) -> Self {
-        let placement = &service.spec.task.placement;
         Self {
-            // Expressions were checked when the spec was accepted.
-            constraints: Constraint::parse_all(&placement.constraints).unwrap_or_default(),
-            platforms: &placement.platforms,
+            selector: service.spec.task.placement.selector(),
             devices: needed_devices(&service.spec.labels),
             joined_by: service
                 .job
@@ -41,8 +35,7 @@ impl<'s> EligibleNodes<'s> {
     /// True if running tasks of the service may stay on the node.
     pub(super) fn fits(&self, node: &Node) -> bool {
         node.spec.availability != Availability::Drain
-            && self.constraints.iter().all(|constraint| constraint.matches(node))
-            && runs_on(node, self.platforms)
+            && self.selector.matches(node)
             && self.devices.iter().all(|device| node.has_device(device) != Some(false))
     }
 

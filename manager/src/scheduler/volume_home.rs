@@ -8,10 +8,9 @@ use std::collections::BTreeSet;
 
 use swarmnet_model::local_volumes::{self, MORE_VOLUMES};
 use swarmnet_model::name::short_list;
-use swarmnet_model::placement::runs_on;
 use swarmnet_model::slot_record::LAST_NODE_LABEL;
 use swarmnet_model::template::{TemplateContext, expand};
-use swarmnet_model::{Constraint, Node, NodeId, ServiceMode, Tables, Task};
+use swarmnet_model::{Node, NodeId, ServiceMode, Tables, Task};
 
 /// Beginning of the error of a task that waits for a node with its volumes.
 pub(crate) const WAITS_FOR_VOLUME: &str = "no suitable node (local volume ";
@@ -31,11 +30,8 @@ impl VolumeHome {
         if !local_volumes::are_sticky(&task.spec.container, &spec.labels, tables) {
             return None;
         }
-        let placement = &task.spec.placement;
-        let constraints = Constraint::parse_all(&placement.constraints).unwrap_or_default();
-        let is_allowed = |node: &&Node| {
-            constraints.iter().all(|it| it.matches(node)) && runs_on(node, &placement.platforms)
-        };
+        let selector = task.spec.placement.selector();
+        let is_allowed = |node: &&Node| selector.matches(node);
         let volumes = volume_names(task, |_| true);
         let last = task.service_labels.get(LAST_NODE_LABEL).map(NodeId::from_text);
         let last = last.and_then(|id| tables.nodes.get(&id)).map(AsRef::as_ref).filter(is_allowed);
