@@ -6,6 +6,13 @@ use crate::tables::Tables;
 
 /// Entry among a node's volumes if the list is incomplete. No volume has this name.
 pub const MORE_VOLUMES: &str = "*";
+/// Length of the random name of an anonymous volume.
+const ANONYMOUS_LENGTH: usize = 64;
+
+/// True for a name that the engine has chosen.
+pub fn is_anonymous(name: &str) -> bool {
+    name.len() == ANONYMOUS_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
 
 /// Returns the names, with placeholders, of the volumes without a driver and without options. A
 /// volume that was created beforehand may be shared nevertheless; only the node knows.

@@ -8,9 +8,9 @@ use crate::clock::Timestamp;
 use crate::document::Document;
 use crate::endpoint::{EndpointSpec, ServiceEndpoint};
 use crate::file_object::FileRevisions;
-use crate::id::ServiceId;
+use crate::id::{NodeId, ServiceId};
 use crate::registry::RegistryAccess;
-use crate::task::TaskSpec;
+use crate::task::{Task, TaskSpec};
 use crate::update::{UpdateConfig, UpdateState, UpdateStatus};
 use crate::version::Version;
 
@@ -106,6 +106,11 @@ impl Service {
         matches!(state, None | Some(UpdateState::Updating))
             && self.revisions.previous != self.revisions.current
             && self.previous_spec.as_ref() == Some(&self.spec)
+    }
+
+    /// Returns the slot of a task: its number, and its node if the service has a slot per node.
+    pub fn slot_of<'t>(&self, task: &'t Task) -> (u64, Option<&'t NodeId>) {
+        (task.slot, task.node_id.as_ref().filter(|_| self.spec.mode.is_per_node()))
     }
 
     /// Begins the next execution of a job; a service that is no job stays unchanged.

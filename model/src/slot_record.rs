@@ -15,13 +15,14 @@ use std::time::Duration;
 use crate::clock::Timestamp;
 use crate::id::NodeId;
 
-/// Label of a task with the record. Templates that print all labels of a service leave out the
-/// labels that begin with this name.
+/// Label of a task with the record.
 pub const SLOT_RECORD_LABEL: &str = "swarmnet.slot";
 /// Label of a task with local volumes: the id of the node on which the slot has run last.
 pub const LAST_NODE_LABEL: &str = "swarmnet.slot.node";
 /// Label of a task that moves its slot to an emptier node: the id of the task that it replaces.
 pub const REPLACES_LABEL: &str = "swarmnet.slot.replaces";
+/// Labels that managers add to a task. Templates that print all labels of a service leave them out.
+pub const TASK_LABELS: [&str; 3] = [SLOT_RECORD_LABEL, LAST_NODE_LABEL, REPLACES_LABEL];
 /// Time without a failure on a node after which earlier failures no longer count.
 pub const FAILURE_MEMORY: Duration = Duration::from_secs(300);
 /// Largest number of tallies of each kind. The record stays below a kilobyte, because every new

@@ -7,26 +7,29 @@ use std::io;
 use std::path::Path;
 
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
-use swarmnet_model::local_volumes::MORE_VOLUMES;
-
-/// Length of the random name of an anonymous volume.
-const ANONYMOUS_LENGTH: usize = 64;
-
-pub(super) fn is_anonymous(name: &str) -> bool {
-    name.len() == ANONYMOUS_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit())
-}
+use swarmnet_model::local_volumes::{MORE_VOLUMES, is_anonymous};
 
 /// Returns the volumes in the engine's data folder, with [`MORE_VOLUMES`] if some may be missing.
-pub(super) async fn list(data_folder: &str) -> BTreeSet<String> {
+/// Warns of an incomplete list, unless the list `before` was incomplete, too.
+pub(super) async fn list(data_folder: &str, before: &BTreeSet<String>) -> BTreeSet<String> {
     if data_folder.is_empty() {
         return BTreeSet::new();
     }
     let folder = Path::new(data_folder).join("volumes");
-    match tokio::task::spawn_blocking(move || read(&folder)).await {
-        Ok(Ok(names)) => bounded(names),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::NotFound => BTreeSet::new(),
-        Ok(Err(_)) | Err(_) => [MORE_VOLUMES.to_owned()].into(),
+    let found = tokio::task::spawn_blocking(move || read(&folder)).await;
+    let (names, reason) = match found.unwrap_or_else(|error| Err(error.into())) {
+        Ok(names) => (bounded(names), "too many volumes: remove unused ones".to_owned()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return BTreeSet::new(),
+        Err(error) => ([MORE_VOLUMES.to_owned()].into(), error.to_string()),
+    };
+    if names.contains(MORE_VOLUMES) && !before.contains(MORE_VOLUMES) {
+        tracing::warn!(
+            data_folder,
+            reason,
+            "volumes not listed: every task with a named volume stays on this server"
+        );
     }
+    names
 }
 
 fn read(folder: &Path) -> io::Result<BTreeSet<String>> {
@@ -68,12 +71,21 @@ mod tests {
     async fn only_named_volumes_on_the_own_disk_are_listed() {
         let root = tempfile::tempdir().unwrap();
         let volumes = root.path().join("volumes");
-        for name in ["data", "shared", &"a".repeat(ANONYMOUS_LENGTH)] {
+        for name in ["data", "shared", &"a".repeat(64)] {
             std::fs::create_dir_all(volumes.join(name)).unwrap();
         }
         std::fs::write(volumes.join("metadata.db"), "").unwrap();
         std::fs::write(volumes.join("shared/opts.json"), r#"{"MountDevice": ":/export"}"#).unwrap();
-        assert_eq!(list(root.path().to_str().unwrap()).await, ["data".to_owned()].into());
+        let listed = list(root.path().to_str().unwrap(), &BTreeSet::new()).await;
+        assert_eq!(listed, ["data".to_owned()].into());
+    }
+
+    #[tokio::test]
+    async fn an_unreadable_folder_may_have_any_volume() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::write(root.path().join("volumes"), "").unwrap();
+        let listed = list(root.path().to_str().unwrap(), &BTreeSet::new()).await;
+        assert_eq!(listed, [MORE_VOLUMES.to_owned()].into());
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Access to the Docker Engine for the task runner.
 //!
 //! Owns: the trait [`Engine`], its implementation over the engine's socket ([`docker`]), and the
-//! pure translation of a task into a container ([`container`]). Does not own: when a container is
-//! created, started or stopped (`task`).
+//! pure translation of a task into a container ([`container`]); the list of local volumes, and the calls
+//! that remove images. Does not own: when a container is created, started or stopped, or an image
+//! removed (`task`).
 //!
 //! What stays true: containers and networks that the agent creates carry a label
 //! (`com.docker.swarm.task.id` on containers, `swarmnet.network` on networks), by which the agent
-//! finds them after a restart; nothing without the label is touched. Every call has a deadline.
+//! finds them after a restart; no other container or network is touched. Every call has a deadline.
 
 pub mod container;
 pub mod docker;

@@ -85,7 +85,8 @@ async fn listen(
             },
             _ = refresh.tick() => {
                 let mut known = engine.facts().await?;
-                known.volumes = local_volumes::list(&known.data_folder).await;
+                let before = facts.borrow().as_ref().map(|it| it.volumes.clone()).unwrap_or_default();
+                known.volumes = local_volumes::list(&known.data_folder, &before).await;
                 let version = known.version.clone();
                 let back = facts.send_replace(Some(known)).is_none();
                 if back {
@@ -107,10 +108,8 @@ async fn listen(
 
 /// Reads the engine's volumes again, without a call to the engine.
 async fn read_volumes(facts: &watch::Sender<Option<EngineFacts>>) {
-    let Some(folder) = facts.borrow().as_ref().map(|known| known.data_folder.clone()) else {
-        return;
-    };
-    let volumes = local_volumes::list(&folder).await;
+    let Some(before) = facts.borrow().clone() else { return };
+    let volumes = local_volumes::list(&before.data_folder, &before.volumes).await;
     facts.send_if_modified(|facts| {
         facts
             .as_mut()

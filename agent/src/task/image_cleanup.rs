@@ -138,7 +138,7 @@ impl ImageCleanup {
         stop.run_until_cancelled(work).await;
     }
 
-    /// Removes those of the images that no container uses and no spec names.
+    /// Removes the images that no container uses and no spec names.
     async fn check(
         &self,
         images: &[PulledImage],
@@ -194,7 +194,10 @@ impl ImageCleanup {
                 info!(image = image.reference, id = image.id, "unused image removed");
                 self.edit(|pulled| pulled.remove(image)).await;
             }
-            Err(error) => debug!(image = image.reference, %error, "image stays"),
+            Err(error @ EngineError::Conflict { .. }) => {
+                debug!(image = image.reference, %error, "image stays: it is in use");
+            }
+            Err(error) => warn!(image = image.reference, %error, "unused image not removed"),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use swarmnet_model::health::Alert;
 use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
 use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::labels::schedule::is_scheduled;
+use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
 use swarmnet_model::name::short_list;
 use swarmnet_model::{Node, Service, Tables, Task, TaskState};
 
@@ -33,18 +33,24 @@ pub(super) fn waiting_for_volumes(service: &Service, tasks: &[&Task]) -> Vec<Ale
 pub(super) fn failed_run(service: &Service, tasks: &[&Task]) -> Option<Alert> {
     let job = service.job.filter(|_| is_scheduled(&service.spec))?;
     let of_run = || tasks.iter().filter(|task| task.job_iteration == Some(job.iteration));
-    let place =
-        |task: &Task| (task.slot, task.node_id.clone().filter(|_| service.spec.mode.is_per_node()));
     let complete = of_run().filter(|task| task.status.state == TaskState::Complete);
-    let complete: BTreeSet<_> = complete.map(|task| place(task)).collect();
+    let complete: BTreeSet<_> = complete.map(|task| service.slot_of(task)).collect();
     let is_stuck =
         |task: &Task| task.status.ended_by_itself() || task.status.state <= TaskState::Pending;
-    let mut failed = of_run().filter(|task| is_stuck(task) && !complete.contains(&place(task)));
+    let mut failed =
+        of_run().filter(|task| is_stuck(task) && !complete.contains(&service.slot_of(task)));
     let (name, err) = (&service.spec.name, failed.find_map(|task| task.status.err.as_ref())?);
     let what = format!("the last run of job {name} has not completed: {err}");
     let remedy =
         format!("docker service logs {name}; to run it now: docker service update --force {name}");
     Some(Alert::risk("swarm", what, "its work is not done", &remedy))
+}
+
+/// Returns an alert for a job whose schedule an older version has stored without a check.
+pub(super) fn wrong_schedule(service: &Service) -> Option<Alert> {
+    let error = is_scheduled(&service.spec).then(|| Schedule::read(&service.spec.labels))?.err()?;
+    let what = format!("job {} has no valid schedule: {error}", service.spec.name);
+    Some(Alert::fault("swarm", what, "it does not run", "correct or remove the label"))
 }
 
 /// Returns an alert for a global service that has no tasks, because no node has its devices.

@@ -122,7 +122,7 @@ fn down_node(node: &Node) -> Alert {
     let effect = if node.status.state == NodeState::Unknown {
         "its containers run on; others take their place if it does not come back"
     } else {
-        "its services run on other servers, as far as there is room"
+        "its services run on other servers, as far as there is room; tasks with local volumes wait for it"
     };
     Alert::fault(host, what, effect, &remedy)
 }

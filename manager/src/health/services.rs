@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use swarmnet_model::health::Alert;
 use swarmnet_model::{
-    NodeId, Service, ServiceId, ServiceMode, Tables, Task, TaskState, Timestamp, UpdateState,
-    UpdateStatus,
+    Service, ServiceId, ServiceMode, Tables, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
 };
 
 use super::labels;
@@ -32,6 +31,7 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
                 false => lack(tables, service, own, now),
             });
         }
+        alerts.extend(labels::wrong_schedule(service));
         alerts.extend(labels::missing_devices(tables, service));
         alerts.extend(service.update_status.as_ref().and_then(|it| stuck(service, it)));
         alerts
@@ -48,8 +48,8 @@ fn lack(
     now: Timestamp,
 ) -> Option<Alert> {
     // The newest task of each slot (or node, for global services) comes first.
-    tasks.sort_by_key(|task| (place(task), Reverse(task.created_at)));
-    let places: Vec<_> = tasks.chunk_by(|a, b| place(a) == place(b)).collect();
+    tasks.sort_by_key(|task| (service.slot_of(task), Reverse(task.created_at)));
+    let places: Vec<_> = tasks.chunk_by(|a, b| service.slot_of(a) == service.slot_of(b)).collect();
     let runs = |tasks: &&[&Task]| tasks.iter().any(|task| tables.serves(task));
     let running = places.iter().filter(|tasks| runs(tasks)).count();
     let mut missing: Vec<_> = places.iter().filter(|tasks| !runs(tasks)).collect();
@@ -75,10 +75,6 @@ fn lack(
         0 => Alert::fault(host, what, "nobody answers for this service", &remedy),
         _ => Alert::risk(host, what, "the others do its work", &remedy),
     })
-}
-
-fn place(task: &Task) -> (u64, Option<&NodeId>) {
-    (task.slot, task.node_id.as_ref().filter(|_| task.slot == 0))
 }
 
 fn newest((task, _): &(&Task, String)) -> Timestamp {

@@ -41,6 +41,12 @@ fn missing_devices_and_failed_runs_are_named() {
 }
 
 #[test]
+fn a_stored_schedule_that_is_wrong_is_named() {
+    let alerts = judged("node n1\nservice backup job=1/1 swarmnet.schedule=nightly", &[], &[]);
+    assert!(alerts[0].starts_with("Fault swarm: job backup has no valid schedule"), "{alerts:?}");
+}
+
+#[test]
 fn a_swarm_that_works_gives_no_alert() {
     let text = "
         node n1 manager

@@ -1,8 +1,8 @@
 //! Orchestrator: creates, replaces and ends tasks so that each service has the tasks of its spec.
 //!
-//! Owns: the number of tasks of a service, replacement of tasks (restart, update, drain of a node),
-//! and the desired state of every task. Does not own: the choice of a node (`scheduler`), removal
-//! of ended tasks (`reaper`).
+//! Owns: the number of tasks of a service, replacement of tasks (restart, update, drain of a node,
+//! move to an emptier node), the times of scheduled jobs, and the desired state of every task. Does not
+//! own: the choice of a node (`scheduler`), removal of ended tasks (`reaper`).
 //!
 //! ```text
 //!   service ──replicated | global──► slots ──slot──► evacuate, restart, start

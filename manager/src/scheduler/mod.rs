@@ -1,6 +1,7 @@
 //! Scheduler: assigns pending tasks to nodes (`Pending` → `Assigned`).
 //!
-//! Owns: the choice of a node for a task, and the explanation if no node fits. Does not own:
+//! Owns: the choice of a node for a task, the start order of services, the explanation if no node fits,
+//! and the comparison of nodes for a move (`balance`). Does not own:
 //! whether a placed task may stay (`enforcer`, `orchestrator`); a placed task never moves.
 //!
 //! ```text

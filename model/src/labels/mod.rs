@@ -1,7 +1,8 @@
 //! Pure: labels `swarmnet.*`, with which a service asks for features that Docker's API has no field for.
 //!
 //! Labels are checked when a spec is accepted, and read again wherever they count: no stored object
-//! has a field for them. A wrong value that an older version has stored counts as absent.
+//! has a field for them. A wrong value that an older version has stored counts as absent; a job
+//! with a wrong schedule does not run, and `swarmnet status` names it.
 //! Labels for published ports are in [`crate::publish`], the update's deadline in [`crate::update_rules`].
 
 pub mod address;

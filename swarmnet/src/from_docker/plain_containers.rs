@@ -102,7 +102,9 @@ pub(super) async fn release(
             let path = format!("/networks/{network}/disconnect");
             let refused = refusal(unless_missing(engine.post(&path, &request).await))?;
             warnings.extend(refused.map(|reason| {
-                format!("the container {container_name} keeps the old network {network}: {reason}")
+                format!(
+                    "the container {container_name} keeps the old network {network} ({reason}): create it again"
+                )
             }));
         }
         modes.insert(text(&container["HostConfig"]["NetworkMode"]).to_owned());
@@ -111,7 +113,9 @@ pub(super) async fn release(
     for mode in modes.iter().filter(|mode| check_dns_name(mode).is_ok() && *mode != "default") {
         let refused = refusal(empty_network::ensure(engine, mode, PLACEHOLDER_LABEL_VALUE).await)?;
         warnings.extend(refused.map(|reason| {
-            format!("containers that were created on the network {mode} may not start: {reason}")
+            format!(
+                "containers that were created on the network {mode} may not start ({reason}): create them again"
+            )
         }));
     }
     Ok(warnings)
@@ -176,9 +180,9 @@ mod tests {
             () = serving => unreachable!("the engine serves for ever"),
         };
         let expected = [
-            "the container one keeps the old network db: refused",
-            "the container two keeps the old network db: refused",
-            "containers that were created on the network db may not start: refused",
+            "the container one keeps the old network db (refused): create it again",
+            "the container two keeps the old network db (refused): create it again",
+            "containers that were created on the network db may not start (refused): create them again",
         ];
         assert_eq!(warnings, expected);
     }
