@@ -7,5 +7,7 @@ case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case $CARGO_CRATE_NAME in
     # The simulations of the manager would lose more time than their build saves.
     swarmnet_manager) exec "$@" ;;
+    # These programs must keep up with real traffic in emulated machines.
+    host | attach | ipsec) exec "$@" ;;
     *) exec "$@" -C opt-level=0 ;;
 esac

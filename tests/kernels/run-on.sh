@@ -10,7 +10,7 @@
 # Prints what the program prints, and if it fails what the kernel said; ends with the program's status.
 set -euo pipefail
 
-SECONDS_MAX=${SECONDS_MAX:-1800} # for a program that hangs; beside the cluster cases, the packet tests need over 900
+SECONDS_MAX=${SECONDS_MAX:-1800} # for a program that hangs
 suite=$1 program=$(realpath "$2")
 shift 2
 here=$(dirname "$(realpath "$0")")

@@ -49,7 +49,7 @@ impl Loader {
         };
         let sizes = sizes::for_memory(sizes::memory_bytes());
         let options = Options { bpffs: self.bpffs.clone(), mode, sizes, ..Options::default() };
-        // The kernel's verifier takes seconds, and most of a minute in an emulated machine.
+        // The kernel's verifier takes seconds, and far longer in an emulated machine.
         tracing::info!("loading the eBPF programs");
         let plane = tokio::task::spawn_blocking(move || Dataplane::load(&options)).await??;
         for (map, entries) in plane.other_sizes() {

@@ -102,7 +102,7 @@ impl World {
         Self::filled(plane)
     }
 
-    /// A node whose new flow table has room for `flows` entries.
+    /// A node with a data plane of its own, whose flow table has room for `flows` entries.
     pub(crate) fn with_flows(flows: u32) -> Self {
         Self::filled(load(flows))
     }
