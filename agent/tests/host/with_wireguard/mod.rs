@@ -121,7 +121,7 @@ fn all_kinds_of_traffic_are_encrypted(scene: &mut Scene) {
     });
     let plane = swarm.servers[A].plane.clone();
     assert_eq!(swarm.servers[A].finish(async move { plane.pending().await.unwrap() }), [""; 0]);
-    assert!(swarm.wire.seen().wireguard > 1_000);
+    wait_for("encrypted packets on the wire", || swarm.wire.seen().wireguard > 1_000);
 }
 
 /// Shows that the eavesdropper finds a text that is there.
