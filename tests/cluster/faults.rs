@@ -2,7 +2,6 @@
 //! is read is current, and those that are left go on.
 
 use std::collections::BTreeMap;
-use std::process::Child;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -11,12 +10,9 @@ use swarmnet_tests::harness::history::{Call, Did, contradiction};
 use crate::faults_client;
 use crate::lab::{HOSTS, Lab, wait_for};
 
-/// One fault has this much time: before it, while it lasts, and after it.
-const BEFORE: Duration = Duration::from_secs(1);
+/// The time of the load during a fault, and after the fault.
 const DURING: Duration = Duration::from_secs(3);
 const AFTER: Duration = Duration::from_millis(1_500);
-/// With fewer calls a second before it, a fault would hit a swarm at rest.
-const CALLS_PER_SECOND: usize = 100;
 /// Where managers keep their log.
 const LOG: &str = "/var/lib/swarmnet/raft";
 
@@ -130,16 +126,15 @@ fn calls_around(
     host: &str,
     round: usize,
 ) -> (Vec<(String, Call)>, [u64; 2]) {
-    let time = BEFORE + DURING + AFTER;
-    let clients: Vec<Child> =
-        HOSTS.iter().map(|on| faults_client::start(lab, on, round, time)).collect();
-    // The load is what takes time here; there is no state to wait for.
-    sleep(BEFORE);
+    let clients = HOSTS.map(|on| faults_client::start(lab, on, round));
+    let mut clients = clients.map(faults_client::await_load);
     let began = faults_client::micros();
     (fault.begin)(lab, host);
     sleep(DURING);
     let ended = faults_client::micros();
     (fault.end)(lab, host);
+    sleep(AFTER);
+    clients.iter_mut().for_each(|client| drop(client.stdin.take()));
     let mut calls = Vec::new();
     for client in clients {
         let output = client.wait_with_output().unwrap();
@@ -158,7 +153,6 @@ fn judge(at: &str, (calls, [began, ended]): (Vec<(String, Call)>, [u64; 2])) {
     written.sort_unstable();
     let pause = written.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX);
     println!("{at}: {rate} calls/s before, longest time without a write {} ms", pause / 1_000);
-    assert!(rate >= CALLS_PER_SECOND, "{at}: only {rate} calls a second before it");
     let last = written.last().expect("there are writes");
     assert!(*last > ended, "{at}: nothing was written after it");
     let during = written.iter().filter(|time| (began..ended).contains(time));

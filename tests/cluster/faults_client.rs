@@ -1,5 +1,7 @@
 //! A client that adds configs and reads them without a pause: this binary, run on a manager's host.
 
+use std::cell::Cell;
+use std::io::Read;
 use std::process::{Child, ExitCode};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -8,7 +10,7 @@ use bollard::query_parameters::ListConfigsOptionsBuilder;
 use bollard::{API_DEFAULT_VERSION, Docker};
 use swarmnet_tests::harness::history::{Call, Did};
 
-use crate::lab::Lab;
+use crate::lab::{DEADLINE, Lab};
 
 /// First word on the command line that makes this binary such a client.
 pub(crate) const VERB: &str = "write-and-read";
@@ -20,20 +22,39 @@ const SET_MICROS: u64 = 500_000;
 const ANSWER_SECONDS: u64 = 5;
 /// Before a manager that refuses is asked again.
 const PAUSE: Duration = Duration::from_millis(20);
+/// Acknowledged writes of each client before a fault, so that no fault hits a swarm at rest.
+const WRITES_BEFORE_FAULT: usize = 25;
+/// A client's first line of output, printed after these writes.
+const LOADED: &str = "loaded\n";
 
-/// Starts one on a host; clients of another round use other sets.
-pub(crate) fn start(lab: &Lab, host: &str, round: usize, time: Duration) -> Child {
+/// Starts a client on a host; clients of another round use other sets.
+pub(crate) fn start(lab: &Lab, host: &str, round: usize) -> Child {
     let own = std::env::current_exe().unwrap();
-    let (round, time) = (round.to_string(), time.as_millis().to_string());
-    lab.spawn(host, &[own.to_str().unwrap(), VERB, host, &round, &time])
+    lab.spawn(host, &[own.to_str().unwrap(), VERB, host, &round.to_string()])
 }
 
-/// The client: `HOST ROUND MILLISECONDS`; prints its calls when the time is over.
+/// Waits for a client's `WRITES_BEFORE_FAULT`. The client keeps the deadline.
+pub(crate) fn await_load(mut client: Child) -> Child {
+    let mut line = [0; LOADED.len()];
+    if client.stdout.as_mut().unwrap().read_exact(&mut line).is_err() {
+        let errors = client.wait_with_output().unwrap().stderr;
+        panic!("a client ended before the fault: {}", String::from_utf8_lossy(&errors));
+    }
+    client
+}
+
+/// The client: `HOST ROUND`; prints its calls when its standard input is closed.
 pub(crate) fn run(words: &[String]) -> ExitCode {
-    let [host, round, time] = words else { panic!("usage: {VERB} HOST ROUND MILLISECONDS") };
-    let end = Instant::now() + Duration::from_millis(time.parse().expect("a number"));
+    let [host, round] = words else { panic!("usage: {VERB} HOST ROUND") };
+    let input = std::thread::spawn(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
+    let (started, writes) = (Instant::now(), Cell::new(0));
+    let goes_on = || {
+        let in_time = writes.get() >= WRITES_BEFORE_FAULT || started.elapsed() < DEADLINE;
+        assert!(in_time, "only {} writes in {DEADLINE:?}", writes.get());
+        !input.is_finished()
+    };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let workers = (0..WORKERS).map(|worker| work(format!("{host}{worker}"), round, end));
+    let workers = (0..WORKERS).map(|n| work(format!("{host}{n}"), round, &writes, goes_on));
     let calls = runtime.block_on(futures::future::join_all(workers));
     for (set, call) in calls.into_iter().flatten() {
         println!("{}", line(&set, &call));
@@ -41,16 +62,26 @@ pub(crate) fn run(words: &[String]) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-async fn work(name: String, round: &str, end: Instant) -> Vec<(String, Call)> {
+/// Writes and reads in turns. `writes` counts the acknowledged writes of all workers.
+async fn work(
+    name: String,
+    round: &str,
+    writes: &Cell<usize>,
+    goes_on: impl Fn() -> bool,
+) -> Vec<(String, Call)> {
     let socket = std::env::var("DOCKER_HOST").expect("the lab sets it");
     let docker = Docker::connect_with_unix(&socket, ANSWER_SECONDS, API_DEFAULT_VERSION).unwrap();
     let mut calls = Vec::new();
-    while Instant::now() < end {
+    while goes_on() {
         let began = micros();
         let set = format!("r{round}s{}", began / SET_MICROS);
         let did = if calls.len() % 2 == 0 {
             let element = format!("{set}-{name}-{}", calls.len());
             let acknowledged = add(&docker, &element).await;
+            writes.set(writes.get() + usize::from(acknowledged));
+            if acknowledged && writes.get() == WRITES_BEFORE_FAULT {
+                print!("{LOADED}");
+            }
             Did::Add { element, acknowledged }
         } else {
             match read(&docker, &set).await {
