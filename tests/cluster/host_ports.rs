@@ -108,23 +108,24 @@ pub(crate) fn restart_daemon(lab: &Lab, host: &str) {
     lab.lab_ok(&["start", host, "daemon"]);
 }
 
+/// Restarts a host's daemon with these lines in its file of options.
+pub(crate) fn set_options(lab: &Lab, host: &str, options: &str) {
+    let write = r#"printf '%s' "$0" >/etc/swarmnet/swarmnet.toml"#;
+    lab.ok(host, &["sh", "-c", write, options]);
+    restart_daemon(lab, host);
+}
+
 pub(crate) fn are_closed_without_a_manager(lab: &Lab) {
     lab.form();
     lab.create(&format!("--name who --publish {PORT}:80 whoami"));
     let is_served = || is_programs(lab, "client", "node01") == Some(false);
     wait_for("the service answers", is_served);
     lab.lab_ok(&["cut", "node01", "master"]);
-    let options = format!(
-        "mkdir -p /etc/swarmnet && mount -t tmpfs options /etc/swarmnet && \
-         echo 'closed-ports = \"{PORT}\"' >/etc/swarmnet/swarmnet.toml"
-    );
-    assert!(lab.sh("node01", &options).ok());
-    restart_daemon(lab, "node01");
+    set_options(lab, "node01", &format!("closed-ports = \"{PORT}\""));
     wait_for("the server leaves the port alone", || !is_served());
 
-    assert!(lab.sh("node01", "umount /etc/swarmnet && rmdir /etc/swarmnet").ok());
     lab.lab_ok(&["heal"]);
-    restart_daemon(lab, "node01");
+    set_options(lab, "node01", "");
     wait_for("the service answers again", is_served);
 }
 

@@ -1,8 +1,8 @@
 //! Turns the calling process into a host: cgroup, namespaces, mounts, name.
 //!
 //! What a host has of its own: network, hostname, `/run`, `/sys` (its own links), BPF file system,
-//! `/etc/{hosts,hostname,resolv.conf,docker}`, `/var/lib/{docker,swarmnet}`. All else, programs
-//! above all, is the machine's.
+//! `/etc/{hosts,hostname,resolv.conf,docker,swarmnet}`, `/var/lib/{docker,swarmnet}`. All else,
+//! programs above all, is the machine's.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -24,10 +24,11 @@ const NOTHING: Option<&str> = None;
 const KEPT_OF_SYS: [&str; 4] =
     ["/sys/fs/cgroup", "/sys/kernel/tracing", "/sys/kernel/debug", "/sys/kernel/security"];
 /// Directories of the host's disk: what stands in the lab's directory, and where the host sees it.
-const DISK: [(&str, &str); 3] = [
+const DISK: [(&str, &str); 4] = [
     ("docker", "/var/lib/docker"),
     ("swarmnet", "/var/lib/swarmnet"),
     ("etc-docker", "/etc/docker"),
+    ("etc-swarmnet", "/etc/swarmnet"),
 ];
 const FILES: [&str; 3] = ["hosts", "hostname", "resolv.conf"];
 
