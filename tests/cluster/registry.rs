@@ -5,6 +5,7 @@ use std::process::Child;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::host_ports::set_options;
 use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
 
 /// An image that the engines have under other names only.
@@ -219,14 +220,16 @@ fn local_images_run_without_a_registry(lab: &Lab) {
     lab.docker("service rm unasked");
 }
 
-/// Images that swarmnet has pulled go with their last task, unless a spec names them.
+/// Images that swarmnet has pulled go with their last task, unless a spec names them or
+/// `image-cleanup` is off.
 pub(crate) fn old_images_are_removed(lab: &Lab) {
     lab.form();
+    set_options(lab, "node02", "image-cleanup = false");
     let engine = |line: &str| {
         lab.lab(&[&["engine", "node01", "--"], &line.split(' ').collect::<Vec<_>>()[..]].concat())
     };
     // Each image needs an id of its own.
-    for version in ["old", "previous", "own"] {
+    for version in ["old", "previous", "own", "unswept"] {
         let made = engine(&format!("run --name made busybox touch /{version}")).ok()
             && engine(&format!("commit made registry:5000/shop:{version}")).ok()
             && engine("rm made").ok()
@@ -234,9 +237,17 @@ pub(crate) fn old_images_are_removed(lab: &Lab) {
             && (version == "own" || engine(&format!("rmi registry:5000/shop:{version}")).ok());
         assert!(made, "the image {version}");
     }
-    let on_node01 = "--constraint node.hostname==node01 --stop-signal KILL --no-resolve-image";
+    let create = |name: &str, host: &str, version: &str| {
+        lab.create(&format!(
+            "--name {name} --constraint node.hostname=={host} --stop-signal KILL --no-resolve-image \
+             --update-monitor 1s registry:5000/shop:{version} sleep 100000"
+        ));
+    };
+    // First on node02, so that a removal there would come before the removal on node01.
+    create("unswept", "node02", "unswept");
+    lab.docker("service rm unswept");
     for (name, version) in [("kept", "previous"), ("gone", "old"), ("users", "own")] {
-        lab.create(&format!("--name {name} {on_node01} --update-monitor 1s registry:5000/shop:{version} sleep 100000"));
+        create(name, "node01", version);
     }
     lab.docker("service update --detach --no-resolve-image --replicas 0 --image registry:5000/shop:present kept");
     lab.docker("service rm users");
@@ -247,4 +258,8 @@ pub(crate) fn old_images_are_removed(lab: &Lab) {
     wait_for("the removal", || !has("old"));
     assert!(has("previous") && has("own"));
     assert!(engine("rmi registry:5000/shop:previous registry:5000/shop:own").ok());
+    // The command fails if the image is gone.
+    lab.lab_ok(&["engine", "node02", "--", "rmi", "registry:5000/shop:unswept"]);
+    set_options(lab, "node02", "");
+    wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
 }
