@@ -132,9 +132,12 @@ fn calls_around(
     (fault.begin)(lab, host);
     sleep(DURING);
     let ended = faults_client::micros();
-    (fault.end)(lab, host);
-    sleep(AFTER);
-    clients.iter_mut().for_each(|client| drop(client.stdin.take()));
+    // A slow end, such as a daemon's start, must not give the swarm more time for its next write.
+    std::thread::scope(|scope| {
+        scope.spawn(|| (fault.end)(lab, host));
+        sleep(AFTER);
+        clients.iter_mut().for_each(|client| drop(client.stdin.take()));
+    });
     let mut calls = Vec::new();
     for client in clients {
         let output = client.wait_with_output().unwrap();
