@@ -98,8 +98,7 @@ pub(crate) fn reach_only_the_tasks_that_use_them(lab: &Lab) {
 
     // The files are there again after the container and the daemon have begun anew.
     let task = containers(lab, "node01", "user").pop().unwrap();
-    lab.lab_ok(&["stop", "node01", "daemon"]);
-    lab.lab_ok(&["start", "node01", "daemon"]);
+    lab.restart_daemon("node01");
     lab.lab_ok(&["engine", "node01", "--", "restart", "-t", "0", &task]);
     wait_for("the secret after a restart", || inside(lab, "node01", "user", read) == wanted);
     shows_nowhere(lab);

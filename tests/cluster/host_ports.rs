@@ -55,7 +55,7 @@ pub(crate) fn stay_with_their_programs(lab: &Lab) {
     assert_contains(&take(lab, "node01"), "still listens on port 8097/tcp");
 
     end_program(lab, "node01");
-    restart_daemon(lab, "node01");
+    lab.restart_daemon("node01");
     wait_for("the node is back", || lab.ready_nodes() == HOSTS.len());
     assert_eq!(is_programs(lab, "client", "node01"), None, "the port waits for its program");
     start_program(lab, "node01", "");
@@ -102,30 +102,17 @@ pub(crate) fn are_shared_by_address(lab: &Lab) {
     assert!(lab.sh("node01", &format!("ip addr del {other}/24 dev {device}")).ok());
 }
 
-/// Restarts the daemon of a host.
-pub(crate) fn restart_daemon(lab: &Lab, host: &str) {
-    lab.lab_ok(&["stop", host, "daemon"]);
-    lab.lab_ok(&["start", host, "daemon"]);
-}
-
-/// Restarts a host's daemon with these lines in its file of options.
-pub(crate) fn set_options(lab: &Lab, host: &str, options: &str) {
-    let write = r#"printf '%s' "$0" >/etc/swarmnet/swarmnet.toml"#;
-    lab.ok(host, &["sh", "-c", write, options]);
-    restart_daemon(lab, host);
-}
-
 pub(crate) fn are_closed_without_a_manager(lab: &Lab) {
     lab.form();
     lab.create(&format!("--name who --publish {PORT}:80 whoami"));
     let is_served = || is_programs(lab, "client", "node01") == Some(false);
     wait_for("the service answers", is_served);
     lab.lab_ok(&["cut", "node01", "master"]);
-    set_options(lab, "node01", &format!("closed-ports = \"{PORT}\""));
+    lab.set_options("node01", &format!("closed-ports = \"{PORT}\""));
     wait_for("the server leaves the port alone", || !is_served());
 
     lab.lab_ok(&["heal"]);
-    set_options(lab, "node01", "");
+    lab.set_options("node01", "");
     wait_for("the service answers again", is_served);
 }
 

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use swarmnet_tests::harness::lab::binaries;
 
-use crate::host_ports::set_options;
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 use crate::mesh::REQUESTS;
 
@@ -88,7 +87,7 @@ pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
     let outside = lab.spawn("client", &["sh", "-c", &server]);
     let place = "--constraint node.hostname==node02";
     lab.create(&format!("--name old {place} whoami"));
-    set_options(lab, "node02", "ipv6-egress = true");
+    lab.set_options("node02", "ipv6-egress = true");
     lab.create(&format!("--name who {place} -p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80 whoami --ipv6"));
     let call = |service, query: &str| {
         let url = format!("http://[{VISITOR}]:8099/{query}");
@@ -109,7 +108,7 @@ pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
     assert_eq!(routed.code, Some(28), "a route to the container opens none of its ports");
     lab.ok("client", &["ip", "route", "del", own]);
 
-    set_options(lab, "node02", "");
+    lab.set_options("node02", "");
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
     assert!(call("who", "").ok(), "a running container keeps its way out");
     lab.remove_all_services();

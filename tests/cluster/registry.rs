@@ -5,7 +5,6 @@ use std::process::Child;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::host_ports::set_options;
 use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
 
 /// An image that the engines have under other names only.
@@ -224,7 +223,7 @@ fn local_images_run_without_a_registry(lab: &Lab) {
 /// `image-cleanup` is off.
 pub(crate) fn old_images_are_removed(lab: &Lab) {
     lab.form();
-    set_options(lab, "node02", "image-cleanup = false");
+    lab.set_options("node02", "image-cleanup = false");
     let engine = |line: &str| {
         lab.lab(&[&["engine", "node01", "--"], &line.split(' ').collect::<Vec<_>>()[..]].concat())
     };
@@ -260,6 +259,6 @@ pub(crate) fn old_images_are_removed(lab: &Lab) {
     assert!(engine("rmi registry:5000/shop:previous registry:5000/shop:own").ok());
     // The command fails if the image is gone.
     lab.lab_ok(&["engine", "node02", "--", "rmi", "registry:5000/shop:unswept"]);
-    set_options(lab, "node02", "");
+    lab.set_options("node02", "");
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
 }

@@ -53,8 +53,7 @@ pub(crate) fn in_a_manager_that_is_unlocked(lab: &Lab) {
     let sealed = || lab.on("master", &["grep", "-q", "sealed", "/var/lib/swarmnet/raft/dek"]).ok();
     wait_for("sealed keys", sealed);
 
-    lab.lab_ok(&["stop", "master", "daemon"]);
-    lab.lab_ok(&["start", "master", "daemon"]);
+    lab.restart_daemon("master");
     let state = || lab.on("master", &["docker", "info", "-f", "{{.Swarm.LocalNodeState}}"]).stdout;
     wait_for("a locked manager", || state().trim() == "locked");
     let needs = "Swarm is encrypted and needs to be unlocked before it can be used.";
@@ -75,7 +74,6 @@ pub(crate) fn in_a_manager_that_is_unlocked(lab: &Lab) {
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
     lab.docker("swarm update --autolock=false");
     wait_for("open keys", || !sealed());
-    lab.lab_ok(&["stop", "master", "daemon"]);
-    lab.lab_ok(&["start", "master", "daemon"]);
+    lab.restart_daemon("master");
     wait_for("a manager that needs no key", || lab.on("master", &["docker", "service", "ls"]).ok());
 }

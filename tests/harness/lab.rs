@@ -198,6 +198,19 @@ impl Lab {
         command.spawn().unwrap()
     }
 
+    /// Stops a host's daemon and starts the daemon again.
+    pub fn restart_daemon(&self, host: &str) {
+        self.lab_ok(&["stop", host, "daemon"]);
+        self.lab_ok(&["start", host, "daemon"]);
+    }
+
+    /// Restarts a host's daemon with these lines in its file of options.
+    pub fn set_options(&self, host: &str, options: &str) {
+        let write = r#"printf '%s' "$0" >/etc/swarmnet/swarmnet.toml"#;
+        self.ok(host, &["sh", "-c", write, options]);
+        self.restart_daemon(host);
+    }
+
     /// Runs a docker command on the manager that must succeed, its words split at spaces.
     pub fn docker(&self, line: &str) -> String {
         let words: Vec<&str> = std::iter::once("docker").chain(line.split(' ')).collect();

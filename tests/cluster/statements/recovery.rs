@@ -85,8 +85,7 @@ pub(crate) fn mixed_versions(_: &Lab) {
     std::fs::remove_file(&program).unwrap();
     std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
     for host in ["node01", "master", "node02"] {
-        lab.lab_ok(&["stop", host, "daemon"]);
-        lab.lab_ok(&["start", host, "daemon"]);
+        lab.restart_daemon(host);
         wait_for("three ready nodes", || lab.ready_nodes() == 3);
         wait_for("the end of the old programs", || {
             lab.sh(host, "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
