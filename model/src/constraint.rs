@@ -74,6 +74,11 @@ impl Constraint {
         texts.iter().map(|text| Self::parse(text)).collect()
     }
 
+    /// True if the expression compares a fact that only the node's engine can report.
+    pub fn is_about_engine(&self) -> bool {
+        matches!(self.key, Key::Os | Key::Architecture | Key::EngineLabel(_))
+    }
+
     /// True if the node matches. A missing label counts as the empty text.
     pub fn matches(&self, node: &Node) -> bool {
         let description = node.description.as_ref();

@@ -170,6 +170,24 @@ pub struct NodeDescription {
     pub devices: BTreeMap<String, bool>,
 }
 
+impl NodeDescription {
+    /// Returns this description of a node whose engine does not answer, with the engine's facts from
+    /// `known`. Version and plugins stay empty: the node takes no new tasks.
+    #[must_use]
+    pub fn with_engine_facts_of(self, known: &Self) -> Self {
+        Self {
+            os: known.os.clone(),
+            architecture: known.architecture.clone(),
+            nano_cpus: known.nano_cpus,
+            memory_bytes: known.memory_bytes,
+            engine_labels: known.engine_labels.clone(),
+            generic: known.generic.clone(),
+            volumes: known.volumes.clone(),
+            ..self
+        }
+    }
+}
+
 // In a document, volumes and devices are plugins of these types: managers of the release before keep
 // such entries, but refuse an unknown field.
 const VOLUME: &str = "LocalVolume";

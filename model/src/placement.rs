@@ -44,6 +44,14 @@ impl NodeSelector<'_> {
         self.constraints.iter().all(|constraint| constraint.matches(node))
             && runs_on(node, self.platforms)
     }
+
+    /// As [`Self::matches`], but unknown facts of the node's engine exclude nothing.
+    pub fn may_match(&self, node: &Node) -> bool {
+        if node.description.as_ref().is_some_and(|description| !description.os.is_empty()) {
+            return self.matches(node);
+        }
+        self.constraints.iter().all(|it| it.is_about_engine() || it.matches(node))
+    }
 }
 
 /// True if the node belongs to any of the platforms; an empty list or field means any platform.

@@ -181,14 +181,13 @@ pub fn describe(
             hostname,
             swarmnet_version: version,
             data_path_addr,
-            engine_version: String::new(),
-            plugins: Vec::new(),
             routes,
             certificate,
             encryption,
             devices,
-            ..previous.clone()
-        };
+            ..NodeDescription::default()
+        }
+        .with_engine_facts_of(previous);
     };
     NodeDescription {
         hostname,

@@ -95,8 +95,9 @@ impl DispatcherService {
             description.data_path_addr = known.as_ref().and_then(|known| known.data_path_addr);
         }
         if let Some(known) = known.as_ref().filter(|_| description.engine_version.is_empty()) {
-            // Without its engine the node does not know its volumes, and tasks must not leave them.
-            description.volumes.clone_from(&known.volumes);
+            // A daemon that starts before its engine knows no platform, engine labels or volumes. Tasks must
+            // not leave the node for that.
+            description = description.with_engine_facts_of(known);
         }
         description.encryption = tunnel_keys::accepted(&tables, &id, description.encryption);
         if known.as_ref() == Some(&description) {

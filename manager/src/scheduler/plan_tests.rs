@@ -106,6 +106,32 @@ fn a_node_whose_engine_does_not_answer_gets_no_tasks() {
     .assert_eq(&world.step(plan));
 }
 
+/// A leader of an earlier version stores such a description when a daemon starts before its engine.
+#[test]
+fn unknown_facts_of_an_engine_end_no_wait_for_a_volume() {
+    let planned = |placement: &str| {
+        let mut world = World::given(&format!(
+            "node n1 volume=data
+             node n2 engine.disk=ssd
+             service db volume=data {placement}
+             task db.1 t1 - pending"
+        ));
+        let id = NodeId::from_text("n1");
+        let mut node = Node::clone(&world.tables.nodes[&id]);
+        let blank = node.description.as_mut().unwrap();
+        (blank.os, blank.architecture, blank.engine_version) = Default::default();
+        world.tables.nodes.insert(id, node.into());
+        world.step(plan)
+    };
+    for placement in
+        ["arch=amd64", "constraint=node.platform.os==linux", "constraint=engine.labels.disk==ssd"]
+    {
+        let planned = planned(placement);
+        assert!(planned.contains("local volume data is on n1"), "{placement}: {planned}");
+    }
+    assert!(planned("constraint=node.hostname!=n1").starts_with("assign t1 to n2"));
+}
+
 #[test]
 fn a_task_without_a_node_says_why_most_refusals_first() {
     check(

@@ -31,7 +31,7 @@ impl VolumeHome {
             return None;
         }
         let selector = task.spec.placement.selector();
-        let is_allowed = |node: &&Node| selector.matches(node);
+        let is_allowed = |node: &&Node| selector.may_match(node);
         let volumes = volume_names(task, |_| true);
         let last = task.service_labels.get(LAST_NODE_LABEL).map(NodeId::from_text);
         let last = last.and_then(|id| tables.nodes.get(&id)).map(AsRef::as_ref).filter(is_allowed);
