@@ -3,6 +3,7 @@
 # that swarmnet is tried with. Nothing is installed on this machine.
 # usage: tests/lab/fetch-packages.sh [--with-dependencies] SUITE FOLDER PACKAGE…
 #        SUITE as in Debian's archive: bookworm, trixie, sid; ARCH=arm64: packages for another processor
+#        PACKAGE as for apt, so `docker.io=28.5.2+*` refuses any other version
 # Does nothing if FOLDER holds these packages already. Signatures are checked with Debian's own keys.
 set -euo pipefail
 
@@ -22,7 +23,7 @@ keys=/usr/share/keyrings/debian-archive-keyring.gpg
 
 # apt with a state of its own: as on a machine without a single package.
 state=$folder.apt
-rm -rf "$folder" "$folder.new" "$state"
+rm -rf "$folder.new" "$state"
 mkdir -p "$folder.new" "$state"/{lists,cache}/partial
 touch "$state/status"
 echo "deb [signed-by=$keys] $mirror $suite main" >"$state/sources.list"
@@ -47,6 +48,6 @@ for package in "$state"/cache/*.deb; do
     dpkg-deb --fsys-tarfile "$package" |
         tar --extract --keep-directory-symlink --directory "$folder.new"
 done
-rm -rf "$state"
+rm -rf "$state" "$folder"
 echo "$wanted" >"$folder.new/.packages"
 mv "$folder.new" "$folder"

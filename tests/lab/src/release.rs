@@ -17,7 +17,9 @@ use crate::spec::lock_file;
 
 const FETCH_PACKAGES: &str = include_str!("../fetch-packages.sh");
 /// The engine runs `ps` for `docker top`, and reads the name of its system in `base-files`.
-const PACKAGES: [&str; 3] = ["docker.io", "procps", "base-files"];
+const TOOLS: [&str; 2] = ["procps", "base-files"];
+/// Variable that names another version of the engine than the pinned one.
+const VERSION_VARIABLE: &str = "SWARMNET_LAB_ENGINE_VERSION";
 /// Arguments: the release's `/usr`, then the command.
 const BECOME_WITH_USR: &str =
     r#"mount --make-slave / && mount -t overlay -o "lowerdir=$0:/usr" engine /usr && exec "$@""#;
@@ -41,6 +43,15 @@ impl Release {
             Self::Sid => "sid",
         }
     }
+
+    /// Returns the pinned version of the engine. Debian's revision of this version may change.
+    fn engine_version(self) -> &'static str {
+        match self {
+            Self::Bookworm => "20.10.24",
+            Self::Trixie => "26.1.5",
+            Self::Sid => "28.5.2",
+        }
+    }
 }
 
 /// Returns the `/usr` of a release with its engine, fetching the packages if they are not kept yet.
@@ -48,15 +59,28 @@ pub(crate) fn usr(release: Release) -> Result<PathBuf> {
     let engines = cache::dir("engines")?;
     let _guard = lock_file(&engines.join("lock"), "another lab that fetches an engine")?;
     let root = engines.join(release.code_name());
-    unpack(release, &PACKAGES, &root)
-        .with_context(|| format!("getting the engine of Debian {}", release.code_name()))?;
+    let chosen = std::env::var(VERSION_VARIABLE).ok();
+    unpack_engine(release, chosen.as_deref().unwrap_or(release.engine_version()), &root)?;
     Ok(root.join("usr"))
+}
+
+fn unpack_engine(release: Release, version: &str, root: &Path) -> Result<()> {
+    let engine = format!("docker.io={version}+*");
+    unpack(release, &[&[engine.as_str()], &TOOLS[..]].concat(), root).with_context(|| {
+        format!(
+            "getting Docker Engine {version} of Debian {}; if Debian has another version now, try that \
+             with {VERSION_VARIABLE}, then pin it in tests/lab/src/release.rs",
+            release.code_name()
+        )
+    })
 }
 
 /// Unpacks packages of a release, and all they need, into a folder; does nothing if they are there.
 pub(crate) fn unpack(release: Release, packages: &[&str], root: &Path) -> Result<()> {
     let mut fetch = Command::new("bash");
-    fetch.args(["-c", FETCH_PACKAGES, "fetch-packages.sh", "--with-dependencies"]);
+    // The script is in a variable, because an error shows the whole command line.
+    fetch.env("SCRIPT", FETCH_PACKAGES);
+    fetch.args(["-c", r#"eval "$SCRIPT""#, "fetch-packages.sh", "--with-dependencies"]);
     fetch.arg(release.code_name()).arg(root).args(packages);
     eprint!("{}", output_of(&mut fetch)?);
     Ok(())
@@ -68,4 +92,20 @@ pub(crate) fn command(usr: &Path, program: &str) -> Command {
     command.args(["--mount", "--propagation", "unchanged", "sh", "-c", BECOME_WITH_USR]);
     command.arg(usr).arg(program);
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs Debian's archive; run by make test"]
+    fn another_version_in_the_archive_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let error =
+            unpack_engine(Release::Bookworm, "20.10.2", &folder.path().join("root")).unwrap_err();
+        let text = format!("{error:#}");
+        assert!(text.contains("'20.10.2+*'") && text.contains(VERSION_VARIABLE), "{text}");
+        assert!(!folder.path().join("root").exists());
+    }
 }
