@@ -51,6 +51,7 @@ pub(crate) fn constraints_choose_nodes(lab: &Lab) {
     label(lab, "master", "disk=tape");
     wait_for("the task where it fits now", || nodes_of(lab, "none") == ["master"]);
     lab.docker("node update --label-rm disk master");
+    remove_disk_labels(lab);
 }
 
 pub(crate) fn a_changed_label_moves_tasks(lab: &Lab) {
@@ -82,6 +83,7 @@ pub(crate) fn a_changed_label_moves_tasks(lab: &Lab) {
     label(lab, "node02", "disk=ssd");
     wait_for("the global task is back", || nodes_of(lab, "every") == ["node01", "node02"]);
     assert_eq!(nodes_of(lab, "fast"), ["node01", "node01"], "a placed task does not move");
+    remove_disk_labels(lab);
 }
 
 pub(crate) fn what_is_used_up_is_told(lab: &Lab) {
@@ -130,5 +132,11 @@ pub(crate) fn preferences_spread_tasks(lab: &Lab) {
     });
     for host in HOSTS {
         lab.docker(&format!("node update --label-rm zone {host}"));
+    }
+}
+
+fn remove_disk_labels(lab: &Lab) {
+    for host in ["node01", "node02"] {
+        lab.docker(&format!("node update --label-rm disk {host}"));
     }
 }

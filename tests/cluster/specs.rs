@@ -230,6 +230,8 @@ pub(crate) fn seven_reach_their_containers(lab: &Lab) {
     let resolv = engine(lab, "master", &["exec", &id, "cat", "/etc/resolv.conf"]);
     assert_contains(&resolv, "search corp.example");
     assert_contains(&resolv, "ndots:3");
+    lab.remove_all_services();
+    engine(lab, "node02", &["volume", "rm", "v-s5-1"]);
 }
 
 /// Waits until a service's container on a host shows what is wanted.

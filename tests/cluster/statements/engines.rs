@@ -51,6 +51,7 @@ pub(crate) fn other_settings(lab: &Lab) {
     let restore = "cat /run/saved.conf > /etc/resolv.conf && rm -r /run/systemd/resolve";
     lab.ok("node02", &["sh", "-c", restore]);
     restart_engine(lab, "");
+    lab.ok("node02", &["rm", "/etc/docker/lab.json"]);
 }
 
 /// Needs Docker Engine 28.
