@@ -52,7 +52,9 @@ fn seen_by_tcp(lab: &Lab, container: &str) -> String {
 }
 
 fn keeps_the_addresses_of_a_routed_network(lab: &Lab) {
-    let option = "--opt com.docker.network.bridge.enable_ip_masquerade=false";
+    // Without the gateway mode, engine 28 itself drops packets from outside to a container's address.
+    let option = "--opt com.docker.network.bridge.enable_ip_masquerade=false \
+                  --opt com.docker.network.bridge.gateway_mode_ipv4=routed";
     engine(lab, &format!("network create --subnet 10.99.0.0/24 {option} routed"));
     let way = ["10.99.0.0/24", "via", address("node01")];
     lab.ok("client", &[&["ip", "route", "add"], &way[..]].concat());
