@@ -13,6 +13,8 @@ use crate::lab::{HOSTS, Lab, wait_for};
 /// The time of the load during a fault, and after the fault.
 const DURING: Duration = Duration::from_secs(3);
 const AFTER: Duration = Duration::from_millis(1_500);
+/// Lowest rate of calls before a fault. Every second call is a write.
+const CALLS_PER_SECOND: usize = 100;
 /// Where managers keep their log.
 const LOG: &str = "/var/lib/swarmnet/raft";
 
@@ -156,6 +158,7 @@ fn judge(at: &str, (calls, [began, ended]): (Vec<(String, Call)>, [u64; 2])) {
     written.sort_unstable();
     let pause = written.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(u64::MAX);
     println!("{at}: {rate} calls/s before, longest time without a write {} ms", pause / 1_000);
+    assert!(rate >= CALLS_PER_SECOND, "{at}: only {rate} calls a second before it");
     let last = written.last().expect("there are writes");
     assert!(*last > ended, "{at}: nothing was written after it");
     let during = written.iter().filter(|time| (began..ended).contains(time));
