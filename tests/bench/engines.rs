@@ -1,6 +1,7 @@
 //! Cost of a task's networks on each Docker Engine: the start of thirty tasks with a published port,
 //! with one overlay and with two, against thirty tasks without any network.
 
+use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::lab::Lab;
 
 use crate::figures::Samples;
@@ -8,8 +9,6 @@ use crate::many::{API_SOCKET, MANY, service_start};
 use crate::report::{Row, Unit};
 
 const ROUNDS: usize = 2;
-/// Debian releases whose engines the lab can run.
-const RELEASES: [&str; 3] = ["bookworm", "trixie", "sid"];
 /// Name of a row, with the options of its service.
 const NETWORKS: [(&str, &str); 3] = [
     ("a port", "--publish 8082:80 "),
@@ -18,11 +17,11 @@ const NETWORKS: [(&str, &str); 3] = [
 ];
 
 pub(crate) fn measure() -> Vec<Row> {
-    RELEASES.into_iter().flat_map(on_engine).collect()
+    Engine::ALL.iter().copied().rev().flat_map(on_engine).collect()
 }
 
-fn on_engine(release: &str) -> Vec<Row> {
-    let lab = Lab::start("bench-engines", &["--swarm", "--engine", release]);
+fn on_engine(engine: Engine) -> Vec<Row> {
+    let lab = Lab::on_engine(engine, "bench-engines", &["--swarm"]);
     let version =
         lab.lab_ok(&["engine", "master", "--", "version", "--format", "{{.Server.Version}}"]);
     let version = version.split('.').take(2).collect::<Vec<_>>().join(".");

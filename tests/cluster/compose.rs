@@ -1,8 +1,9 @@
 //! `docker compose` through the socket does what it does on the engine itself.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
+
+use swarmnet_tests::harness::packages;
 
 use crate::lab::{Lab, assert_contains, wait_for};
 
@@ -96,11 +97,7 @@ impl Compose<'_> {
 
 /// Returns a folder of settings with Debian's compose plugin in it.
 fn settings(folder: &Path) -> String {
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    let fetched = root.join("../target/compose");
-    let script = root.join("lab/fetch-packages.sh");
-    let run = Command::new(script).arg("trixie").arg(&fetched).arg("docker-compose").status();
-    assert!(run.unwrap().success(), "the compose plugin cannot be fetched");
+    let fetched = packages::unpacked("trixie", "docker-compose");
     let plugins = folder.join("cli-plugins");
     std::fs::create_dir(&plugins).unwrap();
     let plugin = fetched.join("usr/libexec/docker/cli-plugins/docker-compose");

@@ -1,5 +1,5 @@
 //! One client opens connection after connection, each through the next node: none is refused, and none
-//! waits. `ROUNDS=50` tries for longer than `make test` does.
+//! waits. `ROUNDS=50` tries for longer than `make test-full` does.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};

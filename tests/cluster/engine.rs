@@ -81,8 +81,4 @@ pub(crate) fn one_in_its_own_swarm_is_refused(lab: &Lab) {
         lab.on("node02", &words).ok()
     });
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
-    lab.sh(
-        "master",
-        "docker node rm $(docker node ls --format '{{.ID}} {{.Status}}' | sed -n 's/ Down//p')",
-    );
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::Duration;
 
+use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::history::{Call, Did, contradiction};
 
 use crate::faults_client;
@@ -89,8 +90,8 @@ fn heal(lab: &Lab, _: &str) {
 }
 
 /// A lab of its own, with three managers whose logs are on small disks.
-pub(crate) fn lose_no_write(_other: &Lab) {
-    let lab = Lab::start("faults", &[]);
+pub(crate) fn lose_no_write(engine: Engine) {
+    let lab = Lab::on_engine(engine, "faults", &[]);
     for host in HOSTS {
         let disk = format!(
             "truncate -s 64M {LOG}.disk && mkfs.ext4 -q {LOG}.disk && mkdir -m 700 {LOG} && \

@@ -249,3 +249,37 @@ pub(crate) fn are_rotated_by_one_update(lab: &Lab) {
     lab.docker("service rm rotated");
     lab.docker("secret rm key2");
 }
+
+/// A start script comes as a config or secret, also on a node whose files an earlier version has mounted.
+pub(crate) fn can_be_executed(lab: &Lab) {
+    let run_script = |kind: &str, name: &str| {
+        create(lab, kind, name, "#!/bin/sh\necho the script runs\nexec sleep 100000\n");
+        let options = "--constraint node.hostname==node01 --stop-signal KILL";
+        let script = format!("--{kind} source={name},target=/start,mode=0555 busybox /start");
+        lab.docker(&format!("service create --detach --name {name} {options} {script}"));
+        wait_for("the script's line", || {
+            let errors =
+                lab.docker(&format!("service ps --no-trunc --format {{{{.Error}}}} {name}"));
+            assert_eq!(errors.trim(), "", "{name}");
+            lab.docker(&format!("service logs {name}")).contains("the script runs")
+        });
+    };
+    run_script("config", "as-config");
+    run_script("secret", "as-secret");
+
+    let before = containers(lab, "node01", "as-secret");
+    // The mount of an earlier version has `noexec` for the daemon and for the engine.
+    for pid in [lab.daemon_pid("node01"), lab.engine_pid("node01")] {
+        let remount = format!("mount -o remount,bind,nosuid,nodev,noexec {TASK_FILES}");
+        lab.ok("node01", &["sh", "-c", &format!("nsenter --mount --target {pid} {remount}")]);
+    }
+    lab.restart_daemon("node01");
+    run_script("config", "upgraded");
+    assert_eq!(containers(lab, "node01", "as-secret"), before);
+    assert_eq!(files_on(lab, "node01"), 3, "running tasks keep their files");
+    let options = lab.ok("node01", &["findmnt", "--noheadings", "-o", "OPTIONS", TASK_FILES]);
+    assert_contains(&options, "nosuid,nodev");
+
+    lab.ok("node01", &["docker", "swarm", "leave"]);
+    wait_for("no mount is left", || !lab.on("node01", &["test", "-e", TASK_FILES]).ok());
+}

@@ -29,7 +29,6 @@ pub(crate) fn form_a_swarm(lab: &Lab) {
     large_transfers_outlive_the_daemon(lab);
     a_tunnel_below_the_mtu_of_ipv6_carries_trains(lab);
     managers_elect_by_ipv6(lab);
-    lab.start_anew();
 }
 
 fn servers_join_by_ipv6(lab: &Lab) {

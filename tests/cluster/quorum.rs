@@ -1,5 +1,7 @@
 //! How many managers may fail: of one none, of three one, of five two.
 
+use swarmnet_tests::harness::engine::Engine;
+
 use crate::lab::{Lab, assert_contains, wait_for};
 use crate::updates::assert_lost_nothing;
 use crate::vip_client::Client;
@@ -31,8 +33,8 @@ fn assert_fails_with_the_last(lab: &Lab, killed: &[&str], name: &str) {
 }
 
 /// A lab of its own, with five managers.
-pub(crate) fn is_more_than_half_of_the_managers(_other: &Lab) {
-    let lab = Lab::start("quorum", &["--hosts", HOSTS, "--swarm", "--managers", "5"]);
+pub(crate) fn is_more_than_half_of_the_managers(engine: Engine) {
+    let lab = Lab::on_engine(engine, "quorum", &["--hosts", HOSTS, "--swarm", "--managers", "5"]);
     lab.create("--name kept --constraint node.hostname==node02 --publish 8099:80 whoami");
     let client = Client::on_host(&lab, "client", "quorum", "--each 10.20.20.120 8099");
     wait_for("an answer", || !client.lines(&lab).is_empty());

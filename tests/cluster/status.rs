@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use swarmnet_tests::harness::packages;
 
 use crate::lab::{Lab, Ran, binaries, wait_for};
 
@@ -143,7 +144,8 @@ pub(crate) fn names_faults_of_servers(lab: &Lab) {
         assert!(metrics.stdout.contains(line), "{}", metrics.text());
     }
     let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/prometheus/swarmnet.rules.yml");
-    let checked = lab.on("master", &["promtool", "check", "rules", rules]);
+    let promtool = packages::unpacked("bookworm", "prometheus").join("usr/bin/promtool");
+    let checked = lab.on("master", &[promtool.to_str().unwrap(), "check", "rules", rules]);
     assert!(checked.ok(), "{}", checked.text());
     let verify = binaries().join("swarmnet").display().to_string();
     let agree = lab.on("node02", &[&verify, "debug", "verify"]);

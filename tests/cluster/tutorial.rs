@@ -4,6 +4,8 @@
 //! it prints. `…` stands for any text within a line, or on a line of its own for any lines. The number of
 //! spaces between words does not count. A block `yaml shop.yml` is a file that the user saves.
 
+use swarmnet_tests::harness::engine::Engine;
+
 use crate::lab::{HOSTS, Lab, until, wait_for};
 
 const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
@@ -24,8 +26,8 @@ pub(crate) fn shows_what_its_commands_print(lab: &Lab) {
     }
     lab.lab_ok(&["mysql"]);
     lab.lab_ok(&[&["volume-plugin"], &HOSTS[..]].concat());
-    // The second lab has the newer engine, and is asked by the newest installed command line.
-    let path = if lab.name().contains('2') { "$PATH" } else { "/usr/bin:$PATH" };
+    // The oldest engine is asked by Debian's command line, the others by the newest installed one.
+    let path = if lab.engine() == Engine::V20 { "/usr/bin:$PATH" } else { "$PATH" };
     let folder = tempfile::tempdir().unwrap();
     for (name, text) in files() {
         std::fs::write(folder.path().join(name), text).unwrap();

@@ -99,7 +99,6 @@ table ip elastic {
   }
 }";
 
-/// The swarm of the other cases ends here.
 pub(crate) fn nodes_meet_by_addresses_that_no_device_holds(lab: &Lab) {
     leave(lab);
     let elastic = |host: &str| address(host).replace("10.20.20", "203.0.113");

@@ -1,5 +1,7 @@
 //! A docker CLI that is newer than the engine gets what its version promises, or is told that it cannot.
 
+use swarmnet_tests::harness::engine::Engine;
+
 use crate::lab::{Lab, SLEEPER, assert_contains};
 
 /// The CLI of the engine's age, for which a prune removes every unused volume.
@@ -41,10 +43,11 @@ pub(crate) fn newer_wishes_reach_the_engine(lab: &Lab) {
     ));
     let format = "{{range $n, $of := .NetworkSettings.Networks}}{{$n}} {{$of.MacAddress}} {{end}}";
     let networks = lab.ok("node02", &["docker", "inspect", "--format", format, "c1"]);
-    assert!(
-        networks.contains(&format!("one {mac}")) && networks.contains("two 02:42"),
-        "{networks}"
-    );
+    let words: Vec<&str> = networks.split_whitespace().collect();
+    let ["one", first, "two", second] = words[..] else { panic!("{networks}") };
+    assert!(first == mac && second != mac, "{networks}");
+    // Engine 28 chooses random MAC addresses.
+    assert!(second.starts_with("02:42") || lab.engine() >= Engine::V28, "{networks}");
 
     // The default signal of this container ends it with 137, this one with 129.
     let script = "trap exit\\ 7 USR1; while :; do sleep 0.1; done";

@@ -11,6 +11,9 @@ use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::engine::Engine;
+use super::report;
+
 /// Longest wait for any state. Generous: the machine may be busy, and nothing is timed here.
 pub const DEADLINE: Duration = Duration::from_secs(90);
 
@@ -40,7 +43,7 @@ pub fn stop_on_signal() {
             }
         });
         let started = STARTED.lock().unwrap().clone();
-        let labs = if std::env::var_os("KEEP").is_none() { started } else { BTreeSet::new() };
+        let labs = if is_kept() { BTreeSet::new() } else { started };
         // The shell takes the place of this program: no test goes on, and none starts a lab again.
         let script = r#"for lab; do "$0" --name "$lab" down; done; exit 130"#;
         let mut shell = Command::new("sh");
@@ -49,6 +52,11 @@ pub fn stop_on_signal() {
             shell.args(["-c", script]).arg(binaries().join("swarmnet-lab")).args(labs).exec()
         )
     });
+}
+
+/// True if the user wants to look at the labs afterwards.
+pub fn is_kept() -> bool {
+    std::env::var_os("KEEP").is_some()
 }
 
 pub fn address(host: &str) -> &'static str {
@@ -63,8 +71,7 @@ pub fn address(host: &str) -> &'static str {
 /// A running lab of three hosts and a client.
 pub struct Lab {
     name: String,
-    /// How it was brought up.
-    options: Vec<String>,
+    engine: Engine,
     /// Last command with its output: a test that fails has judged or awaited this state.
     last: Mutex<String>,
 }
@@ -102,28 +109,28 @@ pub fn binaries() -> PathBuf {
 }
 
 impl Lab {
+    /// Starts a lab on the newest engine, or on the engine that the user has chosen.
+    pub fn start(name: &str, options: &[&str]) -> Self {
+        Self::on_engine(Engine::from_env().unwrap_or(Engine::NEWEST), name, options)
+    }
+
     /// Starts a lab without a swarm; an old one of the same name goes first.
     ///
     /// `LAB_SUFFIX` in the environment is appended to the name, so that two runs of the same tests do
     /// not take each other's lab.
-    pub fn start(name: &str, options: &[&str]) -> Self {
+    pub fn on_engine(engine: Engine, name: &str, options: &[&str]) -> Self {
         let suffix = std::env::var("LAB_SUFFIX").map(|suffix| format!("-{suffix}"));
         let name = format!("{name}{}", suffix.unwrap_or_default());
-        let options = options.iter().copied().map(str::to_owned).collect();
-        let lab = Self { name, options, last: Mutex::default() };
-        lab.start_anew();
+        let lab = Self { name, engine, last: Mutex::default() };
+        lab.lab_ok(&["down"]);
+        STARTED.lock().unwrap().insert(lab.name.clone());
+        let up = lab.lab(&[&["up", "--engine", engine.release()], options].concat());
+        assert!(up.ok(), "the lab {} does not start: {}", lab.name, up.stderr);
         lab
     }
 
-    /// Replaces the lab by a new one, without whatever the last case left, unless the user wants to
-    /// look at it.
-    pub fn start_anew(&self) {
-        self.stop();
-        // Variables reach the daemons: all of them serve the page.
-        let page = ("SWARMNET_PAGE_ADDR", "0.0.0.0:8443");
-        STARTED.lock().unwrap().insert(self.name.clone());
-        let up = self.command(&["up"]).args(&self.options).env(page.0, page.1).status().unwrap();
-        assert!(up.success(), "the lab does not start; try: swarmnet-lab --name {} up", self.name);
+    pub fn engine(&self) -> Engine {
+        self.engine
     }
 
     pub fn name(&self) -> &str {
@@ -132,7 +139,7 @@ impl Lab {
 
     /// Removes the lab, unless the user wants to look at it.
     pub fn stop(&self) {
-        if std::env::var_os("KEEP").is_none() {
+        if !is_kept() {
             let down = self.command(&["down"]).stdout(Stdio::null()).status().unwrap();
             assert!(down.success(), "the lab does not go down");
             STARTED.lock().unwrap().remove(&self.name);
@@ -144,6 +151,10 @@ impl Lab {
         assert!(binary.exists(), "{} is missing; run: make build", binary.display());
         let mut command = Command::new(binary);
         command.args(["--name", &self.name]).args(args).stdin(Stdio::null());
+        if matches!(args, ["up" | "start", ..]) {
+            // Variables reach the daemons: all of them serve the page, also after a reboot.
+            command.env("SWARMNET_PAGE_ADDR", "0.0.0.0:8443");
+        }
         command
     }
 
@@ -282,7 +293,7 @@ impl Lab {
         ran.stdout.lines().filter(|line| *line == "Ready").count()
     }
 
-    /// Removes whatever a case left, also a failed one. Its containers are killed: how they are asked
+    /// Removes whatever services and unused networks a case left. Containers are killed: how they are asked
     /// to stop is for cases to try, and many here ignore it.
     pub fn remove_all_services(&self) {
         self.sh("master", "docker service rm $(docker service ls -q)");
@@ -297,9 +308,7 @@ impl Lab {
                 }
             })
         };
-        if !until(|| none() && gone()) {
-            println!("services or containers of the last case are still there");
-        }
+        wait_for("no services and no containers of tasks", || none() && gone());
         self.sh("master", "docker network prune -f");
     }
 
@@ -362,14 +371,31 @@ impl Lab {
             lines.iter().skip(lines.len().saturating_sub(25)).for_each(|line| println!("{line}"));
         }
     }
+
+    /// Copies the whole logs of all hosts into the report.
+    fn keep_logs(&self) {
+        let folder = report::logs_of_this_thread();
+        let status = self.lab(&["status"]).stdout;
+        report::append(&format!("{folder}/status.txt"), &status);
+        for host in status.lines().skip(1).filter_map(|line| line.split(' ').next()) {
+            for log in ["daemon", "engine", "supervisor", "registry"] {
+                let ran = self.lab(&["logs", host, log]);
+                if !ran.stdout.is_empty() {
+                    report::append(&format!("{folder}/{host}-{log}.log"), &ran.stdout);
+                }
+            }
+        }
+        println!("--- the whole logs: {}", report::folder().join(folder).display());
+    }
 }
 
 impl Drop for Lab {
-    /// A case that fails leaves no lab of its own behind.
+    /// A case that fails leaves its logs behind, and no lab.
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.show_logs();
-            if std::env::var_os("KEEP").is_none() {
+            self.keep_logs();
+            if !is_kept() {
                 drop(self.lab(&["down"]));
             }
         }
@@ -377,8 +403,13 @@ impl Drop for Lab {
 }
 
 /// Returns whether the state was reached before the deadline.
-pub fn until(mut reached: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + DEADLINE;
+pub fn until(reached: impl FnMut() -> bool) -> bool {
+    within(DEADLINE, reached)
+}
+
+/// Returns whether the state was reached within this time.
+pub fn within(time: Duration, mut reached: impl FnMut() -> bool) -> bool {
+    let deadline = Instant::now() + time;
     while Instant::now() < deadline {
         if reached() {
             return true;

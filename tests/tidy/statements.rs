@@ -6,7 +6,6 @@ use std::fs;
 
 const STATEMENTS: &str = include_str!("docker_statements.txt");
 const PAGE: &str = include_str!("../../docs/compared-with-docker.md");
-const CASES: &str = include_str!("../cluster/main.rs");
 /// In the order of the page's columns.
 const VERDICTS: [&str; 4] = ["holds", "better", "differs", "missing"];
 
@@ -50,8 +49,10 @@ fn is_a_test(case: &str) -> bool {
     let Some((path, function)) = case.split_once("::") else { return false };
     if let Some(file) = path.strip_prefix("tests/cluster/") {
         let module = file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
-        let named = format!(" {module}::{function}");
-        return CASES.contains(&(named.clone() + ")")) || CASES.contains(&(named + ","));
+        let mut areas = fs::read_dir(super::root().join("tests/cluster/cases")).unwrap();
+        let named = format!("({module}::{function})");
+        return areas
+            .any(|area| fs::read_to_string(area.unwrap().path()).unwrap().contains(&named));
     }
     let text = fs::read_to_string(super::root().join(path)).unwrap_or_default();
     let Some((before, _)) = text.split_once(&format!("fn {function}(")) else { return false };

@@ -1,7 +1,7 @@
 //! Tasks that move to emptier nodes, and tasks that stay with their volumes.
 
 use super::example::{await_task, deploy, inside, node, nodes};
-use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
+use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
 
 pub(crate) fn move_tasks_to_an_empty_node(lab: &Lab) {
     lab.form();
@@ -61,4 +61,30 @@ pub(crate) fn tasks_stay_with_their_volumes(lab: &Lab) {
     for host in HOSTS {
         lab.ok(host, &["docker", "volume", "rm", "--force", "shop_data"]);
     }
+}
+
+/// After a power cut, the daemon joins the managers before its engine answers.
+pub(crate) fn tasks_wait_for_a_slow_engine(lab: &Lab) {
+    // The CLI resolves the image, and so puts a platform into the placement.
+    let pinned = "node.hostname==node02";
+    lab.create(&format!(
+        "--name db --constraint {pinned} --mount source=rows,target=/data {SLEEPER}"
+    ));
+    lab.docker(&format!("service update --detach --constraint-rm {pinned} db"));
+    inside(lab, "db", "touch /data/orders");
+    let platform = || lab.docker("node inspect --format {{.Description.Platform}} node02");
+    let before = platform();
+
+    lab.lab_ok(&["stop", "node02", "daemon"]);
+    lab.lab_ok(&["stop", "node02", "engine"]);
+    await_task(lab, "db", "local volume rows is on node02");
+    lab.lab_ok(&["start", "node02", "daemon"]);
+    wait_for("three ready nodes", || lab.ready_nodes() == 3);
+    assert_eq!(platform(), before);
+    lab.lab_ok(&["start", "node02", "engine"]);
+    assert_eq!(node(lab, "db"), "node02");
+    assert_eq!(inside(lab, "db", "ls /data").trim(), "orders");
+
+    lab.remove_all_services();
+    lab.ok("node02", &["docker", "volume", "rm", "rows"]);
 }

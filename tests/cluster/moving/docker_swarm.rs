@@ -1,6 +1,7 @@
 //! Lab with a Docker swarm, as a user before and after a move sees it.
 
 use serde_json::Value;
+use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::lab::{Ran, binaries};
 
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
@@ -13,8 +14,10 @@ const ROW: &str = "/data/row";
 pub(super) struct DockerSwarm(pub(super) Lab);
 
 impl DockerSwarm {
-    pub(super) fn start(name: &str, options: &[&str]) -> Self {
-        Self(Lab::start(name, &[&["--docker-swarm"], options].concat()))
+    pub(super) fn start(engine: Engine, name: &str, options: &[&str]) -> Self {
+        // A case may run on two engines at the same time.
+        let name = &format!("{name}{}", engine.major());
+        Self(Lab::on_engine(engine, name, &[&["--docker-swarm"], options].concat()))
     }
 
     /// Runs a shell line whose docker commands use `/var/run/docker.sock`.

@@ -6,10 +6,11 @@ use std::time::Instant;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::lab::DEADLINE;
 
 use super::docker_swarm::DockerSwarm;
-use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
+use crate::lab::{HOSTS, assert_contains, wait_for};
 
 /// The daemon of a host, held at each stage of its move, so that the power can be cut there.
 struct HeldDaemon<'a> {
@@ -61,8 +62,8 @@ fn lead_in_background(swarm: &DockerSwarm) {
     swarm.line("master", "exec >/dev/null 2>&1; swarmnet move --yes &");
 }
 
-pub(crate) fn outlives_power_cuts(_: &Lab) {
-    let swarm = &DockerSwarm::start("move-power", &[]);
+pub(crate) fn outlives_power_cuts(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-power", &[]);
     let (leader, worker) =
         (HeldDaemon { swarm, host: "master" }, HeldDaemon { swarm, host: "node01" });
     swarm.get_ready(&["node01", "node02"]);
@@ -95,8 +96,8 @@ pub(crate) fn outlives_power_cuts(_: &Lab) {
     swarm.0.stop();
 }
 
-pub(crate) fn keeps_locked_managers(_: &Lab) {
-    let swarm = &DockerSwarm::start("move-locked", &["--managers", "3", "--engine", "trixie"]);
+pub(crate) fn keeps_locked_managers(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-locked", &["--managers", "3"]);
     swarm.create_database("master");
     swarm.line("master", "docker swarm update --autolock");
     let key = swarm.line("master", "docker swarm unlock-key -q");
@@ -154,8 +155,8 @@ pub(crate) fn keeps_locked_managers(_: &Lab) {
 }
 
 /// An engine whose gossip is blocked needs 30 seconds for its ingress network, as after a reboot.
-pub(crate) fn waits_for_a_busy_engine(_: &Lab) {
-    let swarm = &DockerSwarm::start("move-busy", &["--engine", "trixie"]);
+pub(crate) fn waits_for_a_busy_engine(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-busy", &[]);
     swarm.get_ready(&["node01", "node02"]);
     swarm.try_line("master", "echo n | swarmnet move");
     swarm.0.lab_ok(&["stop", "node01", "engine"]);

@@ -1,10 +1,12 @@
 //! Swarms that cannot move, or not with all servers.
 
-use super::docker_swarm::{DockerSwarm, QUICK};
-use crate::lab::{Lab, SLEEPER, assert_contains, wait_for};
+use swarmnet_tests::harness::engine::Engine;
 
-pub(crate) fn are_named(_: &Lab) {
-    let swarm = &DockerSwarm::start("move-obstacles", &[]);
+use super::docker_swarm::{DockerSwarm, QUICK};
+use crate::lab::{SLEEPER, assert_contains, wait_for};
+
+pub(crate) fn are_named(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-check", &[]);
     swarm.get_ready(&["node01"]);
     swarm.create_database("node01");
     objects_are_named(swarm);

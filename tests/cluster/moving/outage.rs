@@ -2,22 +2,24 @@
 
 use std::collections::BTreeMap;
 
+use swarmnet_tests::harness::engine::Engine;
+
 use super::docker_swarm::{DockerSwarm, QUICK};
-use crate::lab::{HOSTS, Lab, wait_for};
+use crate::lab::{HOSTS, wait_for};
 
 /// Longest outage in seconds of a service that stops at once, in a small swarm.
 const OUTAGE_MAX: f64 = 15.0;
 const EVENTS: &str = "/run/container-events";
 
-pub(crate) fn is_short(_: &Lab) {
-    let small = outages(12, "--replicas 1");
-    outages(20, "--replicas 5 --constraint node.hostname==node01");
+pub(crate) fn is_short(engine: Engine) {
+    let small = outages(engine, 12, "--replicas 1");
+    outages(engine, 20, "--replicas 5 --constraint node.hostname==node01");
     assert!(small.iter().all(|outage| *outage < OUTAGE_MAX), "{small:?}");
 }
 
 /// Moves a new swarm; returns the outage of each service in seconds, sorted.
-fn outages(services: usize, options: &str) -> Vec<f64> {
-    let swarm = &DockerSwarm::start("move-outage", &[]);
+fn outages(engine: Engine, services: usize, options: &str) -> Vec<f64> {
+    let swarm = &DockerSwarm::start(engine, "move-outage", &[]);
     swarm.get_ready(&["node01", "node02"]);
     swarm.line("master", "docker network create --driver overlay net");
     let network = "--network net --endpoint-mode dnsrr";

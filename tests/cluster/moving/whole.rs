@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use swarmnet_tests::harness::engine::Engine;
 
 use super::docker_swarm::{DockerSwarm, QUICK};
-use crate::lab::{HOSTS, Lab, SLEEPER, address, assert_contains, wait_for};
+use crate::lab::{HOSTS, SLEEPER, address, assert_contains, wait_for};
 
 const DEPLOY: &str = concat!(
     "docker stack deploy --resolve-image never --compose-file ",
@@ -28,19 +29,8 @@ const DATA_PATH: &str = "10.20.20.121";
 /// `{"username":"u","password":"p"}` as a header.
 const LOGIN: &str = "eyJ1c2VybmFtZSI6InUiLCJwYXNzd29yZCI6InAifQ==";
 
-pub(crate) fn on_the_installed_engine(_: &Lab) {
-    move_and_return(&DockerSwarm::start("move", &[]));
-}
-
-pub(crate) fn on_engine_26(_: &Lab) {
-    move_and_return(&DockerSwarm::start("move26", &["--engine", "trixie"]));
-}
-
-pub(crate) fn on_engine_28(_: &Lab) {
-    move_and_return(&DockerSwarm::start("move28", &["--engine", "sid"]));
-}
-
-fn move_and_return(swarm: &DockerSwarm) {
+pub(crate) fn move_and_return(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move", &[]);
     rejoin_with_data_path(swarm);
     swarm.get_ready(&["node01", "node02"]);
     fill(swarm);

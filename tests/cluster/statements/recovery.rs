@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use swarmnet_tests::harness::engine::Engine;
+
 use super::{all_paths_work, create_all, create_on_every_server, remove_networks};
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
 use crate::vip_client::{call, container};
@@ -74,12 +76,12 @@ pub(crate) fn silence_after_a_cut(lab: &Lab) {
 }
 
 /// Upgrades one server after the other from the program that `PREVIOUS` names.
-pub(crate) fn mixed_versions(_: &Lab) {
+pub(crate) fn mixed_versions(engine: Engine) {
     let previous = std::env::var_os("PREVIOUS").expect("PREVIOUS names an earlier swarmnet");
     let folder = tempfile::tempdir_in(binaries()).unwrap();
     let program = folder.path().join("swarmnet");
     std::fs::copy(previous, &program).unwrap();
-    let lab = Lab::start("mixed", &["--swarmnet", program.to_str().unwrap()]);
+    let lab = Lab::on_engine(engine, "mixed", &["--swarmnet", program.to_str().unwrap()]);
     create_on_every_server(&lab);
     let containers = HOSTS.map(|host| lab.task_containers(host));
     std::fs::remove_file(&program).unwrap();

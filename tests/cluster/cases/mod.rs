@@ -1,0 +1,22 @@
+//! All cluster cases, by area. `runner/case.rs` explains the columns.
+
+mod engine;
+mod mesh;
+mod moving;
+mod network;
+mod operations;
+mod raft;
+mod services;
+
+use crate::runner::case::Case;
+
+/// Areas of `make test-full AREA=…`. Areas with long cases come first, so that all labs end together.
+pub(crate) const AREAS: &[(&str, &[Case])] = &[
+    ("move", moving::CASES),
+    ("operations", operations::CASES),
+    ("raft", raft::CASES),
+    ("engine", engine::CASES),
+    ("mesh", mesh::CASES),
+    ("network", network::CASES),
+    ("services", services::CASES),
+];

@@ -1,0 +1,26 @@
+//! Cases about the manual, status and debug commands, logs and events.
+
+use crate::runner::case::Body::{Destructive, OwnLab, Shared};
+use crate::runner::case::{Case, full, gate};
+use crate::{connectivity, events, logs, observe, page, pages, runner, status, trace, tutorial};
+
+#[rustfmt::skip]
+pub(super) const CASES: &[Case] = &[
+    gate("the_tutorial_shows_what_its_commands_print", Destructive(tutorial::shows_what_its_commands_print)).matrix(),
+    full("status_names_faults_of_services", Shared(status::names_faults_of_services)).timed(),
+    full("pages_have_commands_that_work", Destructive(pages::commands_work)),
+    full("the_connectivity_test_names_the_hop", Shared(connectivity::names_the_hop)),
+    gate("logs_come_from_all_nodes", Shared(logs::come_from_all_nodes)),
+    full("logs_are_followed_with_new_tasks", Shared(logs::are_followed_with_new_tasks)),
+    full("logs_of_jobs_and_of_tasks_that_begin_again", Shared(logs::of_jobs_and_of_tasks_that_begin_again)),
+    full("logs_tell_of_a_node_that_is_away", Shared(logs::tell_of_a_node_that_is_away)),
+    full("logs_of_terminals_and_unreadable_drivers", Shared(logs::of_terminals_and_of_drivers_that_cannot_be_read)),
+    full("logs_wait_for_slow_readers", Shared(logs::wait_for_slow_readers)),
+    full("events_tell_what_happens_to_the_cluster", Shared(events::tell_what_happens_to_the_cluster)),
+    gate("events_are_followed_as_they_come", Shared(events::are_followed_as_they_come)),
+    gate("debug_commands_name_what_they_show", Shared(observe::debug_commands)),
+    gate("the_page_shows_the_swarm", Shared(page::shows_the_swarm)),
+    full("a_trace_tells_where_a_connection_ends", Shared(trace::tells_where_a_connection_ends)),
+    full("left_state_fails_its_own_case", OwnLab(runner::self_test::left_state_fails_its_own_case)),
+    full("status_names_faults_of_servers", Shared(status::names_faults_of_servers)).timed(),
+];

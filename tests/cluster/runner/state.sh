@@ -1,0 +1,30 @@
+# shellcheck shell=sh
+# Prints the state of a lab's host that could change the result of a later case, one fact a line.
+# usage: sh -c "$(cat state.sh)" HOST
+# Left out: ids and times, images, and the devices and tables that swarmnet and the engine make at their first use.
+
+ip -oneline address show scope global | awk '$2 !~ /^sw/ { print "address", $2, $4 }'
+ip -oneline link | awk '$2 !~ /^sw/ { sub(/[@:].*/, "", $2); print "interface", $2, $4, $5 }'
+{ ip -4 route; ip -6 route; } | awk '!/ dev sw|^fe80::/ { sub(/ linkdown/, ""); print "route", $0 }'
+ip xfrm policy
+sysctl net.ipv4.ip_forward net.ipv6.conf.all.forwarding net.ipv6.conf.eth0.accept_ra
+nft list tables | grep -vE ' (swarmnet.*|filter|nat|raw|mangle)$'
+ss --no-header --listening --numeric --tcp | awk '{ print "listener", $4 }'
+grep -s . /etc/swarmnet/* /etc/docker/lab.json /etc/resolv.conf /etc/hosts
+
+[ "$0" != client ] || exit 0
+engine() { docker --host unix:///run/lab-engine.sock "$@"; }
+engine ps --all --format 'container {{.Names}}'
+engine volume ls --format 'volume {{.Name}}'
+engine network ls --format 'engine network {{.Name}}' | grep -v swarmnet_gateway
+curl --silent --head --unix-socket /run/docker.sock http://d/_ping | sed -n 's/^Server: \([A-Za-z]*\).*/docker.sock of \1/p'
+
+[ "$0" = master ] || exit 0
+docker node ls --quiet |
+    xargs docker node inspect --format 'node {{.Description.Hostname}} {{.Status.State}} {{.Status.Addr}} {{json .Spec}}' |
+    sort | uniq --count
+docker service ls --format 'service {{.Name}}'
+docker network ls --filter scope=swarm --format 'network {{.Name}}'
+docker secret ls --format 'secret {{.Name}}'
+docker config ls --format 'config {{.Name}}'
+docker info --format '{{with .Swarm.Cluster}}swarm {{json .Spec}} {{.DefaultAddrPool}} {{.DataPathPort}}{{end}}'
