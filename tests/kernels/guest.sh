@@ -1,0 +1,49 @@
+#!/bin/sh
+# The checks of one boot, inside the emulated machine. tests/kernels/test.sh passes the programs.
+# usage: guest.sh CHECK…
+set -eu
+
+run() { # test program, parts of names
+    program=$1
+    shift
+    echo "     Running ($program)"
+    "$program" --include-ignored --color=never "$@" 2>&1 | tee /tmp/log
+    grep -q '^test result: ok' /tmp/log
+    # A name that fits no test any more must not pass for a good run.
+    for name; do
+        grep -q "^test .*$name.* ok" /tmp/log || { echo "no test is named $name"; exit 1; }
+    done
+}
+
+# The daemon without an engine, from its start until it serves.
+serve() {
+    "$SWARMNET_TEST_DAEMON" daemon >/tmp/daemon 2>&1 &
+    until grep -s " ready " /tmp/daemon; do
+        kill -0 $! || { cat /tmp/daemon; exit 1; }
+        sleep 0.5
+    done
+    kill -KILL $!
+}
+
+# The tables about what the kernel's helpers do with a packet: sums, room, length.
+packets() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: mesh::an_ ipv6::errors_; }
+
+encryption() {
+    run "$SWARMNET_TEST_IPSEC" answers_
+    run "$SWARMNET_TEST_HOST" with_wireguard::
+}
+
+attach() { run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one "$@"; }
+clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way; }
+tcx() { attach all_walks_work_on_tcx what_is_detached; }
+
+# A kernel whose modules are in a package that is not installed. No check can follow.
+without_modules() {
+    for kind in veth vxlan; do
+        rmmod $kind
+        find /lib/modules -name $kind.ko -exec rm {} +
+        "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "has no $kind devices"
+    done
+}
+
+for check; do "$check"; done
