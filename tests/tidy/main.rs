@@ -33,6 +33,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("swarmnet-lab", &[]),
+    ("swarmnet-tidy", &[]),
     ("swarmnet-tests", &["swarmnet-model"]),
 ];
 
@@ -53,7 +54,7 @@ const IMPURE: &[&str] = &[
 ];
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().to_path_buf()
 }
 
 fn sources() -> Vec<(String, String)> {
