@@ -1,9 +1,7 @@
 #!/usr/bin/env bash
-# Installs the Debian packages that building and running swarmnet's lab need, and only those missing.
-# usage: tests/lab/install-packages.sh [bench|kernels|machines|screenshot|arm64]
-#        (as root, or as a user who may use sudo)
-# also installs what only `make bench`, `make kernels`, `make test-vm`, `make screenshot` or
-# `make package ARCH=arm64` needs
+# Installs the Debian packages that a make target needs, and only those missing.
+# usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
+#        GROUP: build, lint, lab, test, bench, kernels, machines, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -26,62 +24,79 @@ need_emulator() { # architecture as Debian names it
     esac
 }
 
+need_static_busybox() {
+    need busybox-static busybox
+    # The other busybox package needs libraries that a container of its own has not.
+    if ldd "$(command -v busybox)" 2>/dev/null | grep -q '=>'; then missing+=(busybox-static); fi
+}
+
+need_group() {
+    case $1 in
+        build)
+            need gcc cc
+            need libc6-dev /usr/include/stdio.h
+            need linux-libc-dev /usr/include/linux/bpf.h
+            need clang clang
+            need libbpf-dev /usr/include/bpf/bpf_helpers.h
+            need ca-certificates /etc/ssl/certs/ca-certificates.crt
+            ;;
+        lint) need shellcheck shellcheck ;;
+        lab)
+            need iproute2 ip
+            need nftables nft
+            need ethtool ethtool
+            need iptables iptables
+            need procps ps
+            need curl curl
+            need docker.io dockerd
+            need docker-registry docker-registry
+            need libfaketime "/usr/lib/$(uname -m)-linux-gnu/faketime/libfaketimeMT.so.1"
+            need nginx-light nginx
+            need_static_busybox
+            ;;
+        test)
+            need e2fsprogs mkfs.ext4
+            need chromium-driver chromedriver
+            ;;
+        bench)
+            need wrk wrk
+            need util-linux taskset
+            need dnsmasq-base dnsmasq
+            need unbound unbound
+            need etcd-server etcd
+            ;;
+        kernels)
+            need_emulator "$(dpkg --print-architecture)"
+            need cpio cpio
+            need xz-utils unxz
+            ;;
+        machines)
+            need_emulator "$(dpkg --print-architecture)"
+            need e2fsprogs mkfs.ext4
+            need systemd-container systemd-nspawn
+            need debootstrap debootstrap
+            need openssh-client ssh
+            need tcpdump tcpdump
+            ;;
+        screenshot)
+            need chromium-driver chromedriver
+            need fonts-inter /usr/share/doc/fonts-inter
+            ;;
+        arm64)
+            need gcc-aarch64-linux-gnu aarch64-linux-gnu-gcc
+            need libc6-dev-arm64-cross /usr/aarch64-linux-gnu/include/stdio.h
+            need qemu-user qemu-aarch64
+            need_emulator arm64
+            need cpio cpio
+            need xz-utils unxz
+            ;;
+        *) echo "no group of packages is named $1" >&2; exit 2 ;;
+    esac
+}
+
 export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
-need gcc cc
-need libc6-dev /usr/include/stdio.h
-need linux-libc-dev /usr/include/linux/bpf.h
-need clang clang
-need libbpf-dev /usr/include/bpf/bpf_helpers.h
-need iproute2 ip
-need nftables nft
-need ethtool ethtool
-need iptables iptables
-need procps ps
-need curl curl
-need ca-certificates /etc/ssl/certs/ca-certificates.crt
-need docker.io dockerd
-need docker-registry docker-registry
-need e2fsprogs mkfs.ext4
-need libfaketime "/usr/lib/$(uname -m)-linux-gnu/faketime/libfaketimeMT.so.1"
-need nginx-light nginx
-need prometheus promtool
-need chromium-driver chromedriver
-need busybox-static busybox
-# The other busybox package needs libraries that a container of its own has not.
-if ldd "$(command -v busybox)" 2>/dev/null | grep -q '=>'; then missing+=(busybox-static); fi
-if [ "${1:-}" = bench ]; then
-    need wrk wrk
-    need util-linux taskset
-    need dnsmasq-base dnsmasq
-    need unbound unbound
-    need etcd-server etcd
-fi
-if [ "${1:-}" = kernels ]; then
-    need_emulator "$(dpkg --print-architecture)"
-    need cpio cpio
-    need xz-utils unxz
-fi
-
-if [ "${1:-}" = machines ]; then
-    need_emulator "$(dpkg --print-architecture)"
-    need systemd-container systemd-nspawn
-    need debootstrap debootstrap
-    need openssh-client ssh
-    need tcpdump tcpdump
-fi
-
-if [ "${1:-}" = screenshot ]; then
-    need fonts-inter /usr/share/doc/fonts-inter
-fi
-
-if [ "${1:-}" = arm64 ]; then
-    need gcc-aarch64-linux-gnu aarch64-linux-gnu-gcc
-    need libc6-dev-arm64-cross /usr/aarch64-linux-gnu/include/stdio.h
-    need qemu-user qemu-aarch64
-    need_emulator arm64
-    need cpio cpio
-    need xz-utils unxz
-fi
+[ $# -gt 0 ] || set -- build lab
+for group; do need_group "$group"; done
 
 if [ ${#missing[@]} -eq 0 ]; then
     echo "Debian packages: all present"
@@ -92,12 +107,34 @@ echo "Debian packages to install: ${missing[*]}"
 as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
 
+installed() {
+    dpkg-query --show --showformat '${db:Status-Status} ${binary:Package}\n' |
+        sed -e '/^not-installed /d' -e '/^config-files /d' -e 's/.* //' | sort
+}
+
+# Disables the units of all new packages, dependencies too: at the next boot they would take ports and addresses.
+disable_new_units() {
+    local package unit
+    command -v systemctl >/dev/null || return 0
+    for package in $(comm -13 <(echo "$before") <(installed)); do
+        for unit in $(dpkg-query --listfiles "$package" | sed -nE 's,^(/usr)?/lib/systemd/system/([^/]+)$,\2,p'); do
+            [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ] || continue
+            "${as_root[@]}" systemctl disable "$unit" >/dev/null 2>&1 ||
+                echo "note: could not disable $unit; it may start with the next boot"
+        done
+    done
+}
+
+# An installation that fails halfway has enabled units, too.
+before=$(installed)
+trap disable_new_units EXIT
+
 # The way Debian offers to say that services are not to be started now.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e $policy ]; then
     printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" tee $policy >/dev/null
     "${as_root[@]}" chmod 755 $policy
-    trap '"${as_root[@]}" rm -f $policy' EXIT
+    trap '"${as_root[@]}" rm -f $policy; disable_new_units' EXIT
 fi
 
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
@@ -106,21 +143,3 @@ fi
     "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
         "${missing[@]}"
 }
-
-# Nor with the next boot: they would take ports and addresses that are none of the lab's business.
-if command -v systemctl >/dev/null; then
-    for package in "${missing[@]}"; do
-        case $package in
-            docker.io) units="docker.service docker.socket containerd.service" ;;
-            docker-registry) units=docker-registry.service ;;
-            nginx-light) units=nginx.service ;;
-            unbound) units=unbound.service ;;
-            etcd-server) units=etcd.service ;;
-            *) units= ;;
-        esac
-        for unit in $units; do
-            "${as_root[@]}" systemctl disable "$unit" >/dev/null 2>&1 ||
-                echo "note: could not disable $unit; it may start with the next boot"
-        done
-    done
-fi
