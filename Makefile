@@ -5,10 +5,11 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 
-CARGO ?= cargo
-LAB := target/release/swarmnet-lab
+export CARGO ?= cargo
+INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
-SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=KEEP,WAIT,LAB_SUFFIX,BUSY)
+KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
+SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
 ifneq ($(SUDO),)
 # Tests that need root are started by sudo as well; cargo itself is not.
 HOST := $(shell rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
@@ -16,64 +17,92 @@ export CARGO_TARGET_$(HOST)_RUNNER := $(SUDO)
 endif
 # All features: the lab's static server is behind one.
 TEST := $(CARGO) test --release --workspace --all-features
-CLUSTER := $(TEST) --test cluster
-CLIPPY := $(CARGO) clippy --release --workspace --all-targets --all-features -- -D warnings
+CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
+# Scripts that shellcheck reads; add each new script.
+SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh
 
-.PHONY: help deps build demo test kernels package test-vm bench soak screenshot check fix clean-lab
+.PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
+	screenshot lint check fix clean-lab
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
 		printf '  make %-10s %s\n' "$$n" "$$t"; done
 
-deps: ## install the Debian packages that are missing (it names them first)
-	@tests/lab/install-packages.sh
+deps: ## install the Debian packages that the build and the lab lack (it names them first)
+	@$(INSTALL) build lab
 
-build: deps ## build everything in release mode, the lab included
-	$(CARGO) build --release --workspace
+test-deps:
+	@$(INSTALL) build lint lab test kernels
+
+programs:
+	$(CARGO) build --profile $(PROFILE) --workspace
 	@# The server of the test images runs in a container without libraries.
-	$(CARGO) rustc --release -p swarmnet-lab --bin whoami --features whoami -- \
+	$(CARGO) rustc --profile $(PROFILE) -p swarmnet-lab --bin whoami --features whoami -- \
 		-C target-feature=+crt-static
 
-demo: build ## a cluster of three hosts on this machine, step by step (KEEP=1 leaves it up)
-	@$(SUDO) tests/demo.sh
+build: deps ## build everything in release mode, the lab included
+	@$(MAKE) programs PROFILE=release
 
-test: deps ## formatting, lints, then unit, kernel and cluster tests, then Debian's stable kernels, with one summary of results and times
-	@CARGO="$(CARGO)" CLIPPY="$(CLIPPY)" CLUSTER="$(CLUSTER)" TEST="$(TEST)" tests/all.sh
+demo: deps ## a cluster of three hosts on this machine, step by step (KEEP=1 leaves it up)
+	@$(MAKE) programs PROFILE=dev
+	@$(SUDO) tests/demo.sh target/debug/swarmnet-lab
+
+test: test-deps ## the gate: lints, unit and packet tests, Linux 6.1, cluster cases for every subject
+	@tests/run.sh gate
+
+test-full: test-deps ## every test, seed, engine and kernel, in release mode (AREA=raft runs a part)
+	@tests/run.sh full $(AREA)
+
+unit: ## unit and API tests by a part of their name (T=scheduler; P=manager builds only this crate)
+	@$(INSTALL) build
+	@tests/run.sh unit "$(P)" $(T)
+
+packets: deps ## tests of the eBPF programs by a part of their name (T=ipv6)
+	@tests/run.sh packets $(T)
+
+case: test-deps ## cluster cases by a part of their name, with the present daemon (T=names_; REPEAT=20)
+	@tests/run.sh case $(T)
 
 kernels: build ## the eBPF tests on the kernels of Debian 12, 13 and sid, and on one without BTF, in emulated machines
 	@tests/kernels/test.sh
 
-package: deps ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
+package: ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
+	@$(INSTALL) build
 	@ARCH=$(ARCH) packaging/build.sh $(or $(PROFILE),dist)
 
 test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks there
-	@tests/lab/install-packages.sh machines
+	@$(INSTALL) machines
 	@packaging/build.sh release
 	@$(SUDO) vagrant/test.sh machines
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
-	@tests/lab/install-packages.sh bench
+	@$(INSTALL) bench
 	$(CARGO) build --profile dist --package swarmnet
 	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench -p swarmnet-tests --bench figures -- $(TABLES)
 
-soak: deps ## both simulations of the control plane for hours, with seeds that `make test` does not try (HOURS=8)
+soak: ## both simulations of the control plane for hours, with seeds that `make test-full` does not try (HOURS=8)
+	@$(INSTALL) build
 	HOURS=$(or $(HOURS),1) $(TEST) --lib -- simulation::everything simulated_hosts::managers --nocapture
 
 screenshot: build ## the picture of the page in README.md, from a lab with a stack
-	@tests/lab/install-packages.sh screenshot
+	@$(INSTALL) screenshot
 	$(TEST) --test cluster -- screenshot
 
-check: deps ## what needs no root: formatting, lints, unit tests; changes no source
-	$(CARGO) fmt --all --check
-	$(CLIPPY)
-	$(TEST) --lib --bins --test tidy
+lint:
+	shellcheck $(SCRIPTS)
+	$(CLIPPY) -- -D warnings
+
+check: ## what needs no root: formatting, lints, unit tests; changes no source
+	@$(INSTALL) build lint
+	@tests/run.sh check
 	@if command -v cargo-deny >/dev/null; then $(CARGO) deny check; \
 		else echo "skipped: cargo deny (install it with: cargo install cargo-deny)"; fi
 
 fix: ## format, and apply what clippy can mend
-	$(CARGO) clippy --release --workspace --all-targets --all-features --fix --allow-dirty
+	$(CLIPPY) --fix --allow-dirty
 	$(CARGO) fmt --all
 
+clean-lab: LAB = $(firstword $(wildcard target/release/swarmnet-lab target/debug/swarmnet-lab))
 clean-lab: ## remove whatever a lab left behind, all labs
-	@if [ -x $(LAB) ]; then for lab in default $$(ls /var/lib/swarmnet-lab 2>/dev/null); do \
+	@if [ -n "$(LAB)" ]; then for lab in default $$(ls /var/lib/swarmnet-lab 2>/dev/null); do \
 		$(SUDO) $(LAB) --name "$$lab" down; done; else echo "no lab is built: nothing to remove"; fi

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # A cluster of three hosts on this machine, made and used with the stock docker command line.
-# usage: make demo, or as root: tests/demo.sh   (KEEP=1 leaves the cluster up)
+# usage: make demo, or as root: tests/demo.sh [PATH of swarmnet-lab]   (KEEP=1 leaves the cluster up)
 #
 # Every command is shown before it runs. A step that takes time is waited for by its outcome, with a
 # deadline. Whatever happens, the lab is removed at the end, unless KEEP is set.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-LAB=target/release/swarmnet-lab
+LAB=${1:-target/release/swarmnet-lab}
 DEADLINE=60
 NODES=(master node01 node02)
 passed=()

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Wrapper of rustc that builds test programs without optimization, which takes far longer than
 # their tests. Libraries and the daemon are built as always.
-# usage: RUSTC_WRAPPER=tests/quick-rustc.sh cargo test …, from tests/all.sh
+# usage: RUSTC_WRAPPER=tests/quick-rustc.sh cargo test …, from tests/run.sh
 set -euo pipefail
 case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case $CARGO_CRATE_NAME in

@@ -17,13 +17,15 @@ impl Seeds {
         Self { seeds: 0..count, time: Duration::ZERO }
     }
 
-    /// Returns the seeds up to `usual`, or as the user has set: a single seed (`SEED`), or as many as fit into a time
-    /// (`HOURS`).
+    /// Returns the seeds up to `usual`, or as the user has set: a part of these (`SEEDS_PERCENT`), a single seed
+    /// (`SEED`), or as many as fit into a time (`HOURS`).
     pub(crate) fn asked(usual: u64) -> Self {
         let said = |name| std::env::var(name).ok();
+        let percent: u64 = said("SEEDS_PERCENT")
+            .map_or(100, |text| text.parse().expect("SEEDS_PERCENT is a number"));
         let one: Option<u64> = said("SEED").and_then(|text| text.parse().ok());
         let hours = said("HOURS").and_then(|text| text.parse().ok()).unwrap_or_default();
-        let seeds = one.map_or(0..usual, |seed| seed..seed + 1);
+        let seeds = one.map_or(0..(usual * percent).div_ceil(100), |seed| seed..seed + 1);
         Self { seeds, time: Duration::from_secs(3600).mul_f64(hours) }
     }
 

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test that asks cargo")]
 
 mod circles;
+mod packages;
 mod statements;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -196,7 +197,7 @@ fn only_the_cluster_tests_have_a_name_with_c() {
         names.extend(tests.map(|target| target["name"].as_str().unwrap().to_owned()));
     }
     names.retain(|name| name.starts_with('c'));
-    // `tests/all.sh` runs the others by the pattern `[!c]*`.
+    // `tests/run.sh` runs the others by the pattern `[!c]*`.
     assert_eq!(names, BTreeSet::from(["cluster".to_owned()]));
 }
 

@@ -1,0 +1,156 @@
+#!/usr/bin/env bash
+# Runs a tier of tests, or single tests, and keeps a report in target/test-report. docs/developing.md has the tiers.
+# usage, from make: tests/run.sh check | gate | full [AREA] | unit CRATE [NAME…] | packets [NAME…] | case NAME…
+# shellcheck disable=SC2119,SC2120,SC2317,SC2329 # `stage` calls functions by their names
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. tests/stages.sh
+
+export CARGO=${CARGO:-cargo} PROFILE=${PROFILE:-dev}
+CLUSTER_AREAS=(engine mesh move network operations raft services)
+# All test programs but the one named cluster; `tests/tidy` keeps this pattern true.
+PROGRAMS=(--no-fail-fast --lib --bins --test '[!c]*')
+# This machine may lack WireGuard: emulated machines run these tests.
+ON_THIS_KERNEL=(--include-ignored --skip=with_wireguard::)
+# Unit tests that judge wall-clock time.
+TIMED=(
+    a_single_manager_keeps_its_state_over_a_restart_and_leads_at_once
+    another_manager_leads_soon_and_nothing_acknowledged_is_lost
+    whoever_asks_beside_many_unanswered_questions_is_answered_at_once
+)
+GATE_SEEDS_PERCENT=5
+# Unit tests that are too slow without optimization: they try many seeds, or encrypt megabytes.
+NOT_IN_GATE=(
+    every_bug_that_is_put_in_on_purpose_is_found
+    simulated_hosts::a_leader_that_is_lost_is_replaced_soon
+    simulated_hosts::the_same_seed_gives_the_same_run
+    entries_last_when_the_journal_is_full_and_when_they_do_not_fit
+    a_few_large_entries_make_a_snapshot_and_do_not_stay_in_the_log
+    a_new_manager_leads_what_is_in_a_backup
+    manager_tests::slow::
+)
+
+# Other features or packages would build all dependencies again. The lab's static server is behind a feature.
+cargo_test() { "$CARGO" test --profile "$PROFILE" --workspace --all-features "$@"; }
+cluster() { cargo_test --test cluster -- "$@"; }
+
+check_sources() {
+    must "formatting" "$CARGO" fmt --all --check
+    PROFILE=dev must "tidy" cargo_test --test tidy
+    must "lints" make lint
+}
+
+build_daemon() { must "build" make programs PROFILE="$PROFILE"; }
+build_cases() { must "build of the cluster cases" cargo_test --test cluster --no-run; }
+
+build_tests() {
+    RUSTC_WRAPPER=$PWD/tests/quick-rustc.sh must "build of the tests" cargo_test "${PROGRAMS[@]}" --no-run
+}
+
+# Builds the earlier version for the case `mixed_versions`, unless the user names a program.
+build_previous() {
+    [ -z "${PREVIOUS:-}" ] || return 0
+    export PREVIOUS=$PWD/target/previous/swarmnet
+    must "build of the previous version" tests/build-previous.sh
+}
+
+timed_unit_tests() { stage "timed unit tests" run_timed_unit_tests; }
+
+run_timed_unit_tests() {
+    local output
+    output=$(cargo_test --no-fail-fast --lib -- --test-threads=1 "${TIMED[@]}" 2>&1) || true
+    echo "$output"
+    [ "$(grep -c '^test .* \.\.\. ok$' <<<"$output")" = ${#TIMED[@]} ] ||
+        { echo "a test of TIMED in tests/run.sh has failed, or has another name now"; return 1; }
+}
+
+unit_tests() { # names of tests to leave out
+    local skipped=("${TIMED[@]}" "$@")
+    stage "unit and packet tests" cargo_test "${PROGRAMS[@]}" -- "${ON_THIS_KERNEL[@]}" "${skipped[@]/#/--skip=}"
+}
+
+oldest_kernel() { stage "Linux 6.1" nice -n 19 tests/kernels/test.sh --short bookworm; }
+kernels() { stage "other kernels" tests/kernels/test.sh bookworm trixie no-btf; }
+
+cluster_cases() { # options of the cases' program
+    stage "cluster cases" cluster --timed=false "$@"
+    stage "timed cluster cases" cluster --timed=true "$@"
+}
+
+check() {
+    check_sources
+    SEEDS_PERCENT=$GATE_SEEDS_PERCENT stage "unit tests" cargo_test --lib --bins -- "${NOT_IN_GATE[@]/#/--skip=}"
+}
+
+gate() {
+    check_sources
+    build_daemon
+    must "build of the tests" cargo_test --no-run
+    SEEDS_PERCENT=$GATE_SEEDS_PERCENT beside oldest_kernel unit_tests "${NOT_IN_GATE[@]}"
+    timed_unit_tests
+    stage "cluster cases" cluster --gate
+}
+
+full() {
+    check_sources
+    build_daemon
+    build_cases
+    build_tests
+    build_previous
+    beside kernels unit_tests
+    timed_unit_tests
+    cluster_cases
+}
+
+area() {
+    case $1 in
+        unit) build_tests; unit_tests; timed_unit_tests ;;
+        kernels) build_daemon; kernels ;;
+        *)
+            [[ " ${CLUSTER_AREAS[*]} " = *" $1 "* ]] || refuse "AREA=$1: use one of unit kernels ${CLUSTER_AREAS[*]}"
+            build_daemon
+            build_cases
+            [ "$1" != raft ] || build_previous
+            cluster_cases --area="$1"
+            ;;
+    esac
+}
+
+unit() { # folder of a crate or an empty word, parts of names
+    local crate=$1
+    shift
+    if [ -z "$crate" ]; then
+        stage "unit tests" cargo_test --lib --bins --test api -- "$@"
+    else
+        [ -f "$crate/Cargo.toml" ] || refuse "P=$crate: name the folder of a crate, such as manager"
+        stage "unit tests" "$CARGO" test --profile "$PROFILE" --manifest-path "$crate/Cargo.toml" --all-features \
+            --tests -- "${ON_THIS_KERNEL[@]}" "$@"
+    fi
+}
+
+named_cases() {
+    [ $# -gt 0 ] || refuse "T is missing: name cases of tests/cluster/cases, such as T=names_"
+    build_daemon
+    local part
+    for part; do [[ mixed_versions != *"$part"* ]] || build_previous; done
+    stage "cluster cases" cluster "$@"
+}
+
+refuse() { echo "$1" >&2; exit 2; }
+
+mode=$1
+shift
+begin_report "$mode"
+case $mode in
+    check) check ;;
+    gate) gate ;;
+    full)
+        PROFILE=release
+        if [ $# = 0 ]; then full; else area "$1"; fi
+        ;;
+    unit) unit "$@" ;;
+    packets) stage "packet tests" cargo_test --test layout --test packets --test attach -- "$@" ;;
+    case) named_cases "$@" ;;
+    *) refuse "no tests are named $mode" ;;
+esac
+end_report

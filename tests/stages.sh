@@ -1,0 +1,72 @@
+# shellcheck shell=bash
+# Stages of a test run and their report, for tests/run.sh.
+
+begin_report() { # name of the run
+    export TEST_REPORT
+    TEST_REPORT=$PWD/target/test-report/$(date +%Y%m%d-%H%M%S)-$1${LAB_SUFFIX:+-$LAB_SUFFIX}
+    mkdir -p "$TEST_REPORT"
+    # Cargo tags only a folder that it has made itself. The lab finds its cache by this tag.
+    [ -e target/CACHEDIR.TAG ] || echo 'Signature: 8a477f597d28d172789f06886806bc55' >target/CACHEDIR.TAG
+    touch "$TEST_REPORT"/{stages,cases}.tsv
+    ln -sfn "$(basename "$TEST_REPORT")" target/test-report/latest
+}
+
+log_of() { echo "$TEST_REPORT/${1// /-}.log"; }
+
+has_failed() { grep -q FAILED "$TEST_REPORT/stages.tsv"; }
+
+stage() { # name, command: the run goes on if the command fails
+    local name=$1 began=$SECONDS result=ok
+    shift
+    printf '\n== %s\n' "$name"
+    # After Ctrl-C, the cases still print while they remove their labs.
+    "$@" </dev/null 2>&1 | tee --ignore-interrupts "$(log_of "$name")" || result=FAILED
+    printf '%d\t%s\t%s\n' $((SECONDS - began)) $result "$name" >>"$TEST_REPORT/stages.tsv"
+}
+
+must() { # name, command: the run ends if the command fails
+    stage "$@"
+    ! has_failed || end_report
+}
+
+# Runs two stages at the same time. Unlike a background job, a pipeline ends with Ctrl-C.
+beside() { # function with a stage that prints only into its log, command
+    # shellcheck disable=SC2260
+    "$1" >/dev/null | "${@:2}"
+}
+
+# Prints the ten slowest test programs and cluster cases.
+slowest() {
+    {
+        awk '/^ +Running / { program = $NF; gsub(/.*\/|-[0-9a-f]+\)$/, "", program) }
+            / finished in / { sub(/s$/, "", $NF); printf "%7.1f s  %s\n", $NF, program }' "$TEST_REPORT"/*.log
+        awk '{ printf "%7.1f s  %s\n", $1, $4 }' "$TEST_REPORT/cases.tsv"
+    } | sort -rn | awk 'NR <= 10 && $1 > 0'
+}
+
+# Fails if a stage or a test has failed, or if no test has run.
+summary() {
+    local name result failed=0
+    printf '\nThe slowest tests:\n'
+    slowest
+    printf '\nThe stages:\n'
+    awk -F '\t' '{ printf "%5d s  %-6s  %s\n", $1, $2, $3 }' "$TEST_REPORT/stages.tsv"
+    while IFS=$'\t' read -r _ result name; do
+        [ "$result" = FAILED ] || continue
+        failed=1
+        printf '\nFAILED: %s\n' "$name"
+        tail -n 12 "$(log_of "$name")" | cut -c1-160
+    done <"$TEST_REPORT/stages.tsv"
+    printf '\nThe report: %s\n' "$TEST_REPORT"
+    awk -v failed=$failed -v seconds=$SECONDS '
+        /^test result:/ { passed += $4; wrong += $6; ignored += $8 }
+        /^test .* \.\.\. (ignored|FAILED)/ || /^reason of / { print }
+        END { if (!failed && !passed) print "no test has run: is the name right?"
+              printf "\n%d passed, %d failed, %d ignored (%d s)\n", passed, wrong, ignored, seconds
+              exit failed || wrong || !passed }' "$TEST_REPORT"/*.log
+}
+
+end_report() {
+    summary | tee "$TEST_REPORT/summary.txt" || exit 1
+    exit 0
+}
