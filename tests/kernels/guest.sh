@@ -26,7 +26,10 @@ serve() {
 }
 
 # The tables about what the kernel's helpers do with a packet: sums, room, length.
-packets() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: mesh::an_ ipv6::errors_; }
+tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ "$@"; }
+packets() { tables mesh::an_; }
+# The same without the test that exhausts the ports, which takes half of the time.
+short_packets() { tables mesh::an_outside; }
 
 encryption() {
     run "$SWARMNET_TEST_IPSEC" answers_

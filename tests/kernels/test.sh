@@ -38,7 +38,7 @@ on_kernel() { # suite
     local checks
     case $1,$short in
         no-btf,*) checks=(serve) ;; # BTF decides only whether the programs load
-        *,yes) checks=(packets serve) ;;
+        *,yes) checks=(short_packets serve) ;;
         bookworm,) checks=(packets encryption clsact serve without_modules) ;;
         *) checks=(packets encryption tcx serve) ;;
     esac
