@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use swarmnet_model::Health;
 use swarmnet_model::health::Alert;
+use swarmnet_proto::transport::names_expired_certificate;
 use swarmnet_proto::{document, v1};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -17,12 +18,6 @@ use crate::managers::{Client, KnownManagers};
 /// Longest wait for the leader, which asks all nodes and may be busy with another test.
 const PATIENCE: Duration = Duration::from_secs(18);
 const CONNECT: Duration = Duration::from_secs(1);
-/// Texts of TLS errors if the manager's certificate has expired by this node's clock, or this
-/// node's certificate by the manager's clock. Certificates are renewed long before the end, except
-/// for removed nodes.
-const ENDED_FOR_US: &str = "certificate expired";
-const ENDED_FOR_THEM: &str = "CertificateExpired";
-
 /// Asks the leader. Without a leader, returns this node's findings; `problem` is the reason for the
 /// missing session.
 pub(crate) async fn health(
@@ -64,7 +59,8 @@ async fn silent(addresses: Vec<String>) -> Vec<String> {
 fn without_leader(host: &str, silent: &[String], problem: Option<String>) -> Alert {
     let reason = problem.map(|problem| format!(" ({problem})")).unwrap_or_default();
     let effect = "containers and published ports go on, but nothing can be changed from here";
-    if reason.contains(ENDED_FOR_US) || reason.contains(ENDED_FOR_THEM) {
+    // Certificates are renewed long before their end, except for removed nodes.
+    if names_expired_certificate(&reason) {
         let what = format!(
             "the clock of this server or of the managers is wrong: certificates do not count{reason}"
         );

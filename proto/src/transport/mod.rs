@@ -19,6 +19,7 @@
 mod bodies;
 mod client;
 mod context;
+mod expiry;
 mod identity;
 pub mod join;
 mod page;
@@ -35,6 +36,7 @@ mod whereabouts;
 
 pub use self::pem::RootDigest;
 pub use context::{IdentityError, Members, TlsContext, once_certified, verify_manager};
+pub use expiry::names_expired_certificate;
 pub use identity::{
     MANAGER_SERVER_NAME, NodeIdentity, PeerAddr, PeerIdentity, key_id, serial_number,
 };

@@ -11,6 +11,7 @@ use swarmnet_model::{NodeId, Tables};
 
 use super::api::ask;
 use crate::cli::{BackupArgs, RestoreArgs};
+use crate::node::lacks_advertise_addr;
 
 /// Writes the backup and prints the key, without which the file is useless.
 pub(super) fn back_up(args: &BackupArgs) -> anyhow::Result<()> {
@@ -41,9 +42,11 @@ fn contents(tables: &Tables) -> String {
 /// Adds advice on choosing an address, as the docker command does for `swarm init`.
 fn with_advice(error: anyhow::Error) -> anyhow::Error {
     let text = error.to_string();
-    let lacks_address = text.starts_with("could not choose an IP address to advertise")
-        || text.starts_with("could not find the system's IP address");
-    if lacks_address { anyhow!("{text} - specify one with --advertise-addr") } else { error }
+    if lacks_advertise_addr(&text) {
+        anyhow!("{text} - specify one with --advertise-addr")
+    } else {
+        error
+    }
 }
 
 /// Reads the key from standard input, so that the key does not appear in a process list.

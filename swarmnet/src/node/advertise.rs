@@ -182,9 +182,9 @@ fn system_address(interfaces: &[Interface]) -> Result<IpAddr, CallError> {
         interface.of_version(has_ipv4).into_iter().map(|addr| (interface.name.as_str(), addr))
     });
     let Some((name, addr)) = candidates.next() else {
-        return Err(refused("could not find the system's IP address"));
+        return Err(refused(NO_ADDRESS));
     };
-    let what = "could not choose an IP address to advertise since this system has multiple";
+    let what = SEVERAL_ADDRESSES;
     match candidates.next() {
         None => Ok(addr),
         Some((other, second)) if other == name => {
@@ -194,6 +194,16 @@ fn system_address(interfaces: &[Interface]) -> Result<IpAddr, CallError> {
             "{what} addresses on different interfaces ({addr} on {name} and {second} on {other})"
         ))),
     }
+}
+
+/// Docker's errors for a host without an obvious address. Its API has no codes, so clients know these texts.
+const NO_ADDRESS: &str = "could not find the system's IP address";
+const SEVERAL_ADDRESSES: &str =
+    "could not choose an IP address to advertise since this system has multiple";
+
+/// True for an error of the API that `--advertise-addr` avoids.
+pub(crate) fn lacks_advertise_addr(error: &str) -> bool {
+    error.starts_with(NO_ADDRESS) || error.starts_with(SEVERAL_ADDRESSES)
 }
 
 fn refused(text: &str) -> CallError {
