@@ -7,7 +7,7 @@ use swarmnet_engine_api::api_versions;
 use crate::version::VERSION;
 
 /// Versions of swarmnet that can be in a swarm with this version.
-const WORKS_WITH: &str = "0.1 and 0.2";
+const WORKS_WITH: &str = "0.1, 0.2 and 0.3";
 
 pub(super) fn run() -> anyhow::Result<()> {
     let [lowest, highest] = api_versions();
@@ -26,6 +26,6 @@ mod tests {
     #[test]
     fn a_version_works_with_itself() {
         let minor = env!("CARGO_PKG_VERSION").rsplit_once('.').unwrap().0;
-        assert!(WORKS_WITH.split(" and ").any(|version| version == minor), "{minor}");
+        assert!(WORKS_WITH.split([',', ' ']).any(|version| version == minor), "{minor}");
     }
 }
