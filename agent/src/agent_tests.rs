@@ -305,7 +305,7 @@ async fn an_agent_finds_the_leader_runs_what_it_is_told_and_reports() {
     let stage = stage();
     let (agent, leader) = (stage.agent(), &stage.managers[1]);
     let stream = leader.session(0).await;
-    assert_eq!(leader.0.description.borrow().engine_version, "fake");
+    assert_eq!(leader.0.description.borrow().engine_version.as_deref(), Some("fake"));
     let view = vec![assigned(DesiredState::Running), network()];
     stream.send(message("s0", &full(1, view))).await.unwrap();
     let status = leader.reaches(&web(), TaskState::Running).await;
@@ -403,7 +403,7 @@ async fn an_engine_that_goes_away_shows_in_the_description() {
     leader.has_applied("s0", 1).await;
     stage.engine.set_away(true);
     stage.engine.end_events();
-    let away = |description: &NodeDescription| description.engine_version.is_empty();
+    let away = |description: &NodeDescription| description.engine_version.is_none();
     hears(&leader.0.description, "engine away", away).await;
     stage.engine.set_away(false);
     hears(&leader.0.description, "engine back", |description| !away(description)).await;

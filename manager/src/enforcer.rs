@@ -149,7 +149,7 @@ impl<'n> FreeResources<'n> {
             memory_bytes: description.memory_bytes,
             discrete: BTreeMap::new(),
             named: BTreeSet::new(),
-            known: !description.engine_version.is_empty(),
+            known: description.engine_version.is_some(),
         };
         for resource in &description.generic {
             match resource {

@@ -40,14 +40,12 @@ fn create(id: &str) -> Change {
         updated_at: Timestamp::UNSET,
         spec: NodeSpec::default(),
         description: None,
-        status: NodeStatus {
-            state: NodeState::Ready,
-            message: String::new(),
-            addr: [10, 0, 0, 1].into(),
-        },
+        status: NodeStatus::new(NodeState::Ready, "", [10, 0, 0, 1].into()),
         role: Role::Worker,
         keys: Vec::new(),
         manager: None,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }))
 }
 

@@ -16,7 +16,7 @@ use crate::logs::subscription::LogStream;
 async fn session(tls: &TlsContext, leader: &Host) -> Streaming<v1::SessionMessage> {
     // A node without an engine would get no tasks.
     let description =
-        NodeDescription { engine_version: "28.0.0".to_owned(), ..NodeDescription::default() };
+        NodeDescription { engine_version: Some("28.0.0".to_owned()), ..NodeDescription::default() };
     let request = v1::SessionRequest {
         description: document::encode(&description),
         advertise_addr: "127.0.0.77".to_owned(),

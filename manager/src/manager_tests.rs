@@ -71,14 +71,12 @@ fn node(id: &str, role: Role, manager: Option<ManagerMember>) -> Change {
         updated_at: Timestamp::UNSET,
         spec: NodeSpec { role, availability: Availability::Active, ..NodeSpec::default() },
         description: None,
-        status: NodeStatus {
-            state: NodeState::Down,
-            message: String::new(),
-            addr: [127, 0, 0, 1].into(),
-        },
+        status: NodeStatus::new(NodeState::Down, "", [127, 0, 0, 1].into()),
         role,
         keys: Vec::new(),
         manager,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }))
 }
 

@@ -93,3 +93,14 @@ async fn managers_of_the_first_versions_are_followed() {
     assert_eq!(answer["Ok"]["vote_granted"], false, "{answer}");
     host.kill().await;
 }
+
+#[test]
+fn managers_of_different_builds_take_a_data_path_address() {
+    let takes = |version: &str| {
+        let world = crate::world::World::given(&format!(
+            "node a manager\nnode b manager version={version}"
+        ));
+        world.tables.managers_support(swarmnet_model::Feature::DataPathAddr)
+    };
+    assert_eq!(["0.2.0+git20261227074247", "0.1.0+git20261224014700"].map(takes), [true, false]);
+}

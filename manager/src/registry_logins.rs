@@ -1,34 +1,24 @@
 //! Pure: finds the newest credentials that any service was given for a registry.
-//!
-//! Credentials are base64 of a JSON object. Registry and time are a further member of this object,
-//! because managers of the release before refuse a further field of a service.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use swarmnet_model::image_name::{is_official, registry};
-use swarmnet_model::{RegistryAccess, SecretText, Service, ServiceId, Timestamp};
+use swarmnet_model::registry::LoginOrigin;
+use swarmnet_model::{RegistryAccess, RegistryLogin, SecretText, Service, ServiceId, Timestamp};
 
-const ORIGIN_MEMBER: &str = "swarmnet";
 /// Members with a secret. The CLI also sends an object for a user who is not logged in.
 const SECRET_MEMBERS: [&str; 4] = ["password", "auth", "identitytoken", "registrytoken"];
 
-/// Registry for which credentials were given, and the time.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Origin {
-    registry: String,
-    given_at: Timestamp,
-}
-
 /// Returns credentials for an image with their origin, to be stored.
-pub(crate) fn with_origin(credentials: &SecretText, image: &str, now: Timestamp) -> SecretText {
-    let Some(mut members) = decode(credentials) else { return credentials.clone() };
-    let origin = Origin { registry: registry(image).to_owned(), given_at: now };
-    members.insert(ORIGIN_MEMBER.to_owned(), json!(origin));
-    encode(members)
+pub(crate) fn with_origin(credentials: &SecretText, image: &str, now: Timestamp) -> RegistryLogin {
+    if decode(credentials).is_none() {
+        return credentials.clone().into();
+    }
+    let origin = LoginOrigin { registry: registry(image).to_owned(), given_at: now };
+    RegistryLogin { credentials: credentials.clone(), origin: Some(origin) }
 }
 
 /// Returns the members of credentials that have a secret.
@@ -42,29 +32,21 @@ fn decode(credentials: &SecretText) -> Option<Map<String, Value>> {
     members.iter().any(is_secret).then_some(members)
 }
 
-fn encode(members: Map<String, Value>) -> SecretText {
-    SecretText::new(URL_SAFE.encode(Value::Object(members).to_string()))
-}
-
-/// Splits stored credentials into the user's credentials and their origin.
-fn split(stored: &SecretText) -> Option<(SecretText, Option<Origin>)> {
-    let mut members = decode(stored)?;
-    let origin = members.shift_remove(ORIGIN_MEMBER).and_then(|it| serde_json::from_value(it).ok());
-    Some((encode(members), origin))
-}
-
 /// Returns the credentials of a service that others may use. Credentials from older versions have no
 /// origin, and count as the oldest for the service's registry.
-fn shared(service: &Service) -> impl Iterator<Item = (Origin, SecretText)> {
+fn shared(service: &Service) -> impl Iterator<Item = (LoginOrigin, SecretText)> {
     let registry = registry(&service.spec.task.container.image);
-    let current = service.registry.current.as_ref().and_then(split).map(|(credentials, origin)| {
-        let unknown = || Origin { registry: registry.to_owned(), given_at: Timestamp::UNSET };
-        (origin.unwrap_or_else(unknown), credentials)
-    });
-    let previous = service.registry.previous.as_ref().and_then(split);
-    current
-        .into_iter()
-        .chain(previous.and_then(|(credentials, origin)| Some((origin?, credentials))))
+    let unknown = LoginOrigin { registry: registry.to_owned(), given_at: Timestamp::UNSET };
+    let previous = service.registry.previous.iter().filter(|login| login.origin.is_some());
+    let logins = service
+        .registry
+        .current
+        .iter()
+        .chain(previous)
+        .filter(|login| decode(&login.credentials).is_some());
+    logins.map(move |login| {
+        (login.origin.clone().unwrap_or(unknown.clone()), login.credentials.clone())
+    })
 }
 
 /// Returns the parts of a service on which its shared credentials depend.
@@ -91,10 +73,10 @@ impl RegistryLogins {
         let newest: BTreeMap<_, _> =
             registries.map(|name| (name.clone(), self.newest(&name).cloned())).collect();
         let Some(id) = old.or(new).map(|service| &service.id) else { return Vec::new() };
-        for (Origin { registry, given_at }, _) in before {
+        for (LoginOrigin { registry, given_at }, _) in before {
             self.by_registry.entry(registry).or_default().remove(&(given_at, id.clone()));
         }
-        for (Origin { registry, given_at }, credentials) in after {
+        for (LoginOrigin { registry, given_at }, credentials) in after {
             self.by_registry
                 .entry(registry)
                 .or_default()
@@ -102,9 +84,7 @@ impl RegistryLogins {
         }
         self.by_registry.retain(|_, logins| !logins.is_empty());
         match new.and_then(|service| service.registry.current.as_ref()) {
-            Some(own) => {
-                self.own.insert(id.clone(), split(own).map_or_else(|| own.clone(), |it| it.0))
-            }
+            Some(own) => self.own.insert(id.clone(), own.credentials.clone()),
             None => self.own.remove(id),
         };
         let changed =
@@ -128,6 +108,8 @@ impl RegistryLogins {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::world::{at, service};
 

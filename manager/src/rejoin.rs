@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use swarmnet_model::{IdSource, Node, NodeState, NodeStatus, Tables, Timestamp};
+use swarmnet_model::{IdSource, Node, NodeReason, NodeState, Tables, Timestamp};
 
 use crate::plan::Plan;
 use crate::store::Change;
@@ -45,7 +45,7 @@ pub fn plan(tables: &Tables, _now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
 /// Returns true if the node has left, or was lost before its host joined again at `joined`. If a user has changed the
 /// node since, the loss looks newer and the node stays.
 fn is_over(node: &Node, joined: Timestamp) -> bool {
-    node.status.message == NodeStatus::LEFT || joined.plus(NOTICED_WITHIN) >= node.updated_at
+    node.status.reason == Some(NodeReason::Left) || joined.plus(NOTICED_WITHIN) >= node.updated_at
 }
 
 /// Returns hostname and address, which are equal for two nodes of the same host; `None` until the node has reported
@@ -100,15 +100,15 @@ mod tests {
     #[test]
     fn a_sleeping_host_is_not_the_older_one_that_has_its_name_and_address() {
         let hour = Duration::from_secs(3_600);
-        for (message, removed_after) in [("heartbeat failure", 0), (NodeStatus::LEFT, 1)] {
+        for (reason, removed_after) in [(None, 0), (Some(NodeReason::Left), 1)] {
             let mut world = World::given("node old down\nnode new");
             same_host(&mut world, "new", "old");
             let id = NodeId::from_text("old");
             let mut asleep = Node::clone(&world.tables.nodes[&id]);
             asleep.updated_at = asleep.updated_at.plus(hour);
-            asleep.status.message = message.to_owned();
+            asleep.status.reason = reason;
             world.tables.nodes.insert(id, asleep.into());
-            assert_eq!(removed(&mut world).len(), removed_after, "{message}");
+            assert_eq!(removed(&mut world).len(), removed_after, "{reason:?}");
         }
     }
 

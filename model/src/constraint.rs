@@ -222,14 +222,12 @@ mod tests {
                 engine_labels: [("disk".to_owned(), "ssd".to_owned())].into(),
                 ..NodeDescription::default()
             }),
-            status: NodeStatus {
-                state: NodeState::Ready,
-                message: String::new(),
-                addr: [10, 20, 20, 110].into(),
-            },
+            status: NodeStatus::new(NodeState::Ready, "", [10, 20, 20, 110].into()),
             role: Role::Worker,
             keys: Vec::new(),
             manager: None,
+            volume_uses: Default::default(),
+            extensions: Default::default(),
         }
     }
 

@@ -6,8 +6,6 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ipnetwork::{Ipv4Network, Ipv6Network};
 use serde::{Deserialize, Serialize};
 
-/// First version of swarmnet with IPv6 in networks and access rules, as (major, minor).
-pub const IPV6_SINCE: (u32, u32) = (0, 2);
 /// Smallest MTU of an IPv6 link (RFC 8200).
 pub const IPV6_MTU_MIN: u32 = 1_280;
 

@@ -12,8 +12,6 @@ pub const ENCRYPTED_OPTION: &str = "encrypted";
 pub const ENCRYPTION_PORT: u16 = 7946;
 /// Bytes that WireGuard adds to a packet: headers of IPv4, UDP and its own, and the tag.
 pub const WIREGUARD_OVERHEAD: u32 = 60;
-/// First version of swarmnet with encrypted networks, as (major, minor).
-pub const FIRST_VERSION: (u32, u32) = (0, 2);
 
 /// Public WireGuard key of a node, shown in base64 as by `wg show`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

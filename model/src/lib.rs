@@ -13,6 +13,7 @@ pub mod attached;
 pub mod call;
 pub mod clock;
 pub mod cluster;
+pub mod compat;
 pub mod connectivity;
 pub mod constraint;
 pub mod container;
@@ -25,6 +26,9 @@ pub mod encryption;
 pub mod endpoint;
 pub mod error;
 pub mod event;
+pub mod extensions;
+pub mod feature;
+mod feature_gate;
 pub mod file_object;
 pub mod file_objects;
 pub mod health;
@@ -46,6 +50,7 @@ pub mod placement;
 pub mod port;
 pub mod predefined;
 pub mod publish;
+pub mod reason;
 pub mod recent_calls;
 pub mod registry;
 pub mod relay;
@@ -84,6 +89,8 @@ pub use endpoint::{
     ServiceEndpoint, Vip,
 };
 pub use error::{CallError, Code, Layer};
+pub use extensions::Extensions;
+pub use feature::Feature;
 pub use file_object::{
     FileData, FileObject, FileObjectKind, FileObjectSpec, FileReference, FileRevisions, FileTarget,
 };
@@ -96,19 +103,20 @@ pub use logs::{LogLine, LogOptions, LogOrder, LogSelector, LogSource};
 pub use network::{IpamConfig, Network, NetworkSpec, Subnet};
 pub use node::{
     Availability, CertificateOrder, Node, NodeCertificate, NodeDescription, NodeSpec, NodeState,
-    NodeStatus, Role,
+    NodeStatus, NodeVolumes, Role,
 };
 pub use node_network::{NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec};
 pub use node_port::{NodePort, PortOwner};
 pub use predefined::PredefinedNetwork;
+pub use reason::{NodeReason, TaskReason};
 pub use recent_calls::RecentCalls;
-pub use registry::{RegistryAccess, RegistryAuth};
+pub use registry::{RegistryAccess, RegistryAuth, RegistryLogin};
 pub use relay::RelayOrder;
 pub use resources::GenericResource;
 pub use secret_bytes::SecretBytes;
 pub use secret_text::SecretText;
 pub use service::{JobStatus, Service, ServiceMode, ServiceSpec};
-pub use slot_record::SlotRecord;
+pub use slot_record::{SlotFacts, SlotRecord};
 pub use state::{DesiredState, TaskState};
 pub use tables::{NetworkUser, Tables};
 pub use task::{ContainerStatus, Task, TaskSpec, TaskStatus};

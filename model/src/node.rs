@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnetwork::Ipv4Network;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
-use crate::encryption::{self, NodeEncryption, TunnelKey};
+use crate::encryption::{NodeEncryption, TunnelKey};
+use crate::extensions::Extensions;
+use crate::feature::Level;
 use crate::id::{KeyId, NodeId};
 use crate::limits::ROUTES_PER_NODE_MAX;
+use crate::reason::NodeReason;
 use crate::resources::GenericResource;
 use crate::version::Version;
 
@@ -96,23 +99,37 @@ impl NodeState {
 
 /// State of a node, as the dispatcher sees the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct NodeStatus {
     pub state: NodeState,
     pub message: String,
+    #[serde(skip)]
+    pub reason: Option<NodeReason>,
     /// Advertised or observed address of the node.
     pub addr: IpAddr,
 }
 
 impl NodeStatus {
-    /// Message of a node that has left the swarm.
-    pub const LEFT: &str = "node left the swarm";
+    /// Returns a status without a reason code.
+    pub fn new(state: NodeState, message: &str, addr: IpAddr) -> Self {
+        Self { state, message: message.to_owned(), reason: None, addr }
+    }
 
-    /// Message of a node that has yet to move over from Docker Swarm. The node is never taken for
-    /// down, because its containers may still run there, beside the volumes of its tasks.
-    pub const MOVING: &str = "it has not moved over from Docker Swarm yet";
+    /// Returns a status with a reason code and its message.
+    pub fn with_reason(state: NodeState, reason: NodeReason, addr: IpAddr) -> Self {
+        Self { reason: Some(reason), ..Self::new(state, reason.message(), addr) }
+    }
+}
 
-    /// Message of a node without which the swarm has moved over from Docker Swarm.
-    pub const LEFT_OUT: &str = "it was left out of the move from Docker Swarm";
+/// Named volumes of the driver `local` on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeVolumes {
+    /// Volumes on the node's own disk.
+    pub local: BTreeSet<String>,
+    /// Local volumes without any file.
+    pub empty: BTreeSet<String>,
+    /// Volumes whose files are elsewhere: on a `device`, behind a link, or on a network file system.
+    pub shared: BTreeSet<String>,
 }
 
 /// Facts about a node's certificate.
@@ -146,7 +163,11 @@ pub struct NodeDescription {
     pub memory_bytes: i64,
     /// Version of swarmnet, for `swarmnet status`, which warns of nodes with different versions.
     pub swarmnet_version: String,
-    pub engine_version: String,
+    /// Level of the node's program; `None` up to version 0.2.
+    #[serde(skip)]
+    pub level: Option<Level>,
+    /// `None` while the engine does not answer.
+    pub engine_version: Option<String>,
     pub engine_labels: BTreeMap<String, String>,
     /// Plugins of the engine as (type, name): `("Volume", "local")`.
     pub plugins: Vec<(String, String)>,
@@ -162,12 +183,13 @@ pub struct NodeDescription {
     /// State of the encrypted tunnel; `None` while the node knows of no encrypted network.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<NodeEncryption>,
-    /// Named volumes on the node's own disk; see [`crate::local_volumes`].
     #[serde(skip)]
-    pub volumes: BTreeSet<String>,
+    pub volumes: NodeVolumes,
     /// Devices that services name, each with true if the node has the device.
     #[serde(skip)]
     pub devices: BTreeMap<String, bool>,
+    #[serde(skip)]
+    pub extensions: Extensions,
 }
 
 impl NodeDescription {
@@ -186,45 +208,6 @@ impl NodeDescription {
             ..self
         }
     }
-}
-
-// In a document, volumes and devices are plugins of these types: managers of the release before keep
-// such entries, but refuse an unknown field.
-const VOLUME: &str = "LocalVolume";
-const DEVICE: &str = "Device";
-const ABSENT_DEVICE: &str = "AbsentDevice";
-
-impl Serialize for NodeDescription {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let volumes = self.volumes.iter().map(|name| (VOLUME, name));
-        let kind = |is_there: bool| if is_there { DEVICE } else { ABSENT_DEVICE };
-        let devices = self.devices.iter().map(|(path, is_there)| (kind(*is_there), path));
-        let mut document = self.clone();
-        document
-            .plugins
-            .extend(volumes.chain(devices).map(|(kind, name)| (kind.into(), name.into())));
-        Self::serialize(&document, serializer)
-    }
-}
-
-impl<'de> Deserialize<'de> for NodeDescription {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut description = Self::deserialize(deserializer)?;
-        for (kind, name) in std::mem::take(&mut description.plugins) {
-            match kind.as_str() {
-                VOLUME => description.volumes.extend([name]),
-                DEVICE | ABSENT_DEVICE => description.devices.extend([(name, kind == DEVICE)]),
-                _ => description.plugins.push((kind, name)),
-            }
-        }
-        Ok(description)
-    }
-}
-
-/// True if a version of swarmnet, such as `0.2.0+git20261225`, is before (major, minor), or unknown.
-fn is_before(version: &str, other: (u32, u32)) -> bool {
-    let mut numbers = version.split('.').map(|number| number.parse().ok());
-    numbers.next().flatten().zip(numbers.next().flatten()).is_none_or(|version| version < other)
 }
 
 /// Returns the widest networks, none inside another, which a node reports to the managers.
@@ -258,6 +241,7 @@ const UNKNOWN_KEY: &str = "unknown";
 
 /// Node with the managers' bookkeeping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Node {
     pub id: NodeId,
     pub version: Version,
@@ -277,6 +261,11 @@ pub struct Node {
     #[serde(default)]
     pub keys: Vec<KeyId>,
     pub manager: Option<ManagerMember>,
+    /// Local volumes that were written last on this node. Between two nodes, the later time counts.
+    #[serde(skip)]
+    pub volume_uses: BTreeMap<String, Timestamp>,
+    #[serde(skip)]
+    pub extensions: Extensions,
 }
 
 impl Node {
@@ -323,25 +312,6 @@ impl Node {
         }
     }
 
-    /// Returns the reason why the node cannot encrypt; `None` if it can, or has yet to report.
-    pub fn encryption_obstacle(&self) -> Option<&str> {
-        match &self.description.as_ref()?.encryption {
-            Some(NodeEncryption::Unable { reason }) => Some(reason),
-            None if self.predates_encryption() => Some("its swarmnet is too old"),
-            Some(NodeEncryption::Ready(_)) | None => None,
-        }
-    }
-
-    /// True if the node runs a version of swarmnet without encrypted networks.
-    pub fn predates_encryption(&self) -> bool {
-        self.is_older_than(encryption::FIRST_VERSION)
-    }
-
-    /// True if the node has reported a version of swarmnet before this (major, minor).
-    pub fn is_older_than(&self, version: (u32, u32)) -> bool {
-        self.description.as_ref().is_some_and(|node| is_before(&node.swarmnet_version, version))
-    }
-
     /// Returns whether the node has a device; `None` until the node has looked for the device.
     pub fn has_device(&self, device: &str) -> Option<bool> {
         self.description.as_ref()?.devices.get(device).copied()
@@ -349,24 +319,12 @@ impl Node {
 
     /// False while the node reports that its Docker Engine does not answer.
     pub fn has_engine(&self) -> bool {
-        self.description.as_ref().is_none_or(|described| !described.engine_version.is_empty())
+        self.description.as_ref().is_none_or(|described| described.engine_version.is_some())
     }
 
     /// Returns the address for VXLAN packets to the node.
     pub fn data_path_addr(&self) -> IpAddr {
         let own = self.description.as_ref().and_then(|description| description.data_path_addr);
         own.unwrap_or(self.status.addr)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn versions_are_compared_as_numbers() {
-        let versions = ["", "0.1.0+git20261225", "0.2.0", "0.10.1+git1", "1.0.0"];
-        let expected = [true, true, false, false, false];
-        assert_eq!(versions.map(|version| is_before(version, (0, 2))), expected);
     }
 }

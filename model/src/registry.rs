@@ -5,15 +5,31 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::clock::Timestamp;
 use crate::secret_text::SecretText;
+
+/// Credentials as the user gave them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RegistryLogin {
+    pub credentials: SecretText,
+    /// `None` for credentials without a secret, from version 0.1 or from Docker Swarm.
+    pub origin: Option<LoginOrigin>,
+}
+
+/// Registry for which credentials were given, and the time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoginOrigin {
+    pub registry: String,
+    pub given_at: Timestamp,
+}
 
 /// Registry credentials of a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RegistryAccess {
-    pub current: Option<SecretText>,
+    pub current: Option<RegistryLogin>,
     /// Credentials of the previous spec.
-    pub previous: Option<SecretText>,
+    pub previous: Option<RegistryLogin>,
 }
 
 impl RegistryAccess {

@@ -1,75 +1,43 @@
 //! Pure: the restarts of a slot, and the nodes on which the slot has failed. The newest task of the
 //! slot carries this record, so that ended tasks can be forgotten.
-//!
-//! The record is text in a label, beside the labels of the service: managers of the previous
-//! release keep an unknown label, but refuse a log entry with an unknown field.
-//!
-//! ```text
-//!   swarmnet.slot = "2@1700000000000000000 5@1700000000000000000@NODE"
-//!                    restarts@last time    failures@last time@node
-//! ```
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::clock::Timestamp;
-use crate::id::NodeId;
+use crate::id::{NodeId, TaskId};
 
-/// Label of a task with the record.
-pub const SLOT_RECORD_LABEL: &str = "swarmnet.slot";
-/// Label of a task with local volumes: the id of the node on which the slot has run last.
-pub const LAST_NODE_LABEL: &str = "swarmnet.slot.node";
-/// Label of a task that moves its slot to an emptier node: the id of the task that it replaces.
-pub const REPLACES_LABEL: &str = "swarmnet.slot.replaces";
-/// Labels that managers add to a task. Templates that print all labels of a service leave them out.
-pub const TASK_LABELS: [&str; 3] = [SLOT_RECORD_LABEL, LAST_NODE_LABEL, REPLACES_LABEL];
 /// Time without a failure on a node after which earlier failures no longer count.
 pub const FAILURE_MEMORY: Duration = Duration::from_secs(300);
 /// Largest number of tallies of each kind. The record stays below a kilobyte, because every new
 /// task carries the record.
 const TALLIES_MAX: usize = 10;
 
+/// Facts about a slot that a task gets from its predecessors.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SlotFacts {
+    /// `None` unless the task replaces an ended task.
+    pub record: Option<SlotRecord>,
+    /// Node on which the slot has run last, for a task with named volumes.
+    pub last_node: Option<NodeId>,
+    /// Task that this task replaces on an emptier node.
+    pub replaces: Option<TaskId>,
+}
+
 /// Events that are counted together, with the time of the last event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Tally {
-    count: u64,
-    last: Timestamp,
+pub(crate) struct Tally {
+    pub(crate) count: u64,
+    pub(crate) last: Timestamp,
 }
 
 /// Restarts since the slot got the present spec, and failures by node; both oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlotRecord {
-    restarts: Vec<Tally>,
-    failures: Vec<(NodeId, Tally)>,
+    pub(crate) restarts: Vec<Tally>,
+    pub(crate) failures: Vec<(NodeId, Tally)>,
 }
 
 impl SlotRecord {
-    /// Reads the record from the labels of a task; `None` without a record.
-    pub fn read(labels: &BTreeMap<String, String>) -> Option<Self> {
-        let mut record = Self::default();
-        for entry in labels.get(SLOT_RECORD_LABEL)?.split_whitespace() {
-            let mut parts = entry.splitn(3, '@');
-            let count = parts.next()?.parse().ok()?;
-            let tally = Tally { count, last: Timestamp(parts.next()?.parse().ok()?) };
-            match parts.next() {
-                Some(node) => record.failures.push((NodeId::from_text(node), tally)),
-                None => record.restarts.push(tally),
-            }
-        }
-        Some(record)
-    }
-
-    /// Writes the record into the labels of a new task; an empty record leaves no label.
-    pub fn write(&self, labels: &mut BTreeMap<String, String>) {
-        let restarts = self.restarts.iter().map(|of| format!("{}@{}", of.count, of.last.0));
-        let failures = self.failures.iter();
-        let failures = failures.map(|(node, of)| format!("{}@{}@{node}", of.count, of.last.0));
-        let entries: Vec<_> = restarts.chain(failures).collect();
-        if !entries.is_empty() {
-            labels.insert(SLOT_RECORD_LABEL.to_owned(), entries.join(" "));
-        }
-    }
-
     /// Counts a restart. If more than nine restarts are allowed, several restarts share a tally.
     pub fn add_restart(&mut self, at: Timestamp, max_attempts: u64) {
         let shared = max_attempts.div_ceil(u64::try_from(TALLIES_MAX - 1).unwrap_or(u64::MAX));
@@ -118,27 +86,6 @@ mod tests {
 
     fn at(seconds: u64) -> Timestamp {
         Timestamp(0).plus(Duration::from_secs(seconds))
-    }
-
-    #[test]
-    fn a_record_survives_its_label() {
-        let mut record = SlotRecord::default();
-        record.add_restart(at(1), 3);
-        record.add_restart(at(2), 3);
-        record.add_failure(&NodeId::from_text("n1"), at(2));
-        let mut labels = BTreeMap::new();
-        record.write(&mut labels);
-        assert_eq!(labels[SLOT_RECORD_LABEL], "1@1000000000 1@2000000000 1@2000000000@n1");
-        assert_eq!(SlotRecord::read(&labels), Some(record));
-        let mut labels = BTreeMap::new();
-        SlotRecord::default().write(&mut labels);
-        assert_eq!((SlotRecord::read(&labels), labels.len()), (None, 0));
-    }
-
-    #[test]
-    fn a_label_of_the_user_with_this_name_is_no_record() {
-        let labels = [(SLOT_RECORD_LABEL.to_owned(), "first".to_owned())].into();
-        assert_eq!(SlotRecord::read(&labels), None);
     }
 
     #[test]

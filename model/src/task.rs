@@ -11,13 +11,16 @@ use crate::container::{ContainerSpec, LogDriver};
 use crate::defaults::STOP_GRACE_PERIOD;
 use crate::document::Document;
 use crate::endpoint::{Attachment, EndpointSpec, PublishMode, PublishedPort};
+use crate::extensions::Extensions;
 use crate::file_object::Revisions;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::node_network::NodeNetworkAttachment;
 use crate::placement::Placement;
 use crate::predefined::PredefinedNetwork;
+use crate::reason::TaskReason;
 use crate::resources::{GenericResource, Resources};
 use crate::restart::RestartPolicy;
+use crate::slot_record::SlotFacts;
 use crate::state::{DesiredState, TaskState};
 use crate::version::Version;
 
@@ -57,6 +60,7 @@ pub struct NetworkAttachmentSpec {
 
 /// Task with the managers' bookkeeping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Task {
     pub id: TaskId,
     pub version: Version,
@@ -102,17 +106,24 @@ pub struct Task {
     /// Revisions of the task's secrets and configs.
     #[serde(default)]
     pub revisions: Revisions,
+    #[serde(skip)]
+    pub slot_facts: SlotFacts,
+    #[serde(skip)]
+    pub extensions: Extensions,
 }
 
 /// Status of a task. [`TaskState`] tells which state is written by the managers, and which by the
 /// agent of the task's node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct TaskStatus {
     /// Time at which the task reached the state, by the writer's clock.
     pub timestamp: Timestamp,
     pub state: TaskState,
     pub message: String,
     pub err: Option<String>,
+    #[serde(skip)]
+    pub reason: Option<TaskReason>,
     pub container: Option<ContainerStatus>,
     /// Address of the task's gateway interface, local to the node, to which the mesh delivers.
     pub gateway: Option<Ipv4Addr>,
@@ -136,7 +147,7 @@ impl TaskStatus {
     /// True if the managers have ended the task because the node no longer meets the task's
     /// constraints or reservations.
     pub fn is_enforced(&self) -> bool {
-        self.message == Self::ENFORCED
+        self.reason == Some(TaskReason::Enforced)
     }
 
     /// True if the task ended together with the engine or host, which is neither a success nor a
@@ -145,13 +156,13 @@ impl TaskStatus {
     /// The state is then `Failed` for every exit code, because many programs exit with 0 when they
     /// are stopped.
     pub fn is_interrupted(&self) -> bool {
-        self.state == TaskState::Failed && self.err.as_deref() == Some(Self::INTERRUPTED)
+        self.state == TaskState::Failed && self.reason == Some(TaskReason::Interrupted)
     }
 
     /// True if the container is unhealthy but still running: the agent stops the container once no
     /// node sends new flows.
     pub fn is_unhealthy(&self) -> bool {
-        self.state == TaskState::Running && self.err.as_deref() == Some(Self::UNHEALTHY)
+        self.state == TaskState::Running && self.reason == Some(TaskReason::Unhealthy)
     }
 
     /// True if the program ended by itself or could not start. An end that the managers or a stop
@@ -162,6 +173,17 @@ impl TaskStatus {
             && !self.is_interrupted()
     }
 
+    /// True if the container is out of sight, because the engine is unavailable.
+    pub fn is_engine_away(&self) -> bool {
+        self.reason == Some(TaskReason::EngineAway)
+    }
+
+    /// Returns the status with an error and its reason.
+    #[must_use]
+    pub fn with_error(&self, reason: TaskReason, err: &str) -> Self {
+        Self { err: Some(err.to_owned()), reason: Some(reason), ..self.clone() }
+    }
+
     /// Returns a status without container facts.
     pub fn new(timestamp: Timestamp, state: TaskState, message: &str) -> Self {
         Self {
@@ -169,6 +191,7 @@ impl TaskStatus {
             state,
             message: message.to_owned(),
             err: None,
+            reason: None,
             container: None,
             gateway: None,
             ports: Vec::new(),

@@ -152,6 +152,8 @@ pub fn task(id: &str, service: &str) -> Task {
         default_log_driver: None,
         history: Vec::new(),
         revisions: Default::default(),
+        slot_facts: Default::default(),
+        extensions: Default::default(),
     }
 }
 

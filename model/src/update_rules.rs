@@ -77,7 +77,7 @@ pub fn stops_first(
 fn has_local_volume(spec: &ServiceSpec, tables: &Tables) -> bool {
     let described = || tables.nodes.values().filter_map(|node| node.description.as_ref());
     let is_local =
-        |name: &str| name.contains("{{") || described().any(|it| it.volumes.contains(name));
+        |name: &str| name.contains("{{") || described().any(|it| it.volumes.local.contains(name));
     local_volumes::are_sticky(&spec.task.container, &spec.labels, tables)
         && local_volumes::names(&spec.task.container).any(is_local)
 }

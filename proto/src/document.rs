@@ -113,11 +113,11 @@ mod tests {
 
     #[test]
     fn volumes_and_devices_of_a_node_need_no_new_field() {
-        use swarmnet_model::NodeDescription;
+        use swarmnet_model::{NodeDescription, NodeVolumes};
         let plain = NodeDescription::default();
         let described = NodeDescription {
             plugins: vec![("Volume".to_owned(), "local".to_owned())],
-            volumes: ["data".to_owned()].into(),
+            volumes: NodeVolumes { local: ["data".to_owned()].into(), ..NodeVolumes::default() },
             devices: [("/dev/dri".to_owned(), true), ("/dev/fuse".to_owned(), false)].into(),
             ..plain.clone()
         };

@@ -7,7 +7,8 @@ use bollard::models::{GenericResourcesInner, SystemInfo};
 use ipnetwork::Ipv4Network;
 use serde::Deserialize;
 use swarmnet_model::encryption::NodeEncryption;
-use swarmnet_model::{GenericResource, NodeCertificate, NodeDescription};
+use swarmnet_model::feature::Level;
+use swarmnet_model::{Extensions, GenericResource, NodeCertificate, NodeDescription, NodeVolumes};
 
 /// Facts about the engine and its machine, for the managers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -180,6 +181,7 @@ pub fn describe(
         return NodeDescription {
             hostname,
             swarmnet_version: version,
+            level: Some(Level::current()),
             data_path_addr,
             routes,
             certificate,
@@ -196,7 +198,8 @@ pub fn describe(
         nano_cpus: facts.cpus.saturating_mul(1_000_000_000),
         memory_bytes: facts.memory_bytes,
         swarmnet_version: version,
-        engine_version: facts.version.clone(),
+        level: Some(Level::current()),
+        engine_version: Some(facts.version.clone()),
         engine_labels: facts.labels.clone(),
         plugins: facts.plugins.clone(),
         generic: facts.generic.clone(),
@@ -204,8 +207,9 @@ pub fn describe(
         certificate,
         data_path_addr,
         encryption,
-        volumes: facts.volumes.clone(),
+        volumes: NodeVolumes { local: facts.volumes.clone(), ..NodeVolumes::default() },
         devices,
+        extensions: Extensions::new(),
     }
 }
 
@@ -267,7 +271,7 @@ mod tests {
 
     #[test]
     fn the_description_shows_the_plugin_as_overlay() {
-        let description = NodeDescription { certificate: None, ..with_engine() };
+        let description = NodeDescription { certificate: None, level: None, ..with_engine() };
         expect_test::expect![[r#"
             NodeDescription {
                 hostname: "node01",
@@ -276,7 +280,10 @@ mod tests {
                 nano_cpus: 2000000000,
                 memory_bytes: 4096,
                 swarmnet_version: "0.1.0",
-                engine_version: "20.10.24",
+                level: None,
+                engine_version: Some(
+                    "20.10.24",
+                ),
                 engine_labels: {
                     "ssd": "",
                     "zone": "a",
@@ -329,8 +336,13 @@ mod tests {
                 certificate: None,
                 data_path_addr: None,
                 encryption: None,
-                volumes: {},
+                volumes: NodeVolumes {
+                    local: {},
+                    empty: {},
+                    shared: {},
+                },
                 devices: {},
+                extensions: {},
             }
         "#]]
         .assert_debug_eq(&description);
@@ -347,7 +359,7 @@ mod tests {
     fn without_an_engine_the_machine_is_still_described() {
         let known = with_engine();
         let away = describe(&daemon(), None, own(), &known);
-        assert_eq!((away.engine_version.as_str(), away.plugins.len()), ("", 0));
+        assert_eq!((away.engine_version.as_deref(), away.plugins.len()), (None, 0));
         assert_eq!((away.nano_cpus, away.hostname.as_str()), (2_000_000_000, "node01"));
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use swarmnet_model::TaskReason;
+
 use crate::engine::EngineError;
 use crate::engine::container::ContainerError;
 use crate::files::FilesError;
@@ -28,6 +30,9 @@ pub(crate) enum Obstacle {
     Files(#[from] FilesError),
     #[error(transparent)]
     Engine(#[from] EngineError),
+    /// The image is absent, and its pull has failed.
+    #[error(transparent)]
+    Image(EngineError),
     /// Another network, not the agent's, has the name.
     #[error("network with name {name} already exists")]
     ForeignNetwork { name: String },
@@ -40,13 +45,17 @@ pub(crate) enum Obstacle {
 }
 
 impl Obstacle {
+    pub(super) fn reason(&self) -> Option<TaskReason> {
+        matches!(self, Self::Image(_)).then_some(TaskReason::ImageUnavailable)
+    }
+
     /// Returns how long to retry before the task is rejected; zero if retrying is useless.
     pub(super) fn patience(&self) -> Duration {
         let is_temporary = match self {
             Self::Unfinished | Self::VolumeNotFilled => return MAKING_PATIENCE,
             Self::Wiring(error) => error.is_temporary(),
             Self::Files(error) => error.is_temporary(),
-            Self::Engine(error) => error.is_temporary(),
+            Self::Engine(error) | Self::Image(error) => error.is_temporary(),
             // Rejected at once: the name may be free on another node.
             Self::Container(_) | Self::ForeignNetwork { .. } => false,
         };

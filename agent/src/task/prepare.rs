@@ -97,7 +97,7 @@ impl Preparer {
                 // Runs in parallel, so that an error is reported before the end of a long pull.
                 let ((), outdated, ()) = tokio::try_join!(
                     self.networks.ensure(&networks),
-                    self.images.ensure(image, logins).err_into(),
+                    self.images.ensure(image, logins).map_err(Obstacle::Image),
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
                 warnings.extend(outdated);

@@ -9,7 +9,7 @@
 //! running containers are adopted, ended containers end their tasks.
 
 use swarmnet_model::limits::TASK_ERROR_LENGTH_MAX;
-use swarmnet_model::{ContainerStatus, TaskState, TaskStatus, Timestamp};
+use swarmnet_model::{ContainerStatus, TaskReason, TaskState, TaskStatus, Timestamp};
 
 use super::step_input::{
     Action, Goal, StepInput, StepResult, advance, container_status, is_running,
@@ -19,7 +19,6 @@ use crate::engine::{ContainerFacts, ContainerState, Health};
 
 /// Exit code of a container that vanished without an exit code; a killed process has the same code.
 const KILLED: i64 = 137;
-const ENGINE_AWAY: &str = TaskStatus::ENGINE_AWAY;
 
 /// Decides the next step of a task.
 pub(super) fn step(input: &StepInput<'_>) -> StepResult {
@@ -131,16 +130,17 @@ fn refreshed_status(input: &StepInput<'_>) -> Option<TaskStatus> {
         return None;
     }
     let container = container_status(input, input.container);
-    let err = status.err.clone().filter(|err| err != ENGINE_AWAY);
-    let shown = TaskStatus { err, container, ..status.clone() };
+    let err = status.err.clone().filter(|_| !status.is_engine_away());
+    let shown = TaskStatus { err, reason: None, container, ..status.clone() };
     (shown != *status).then_some(shown)
 }
 
 /// Reports an unhealthy task first, so that no node sends new flows while the container stops.
 fn unhealthy(input: &StepInput<'_>, container: &ContainerFacts) -> StepResult {
     if !input.status.is_unhealthy() {
-        let err = Some(TaskStatus::UNHEALTHY.to_owned());
-        return StepResult::to(TaskStatus { err, ..input.status.clone() });
+        return StepResult::to(
+            input.status.with_error(TaskReason::Unhealthy, TaskStatus::UNHEALTHY),
+        );
     }
     match stop::withdrawal_left(input) {
         Some(at_most) => StepResult::only(Action::AwaitWithdrawal { at_most }),
@@ -154,7 +154,7 @@ fn stop_unhealthy(container: &ContainerFacts) -> StepResult {
 
 /// Handles a container that ended: by itself, because unhealthy, or together with the engine.
 fn exited(input: &StepInput<'_>, container: &ContainerFacts) -> StepResult {
-    if input.status.err.as_deref() == Some(ENGINE_AWAY) {
+    if input.status.is_engine_away() {
         return StepResult::to(interrupted(input.status, input.now));
     }
     let ContainerState::Exited { code, error, health } = &container.state else {
@@ -208,8 +208,8 @@ fn failed(input: &StepInput<'_>, code: i64, cause: &str) -> TaskStatus {
 /// the absence until the engine shows the container again.
 pub(super) fn engine_away_status(status: &TaskStatus) -> Option<TaskStatus> {
     let runs = matches!(status.state, TaskState::Starting | TaskState::Running);
-    let known = status.err.as_deref() == Some(ENGINE_AWAY) || status.is_unhealthy();
-    (runs && !known).then(|| TaskStatus { err: Some(ENGINE_AWAY.to_owned()), ..status.clone() })
+    let known = status.is_engine_away() || status.is_unhealthy();
+    (runs && !known).then(|| status.with_error(TaskReason::EngineAway, TaskStatus::ENGINE_AWAY))
 }
 
 /// Returns the status of a task whose container has ended while the engine is away.
@@ -222,7 +222,13 @@ pub(super) fn ended_while_engine_away(
     if !goal.is_end() {
         return ended;
     }
-    TaskStatus { state: TaskState::Shutdown, message: SHUTDOWN.to_owned(), err: None, ..ended }
+    TaskStatus {
+        state: TaskState::Shutdown,
+        message: SHUTDOWN.to_owned(),
+        err: None,
+        reason: None,
+        ..ended
+    }
 }
 
 /// Returns the status of a task that ended with its engine; the exit code says nothing about the
@@ -232,6 +238,7 @@ fn interrupted(status: &TaskStatus, now: Timestamp) -> TaskStatus {
         timestamp: now,
         state: TaskState::Failed,
         err: Some(TaskStatus::INTERRUPTED.to_owned()),
+        reason: Some(TaskReason::Interrupted),
         gateway: None,
         ports: Vec::new(),
         ..status.clone()
@@ -249,6 +256,7 @@ pub(super) fn refused(status: &TaskStatus, now: Timestamp, text: &str) -> TaskSt
         timestamp: now,
         state,
         err: Some(clipped(&err)),
+        reason: None,
         gateway: None,
         ports: Vec::new(),
         ..status.clone()
@@ -260,11 +268,11 @@ pub(super) fn refused(status: &TaskStatus, now: Timestamp, text: &str) -> TaskSt
 /// Running tasks are not changed here; see [`engine_away_status`].
 pub(super) fn hindered(status: &TaskStatus, now: Timestamp, text: &str) -> Option<TaskStatus> {
     let err = Some(clipped(text));
-    let is_known = status.err == err || status.err.as_deref() == Some(ENGINE_AWAY);
+    let is_known = status.err == err || status.is_engine_away();
     if status.state >= TaskState::Running || is_known {
         return None;
     }
-    let hindered = TaskStatus { err, ..status.clone() };
+    let hindered = TaskStatus { err, reason: None, ..status.clone() };
     // Managers expect `Accepted` as the first state from an agent.
     Some(if status.state < TaskState::Accepted {
         let message = "accepted".to_owned();

@@ -143,6 +143,7 @@ pub(super) fn advance(input: &StepInput<'_>, state: TaskState, message: &str) ->
         state,
         message: message.to_owned(),
         err: None,
+        reason: None,
         container: container_status(input, input.container),
         gateway: input.status.gateway.filter(|_| !over),
         ports: if over { Vec::new() } else { input.status.ports.clone() },

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
-use swarmnet_model::{Clock, NodeView, Task, TaskId, TaskState, TaskStatus, Timestamp};
+use swarmnet_model::{Clock, NodeView, Task, TaskId, TaskReason, TaskState, TaskStatus, Timestamp};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -125,7 +125,7 @@ impl Worker {
                 // engine.
                 let may_run = job.memory.has_run || self.status(&job).state >= TaskState::Running;
                 let patience = if may_run { Duration::MAX } else { PATIENCE };
-                self.obstructed(&mut job, &error, patience);
+                self.obstructed(&mut job, &error, None, patience);
                 NextJob::Retry
             }
         };
@@ -286,7 +286,9 @@ impl Worker {
                 job.memory.released = false;
                 ActionResult::Look
             }
-            Err(obstacle) => self.obstructed(job, &obstacle, obstacle.patience()),
+            Err(obstacle) => {
+                self.obstructed(job, &obstacle, obstacle.reason(), obstacle.patience())
+            }
         }
     }
 
@@ -295,6 +297,7 @@ impl Worker {
         &self,
         job: &mut Job,
         obstacle: &dyn std::error::Error,
+        reason: Option<TaskReason>,
         patience: Duration,
     ) -> ActionResult {
         let since = *job.memory.hindered_since.get_or_insert_with(Instant::now);
@@ -302,7 +305,7 @@ impl Worker {
             self.hinder(job, obstacle);
             return ActionResult::End(NextJob::Retry);
         }
-        self.refuse(job, &chain(obstacle));
+        self.refuse(job, reason, &chain(obstacle));
         ActionResult::Look
     }
 
@@ -311,7 +314,7 @@ impl Worker {
             Ok(()) => ActionResult::Look,
             Err(error) => {
                 let patience = if error.is_temporary() { PATIENCE } else { Duration::ZERO };
-                self.obstructed(job, &error, patience)
+                self.obstructed(job, &error, None, patience)
             }
         }
     }
@@ -325,8 +328,9 @@ impl Worker {
         }
     }
 
-    fn refuse(&self, job: &Job, text: &str) {
-        let status = step::refused(&self.status(job), self.clock.now(), text);
+    fn refuse(&self, job: &Job, reason: Option<TaskReason>, text: &str) {
+        let status =
+            TaskStatus { reason, ..step::refused(&self.status(job), self.clock.now(), text) };
         info!(task.id = %job.task_id, state = status.state.as_str(), error = text, "task state");
         self.reporter.put(&job.task_id, status);
     }

@@ -50,6 +50,8 @@ pub(crate) fn node(node: &Node, raft: &RaftView, tls: &TlsInfo) -> Value {
         spec_version: _,
         role: _,
         keys: _,
+        volume_uses: _,
+        extensions: _,
     } = node;
     let mut value = json!({
         "ID": id,
@@ -111,7 +113,10 @@ fn description(description: Option<&NodeDescription>, tls: &TlsInfo) -> Value {
         encryption: _,     // Nor for these.
         volumes: _,
         devices: _,
+        level: _,
+        extensions: _,
     } = known;
+    let engine_version = engine_version.as_deref().unwrap_or_default();
     let mut engine = json!({"EngineVersion": engine_version, "Plugins": plugins(known)});
     if !engine_labels.is_empty() {
         engine["Labels"] = json!(engine_labels);

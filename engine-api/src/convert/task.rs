@@ -40,6 +40,8 @@ pub(crate) fn task(task: &Task, tables: &Tables) -> Value {
         chosen_ports: _,
         default_log_driver: _,
         history: _,
+        slot_facts: _,
+        extensions: _,
     } = task;
     let mut value = json!({
         "ID": id,

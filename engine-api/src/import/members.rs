@@ -4,9 +4,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use serde_json::Value;
 use swarmnet_model::docker_swarm::DockerStore;
+use swarmnet_model::feature::Level;
 use swarmnet_model::{
-    Cluster, ClusterId, ClusterSpec, JoinTokens, Node, NodeDescription, NodeId, NodeState,
-    NodeStatus, RootCa, SecretText, Version,
+    Cluster, ClusterId, ClusterSpec, JoinTokens, Node, NodeDescription, NodeId, NodeReason,
+    NodeState, NodeStatus, RootCa, SecretText, Version,
 };
 
 use super::answers::{DockerAnswers, body, document, id, list, text, time};
@@ -52,9 +53,9 @@ pub(super) fn cluster(answers: &DockerAnswers, store: &DockerStore) -> Result<Cl
 /// place in Raft, for which a manager asks when it has moved.
 pub(super) fn node(old: &Value, absent: &[NodeId], version: &str) -> Result<Node, ApiError> {
     let (id, spec) = (NodeId::from_text(id(old)), node::spec(body(&old["Spec"])?)?);
-    let (state, message) = match absent.contains(&id) {
-        true => (NodeState::Down, NodeStatus::LEFT_OUT),
-        false => (NodeState::Unknown, NodeStatus::MOVING),
+    let (state, reason) = match absent.contains(&id) {
+        true => (NodeState::Down, NodeReason::LeftOut),
+        false => (NodeState::Unknown, NodeReason::Moving),
     };
     Ok(Node {
         id,
@@ -65,9 +66,11 @@ pub(super) fn node(old: &Value, absent: &[NodeId], version: &str) -> Result<Node
         role: spec.role,
         spec,
         description: Some(description(&old["Description"], version)),
-        status: NodeStatus { state, message: message.to_owned(), addr: address(old) },
+        status: NodeStatus::with_reason(state, reason, address(old)),
         keys: Vec::new(),
         manager: None,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     })
 }
 
@@ -88,7 +91,8 @@ fn description(old: &Value, swarmnet_version: &str) -> NodeDescription {
         nano_cpus: old["Resources"]["NanoCPUs"].as_i64().unwrap_or_default(),
         memory_bytes: old["Resources"]["MemoryBytes"].as_i64().unwrap_or_default(),
         swarmnet_version: swarmnet_version.to_owned(),
-        engine_version: owned(&old["Engine"]["EngineVersion"]),
+        level: Some(Level::current()),
+        engine_version: Some(owned(&old["Engine"]["EngineVersion"])).filter(|it| !it.is_empty()),
         engine_labels: typed(&old["Engine"]["Labels"]).unwrap_or_default(),
         ..NodeDescription::default()
     }

@@ -136,7 +136,7 @@ pub(super) fn state(tables: &Tables, raft: &RaftView, source: &PageSource<'_>) -
 }
 
 fn node_row(node: &Node, raft: &RaftView) -> NodeRow {
-    let engine = node.description.as_ref().map(|known| known.engine_version.clone());
+    let engine = node.description.as_ref().and_then(|known| known.engine_version.clone());
     NodeRow {
         id: node.id.clone(),
         name: node.hostname().to_owned(),

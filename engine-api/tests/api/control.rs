@@ -462,7 +462,7 @@ pub(crate) fn master() -> Node {
             nano_cpus: 2_000_000_000,
             memory_bytes: 25_276_514_304,
             swarmnet_version: "0.1.0".to_owned(),
-            engine_version: "20.10.24+dfsg1".to_owned(),
+            engine_version: Some("20.10.24+dfsg1".to_owned()),
             engine_labels: BTreeMap::new(),
             plugins: plugins.map(|(kind, name)| (kind.to_owned(), name.to_owned())).to_vec(),
             routes: Vec::new(),
@@ -472,14 +472,12 @@ pub(crate) fn master() -> Node {
             encryption: None,
             ..Default::default()
         }),
-        status: NodeStatus {
-            state: NodeState::Ready,
-            message: String::new(),
-            addr: "10.20.20.100".parse().unwrap(),
-        },
+        status: NodeStatus::new(NodeState::Ready, "", "10.20.20.100".parse().unwrap()),
         role: Role::Manager,
         keys: Vec::new(),
         manager: Some(ManagerMember { raft_id: 1, addr: "10.20.20.100:2377".to_owned() }),
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }
 }
 
@@ -540,5 +538,7 @@ fn task(id: &str, service: &ServiceId, spec: &ServiceSpec, slot: u64, version: V
         history: Vec::new(),
         mesh: None,
         revisions: Default::default(),
+        slot_facts: Default::default(),
+        extensions: Default::default(),
     }
 }

@@ -4,7 +4,7 @@ use http::Method;
 use serde_json::{Value, json};
 use swarmnet_engine_api::LocalState;
 use swarmnet_model::{
-    Availability, Call, DesiredState, NodeState, ServiceMode, TaskState, TaskStatus,
+    Availability, Call, DesiredState, NodeState, ServiceMode, TaskReason, TaskState, TaskStatus,
 };
 
 use crate::Bed;
@@ -342,13 +342,14 @@ async fn replicas_count_only_what_runs_on_nodes_that_are_there() {
 async fn a_global_job_that_failed_for_good_is_not_shown_as_done() {
     let bed = Bed::manager();
     bed.client.post("/services/create", &service("job", 1)).await;
-    let fail = |message: &'static str| {
+    let fail = |reason: Option<TaskReason>| {
         bed.control.edit(move |tables| {
             let mut service = (**tables.services.values().next().unwrap()).clone();
             service.spec.mode = ServiceMode::GlobalJob;
             tables.services.insert(service.id.clone(), service.into());
             let mut task = (**tables.tasks.values().next().unwrap()).clone();
-            task.status = TaskStatus::new(now(), TaskState::Rejected, message);
+            task.status =
+                TaskStatus { reason, ..TaskStatus::new(now(), TaskState::Rejected, "preparing") };
             task.desired_state = DesiredState::Shutdown;
             tables.tasks.insert(task.id.clone(), task.into());
         });
@@ -357,9 +358,9 @@ async fn a_global_job_that_failed_for_good_is_not_shown_as_done() {
         bed.client.get("/services?status=true").await.json()[0]["ServiceStatus"]["DesiredTasks"]
             .clone()
     };
-    fail("preparing");
+    fail(None);
     assert_eq!(status().await, 1);
-    fail(TaskStatus::ENFORCED);
+    fail(Some(TaskReason::Enforced));
     assert_eq!(status().await, 0, "its node no longer counts");
     bed.stop().await;
 }

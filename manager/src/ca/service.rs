@@ -305,10 +305,12 @@ fn new_node(id: NodeId, joiner: JoinRequest) -> Node {
             ..NodeSpec::default()
         },
         description: None,
-        status: NodeStatus { state: NodeState::Unknown, message: String::new(), addr: joiner.addr },
+        status: NodeStatus::new(NodeState::Unknown, "", joiner.addr),
         role: joiner.role,
         keys: vec![joiner.key],
         manager: None,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }
 }
 

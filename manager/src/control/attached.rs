@@ -5,15 +5,14 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::id::ID_LENGTH;
 use swarmnet_model::limits::{
     ALIASES_PER_ATTACHMENT_MAX, ATTACHED_PER_NODE_MAX, CONTAINER_NAME_LENGTH_MAX,
     NETWORKS_PER_TASK_MAX,
 };
 use swarmnet_model::{
-    AttachCall, AttachedContainer, Attachment, CallError, Code, Network, Node, NodeId, Tables,
-    TaskId, Timestamp, WantedAttachment,
+    AttachCall, AttachedContainer, Attachment, CallError, Code, Feature, Network, Node, NodeId,
+    Tables, TaskId, Timestamp, WantedAttachment,
 };
 
 use crate::allocator;
@@ -223,7 +222,7 @@ fn attachment(
 
 /// Returns the reason why a node cannot take part in a network.
 fn obstacle(node: &Node, network: &Network) -> Option<String> {
-    if network.subnet.ipv6.is_some() && node.is_older_than(IPV6_SINCE) {
+    if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
         return Some("the swarmnet of this server is too old for IPv6".to_owned());
     }
     let reason = node.encryption_obstacle().filter(|_| network.encrypted)?;

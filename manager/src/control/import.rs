@@ -8,7 +8,7 @@ use swarmnet_model::docker_swarm::{
 };
 use swarmnet_model::{
     Attachment, DesiredState, FileObjectId, IdSource, NetworkId, NodeState, Service, ServiceId,
-    Tables, Task, TaskId, TaskState, TaskStatus, Timestamp,
+    Tables, Task, TaskId, TaskState, TaskStatus, Timestamp, compat,
 };
 
 use super::call::decide;
@@ -112,6 +112,7 @@ fn task(tables: &Tables, old: &ImportedTask, ids: &mut dyn IdSource) -> Option<T
         task.desired_state = if is_done { goal(service) } else { DesiredState::Shutdown };
         task.status = TaskStatus::new(old.created_at, old.state, MOVED);
         task.status.err.clone_from(&old.err);
+        compat::unfold_task_reason(&mut task.status);
         return Some(task);
     }
     tables.nodes.get(&old.node_id).filter(|node| node.status.state != NodeState::Down)?;

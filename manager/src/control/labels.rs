@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::labels::container::{DEVICES_LABEL, needed_devices};
 use swarmnet_model::labels::start_order::{AFTER_LABEL, StartOrder};
-use swarmnet_model::labels::{self, BadLabel, LABELS_SINCE, STICKY_VOLUMES_LABEL, address};
+use swarmnet_model::labels::{self, BadLabel, address};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
 use swarmnet_model::{
-    Attachment, CallError, Code, EndpointMode, Network, Service, ServiceId, ServiceSpec, Tables,
+    Attachment, CallError, EndpointMode, Feature, Network, Service, ServiceId, ServiceSpec, Tables,
     Task, publish,
 };
 
@@ -34,26 +33,21 @@ pub(super) fn check(
 }
 
 /// Refuses labels while an older manager may come to lead. Such a manager ignores a label, closes
-/// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes. The label for
-/// volumes passes: users set it to keep the older manager's behaviour.
+/// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes.
 fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
-    let is_new = |label: &&str| {
-        labels::is_known(label) && *label != STICKY_VOLUMES_LABEL || *label == publish::STICKY_LABEL
-    };
-    let (feature, since) = match labels::names(&spec.labels).find(is_new) {
-        Some(label) => (format!("label {label}"), LABELS_SINCE),
-        None if publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) => {
-            ("IPv6 in swarmnet.publish labels".to_owned(), IPV6_SINCE)
-        }
-        None => return Ok(()),
-    };
-    let mut managers = tables.nodes.values().filter(|node| node.manager.is_some());
-    let Some(old) = managers.find(|node| node.is_older_than(since)) else { return Ok(()) };
-    let ((major, minor), host) = (since, old.hostname());
-    let message = format!(
-        "{feature} needs swarmnet {major}.{minor} or newer on every manager: upgrade {host}"
-    );
-    Err(CallError::manager(Code::FailedPrecondition, message))
+    for label in labels::names(&spec.labels) {
+        let of_ports = (label == publish::STICKY_LABEL).then_some(Feature::ServiceLabels);
+        let Some(feature) = labels::feature(label).or(of_ports) else { continue };
+        let named = |error: CallError| CallError {
+            message: format!("label {label}: {}", error.message),
+            ..error
+        };
+        tables.require(feature).map_err(named)?;
+    }
+    if publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) {
+        tables.require(Feature::Ipv6AccessRules)?;
+    }
+    Ok(())
 }
 
 fn check_devices(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> {
@@ -223,6 +217,8 @@ mod tests {
         for words in ["swarmnet.shm-size=1g", "swarmnet.publish.sticky=client"] {
             assert!(refusal("node m manager version=0.1.0", words).ends_with("upgrade m"));
         }
+        let before_labels = "node m manager version=0.2.0+git20261226164339";
+        assert!(refusal(before_labels, "swarmnet.devices=/dev/dri").ends_with("upgrade m"));
         assert_eq!(refusal("node m manager version=0.1.0", "swarmnet.volumes.sticky=false"), "");
     }
 }

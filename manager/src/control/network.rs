@@ -3,13 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::dual_stack::{IPV6_MTU_MIN, IPV6_SINCE};
-use swarmnet_model::encryption::FIRST_VERSION;
+use swarmnet_model::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::name::{check_dns_name, short_list};
 use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
 use swarmnet_model::{
-    CallError, Code, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, Node, NodeNetwork,
-    NodeNetworkSpec, NodeState, PublishMode, Service, Tables, Timestamp, Vni,
+    CallError, Code, Feature, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, NodeNetwork,
+    NodeNetworkSpec, PublishMode, Service, Tables, Timestamp, Vni,
 };
 
 use super::{subnet, subnet6};
@@ -35,11 +34,11 @@ pub(super) fn create(
     check_ingress(tables, spec)?;
     check_mtu(spec)?;
     if spec.asks_for_encryption() {
-        check_versions(tables, "encrypted networks", FIRST_VERSION)?;
+        tables.require(Feature::EncryptedNetworks)?;
     }
     let mut subnet = subnet::choose(tables, spec)?;
     if let Some(ipv6) = &spec.ipv6 {
-        check_versions(tables, "networks with IPv6", IPV6_SINCE)?;
+        tables.require(Feature::Ipv6Networks)?;
         subnet.ipv6 = Some(subnet6::choose(tables, ipv6, &subnet)?);
     }
     let vni = vni(tables, spec)?;
@@ -146,20 +145,6 @@ fn check_ingress(tables: &Tables, spec: &NetworkSpec) -> Result<(), CallError> {
         }
         None => Ok(()),
     }
-}
-
-/// Refuses a kind of networks while a node could not take part: an older manager refuses the log
-/// entry, and an older agent lacks the data path. Workers that are down do not count.
-fn check_versions(tables: &Tables, kind: &str, since: (u32, u32)) -> Result<(), CallError> {
-    let counts = |node: &&Arc<Node>| node.manager.is_some() || node.status.state != NodeState::Down;
-    let Some(old) = tables.nodes.values().filter(counts).find(|node| node.is_older_than(since))
-    else {
-        return Ok(());
-    };
-    let ((major, minor), host) = (since, old.hostname());
-    let message =
-        format!("{kind} need swarmnet {major}.{minor} or newer on every server: upgrade {host}");
-    Err(CallError::manager(Code::FailedPrecondition, message))
 }
 
 fn check_mtu(spec: &NetworkSpec) -> Result<(), CallError> {

@@ -1,7 +1,7 @@
 //! Pure: node calls: update, remove.
 
 use swarmnet_model::{
-    Call, CallError, Code, Node, NodeId, NodeSpec, NodeState, Role, Tables, Version,
+    Call, CallError, Code, Node, NodeId, NodeSpec, NodeState, Role, Tables, Version, compat,
 };
 
 use crate::control::decision::CallDecision;
@@ -24,7 +24,7 @@ pub(super) fn update(
     }
     check_role(tables, present, spec.role)?;
     let mut node = present.clone();
-    node.spec = spec.clone();
+    node.spec = NodeSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
     let expected = present.spec_version;
     Ok(CallDecision::done(Change::UpdateNode { node: Box::new(node), expected }))
 }

@@ -3,8 +3,8 @@
 use swarmnet_model::labels::schedule::{self, is_scheduled};
 use swarmnet_model::{
     CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
-    SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp, UpdateState,
-    UpdateStatus, Version,
+    RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp,
+    UpdateState, UpdateStatus, Version,
 };
 
 use super::file_references::check_existence;
@@ -147,7 +147,7 @@ fn credentials(
     wanted: &RegistryAuth,
     image: &str,
     now: Timestamp,
-) -> Result<Option<SecretText>, CallError> {
+) -> Result<Option<RegistryLogin>, CallError> {
     match wanted {
         RegistryAuth::Given(given) => Ok(Some(with_origin(given, image, now))),
         RegistryAuth::OfSpec => Ok(present.registry.current.clone()),

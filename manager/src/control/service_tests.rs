@@ -209,7 +209,7 @@ fn a_removed_service_is_not_found() {
 fn credentials_go_with_the_spec_and_change_no_task() {
     let mut world = World::given(GIVEN);
     let id = ServiceId::from_text("web");
-    let secret = |text: &str| Some(SecretText::new(text));
+    let secret = |text: &str| Some(SecretText::new(text).into());
     let wanted = world.tables.services[&id].spec.clone();
     let mut other = wanted.clone();
     "other".clone_into(&mut other.task.container.image);

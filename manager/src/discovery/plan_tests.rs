@@ -8,7 +8,8 @@ use swarmnet_model::view::backends;
 use swarmnet_model::{
     Attachment, ContainerSpec, DesiredState, EndpointSpec, NetworkSpec, NodeDescription, NodeId,
     NodeSpec, NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId,
-    ServiceMode, ServiceSpec, Subnet, TaskId, TaskSpec, TaskStatus, Version, Vip, Vni, testing,
+    ServiceMode, ServiceSpec, Subnet, TaskId, TaskReason, TaskSpec, TaskStatus, Version, Vip, Vni,
+    testing,
 };
 
 use super::*;
@@ -40,10 +41,12 @@ impl World {
                 os: format!("os{last}"),
                 ..NodeDescription::default()
             }),
-            status: NodeStatus { state, message: String::new(), addr },
+            status: NodeStatus::new(state, "", addr),
             role: Role::Worker,
             keys: Vec::new(),
             manager: None,
+            volume_uses: Default::default(),
+            extensions: Default::default(),
         };
         self.0.nodes.insert(id, Arc::new(node));
     }
@@ -147,7 +150,7 @@ impl World {
     /// Changes only the registry credentials of a service, if it exists.
     fn credentials(&mut self, id: &str, text: &str) {
         if let Some(service) = self.0.services.get_mut(&ServiceId::from_text(id)) {
-            Arc::make_mut(service).registry.current = Some(SecretText::new(text));
+            Arc::make_mut(service).registry.current = Some(SecretText::new(text).into());
         }
     }
 
@@ -462,7 +465,7 @@ fn an_unhealthy_task_drains_before_its_stop_signal() {
     let id = TaskId::from_text("t1");
     assert!(world.views().stopping().is_empty());
     let task = Arc::make_mut(world.0.tasks.get_mut(&id).unwrap());
-    task.status.err = Some(TaskStatus::UNHEALTHY.to_owned());
+    task.status = task.status.with_error(TaskReason::Unhealthy, TaskStatus::UNHEALTHY);
     assert!(world.views().stopping().contains(&id), "the node waits for the withdrawal");
     world.check(
         "n2",

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use swarmnet_model::{NodeId, NodeState, NodeStatus, Tables};
+use swarmnet_model::{NodeId, NodeReason, NodeState, NodeStatus, Tables};
 
 use crate::store::Change;
 
@@ -60,36 +60,33 @@ const SILENT: &str = "heartbeat failure for node in \"unknown\" state";
 /// Returns the changes that correct node statuses, as many as fit into a single entry.
 pub fn plan(tables: &Tables, mut seen: impl FnMut(&NodeId) -> SessionState) -> Vec<Change> {
     let changed = tables.nodes.values().filter_map(|node| {
-        let (state, message, addr) = expected_status(&node.status, seen(&node.id));
-        let status = &node.status;
-        let is_right = (state, message, addr) == (status.state, &status.message, status.addr);
-        (!is_right).then(|| Change::SetNodeStatus {
-            id: node.id.clone(),
-            status: NodeStatus { state, message: message.to_owned(), addr },
-        })
+        let status = expected_status(&node.status, seen(&node.id))?;
+        (status != node.status).then(|| Change::SetNodeStatus { id: node.id.clone(), status })
     });
     changed.take(STATUSES_PER_ENTRY).collect()
 }
 
-fn expected_status(status: &NodeStatus, seen: SessionState) -> (NodeState, &str, IpAddr) {
+/// Returns `None` if the status stays.
+fn expected_status(status: &NodeStatus, seen: SessionState) -> Option<NodeStatus> {
+    let next = |state, message| Some(NodeStatus::new(state, message, status.addr));
     match (seen, status.state) {
-        (SessionState::Alive { addr }, _) => (NodeState::Ready, "", addr),
+        (SessionState::Alive { addr }, _) => Some(NodeStatus::new(NodeState::Ready, "", addr)),
         (SessionState::Awaited, NodeState::Ready | NodeState::Disconnected) => {
-            (NodeState::Unknown, LEADER_CHANGED, status.addr)
+            next(NodeState::Unknown, LEADER_CHANGED)
         }
         (SessionState::Away, NodeState::Ready | NodeState::Disconnected) => {
-            (NodeState::Unknown, AWAY, status.addr)
+            next(NodeState::Unknown, AWAY)
         }
         (SessionState::Awaited | SessionState::Away, NodeState::Unknown | NodeState::Down)
-        | (SessionState::Lost | SessionState::Absent, NodeState::Down) => {
-            (status.state, &status.message, status.addr)
+        | (SessionState::Lost | SessionState::Absent, NodeState::Down) => None,
+        (SessionState::Absent, NodeState::Unknown) if status.reason == Some(NodeReason::Moving) => {
+            None
         }
-        (SessionState::Absent, NodeState::Unknown) if status.message == NodeStatus::MOVING => {
-            (status.state, &status.message, status.addr)
+        (SessionState::Left, _) => {
+            Some(NodeStatus::with_reason(NodeState::Down, NodeReason::Left, status.addr))
         }
-        (SessionState::Left, _) => (NodeState::Down, NodeStatus::LEFT, status.addr),
-        (SessionState::Lost, _) => (NodeState::Down, LOST, status.addr),
-        (SessionState::Absent, _) => (NodeState::Down, SILENT, status.addr),
+        (SessionState::Lost, _) => next(NodeState::Down, LOST),
+        (SessionState::Absent, _) => next(NodeState::Down, SILENT),
     }
 }
 
@@ -112,10 +109,12 @@ mod tests {
             updated_at: Timestamp::UNSET,
             spec: NodeSpec::default(),
             description: None,
-            status: NodeStatus { state, message: String::new(), addr: [10, 0, 0, 1].into() },
+            status: NodeStatus::new(state, "", [10, 0, 0, 1].into()),
             role: Role::Worker,
             keys: Vec::new(),
             manager: None,
+            volume_uses: Default::default(),
+            extensions: Default::default(),
         };
         let mut tables = Tables::default();
         tables.nodes.insert(id, Arc::new(node));

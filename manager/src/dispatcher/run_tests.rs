@@ -43,14 +43,12 @@ fn node(id: &str) -> Node {
         updated_at: Timestamp(0),
         spec: NodeSpec::default(),
         description: None,
-        status: NodeStatus {
-            state: NodeState::Unknown,
-            message: String::new(),
-            addr: [0; 4].into(),
-        },
+        status: NodeStatus::new(NodeState::Unknown, "", [0; 4].into()),
         role: Role::Worker,
         keys: Vec::new(),
         manager: None,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! The certificate names the calling node; a node can report only its own statuses and description.
 
-use std::collections::BTreeSet;
 use std::mem;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -14,8 +13,8 @@ use swarmnet_model::limits::{
     TASK_ERROR_LENGTH_MAX,
 };
 use swarmnet_model::{
-    AttachCall, Code, FileData, FileReference, NodeDescription, NodeId, NodeState, Role, Tables,
-    TaskId, TaskStatus,
+    AttachCall, Code, Feature, FileData, FileReference, NodeDescription, NodeId, NodeState, Role,
+    Tables, TaskId, TaskStatus,
 };
 use swarmnet_proto::transport::{PeerAddr, TlsContext};
 use swarmnet_proto::v1::dispatcher_server::Dispatcher;
@@ -90,11 +89,11 @@ impl DispatcherService {
             return Err(Status::invalid_argument(text));
         }
         let known = tables.nodes.get(&id).and_then(|n| n.description.clone());
-        if !managers_have_one_version(&tables) {
+        if !tables.managers_support(Feature::DataPathAddr) {
             // Earlier versions refuse entries with this field. The node repeats the new address.
             description.data_path_addr = known.as_ref().and_then(|known| known.data_path_addr);
         }
-        if let Some(known) = known.as_ref().filter(|_| description.engine_version.is_empty()) {
+        if let Some(known) = known.as_ref().filter(|_| description.engine_version.is_none()) {
             // A daemon that starts before its engine knows no platform, engine labels or volumes. Tasks must
             // not leave the node for that.
             description = description.with_engine_facts_of(known);
@@ -178,12 +177,6 @@ fn node_addr(request: &Request<v1::SessionRequest>) -> Result<(IpAddr, Option<Ip
     let seen = request.extensions().get::<PeerAddr>().map(|peer| peer.0.ip().to_canonical());
     let addr = if wished.is_empty() { seen } else { wished.parse().ok() };
     Ok((addr.ok_or_else(|| Status::invalid_argument("advertise_addr: not an IP address"))?, seen))
-}
-
-fn managers_have_one_version(tables: &Tables) -> bool {
-    let managers = tables.nodes.values().filter(|node| node.manager.is_some());
-    let versions = managers.filter_map(|node| Some(&node.description.as_ref()?.swarmnet_version));
-    versions.collect::<BTreeSet<_>>().len() <= 1
 }
 
 #[tonic::async_trait]

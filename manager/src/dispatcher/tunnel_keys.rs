@@ -1,7 +1,7 @@
 //! Pure: checks the report of a node on its encrypted tunnel, before the report is stored.
 
 use swarmnet_model::encryption::{EncryptionScope, NodeEncryption};
-use swarmnet_model::{NodeId, Tables};
+use swarmnet_model::{Feature, NodeId, Tables};
 
 /// Longest reason: it becomes part of the error of every waiting task.
 const REASON_LENGTH_MAX: usize = 200;
@@ -14,8 +14,7 @@ pub(super) fn accepted(
 ) -> Option<NodeEncryption> {
     let report = report?;
     // Older managers refuse entries with the field. They cannot be in a swarm that encrypts.
-    let mut managers = tables.nodes.values().filter(|node| node.manager.is_some());
-    if managers.any(|manager| manager.predates_encryption())
+    if !tables.managers_support(Feature::EncryptedNetworks)
         && tables.encryption_scope() == EncryptionScope::Nothing
     {
         return None;

@@ -91,7 +91,7 @@ fn put<T>(objects: &mut BTreeMap<String, T>, id: String, object: Option<T>) {
 fn stored_service(service: &Service) -> StoredService {
     let credentials = |spec: &ServiceSpec| {
         let text = &spec.task.container.pull.registry_auth;
-        (!text.is_empty()).then(|| SecretText::new(text))
+        (!text.is_empty()).then(|| SecretText::new(text).into())
     };
     StoredService {
         name: service.spec.annotations.name.clone(),

@@ -8,9 +8,7 @@ use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
 use swarmnet_model::name::short_list;
-use swarmnet_model::{Node, Service, Tables, Task, TaskState};
-
-use crate::scheduler::WAITS_FOR_VOLUME;
+use swarmnet_model::{Node, Service, Tables, Task, TaskReason, TaskState};
 
 /// Returns an alert for each task that waits for the node with its local volumes.
 pub(super) fn waiting_for_volumes(service: &Service, tasks: &[&Task]) -> Vec<Alert> {
@@ -20,9 +18,12 @@ pub(super) fn waiting_for_volumes(service: &Service, tasks: &[&Task]) -> Vec<Ale
          --label-add {STICKY_VOLUMES_LABEL}=false {name}"
     );
     let alert = |task: &&Task| {
-        let place =
-            task.status.err.as_deref()?.strip_prefix(WAITS_FOR_VOLUME)?.strip_suffix(')')?;
-        let what = format!("task {} waits for its data: volume {place}", task.name());
+        let err = task
+            .status
+            .err
+            .as_ref()
+            .filter(|_| task.status.reason == Some(TaskReason::WaitsForVolume))?;
+        let what = format!("task {} waits for its data: {err}", task.name());
         Some(Alert::fault("swarm", what, "it does not start beside an empty volume", &remedy))
     };
     tasks.iter().filter(|task| task.is_live()).filter_map(alert).collect()

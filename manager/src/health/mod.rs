@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarmnet_model::connectivity::{PathTested, Problem};
 use swarmnet_model::health::{Alert, Health, ServerFacts};
 use swarmnet_model::{
-    Connectivity, Findings, Node, NodeId, NodeState, NodeStatus, Role, Tables, TaskState, Timestamp,
+    Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
 };
 
 /// Most alerts in one answer.
@@ -88,7 +88,7 @@ fn server(inputs: &HealthInputs<'_>, node: &Node, running: Option<usize>) -> Ser
         hostname: node.hostname().to_owned(),
         role: role.to_owned(),
         state: node.status.state.as_str().to_owned(),
-        engine: described.map(|it| it.engine_version.clone()).unwrap_or_default(),
+        engine: described.and_then(|it| it.engine_version.clone()).unwrap_or_default(),
         swarmnet: described.map(|it| it.swarmnet_version.clone()).unwrap_or_default(),
         running: running.unwrap_or_default(),
     }
@@ -101,11 +101,11 @@ fn down_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
 
 fn down_node(node: &Node) -> Alert {
     let (host, message) = (node.hostname(), node.status.message.as_str());
-    if message == NodeStatus::LEFT {
+    if node.status.reason == Some(NodeReason::Left) {
         let remedy = format!("docker node rm {host}");
         return Alert::risk(host, "this server has left the swarm", "it is still listed", &remedy);
     }
-    if message == NodeStatus::MOVING {
+    if node.status.reason == Some(NodeReason::Moving) {
         let remedy = format!(
             "start the server, and run `swarmnet move` there. To start its containers on other servers, without \
              its volumes: docker node update --availability drain {host}"

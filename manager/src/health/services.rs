@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use swarmnet_model::health::Alert;
 use swarmnet_model::{
-    Service, ServiceId, ServiceMode, Tables, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
+    Service, ServiceId, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp, UpdateState,
+    UpdateStatus,
 };
 
 use super::labels;
@@ -70,7 +71,7 @@ fn lack(
     let host = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let host = host.map_or("swarm", |node| node.hostname());
     let what = format!("service {name} runs {running} of {wanted} containers: {reason}");
-    let remedy = remedy(name, &task.spec.container.image, &reason);
+    let remedy = remedy(name, &task.spec.container.image, task.status.reason);
     Some(match running {
         0 => Alert::fault(host, what, "nobody answers for this service", &remedy),
         _ => Alert::risk(host, what, "the others do its work", &remedy),
@@ -108,20 +109,19 @@ fn reason<'a>(tasks: &[&'a Task], now: Timestamp) -> Option<(&'a Task, String)> 
     })
 }
 
-fn remedy(name: &str, image: &str, reason: &str) -> String {
-    let says = |words: &[&str]| words.iter().any(|word| reason.to_lowercase().contains(word));
-    if says(&["no such image", "pull access denied", "manifest", "repository does not exist"]) {
+fn remedy(name: &str, image: &str, reason: Option<TaskReason>) -> String {
+    if reason == Some(TaskReason::ImageUnavailable) {
         return format!(
             "is the name right, and does the server reach the registry? Try there: docker pull {image}. A private \
              registry needs: docker service update --with-registry-auth {name}"
         );
     }
-    if says(&["waits for service"]) {
+    if reason == Some(TaskReason::WaitsForService) {
         return format!(
             "mend that service, or: docker service update --label-rm swarmnet.after {name}"
         );
     }
-    if says(&["no suitable node"]) {
+    if reason == Some(TaskReason::NoSuitableNode) {
         return format!("give it another place or fewer needs: docker service update {name}");
     }
     format!("docker service logs {name}; docker service ps --no-trunc {name}")

@@ -4,8 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::slot_record::LAST_NODE_LABEL;
-use swarmnet_model::{Service, Task, TaskState, local_volumes};
+use swarmnet_model::{NodeId, Service, Task, TaskState, local_volumes};
 
 use crate::store::Change;
 
@@ -23,16 +22,15 @@ pub(super) fn pass_on(service: &Service, tasks: &[&Task], changes: &mut [Change]
         if let Change::CreateTask(task) = change
             && let Some(node) = last.get(&task.slot)
         {
-            task.service_labels.insert(LAST_NODE_LABEL.to_owned(), (*node).to_owned());
+            task.slot_facts.last_node = Some((*node).clone());
         }
     }
 }
 
 /// Returns the task's node if its program may have written there, else the node of its predecessors.
-fn last_node(task: &Task) -> Option<&str> {
+fn last_node(task: &Task) -> Option<&NodeId> {
     let mut states = task.history.iter().map(|(state, _)| *state).chain([task.status.state]);
     let has_run = states.any(|state| (TaskState::Starting..=TaskState::Complete).contains(&state))
         || task.status.state == TaskState::Failed;
-    let own = task.node_id.as_ref().filter(|_| has_run).map(|node| node.as_str());
-    own.or_else(|| task.service_labels.get(LAST_NODE_LABEL).map(String::as_str))
+    task.node_id.as_ref().filter(|_| has_run).or(task.slot_facts.last_node.as_ref())
 }

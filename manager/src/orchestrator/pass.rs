@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use swarmnet_model::{
     Availability, DesiredState, IdSource, Service, ServiceMode, Tables, Task, TaskId, TaskState,
-    TaskStatus, Timestamp,
+    TaskStatus, Timestamp, compat,
 };
 
 use super::slot::{self, SlotKey};
@@ -113,7 +113,7 @@ pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Time
         updated_at: now,
         service_id: service.id.clone(),
         service_name: service.spec.name.clone(),
-        service_labels: service.spec.labels.clone(),
+        service_labels: compat::without_reserved(&service.spec.labels),
         slot: 0,
         job_iteration: service.job.map(|job| job.iteration),
         node_id: None,
@@ -129,6 +129,8 @@ pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Time
         history: Vec::new(),
         mesh: None,
         revisions: service.revisions.current.clone(),
+        slot_facts: Default::default(),
+        extensions: Default::default(),
     }
 }
 

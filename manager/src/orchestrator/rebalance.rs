@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use swarmnet_model::container::MountKind;
 use swarmnet_model::labels::{self, REBALANCE_LABEL};
-use swarmnet_model::slot_record::REPLACES_LABEL;
 use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{
     Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceId, ServiceMode,
@@ -82,7 +81,7 @@ pub fn rebalance(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Pla
         busy.extend(old.node_id.iter().chain([&target]).cloned());
         let mut task = new_task(tables, service, TaskId::generate(ids), now);
         (task.slot, task.node_id) = (old.slot, Some(target));
-        task.service_labels.insert(REPLACES_LABEL.to_owned(), old.id.to_string());
+        task.slot_facts.replaces = Some(old.id.clone());
         if !UpdatePolicy::of(service, tables).starts_first() {
             task.desired_state = DesiredState::Ready;
         }
@@ -132,9 +131,9 @@ fn rested_at(service: &Service, tasks: &[&Task], tables: &Tables) -> Option<Time
         return None;
     }
     let has_failed = |task: &Task| {
-        let replaced = task.service_labels.get(REPLACES_LABEL).map(TaskId::from_text);
+        let replaced = task.slot_facts.replaces.as_ref();
         let old_stays =
-            || replaced.and_then(|id| tables.tasks.get(&id)).is_some_and(|old| old.is_live());
+            || replaced.and_then(|id| tables.tasks.get(id)).is_some_and(|old| old.is_live());
         is_move(task) && !task.is_live() && (task.status.ended_by_itself() || old_stays())
     };
     tasks
@@ -144,12 +143,12 @@ fn rested_at(service: &Service, tasks: &[&Task], tables: &Tables) -> Option<Time
 }
 
 fn is_move(task: &Task) -> bool {
-    task.service_labels.contains_key(REPLACES_LABEL)
+    task.slot_facts.replaces.is_some()
 }
 
 /// True if `successor` moves the slot of `old` to another node.
 pub(super) fn replaces(successor: &Task, old: &Task) -> bool {
-    successor.service_labels.get(REPLACES_LABEL).is_some_and(|id| id == old.id.as_str())
+    successor.slot_facts.replaces.as_ref() == Some(&old.id)
 }
 
 impl<'a> ServicePass<'a> {

@@ -39,7 +39,7 @@ impl<'a> ServicePass<'a> {
         {
             let mut record = record(slot, ended);
             add_end(&mut record, ended, self.now);
-            record.write(&mut task.service_labels);
+            task.slot_facts.record = (record != SlotRecord::default()).then_some(record);
         }
         self.set_desired(ended, DesiredState::Shutdown);
     }
@@ -97,9 +97,10 @@ pub(super) fn stopped_by(task: &Task) -> Timestamp {
 /// are still listed; with a history limit of 0, none are.
 fn record(slot: &Slot<'_>, newest: &Task) -> SlotRecord {
     let same: Vec<_> = slot.tasks.iter().rev().take_while(|task| same_spec(task, newest)).collect();
-    let carried = same.iter().enumerate().find_map(|(index, task)| {
-        SlotRecord::read(&task.service_labels).map(|record| (index, record))
-    });
+    let carried = same
+        .iter()
+        .enumerate()
+        .find_map(|(index, task)| task.slot_facts.record.clone().map(|record| (index, record)));
     let (carrier, mut record) = carried.unwrap_or((same.len() - 1, SlotRecord::default()));
     for pair in same[..=carrier].windows(2).rev() {
         add_end(&mut record, pair[1], pair[0].created_at);

@@ -1,6 +1,6 @@
 //! Tests of which task ends count as restart attempts.
 
-use swarmnet_model::{TaskState, TaskStatus};
+use swarmnet_model::{TaskReason, TaskState, TaskStatus};
 
 use crate::orchestrator::plan;
 use crate::store::Change;
@@ -11,8 +11,8 @@ use crate::{allocator, scheduler};
 fn interrupt(world: &mut World, id: &str) {
     let id = long(id);
     let node_id = world.tables.tasks[&id].node_id.clone().expect("the task is placed");
-    let err = Some(TaskStatus::INTERRUPTED.to_owned());
-    let status = TaskStatus { err, ..TaskStatus::new(world.now, TaskState::Failed, "started") };
+    let status = TaskStatus::new(world.now, TaskState::Failed, "started")
+        .with_error(TaskReason::Interrupted, "in other words");
     world.write(vec![Change::ReportTask { id, node_id, status: Box::new(status) }]);
 }
 

@@ -41,6 +41,8 @@ pub(crate) mod storage_tests;
 #[cfg(test)]
 mod stored_changes;
 #[cfg(test)]
+mod stored_forms_tests;
+#[cfg(test)]
 mod stored_objects;
 mod threads;
 mod ticks;

@@ -37,11 +37,8 @@ pub(super) fn log_id(term: u64, index: u64) -> LogId {
 }
 
 fn entry(term: u64, index: u64) -> Entry {
-    let status = NodeStatus {
-        state: NodeState::Ready,
-        message: format!("message {index}"),
-        addr: [10, 0, 0, 1].into(),
-    };
+    let status =
+        NodeStatus::new(NodeState::Ready, &format!("message {index}"), [10, 0, 0, 1].into());
     let change = Change::SetNodeStatus { id: NodeId::from_text("n1"), status };
     let transaction = Transaction::new(Timestamp(1), [change]);
     Entry { log_id: log_id(term, index), payload: EntryPayload::Normal(transaction.into()) }

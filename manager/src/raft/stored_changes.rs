@@ -1,6 +1,8 @@
-//! Pure: one change of every kind with every field filled.
+//! Pure: one change of every kind, and tables, with every field filled.
 
-use swarmnet_model::{DesiredState, Role};
+use std::sync::Arc;
+
+use swarmnet_model::{CallId, DesiredState, RecentCalls, Reply, Role, Tables};
 
 use super::stored_objects::{
     VERSION, attached, attachment, cluster, description, endpoint_spec, file_object, generic,
@@ -70,4 +72,26 @@ pub(super) fn every_change() -> Vec<Change> {
         },
         Change::RemoveFileObject { id: file_object().id },
     ]
+}
+
+/// Returns tables with an object in each.
+pub(super) fn tables() -> Tables {
+    Tables {
+        version: VERSION,
+        cluster: Some(Arc::new(cluster())),
+        nodes: [(node().id, Arc::new(node()))].into_iter().collect(),
+        networks: [(network().id, Arc::new(network()))].into_iter().collect(),
+        node_networks: [(node_network().id, Arc::new(node_network()))].into_iter().collect(),
+        services: [(service().id, Arc::new(service()))].into_iter().collect(),
+        tasks: [(task().id, Arc::new(task()))].into_iter().collect(),
+        attached: [(attached().id, Arc::new(attached()))].into_iter().collect(),
+        file_objects: [Arc::new(file_object())].into_iter().collect(),
+        calls: calls(),
+    }
+}
+
+fn calls() -> RecentCalls {
+    let mut calls = RecentCalls::default();
+    calls.note(CallId::from_text("call"), Reply::Created("id".to_owned()), VERSION);
+    calls
 }

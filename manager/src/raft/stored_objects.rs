@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::cluster::{ClusterSpec, JoinTokens, RootCa};
@@ -24,12 +23,11 @@ use swarmnet_model::state::{DesiredState, TaskState};
 use swarmnet_model::task::{ContainerStatus, NetworkAttachmentSpec, TaskSpec, TaskStatus};
 use swarmnet_model::update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 use swarmnet_model::{
-    AttachedContainer, CaRotation, CallId, Cluster, ClusterId, ContainerSpec, Document, FileData,
+    AttachedContainer, CaRotation, Cluster, ClusterId, ContainerSpec, Document, FileData,
     FileObject, FileObjectId, FileObjectKind, FileReference, FileRevisions, FileTarget,
     GenericResource, KeyId, Network, NetworkId, Node, NodeCertificate, NodeDescription, NodeId,
-    NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec, NodeState, NodeStatus, RecentCalls, Reply,
-    Role, SecretBytes, SecretText, Service, ServiceId, Tables, Task, TaskId, Timestamp, Version,
-    Vni,
+    NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec, NodeState, NodeStatus, Role, SecretBytes,
+    SecretText, Service, ServiceId, Task, TaskId, Timestamp, Version, Vni,
 };
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000_000_000);
@@ -250,7 +248,7 @@ pub(super) fn service() -> Service {
         endpoint: endpoint_spec(),
         document: document("web"),
     };
-    let secret = |text: &str| Some(SecretText::new(text));
+    let secret = |text: &str| Some(SecretText::new(text).into());
     Service {
         id: ServiceId::from_text("service"),
         version: VERSION,
@@ -291,6 +289,7 @@ pub(super) fn task_status() -> TaskStatus {
         state: TaskState::Failed,
         message: "message".to_owned(),
         err: Some("error".to_owned()),
+        reason: None,
         container: Some(ContainerStatus {
             container_id: "container".to_owned(),
             pid: 1,
@@ -325,6 +324,8 @@ pub(super) fn task() -> Task {
         history: vec![(TaskState::New, Timestamp(1))],
         mesh: Some(attachment()),
         revisions: revisions(),
+        slot_facts: Default::default(),
+        extensions: Default::default(),
     }
 }
 
@@ -343,7 +344,7 @@ pub(super) fn description() -> NodeDescription {
         certificate: Some(NodeCertificate { issued_at: VERSION, root_digest: "root".to_owned() }),
         routes: vec!["10.0.1.0/24".parse().unwrap()],
         swarmnet_version: "0.1.0".to_owned(),
-        engine_version: "28.0.0".to_owned(),
+        engine_version: Some("28.0.0".to_owned()),
         engine_labels: labels("engine"),
         plugins: vec![("Volume".to_owned(), "local".to_owned())],
         generic: generic(),
@@ -354,7 +355,7 @@ pub(super) fn description() -> NodeDescription {
 }
 
 pub(super) fn node_status() -> NodeStatus {
-    NodeStatus { state: NodeState::Down, message: "message".to_owned(), addr: addr(1).into() }
+    NodeStatus::new(NodeState::Down, "message", addr(1).into())
 }
 
 pub(super) fn node() -> Node {
@@ -375,6 +376,8 @@ pub(super) fn node() -> Node {
         role: Role::Manager,
         keys: vec![KeyId::from_text("key")],
         manager: Some(member()),
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }
 }
 
@@ -475,26 +478,4 @@ pub(super) fn cluster() -> Cluster {
         unlock_key: Some(SecretText::new("unlock")),
         next_raft_id: 5,
     }
-}
-
-/// Returns tables with an object in each.
-pub(super) fn tables() -> Tables {
-    Tables {
-        version: VERSION,
-        cluster: Some(Arc::new(cluster())),
-        nodes: [(node().id, Arc::new(node()))].into_iter().collect(),
-        networks: [(network().id, Arc::new(network()))].into_iter().collect(),
-        node_networks: [(node_network().id, Arc::new(node_network()))].into_iter().collect(),
-        services: [(service().id, Arc::new(service()))].into_iter().collect(),
-        tasks: [(task().id, Arc::new(task()))].into_iter().collect(),
-        attached: [(attached().id, Arc::new(attached()))].into_iter().collect(),
-        file_objects: [Arc::new(file_object())].into_iter().collect(),
-        calls: calls(),
-    }
-}
-
-fn calls() -> RecentCalls {
-    let mut calls = RecentCalls::default();
-    calls.note(CallId::from_text("call"), Reply::Created("id".to_owned()), VERSION);
-    calls
 }

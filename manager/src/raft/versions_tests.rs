@@ -23,13 +23,14 @@ use super::log::{RecordKind, RecordPosition};
 use super::snapshot::{SnapshotFile, StoredSnapshot};
 use super::start_error::StartError;
 use super::storage_tests::{ENTRIES, log_id, open, sealer, tamper};
-use super::stored_changes::every_change;
-use super::stored_objects::tables;
+use super::stored_changes::{every_change, tables};
 use super::types::{Entry, SnapshotMeta, Vote};
 use crate::store::Transaction;
 
 /// Newest released format; its files and all earlier ones never change.
-const RELEASED: u32 = 7;
+const RELEASED: u32 = 8;
+/// Format of the oldest release to which a manager can go back.
+const OLDEST_FOR_DOWNGRADE: u32 = 7;
 /// Fields and changes of earlier formats that were renamed or dropped.
 const GONE: [&str; 2] = ["SetNodeRole", "removed_nodes"];
 
@@ -154,7 +155,7 @@ async fn what_a_newer_version_has_stored_is_refused_with_advice() {
 #[tokio::test]
 async fn what_earlier_versions_have_stored_is_read_whole() {
     for (format, stored) in fixtures() {
-        let both_ways = format == RELEASED;
+        let both_ways = (OLDEST_FOR_DOWNGRADE..=RELEASED).contains(&format);
         let copy = copy_of(&stored);
         let (mut log, closed) = open(copy.path()).unwrap();
         assert_eq!(log.read_vote().await.unwrap(), Some(Vote::new_committed(3, 1)));

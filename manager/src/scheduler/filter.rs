@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use swarmnet_model::container::MountKind;
-use swarmnet_model::dual_stack::IPV6_SINCE;
 use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::labels::{self, LABELS_SINCE};
 use swarmnet_model::name::short_list;
 use swarmnet_model::placement::runs_on;
 use swarmnet_model::{
-    Availability, Constraint, GenericResource, Node, NodeDescription, NodeState, Protocol, Tables,
-    Task,
+    Availability, Constraint, Feature, GenericResource, Node, NodeDescription, NodeState, Protocol,
+    Tables, Task, TaskReason, labels,
 };
 
 use super::generic;
@@ -92,7 +90,7 @@ pub(super) struct TaskNeeds<'t> {
     named_ports: Vec<(Protocol, u16)>,
     encryption: bool,
     ipv6: bool,
-    new_agent: bool,
+    features: Vec<Feature>,
     devices: Vec<String>,
     home: Option<VolumeHome>,
 }
@@ -108,8 +106,7 @@ impl<'t> TaskNeeds<'t> {
             named_ports: named_ports(task).collect(),
             encryption: tables.needs_encryption(task),
             ipv6: tables.is_on_dual_stack_network(task),
-            new_agent: labels::needs_new_agent(task)
-                || !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty(),
+            features: features(task),
             devices: needed_devices(&task.service_labels),
             home,
         }
@@ -153,7 +150,7 @@ impl<'t> TaskNeeds<'t> {
         if self.encryption && node.tunnel_key().is_none() {
             return Err(NodeRefusal::Encryption);
         }
-        if self.ipv6 && node.is_older_than(IPV6_SINCE) {
+        if self.ipv6 && !node.supports(Feature::Ipv6Networks) {
             return Err(NodeRefusal::Ipv6);
         }
         if !self.constraints.iter().all(|constraint| constraint.matches(node)) {
@@ -162,7 +159,7 @@ impl<'t> TaskNeeds<'t> {
         if !runs_on(node, &self.task.spec.placement.platforms) {
             return Err(NodeRefusal::Platform);
         }
-        if self.new_agent && node.is_older_than(LABELS_SINCE) {
+        if !self.features.iter().all(|feature| node.supports(*feature)) {
             return Err(NodeRefusal::Version);
         }
         if self.missing_device(node).is_some() {
@@ -194,6 +191,11 @@ impl<'t> TaskNeeds<'t> {
         let log_is_there = matches!(log, "" | "none") || has_log_driver(description, log);
         let volume = volume.map(|name| format!("volume driver {name}"));
         volume.or_else(|| (!log_is_there).then(|| format!("log driver {log}")))
+    }
+
+    /// Returns the reason code for [`Self::explain`].
+    pub(super) fn reason(&self) -> TaskReason {
+        self.home.as_ref().map_or(TaskReason::NoSuitableNode, |_| TaskReason::WaitsForVolume)
     }
 
     /// Explains in Docker's words why no node fits; the filter that refused most nodes comes first.
@@ -248,6 +250,13 @@ impl<'t> TaskNeeds<'t> {
             (None, None) => "no key yet on".to_owned(),
         }
     }
+}
+
+/// Returns the features that the task's container needs on its node.
+fn features(task: &Task) -> Vec<Feature> {
+    let is_mixed = !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty();
+    let options = labels::has_container_options(task).then_some(Feature::ContainerOptions);
+    options.into_iter().chain(is_mixed.then_some(Feature::MixedNetworks)).collect()
 }
 
 /// Lists each lack with the nodes concerned.

@@ -23,7 +23,6 @@ mod volume_home;
 pub(crate) use balance::Balance;
 pub use plan::{Scheduler, plan};
 pub(crate) use ports::open_ports;
-pub(crate) use volume_home::WAITS_FOR_VOLUME;
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{
-    DesiredState, IdSource, Node, NodeId, Tables, Task, TaskId, TaskState, Timestamp,
+    DesiredState, IdSource, Node, NodeId, Tables, Task, TaskId, TaskReason, TaskState, Timestamp,
+    compat,
 };
 
 use super::filter::{RefusalCounts, TaskNeeds};
@@ -57,7 +58,9 @@ impl Scheduler {
         waiting.retain(|task| {
             let Some(wait) = gate.wait(task, now) else { return true };
             plan.wake_by(wait.until);
-            plan.changes.extend(wait.reason.and_then(|reason| explain(task, &reason)));
+            plan.changes.extend(
+                wait.reason.and_then(|reason| explain(task, TaskReason::WaitsForService, &reason)),
+            );
             false
         });
         let asked = waiting.iter().any(|task| open_ports(task).next().is_some());
@@ -184,7 +187,7 @@ impl<'t> SchedulerPass<'_, 't> {
         }
         let load = own_load(self.loads, task);
         let err = needs.explain(&refusals, load.into_iter(), &self.mesh);
-        self.plan.changes.extend(explain(task, &err));
+        self.plan.changes.extend(explain(task, needs.reason(), &err));
     }
 
     fn spread(&mut self, needs: &TaskNeeds<'_>, first: &Task, tasks: &[&'t Arc<Task>]) {
@@ -211,9 +214,9 @@ impl<'t> SchedulerPass<'_, 't> {
                 let waiting: Vec<_> =
                     waiting.filter(|task| !self.inherit(needs, task, ASSIGNED)).collect();
                 let err = needs.explain(&refusals, self.loads.values(), &self.mesh);
-                self.plan
-                    .changes
-                    .extend(waiting.into_iter().filter_map(|task| explain(task, &err)));
+                self.plan.changes.extend(
+                    waiting.into_iter().filter_map(|task| explain(task, needs.reason(), &err)),
+                );
                 return;
             }
         }
@@ -304,10 +307,11 @@ fn own_load<'l>(loads: &'l BTreeMap<NodeId, NodeLoad>, task: &Task) -> Option<&'
 
 /// Returns a change that explains why the task waits; `None` if the task has this explanation
 /// already.
-fn explain(task: &Task, err: &str) -> Option<Change> {
-    (task.status.err.as_deref() != Some(err)).then(|| Change::ExplainTask {
+fn explain(task: &Task, reason: TaskReason, err: &str) -> Option<Change> {
+    let is_known = task.status.err.as_deref() == Some(err) && task.status.reason == Some(reason);
+    (!is_known).then(|| Change::ExplainTask {
         id: task.id.clone(),
-        message: task.status.message.clone(),
+        message: compat::fold_task_reason(&task.status.message, Some(err), Some(reason)),
         err: Some(err.to_owned()),
     })
 }

@@ -93,7 +93,7 @@ fn a_node_whose_engine_does_not_answer_gets_no_tasks() {
         let mut world = World::given(&format!("{nodes}\nservice web\ntask web.1 t1 - pending"));
         let id = NodeId::from_text("n1");
         let mut node = Node::clone(&world.tables.nodes[&id]);
-        node.description.as_mut().unwrap().engine_version.clear();
+        node.description.as_mut().unwrap().engine_version = None;
         world.tables.nodes.insert(id, node.into());
         world
     };

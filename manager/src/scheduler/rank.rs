@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use swarmnet_model::constraint::label_of;
-use swarmnet_model::{NodeId, ServiceId, SlotRecord, Task, Timestamp};
+use swarmnet_model::{NodeId, ServiceId, Task, Timestamp};
 
 use super::nodes::NodeLoad;
 
@@ -30,7 +30,7 @@ impl<'t> PlacementBatch<'t> {
     /// Reads the slots and recent failures of the given tasks.
     pub(super) fn of(service: &'t ServiceId, tasks: &[&Arc<Task>], now: Timestamp) -> Self {
         let mut failures: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for record in tasks.iter().filter_map(|task| SlotRecord::read(&task.service_labels)) {
+        for record in tasks.iter().filter_map(|task| task.slot_facts.record.as_ref()) {
             for (node, count) in record.failures(now) {
                 let sum = failures.entry(node.clone()).or_default();
                 *sum = sum.saturating_add(usize::try_from(count).unwrap_or(usize::MAX));

@@ -9,7 +9,7 @@ use std::time::Duration;
 use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::labels::start_order::StartOrder;
 use swarmnet_model::{
-    NodeState, Service, ServiceId, ServiceMode, Tables, Task, TaskState, TaskStatus, Timestamp,
+    NodeState, Service, ServiceId, ServiceMode, Tables, Task, TaskState, Timestamp,
 };
 
 /// Time in which a node reports that its containers have ended, and in which `docker stack deploy`
@@ -106,8 +106,7 @@ fn has_no_work(service: &Service) -> bool {
 fn serving(tables: &Tables, tasks: &[&Task]) -> Option<Readiness> {
     let evidence = tasks.iter().filter_map(|task| {
         let node = tables.nodes.get(task.node_id.as_ref()?)?;
-        let is_doubtful = task.status.is_unhealthy()
-            || task.status.err.as_deref() == Some(TaskStatus::ENGINE_AWAY);
+        let is_doubtful = task.status.is_unhealthy() || task.status.is_engine_away();
         let is_heard = node.status.state == NodeState::Ready && node.has_engine();
         let reported_at =
             Some(task.updated_at).filter(|at| *at >= node.updated_at).unwrap_or_default();

@@ -8,12 +8,11 @@ use std::collections::BTreeSet;
 
 use swarmnet_model::local_volumes::{self, MORE_VOLUMES};
 use swarmnet_model::name::short_list;
-use swarmnet_model::slot_record::LAST_NODE_LABEL;
 use swarmnet_model::template::{TemplateContext, expand};
 use swarmnet_model::{Node, NodeId, ServiceMode, Tables, Task};
 
 /// Beginning of the error of a task that waits for a node with its volumes.
-pub(crate) const WAITS_FOR_VOLUME: &str = "no suitable node (local volume ";
+const WAITS_FOR_VOLUME: &str = "no suitable node (local volume ";
 
 /// Nodes that a task must run on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +32,7 @@ impl VolumeHome {
         let selector = task.spec.placement.selector();
         let is_allowed = |node: &&Node| selector.may_match(node);
         let volumes = volume_names(task, |_| true);
-        let last = task.service_labels.get(LAST_NODE_LABEL).map(NodeId::from_text);
+        let last = task.slot_facts.last_node.clone();
         let last = last.and_then(|id| tables.nodes.get(&id)).map(AsRef::as_ref).filter(is_allowed);
         if let Some(node) = last.filter(|node| count(node, &volumes) > 0 || has(node, MORE_VOLUMES))
         {
@@ -70,7 +69,7 @@ fn volume_names(task: &Task, is_chosen: impl Fn(&str) -> bool) -> Vec<String> {
 }
 
 fn has(node: &Node, volume: &str) -> bool {
-    node.description.as_ref().is_some_and(|description| description.volumes.contains(volume))
+    node.description.as_ref().is_some_and(|description| description.volumes.local.contains(volume))
 }
 
 fn count(node: &Node, volumes: &[String]) -> usize {

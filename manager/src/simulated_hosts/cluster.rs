@@ -74,14 +74,12 @@ pub(super) fn bootstrap(cluster: &Cluster) -> Vec<Change> {
                 ..NodeSpec::default()
             },
             description: None,
-            status: NodeStatus {
-                state: NodeState::Down,
-                message: String::new(),
-                addr: [127, 0, 0, 1].into(),
-            },
+            status: NodeStatus::new(NodeState::Down, "", [127, 0, 0, 1].into()),
             role: Role::Manager,
             keys: Vec::new(),
             manager,
+            volume_uses: Default::default(),
+            extensions: Default::default(),
         }))
     };
     let put = Change::PutCluster { cluster: Box::new(cluster.clone()), expected: None };

@@ -56,7 +56,7 @@ pub enum Change {
     },
 
     CreateNode(Box<Node>),
-    /// Writes the spec; `expected` is the node's spec version.
+    /// Writes the spec, the uses of volumes and the extensions; `expected` is the node's spec version.
     UpdateNode {
         node: Box<Node>,
         expected: Version,
@@ -161,6 +161,7 @@ pub enum Change {
     /// Explains why the task waits. Skipped unless it is `New` or `Pending`.
     ExplainTask {
         id: TaskId,
+        /// Message in its stored form, with the reason code.
         message: String,
         err: Option<String>,
     },

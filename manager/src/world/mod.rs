@@ -14,11 +14,11 @@
 mod clock;
 mod files;
 mod needs;
+mod node;
 mod scenario;
 mod show;
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,10 +29,9 @@ use swarmnet_model::update_rules::DEADLINE_LABEL;
 use swarmnet_model::{
     Attachment, Availability, Cluster, ClusterId, ContainerSpec, DesiredState, EndpointMode,
     EndpointSpec, FailureAction, IpamConfig, JobStatus, JoinTokens, Network, NetworkId,
-    NetworkSpec, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, PortSpec,
-    Protocol, PublishMode, Role, SecretText, Service, ServiceEndpoint, ServiceId, ServiceMode,
-    ServiceSpec, Tables, Task, TaskId, TaskSpec, TaskState, TaskStatus, Timestamp, UpdateConfig,
-    UpdateOrder, Version, Vni,
+    NetworkSpec, Node, NodeId, NodeState, PortSpec, Protocol, PublishMode, SecretText, Service,
+    ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec, Tables, Task, TaskId, TaskSpec,
+    TaskState, TaskStatus, Timestamp, UpdateConfig, UpdateOrder, Version, Vni,
 };
 
 use crate::allocator::ipam;
@@ -81,7 +80,7 @@ impl World {
 
     fn put_node(&mut self, words: &[&str]) {
         let last = u8::try_from(self.tables.nodes.len()).unwrap() + 1;
-        let node = node(words[1], last, &words[2..]);
+        let node = node::node(words[1], last, &words[2..]);
         self.tables.nodes.insert(node.id.clone(), Arc::new(node));
     }
 
@@ -258,55 +257,6 @@ pub(crate) fn cluster() -> Cluster {
     }
 }
 
-fn node(id: &str, last: u8, words: &[&str]) -> Node {
-    let mut node = Node {
-        id: NodeId::from_text(id),
-        version: Version(1),
-        spec_version: Version(1),
-        created_at: START,
-        updated_at: START,
-        spec: NodeSpec::default(),
-        description: Some(NodeDescription {
-            hostname: id.to_owned(),
-            os: "linux".to_owned(),
-            architecture: "x86_64".to_owned(),
-            nano_cpus: 2_000_000_000,
-            memory_bytes: 4 << 30,
-            engine_version: "20.10.24".to_owned(),
-            swarmnet_version: env!("CARGO_PKG_VERSION").to_owned(),
-            ..NodeDescription::default()
-        }),
-        status: NodeStatus {
-            state: NodeState::Ready,
-            message: String::new(),
-            addr: Ipv4Addr::new(10, 20, 20, last).into(),
-        },
-        role: Role::Worker,
-        keys: Vec::new(),
-        manager: None,
-    };
-    for word in words {
-        match word.split_once('=') {
-            Some((key, value)) => needs::node_word(&mut node, key, value),
-            None => match *word {
-                "down" => node.status.state = NodeState::Down,
-                "unknown" => node.status.state = NodeState::Unknown,
-                "pause" => node.spec.availability = Availability::Pause,
-                "drain" => node.spec.availability = Availability::Drain,
-                "manager" => {
-                    (node.spec.role, node.role) = (Role::Manager, Role::Manager);
-                    node.manager = Some(swarmnet_model::node::ManagerMember {
-                        raft_id: last.into(),
-                        addr: format!("10.20.20.{last}:2377"),
-                    });
-                }
-                other => panic!("no such word: {other}"),
-            },
-        }
-    }
-    node
-}
-
 /// Returns a spec that passes validation: one replica of nginx.
 pub(crate) fn spec(name: &str) -> ServiceSpec {
     ServiceSpec {
@@ -477,6 +427,8 @@ fn task_of(service: &Service, slot: u64) -> Task {
         history: Vec::new(),
         mesh: None,
         revisions: service.revisions.current.clone(),
+        slot_facts: Default::default(),
+        extensions: Default::default(),
     }
 }
 

@@ -42,9 +42,9 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
         match key {
             "cpus" => description.nano_cpus = value.parse::<i64>().unwrap() * CPU,
             "memory" => description.memory_bytes = value.parse::<i64>().unwrap() * MIB,
-            "version" => description.swarmnet_version = text(),
+            "version" => (description.swarmnet_version, description.level) = (text(), None),
             "key" => description.encryption = Some(encryption(value)),
-            "volume" => description.volumes.extend([text()]),
+            "volume" => description.volumes.local.extend([text()]),
             "device" | "no-device" => description.devices.extend([(text(), key == "device")]),
             "Volume" | "Log" => description.plugins.push((key.to_owned(), text())),
             _ => description.generic.extend(generic(key, value)),

@@ -14,12 +14,11 @@ mod value;
 pub use value::{BadLabel, Labels};
 
 use crate::endpoint::EndpointMode;
+use crate::feature::Feature;
 use crate::service::ServiceSpec;
 use crate::tables::Tables;
 use crate::task::Task;
 
-/// First version of swarmnet that knows the labels of this module.
-pub const LABELS_SINCE: (u32, u32) = (0, 2);
 /// Label of a service, or of the swarm for all services: `true` lets tasks move to emptier nodes.
 pub const REBALANCE_LABEL: &str = "swarmnet.rebalance";
 /// Label of a service, or of the swarm for all services: `false` lets tasks leave their local volumes.
@@ -74,6 +73,16 @@ pub fn is_known(label: &str) -> bool {
         || label.starts_with(address::ADDRESS_PREFIX)
 }
 
+/// Returns the feature that a label of this module needs. The label for volumes needs none: users set
+/// it before an upgrade, to keep the older version's behaviour.
+pub fn feature(label: &str) -> Option<Feature> {
+    match label {
+        STICKY_VOLUMES_LABEL => None,
+        _ if OTHER_LABELS.contains(&label) => Some(Feature::ServiceLabels),
+        _ => is_known(label).then_some(Feature::ContainerOptions),
+    }
+}
+
 /// Returns the labels that have gone into a task's container. A VIP changes without new containers.
 fn of_container<'l>(
     labels: &'l Labels,
@@ -92,7 +101,7 @@ pub fn is_same_container(task: &Task, labels: &Labels) -> bool {
     of_container(&task.service_labels, task).eq(of_container(labels, task))
 }
 
-/// True if an agent before [`LABELS_SINCE`] would leave out a part of the task's container.
-pub fn needs_new_agent(task: &Task) -> bool {
+/// True if labels have gone into the task's container.
+pub fn has_container_options(task: &Task) -> bool {
     of_container(&task.service_labels, task).next().is_some()
 }

@@ -7,7 +7,6 @@ use super::fault::TemplateError;
 use super::parse::{Line, Node, Operand, Pipe, parse};
 use crate::file_object::{FileData, FileObjectKind, FileReference};
 use crate::limits::{CONFIG_BYTES_BOUND, TEMPLATE_OUTPUT_MAX};
-use crate::slot_record::TASK_LABELS;
 use crate::template::fault::TemplateFault as Fault;
 
 /// Limit for all results of functions together, as a multiple of the longest output: `len` of a
@@ -289,8 +288,7 @@ fn show(value: &Value<'_>) -> Result<String, Fault> {
         Value::Number(number) => Ok(number.to_string()),
         Value::Truth(truth) => Ok(truth.to_string()),
         Value::Labels(labels) => {
-            let own = labels.iter().filter(|(key, _)| !TASK_LABELS.contains(&key.as_str()));
-            let entries: Vec<_> = own.map(|(k, v)| format!("{k}:{v}")).collect();
+            let entries: Vec<_> = labels.iter().map(|(k, v)| format!("{k}:{v}")).collect();
             Ok(format!("map[{}]", entries.join(" ")))
         }
         Value::Group(group) => Err(Fault::NotPrintable { known: group.fields() }),

@@ -126,14 +126,12 @@ pub(crate) fn node(
         updated_at: Timestamp::UNSET,
         spec: NodeSpec { role: Role::Manager, availability, ..NodeSpec::default() },
         description: None,
-        status: NodeStatus {
-            state: NodeState::Unknown,
-            message: String::new(),
-            addr: advertise.ip(),
-        },
+        status: NodeStatus::new(NodeState::Unknown, "", advertise.ip()),
         role: Role::Manager,
         keys: vec![own.key],
         manager: Some(ManagerMember { raft_id, addr: advertise.to_string() }),
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     })
 }
 

@@ -68,8 +68,7 @@ pub(crate) fn given(nodes: u32, services: u32, replicas: u64) -> Vec<Change> {
     for at in 0..nodes {
         let (id, addr) = (node_id(at), node_addr(at));
         changes.push(known(&id, Role::Worker, addr, None));
-        let status =
-            NodeStatus { state: NodeState::Ready, message: String::new(), addr: addr.into() };
+        let status = NodeStatus::new(NodeState::Ready, "", addr.into());
         changes.push(Change::SetNodeStatus { id: NodeId::from_text(id), status });
     }
     let services = (0..services).map(|at| service(spec(&format!("s{at}"), replicas)));

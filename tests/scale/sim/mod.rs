@@ -180,10 +180,12 @@ pub(crate) fn known(
         updated_at: Timestamp::UNSET,
         spec: NodeSpec { role, ..NodeSpec::default() },
         description: None,
-        status: NodeStatus { state: NodeState::Down, message: String::new(), addr: addr.into() },
+        status: NodeStatus::new(NodeState::Down, "", addr.into()),
         role,
         keys: Vec::new(),
         manager,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }))
 }
 

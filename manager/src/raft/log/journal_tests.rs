@@ -22,11 +22,7 @@ const BLOCK_BYTES: u64 = 4 << 10;
 
 /// Returns an entry of about `bytes` bytes.
 fn entry(index: u64, bytes: usize) -> Entry {
-    let status = NodeStatus {
-        state: NodeState::Ready,
-        message: "x".repeat(bytes),
-        addr: [10, 0, 0, 1].into(),
-    };
+    let status = NodeStatus::new(NodeState::Ready, &"x".repeat(bytes), [10, 0, 0, 1].into());
     let change = Change::SetNodeStatus { id: NodeId::from_text("n1"), status };
     let transaction = Transaction::new(Timestamp(1), [change]);
     Entry { log_id: log_id(3, index), payload: EntryPayload::Normal(transaction.into()) }

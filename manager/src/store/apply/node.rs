@@ -37,8 +37,10 @@ impl TableWriter<'_> {
             return Err(conflict("node", &node.id));
         }
         let mut changed = Node::clone(present);
-        if changed.spec != node.spec {
-            changed.spec = node.spec.clone();
+        changed.spec = node.spec.clone();
+        changed.volume_uses = node.volume_uses.clone();
+        changed.extensions = node.extensions.clone();
+        if changed != **present {
             changed.spec_version = self.version;
         }
         self.put_node(changed);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use swarmnet_model::{
-    Attachment, DesiredState, GenericResource, NodeId, PublishedPort, Task, TaskId, TaskState,
-    TaskStatus,
+    Attachment, DesiredState, GenericResource, NodeId, PublishedPort, Task, TaskId, TaskReason,
+    TaskState, TaskStatus, compat,
 };
 
 use super::{TableWriter, VersionedObject, exists, missing, replace};
@@ -76,6 +76,7 @@ impl TableWriter<'_> {
             if task.status.state <= TaskState::Pending {
                 task.status.message = message.to_owned();
                 task.status.err.clone_from(err);
+                compat::unfold_task_reason(&mut task.status);
             }
         });
     }
@@ -134,7 +135,7 @@ impl TableWriter<'_> {
 /// Keeps the reason for the rejection in the status, whatever end the agent reports.
 fn mark_rejected(status: &mut TaskStatus) {
     TaskStatus::ENFORCED.clone_into(&mut status.message);
-    status.err = Some(NO_LONGER_MEETS.to_owned());
+    *status = status.with_error(TaskReason::Enforced, NO_LONGER_MEETS);
     if status.state.is_terminal() && status.state < TaskState::Rejected {
         status.state = TaskState::Rejected;
     }

@@ -45,11 +45,13 @@ fn node(id: &str) -> Node {
         role: Role::Worker,
         keys: Vec::new(),
         manager: None,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }
 }
 
 fn status_of_node(state: NodeState) -> NodeStatus {
-    NodeStatus { state, message: String::new(), addr: [10, 0, 0, 1].into() }
+    NodeStatus::new(state, "", [10, 0, 0, 1].into())
 }
 
 pub(super) fn network(id: &str, vni: u32, subnet: &str) -> Network {

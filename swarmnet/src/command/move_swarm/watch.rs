@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use swarmnet_model::{NodeStatus, TaskState};
+use swarmnet_model::{NodeReason, TaskState};
 use tokio::time::{Instant, sleep};
 
 use crate::from_docker::advice::hostname;
@@ -104,7 +104,8 @@ pub(super) async fn until_swarm_runs(
 
 async fn missing(swarmnet: &Api, before: &BTreeMap<&str, u64>) -> anyhow::Result<Vec<String>> {
     let nodes = swarmnet.list("/nodes").await?;
-    let late = nodes.iter().filter(|node| node["Status"]["Message"] == NodeStatus::MOVING);
+    let late =
+        nodes.iter().filter(|node| node["Status"]["Message"] == NodeReason::Moving.message());
     let mut missing: Vec<_> =
         late.map(|node| format!("{} has not moved yet", hostname(node))).collect();
     for service in swarmnet.list("/v1.41/services?status=true").await? {

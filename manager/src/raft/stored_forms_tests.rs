@@ -1,0 +1,117 @@
+//! Stored forms of the fields that managers of 0.1 and 0.2 do not know. These texts never change.
+
+use std::fmt::Debug;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use swarmnet_model::feature::Level;
+use swarmnet_model::{
+    NodeId, NodeReason, NodeStatus, SecretText, SlotFacts, SlotRecord, TaskId, TaskReason,
+    TaskStatus, Timestamp,
+};
+use swarmnet_proto::document::{decode_whole, encode};
+
+use super::stored_objects::{description, node, node_status, task, task_status};
+use crate::registry_logins::with_origin;
+
+/// Returns the stored form of an object, which must decode to the same object.
+fn stored<T: Serialize + DeserializeOwned + PartialEq + Debug>(object: &T) -> Value {
+    assert_eq!(decode_whole::<T>(&encode(object)).unwrap(), *object);
+    serde_json::to_value(object).unwrap()
+}
+
+#[test]
+fn facts_of_a_slot_are_labels() {
+    let (mut task, mut record, node) = (task(), SlotRecord::default(), NodeId::from_text("n1"));
+    record.add_restart(Timestamp(1), 3);
+    record.add_restart(Timestamp(2), 3);
+    record.add_failure(&node, Timestamp(2));
+    task.service_labels.clear();
+    task.slot_facts = SlotFacts {
+        record: Some(record),
+        last_node: Some(node),
+        replaces: Some(TaskId::from_text("t1")),
+    };
+    task.extensions.insert("tide".into(), "low".into());
+    let labels = json!({
+        "swarmnet.slot": "1@1 1@2 1@2@n1", "swarmnet.slot.node": "n1", "swarmnet.slot.replaces": "t1",
+        "swarmnet.extension.tide": "low",
+    });
+    assert_eq!(stored(&task)["service_labels"], labels);
+}
+
+#[test]
+fn a_label_of_the_user_with_this_name_is_no_record() {
+    let mut task = task();
+    task.service_labels = [("swarmnet.slot".into(), "first".into())].into();
+    assert_eq!(stored(&task)["service_labels"], json!({"swarmnet.slot": "first"}));
+}
+
+#[test]
+fn facts_of_a_node_are_labels_and_plugins() {
+    let (mut node, mut description) = (node(), description());
+    node.spec.labels.clear();
+    node.volume_uses = [("a".into(), Timestamp(1)), ("b".into(), Timestamp(2))].into();
+    node.extensions.insert("tide".into(), "low".into());
+    let labels =
+        json!({"swarmnet.extension.volume-uses": "a@1/b@2", "swarmnet.extension.tide": "low"});
+    assert_eq!(stored(&node)["spec"]["labels"], labels);
+
+    (description.plugins, description.engine_version, description.level) =
+        (Vec::new(), None, Some(Level(7)));
+    description.volumes.empty = ["a".into()].into();
+    description.volumes.shared = ["b".into(), "c".into()].into();
+    description.extensions.insert("tide".into(), "a=b".into());
+    let plugins = ["empty-volumes=a", "level=7", "shared-volumes=b/c", "tide=a=b"];
+    assert_eq!(stored(&description)["plugins"], json!(plugins.map(|it| ("Extension", it))));
+    assert_eq!(stored(&description)["engine_version"], "");
+}
+
+#[test]
+fn the_origin_of_a_login_is_a_member_of_its_credentials() {
+    for end in ["", "\n"] {
+        let given = SecretText::new(URL_SAFE.encode(r#"{"password": "}"}"#.to_owned() + end));
+        let login = with_origin(&given, "r.example/web", Timestamp(5));
+        assert_eq!(login.credentials, given);
+        let json = r#"{"password": "}","swarmnet":{"registry":"r.example","given_at":5}}"#;
+        assert_eq!(stored(&login), URL_SAFE.encode(json.to_owned() + end));
+    }
+}
+
+#[test]
+fn texts_of_earlier_versions_have_their_reasons() {
+    for (message, err, reason) in [
+        ("task rejected by constraint enforcer", "", Some(TaskReason::Enforced)),
+        ("started", "the Docker Engine or its host was stopped", Some(TaskReason::Interrupted)),
+        ("started", "the Docker Engine does not answer", Some(TaskReason::EngineAway)),
+        ("started", "dockerexec: unhealthy container", Some(TaskReason::Unhealthy)),
+        ("preparing", "No such image: web", Some(TaskReason::ImageUnavailable)),
+        ("", "no suitable node (local volume a is on n1: full)", Some(TaskReason::WaitsForVolume)),
+        ("", "no suitable node", Some(TaskReason::NoSuitableNode)),
+        ("", "waits for service manifest-api", Some(TaskReason::WaitsForService)),
+        ("started [code-of-2030]", "task: non-zero exit (1)", None),
+    ] {
+        let status =
+            TaskStatus { message: message.into(), err: Some(err.into()), reason, ..task_status() };
+        assert_eq!(stored(&status)["message"], message);
+    }
+    for (message, reason) in [
+        ("node left the swarm", NodeReason::Left),
+        ("it has not moved over from Docker Swarm yet", NodeReason::Moving),
+        ("it was left out of the move from Docker Swarm", NodeReason::LeftOut),
+    ] {
+        let status = NodeStatus { message: message.into(), reason: Some(reason), ..node_status() };
+        assert_eq!(stored(&status)["message"], message);
+    }
+}
+
+#[test]
+fn a_reason_outlives_other_words() {
+    let status = task_status().with_error(TaskReason::Interrupted, "in other words");
+    assert_eq!(stored(&status)["message"], "message [interrupted]");
+    let status = NodeStatus { reason: Some(NodeReason::Left), ..node_status() };
+    assert_eq!(stored(&status)["message"], "message [left]");
+}

@@ -1,0 +1,41 @@
+//! Pure: labels that are reserved for stored fields.
+
+use crate::extensions::Extensions;
+use crate::labels::Labels;
+
+pub(super) const SLOT_RECORD: &str = "swarmnet.slot";
+pub(super) const LAST_NODE: &str = "swarmnet.slot.node";
+pub(super) const REPLACES: &str = "swarmnet.slot.replaces";
+const EXTENSION: &str = "swarmnet.extension.";
+
+/// Returns a user's labels for a task or a node, without those that decoding would take for fields.
+pub fn without_reserved(labels: &Labels) -> Labels {
+    let mut labels = labels.clone();
+    labels.retain(|name, _| {
+        !name.starts_with(EXTENSION) && ![SLOT_RECORD, LAST_NODE, REPLACES].contains(&name.as_str())
+    });
+    labels
+}
+
+pub(super) fn put_extensions(labels: &mut Labels, extensions: &Extensions) {
+    labels.extend(
+        extensions.iter().map(|(name, value)| (format!("{EXTENSION}{name}"), value.clone())),
+    );
+}
+
+pub(super) fn take_extensions(labels: &mut Labels) -> Extensions {
+    let mut extensions = Extensions::new();
+    labels.retain(|label, value| {
+        let name = label.strip_prefix(EXTENSION);
+        extensions.extend(name.map(|name| (name.to_owned(), value.clone())));
+        name.is_none()
+    });
+    extensions
+}
+
+/// Removes and returns an entry. An entry that `parse` does not understand stays.
+pub(super) fn take<T>(entries: &mut Labels, name: &str, parse: fn(&str) -> Option<T>) -> Option<T> {
+    let value = parse(entries.get(name)?)?;
+    entries.remove(name);
+    Some(value)
+}

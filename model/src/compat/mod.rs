@@ -1,0 +1,26 @@
+//! Pure: the stored forms of fields that managers of 0.1 and 0.2 do not know.
+//!
+//! These managers refuse a log entry with an unknown field. So that they can follow a newer leader,
+//! and a manager can go back, serialization folds later fields into fields that every version keeps.
+//! No other module knows these forms.
+//!
+//! ```text
+//!   Task::slot_facts, extensions          labels of the service
+//!   Node::volume_uses, extensions         labels of the node
+//!   NodeDescription::volumes, level, …    plugins
+//!   RegistryLogin::origin                 a member of the credentials' JSON
+//!   TaskStatus::reason, NodeStatus::reason   the texts of 0.2, or a code after the message
+//! ```
+//!
+//! Stays true: decoding an encoded object gives the same object, or managers would have different tables.
+
+mod labels;
+mod node;
+mod reason;
+mod registry;
+mod task;
+mod version;
+
+pub use labels::without_reserved;
+pub use reason::{fold_task_reason, unfold_task_reason};
+pub(crate) use version::level_of_version;

@@ -1,0 +1,105 @@
+//! Pure: the stored forms of a node and its description.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::labels::{put_extensions, take, take_extensions};
+use crate::clock::Timestamp;
+use crate::extensions::Extensions;
+use crate::feature::Level;
+use crate::node::{Node, NodeDescription};
+
+// Types of plugins.
+const VOLUME: &str = "LocalVolume";
+const DEVICE: &str = "Device";
+const ABSENT_DEVICE: &str = "AbsentDevice";
+const EXTENSION: &str = "Extension";
+
+// Names of extensions.
+const LEVEL: &str = "level";
+const SHARED_VOLUMES: &str = "shared-volumes";
+const EMPTY_VOLUMES: &str = "empty-volumes";
+const VOLUME_USES: &str = "volume-uses";
+
+/// Separator in a list of volumes, which are folders and so have no slash in their names.
+const SEPARATOR: &str = "/";
+
+impl Serialize for Node {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut stored = self.clone();
+        let uses = self.volume_uses.iter().map(|(name, at)| format!("{name}@{}", at.0));
+        put_list(&mut stored.extensions, VOLUME_USES, uses);
+        put_extensions(&mut stored.spec.labels, &stored.extensions);
+        Self::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut node = Self::deserialize(deserializer)?;
+        node.extensions = take_extensions(&mut node.spec.labels);
+        node.volume_uses = take(&mut node.extensions, VOLUME_USES, parse_uses).unwrap_or_default();
+        Ok(node)
+    }
+}
+
+impl Serialize for NodeDescription {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut stored = self.clone();
+        stored.engine_version.get_or_insert_default();
+        let extensions = &mut stored.extensions;
+        extensions.extend(self.level.map(|level| (LEVEL.to_owned(), level.0.to_string())));
+        put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
+        put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
+        let extensions =
+            extensions.iter().map(|(name, value)| (EXTENSION, format!("{name}={value}")));
+        let volumes = self.volumes.local.iter().map(|name| (VOLUME, name.clone()));
+        let kind = |is_there: bool| if is_there { DEVICE } else { ABSENT_DEVICE };
+        let devices = self.devices.iter().map(|(path, is_there)| (kind(*is_there), path.clone()));
+        let plugins = volumes.chain(devices).chain(extensions);
+        stored.plugins.extend(plugins.map(|(kind, name)| (kind.to_owned(), name)));
+        Self::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeDescription {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut description = Self::deserialize(deserializer)?;
+        description.engine_version.take_if(|version| version.is_empty());
+        let Self { plugins, volumes, devices, extensions, level, .. } = &mut description;
+        for (kind, name) in std::mem::take(plugins) {
+            match (kind.as_str(), name.split_once('=')) {
+                (VOLUME, _) => volumes.local.extend([name]),
+                (DEVICE | ABSENT_DEVICE, _) => devices.extend([(name, kind == DEVICE)]),
+                (EXTENSION, Some((name, value))) => {
+                    extensions.extend([(name.into(), value.into())])
+                }
+                _ => plugins.push((kind, name)),
+            }
+        }
+        *level = take(extensions, LEVEL, |text| text.parse().ok().map(Level));
+        volumes.shared = take(extensions, SHARED_VOLUMES, parse_names).unwrap_or_default();
+        volumes.empty = take(extensions, EMPTY_VOLUMES, parse_names).unwrap_or_default();
+        Ok(description)
+    }
+}
+
+fn put_list(extensions: &mut Extensions, name: &str, entries: impl Iterator<Item = String>) {
+    let entries: Vec<_> = entries.collect();
+    if !entries.is_empty() {
+        extensions.insert(name.to_owned(), entries.join(SEPARATOR));
+    }
+}
+
+fn parse_names(text: &str) -> Option<BTreeSet<String>> {
+    Some(text.split(SEPARATOR).map(str::to_owned).collect())
+}
+
+fn parse_uses(text: &str) -> Option<BTreeMap<String, Timestamp>> {
+    let parse = |entry: &str| {
+        let (name, at) = entry.rsplit_once('@')?;
+        Some((name.to_owned(), Timestamp(at.parse().ok()?)))
+    };
+    text.split(SEPARATOR).map(parse).collect()
+}

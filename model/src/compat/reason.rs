@@ -1,0 +1,121 @@
+//! Pure: the stored forms of reason codes.
+//!
+//! Versions up to 0.2 have written only the texts below, and decide by them. A reason that its texts
+//! do not imply is stored after the message: `pending task scheduling [ambiguous-volume]`.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::node::NodeStatus;
+use crate::reason::{NodeReason, TaskReason};
+use crate::task::TaskStatus;
+
+const TASK_CODES: [(TaskReason, &str); 10] = [
+    (TaskReason::Enforced, " [enforced]"),
+    (TaskReason::Interrupted, " [interrupted]"),
+    (TaskReason::EngineAway, " [engine-away]"),
+    (TaskReason::Unhealthy, " [unhealthy]"),
+    (TaskReason::ImageUnavailable, " [image-unavailable]"),
+    (TaskReason::NoSuitableNode, " [no-suitable-node]"),
+    (TaskReason::WaitsForVolume, " [waits-for-volume]"),
+    (TaskReason::AmbiguousVolume, " [ambiguous-volume]"),
+    (TaskReason::WaitsForService, " [waits-for-service]"),
+    (TaskReason::AwaitedJobFailed, " [awaited-job-failed]"),
+];
+
+const NODE_CODES: [(NodeReason, &str); 3] = [
+    (NodeReason::Left, " [left]"),
+    (NodeReason::Moving, " [moving]"),
+    (NodeReason::LeftOut, " [left-out]"),
+];
+
+/// Parts of the engine's errors for an image that cannot be pulled.
+const IMAGE_ERRORS: [&str; 4] =
+    ["No such image", "pull access denied", "manifest unknown", "no matching manifest"];
+
+fn task_reason_of_texts(message: &str, err: Option<&str>) -> Option<TaskReason> {
+    if message == "task rejected by constraint enforcer" {
+        return Some(TaskReason::Enforced);
+    }
+    Some(match err? {
+        "the Docker Engine or its host was stopped" => TaskReason::Interrupted,
+        "the Docker Engine does not answer" => TaskReason::EngineAway,
+        "dockerexec: unhealthy container" => TaskReason::Unhealthy,
+        err if err.starts_with("no suitable node (local volume ") => TaskReason::WaitsForVolume,
+        err if err.starts_with("no suitable node") => TaskReason::NoSuitableNode,
+        err if err.starts_with("waits for service ") => TaskReason::WaitsForService,
+        err if message == "preparing" && IMAGE_ERRORS.iter().any(|part| err.contains(part)) => {
+            TaskReason::ImageUnavailable
+        }
+        _ => return None,
+    })
+}
+
+fn node_reason_of_text(message: &str) -> Option<NodeReason> {
+    match message {
+        "node left the swarm" => Some(NodeReason::Left),
+        "it has not moved over from Docker Swarm yet" => Some(NodeReason::Moving),
+        "it was left out of the move from Docker Swarm" => Some(NodeReason::LeftOut),
+        _ => None,
+    }
+}
+
+/// Returns the stored message of a task's status.
+pub fn fold_task_reason(message: &str, err: Option<&str>, reason: Option<TaskReason>) -> String {
+    with_code(message, reason.filter(|_| reason != task_reason_of_texts(message, err)), &TASK_CODES)
+}
+
+/// Sets the reason of a status that has a stored message.
+pub fn unfold_task_reason(status: &mut TaskStatus) {
+    let coded = take_code(&mut status.message, &TASK_CODES);
+    status.reason = coded.or_else(|| task_reason_of_texts(&status.message, status.err.as_deref()));
+}
+
+fn with_code<R: Copy + PartialEq>(message: &str, reason: Option<R>, codes: &[(R, &str)]) -> String {
+    let code = codes.iter().find(|(known, _)| Some(*known) == reason);
+    format!("{message}{}", code.map_or("", |(_, code)| code))
+}
+
+/// Removes the codes from a message, and returns the last. A code of a later version stays.
+fn take_code<R: Copy>(message: &mut String, codes: &[(R, &str)]) -> Option<R> {
+    let mut last = None;
+    while let Some((reason, code)) = codes.iter().find(|(_, code)| message.ends_with(code)) {
+        message.truncate(message.len() - code.len());
+        last.get_or_insert(*reason);
+    }
+    last
+}
+
+impl Serialize for TaskStatus {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.reason.is_none() {
+            return Self::serialize(self, serializer);
+        }
+        let message = fold_task_reason(&self.message, self.err.as_deref(), self.reason);
+        Self::serialize(&Self { message, ..self.clone() }, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for TaskStatus {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut status = Self::deserialize(deserializer)?;
+        unfold_task_reason(&mut status);
+        Ok(status)
+    }
+}
+
+impl Serialize for NodeStatus {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let reason = self.reason.filter(|_| self.reason != node_reason_of_text(&self.message));
+        let message = with_code(&self.message, reason, &NODE_CODES);
+        Self::serialize(&Self { message, ..*self }, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for NodeStatus {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut status = Self::deserialize(deserializer)?;
+        let coded = take_code(&mut status.message, &NODE_CODES);
+        status.reason = coded.or_else(|| node_reason_of_text(&status.message));
+        Ok(status)
+    }
+}

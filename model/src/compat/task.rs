@@ -1,0 +1,69 @@
+//! Pure: the stored form of a task.
+//!
+//! ```text
+//!   swarmnet.slot = "2@1700000000000000000 5@1700000000000000000@NODE"
+//!                    restarts@last time    failures@last time@node
+//! ```
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::labels::{LAST_NODE, REPLACES, SLOT_RECORD, put_extensions, take, take_extensions};
+use crate::clock::Timestamp;
+use crate::id::{NodeId, TaskId};
+use crate::slot_record::{SlotFacts, SlotRecord, Tally};
+use crate::task::Task;
+
+impl Serialize for Task {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.slot_facts == SlotFacts::default() && self.extensions.is_empty() {
+            return Self::serialize(self, serializer);
+        }
+        let SlotFacts { record, last_node, replaces } = &self.slot_facts;
+        let facts = [
+            (SLOT_RECORD, record.as_ref().map(record_text)),
+            (LAST_NODE, last_node.as_ref().map(NodeId::to_string)),
+            (REPLACES, replaces.as_ref().map(TaskId::to_string)),
+        ];
+        let mut stored = self.clone();
+        let labels = &mut stored.service_labels;
+        labels
+            .extend(facts.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+        put_extensions(labels, &self.extensions);
+        Self::serialize(&stored, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Task {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut task = Self::deserialize(deserializer)?;
+        let labels = &mut task.service_labels;
+        task.slot_facts = SlotFacts {
+            record: take(labels, SLOT_RECORD, parse_record),
+            last_node: take(labels, LAST_NODE, |id| Some(NodeId::from_text(id))),
+            replaces: take(labels, REPLACES, |id| Some(TaskId::from_text(id))),
+        };
+        task.extensions = take_extensions(labels);
+        Ok(task)
+    }
+}
+
+fn record_text(record: &SlotRecord) -> String {
+    let restarts = record.restarts.iter().map(|of| format!("{}@{}", of.count, of.last.0));
+    let failures =
+        record.failures.iter().map(|(node, of)| format!("{}@{}@{node}", of.count, of.last.0));
+    restarts.chain(failures).collect::<Vec<_>>().join(" ")
+}
+
+fn parse_record(text: &str) -> Option<SlotRecord> {
+    let mut record = SlotRecord::default();
+    for entry in text.split_whitespace() {
+        let mut parts = entry.splitn(3, '@');
+        let count = parts.next()?.parse().ok()?;
+        let tally = Tally { count, last: Timestamp(parts.next()?.parse().ok()?) };
+        match parts.next() {
+            Some(node) => record.failures.push((NodeId::from_text(node), tally)),
+            None => record.restarts.push(tally),
+        }
+    }
+    Some(record)
+}

@@ -1,0 +1,100 @@
+//! Pure: the table of features that not every version of swarmnet has.
+//!
+//! A new feature gets the next level, also within a release. Each node reports the level of its program.
+
+/// Position in the order of features: a program has all features up to its level.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Level(pub u32);
+
+impl Level {
+    /// Returns the level of this program.
+    pub fn current() -> Self {
+        Feature::ALL.iter().map(|feature| feature.row().level).max().unwrap_or_default()
+    }
+}
+
+/// Nodes that must have a feature before its use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    Managers,
+    /// The managers, and all workers that are not down.
+    AllNodes,
+    /// The managers; the scheduler chooses a node with the feature.
+    TaskNode,
+}
+
+/// Row of the table of features.
+#[derive(Clone, Copy, Debug)]
+pub struct FeatureRow {
+    /// Name for users, in the plural.
+    pub title: &'static str,
+    pub level: Level,
+    /// First release with the feature.
+    pub release: &'static str,
+    pub scope: Scope,
+    /// True if a manager of an earlier release cannot read its Raft log after a use of the feature.
+    pub blocks_downgrade: bool,
+}
+
+macro_rules! features {
+    ($($name:ident: $level:literal, $release:literal, $scope:ident, $blocks:literal, $title:literal;)+) => {
+        /// Feature that older nodes lack.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Feature { $($name),+ }
+
+        impl Feature {
+            const ALL: &[Self] = &[$(Self::$name),+];
+
+            pub fn row(self) -> FeatureRow {
+                match self {
+                    $(Self::$name => FeatureRow {
+                        title: $title,
+                        level: Level($level),
+                        release: $release,
+                        scope: Scope::$scope,
+                        blocks_downgrade: $blocks,
+                    }),+
+                }
+            }
+        }
+    };
+}
+
+features! {
+    // level, release, scope, blocks a downgrade, title
+    DataPathAddr:      1, "0.2", Managers, true,  "data path addresses";
+    EncryptedNetworks: 2, "0.2", AllNodes, true,  "encrypted networks";
+    Ipv6AccessRules:   3, "0.2", Managers, false, "IPv6 prefixes in swarmnet.publish labels";
+    Ipv6Networks:      4, "0.2", AllNodes, true,  "networks with IPv6";
+    ServiceLabels:     5, "0.2", Managers, false, "labels for start order, schedules, rebalancing and sticky sessions";
+    ContainerOptions:  6, "0.2", TaskNode, false, "labels for devices, privileges, shared memory and fixed addresses";
+    MixedNetworks:     7, "0.2", TaskNode, false, "tasks on macvlan and overlay networks together";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_feature_raises_the_level() {
+        assert!(Feature::ALL.iter().map(|it| it.row().level.0).eq(1..=Level::current().0));
+    }
+
+    #[test]
+    fn the_manual_has_the_table_of_features() {
+        let line = |feature: &Feature| {
+            let FeatureRow { title, release, scope, blocks_downgrade, .. } = feature.row();
+            let nodes = match scope {
+                Scope::Managers => "managers",
+                Scope::AllNodes => "all nodes",
+                Scope::TaskNode => "managers and the task's node",
+            };
+            let blocks = if blocks_downgrade { "yes" } else { "no" };
+            format!("| {title} | {release} on {nodes} | {blocks} |\n")
+        };
+        let rows: String = Feature::ALL.iter().map(line).collect();
+        let table = format!("| feature | needs | blocks a downgrade |\n|---|---|---|\n{rows}\n");
+        let manual = include_str!("../../docs/install.md");
+        assert!(manual.contains(&table), "docs/install.md needs this table:\n{table}");
+    }
+}

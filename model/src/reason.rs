@@ -1,0 +1,48 @@
+//! Pure: reason codes beside the messages of tasks and nodes. Decisions read the code, people the message.
+
+/// Reason for the status of a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TaskReason {
+    /// The task's node no longer meets its constraints or reservations.
+    Enforced,
+    /// The container was ended by the stop of its engine or host.
+    Interrupted,
+    /// The container is out of sight, because the engine is unavailable.
+    EngineAway,
+    /// The container has failed its health check.
+    Unhealthy,
+    /// The node lacks the image, and cannot pull it.
+    ImageUnavailable,
+    /// Every node refuses the task.
+    NoSuitableNode,
+    /// The node with the task's volume refuses the task.
+    WaitsForVolume,
+    /// Several nodes have a copy of the task's volume, and the newest copy is unknown.
+    AmbiguousVolume,
+    /// A service in the label `swarmnet.after` is not ready.
+    WaitsForService,
+    /// A job in the label `swarmnet.after` has failed, or has not completed in time.
+    AwaitedJobFailed,
+}
+
+/// Reason why a node is not ready.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeReason {
+    /// The node has left the swarm.
+    Left,
+    /// The node has yet to move over from Docker Swarm. The node is never taken for down, because
+    /// its containers may still run there, beside the volumes of its tasks.
+    Moving,
+    /// The swarm has moved over from Docker Swarm without the node.
+    LeftOut,
+}
+
+impl NodeReason {
+    pub fn message(self) -> &'static str {
+        match self {
+            Self::Left => "node left the swarm",
+            Self::Moving => "it has not moved over from Docker Swarm yet",
+            Self::LeftOut => "it was left out of the move from Docker Swarm",
+        }
+    }
+}
