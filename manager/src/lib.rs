@@ -56,6 +56,8 @@ mod simulated_hosts;
 mod simulation;
 pub mod starts;
 pub mod store;
+mod volume_memory;
+mod volume_users;
 #[cfg(test)]
 mod world;
 

@@ -16,6 +16,7 @@ use swarmnet_model::{
 use crate::follow::Follower;
 use crate::plan::Plan;
 use crate::store::Change;
+use crate::volume_memory::VolumeMemory;
 
 const NODE_REMOVED: &str = "Task belonged to a node that has been deleted";
 const NODE_LOST: &str = "Task belonged to a node that has been down for too long";
@@ -36,11 +37,12 @@ pub fn plan(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Plan {
 /// Reaper of a leader, which checks only services with changes since the last pass.
 pub struct Reaper {
     follower: Follower,
+    volumes: VolumeMemory,
 }
 
 impl Default for Reaper {
     fn default() -> Self {
-        Self { follower: Follower::new(matters) }
+        Self { follower: Follower::new(matters), volumes: VolumeMemory::default() }
     }
 }
 
@@ -50,6 +52,8 @@ impl Reaper {
         let mut plan = self.follower.pass(tables, now, |id, tasks, plan| {
             service(tables, now, id, tasks, plan);
         });
+        // The records of volumes are written before the tasks that prove them are deleted.
+        plan.changes.splice(..0, self.volumes.plan(tables));
         let gone = tables.networks.values().filter(|network| network.pending_delete);
         for network in gone.filter(|network| !tables.is_network_held(&network.id)) {
             plan.changes.push(Change::RemoveNetwork { id: network.id.clone() });

@@ -20,26 +20,31 @@ use crate::store::Change;
 const NOTICED_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns removals of old nodes. A node in Raft stays, because its vote counts until the node is demoted.
-pub fn plan(tables: &Tables, _now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
+pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
     let in_state = |state| move |node: &&Node| node.status.state == state;
     let nodes = || tables.nodes.values().map(AsRef::as_ref);
-    let mut ready: BTreeMap<_, Timestamp> = BTreeMap::new();
-    for node in nodes().filter(in_state(NodeState::Ready)) {
-        if let Some(host) = host(node) {
-            let newest = ready.entry(host).or_default();
-            *newest = node.created_at.max(*newest);
+    // Without its engine, a new node has not reported the volumes for which tasks wait.
+    let mut ready: Vec<_> =
+        nodes().filter(in_state(NodeState::Ready)).filter(|it| it.has_engine()).collect();
+    ready.sort_by_key(|node| node.created_at);
+    let newest: BTreeMap<_, _> =
+        ready.into_iter().filter_map(|node| Some((host(node)?, node))).collect();
+    let mut changes = Vec::new();
+    for old in nodes().filter(in_state(NodeState::Down)).filter(|node| node.manager.is_none()) {
+        let new = host(old).and_then(|host| newest.get(&host));
+        if let Some(new) = new.filter(|new| is_over(old, new.created_at)) {
+            changes.extend(pass_on_volumes(old, new, now));
+            changes.push(Change::RemoveNode { id: old.id.clone() });
         }
     }
-    let changes = nodes()
-        .filter(in_state(NodeState::Down))
-        .filter(|node| node.manager.is_none())
-        .filter(|node| {
-            let joined = host(node).and_then(|host| ready.get(&host));
-            joined.is_some_and(|joined| is_over(node, *joined))
-        })
-        .map(|node| Change::RemoveNode { id: node.id.clone() })
-        .collect();
     Plan { changes, wake_at: None }
+}
+
+/// Gives the new node the records of the volumes that its host has written last.
+fn pass_on_volumes(old: &Node, new: &Node, now: Timestamp) -> Option<Change> {
+    let mut node = Box::new(new.clone());
+    node.volume_uses.extend(old.volume_uses.keys().map(|name| (name.clone(), now)));
+    (*node != *new).then_some(Change::UpdateNode { node, expected: new.spec_version })
 }
 
 /// Returns true if the node has left, or was lost before its host joined again at `joined`. If a user has changed the
@@ -110,6 +115,13 @@ mod tests {
             world.tables.nodes.insert(id, asleep.into());
             assert_eq!(removed(&mut world).len(), removed_after, "{reason:?}");
         }
+    }
+
+    #[test]
+    fn the_new_node_has_written_the_volumes_of_the_old_one() {
+        let mut world = World::given("node old down volume=data wrote=data\nnode new");
+        same_host(&mut world, "new", "old");
+        assert!(world.step(plan).starts_with("node new has written last: [\"data\"]\nRemoveNode"));
     }
 
     #[test]

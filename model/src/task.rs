@@ -242,6 +242,29 @@ impl Task {
         self.spec.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD)
     }
 
+    /// True if the task's program may have run, and written to its volumes.
+    pub fn has_run(&self) -> bool {
+        let mut states = self.history.iter().map(|(state, _)| *state).chain([self.status.state]);
+        self.status.state == TaskState::Failed
+            || states.any(|state| (TaskState::Starting..=TaskState::Complete).contains(&state))
+    }
+
+    /// Returns the time at which the scheduler has assigned the task.
+    pub fn assigned_at(&self) -> Option<Timestamp> {
+        let mut states =
+            self.history.iter().copied().chain([(self.status.state, self.status.timestamp)]);
+        states.find(|(state, _)| *state == TaskState::Assigned).map(|(_, at)| at)
+    }
+
+    /// True if the scheduler holds the task back for the sake of a volume.
+    pub fn waits_for_volume(&self) -> bool {
+        self.is_live()
+            && matches!(
+                self.status.reason,
+                Some(TaskReason::WaitsForVolume | TaskReason::AmbiguousVolume)
+            )
+    }
+
     /// True if the task still takes part: desired to run and not ended.
     pub fn is_live(&self) -> bool {
         !self.desired_state.is_terminal() && !self.status.state.is_terminal()

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use crate::defaults::UPDATE_DEADLINE;
 use crate::labels::address;
+use crate::local_volumes::{Affinity, service_affinity};
+use crate::moment;
 use crate::node::{Availability, Node, NodeState};
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::tables::Tables;
 use crate::{Protocol, UpdateConfig, UpdateOrder};
-use crate::{local_volumes, moment};
 
 /// Label of a service, or of the swarm for all services: the time in which each task of an update
 /// must run (`2m`); `0` waits for ever.
@@ -69,17 +70,8 @@ pub fn stops_first(
     if full {
         return Some(StopsFirst::MaxReplicas { per_node });
     }
-    ((1..=replicas).contains(&per_node) && has_local_volume(spec, tables))
+    ((1..=replicas).contains(&per_node) && service_affinity(spec, tables) == Affinity::Required)
         .then_some(StopsFirst::LocalVolume { per_node })
-}
-
-/// True if tasks of the service are bound to nodes. A volume that no node reports is a shared one.
-fn has_local_volume(spec: &ServiceSpec, tables: &Tables) -> bool {
-    let described = || tables.nodes.values().filter_map(|node| node.description.as_ref());
-    let is_local =
-        |name: &str| name.contains("{{") || described().any(|it| it.volumes.local.contains(name));
-    local_volumes::are_sticky(&spec.task.container, &spec.labels, tables)
-        && local_volumes::names(&spec.task.container).any(is_local)
 }
 
 /// Counts the nodes that the service may use. Nodes of unknown state count: after a change of

@@ -17,7 +17,7 @@ pub enum EngineEvent {
     Task(TaskId),
     /// Change of a plain container, or of its networks.
     Plain,
-    /// A named volume was created or removed.
+    /// A named volume was created, removed, or unmounted with new files.
     Volume,
 }
 
@@ -29,7 +29,7 @@ pub fn engine_event(message: &EventMessage) -> Option<EngineEvent> {
     }
     if message.typ == Some(EventMessageTypeEnum::VOLUME) {
         let is_named = !is_anonymous(message.actor.as_ref()?.id.as_deref()?);
-        return (is_named && matches!(action, "create" | "destroy" | "prune"))
+        return (is_named && matches!(action, "create" | "destroy" | "prune" | "unmount"))
             .then_some(EngineEvent::Volume);
     }
     let concerns = matches!(action, "create" | "start" | "die" | "destroy" | "oom" | "stop")

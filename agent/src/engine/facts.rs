@@ -30,7 +30,7 @@ pub struct EngineFacts {
     /// Folder of images, containers and volumes.
     pub data_folder: String,
     /// Named volumes in this folder, which the watcher of the engine adds.
-    pub volumes: BTreeSet<String>,
+    pub volumes: NodeVolumes,
 }
 
 /// Engine facts from other sources than `GET /info`.
@@ -83,7 +83,7 @@ pub fn engine_facts(info: &SystemInfo, extra: &ExtraFacts) -> EngineFacts {
         has_bridge: extra.has_bridge,
         root: remapped_root(info.docker_root_dir.as_deref().unwrap_or_default()),
         data_folder: info.docker_root_dir.clone().unwrap_or_default(),
-        volumes: BTreeSet::new(),
+        volumes: NodeVolumes::default(),
     }
 }
 
@@ -207,7 +207,7 @@ pub fn describe(
         certificate,
         data_path_addr,
         encryption,
-        volumes: NodeVolumes { local: facts.volumes.clone(), ..NodeVolumes::default() },
+        volumes: facts.volumes.clone(),
         devices,
         extensions: Extensions::new(),
     }
@@ -270,6 +270,7 @@ mod tests {
     }
 
     #[test]
+    #[expect(clippy::too_many_lines, reason = "the expected text has a line for each field")]
     fn the_description_shows_the_plugin_as_overlay() {
         let description = NodeDescription { certificate: None, level: None, ..with_engine() };
         expect_test::expect![[r#"

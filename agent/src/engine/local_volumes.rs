@@ -1,62 +1,116 @@
-//! Lists the named volumes on this host's own disk.
+//! Lists the named volumes of the engine's driver `local`.
 //!
-//! The engine's folder is read, because the engine's own list waits for every volume plugin.
+//! The engine's folder is read, because the engine's own list waits for every volume plugin. No link or
+//! mount is followed, because a network file system may hang.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use swarmnet_model::NodeVolumes;
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
 use swarmnet_model::local_volumes::{MORE_VOLUMES, is_anonymous};
 
+/// Beginnings of the types of file systems that several hosts mount at once.
+const SHARED_FILE_SYSTEMS: [&str; 15] = [
+    "nfs",
+    "cifs",
+    "smb",
+    "ceph",
+    "gfs2",
+    "ocfs2",
+    "lustre",
+    "beegfs",
+    "gpfs",
+    "fuse.glusterfs",
+    "fuse.ceph",
+    "fuse.sshfs",
+    "fuse.juicefs",
+    "fuse.mfs",
+    "fuse.seaweedfs",
+];
+
 /// Returns the volumes in the engine's data folder, with [`MORE_VOLUMES`] if some may be missing.
 /// Warns of an incomplete list, unless the list `before` was incomplete, too.
-pub(super) async fn list(data_folder: &str, before: &BTreeSet<String>) -> BTreeSet<String> {
+pub(super) async fn list(data_folder: &str, before: &NodeVolumes) -> NodeVolumes {
     if data_folder.is_empty() {
-        return BTreeSet::new();
+        return NodeVolumes::default();
     }
     let folder = Path::new(data_folder).join("volumes");
-    let found = tokio::task::spawn_blocking(move || read(&folder)).await;
-    let (names, reason) = match found.unwrap_or_else(|error| Err(error.into())) {
-        Ok(names) => (bounded(names), "too many volumes: remove unused ones".to_owned()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return BTreeSet::new(),
-        Err(error) => ([MORE_VOLUMES.to_owned()].into(), error.to_string()),
+    let found = tokio::task::spawn_blocking(move || {
+        let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
+        read(&folder.canonicalize()?, &mount_points(&String::from_utf8_lossy(&mounts)))
+    });
+    let (volumes, reason) = match found.await.unwrap_or_else(|error| Err(error.into())) {
+        Ok(volumes) => (volumes, "too many volumes: remove unused ones".to_owned()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return NodeVolumes::default(),
+        Err(error) => {
+            let local = before.local.iter().cloned().chain([MORE_VOLUMES.to_owned()]).collect();
+            (NodeVolumes { local, ..NodeVolumes::default() }, error.to_string())
+        }
     };
-    if names.contains(MORE_VOLUMES) && !before.contains(MORE_VOLUMES) {
+    if volumes.local.contains(MORE_VOLUMES) && !before.local.contains(MORE_VOLUMES) {
         tracing::warn!(
             data_folder,
             reason,
-            "volumes not listed: every task with a named volume stays on this server"
+            "volumes not listed: every named volume counts as local on this node"
         );
     }
-    names
+    volumes
 }
 
-fn read(folder: &Path) -> io::Result<BTreeSet<String>> {
-    let mut names = BTreeSet::new();
+/// Returns the mount points in the text of `/proc/self/mounts`, each with true for a shared file system.
+fn mount_points(mounts: &str) -> BTreeMap<PathBuf, bool> {
+    let point = |line: &str| {
+        let mut fields = line.split(' ').skip(1);
+        let (path, kind) = (fields.next()?.replace("\\040", " "), fields.next()?);
+        Some((path.into(), SHARED_FILE_SYSTEMS.iter().any(|shared| kind.starts_with(shared))))
+    };
+    mounts.lines().filter_map(point).collect()
+}
+
+fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<NodeVolumes> {
+    let (mut local, mut shared) = (BTreeSet::new(), BTreeSet::new());
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        // A volume with options is a mount of something else, such as NFS.
-        if !is_anonymous(&name) && entry.file_type()?.is_dir() && !has_options(&entry.path()) {
-            names.insert(name);
+        let (name, data) =
+            (entry.file_name().to_string_lossy().into_owned(), entry.path().join("_data"));
+        if is_anonymous(&name) || !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            continue;
         }
+        let is_mounted = data.ancestors().find_map(|path| mount_points.get(path)) == Some(&true);
+        let is_shared = is_mounted || has_options(&entry.path()) || data.is_symlink();
+        if is_shared { &mut shared } else { &mut local }.insert(name);
     }
-    Ok(names)
+    let is_empty = |name: &&String| {
+        std::fs::read_dir(folder.join(name).join("_data"))
+            .is_ok_and(|mut files| files.next().is_none())
+    };
+    let local = bounded(local);
+    let empty =
+        bounded_by(local.iter().filter(is_empty).cloned().collect(), NAME_LIST_BYTES_MAX / 2);
+    Ok(NodeVolumes { local, empty, shared: bounded_by(shared, NAME_LIST_BYTES_MAX) })
 }
 
+/// True for a volume that is a mount of something else, such as NFS.
 fn has_options(volume: &Path) -> bool {
     let text = std::fs::read(volume.join("opts.json")).unwrap_or_default();
     let options: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
     options["MountDevice"].as_str().is_some_and(|device| !device.is_empty())
 }
 
-fn bounded(mut names: BTreeSet<String>) -> BTreeSet<String> {
-    let (all, mut bytes) = (names.len(), 0);
+fn bounded_by(mut names: BTreeSet<String>, bytes_max: usize) -> BTreeSet<String> {
+    let mut bytes = 0;
     names.retain(|name| {
         bytes += name.len() + NAME_ENTRY_BYTES;
-        bytes <= NAME_LIST_BYTES_MAX
+        bytes <= bytes_max
     });
+    names
+}
+
+fn bounded(names: BTreeSet<String>) -> BTreeSet<String> {
+    let all = names.len();
+    let mut names = bounded_by(names, NAME_LIST_BYTES_MAX);
     if names.len() < all {
         names.insert(MORE_VOLUMES.to_owned());
     }
@@ -76,7 +130,7 @@ mod tests {
         }
         std::fs::write(volumes.join("metadata.db"), "").unwrap();
         std::fs::write(volumes.join("shared/opts.json"), r#"{"MountDevice": ":/export"}"#).unwrap();
-        let listed = list(root.path().to_str().unwrap(), &BTreeSet::new()).await;
+        let listed = list(root.path().to_str().unwrap(), &NodeVolumes::default()).await.local;
         assert_eq!(listed, ["data".to_owned()].into());
     }
 
@@ -84,8 +138,24 @@ mod tests {
     async fn an_unreadable_folder_may_have_any_volume() {
         let root = tempfile::tempdir().unwrap();
         std::fs::write(root.path().join("volumes"), "").unwrap();
-        let listed = list(root.path().to_str().unwrap(), &BTreeSet::new()).await;
+        let listed = list(root.path().to_str().unwrap(), &NodeVolumes::default()).await.local;
         assert_eq!(listed, [MORE_VOLUMES.to_owned()].into());
+    }
+
+    #[test]
+    fn links_and_network_file_systems_are_shared_storage() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = root.path();
+        for path in ["empty/_data", "disk/_data/rows", "nfs/_data", "linked"] {
+            std::fs::create_dir_all(folder.join(path)).unwrap();
+        }
+        std::os::unix::fs::symlink("/mnt/gluster", folder.join("linked/_data")).unwrap();
+        let mounts = format!("a {0}/nfs/_data nfs4 rw\nb {0}/disk/_data ext4 rw", folder.display());
+        let NodeVolumes { local, empty, shared } = read(folder, &mount_points(&mounts)).unwrap();
+        assert_eq!(
+            format!("{local:?} {empty:?} {shared:?}"),
+            r#"{"disk", "empty"} {"empty"} {"linked", "nfs"}"#
+        );
     }
 
     #[test]

@@ -107,5 +107,8 @@ fn volumes_on_several_nodes<'s>(spec: &'s ServiceSpec, tables: &Tables) -> BTree
         return BTreeSet::new();
     }
     // A volume name with a template belongs to a single task.
-    local_volumes::names(&spec.task.container).filter(|name| !name.contains("{{")).collect()
+    local_volumes::mounts(&spec.task.container)
+        .map(|mount| &*mount.source)
+        .filter(|name| !name.contains("{{"))
+        .collect()
 }

@@ -1,33 +1,12 @@
-//! Pure: finds tasks that wait for their volumes, failed runs of scheduled jobs, and global services
-//! whose devices no node has.
+//! Pure: finds failed runs of scheduled jobs, and global services whose devices no node has.
 
 use std::collections::BTreeSet;
 
 use swarmnet_model::health::Alert;
-use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
 use swarmnet_model::name::short_list;
-use swarmnet_model::{Node, Service, Tables, Task, TaskReason, TaskState};
-
-/// Returns an alert for each task that waits for the node with its local volumes.
-pub(super) fn waiting_for_volumes(service: &Service, tasks: &[&Task]) -> Vec<Alert> {
-    let name = &service.spec.name;
-    let remedy = format!(
-        "bring that server back. To start with an empty volume elsewhere: docker service update \
-         --label-add {STICKY_VOLUMES_LABEL}=false {name}"
-    );
-    let alert = |task: &&Task| {
-        let err = task
-            .status
-            .err
-            .as_ref()
-            .filter(|_| task.status.reason == Some(TaskReason::WaitsForVolume))?;
-        let what = format!("task {} waits for its data: {err}", task.name());
-        Some(Alert::fault("swarm", what, "it does not start beside an empty volume", &remedy))
-    };
-    tasks.iter().filter(|task| task.is_live()).filter_map(alert).collect()
-}
+use swarmnet_model::{Node, Service, Tables, Task, TaskState};
 
 /// Returns an alert if a task of a scheduled job's last run has failed or finds no node, and no later
 /// task of the slot has completed.

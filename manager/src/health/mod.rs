@@ -6,6 +6,7 @@
 mod encryption;
 mod labels;
 mod services;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +53,15 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
         nodes.map(|node| server(inputs, node, running.get(&node.id).copied())).collect();
     servers.sort_by(|a, b| a.hostname.cmp(&b.hostname));
     Health { alerts, servers }
+}
+
+/// Returns the alerts that follow from the tables alone, as `severity: what`.
+#[cfg(test)]
+pub(crate) fn service_lines(tables: &Tables, now: Timestamp) -> String {
+    services::alerts(tables, now)
+        .iter()
+        .map(|it| format!("{:?}: {}\n", it.severity, it.what))
+        .collect()
 }
 
 /// Merges equal alerts of several servers.
@@ -122,7 +132,7 @@ fn down_node(node: &Node) -> Alert {
     let effect = if node.status.state == NodeState::Unknown {
         "its containers run on; others take their place if it does not come back"
     } else {
-        "its services run on other servers, as far as there is room; tasks with local volumes wait for it"
+        "its services run on other servers, as far as there is room; the sole writer of a local volume waits for it"
     };
     Alert::fault(host, what, effect, &remedy)
 }

@@ -11,6 +11,7 @@ use swarmnet_model::{
 };
 
 use super::labels;
+use super::volumes::{self, Copies};
 
 /// Start time after which a container without an error counts as late.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,15 +24,17 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
         tasks.entry(&task.service_id).or_default().push(task);
     }
     let kept = tables.services.values().filter(|service| !service.pending_delete);
+    let copies = Copies::of(tables);
     kept.flat_map(|service| {
         let own = tasks.remove(&service.id).unwrap_or_default();
-        let mut alerts = labels::waiting_for_volumes(service, &own);
+        let mut alerts = volumes::waits(tables, service, &own);
         if alerts.is_empty() {
             alerts.extend(match service.spec.mode.is_job() {
                 true => labels::failed_run(service, &own),
-                false => lack(tables, service, own, now),
+                false => lack(tables, service, own.clone(), now),
             });
         }
+        alerts.extend(copies.alerts(service, &own));
         alerts.extend(labels::wrong_schedule(service));
         alerts.extend(labels::missing_devices(tables, service));
         alerts.extend(service.update_status.as_ref().and_then(|it| stuck(service, it)));

@@ -2,7 +2,8 @@
 //!
 //! The old task serves until its successor runs. The drain ends nevertheless, and the old task
 //! stops as without start-first, in three cases: no node can take the successor, too many
-//! successors fail, or the successor does not run in time.
+//! successors fail, or the successor does not run in time. A successor that waits for its volume
+//! is none of these: Docker would have kept the service up.
 
 use std::sync::Arc;
 
@@ -60,12 +61,15 @@ impl<'a> ServicePass<'a> {
             task.status.ended_by_itself() && task.status.state != TaskState::Complete
         };
         let live: Vec<_> = tried.iter().filter(|task| task.is_live()).collect();
+        if live.iter().any(|task| task.waits_for_volume()) {
+            return false;
+        }
         let failed = tried.iter().filter(has_failed).count();
         if live.iter().any(|task| self.fits_nowhere(task)) || failed >= FAILED_SUCCESSORS_MAX {
             return true;
         }
         let deadline = update_rules::deadline(&service.spec, self.tables);
-        let begun = live.first().map(|task| task.created_at.max(self.leads_since));
+        let begun = live.first().map(|task| self.volume_wait_end(task).max(self.leads_since));
         let due = begun.zip(deadline).map(|(begun, deadline)| begun.plus(deadline));
         match due {
             Some(due) if self.now < due => {

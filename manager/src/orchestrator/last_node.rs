@@ -1,36 +1,56 @@
-//! Pure: tells new tasks with local volumes where their slot has run last, for the scheduler.
+//! Pure: tells new tasks with named volumes where their slot has run last, for the scheduler.
 //!
-//! The node is a label of the new task, because ended tasks may be forgotten while the task waits.
+//! The new task carries the node, because ended tasks may be forgotten while the task waits.
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::{NodeId, Service, Task, TaskState, local_volumes};
+use swarmnet_model::local_volumes::{self, Affinity};
+use swarmnet_model::placement::Placement;
+use swarmnet_model::{Node, NodeId, Service, Tables, Task};
 
 use crate::store::Change;
 
-/// Labels the tasks that `changes` create; `tasks` are the service's present tasks.
-pub(super) fn pass_on(service: &Service, tasks: &[&Task], changes: &mut [Change]) {
-    let has_volumes = local_volumes::names(&service.spec.task.container).next().is_some();
+/// Sets the last node of the tasks that `changes` create; `tasks` are the service's present tasks.
+pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], changes: &mut [Change]) {
+    let has_volumes = local_volumes::mounts(&service.spec.task.container).next().is_some();
     if changes.is_empty() || !has_volumes || service.spec.mode.is_per_node() {
         return;
     }
     let mut oldest_first = tasks.to_vec();
     oldest_first.sort_by_key(|task| (task.created_at, &task.id));
     let last: BTreeMap<_, _> =
-        oldest_first.iter().filter_map(|it| Some((it.slot, last_node(it)?))).collect();
+        oldest_first.iter().filter_map(|it| Some((it.slot, (*it, last_node(it)?)))).collect();
+    let mut replicas: BTreeMap<&NodeId, usize> = BTreeMap::new();
+    last.values().for_each(|(_, node)| *replicas.entry(node).or_default() += 1);
+    let may_spread = local_volumes::service_affinity(&service.spec, tables) < Affinity::Required;
     for change in changes {
         if let Change::CreateTask(task) = change
-            && let Some(node) = last.get(&task.slot)
+            && let Some((before, id)) = last.get(&task.slot)
+            && let Some(node) = tables.nodes.get(*id)
         {
-            task.slot_facts.last_node = Some((*node).clone());
+            // Users spread replicas with `docker service update --force`.
+            let spreads = may_spread
+                && task.spec.force_update != before.spec.force_update
+                && replicas[id] > 1;
+            let leaves =
+                spreads || is_newly_excluded(node, &before.spec.placement, &task.spec.placement);
+            task.slot_facts.last_node = (!leaves).then(|| node.id.clone());
         }
     }
 }
 
 /// Returns the task's node if its program may have written there, else the node of its predecessors.
 fn last_node(task: &Task) -> Option<&NodeId> {
-    let mut states = task.history.iter().map(|(state, _)| *state).chain([task.status.state]);
-    let has_run = states.any(|state| (TaskState::Starting..=TaskState::Complete).contains(&state))
-        || task.status.state == TaskState::Failed;
-    task.node_id.as_ref().filter(|_| has_run).or(task.slot_facts.last_node.as_ref())
+    task.node_id.as_ref().filter(|_| task.has_run()).or(task.slot_facts.last_node.as_ref())
+}
+
+/// True if a change of the spec excludes the node. A change of the node, such as a demotion for
+/// maintenance, is no consent to leave the data behind.
+fn is_newly_excluded(node: &Node, before: &Placement, now: &Placement) -> bool {
+    let mut added = now.clone();
+    added.constraints.retain(|constraint| !before.constraints.contains(constraint));
+    if added.platforms == before.platforms {
+        added.platforms.clear();
+    }
+    !added.selector().may_match(node)
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use swarmnet_model::container::MountKind;
 use swarmnet_model::labels::{self, REBALANCE_LABEL};
+use swarmnet_model::local_volumes::Affinity;
 use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{
     Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceId, ServiceMode,
@@ -74,8 +75,14 @@ pub fn rebalance(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Pla
             continue;
         }
         let live: Vec<_> = tasks.into_iter().filter(|task| task.is_live()).collect();
+        let names = local_volumes::mounts(&service.spec.task.container).map(|mount| &mount.source);
+        let shared: Vec<_> = names
+            .filter(|name| tables.nodes.values().any(|it| it.has_shared_volume(name)))
+            .collect();
         let is_open = |node: &Node| {
-            node.spec.availability == Availability::Active && !busy.contains(&node.id)
+            node.spec.availability == Availability::Active
+                && !busy.contains(&node.id)
+                && shared.iter().all(|name| node.has_shared_volume(name))
         };
         let Some((old, target)) = balance.best_move(&live, is_open) else { continue };
         busy.extend(old.node_id.iter().chain([&target]).cloned());
@@ -102,7 +109,7 @@ fn may_move(service: &Service, tables: &Tables) -> bool {
     let writes_to_host =
         mounts.any(|it| matches!(it.kind, MountKind::Bind { .. }) && !it.read_only);
     (replicas > 1 || UpdatePolicy::of(service, tables).starts_first())
-        && !local_volumes::are_sticky(&spec.task.container, &spec.labels, tables)
+        && local_volumes::service_affinity(spec, tables) == Affinity::None
         && (!writes_to_host || spec.labels.contains_key(REBALANCE_LABEL))
 }
 

@@ -7,6 +7,7 @@
 
 use std::time::Duration;
 
+use swarmnet_model::name::short_list;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{
     DesiredState, FailureAction, Service, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
@@ -58,7 +59,7 @@ impl<'a> ServicePass<'a> {
         let outdated = |slot: &Slot<'a>| match self.slot_update(service, slot, self.now) {
             SlotUpdate::Outdated => true,
             SlotUpdate::Attempted { old, .. } => !old.is_empty(),
-            SlotUpdate::Current => false,
+            SlotUpdate::Waiting(_) | SlotUpdate::Current => false,
         };
         if !slots.iter().any(|(tended, slot)| !tended && outdated(slot)) {
             return false;
@@ -270,7 +271,12 @@ impl<'a> ServicePass<'a> {
                     true => (UpdateState::RollbackCompleted, "rollback completed"),
                     false => (UpdateState::Completed, "update completed"),
                 };
-                self.set_status(service, state, started_at, message.to_owned());
+                let waiting = short_list(progress.waiting.iter().map(|task| task.name()));
+                let message = match progress.waiting.is_empty() {
+                    true => message.to_owned(),
+                    false => format!("{message} ({waiting} had to wait for a volume)"),
+                };
+                self.set_status(service, state, started_at, message);
             }
         }
     }

@@ -7,7 +7,9 @@
 use std::time::Duration;
 
 use swarmnet_model::up_to_date::is_up_to_date;
-use swarmnet_model::{Service, Task, TaskState, Timestamp, UpdateConfig, update_rules};
+use swarmnet_model::{
+    Availability, Service, Task, TaskState, Timestamp, UpdateConfig, local_volumes, update_rules,
+};
 
 use super::pass::ServicePass;
 use super::restart::stopped_by;
@@ -19,6 +21,8 @@ pub(super) enum SlotUpdate<'a> {
     Outdated,
     /// The slot has an attempt; `old` tasks may still live beside it.
     Attempted { attempt: &'a Task, old: Vec<&'a Task> },
+    /// The slot's new task waits for a volume, which is no fault of the new spec.
+    Waiting(&'a Task),
     /// The slot was up to date before this update.
     Current,
 }
@@ -41,6 +45,8 @@ pub(super) struct UpdateProgress<'s, 'a> {
     pub(super) attempts: Vec<UpdateAttempt<'s, 'a>>,
     /// Outdated slots that must wait: for another step, or for the node.
     pub(super) busy: usize,
+    /// New tasks that wait for their volumes; they neither block nor fail the update.
+    pub(super) waiting: Vec<&'a Task>,
     pub(super) config: UpdateConfig,
     pub(super) deadline: Option<Duration>,
     pub(super) now: Timestamp,
@@ -64,12 +70,33 @@ impl<'a> ServicePass<'a> {
         // The previous update may have asked for the same task.
         let taken_over = new.last().copied().filter(|_| !old.is_empty());
         match since.find(|task| !moved(task) && current(task)).or(taken_over) {
+            Some(attempt)
+                if attempt.waits_for_volume()
+                    && !old.iter().any(|it| self.is_on_active_node(it)) =>
+            {
+                SlotUpdate::Waiting(attempt)
+            }
             Some(attempt) => SlotUpdate::Attempted { attempt, old },
             None if old.is_empty() && (!new.is_empty() || current(&slot.newest())) => {
                 SlotUpdate::Current
             }
             None => SlotUpdate::Outdated,
         }
+    }
+
+    /// True if the task's node takes new tasks: a refusal of the successor is then due to the new spec.
+    fn is_on_active_node(&self, task: &Task) -> bool {
+        let node = task.node_id.as_ref().and_then(|id| self.tables.nodes.get(id));
+        node.is_some_and(|node| node.spec.availability == Availability::Active && node.has_engine())
+    }
+
+    /// Returns the time from which the deadline of a task counts: a wait for a volume may have taken days.
+    pub(super) fn volume_wait_end(&self, task: &Task) -> Timestamp {
+        let has_volumes = local_volumes::mounts(&task.spec.container).next().is_some();
+        let last_node = task.slot_facts.last_node.as_ref().and_then(|id| self.tables.nodes.get(id));
+        let returned = last_node.filter(|_| task.waits_for_volume()).map(|node| node.updated_at);
+        let end = task.assigned_at().filter(|_| has_volumes).or(returned);
+        end.unwrap_or_default().max(task.created_at)
     }
 
     /// Reads the progress of the update that began at `started_at` from the snapshot.
@@ -83,6 +110,7 @@ impl<'a> ServicePass<'a> {
             outdated: Vec::new(),
             attempts: Vec::new(),
             busy: 0,
+            waiting: Vec::new(),
             config: self.update_policy.config.clone(),
             deadline: update_rules::deadline(&service.spec, self.tables),
             now: self.now,
@@ -96,6 +124,7 @@ impl<'a> ServicePass<'a> {
                     let due = progress.deadline.map(|deadline| begun.plus(deadline));
                     progress.attempts.push(UpdateAttempt { slot, task, old, due });
                 }
+                SlotUpdate::Waiting(task) => progress.waiting.push(task),
                 SlotUpdate::Current => {}
             }
         }
@@ -114,7 +143,7 @@ impl<'a> ServicePass<'a> {
                 true => task.updated_at,
                 false => stopped_by(task),
             });
-        let begun = ends.chain([attempt.created_at, self.leads_since]).max();
+        let begun = ends.chain([self.volume_wait_end(attempt), self.leads_since]).max();
         begun.expect("the attempt itself has a time")
     }
 }
@@ -146,7 +175,7 @@ impl<'a> UpdateProgress<'_, 'a> {
     pub(super) fn failure(&self) -> Option<&'a Task> {
         let failures: Vec<_> =
             (0..self.attempts.len()).filter(|index| self.counts_as_failure(*index)).collect();
-        let slots = self.attempts.len() + self.outdated.len() + self.busy;
+        let slots = self.attempts.len() + self.outdated.len() + self.busy + self.waiting.len();
         let too_many = is_above(failures.len(), slots, self.config.max_failure_ratio);
         let last = failures
             .into_iter()

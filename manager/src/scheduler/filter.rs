@@ -92,7 +92,8 @@ pub(super) struct TaskNeeds<'t> {
     ipv6: bool,
     features: Vec<Feature>,
     devices: Vec<String>,
-    home: Option<VolumeHome>,
+    /// Nodes to which the present attempt is limited.
+    pub(super) home: Option<VolumeHome>,
 }
 
 impl<'t> TaskNeeds<'t> {
@@ -134,7 +135,7 @@ impl<'t> TaskNeeds<'t> {
         mesh: &PortPool,
     ) -> Result<GrantedResources, NodeRefusal> {
         let Some(node) = &load.node else { return Err(NodeRefusal::NotReady) };
-        if self.home.as_ref().is_some_and(|home| !home.nodes.contains(&node.id)) {
+        if self.home.as_ref().is_some_and(|home| !home.admits(node)) {
             return Err(NodeRefusal::Volume);
         }
         if !takes_new_tasks(node) {
@@ -195,7 +196,7 @@ impl<'t> TaskNeeds<'t> {
 
     /// Returns the reason code for [`Self::explain`].
     pub(super) fn reason(&self) -> TaskReason {
-        self.home.as_ref().map_or(TaskReason::NoSuitableNode, |_| TaskReason::WaitsForVolume)
+        self.home.as_ref().map_or(TaskReason::NoSuitableNode, VolumeHome::reason)
     }
 
     /// Explains in Docker's words why no node fits; the filter that refused most nodes comes first.
@@ -206,11 +207,9 @@ impl<'t> TaskNeeds<'t> {
         mesh: &PortPool,
     ) -> String {
         if let Some(home) = &self.home {
-            return home.explain(loads.filter_map(|load| {
-                let refusal =
-                    self.check(load, mesh).err().filter(|it| *it != NodeRefusal::Volume)?;
-                Some(format!("{}: {refusal}", load.node.as_ref()?.hostname()))
-            }));
+            return home.explain(
+                loads.filter_map(|load| load.node.as_deref().zip(self.check(load, mesh).err())),
+            );
         }
         let mut by_count: Vec<_> = refusals.iter().collect();
         by_count.sort_by_key(|(refusal, nodes)| (std::cmp::Reverse(**nodes), **refusal));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{
     DesiredState, IdSource, Node, NodeId, Tables, Task, TaskId, TaskReason, TaskState, Timestamp,
-    compat,
+    compat, local_volumes,
 };
 
 use super::filter::{RefusalCounts, TaskNeeds};
@@ -22,6 +22,7 @@ use crate::allocator::ports::PortPool;
 use crate::plan::Plan;
 use crate::scheduler::ports::open_ports;
 use crate::store::Change;
+use crate::volume_users::VolumeUsers;
 
 const ASSIGNED: &str = "scheduler assigned task to node";
 const CONFIRMED: &str = "scheduler confirmed task can run on preassigned node";
@@ -38,11 +39,13 @@ pub struct Scheduler {
     loads: BTreeMap<NodeId, NodeLoad>,
     /// Pending tasks that should run.
     waiting: BTreeSet<TaskId>,
+    volumes: VolumeUsers,
 }
 
 /// Tasks of a service with the same requirements.
 struct TaskGroup<'t> {
     needs: TaskNeeds<'t>,
+    homes: Vec<VolumeHome>,
     tasks: Vec<&'t Arc<Task>>,
 }
 
@@ -65,10 +68,12 @@ impl Scheduler {
         });
         let asked = waiting.iter().any(|task| open_ports(task).next().is_some());
         let mesh = if asked { PortPool::observe(tables) } else { PortPool::default() };
-        let (tables, loads) = (&self.tables, &mut self.loads);
-        let mut pass = SchedulerPass { tables, loads, mesh, now, plan, placed: Vec::new() };
-        for group in groups(tables, waiting) {
-            pass.group(&group);
+        let (tables, loads, volumes) = (&self.tables, &mut self.loads, &self.volumes);
+        let (placed, new_volumes) = Default::default();
+        let mut pass =
+            SchedulerPass { tables, loads, mesh, now, plan, placed, volumes, new_volumes };
+        for group in groups(tables, volumes, waiting) {
+            pass.group(group);
         }
         pass.finish()
     }
@@ -76,8 +81,9 @@ impl Scheduler {
     /// Returns for each node, by host name, the reason why the node would refuse the task now;
     /// `None`: the node would accept.
     pub fn opinions(tables: &Tables, task: &Task) -> Vec<(String, Option<String>)> {
-        let (loads, mesh) = (Self::loads_of(tables), PortPool::observe(tables));
-        let needs = TaskNeeds::of(tables, task, VolumeHome::of(tables, task));
+        let (Self { loads, volumes, .. }, mesh) = (Self::of(tables), PortPool::observe(tables));
+        let home = VolumeHome::of(tables, &volumes, task).pop().filter(VolumeHome::is_binding);
+        let needs = TaskNeeds::of(tables, task, home);
         // A global task runs on its own node or on none.
         let may_be = |node: &Node| task.node_id.as_ref().is_none_or(|own| *own == node.id);
         let known = loads.values().filter_map(|load| Some((load.node.as_ref()?, load)));
@@ -89,13 +95,18 @@ impl Scheduler {
 
     /// Returns the load of each node in a snapshot.
     pub(super) fn loads_of(tables: &Tables) -> BTreeMap<NodeId, NodeLoad> {
+        Self::of(tables).loads
+    }
+
+    fn of(tables: &Tables) -> Self {
         let mut scheduler = Self::default();
         scheduler.follow(tables);
-        scheduler.loads
+        scheduler
     }
 
     /// Updates the loads to a newer snapshot.
     fn follow(&mut self, tables: &Tables) {
+        self.volumes.follow(tables);
         let old = std::mem::replace(&mut self.tables, tables.clone());
         for MapDifference { key, new, .. } in differences(&old.nodes, &tables.nodes) {
             self.loads.entry(key.clone()).or_default().node = new.cloned();
@@ -125,23 +136,30 @@ impl Scheduler {
 }
 
 /// Groups tasks with the same requirements, in the order of the first task of each group.
-fn groups<'t>(tables: &Tables, waiting: Vec<&'t Arc<Task>>) -> Vec<TaskGroup<'t>> {
+fn groups<'t>(
+    tables: &Tables,
+    volumes: &VolumeUsers,
+    waiting: Vec<&'t Arc<Task>>,
+) -> Vec<TaskGroup<'t>> {
     let mut groups: Vec<TaskGroup<'t>> = Vec::new();
     let mut of_service: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for task in waiting {
-        let home = VolumeHome::of(tables, task);
-        let known = of_service.entry((&task.service_id, home.clone())).or_default();
+        let homes = VolumeHome::of(tables, volumes, task);
+        let known = of_service.entry((&task.service_id, homes.clone())).or_default();
         match known.iter().find(|index| groups[**index].needs.are_those_of(task)) {
             Some(index) => groups[*index].tasks.push(task),
             None => {
                 known.push(groups.len());
                 groups.push(TaskGroup {
-                    needs: TaskNeeds::of(tables, task, home),
+                    needs: TaskNeeds::of(tables, task, None),
+                    homes,
                     tasks: vec![task],
                 });
             }
         }
     }
+    // Tasks with a home come first, so that the others spread around them.
+    groups.sort_by_key(|group| group.homes.is_empty());
     groups
 }
 
@@ -156,18 +174,35 @@ struct SchedulerPass<'s, 't> {
     /// Tasks that this pass has added to the loads. The end of the pass removes these tasks again,
     /// because the plan may not be carried out.
     placed: Vec<(NodeId, &'t Task, GrantedResources)>,
+    volumes: &'t VolumeUsers,
+    /// Volumes of the tasks in `placed`.
+    new_volumes: BTreeMap<String, NodeId>,
 }
 
 impl<'t> SchedulerPass<'_, 't> {
-    fn group(&mut self, group: &TaskGroup<'t>) {
-        match group.tasks.first() {
-            Some(first) if first.node_id.is_none() => {
-                self.spread(&group.needs, first, &group.tasks);
+    fn group(&mut self, TaskGroup { mut needs, mut homes, mut tasks }: TaskGroup<'t>) {
+        if tasks.iter().any(|task| task.node_id.is_some()) {
+            tasks.iter().for_each(|task| self.confirm(&needs, task));
+            return;
+        }
+        if let ([], [task]) = (homes.as_slice(), tasks.as_slice()) {
+            let created_on =
+                |name: &str| self.volumes.created_on(name).or(self.new_volumes.get(name));
+            homes.extend(VolumeHome::of_new_volume(self.tables, task, created_on));
+        }
+        for home in homes.into_iter().map(Some).chain([None]) {
+            let is_last = home.as_ref().is_none_or(VolumeHome::is_binding);
+            needs.home = home;
+            let refusals = self.spread(&needs, &mut tasks, is_last);
+            if tasks.is_empty() {
+                return;
             }
-            Some(_) | None => {
-                for task in &group.tasks {
-                    self.confirm(&group.needs, task);
-                }
+            if is_last {
+                let err = needs.explain(&refusals, self.loads.values(), &self.mesh);
+                self.plan
+                    .changes
+                    .extend(tasks.iter().filter_map(|task| explain(task, needs.reason(), &err)));
+                return;
             }
         }
     }
@@ -190,8 +225,16 @@ impl<'t> SchedulerPass<'_, 't> {
         self.plan.changes.extend(explain(task, needs.reason(), &err));
     }
 
-    fn spread(&mut self, needs: &TaskNeeds<'_>, first: &Task, tasks: &[&'t Arc<Task>]) {
+    /// Assigns tasks, and leaves those in `tasks` that no node takes. Only the last attempt takes nodes on
+    /// which the service keeps failing.
+    fn spread(
+        &mut self,
+        needs: &TaskNeeds<'_>,
+        tasks: &mut Vec<&'t Arc<Task>>,
+        is_last: bool,
+    ) -> RefusalCounts {
         let mut refusals = RefusalCounts::new();
+        let Some(first) = tasks.first().copied() else { return refusals };
         let known = self.loads.iter().filter(|(_, load)| load.node.is_some());
         let batch = PlacementBatch::of(&first.service_id, tasks, self.now);
         let (nodes, candidates): (Vec<(NodeId, RankBase)>, Vec<CandidateNode<'_>>) = known
@@ -202,24 +245,18 @@ impl<'t> SchedulerPass<'_, 't> {
                     *refusals.entry(*refusal).or_default() += 1;
                 }
                 let candidate = batch.candidate(index, load, checked.is_ok());
-                ((id.clone(), candidate.base), candidate)
+                (
+                    (id.clone(), candidate.base),
+                    if is_last { candidate } else { candidate.unless_faulty() },
+                )
             })
             .unzip();
         let mut tree = SpreadTree::of(&candidates, &first.spec.placement.spread, &first.service_id);
-        let mut left = tasks.iter();
-        for task in left.by_ref() {
+        tasks.retain(|task| {
             let mut place = |index: usize| self.place(needs, task, &nodes[index], &mut refusals);
-            if !tree.take(&mut place) {
-                let waiting = std::iter::once(task).chain(left);
-                let waiting: Vec<_> =
-                    waiting.filter(|task| !self.inherit(needs, task, ASSIGNED)).collect();
-                let err = needs.explain(&refusals, self.loads.values(), &self.mesh);
-                self.plan.changes.extend(
-                    waiting.into_iter().filter_map(|task| explain(task, needs.reason(), &err)),
-                );
-                return;
-            }
-        }
+            !tree.take(&mut place) && !self.inherit(needs, task, ASSIGNED)
+        });
+        refusals
     }
 
     /// Assigns a task that starts only after its predecessor has stopped: the task gets the
@@ -286,6 +323,8 @@ impl<'t> SchedulerPass<'_, 't> {
             generic: granted.generic.clone(),
             ports: granted.ports.clone(),
         });
+        self.new_volumes
+            .extend(local_volumes::of_task(task).map(|(name, _)| (name, node_id.clone())));
         self.placed.push((node_id, task, granted));
     }
 

@@ -83,6 +83,13 @@ pub(super) struct CandidateNode<'a> {
     pub(super) base: RankBase,
 }
 
+impl CandidateNode<'_> {
+    /// Excludes a node on which the service keeps failing.
+    pub(super) fn unless_faulty(self) -> Self {
+        Self { fit: self.fit && self.base.failures < FAULTY_FROM, ..self }
+    }
+}
+
 /// Tree of nodes; each level groups the nodes by the values of a label.
 pub(super) enum SpreadTree {
     Leaf(BinaryHeap<Reverse<NodeRank>>),

@@ -1,77 +1,203 @@
-//! Pure: finds the nodes with the local volumes of a task, so that no task starts beside an empty volume.
+//! Pure: finds the nodes with the volumes of a task, so that no task starts on an empty or outdated copy.
 //!
-//! Nodes report their volumes. A task goes back to the last node of its slot, if this node has a volume
-//! of the task. Otherwise, a task that shares its volumes with no other replica goes to the nodes with
-//! most of its volumes. Constraints count first: by these, users move a service on purpose.
+//! A writer goes to the last node of its slot. Without one, it goes to the node that has written the
+//! volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only nodes
+//! within the constraints count: by these, users move a service on purpose.
 
 use std::collections::BTreeSet;
 
-use swarmnet_model::local_volumes::{self, MORE_VOLUMES};
+use swarmnet_model::local_volumes::{self, Affinity};
 use swarmnet_model::name::short_list;
-use swarmnet_model::template::{TemplateContext, expand};
-use swarmnet_model::{Node, NodeId, ServiceMode, Tables, Task};
+use swarmnet_model::{Node, NodeId, Tables, Task, TaskReason};
 
-/// Beginning of the error of a task that waits for a node with its volumes.
-const WAITS_FOR_VOLUME: &str = "no suitable node (local volume ";
+use crate::volume_users::VolumeUsers;
 
-/// Nodes that a task must run on.
+/// Nodes on which a task finds its volumes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct VolumeHome {
-    pub(super) nodes: BTreeSet<NodeId>,
+    nodes: BTreeSet<NodeId>,
+    /// Empty unless the task waits.
     volumes: Vec<String>,
+    kind: HomeKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum HomeKind {
+    Preferred,
+    Required,
+    /// The nodes have different copies, and the user must choose.
+    Ambiguous,
+}
+
+/// Volume of a task.
+struct Claim {
+    name: String,
+    is_exclusive: bool,
+    is_written: bool,
+    affinity: Affinity,
+}
+
+/// Search for the nodes with some volumes of a task.
+struct Search<'s> {
+    tables: &'s Tables,
+    users: &'s VolumeUsers,
+    task: &'s Task,
+    claims: Vec<&'s Claim>,
 }
 
 impl VolumeHome {
-    /// Returns `None` for a task that may run on any node.
-    pub(super) fn of(tables: &Tables, task: &Task) -> Option<Self> {
-        local_volumes::names(&task.spec.container).next().filter(|_| task.node_id.is_none())?;
+    /// Returns the homes to try in turn. Unless the last one is binding, any node may follow.
+    pub(super) fn of(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
+        let claims = claims(tables, task);
+        // The volumes that a task writes decide before those that it reads.
+        for affinity in [Affinity::Required, Affinity::Preferred] {
+            for is_written in [true, false] {
+                let chosen = claims
+                    .iter()
+                    .filter(|it| (it.affinity, it.is_written) == (affinity, is_written));
+                let search = Search { tables, users, task, claims: chosen.collect() };
+                let mut homes = match is_written {
+                    _ if search.claims.is_empty() => continue,
+                    true => Vec::from_iter(search.for_writer()),
+                    false => search.for_reader(),
+                };
+                let Some(last) = homes.last_mut() else { continue };
+                if affinity == Affinity::Required {
+                    last.kind = last.kind.max(HomeKind::Required);
+                    last.volumes = search.claims.iter().map(|claim| claim.name.clone()).collect();
+                }
+                return homes;
+            }
+        }
+        Vec::new()
+    }
+
+    /// Returns the node of another task that is about to create an exclusive volume of this task.
+    pub(super) fn of_new_volume<'n>(
+        tables: &Tables,
+        task: &Task,
+        created_on: impl Fn(&str) -> Option<&'n NodeId>,
+    ) -> Option<Self> {
+        let claims = claims(tables, task);
+        Self::preferring(
+            claims.iter().filter(|it| it.is_exclusive).find_map(|it| created_on(&it.name)),
+        )
+    }
+
+    fn preferring<'n>(nodes: impl IntoIterator<Item = &'n NodeId>) -> Option<Self> {
+        let nodes: BTreeSet<_> = nodes.into_iter().cloned().collect();
+        (!nodes.is_empty()).then_some(Self {
+            nodes,
+            volumes: Vec::new(),
+            kind: HomeKind::Preferred,
+        })
+    }
+
+    /// True if the task waits when these nodes refuse it.
+    pub(super) fn is_binding(&self) -> bool {
+        self.kind != HomeKind::Preferred
+    }
+
+    pub(super) fn admits(&self, node: &Node) -> bool {
+        self.kind != HomeKind::Ambiguous && self.nodes.contains(&node.id)
+    }
+
+    pub(super) fn reason(&self) -> TaskReason {
+        if self.kind == HomeKind::Ambiguous {
+            TaskReason::AmbiguousVolume
+        } else {
+            TaskReason::WaitsForVolume
+        }
+    }
+
+    /// Explains the wait, given each node's reason for its refusal.
+    pub(super) fn explain<'n>(
+        &self,
+        refusals: impl Iterator<Item = (&'n Node, impl ToString)>,
+    ) -> String {
+        let own = refusals.filter(|(node, _)| self.nodes.contains(&node.id));
+        let mut own: Vec<_> = own.map(|(node, why)| (node.hostname(), why.to_string())).collect();
+        own.sort();
+        let places = match self.kind == HomeKind::Ambiguous {
+            true => format!(
+                "{}: the newest copy is unknown",
+                short_list(own.iter().map(|(host, _)| *host))
+            ),
+            false => short_list(own.iter().map(|(host, why)| format!("{host}: {why}"))),
+        };
+        format!("no suitable node (local volume {} is on {places})", short_list(&self.volumes))
+    }
+}
+
+fn claims(tables: &Tables, task: &Task) -> Vec<Claim> {
+    let volumes = local_volumes::of_task(task).filter(|_| task.node_id.is_none());
+    let claims = volumes.filter_map(|(name, mount)| {
         let spec = &tables.services.get(&task.service_id)?.spec;
-        if !local_volumes::are_sticky(&task.spec.container, &spec.labels, tables) {
-            return None;
-        }
-        let selector = task.spec.placement.selector();
-        let is_allowed = |node: &&Node| selector.may_match(node);
-        let volumes = volume_names(task, |_| true);
-        let last = task.slot_facts.last_node.clone();
-        let last = last.and_then(|id| tables.nodes.get(&id)).map(AsRef::as_ref).filter(is_allowed);
-        if let Some(node) = last.filter(|node| count(node, &volumes) > 0 || has(node, MORE_VOLUMES))
-        {
-            return Some(Self { nodes: [node.id.clone()].into(), volumes });
-        }
-        let is_alone = matches!(
-            spec.mode,
-            ServiceMode::Replicated { replicas: 1 }
-                | ServiceMode::ReplicatedJob { total_completions: 1, .. }
-        );
-        let volumes = volume_names(task, |name| is_alone || name.contains(".Task.Slot"));
-        volumes.first()?;
-        let nodes = || tables.nodes.values().map(AsRef::as_ref).filter(is_allowed);
-        let most = nodes().map(|node| count(node, &volumes)).max().filter(|most| *most > 0)?;
-        let nodes =
-            nodes().filter(|node| count(node, &volumes) == most).map(|node| node.id.clone());
-        Some(Self { nodes: nodes.collect(), volumes: volumes.clone() })
+        let is_exclusive = local_volumes::is_exclusive(mount, spec.mode);
+        let affinity = local_volumes::affinity(mount, spec, tables);
+        Some(Claim { name, is_exclusive, is_written: !mount.read_only, affinity })
+    });
+    claims.filter(|claim| claim.affinity != Affinity::None).collect()
+}
+
+impl Search<'_> {
+    fn for_writer(&self) -> Option<VolumeHome> {
+        let shared = || self.best(|node| self.count(|claim| node.has_shared_volume(&claim.name)));
+        self.last_node().or_else(|| self.newest_copy()).or_else(shared)
     }
 
-    /// Explains the wait; `refusals` has host name and reason of each node with the volumes.
-    pub(super) fn explain(&self, refusals: impl Iterator<Item = String>) -> String {
-        format!("{WAITS_FOR_VOLUME}{} is on {})", short_list(&self.volumes), short_list(refusals))
+    fn for_reader(&self) -> Vec<VolumeHome> {
+        let newest = self.newest_copy().filter(|home| home.nodes.len() == 1);
+        let has = |node: &Node, name: &str| node.has_volume(name) || node.has_shared_volume(name);
+        let any = self.best(|node| self.count(|claim| has(node, &claim.name)));
+        [newest, self.last_node(), any].into_iter().flatten().collect()
     }
-}
 
-/// Returns the names of the chosen local volumes. A name with a placeholder of the node matches no
-/// volume: such a volume is meant to differ from node to node.
-fn volume_names(task: &Task, is_chosen: impl Fn(&str) -> bool) -> Vec<String> {
-    let node_id = &NodeId::from_text("");
-    let context =
-        TemplateContext { task, node_id, node_hostname: "", node_os: "", node_architecture: "" };
-    let names = local_volumes::names(&task.spec.container).filter(|name| is_chosen(name));
-    names.filter_map(|name| expand(name, &context).ok()).collect()
-}
+    fn last_node(&self) -> Option<VolumeHome> {
+        let node = self.tables.nodes.get(self.task.slot_facts.last_node.as_ref()?)?;
+        let is_local = self.claims.iter().any(|claim| node.may_have_volume(&claim.name));
+        VolumeHome::preferring(is_local.then_some(&node.id))
+    }
 
-fn has(node: &Node, volume: &str) -> bool {
-    node.description.as_ref().is_some_and(|description| description.volumes.local.contains(volume))
-}
+    /// Returns the nodes with the best copies of the exclusive volumes. Where a volume is also on shared
+    /// storage, a local copy counts only if it was written last.
+    fn newest_copy(&self) -> Option<VolumeHome> {
+        let facts =
+            self.claims.iter().filter(|claim| claim.is_exclusive).map(|Claim { name, .. }| {
+                let is_shared = self.tables.nodes.values().any(|node| node.has_shared_volume(name));
+                (name, self.users.last_use(name).map(|it| it.node), is_shared)
+            });
+        let facts: Vec<_> = facts.collect();
+        let score = |node: &Node| {
+            let (mut written, mut filled, mut present) = (0, 0, 0);
+            for (name, last, is_shared) in &facts {
+                written += usize::from(*last == Some(&node.id) && node.may_have_volume(name));
+                filled += usize::from(!is_shared && node.has_data_in(name));
+                present += usize::from(!is_shared && node.has_volume(name));
+            }
+            (written, filled, present)
+        };
+        let mut home = self.best(score)?;
+        let (written, filled, _) = score(&self.tables.nodes[home.nodes.first()?]);
+        if home.nodes.len() > 1 && written + filled > 0 {
+            home.kind = HomeKind::Ambiguous;
+        }
+        Some(home)
+    }
 
-fn count(node: &Node, volumes: &[String]) -> usize {
-    volumes.iter().filter(|volume| has(node, volume)).count()
+    /// Returns the nodes within the constraints that have the highest score above zero.
+    fn best<S: Ord + Default>(&self, score: impl Fn(&Node) -> S) -> Option<VolumeHome> {
+        let selector = self.task.spec.placement.selector();
+        let scored = self.tables.nodes.values().map(|node| (score(node), node));
+        let scored: Vec<_> =
+            scored.filter(|(it, node)| *it > S::default() && selector.may_match(node)).collect();
+        let highest = scored.iter().map(|(score, _)| score).max()?;
+        VolumeHome::preferring(
+            scored.iter().filter(|(score, _)| score == highest).map(|(_, node)| &node.id),
+        )
+    }
+
+    fn count(&self, holds: impl Fn(&Claim) -> bool) -> usize {
+        self.claims.iter().filter(|claim| holds(claim)).count()
+    }
 }

@@ -45,6 +45,9 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
             "version" => (description.swarmnet_version, description.level) = (text(), None),
             "key" => description.encryption = Some(encryption(value)),
             "volume" => description.volumes.local.extend([text()]),
+            "empty" => description.volumes.empty.extend([text()]),
+            "shared" => description.volumes.shared.extend([text()]),
+            "wrote" => node.volume_uses.extend([(text(), super::clock::START)]),
             "device" | "no-device" => description.devices.extend([(text(), key == "device")]),
             "Volume" | "Log" => description.plugins.push((key.to_owned(), text())),
             _ => description.generic.extend(generic(key, value)),
@@ -82,6 +85,7 @@ pub(super) fn service_word(spec: &mut TaskSpec, key: &str, value: &str) -> bool 
             let driver = LogDriver { name: value.to_owned(), ..LogDriver::default() };
             spec.container.mounts.push(volume("", Some(driver)));
         }
+        "read-only" => spec.container.mounts.push(Mount { read_only: true, ..volume(value, None) }),
         "volume" => spec.container.mounts.push(volume(value, None)),
         _ => {
             let Some(kind) = key.strip_prefix("reserve-") else { return false };

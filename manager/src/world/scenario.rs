@@ -6,6 +6,7 @@
 //!   > report t1 failed                  an event
 //!   > plan                              applies a plan; a second plan must be empty
 //!   > plan once                         applies a plan; further plans may follow
+//!   > run                               runs all loops and agents; shows live tasks and updates
 //!   wish t1 shutdown                    the planner's answer
 //! ```
 //!
@@ -57,6 +58,8 @@ impl World {
             ["reap"] => return self.settle(reaper::plan),
             ["allocate"] => return self.settle(allocator::plan),
             ["schedule"] => return self.settle(scheduler::plan),
+            ["run"] => return self.run_to_rest(),
+            ["status"] => return crate::health::service_lines(&self.tables, self.now),
             ["tasks"] => return self.tasks(),
             ["wait", seconds] => self.wait(seconds.parse().unwrap()),
             ["report", task, state] => self.report(task, state),
@@ -80,6 +83,30 @@ impl World {
             _ => panic!("no such event: {command}"),
         }
         String::new()
+    }
+
+    fn run_to_rest(&mut self) -> String {
+        self.wait(1);
+        orchestrator::tests::simulation::run(self, |_| {});
+        let tasks = self.tables.tasks.values().filter(|task| task.is_live()).map(|task| {
+            let node = task.node_id.as_ref().map_or("-", NodeId::as_str);
+            format!(
+                "{} {node} {} {}\n",
+                task.name(),
+                task.status.state.as_str(),
+                task.spec.container.image
+            )
+        });
+        let updates = self.tables.services.values().filter_map(|service| {
+            Some(format!(
+                "{}: {}\n",
+                service.id,
+                service.update_status.as_ref()?.message.replace(&"0".repeat(24), "#")
+            ))
+        });
+        let mut lines: Vec<_> = tasks.chain(updates).collect();
+        lines.sort();
+        lines.concat()
     }
 
     /// Swaps a service's spec with the previous one, as `docker service rollback` does.

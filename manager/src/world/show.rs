@@ -44,6 +44,9 @@ fn show_one(change: &Change) -> String {
             let ports: String = ports.iter().map(chosen).collect();
             format!("assign {} to {node_id}: {message}{given}{ports}", short(id))
         }
+        Change::UpdateNode { node, .. } => {
+            format!("node {} has written last: {:?}", node.id, node.volume_uses.keys())
+        }
         Change::RejectTask { id } => format!("reject {}", short(id)),
         Change::ExplainTask { id, message, err } => {
             format!("explain {}: {message}: {}", short(id), err.as_deref().unwrap_or("-"))

@@ -21,7 +21,8 @@ use crate::task::Task;
 
 /// Label of a service, or of the swarm for all services: `true` lets tasks move to emptier nodes.
 pub const REBALANCE_LABEL: &str = "swarmnet.rebalance";
-/// Label of a service, or of the swarm for all services: `false` lets tasks leave their local volumes.
+/// Label of a service, or of the swarm for all services: `true` lets every task wait for its local volumes,
+/// `false` none.
 pub const STICKY_VOLUMES_LABEL: &str = "swarmnet.volumes.sticky";
 
 const PREFIX: &str = "swarmnet.";

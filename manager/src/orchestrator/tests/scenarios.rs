@@ -53,3 +53,8 @@ fn jobs_complete_once_in_every_place() {
 fn history_is_kept_as_far_as_it_is_asked_for() {
     check(expect_file!["scenarios/history.txt"]);
 }
+
+#[test]
+fn no_task_starts_on_the_wrong_copy_of_its_volume() {
+    check(expect_file!["scenarios/volumes.txt"]);
+}

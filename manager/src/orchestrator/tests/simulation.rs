@@ -51,7 +51,7 @@ fn come_to_rest(world: &mut World, planner: Planner, steps: usize) {
 }
 
 /// Runs until no task has moved for longer than any delay; `watch` sees every state.
-pub(super) fn run(world: &mut World, mut watch: impl FnMut(&World)) {
+pub(crate) fn run(world: &mut World, mut watch: impl FnMut(&World)) {
     let mut idle = 0;
     for _ in 0..2_000 {
         if round(world) {

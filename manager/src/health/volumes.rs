@@ -1,0 +1,140 @@
+//! Pure: finds tasks that wait for their volumes, and volumes with data on several nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use swarmnet_model::health::Alert;
+use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
+use swarmnet_model::local_volumes::{self, Affinity};
+use swarmnet_model::name::short_list;
+use swarmnet_model::{Node, NodeId, Service, Tables, Task, TaskReason};
+
+/// Returns an alert for each task that waits for a volume.
+pub(super) fn waits(tables: &Tables, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
+    let serving = tasks.iter().filter(|task| tables.serves(task));
+    let serving: BTreeMap<_, _> =
+        serving.filter_map(|it| Some((it.slot, node_of(tables, it)?))).collect();
+    let alert = |task: &&Task| {
+        let (name, err) = (task.name(), task.status.err.as_deref().unwrap_or_default());
+        let remedy = remedy(&service.spec.name, task);
+        let Some(node) = serving.get(&task.slot) else {
+            let what = format!("task {name} waits for its data: {err}");
+            return Alert::fault(
+                "swarm",
+                what,
+                "it does not start on an empty or outdated volume",
+                &remedy,
+            );
+        };
+        let (host, availability) = (node.hostname(), node.spec.availability.as_str());
+        let what = format!(
+            "task {name} keeps serving on {host} ({availability}), and has no successor: {err}"
+        );
+        Alert::risk(host, what, "it stops if you switch this node off", &remedy)
+    };
+    tasks.iter().filter(|task| task.waits_for_volume()).map(alert).collect()
+}
+
+fn remedy(service: &str, task: &Task) -> String {
+    let choose = format!("docker service update --constraint-add node.hostname==NODE {service}");
+    match task.status.reason == Some(TaskReason::AmbiguousVolume) {
+        true => format!("remove the outdated copies (docker volume rm), or choose one: {choose}"),
+        false => format!(
+            "bring that node back. If you have copied the data to another node: {choose}. To start with an \
+             empty volume: docker service update --label-add {STICKY_VOLUMES_LABEL}=false {service}"
+        ),
+    }
+}
+
+fn node_of<'t>(tables: &'t Tables, task: &Task) -> Option<&'t Node> {
+    tables.nodes.get(task.node_id.as_ref()?).map(AsRef::as_ref)
+}
+
+/// Copies of all local volumes.
+pub(super) struct Copies<'t> {
+    tables: &'t Tables,
+    by_name: BTreeMap<&'t str, Vec<&'t Node>>,
+    /// Copies that live tasks of replicated services mount.
+    mounted: BTreeSet<(String, &'t NodeId)>,
+}
+
+impl<'t> Copies<'t> {
+    pub(super) fn of(tables: &'t Tables) -> Self {
+        let mut copies = Self { tables, by_name: BTreeMap::new(), mounted: BTreeSet::new() };
+        for node in tables.nodes.values() {
+            for name in node.description.iter().flat_map(|it| &it.volumes.local) {
+                copies.by_name.entry(name).or_default().push(node);
+            }
+        }
+        for task in tables.tasks.values().filter(|task| task.is_live() && task.slot > 0) {
+            let mounted = local_volumes::of_task(task)
+                .filter_map(|(name, _)| Some((name, task.node_id.as_ref()?)));
+            copies.mounted.extend(mounted);
+        }
+        copies
+    }
+
+    /// Returns an alert for each volume of the service whose data a task may not see.
+    pub(super) fn alerts(&self, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
+        let mut started: Vec<_> = tasks.iter().filter(|task| task.has_run()).collect();
+        started.sort_by_key(|task| (task.is_live(), task.created_at));
+        let newest: BTreeMap<_, _> = started.into_iter().map(|task| (task.slot, *task)).collect();
+        let (mut alerts, mut of_replicas) = (Vec::new(), BTreeSet::new());
+        for task in newest.into_values() {
+            for (name, mount) in local_volumes::of_task(task) {
+                if local_volumes::affinity(mount, &service.spec, self.tables) == Affinity::None {
+                    continue;
+                }
+                match local_volumes::is_exclusive(mount, service.spec.mode) {
+                    true => alerts.extend(self.other_copies(task, &name)),
+                    false => of_replicas.extend([name]),
+                }
+            }
+        }
+        alerts.extend(of_replicas.iter().filter_map(|name| self.separate_copies(service, name)));
+        alerts
+    }
+
+    fn other_copies(&self, task: &Task, name: &str) -> Option<Alert> {
+        let (own, selector) = (node_of(self.tables, task)?, task.spec.placement.selector());
+        // Services that constraints keep apart may use one name on purpose.
+        let counts = |node: &&&Node| match self.mounted.contains(&(name.to_owned(), &node.id)) {
+            true => selector.may_match(node),
+            false => node.has_data_in(name),
+        };
+        let others = self.by_name.get(name)?.iter().filter(|node| node.id != own.id).filter(counts);
+        let others: BTreeSet<_> = others.map(|node| node.hostname()).collect();
+        others.first()?;
+        let (host, others) = (own.hostname(), short_list(others));
+        let what = format!(
+            "task {} uses volume {name} on {host}, and another copy is on {others}",
+            task.name()
+        );
+        let remedy = format!(
+            "if the task has the right data, run on the other nodes: docker volume rm {name}. Else: docker \
+             service update --constraint-add node.hostname==NODE {}",
+            task.service_name
+        );
+        Some(Alert::risk(
+            "swarm",
+            what,
+            "the task does not see the files of the other copy",
+            &remedy,
+        ))
+    }
+
+    /// Returns an alert for replicas that share a name, until a label tells that the user knows of this.
+    fn separate_copies(&self, service: &Service, name: &str) -> Option<Alert> {
+        let is_known = service.spec.labels.contains_key(STICKY_VOLUMES_LABEL);
+        let nodes = self.by_name.get(name).filter(|nodes| nodes.len() > 1 && !is_known)?;
+        let hosts = short_list(nodes.iter().map(|node| node.hostname()).collect::<BTreeSet<_>>());
+        let service = &service.spec.name;
+        let what =
+            format!("volume {name} of service {service} has a separate copy on each of {hosts}");
+        let effect = "replicas do not see each other's files, and fail over without them";
+        let remedy = format!(
+            "use shared storage. To let each replica wait for its node: docker service update --label-add \
+             {STICKY_VOLUMES_LABEL}=true {service}; for a cache: =false"
+        );
+        Some(Alert::risk("swarm", what, effect, &remedy))
+    }
+}

@@ -1,0 +1,114 @@
+//! Pure: finds the node that has written a local volume last, from the listed tasks and the nodes' records.
+//!
+//! Tasks of global services do not count: they have a volume on each node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use swarmnet_model::difference::{MapDifference, differences};
+use swarmnet_model::{NodeId, Tables, Task, TaskId, TaskState, Timestamp, local_volumes};
+
+/// Tasks and records of each volume, kept from snapshot to snapshot.
+#[derive(Default)]
+pub(crate) struct VolumeUsers {
+    tables: Tables,
+    /// Placed tasks with write access.
+    writers: BTreeMap<String, BTreeMap<TaskId, Arc<Task>>>,
+    /// Entries of `Node::volume_uses`.
+    records: BTreeMap<String, BTreeMap<NodeId, Timestamp>>,
+}
+
+/// Node that has written a volume last, with the time that its record should have.
+pub(crate) struct LastUse<'u> {
+    pub(crate) node: &'u NodeId,
+    pub(crate) at: Timestamp,
+}
+
+impl VolumeUsers {
+    /// Updates to a newer snapshot; returns the volumes whose last use may differ now.
+    pub(crate) fn follow(&mut self, tables: &Tables) -> BTreeSet<String> {
+        let before = std::mem::replace(&mut self.tables, tables.clone());
+        let mut changed = BTreeSet::new();
+        for MapDifference { key, old, new } in differences(&before.tasks, &tables.tasks) {
+            let Some(task) = new.or(old).filter(|task| task.node_id.is_some()) else { continue };
+            for (name, _) in local_volumes::of_task(task).filter(|(_, mount)| !mount.read_only) {
+                let service = tables.services.get(&task.service_id);
+                let counts = service.is_some_and(|service| !service.spec.mode.is_per_node());
+                put(&mut self.writers, &name, key, new.filter(|_| counts).cloned());
+                changed.insert(name);
+            }
+        }
+        for MapDifference { key, old, new } in differences(&before.nodes, &tables.nodes) {
+            for name in old.into_iter().chain(new).flat_map(|node| node.volume_uses.keys()) {
+                put(
+                    &mut self.records,
+                    name,
+                    key,
+                    new.and_then(|node| node.volume_uses.get(name)).copied(),
+                );
+                changed.insert(name.clone());
+            }
+            let described = new.and_then(|node| node.description.as_ref());
+            changed.extend(described.into_iter().flat_map(|it| it.volumes.local.iter().cloned()));
+        }
+        changed
+    }
+
+    /// Returns the nodes with a record of the volume.
+    pub(crate) fn recorded_on(&self, name: &str) -> impl Iterator<Item = &NodeId> {
+        self.records.get(name).into_iter().flat_map(BTreeMap::keys)
+    }
+
+    /// Returns a node that is about to create the volume for a task.
+    pub(crate) fn created_on(&self, name: &str) -> Option<&NodeId> {
+        let starts = |task: &&Task| task.is_live() && task.status.state < TaskState::Running;
+        self.writers_of(name).find(starts)?.node_id.as_ref()
+    }
+
+    /// Returns the last use. A running task counts first, then an ended task that is newer than the
+    /// record, then the record. While replicas run on several nodes, the record stays where it is.
+    pub(crate) fn last_use(&self, name: &str) -> Option<LastUse<'_>> {
+        let record = self.records.get(name).into_iter().flatten().max_by_key(|(_, at)| **at);
+        let recorded = record.map(|(node, _)| node);
+        let recorded_at = record.map_or(Timestamp::UNSET, |(_, at)| *at);
+        let started = || self.writers_of(name).filter(|task| task.has_run());
+        let newer = || started().filter(|task| task.created_at > recorded_at);
+        let running = started().filter(|task| task.is_live() && !self.tables.is_lost(task));
+        let running =
+            running.max_by_key(|task| (task.node_id.as_ref() == recorded, task.created_at));
+        let newest = newer().max_by_key(|task| task.created_at);
+        let Some(last) = running.or(newest) else {
+            return recorded.map(|node| LastUse { node, at: recorded_at });
+        };
+        let node = last.node_id.as_ref()?;
+        // An ended task of another service may stay listed for longer than `last`.
+        let would_overrule = |task: &Task| {
+            !task.is_live() && task.node_id != last.node_id && task.service_id != last.service_id
+        };
+        let stays = recorded == Some(node) && !newer().any(would_overrule);
+        let later =
+            newest.map_or(Timestamp(recorded_at.0.saturating_add(1)), |task| task.created_at);
+        Some(LastUse { node, at: if stays { recorded_at } else { later } })
+    }
+
+    fn writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
+        self.writers.get(name).into_iter().flat_map(BTreeMap::values).map(AsRef::as_ref)
+    }
+}
+
+/// Sets or removes an entry of a volume, and leaves no empty map.
+fn put<K: Ord + Clone, V>(
+    all: &mut BTreeMap<String, BTreeMap<K, V>>,
+    name: &str,
+    key: &K,
+    value: Option<V>,
+) {
+    let entries = all.entry(name.to_owned()).or_default();
+    match value {
+        Some(value) => entries.insert(key.clone(), value),
+        None => entries.remove(key),
+    };
+    if entries.is_empty() {
+        all.remove(name);
+    }
+}
