@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use rand::RngExt;
-use swarmnet_model::{NodeId, Task, TaskId, TaskState, TaskStatus, Timestamp};
+use swarmnet_model::{
+    NodeDescription, NodeId, NodeVolumes, Task, TaskId, TaskState, TaskStatus, Timestamp,
+};
 
 use super::Simulation;
 use super::bugs::Bug;
+use super::volumes::volume_of;
 use crate::orchestrator::tests::simulation::step;
 use crate::store::Change;
 
@@ -21,6 +24,9 @@ pub(super) struct Agent {
     /// Reports that no manager has received.
     reports: VecDeque<(TaskId, TaskStatus)>,
     last: Option<(TaskId, TaskStatus)>,
+    pub(super) volumes: NodeVolumes,
+    /// Time from which the engine answers.
+    engine_at: Timestamp,
 }
 
 impl Agent {
@@ -30,6 +36,30 @@ impl Agent {
         for task in self.tasks.values_mut().filter(|task| running.contains(&task.status.state)) {
             task.status = TaskStatus::new(now, TaskState::Failed, "the container has ended");
             self.reports.push_back((task.id.clone(), task.status.clone()));
+        }
+    }
+
+    /// Ends all containers by a power cut, after which the daemon starts before the engine.
+    pub(super) fn reboot(&mut self, now: Timestamp, engine_at: Timestamp) {
+        self.crash(now);
+        self.engine_at = engine_at;
+    }
+
+    /// Returns the description that the dispatcher stores.
+    fn describe(&self, known: &NodeDescription, now: Timestamp) -> NodeDescription {
+        let bare = NodeDescription {
+            hostname: known.hostname.clone(),
+            level: known.level,
+            ..NodeDescription::default()
+        };
+        let without_engine = bare.with_engine_facts_of(known);
+        match now < self.engine_at {
+            true => without_engine,
+            false => NodeDescription {
+                engine_version: Some("28".to_owned()),
+                volumes: self.volumes.clone(),
+                ..without_engine
+            },
         }
     }
 
@@ -49,9 +79,23 @@ impl Agent {
     }
 
     fn work(&mut self, now: Timestamp) {
+        if now < self.engine_at {
+            return;
+        }
         for task in self.tasks.values_mut().filter(|task| !task.status.state.is_terminal()) {
             if let Some(state) = step(task, now) {
                 task.status = TaskStatus::new(now, state, state.as_str());
+                match volume_of(task) {
+                    Some(name)
+                        if state == TaskState::Ready && self.volumes.local.insert(name.clone()) =>
+                    {
+                        self.volumes.empty.extend([name])
+                    }
+                    Some(name) if state == TaskState::Starting => {
+                        self.volumes.empty.retain(|it| *it != name)
+                    }
+                    Some(_) | None => {}
+                }
                 self.reports.push_back((task.id.clone(), task.status.clone()));
             }
         }
@@ -78,6 +122,10 @@ impl Simulation {
             let mut known = std::collections::BTreeSet::new();
             agent.reports.retain(|(task, _)| known.insert(task.clone()));
         }
+        let known = self.tables.nodes[id].description.as_ref().expect("every node has one");
+        let description = Box::new(agent.describe(known, self.now));
+        let described =
+            (*description != *known).then(|| Change::DescribeNode { id: id.clone(), description });
         let count = if all { agent.reports.len() } else { agent.reports.len().min(1) };
         let mut reports: Vec<_> = agent.reports.drain(..count).collect();
         // After a lost answer, the agent repeats its report, behind newer reports.
@@ -94,7 +142,7 @@ impl Simulation {
         let known = |(task, status): &(TaskId, TaskStatus)| {
             self.tables.tasks.get(task).is_none_or(|task| task.status == *status)
         };
-        let news = reports.into_iter().filter(|report| !known(report)).map(report).collect();
-        self.write(news).map(drop)
+        let news = reports.into_iter().filter(|report| !known(report)).map(report);
+        self.write(described.into_iter().chain(news).collect()).map(drop)
     }
 }

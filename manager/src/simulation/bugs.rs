@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::{IdSource, Service, Tables, Task, TaskId, TaskState};
+use swarmnet_model::{IdSource, Node, Service, Tables, Task, TaskId, TaskState};
 
 use crate::store::{Change, Transaction};
 
@@ -31,10 +31,14 @@ pub(super) enum Bug {
     IgnoresFailures,
     /// A stored entry loses a field.
     LosesAField,
+    /// The scheduler takes a node whose engine has not answered yet for excluded.
+    ExcludesANodeWithoutEngine,
+    /// The scheduler takes every copy of a volume for the one that was written last.
+    ForgetsTheLastWriter,
 }
 
 impl Bug {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 14] = [
         Self::TakesLateReports,
         Self::PlacesATaskTwice,
         Self::ForgetsStoppingTasks,
@@ -47,6 +51,8 @@ impl Bug {
         Self::ForgetsThatANodeIsBack,
         Self::IgnoresFailures,
         Self::LosesAField,
+        Self::ExcludesANodeWithoutEngine,
+        Self::ForgetsTheLastWriter,
     ];
 }
 
@@ -70,6 +76,19 @@ pub(super) fn known(bug: Option<Bug>, planner: &str, tables: &Tables) -> Tables 
                 let mut waiting = Task { node_id: None, ..Task::clone(task) };
                 waiting.status.state = TaskState::Pending;
                 known.tasks.insert(task.id.clone(), Arc::new(waiting));
+            }
+        }
+        (Some(Bug::ExcludesANodeWithoutEngine), "scheduler") => {
+            known.nodes =
+                tables.nodes.clone().into_iter().filter(|(_, node)| node.has_engine()).collect();
+        }
+        (Some(Bug::ForgetsTheLastWriter), "scheduler") => {
+            for node in tables.nodes.values() {
+                let names = node.description.iter().flat_map(|it| &it.volumes.local);
+                let volume_uses = names.map(|name| (name.clone(), node.created_at)).collect();
+                known
+                    .nodes
+                    .insert(node.id.clone(), Arc::new(Node { volume_uses, ..Node::clone(node) }));
             }
         }
         (Some(Bug::ForgetsNewTasks), "orchestrator") => {

@@ -98,6 +98,6 @@ fn is_current(service: &Service, task: &Task) -> bool {
     let is_new = task.spec.container == service.spec.task.container;
     // A failed task pauses the update, and the remaining tasks keep the old spec.
     let paused = service.update_status.as_ref().is_some_and(|s| s.state == UpdateState::Paused);
-    let runs = task.status.state == TaskState::Running && wished;
+    let runs = task.status.state == TaskState::Running && wished || task.waits_for_volume();
     runs && task.service_id == service.id && (is_new || paused)
 }

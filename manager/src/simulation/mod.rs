@@ -10,6 +10,7 @@ mod bugs;
 mod laws;
 mod leader;
 mod users;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use crate::world::{START, World, show};
 use agent::Agent;
 use bugs::Bug;
 use leader::LeaderLoops;
+use volumes::VolumeLaw;
 
 /// Seeds of an ordinary test run.
 const SEEDS: u64 = 500;
@@ -59,6 +61,7 @@ struct Simulation {
     bug: Option<Bug>,
     /// Tasks of nodes that were down.
     lost: BTreeSet<TaskId>,
+    volumes: VolumeLaw,
     /// The last entries, as text.
     last: VecDeque<String>,
     counts: RunCounts,
@@ -67,12 +70,14 @@ struct Simulation {
 /// Runs the simulation from a seed.
 fn run(seed: u64, bug: Option<Bug>) -> Result<RunCounts, String> {
     let mut simulation = Simulation::new(seed, bug);
+    simulation.start_databases()?;
     for _ in 0..EVENTS {
         simulation.event()?;
     }
     simulation.heal();
     simulation.come_to_rest()?;
     laws::reached(&simulation.tables)?;
+    simulation.volumes.at_rest(&simulation.tables, simulation.now)?;
     Ok(simulation.counts)
 }
 
@@ -90,6 +95,7 @@ impl Simulation {
             agents,
             bug,
             lost: BTreeSet::new(),
+            volumes: VolumeLaw::default(),
             last: VecDeque::new(),
             counts: RunCounts::default(),
         }
@@ -115,11 +121,11 @@ impl Simulation {
         self.counts.seconds += seconds;
     }
 
-    /// Changes the leader and its clock, or cuts off a node, reconnects a node, or ends a node's containers.
+    /// Changes the leader and its clock, or cuts off a node, reconnects a node, cuts its power, or ends a node's containers.
     fn fault(&mut self) -> Result<(), String> {
         self.counts.faults += 1;
         let id = self.any_node();
-        match self.rng.random_range(0..4) {
+        match self.rng.random_range(0..5) {
             0 => {
                 // Some of the old leader's proposals are committed, the rest are lost.
                 while self.rng.random_bool(0.5) && self.write_planned()? {}
@@ -133,6 +139,10 @@ impl Simulation {
                     None => Some(self.now),
                     Some(_) => None,
                 };
+            }
+            3 => {
+                let engine_at = self.now.plus(Duration::from_secs(self.rng.random_range(0..40)));
+                self.agents.get_mut(&id).expect("every node has one").reboot(self.now, engine_at);
             }
             _ => self.agents.get_mut(&id).expect("every node has one").crash(self.now),
         }
@@ -206,6 +216,9 @@ impl Simulation {
         (self.replica, _) = apply(&self.replica, index, &entry);
         self.note_lost();
         laws::always(&before, &self.tables, &self.lost)
+            .and_then(|()| {
+                entry.changes.iter().try_for_each(|it| self.volumes.check(it, &self.tables))
+            })
             .map_err(|law| format!("{law}\n{}", self.tasks()))?;
         if self.counts.entries.is_multiple_of(16) {
             self.same_everywhere()?;

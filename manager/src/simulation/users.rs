@@ -1,4 +1,4 @@
-//! Simulated users: create, update and remove services, and drain nodes.
+//! Simulated users: create, update and remove services, drain nodes, and leave old copies of volumes.
 
 use rand::RngExt;
 use swarmnet_model::{Availability, Node, NodeId, ServiceId};
@@ -10,18 +10,61 @@ use crate::world::service;
 const NAMES: [&str; 4] = ["api", "db", "web", "www"];
 const MODES: [&str; 5] = ["replicas=1", "replicas=2", "replicas=3", "replicas=5", "global"];
 const IMAGES: [&str; 3] = ["image=one", "image=two", "image=three"];
+/// Sole writers of volumes, as (name, replicas, volume).
+const DATABASES: [(&str, &str, &str); 2] =
+    [("sql", "replicas=1", "volume=rows"), ("shard", "replicas=2", "volume=shard-{{.Task.Slot}}")];
 
 impl Simulation {
-    pub(super) fn user(&mut self) -> Result<(), String> {
-        let name = NAMES[self.rng.random_range(0..NAMES.len())];
+    /// Lets the first database write before the faults begin.
+    pub(super) fn start_databases(&mut self) -> Result<(), String> {
+        self.change_database(0)?;
+        while self.volumes.written().next().is_none() && self.counts.seconds < 20 {
+            self.lead_all()?;
+            for id in self.agents.keys().cloned().collect::<Vec<_>>() {
+                self.work(&id, true)?;
+            }
+            self.pass(1);
+        }
+        Ok(())
+    }
+
+    /// Creates, removes, scales or updates a database, and sometimes puts old data on another node.
+    fn change_database(&mut self, index: usize) -> Result<(), String> {
+        if self.rng.random_bool(0.3) {
+            let node = self.any_node();
+            let agent = self.agents.get_mut(&node).expect("every node has one");
+            agent.volumes.local.extend(self.volumes.written().cloned());
+        }
+        let ((name, replicas, volume), image) = (DATABASES[index], self.image());
+        let changes = match (self.service_id(name), self.rng.random_range(0..5)) {
+            (None, _) => self.creation(name, &[replicas, volume, "arch=amd64", "restart-delay=1"]),
+            (Some(id), 0) => vec![Change::MarkServiceRemoved { id }],
+            (Some(id), 1) => self.world().updated(id.as_str(), &["replicas=0"]),
+            (Some(id), _) => self.world().updated(id.as_str(), &[replicas, image]),
+        };
+        self.write(changes).map(drop)
+    }
+
+    fn service_id(&self, name: &str) -> Option<ServiceId> {
         let mut known = self.tables.services.values();
-        let present = known.find(|service| service.spec.name == name && !service.pending_delete);
-        let id = present.map(|service| service.id.clone());
-        let changes = match (id, self.rng.random_range(0..10)) {
+        known
+            .find(|it| it.spec.name == name && !it.pending_delete)
+            .map(|service| service.id.clone())
+    }
+
+    fn creation(&self, name: &str, words: &[&str]) -> Vec<Change> {
+        let mut new = service(name, words);
+        new.id = ServiceId::from_text(format!("{name}{}", self.counts.entries));
+        vec![Change::CreateService(Box::new(new))]
+    }
+
+    pub(super) fn user(&mut self) -> Result<(), String> {
+        let index = self.rng.random_range(0..NAMES.len() + DATABASES.len());
+        let Some(name) = NAMES.get(index) else { return self.change_database(index - NAMES.len()) };
+        let changes = match (self.service_id(name), self.rng.random_range(0..10)) {
             (None, _) => {
-                let mut new = service(name, &self.words());
-                new.id = ServiceId::from_text(format!("{name}{}", self.counts.entries));
-                vec![Change::CreateService(Box::new(new))]
+                let words = self.words();
+                self.creation(name, &words)
             }
             (Some(id), 0) => vec![Change::MarkServiceRemoved { id }],
             (Some(_), 1 | 2) => vec![self.drain()],

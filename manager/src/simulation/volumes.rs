@@ -1,0 +1,68 @@
+//! Simulated volumes, and their law: the sole writer of a volume goes only to a node on which it has written.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use swarmnet_model::{Availability, NodeId, Tables, Task, TaskId, Timestamp, local_volumes};
+
+use crate::health;
+use crate::store::Change;
+
+/// Record of the volumes that is independent of the managers' own.
+#[derive(Default)]
+pub(super) struct VolumeLaw {
+    /// Nodes with a reported writer. There are several if a node was cut off at the volume's first use.
+    written: BTreeMap<String, BTreeSet<NodeId>>,
+    /// Tasks whose volume had data when they were created.
+    bound: BTreeSet<TaskId>,
+}
+
+pub(super) fn volume_of(task: &Task) -> Option<String> {
+    local_volumes::of_task(task).next().map(|(name, _)| name)
+}
+
+impl VolumeLaw {
+    pub(super) fn written(&self) -> impl Iterator<Item = &String> {
+        self.written.keys()
+    }
+
+    /// Checks a change that has led to `tables`.
+    pub(super) fn check(&mut self, change: &Change, tables: &Tables) -> Result<(), String> {
+        if let Change::CreateTask(task) = change
+            && volume_of(task).is_some_and(|name| self.written.contains_key(&name))
+        {
+            self.bound.insert(task.id.clone());
+        }
+        let (Change::AssignTask { id, .. } | Change::ReportTask { id, .. }) = change else {
+            return Ok(());
+        };
+        let Some(task) = tables.tasks.get(id) else { return Ok(()) };
+        let (Some(name), Some(node)) = (volume_of(task), &task.node_id) else { return Ok(()) };
+        if self.bound.contains(id) && !self.written[&name].contains(node) {
+            return Err(format!("{} gets an empty or outdated volume on {node}", task.name()));
+        }
+        if task.has_run() {
+            self.written.entry(name).or_default().insert(node.clone());
+        }
+        Ok(())
+    }
+
+    /// Checks that tasks wait only for drained nodes, and that the status names each wait and each split volume.
+    pub(super) fn at_rest(&self, tables: &Tables, now: Timestamp) -> Result<(), String> {
+        let status = health::service_lines(tables, now);
+        for task in tables.tasks.values().filter(|task| task.is_live()) {
+            let Some(nodes) = volume_of(task).and_then(|name| self.written.get(&name)) else {
+                continue;
+            };
+            let is_drained = |id| tables.nodes[id].spec.availability == Availability::Drain;
+            if task.waits_for_volume() && !nodes.iter().any(is_drained) {
+                return Err(format!("{} waits without need: {status}", task.name()));
+            }
+            if (task.waits_for_volume() || nodes.len() > 1)
+                && !status.contains(&format!("task {} ", task.name()))
+            {
+                return Err(format!("the status does not name {}", task.name()));
+            }
+        }
+        Ok(())
+    }
+}
