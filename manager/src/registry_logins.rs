@@ -1,11 +1,14 @@
-//! Pure: finds the newest credentials that any service was given for a registry.
+//! Pure: finds the newest credentials of an account, with which a service pulls if its own have expired.
+//!
+//! Some registries give all accounts one user name, so an account is a user name together with the
+//! namespace of the image.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use serde_json::{Map, Value};
-use swarmnet_model::image_name::{is_official, registry};
+use swarmnet_model::image_name::{is_official, namespace, registry};
 use swarmnet_model::registry::LoginOrigin;
 use swarmnet_model::{RegistryAccess, RegistryLogin, SecretText, Service, ServiceId, Timestamp};
 
@@ -32,77 +35,118 @@ fn decode(credentials: &SecretText) -> Option<Map<String, Value>> {
     members.iter().any(is_secret).then_some(members)
 }
 
+/// Returns the user name in credentials that have a secret; empty for a bare token.
+fn user(credentials: &SecretText) -> Option<String> {
+    let members = decode(credentials)?;
+    let member = |wanted: &str| {
+        let (_, value) = members.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+        value.as_str().filter(|text| !text.is_empty())
+    };
+    let of_pair = || {
+        let pair = SecretText::new(String::from_utf8(STANDARD.decode(member("auth")?).ok()?).ok()?);
+        Some(pair.expose().split_once(':')?.0.to_owned())
+    };
+    Some(member("username").map(str::to_owned).or_else(of_pair).unwrap_or_default())
+}
+
+/// Services that may use each other's credentials.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Group {
+    registry: String,
+    /// User name and namespace; `None`: all services of the registry.
+    account: Option<(String, String)>,
+}
+
 /// Returns the credentials of a service that others may use. Credentials from older versions have no
 /// origin, and count as the oldest for the service's registry.
-fn shared(service: &Service) -> impl Iterator<Item = (LoginOrigin, SecretText)> {
-    let registry = registry(&service.spec.task.container.image);
-    let unknown = LoginOrigin { registry: registry.to_owned(), given_at: Timestamp::UNSET };
-    let previous = service.registry.previous.iter().filter(|login| login.origin.is_some());
-    let logins = service
-        .registry
-        .current
-        .iter()
-        .chain(previous)
-        .filter(|login| decode(&login.credentials).is_some());
-    logins.map(move |login| {
-        (login.origin.clone().unwrap_or(unknown.clone()), login.credentials.clone())
-    })
+fn shared(service: &Service) -> Vec<(Group, Timestamp, SecretText)> {
+    let previous = service.registry.previous.as_ref().filter(|login| login.origin.is_some());
+    let logins = [
+        service.registry.current.as_ref().map(|it| (it, &service.spec)),
+        previous.zip(service.previous_spec.as_ref()),
+    ];
+    let mut entries = Vec::new();
+    for (RegistryLogin { credentials, origin }, spec) in logins.into_iter().flatten() {
+        let (Some(user), image) = (user(credentials), &spec.task.container.image) else { continue };
+        let (registry, at) = origin
+            .as_ref()
+            .map_or((registry(image), Timestamp::UNSET), |it| (&it.registry, it.given_at));
+        for account in [None, Some((user, namespace(image).to_owned()))] {
+            entries.push((
+                Group { registry: registry.to_owned(), account },
+                at,
+                credentials.clone(),
+            ));
+        }
+    }
+    entries
 }
 
 /// Returns the parts of a service on which its shared credentials depend.
-fn login_of(service: &Service) -> (&RegistryAccess, &str) {
-    (&service.registry, &service.spec.task.container.image)
+fn login_of(service: &Service) -> (&RegistryAccess, [Option<&String>; 2]) {
+    let specs = [Some(&service.spec), service.previous_spec.as_ref()];
+    (&service.registry, specs.map(|spec| Some(&spec?.task.container.image)))
 }
 
 /// Credentials of all services, as the users gave them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RegistryLogins {
-    own: BTreeMap<ServiceId, SecretText>,
-    by_registry: BTreeMap<String, BTreeMap<(Timestamp, ServiceId), SecretText>>,
+    /// Credentials of each service, with their user name.
+    own: BTreeMap<ServiceId, (SecretText, Option<String>)>,
+    groups: BTreeMap<Group, BTreeMap<(Timestamp, ServiceId), SecretText>>,
+    /// Value of the swarm's setting `registry.share-logins`.
+    pub(crate) are_shared: bool,
 }
 
 impl RegistryLogins {
     /// Notes a change of a service; returns the registries whose newest credentials differ now.
     pub(crate) fn follow(&mut self, old: Option<&Service>, new: Option<&Service>) -> Vec<String> {
-        if old.map(login_of) == new.map(login_of) {
-            return Vec::new();
-        }
-        let [before, after]: [Vec<_>; 2] =
-            [old, new].map(|it| it.into_iter().flat_map(shared).collect());
-        let registries = before.iter().chain(&after).map(|(origin, _)| origin.registry.clone());
+        let changed = old.or(new).filter(|_| old.map(login_of) != new.map(login_of));
+        let Some(id) = changed.map(|service| &service.id) else { return Vec::new() };
+        let [before, after] = [old, new].map(|it| it.map(shared).unwrap_or_default());
+        let groups = before.iter().chain(&after).map(|(group, ..)| group);
         let newest: BTreeMap<_, _> =
-            registries.map(|name| (name.clone(), self.newest(&name).cloned())).collect();
-        let Some(id) = old.or(new).map(|service| &service.id) else { return Vec::new() };
-        for (LoginOrigin { registry, given_at }, _) in before {
-            self.by_registry.entry(registry).or_default().remove(&(given_at, id.clone()));
+            groups.map(|it| (it.clone(), self.newest(it).cloned())).collect();
+        for (group, given_at, _) in before {
+            let logins = self.groups.entry(group.clone()).or_default();
+            logins.remove(&(given_at, id.clone()));
+            if logins.is_empty() {
+                self.groups.remove(&group);
+            }
         }
-        for (LoginOrigin { registry, given_at }, credentials) in after {
-            self.by_registry
-                .entry(registry)
-                .or_default()
-                .insert((given_at, id.clone()), credentials);
+        for (group, given_at, credentials) in after {
+            self.groups.entry(group).or_default().insert((given_at, id.clone()), credentials);
         }
-        self.by_registry.retain(|_, logins| !logins.is_empty());
         match new.and_then(|service| service.registry.current.as_ref()) {
-            Some(own) => self.own.insert(id.clone(), own.credentials.clone()),
+            Some(own) => {
+                self.own.insert(id.clone(), (own.credentials.clone(), user(&own.credentials)))
+            }
             None => self.own.remove(id),
         };
         let changed =
-            newest.into_iter().filter(|(name, known)| known.as_ref() != self.newest(name));
-        changed.map(|(name, _)| name).collect()
+            newest.into_iter().filter(|(group, known)| known.as_ref() != self.newest(group));
+        let mut registries: Vec<_> = changed.map(|(group, _)| group.registry).collect();
+        registries.dedup();
+        registries
     }
 
-    /// Returns a service's own credentials, and the newest for the image's registry if these differ.
-    /// A public image of Docker's own brings no password of another service to a node.
+    /// Returns a service's own credentials, and newer ones that it may use. A public image of Docker's own
+    /// brings no password of another account to a node.
     pub(crate) fn of(&self, service: &ServiceId, image: &str) -> [Option<SecretText>; 2] {
-        let own = self.own.get(service);
-        let is_shared = own.is_some() || !is_official(image);
-        let newest = self.newest(registry(image)).filter(|it| is_shared && Some(*it) != own);
-        [own.cloned(), newest.cloned()]
+        let (own, user) = self.own.get(service).cloned().unzip();
+        let newest = |account| {
+            let group = Group { registry: registry(image).to_owned(), account };
+            self.newest(&group).filter(|it| Some(*it) != own.as_ref()).cloned()
+        };
+        let renewed =
+            user.flatten().and_then(|user| newest(Some((user, namespace(image).to_owned()))));
+        let may_borrow = self.are_shared && (own.is_some() || !is_official(image));
+        let other = renewed.or_else(|| may_borrow.then(|| newest(None))?);
+        [own, other]
     }
 
-    fn newest(&self, registry: &str) -> Option<&SecretText> {
-        self.by_registry.get(registry)?.values().next_back()
+    fn newest(&self, group: &Group) -> Option<&SecretText> {
+        self.groups.get(group)?.values().next_back()
     }
 }
 
@@ -114,7 +158,10 @@ mod tests {
     use crate::world::{at, service};
 
     fn login(password: &str) -> SecretText {
-        SecretText::new(URL_SAFE.encode(json!({"password": password}).to_string()))
+        let user = password.split_once(':').map_or("", |(user, _)| user);
+        SecretText::new(
+            URL_SAFE.encode(json!({"username": user, "password": password}).to_string()),
+        )
     }
 
     fn given(name: &str, image: &str, password: &str, second: u64) -> Service {
@@ -124,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_credentials_serve_all_services_of_their_registry() {
+    fn the_newest_credentials_serve_all_services_of_their_account() {
         let mut logins = RegistryLogins::default();
         let (old, new) = (given("z", "r.example/a", "old", 1), given("a", "r.example/b", "new", 2));
         assert_eq!(logins.follow(None, Some(&new)), ["r.example"]);
@@ -138,8 +185,35 @@ mod tests {
     }
 
     #[test]
+    fn no_login_goes_to_another_account_without_the_setting() {
+        let mut logins = RegistryLogins::default();
+        let services = [
+            ("red", "red:1"),
+            ("red", "red:2"),
+            ("red", "blue:1"),
+            ("green", "red:3"),
+            ("red", ""),
+        ];
+        let services = (1..).zip(services).map(|(at, (team, login))| {
+            given(&format!("s{at}"), &format!("r.example/{team}/a"), login, at)
+        });
+        let services: Vec<_> = services.collect();
+        services.iter().for_each(|service| drop(logins.follow(None, Some(service))));
+        let lent = |logins: &RegistryLogins| -> Vec<_> {
+            services
+                .iter()
+                .map(|it| logins.of(&it.id, &it.spec.task.container.image)[1].clone())
+                .collect()
+        };
+        assert_eq!(lent(&logins), [Some(login("red:2")), None, None, None, None]);
+        logins.are_shared = true;
+        assert_eq!(lent(&logins)[4], Some(login("red:3")));
+    }
+
+    #[test]
     fn an_official_image_gets_no_credentials_of_other_services() {
         let (mut logins, web) = (RegistryLogins::default(), ServiceId::from_text("web"));
+        logins.are_shared = true;
         logins.follow(None, Some(&given("shop", "team/shop", "hub", 1)));
         assert_eq!(logins.of(&web, "nginx:1"), [None, None]);
         assert_eq!(logins.of(&web, "team/web"), [None, Some(login("hub"))]);

@@ -14,6 +14,11 @@ pub fn registry(image: &str) -> &str {
     split_registry(image).0
 }
 
+/// Returns the first folder in the path of an image, which names its owner; empty without a folder.
+pub fn namespace(image: &str) -> &str {
+    split_registry(image).1.split_once('/').map_or("", |(first, _)| first)
+}
+
 /// Returns the one spelling of all references that mean the same image.
 pub fn canonical(image: &str) -> String {
     let (registry, rest) = split_registry(image);

@@ -42,7 +42,7 @@ pub(super) fn update(
     }
     update_rules::deadline_in(&spec.labels)
         .map_err(|error| CallError::invalid(error.to_string()))?;
-    labels::check_switches(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
+    labels::check_swarm(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
     let mut cluster = Cluster::clone(present);
     cluster.spec = spec.clone();
     if rotate.worker {

@@ -12,6 +12,7 @@ use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::encryption::EncryptionScope;
 use swarmnet_model::image_name::registry;
 use swarmnet_model::labels::container::needed_devices;
+use swarmnet_model::labels::{self, Labels, SHARE_LOGINS_LABEL};
 use swarmnet_model::{
     Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeView, Service,
     ServiceId, Tables, Task, TaskId, TaskState,
@@ -247,7 +248,10 @@ impl NodeViews {
             }
             registries.extend(self.logins.follow(old.map(AsRef::as_ref), new.map(AsRef::as_ref)));
         }
-        if !registries.is_empty() {
+        let are_shared = labels::switch(SHARE_LOGINS_LABEL, &Labels::new(), &tables) == Some(true);
+        if std::mem::replace(&mut self.logins.are_shared, are_shared) != are_shared {
+            tasks.extend(tables.tasks.values());
+        } else if !registries.is_empty() {
             let is_concerned =
                 |task: &&Arc<Task>| registries.contains(registry(&task.spec.container.image));
             tasks.extend(tables.tasks.values().filter(is_concerned));

@@ -24,6 +24,8 @@ pub const REBALANCE_LABEL: &str = "swarmnet.rebalance";
 /// Label of a service, or of the swarm for all services: `true` lets every task wait for its local volumes,
 /// `false` none.
 pub const STICKY_VOLUMES_LABEL: &str = "swarmnet.volumes.sticky";
+/// Label of the swarm: `true` lends the newest login of a registry to all services.
+pub const SHARE_LOGINS_LABEL: &str = "swarmnet.registry.share-logins";
 
 const PREFIX: &str = "swarmnet.";
 const OTHER_LABELS: [&str; 6] = [
@@ -47,11 +49,17 @@ pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
     check_switches(&spec.labels)
 }
 
-/// Checks the labels that the swarm may have, too.
+/// Checks the labels of the swarm.
 ///
 /// # Errors
 /// `BadLabel` for the first wrong value.
-pub fn check_switches(labels: &Labels) -> Result<(), BadLabel> {
+pub fn check_swarm(labels: &Labels) -> Result<(), BadLabel> {
+    value::switch(labels, SHARE_LOGINS_LABEL)?;
+    check_switches(labels)
+}
+
+/// Checks the labels that the swarm may have, too.
+fn check_switches(labels: &Labels) -> Result<(), BadLabel> {
     value::switch(labels, REBALANCE_LABEL)?;
     value::switch(labels, STICKY_VOLUMES_LABEL).map(drop)
 }
