@@ -69,6 +69,7 @@ features! {
     ServiceLabels:     5, "0.2", Managers, false, "labels for start order, schedules, rebalancing and sticky sessions";
     ContainerOptions:  6, "0.2", TaskNode, false, "labels for devices, privileges, shared memory and fixed addresses";
     MixedNetworks:     7, "0.2", TaskNode, false, "tasks on macvlan and overlay networks together";
+    SchedulePrefixes:  8, "0.3", Managers, false, "schedules with @every or CRON_TZ";
 }
 
 #[cfg(test)]

@@ -44,6 +44,9 @@ fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), 
         };
         tables.require(feature).map_err(named)?;
     }
+    if labels::schedule::has_prefix(&spec.labels) {
+        tables.require(Feature::SchedulePrefixes)?;
+    }
     if publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) {
         tables.require(Feature::Ipv6AccessRules)?;
     }
