@@ -24,7 +24,6 @@ use crate::attach::follow::AttachmentFollower;
 use crate::backoff::seed;
 use crate::devices::{self, Devices};
 use crate::engine::facts::DaemonFacts;
-use crate::engine::image_store::ImageStore;
 use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
 use crate::figures::Figures;
@@ -40,7 +39,7 @@ use crate::session::leave;
 use crate::session::stored::{LocalError, LocalState, keep_written};
 use crate::session::{SessionParts, Sessions};
 use crate::task::engine_networks::EngineNetworks;
-use crate::task::image_cleanup::ImageCleanup;
+use crate::task::image_cleanup::{ImageCleanup, ImageCleanupConfig};
 use crate::task::leases::Leases;
 use crate::task::runner::{self, Runner, RunnerParts};
 use crate::wiring::{GATEWAY_LABEL_VALUE, Wiring};
@@ -65,8 +64,8 @@ pub struct AgentConfig {
     /// Socket at which this node serves the Docker API.
     pub api_socket: PathBuf,
     pub engine: Arc<dyn Engine>,
-    /// Images of the engine, for the removal of unused ones; `None` if pulled images stay.
-    pub image_store: Option<ImageStore>,
+    /// `None` if pulled images stay.
+    pub image_cleanup: Option<ImageCleanupConfig>,
     /// Running data plane.
     pub wiring: Arc<dyn Wiring>,
     pub clock: Arc<dyn Clock>,
@@ -375,7 +374,11 @@ fn checkup(
 }
 
 fn cleanup(config: &AgentConfig) -> Option<Arc<ImageCleanup>> {
-    Some(Arc::new(ImageCleanup::open(config.image_store.clone()?, &config.state_dir)))
+    Some(Arc::new(ImageCleanup::open(
+        config.image_cleanup.clone()?,
+        Arc::clone(&config.clock),
+        &config.state_dir,
+    )))
 }
 
 fn follower(

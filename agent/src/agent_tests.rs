@@ -289,7 +289,7 @@ impl Stage {
             files_dir: self.directory.path().join("files"),
             api_socket: self.directory.path().join("api.sock"),
             engine: self.engine.clone(),
-            image_store: None,
+            image_cleanup: None,
             wiring: Arc::new(FakeWiring::default()),
             clock: Arc::new(FixedClock),
         })

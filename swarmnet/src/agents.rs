@@ -11,6 +11,7 @@ use swarmnet_agent::engine::facts::DaemonFacts;
 use swarmnet_agent::engine::image_store::ImageStore;
 use swarmnet_agent::engine::{DockerEngine, Engine, EngineError, take_down};
 use swarmnet_agent::files::remove_all;
+use swarmnet_agent::task::image_cleanup::ImageCleanupConfig;
 use swarmnet_agent::{Agent, AgentConfig};
 use swarmnet_model::defaults::TASK_FILES;
 use swarmnet_model::{CertificateOrder, NodeId};
@@ -30,7 +31,7 @@ pub(crate) struct EngineAgents {
     engine_socket: PathBuf,
     api_socket: PathBuf,
     state_dir: PathBuf,
-    image_cleanup: bool,
+    image_cleanup: Option<ImageCleanupConfig>,
     plane: DataPlane,
 }
 
@@ -40,7 +41,10 @@ impl EngineAgents {
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
-            image_cleanup: config.image_cleanup,
+            image_cleanup: config.image_cleanup.then(|| ImageCleanupConfig {
+                store: ImageStore::new(config.engine.clone()),
+                max_age: config.image_max_age,
+            }),
             plane,
         }
     }
@@ -66,7 +70,7 @@ impl Agents for EngineAgents {
             files_dir: PathBuf::from(TASK_FILES),
             api_socket: self.api_socket.clone(),
             engine: Arc::new(DockerEngine::new(self.engine_socket.clone())),
-            image_store: self.image_cleanup.then(|| ImageStore::new(self.engine_socket.clone())),
+            image_cleanup: self.image_cleanup.clone(),
             wiring: Arc::new(self.plane.clone()),
             clock: Arc::new(SystemClock),
         });

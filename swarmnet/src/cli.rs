@@ -190,6 +190,9 @@ pub(crate) struct DaemonArgs {
     /// Whether images that swarmnet has pulled are removed when no service needs them [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_IMAGE_CLEANUP")]
     pub(crate) image_cleanup: Option<String>,
+    /// Time for which an unused image stays while the disk has room [default: 168h]
+    #[arg(long, value_name = "DURATION", env = "SWARMNET_IMAGE_MAX_AGE")]
+    pub(crate) image_max_age: Option<String>,
     /// Log filter, such as `info` or `warn,swarmnet_agent=debug` [default: info,openraft=off]
     #[arg(long, value_name = "FILTER", env = "SWARMNET_LOG")]
     pub(crate) log: Option<String>,

@@ -6,10 +6,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::ValueEnum;
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::node_rules::{BadPort, NodeRules};
+use swarmnet_model::moment;
 use swarmnet_model::publish::{BadRule, prefixes};
 
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, LogFormat};
@@ -26,7 +28,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 17] = [
+const KEYS: [&str; 18] = [
     "socket",
     "engine",
     "state-dir",
@@ -37,6 +39,7 @@ const KEYS: [&str; 17] = [
     "encryption-port",
     "ipv6-egress",
     "image-cleanup",
+    "image-max-age",
     "log",
     "log-format",
     "closed-ports",
@@ -68,6 +71,7 @@ pub(crate) struct Config {
     pub(crate) log_format: LogFormat,
     pub(crate) node_rules: NodeRules,
     pub(crate) image_cleanup: bool,
+    pub(crate) image_max_age: Duration,
     /// `None` to choose a free range.
     pub(crate) gateway_pool: Option<Ipv4Network>,
     /// `None` to serve metrics only on the API socket.
@@ -106,6 +110,8 @@ pub(crate) enum ConfigError {
     Address { key: &'static str, value: String },
     #[error("encryption-port `{value}`: use a free UDP port, such as 7946")]
     EncryptionPort { value: String },
+    #[error("image-max-age `{value}`: use a duration of at least a second, such as 72h or 30m")]
+    ImageMaxAge { value: String },
     #[error("ipv6-egress: this kernel has no IPv6")]
     NoIpv6,
     #[error("{key} must be an absolute path, not `{value}`")]
@@ -168,6 +174,7 @@ impl Config {
             node_rules: node_rules(args, file)?,
             image_cleanup: switch("image-cleanup", args.image_cleanup.as_ref(), file)?
                 .unwrap_or(true),
+            image_max_age: image_max_age(text(&args.image_max_age, "image-max-age", "168h"))?,
             gateway_pool: gateway_pool(args, file)?,
             metrics_addr: address("metrics-addr", args.metrics_addr.as_ref(), file)?,
             page_addr: address("page-addr", args.page_addr.as_ref(), file)?,
@@ -204,6 +211,12 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         allow: prefixes.unwrap_or_default(),
         ..NodeRules::default()
     })
+}
+
+fn image_max_age(value: String) -> Result<Duration, ConfigError> {
+    moment::duration(&value)
+        .filter(|age| age.as_secs() > 0)
+        .ok_or(ConfigError::ImageMaxAge { value })
 }
 
 fn ipv6_egress(args: &DaemonArgs, file: &FileOptions) -> Result<bool, ConfigError> {

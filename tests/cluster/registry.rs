@@ -219,16 +219,17 @@ fn local_images_run_without_a_registry(lab: &Lab) {
     lab.docker("service rm unasked");
 }
 
-/// Images that swarmnet has pulled go with their last task, unless a spec names them or
-/// `image-cleanup` is off.
+/// Images that swarmnet has pulled go after `image-max-age`, unless a spec names them, a user has pulled
+/// them, too, or `image-cleanup` is off.
 pub(crate) fn old_images_are_removed(lab: &Lab) {
     lab.form();
-    lab.set_options("node02", "image-cleanup = false");
+    lab.set_options("node02", "image-cleanup = false\nimage-max-age = \"10s\"");
+    lab.set_options("node01", "image-max-age = \"10s\"");
     let engine = |line: &str| {
         lab.lab(&[&["engine", "node01", "--"], &line.split(' ').collect::<Vec<_>>()[..]].concat())
     };
     // Each image needs an id of its own.
-    for version in ["old", "previous", "own", "unswept"] {
+    for version in ["old", "previous", "own", "pulled", "unswept"] {
         let made = engine(&format!("run --name made busybox touch /{version}")).ok()
             && engine(&format!("commit made registry:5000/shop:{version}")).ok()
             && engine("rm made").ok()
@@ -245,20 +246,27 @@ pub(crate) fn old_images_are_removed(lab: &Lab) {
     // First on node02, so that a removal there would come before the removal on node01.
     create("unswept", "node02", "unswept");
     lab.docker("service rm unswept");
-    for (name, version) in [("kept", "previous"), ("gone", "old"), ("users", "own")] {
+    for (name, version) in
+        [("kept", "previous"), ("gone", "old"), ("users", "own"), ("both", "pulled")]
+    {
         create(name, "node01", version);
     }
     lab.docker("service update --detach --no-resolve-image --replicas 0 --image registry:5000/shop:present kept");
-    lab.docker("service rm users");
+    assert!(engine("pull registry:5000/shop:pulled").ok());
+    lab.docker("service rm users both");
     wait_for("one container", || lab.task_containers("node01").len() == 1);
     lab.docker("service rm gone");
     let has = |version: &str| engine(&format!("image inspect registry:5000/shop:{version}")).ok();
     assert!(has("old"), "the image stays for a moment");
     wait_for("the removal", || !has("old"));
-    assert!(has("previous") && has("own"));
-    assert!(engine("rmi registry:5000/shop:previous registry:5000/shop:own").ok());
+    assert!(has("previous") && has("own") && has("pulled"));
+    assert!(
+        engine("rmi registry:5000/shop:previous registry:5000/shop:own registry:5000/shop:pulled")
+            .ok()
+    );
     // The command fails if the image is gone.
     lab.lab_ok(&["engine", "node02", "--", "rmi", "registry:5000/shop:unswept"]);
+    lab.set_options("node01", "");
     lab.set_options("node02", "");
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
 }

@@ -55,7 +55,7 @@ pub async fn delete(socket: &Path, path: &str) -> Result<(u16, Bytes), EngineErr
     send(socket, request).await
 }
 
-fn get_request(path: &str) -> Request<Full<Bytes>> {
+pub(super) fn get_request(path: &str) -> Request<Full<Bytes>> {
     Request::get(path)
         .header("Host", "docker")
         .body(Full::default())

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::statvfs::statvfs;
 
+use crate::engine::image_store::CONTAINERD_FOLDER;
+
 /// Default folder of the Docker Engine for images and containers.
 const ENGINE_FOLDER: &str = "/var/lib/docker";
-/// Folder in which newer engines keep images, whatever their own folder is.
-const CONTAINERD_FOLDER: &str = "/var/lib/containerd";
 
 #[derive(Clone, Debug)]
 pub(super) struct DiskSpace {

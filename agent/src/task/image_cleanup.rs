@@ -1,33 +1,32 @@
-//! Removes the images that the agent has pulled, when no container uses them and no spec names them.
-//!
-//! An image has no place for a label, so the pulled images are listed in `agent/pulled-images.json`.
-//! If the file is lost, the images stay.
+//! Removes the images that the agent has pulled, when they have been unused for days or the disk fills.
+//! Images stay that a container uses, that a spec names, or that a user has pulled, too.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::image_name::canonical;
 use swarmnet_model::limits::CALL_TIMEOUT;
 use swarmnet_model::view::tasks;
+use swarmnet_model::{Clock, Timestamp};
 use swarmnet_proto::v1;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use super::unused_images::{PulledImage, Removal, candidates, removal};
+use super::image_record::ImageRecord;
+use super::unused_images::{
+    DISK_HIGH, ImageTimes, PulledImage, Removal, by_age, candidates, is_due, removal,
+};
 use crate::engine::EngineError;
 use crate::engine::image_store::ImageStore;
 use crate::managers::received_view::ReceivedView;
 use crate::managers::{Client, KnownManagers};
-use crate::replace_file::replace_content_synced;
 
-/// Time that an image stays after its last task: a stack may be removed and deployed again.
-const GRACE: Duration = Duration::from_secs(20);
-/// Time until the next check of an image that had to stay.
-const RECHECK: Duration = Duration::from_secs(300);
+/// Time between two checks of the ages and the disk, while images are unused.
+const CHECK_PERIOD: Duration = Duration::from_secs(60);
 /// Shortest time between two looks at the view.
 const LOOK_PAUSE: Duration = Duration::from_secs(2);
 /// Most images in one question to the managers, which must stay a short message.
@@ -42,110 +41,189 @@ enum CheckError {
     Managers(#[from] tonic::Status),
 }
 
+/// Settings of the removal of images.
+#[derive(Clone, Debug)]
+pub struct ImageCleanupConfig {
+    pub store: ImageStore,
+    /// Time for which an unused image stays while the disk has room.
+    pub max_age: Duration,
+}
+
 /// Record of the pulled images, and their removal.
 pub struct ImageCleanup {
     store: ImageStore,
-    file: PathBuf,
-    pulled: watch::Sender<BTreeSet<PulledImage>>,
+    max_age: Duration,
+    clock: Arc<dyn Clock>,
+    record: ImageRecord,
     /// Image that is being removed: a task must not count on it meanwhile.
     removing: watch::Sender<Vec<String>>,
-    writing: Mutex<()>,
+    /// References that the agent is pulling, once for each pull.
+    pulling: watch::Sender<Vec<String>>,
+}
+
+/// Pull by the agent. The engine's events do not tell who has pulled.
+pub(super) struct OwnPull<'c> {
+    cleanup: &'c ImageCleanup,
+    reference: String,
+}
+
+impl Drop for OwnPull<'_> {
+    fn drop(&mut self) {
+        self.cleanup.pulling.send_modify(|all| {
+            if let Some(index) = all.iter().position(|it| *it == self.reference) {
+                all.swap_remove(index);
+            }
+        });
+    }
 }
 
 impl ImageCleanup {
-    pub(crate) fn open(store: ImageStore, state_dir: &Path) -> Self {
-        let file = state_dir.join("agent/pulled-images.json");
-        let stored = std::fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
-        let pulled = watch::Sender::new(stored.unwrap_or_default());
-        Self { store, file, pulled, removing: watch::Sender::default(), writing: Mutex::default() }
+    pub(crate) fn open(
+        config: ImageCleanupConfig,
+        clock: Arc<dyn Clock>,
+        state_dir: &Path,
+    ) -> Self {
+        let (ImageCleanupConfig { store, max_age }, (removing, pulling)) =
+            (config, Default::default());
+        Self { store, max_age, clock, record: ImageRecord::open(state_dir), removing, pulling }
     }
 
-    /// Waits until the image is not being removed.
-    pub(super) async fn settle(&self, image: &str) {
+    /// Waits until the image is not being removed, and begins a pull.
+    pub(super) async fn begin_pull(&self, image: &str) -> OwnPull<'_> {
         let reference = canonical(image);
         // The sender lives as long as `self`.
         let _ = self.removing.subscribe().wait_for(|names| !names.contains(&reference)).await;
+        self.pulling.send_modify(|all| all.push(reference.clone()));
+        OwnPull { cleanup: self, reference }
     }
 
     /// Notes a pull. A newer image for a tag that the user has brought belongs to the user, too.
     pub(super) async fn note(&self, image: &str, was_absent: bool) {
         let reference = canonical(image);
-        if !was_absent && self.pulled.borrow().iter().all(|known| known.reference != reference) {
+        if !was_absent && self.record.get().keys().all(|known| known.reference != reference) {
             return;
         }
         if let Ok(Some(found)) = self.store.inspect(image).await {
-            self.edit(|pulled| pulled.insert(PulledImage { reference, id: found.id })).await;
+            let times = ImageTimes { pulled_at: self.clock.now(), unused_since: None };
+            self.record
+                .edit(|pulled| pulled.extend([(PulledImage { reference, id: found.id }, times)]))
+                .await;
         }
     }
 
     /// Leaves the images to the user, for a node that leaves its swarm.
     pub(crate) async fn forget_all(&self) {
-        self.edit(|pulled| !std::mem::take(pulled).is_empty()).await;
-    }
-
-    async fn edit(&self, edit: impl FnOnce(&mut BTreeSet<PulledImage>) -> bool) {
-        let _turn = self.writing.lock().await;
-        if !self.pulled.send_if_modified(edit) {
-            return;
-        }
-        let (file, pulled) = (self.file.clone(), self.pulled.borrow().clone());
-        let write = move || {
-            if pulled.is_empty() {
-                return std::fs::remove_file(&file);
-            }
-            file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-            replace_content_synced(&file, &serde_json::to_vec(&pulled)?, 0o600)
-        };
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            warn!(%error, "list of pulled images not written");
-        }
+        self.record.edit(|pulled| pulled.clear()).await;
     }
 
     /// Removes unused images until cancelled. Has no timer while tasks use all pulled images.
     pub(crate) async fn run(
         self: Arc<Self>,
-        mut views: watch::Receiver<ReceivedView>,
+        views: watch::Receiver<ReceivedView>,
         managers: Arc<KnownManagers>,
         stop: CancellationToken,
     ) {
-        let (mut pulled, mut due) = (self.pulled.subscribe(), BTreeMap::new());
-        let work = async {
-            loop {
-                let now = Instant::now();
-                let of_tasks = images_of_tasks(&views.borrow_and_update());
-                let time = |image: &PulledImage| {
-                    (image.clone(), due.get(image).copied().unwrap_or(now + GRACE))
-                };
-                due = candidates(&pulled.borrow_and_update(), &of_tasks)
-                    .into_iter()
-                    .map(time)
-                    .collect();
-                let ripe = due.iter().filter(|(_, at)| **at <= now).map(|(image, _)| image.clone());
-                let ripe: Vec<_> = ripe.take(IMAGES_PER_CHECK).collect();
-                if let Err(error) = self.check(&ripe, &views, &managers).await {
-                    debug!(%error, "images not checked");
-                }
-                due.extend(ripe.into_iter().map(|image| (image, now + RECHECK)));
-                let (next, has_images) = (due.values().min().copied(), !pulled.borrow().is_empty());
-                tokio::select! {
-                    changed = views.changed(), if has_images => if changed.is_err() { return },
-                    _ = pulled.changed() => {}
-                    () = sleep_until(next.unwrap_or(now)), if next.is_some() => {}
-                }
-                sleep(LOOK_PAUSE).await;
-            }
-        };
-        stop.run_until_cancelled(work).await;
+        tokio::select! {
+            () = self.follow_tasks(views, &managers) => {}
+            () = self.follow_pulls() => {}
+            () = stop.cancelled() => {}
+        }
     }
 
-    /// Removes the images that no container uses and no spec names.
+    async fn follow_pulls(&self) {
+        while self.record.watch().wait_for(|pulled| !pulled.is_empty()).await.is_ok() {
+            if let Err(error) = self.store.pulls(|image, at| self.leave_to_user(image, at)).await {
+                debug!(%error, "pulls of users not followed");
+            }
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    /// Takes a pulled image out of the record, unless the pull was the agent's own.
+    async fn leave_to_user(&self, image: String, at: Timestamp) -> Result<(), EngineError> {
+        let reference = canonical(&image);
+        let is_pulling = self.pulling.borrow().contains(&reference);
+        let own = self.record.get().into_iter().filter(|(known, _)| known.reference == reference);
+        if is_pulling || own.map(|(_, times)| times.pulled_at).max() >= Some(at) {
+            return Ok(());
+        }
+        let id = self.store.inspect(&image).await?.map(|found| found.id);
+        let stays =
+            |known: &PulledImage| known.reference != reference && Some(&known.id) != id.as_ref();
+        self.record.edit(|pulled| pulled.retain(|known, _| stays(known))).await;
+        Ok(())
+    }
+
+    async fn follow_tasks(
+        &self,
+        mut views: watch::Receiver<ReceivedView>,
+        managers: &KnownManagers,
+    ) {
+        let (mut pulled, period) = (self.record.watch(), CHECK_PERIOD.min(self.max_age / 4));
+        let mut next_check = Instant::now() + period;
+        loop {
+            let of_tasks = images_of_tasks(&views.borrow_and_update());
+            let idle: BTreeSet<_> =
+                candidates(&pulled.borrow_and_update(), &of_tasks).into_iter().cloned().collect();
+            self.note_use(|image| (!idle.contains(image)).then_some(true)).await;
+            if !idle.is_empty() && Instant::now() >= next_check {
+                if let Err(error) = self.sweep(&idle, &views, managers).await {
+                    debug!(%error, "images not checked");
+                }
+                next_check = Instant::now() + period;
+            }
+            let has_images = !pulled.borrow().is_empty();
+            tokio::select! {
+                changed = views.changed(), if has_images => if changed.is_err() { return },
+                _ = pulled.changed() => {}
+                () = sleep_until(next_check), if !idle.is_empty() => {}
+            }
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    /// Starts or resets the age of each image for which `is_used` has an answer.
+    async fn note_use(&self, is_used: impl Fn(&PulledImage) -> Option<bool>) {
+        let now = self.clock.now();
+        let note = |(image, times): (&PulledImage, &mut ImageTimes)| {
+            if let Some(is_used) = is_used(image) {
+                times.unused_since = (!is_used).then(|| times.unused_since.unwrap_or(now));
+            }
+        };
+        self.record.edit(|pulled| pulled.iter_mut().for_each(note)).await;
+    }
+
+    /// Removes the images that are due among those without a task. On a full disk they go one by one.
+    async fn sweep(
+        &self,
+        idle: &BTreeSet<PulledImage>,
+        views: &watch::Receiver<ReceivedView>,
+        managers: &KnownManagers,
+    ) -> Result<(), CheckError> {
+        let used = self.store.used().await?;
+        self.note_use(|image| idle.contains(image).then(|| used.contains(&image.id))).await;
+        let is_full = self.store.disk_use().await? >= DISK_HIGH;
+        let aged = by_age(&self.record.get(), self.clock.now());
+        for batch in aged.chunks(if is_full { 1 } else { IMAGES_PER_CHECK }) {
+            let disk = if is_full { Some(self.store.disk_use().await?) } else { None };
+            let due = batch.iter().filter(|(age, _)| is_due(*age, self.max_age, disk));
+            let due: Vec<_> = due.map(|(_, image)| image.clone()).collect();
+            if due.is_empty() {
+                break;
+            }
+            self.check(&due, views, managers).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the images that no spec names.
     async fn check(
         &self,
         images: &[PulledImage],
         views: &watch::Receiver<ReceivedView>,
         managers: &KnownManagers,
     ) -> Result<(), CheckError> {
-        let removals = self.unused(images).await?;
+        let removals = self.removals(images).await?;
         if removals.is_empty() {
             return Ok(());
         }
@@ -163,7 +241,9 @@ impl ImageCleanup {
             let names: Vec<_> = names.iter().map(|name| canonical(name)).collect();
             self.removing.send_replace(names.clone());
             let of_tasks = images_of_tasks(&views.borrow());
-            if names.iter().all(|name| !of_tasks.contains(name)) {
+            if names.iter().all(|name| !of_tasks.contains(name))
+                && self.record.get().contains_key(image)
+            {
                 self.remove(image, &target).await;
             }
             self.removing.send_replace(Vec::new());
@@ -171,18 +251,17 @@ impl ImageCleanup {
         Ok(())
     }
 
-    /// Returns the images without a container, and forgets images that are gone.
-    async fn unused<'p>(
+    /// Returns how to remove each image, and forgets images that are gone.
+    async fn removals<'p>(
         &self,
         images: &'p [PulledImage],
     ) -> Result<Vec<(&'p PulledImage, Removal)>, EngineError> {
-        let used = if images.is_empty() { BTreeSet::new() } else { self.store.used().await? };
         let mut removals = Vec::new();
-        for image in images.iter().filter(|image| !used.contains(&image.id)) {
+        for image in images {
             let meant = self.store.inspect(&image.reference).await?.map(|found| found.id);
             match removal(image, self.store.inspect(&image.id).await?, meant.as_deref()) {
                 Some(removal) => removals.push((image, removal)),
-                None => self.edit(|pulled| pulled.remove(image)).await,
+                None => self.record.edit(|pulled| pulled.retain(|known, _| known != image)).await,
             }
         }
         Ok(removals)
@@ -192,7 +271,7 @@ impl ImageCleanup {
         match self.store.remove(target).await {
             Ok(()) => {
                 info!(image = image.reference, id = image.id, "unused image removed");
-                self.edit(|pulled| pulled.remove(image)).await;
+                self.record.edit(|pulled| pulled.retain(|known, _| known != image)).await;
             }
             Err(error @ EngineError::Conflict { .. }) => {
                 debug!(image = image.reference, %error, "image stays: it is in use");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
 use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;
@@ -64,20 +65,17 @@ impl ImagePuller {
     /// Returns a warning for the user if an older image may be in use.
     ///
     /// # Errors
-    /// Only for an absent image: the error of the registry or the engine.
+    /// The engine is away, or the pull of an absent image has failed.
     pub(super) async fn ensure(&self, image: &str, logins: &Logins) -> PullResult {
         let key = (image.to_owned(), logins.own.clone());
         self.shared.run(key, self.pull(image, logins)).await
     }
 
     async fn pull(&self, image: &str, logins: &Logins) -> PullResult {
-        if let Some(cleanup) = &self.cleanup {
-            cleanup.settle(image).await;
-        }
+        let _own = OptionFuture::from(self.cleanup.as_ref().map(|it| it.begin_pull(image))).await;
         if self.engine.has_image(image).await? {
-            let is_newest = is_pinned(image) || self.refresh(image, logins).await;
-            let warning = || format!("image {image} may be outdated: its registry does not answer");
-            return Ok((!is_newest).then(warning));
+            let doubt = if is_pinned(image) { None } else { self.refresh(image, logins).await? };
+            return Ok(doubt.map(|reason| format!("image {image} may be outdated: {reason}")));
         }
         match self.pulls.run(self.download(image, logins, None)).await {
             Ok(()) => {
@@ -93,30 +91,29 @@ impl ImagePuller {
         }
     }
 
-    /// Pulls a present image again; false if the registry does not answer.
-    async fn refresh(&self, image: &str, logins: &Logins) -> bool {
+    /// Pulls a present image again; returns the reason why the image may be outdated.
+    async fn refresh(&self, image: &str, logins: &Logins) -> PullResult {
+        let silence = Ok(Some("its registry does not answer".to_owned()));
         if self.is_silent(image) {
-            return false;
+            return silence;
         }
         match self.download(image, logins, Some(REFRESH_ANSWER)).await {
-            Ok(()) => {
-                self.note(image, false).await;
-                true
-            }
+            Ok(()) => self.note(image, false).await,
             Err(EngineError::TimedOut { .. }) => {
-                let until = Instant::now() + REFRESH_PAUSE;
-                self.silent().insert(image.to_owned(), until);
-                false
+                self.silent().insert(image.to_owned(), Instant::now() + REFRESH_PAUSE);
+                return silence;
             }
             // Images built on the node are in no registry.
-            Err(error) => {
-                debug!(image, %error, "image not refreshed");
-                true
+            Err(EngineError::Missing { message }) if logins.own.is_none() => {
+                debug!(image, message, "image not refreshed")
             }
+            Err(away @ EngineError::Away { .. }) => return Err(away),
+            Err(refusal) => return Ok(Some(refusal.to_string())),
         }
+        Ok(None)
     }
 
-    /// Pulls with the service's own credentials; after a refusal, with the registry's newest. The
+    /// Pulls with the service's own credentials; after a refusal, with the newest that the managers allow. The
     /// first error counts.
     async fn download(
         &self,

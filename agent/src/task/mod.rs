@@ -17,6 +17,7 @@ mod creation;
 pub(crate) mod engine_networks;
 mod entry;
 pub mod image_cleanup;
+mod image_record;
 mod images;
 pub mod leases;
 mod listening;

@@ -184,6 +184,16 @@ async fn a_slow_registry_is_waited_for_and_a_silent_one_is_told() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_refused_pull_names_the_old_image() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    node.engine.set_pull("nginx", true, Some("toomanyrequests"));
+    node.tell([running(1)], true);
+    node.reaches(1, TaskState::Running).await;
+    assert_eq!(node.status(1).err.unwrap(), "image nginx may be outdated: toomanyrequests");
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn replicas_share_a_pull_unless_the_pull_is_older_than_they_are() {
     let node = node(&Arc::new(FakeEngine::new()));
     let with_login = |slot, login: &str| AssignedTask {
