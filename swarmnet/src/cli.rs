@@ -9,6 +9,7 @@ use swarmnet_model::NodePort;
 
 use crate::move_args::MoveArgs;
 use crate::options;
+use crate::settings_args::SettingsArgs;
 use crate::socket_args::{DaemonSocket, path};
 
 /// Docker Swarm mode with an eBPF data plane.
@@ -70,6 +71,9 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: PortAction,
     },
+    /// List or change the settings of the swarm, on a manager
+    #[command(after_help = "Example:\n  swarmnet settings\n  swarmnet settings set rebalance true")]
+    Settings(SettingsArgs),
     /// Write all objects of the swarm into one sealed file
     ///
     /// Services, networks, secrets, configs and the keys of the swarm, as they are at this moment. Run it on a

@@ -33,6 +33,7 @@ mod options;
 mod page;
 mod plugin_standby;
 mod preflight;
+mod settings_args;
 mod socket_args;
 mod sockets;
 mod supervisor;

@@ -84,7 +84,9 @@ pub(crate) fn spec(mut document: Value, base: &ClusterSpec) -> Result<ClusterSpe
         heartbeat_period: heartbeat.unwrap_or(base.heartbeat_period),
         node_cert_expiry: expiry.unwrap_or(base.node_cert_expiry),
         snapshot_interval: snapshots.unwrap_or(base.snapshot_interval),
-        log_driver: log_driver.or_else(|| base.log_driver.clone()),
+        log_driver: log_driver
+            .or_else(|| base.log_driver.clone())
+            .filter(|it| *it != LogDriver::default()),
         autolock: wanted.encryption.auto_lock_managers.unwrap_or(base.autolock),
         force_rotate: match wanted.ca.force_rotate {
             0 => base.force_rotate,

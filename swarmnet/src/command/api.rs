@@ -105,6 +105,7 @@ fn understand<T: DeserializeOwned>(answer: &[u8]) -> anyhow::Result<T> {
     let (head, body) = answer.split_at(split.map_or(answer.len(), |at| at + 4));
     let head = String::from_utf8_lossy(head);
     if head.split_whitespace().nth(1) == Some("200") {
+        let body = if body.is_empty() { b"null" } else { body };
         return serde_json::from_slice(body).context("the daemon's answer cannot be read");
     }
     match serde_json::from_slice::<ErrorAnswer>(body) {

@@ -11,6 +11,7 @@ mod docker_socket;
 mod man_pages;
 mod move_swarm;
 mod port;
+mod settings;
 mod status;
 mod version;
 
@@ -34,6 +35,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         Command::Restore(args) => backup::restore(&args),
         Command::Move(args) => move_swarm::run(&args),
         Command::Status(args) => status::run(&args),
+        Command::Settings(args) => settings::run(&args),
         Command::Version => version::run(),
         Command::Completion { shell } => completion::run(shell),
         Command::ManPages { directory } => man_pages::run(&directory),

@@ -1,0 +1,98 @@
+//! `swarmnet settings`: reads and writes the settings of the swarm for which the docker CLI has no option.
+
+use std::fmt::{self, Display};
+use std::io::{Write, stdout};
+
+use anyhow::Context;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use swarmnet_agent::debug::table;
+use swarmnet_model::labels::{REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL};
+use swarmnet_model::update_rules::DEADLINE_LABEL;
+
+use super::api::{ask, ask_json};
+use crate::settings_args::{NamedSetting, SettingsAction, SettingsArgs};
+use crate::socket_args::DaemonSocket;
+
+const LABEL_PREFIX: &str = "swarmnet.";
+const LOG_DRIVER: &str = "log-driver";
+/// Settings with their defaults. All but the log driver are labels of the swarm.
+const SETTINGS: [(&str, &str); 5] = [
+    (LOG_DRIVER, "that of each engine"),
+    (REBALANCE_LABEL, "false"),
+    (SHARE_LOGINS_LABEL, "false"),
+    (DEADLINE_LABEL, "10m"),
+    (STICKY_VOLUMES_LABEL, "true for a sole writer"),
+];
+
+pub(super) fn run(args: &SettingsArgs) -> anyhow::Result<()> {
+    match &args.action {
+        None => write!(stdout(), "{}", SettingsTable(swarm(&args.daemon)?))?,
+        Some(SettingsAction::Get(setting)) => {
+            let key = find(&setting.name)?;
+            writeln!(stdout(), "{}", value(&swarm(&setting.daemon)?, key).unwrap_or_default())?;
+        }
+        Some(SettingsAction::Set { setting, value }) => change(setting, Some(value))?,
+        Some(SettingsAction::Unset(setting)) => change(setting, None)?,
+    }
+    Ok(())
+}
+
+fn swarm(daemon: &DaemonSocket) -> anyhow::Result<Value> {
+    ask(&daemon.socket, "GET /swarm", &[])
+}
+
+fn short(key: &str) -> &str {
+    key.strip_prefix(LABEL_PREFIX).unwrap_or(key)
+}
+
+fn find(name: &str) -> anyhow::Result<&'static str> {
+    let keys = SETTINGS.map(|(key, _)| key);
+    let found = keys.into_iter().find(|key| short(key) == short(name));
+    found.with_context(|| {
+        format!("no setting is named {name:?}: use {}", keys.map(short).join(", "))
+    })
+}
+
+fn value<'s>(swarm: &'s Value, key: &str) -> Option<&'s str> {
+    let spec = &swarm["Spec"];
+    let value = if key == LOG_DRIVER {
+        &spec["TaskDefaults"]["LogDriver"]["Name"]
+    } else {
+        &spec["Labels"][key]
+    };
+    value.as_str().filter(|text| !text.is_empty())
+}
+
+fn change(setting: &NamedSetting, wanted: Option<&str>) -> anyhow::Result<()> {
+    let (key, mut swarm) = (find(&setting.name)?, swarm(&setting.daemon)?);
+    if value(&swarm, key) == wanted {
+        return Ok(());
+    }
+    let request = format!("POST /swarm/update?version={}", swarm["Version"]["Index"]);
+    let spec = &mut swarm["Spec"];
+    match (key, wanted) {
+        (LOG_DRIVER, _) => {
+            spec["TaskDefaults"]["LogDriver"] = json!({"Name": wanted.unwrap_or_default()})
+        }
+        (_, Some(value)) => spec["Labels"][key] = json!(value),
+        (_, None) => spec["Labels"]
+            .as_object_mut()
+            .into_iter()
+            .for_each(|labels| drop(labels.shift_remove(key))),
+    }
+    ask_json::<IgnoredAny>(&setting.daemon.socket, &request, spec).map(drop)
+}
+
+/// Settings of a swarm as text.
+struct SettingsTable(Value);
+
+impl Display for SettingsTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let row = |(key, default): (&str, &str)| {
+            let value = value(&self.0, key).unwrap_or("-").escape_debug().to_string();
+            vec![short(key).to_owned(), value, default.to_owned()]
+        };
+        table::write(f, &["SETTING", "VALUE", "DEFAULT"], &SETTINGS.map(row))
+    }
+}
