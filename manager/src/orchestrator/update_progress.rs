@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{
-    Availability, Service, Task, TaskState, Timestamp, UpdateConfig, local_volumes, update_rules,
+    Availability, Service, Task, TaskReason, TaskState, Timestamp, UpdateConfig, local_volumes,
+    update_rules,
 };
 
 use super::pass::ServicePass;
@@ -187,6 +188,9 @@ impl<'a> UpdateProgress<'_, 'a> {
     /// Returns the reason for a failed update in Docker's words. For a missed deadline the text is
     /// our own: Docker waits without a limit.
     pub(super) fn reason(&self, task: &Task) -> String {
+        if let Some(why) = refusal(task).filter(|_| awaits_failed_job(task)) {
+            return format!("because task {} {why}", task.id);
+        }
         let late = self.attempts.iter().any(|it| it.task.id == task.id && self.is_late(it));
         match self.deadline.filter(|_| late) {
             Some(deadline) => {
@@ -197,9 +201,9 @@ impl<'a> UpdateProgress<'_, 'a> {
         }
     }
 
-    /// True if the attempt has missed its deadline.
+    /// True if the attempt has missed its deadline, or waits for a job that has failed.
     pub(super) fn is_late(&self, attempt: &UpdateAttempt<'_, '_>) -> bool {
-        attempt.is_coming() && attempt.is_overdue(self.now)
+        attempt.is_coming() && (attempt.is_overdue(self.now) || awaits_failed_job(attempt.task))
     }
 
     /// True if the attempt ended by itself within the monitor period, or missed the deadline.
@@ -228,6 +232,10 @@ impl<'a> UpdateProgress<'_, 'a> {
         let (monitor, delay) = (self.config.monitor(), self.config.delay);
         if delay >= monitor { delay + Duration::from_secs(1) } else { monitor }
     }
+}
+
+fn awaits_failed_job(task: &Task) -> bool {
+    task.status.reason == Some(TaskReason::AwaitedJobFailed)
 }
 
 fn is_above(failures: usize, slots: usize, ratio: f32) -> bool {

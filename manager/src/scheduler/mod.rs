@@ -23,6 +23,7 @@ mod volume_home;
 pub(crate) use balance::Balance;
 pub use plan::{Scheduler, plan};
 pub(crate) use ports::open_ports;
+pub(crate) use start_order::StartGate;
 
 #[cfg(test)]
 mod tests;

@@ -60,10 +60,9 @@ impl Scheduler {
         let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables));
         waiting.retain(|task| {
             let Some(wait) = gate.wait(task, now) else { return true };
-            plan.wake_by(wait.until);
-            plan.changes.extend(
-                wait.reason.and_then(|reason| explain(task, TaskReason::WaitsForService, &reason)),
-            );
+            wait.until.into_iter().for_each(|until| plan.wake_by(until));
+            plan.changes
+                .extend(wait.reason.and_then(|(reason, text)| explain(task, reason, &text)));
             false
         });
         let asked = waiting.iter().any(|task| open_ports(task).next().is_some());

@@ -8,32 +8,40 @@ use std::time::Duration;
 
 use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::labels::start_order::StartOrder;
+use swarmnet_model::restart::RestartCondition;
+use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{
-    NodeState, Service, ServiceId, ServiceMode, Tables, Task, TaskState, Timestamp,
+    NodeState, Service, ServiceId, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
+    UpdateState,
 };
 
 /// Time in which a node reports that its containers have ended, and in which `docker stack deploy`
 /// reaches the next service.
 const REPORT_TIME: Duration = Duration::from_secs(3);
+/// Time after which a task that may be a one-shot task counts as a server.
+const ONE_SHOT_TIME: Duration = Duration::from_secs(30);
 
 /// Wait of a pending task.
 pub(super) struct Wait {
-    pub(super) until: Timestamp,
+    /// `None`: until the tables change.
+    pub(super) until: Option<Timestamp>,
     /// `None` during the pause for reports.
-    pub(super) reason: Option<String>,
+    pub(super) reason: Option<(TaskReason, String)>,
 }
 
 /// Times of the evidence that a service is ready.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Readiness {
     /// Newest report that is not older than its node's return.
     reported_at: Timestamp,
     /// Earliest return of a node with a running task.
     nodes_since: Timestamp,
+    /// Time from which the evidence counts.
+    valid_from: Timestamp,
 }
 
 /// Readiness of the services of a snapshot, read on first use.
-pub(super) struct StartGate<'t> {
+pub(crate) struct StartGate<'t> {
     tables: &'t Tables,
     services: BTreeMap<&'t str, &'t Service>,
     tasks: BTreeMap<&'t ServiceId, Vec<&'t Task>>,
@@ -41,7 +49,7 @@ pub(super) struct StartGate<'t> {
 }
 
 impl<'t> StartGate<'t> {
-    pub(super) fn new(tables: &'t Tables) -> Self {
+    pub(crate) fn new(tables: &'t Tables) -> Self {
         Self { tables, services: BTreeMap::new(), tasks: BTreeMap::new(), known: BTreeMap::new() }
     }
 
@@ -51,25 +59,90 @@ impl<'t> StartGate<'t> {
         let order = StartOrder::read(&service.spec.labels).ok()??;
         self.index();
         let limit = task.created_at.plus(order.timeout);
-        let mut wait = Wait { until: Timestamp::UNSET, reason: None };
+        let mut pause = Timestamp::UNSET;
+        let mut first = None;
         for name in &order.names {
-            let reason = match order.find(name, |name| self.services.get(name).copied()) {
-                None => format!("waits for service {name}, which does not exist"),
-                Some(awaited) if has_no_work(awaited) => continue,
-                Some(awaited) => match self.readiness(awaited) {
-                    Some(ready) if ready.reported_at >= task.created_at => continue,
-                    Some(ready) => {
-                        let trusted = ready.nodes_since.max(task.created_at).plus(REPORT_TIME);
-                        wait.until = wait.until.max(trusted).min(limit);
-                        continue;
-                    }
-                    None => format!("waits for service {}", awaited.spec.name),
-                },
+            let Some(awaited) = order.find(name, |name| self.services.get(name).copied()) else {
+                first.get_or_insert((
+                    limit,
+                    format!("waits for service {name}, which does not exist"),
+                ));
+                continue;
             };
-            wait = Wait { until: limit, reason: Some(reason) };
-            break;
+            let until = match self.readiness(awaited) {
+                _ if has_no_work(awaited) => continue,
+                Some(ready) if now < ready.valid_from => ready.valid_from.min(limit),
+                Some(ready) if ready.reported_at >= task.created_at => continue,
+                Some(ready) => {
+                    pause = pause.max(ready.nodes_since.max(task.created_at).plus(REPORT_TIME));
+                    continue;
+                }
+                None if self.fails_update(service, task, awaited, now >= limit) => {
+                    let text =
+                        format!("waits for service {}, which has not completed", awaited.spec.name);
+                    return Some(Wait {
+                        until: None,
+                        reason: Some((TaskReason::AwaitedJobFailed, text)),
+                    });
+                }
+                None => limit,
+            };
+            first.get_or_insert((until, format!("waits for service {}", awaited.spec.name)));
         }
-        (now < wait.until).then_some(wait)
+        let (until, text) = first.unzip();
+        let (until, reason) =
+            (until.unwrap_or(pause).min(limit), text.map(|it| (TaskReason::WaitsForService, it)));
+        (now < until).then_some(Wait { until: Some(until), reason })
+    }
+
+    /// Returns an awaited service that is not ready, if the task has started by the timeout.
+    pub(crate) fn passed_over(&mut self, service: &Service, task: &Task) -> Option<String> {
+        let order = StartOrder::read(&service.spec.labels).ok()??;
+        task.assigned_at().filter(|at| *at >= task.created_at.plus(order.timeout))?;
+        self.index();
+        order.names.iter().find_map(|name| {
+            match order.find(name, |name| self.services.get(name).copied()) {
+                None => Some((*name).to_owned()),
+                Some(it) => {
+                    (!has_no_work(it) && self.readiness(it).is_none()).then(|| it.spec.name.clone())
+                }
+            }
+        })
+    }
+
+    /// True if the task must not replace a serving one, because the awaited job has failed or is overdue.
+    /// An earlier failure counts only at the timeout: `docker stack deploy` may be about to correct the job.
+    fn fails_update(
+        &self,
+        service: &Service,
+        task: &Task,
+        job: &Service,
+        is_overdue: bool,
+    ) -> bool {
+        let state = service.update_status.as_ref().map(|status| status.state);
+        let is_over =
+            |it: &&Task| it.desired_state.is_terminal() || it.status.state == TaskState::Complete;
+        let has_failed = |it: &&Task| {
+            it.status.ended_by_itself()
+                && it.updated_at >= task.created_at
+                && is_up_to_date(it, job, self.tables)
+        };
+        let is_old =
+            |it: &&Task| self.tables.serves(it) && !is_up_to_date(it, service, self.tables);
+        let attempts = self.tasks_of(job);
+        matches!(state, Some(UpdateState::Updating | UpdateState::Paused))
+            && (job.spec.mode.is_job() || may_be_one_shot(job))
+            && (is_overdue
+                || attempts.iter().all(is_over)
+                    && attempts
+                        .iter()
+                        .filter(|it| it.status.state != TaskState::Complete)
+                        .any(has_failed))
+            && self.tasks_of(service).iter().any(is_old)
+    }
+
+    fn tasks_of(&self, service: &Service) -> &[&'t Task] {
+        self.tasks.get(&service.id).map_or(&[], Vec::as_slice)
     }
 
     fn index(&mut self) {
@@ -87,7 +160,8 @@ impl<'t> StartGate<'t> {
         let tasks = self.tasks.get(&service.id).map_or(&[][..], Vec::as_slice);
         *self.known.entry(&service.id).or_insert_with(|| match service.spec.mode.is_job() {
             true => completed(self.tables, service, tasks),
-            false => serving(self.tables, tasks),
+            false => finished(self.tables, service, tasks)
+                .or_else(|| serving(self.tables, service, tasks)),
         })
     }
 }
@@ -102,20 +176,55 @@ fn has_no_work(service: &Service) -> bool {
         )
 }
 
+fn restarts_after_success(service: &Service) -> bool {
+    service
+        .spec
+        .task
+        .restart
+        .as_ref()
+        .is_none_or(|policy| policy.condition == RestartCondition::Any)
+}
+
+/// True for a service that may end for good, and has no sign of a server: no health check, no published port.
+fn may_be_one_shot(service: &Service) -> bool {
+    let spec = &service.spec;
+    !restarts_after_success(service)
+        && spec.task.container.healthcheck.is_none()
+        && spec.endpoint.ports.is_empty()
+}
+
+/// Returns the evidence that a service has completed, and will not start again.
+fn finished(tables: &Tables, service: &Service, tasks: &[&Task]) -> Option<Readiness> {
+    let newest = tasks.iter().max_by_key(|task| (task.is_live(), task.created_at))?;
+    let is_done =
+        newest.status.state == TaskState::Complete && is_up_to_date(newest, service, tables);
+    (is_done && !restarts_after_success(service))
+        .then(|| Readiness { reported_at: newest.updated_at, ..Readiness::default() })
+}
+
 /// Returns the evidence that at least one task is running and healthy.
-fn serving(tables: &Tables, tasks: &[&Task]) -> Option<Readiness> {
+fn serving(tables: &Tables, service: &Service, tasks: &[&Task]) -> Option<Readiness> {
     let evidence = tasks.iter().filter_map(|task| {
         let node = tables.nodes.get(task.node_id.as_ref()?)?;
         let is_doubtful = task.status.is_unhealthy() || task.status.is_engine_away();
         let is_heard = node.status.state == NodeState::Ready && node.has_engine();
         let reported_at =
             Some(task.updated_at).filter(|at| *at >= node.updated_at).unwrap_or_default();
-        (tables.serves(task) && is_heard && !is_doubtful)
-            .then_some(Readiness { reported_at, nodes_since: node.updated_at })
+        let valid_from = if may_be_one_shot(service) {
+            task.updated_at.plus(ONE_SHOT_TIME)
+        } else {
+            Timestamp::UNSET
+        };
+        (tables.serves(task) && is_heard && !is_doubtful).then_some(Readiness {
+            reported_at,
+            nodes_since: node.updated_at,
+            valid_from,
+        })
     });
     evidence.reduce(|a, b| Readiness {
         reported_at: a.reported_at.max(b.reported_at),
         nodes_since: a.nodes_since.min(b.nodes_since),
+        valid_from: a.valid_from.min(b.valid_from),
     })
 }
 
@@ -132,5 +241,5 @@ fn completed(tables: &Tables, job: &Service, tasks: &[&Task]) -> Option<Readines
         present().all(|task| nodes.contains(&task.node_id) || tables.is_lost(task))
     };
     let reported_at = complete().map(|task| task.updated_at).max().filter(|_| is_complete)?;
-    Some(Readiness { reported_at, nodes_since: Timestamp::UNSET })
+    Some(Readiness { reported_at, ..Readiness::default() })
 }

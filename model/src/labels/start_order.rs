@@ -9,7 +9,7 @@ use crate::service::stack_of;
 
 pub const AFTER_LABEL: &str = "swarmnet.after";
 pub const TIMEOUT_LABEL: &str = "swarmnet.after.timeout";
-/// Half of an update's deadline, so that an update does not fail by waiting.
+/// Half of an update's deadline, so that an update does not fail by waiting for a server.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Most services in the label: each is looked up whenever the scheduler plans for a waiting task.
 const NAMES_MAX: usize = 64;
@@ -19,7 +19,7 @@ const NAMES_MAX: usize = 64;
 pub struct StartOrder<'l> {
     /// Names as the user wrote them.
     pub names: Vec<&'l str>,
-    /// Time after which the task starts nevertheless.
+    /// Time after which the task starts nevertheless, unless it would replace a task before an awaited job has completed.
     pub timeout: Duration,
     stack: Option<&'l str>,
 }
