@@ -27,6 +27,7 @@ mod engine_version;
 mod error;
 mod event;
 mod filters;
+mod health;
 mod host;
 pub mod import;
 mod json;

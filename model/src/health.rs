@@ -31,6 +31,15 @@ impl Alert {
         Self { severity: Severity::Fault, host: host.to_owned(), what: what.into(), effect, remedy }
     }
 
+    /// Returns the alert for a warning about an object; `title` is like `service web`.
+    pub fn warning(title: &str, text: &str) -> Self {
+        let (effect, remedy) = (
+            "it does not work as its definition says",
+            "correct the definition, and deploy it again",
+        );
+        Self::risk("swarm", format!("{title}: {text}"), effect, remedy)
+    }
+
     /// Returns an alert about a function that may soon break.
     pub fn risk(host: &str, what: impl Into<String>, effect: &str, remedy: &str) -> Self {
         Self { severity: Severity::Risk, ..Self::fault(host, what, effect, remedy) }

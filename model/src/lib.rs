@@ -72,6 +72,7 @@ pub mod update_rules;
 pub mod version;
 pub mod view;
 pub mod vni;
+pub mod warnings;
 
 pub use attached::{
     AttachCall, AttachRequest, AttachedContainer, AttachedEndpoint, AttachedNetworks,

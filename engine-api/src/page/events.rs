@@ -128,7 +128,7 @@ fn faults(app: Arc<App>) -> BoxStream<'static, Bytes> {
         if has_sent {
             sleep(FAULTS_EVERY).await;
         }
-        let health = app.control.health().await.ok()?;
+        let health = crate::health::health(&app).await.ok()?;
         Some((event("faults", &fault_list(health)), (app, true)))
     })
     .boxed()

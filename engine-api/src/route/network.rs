@@ -4,7 +4,9 @@ use bytes::Bytes;
 use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::moment;
-use swarmnet_model::{Call, CallError, Code, Network, NetworkId, PredefinedNetwork, Tables};
+use swarmnet_model::{
+    Call, CallError, Code, Network, NetworkId, PredefinedNetwork, Tables, warnings,
+};
 
 use super::encryption;
 use crate::app::{App, Exchange};
@@ -126,8 +128,9 @@ async fn create_for_swarm(
     let mut warnings: Vec<String> = without_effect.iter().map(warning).collect();
     if let Ok(tables) = x.app.tables().await {
         let id = NetworkId::from_text(&id);
-        let mut of_nodes: Vec<_> = hidden_route(&tables, &id).into_iter().collect();
-        if tables.networks.get(&id).is_some_and(|network| network.encrypted) {
+        let network = tables.networks.get(&id);
+        let mut of_nodes = Vec::from_iter(network.and_then(|it| warnings::of_network(it, &tables)));
+        if network.is_some_and(|network| network.encrypted) {
             of_nodes.extend(encryption::warning(&x.app).await);
         }
         // The docker CLI does not show these warnings.
@@ -154,15 +157,6 @@ fn check_beside(local: &Value, name: &str, config_from: Option<&str>) -> Result<
             "configuration network \"{wanted}\" does not exist on this node"
         ))),
     }
-}
-
-/// Warns of a route that tasks on a network cannot use, because the user gave the network the same
-/// addresses.
-fn hidden_route(tables: &Tables, id: &NetworkId) -> Option<String> {
-    let subnet = tables.networks.get(id)?.spec.ipam.first()?.subnet?;
-    let (node, route) = tables.routes().find(|(_, route)| route.overlaps(subnet))?;
-    let name = node.hostname();
-    Some(format!("subnet {subnet} hides {route}, to which node {name} has a route, from its tasks"))
 }
 
 /// True for engine networks that the agent has created.

@@ -7,6 +7,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::{
     Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
+    warnings,
 };
 use tokio::join;
 
@@ -66,7 +67,7 @@ pub(crate) async fn create(mut x: Exchange) -> Answer {
     if spec.name.is_empty() {
         generate_name(&mut spec, &tables)?;
     }
-    warnings.extend(service_warnings::of_spec(&spec, &tables));
+    warnings.extend(warnings::of_service(&spec, &tables));
     warnings.extend(service_warnings::of_schedule(&spec));
     warnings.extend(service_warnings::of_local_volumes(&x.app.engine, &spec, &tables).await);
     let endpoint = spec.endpoint.clone();
@@ -94,7 +95,7 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
         "" | "none" => {
             let mut warnings = service_warnings::of_request(document.unknown, &auth);
             let spec = read_spec(&x, document.value, &tables).await?;
-            warnings.extend(service_warnings::of_spec(&spec, &tables));
+            warnings.extend(warnings::of_service(&spec, &tables));
             // A stored service may have such an interface name, and an update must remain possible.
             let unnamed = check_interface_names(&spec, &tables).err();
             warnings.extend(unnamed.map(|error| error.message().to_owned()));

@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swarmnet_model::labels::schedule::is_scheduled;
-use swarmnet_model::{
-    Constraint, PredefinedNetwork, PublishMode, ServiceMode, ServiceSpec, Tables, labels,
-    local_volumes, publish, update_rules,
-};
+use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, local_volumes};
 use tokio::time::timeout;
 
 use crate::credentials::Credentials;
@@ -25,25 +22,6 @@ pub(super) fn of_request(unknown: Vec<String>, auth: &Credentials) -> Vec<String
     unknown.into_iter().map(stored).chain(unread).collect()
 }
 
-pub(super) fn of_spec(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
-    order(spec, tables).into_iter().chain(ports(spec)).chain(idle_labels(spec)).collect()
-}
-
-/// Warns of labels without effect: with a typing error, or on the container instead of the service.
-fn idle_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
-    let is_known = |label: &&str| {
-        labels::is_known(label)
-            || label.starts_with(publish::PREFIX)
-            || *label == update_rules::DEADLINE_LABEL
-    };
-    let unknown = labels::names(&spec.labels).filter(move |label| !is_known(label));
-    let misplaced = labels::names(&spec.task.container.labels).filter(is_known);
-    let place = "use --label, or `deploy: labels:` in a stack";
-    let unknown = unknown.map(|label| format!("label {label} is unknown and has no effect"));
-    unknown
-        .chain(misplaced.map(move |it| format!("label {it} has no effect on a container: {place}")))
-}
-
 /// Tells that a new job does not run yet: the CLI waits for the end of a job.
 pub(super) fn of_schedule(spec: &ServiceSpec) -> Option<String> {
     let name = &spec.name;
@@ -53,20 +31,6 @@ pub(super) fn of_schedule(spec: &ServiceSpec) -> Option<String> {
              it now: docker service update --force {name}"
         )
     })
-}
-
-/// Warns of updates that cannot follow the requested order.
-fn order(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
-    let why = update_rules::stops_first(spec, spec.update.as_ref()?, tables)?;
-    tracing::warn!(service = spec.name, %why, "updates of this service will go another way");
-    Some(format!("updates of this service will be {why}"))
-}
-
-/// Returns Docker's warning about host-mode ports of tasks on the node's own network.
-fn ports(spec: &ServiceSpec) -> Option<String> {
-    let discarded = spec.task.predefined == Some(PredefinedNetwork::Host)
-        && spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
-    discarded.then(|| "Published ports are discarded when using host network mode".to_owned())
 }
 
 /// Warns of local volumes that replicas on several nodes use: each node has files of its own.

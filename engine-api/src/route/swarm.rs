@@ -157,7 +157,7 @@ pub(crate) async fn restore(mut x: Exchange) -> Answer {
 
 /// Returns the health of the swarm for `swarmnet status`; a route of swarmnet's own.
 pub(crate) async fn health(x: Exchange) -> Answer {
-    reply::ok(&bounded(x.app.control.health()).await?)
+    reply::ok(&bounded(crate::health::health(&x.app)).await?)
 }
 
 /// Returns differences on this node for `swarmnet debug verify`; a route of swarmnet's own.

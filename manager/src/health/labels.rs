@@ -1,4 +1,4 @@
-//! Pure: finds failed runs of scheduled jobs, and global services whose devices no node has.
+//! Pure: finds starts by timeout, failed runs of scheduled jobs, and global services whose devices no node has.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +7,31 @@ use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
 use swarmnet_model::name::short_list;
 use swarmnet_model::{Node, Service, Tables, Task, TaskState};
+
+use crate::scheduler::StartGate;
+
+/// Returns an alert for a service that has started by the timeout of `swarmnet.after`.
+pub(super) fn early_start(
+    gate: &mut StartGate<'_>,
+    service: &Service,
+    tasks: &[&Task],
+) -> Option<Alert> {
+    let awaited = tasks
+        .iter()
+        .filter(|task| task.is_live())
+        .find_map(|task| gate.passed_over(service, task))?;
+    let what = format!(
+        "service {} has started by the timeout, although {awaited} is not ready",
+        service.spec.name
+    );
+    let remedy = format!("docker service ps --no-trunc {awaited}; docker service logs {awaited}");
+    Some(Alert::risk(
+        "swarm",
+        what,
+        "it runs without the service in its label swarmnet.after",
+        &remedy,
+    ))
+}
 
 /// Returns an alert if a task of a scheduled job's last run has failed or finds no node, and no later
 /// task of the slot has completed.

@@ -1,4 +1,4 @@
-//! Pure: finds services that lack containers, and the reasons.
+//! Pure: finds services that lack containers, and the reasons; repeats the warnings about services and networks.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -7,11 +7,12 @@ use std::time::Duration;
 use swarmnet_model::health::Alert;
 use swarmnet_model::{
     Service, ServiceId, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp, UpdateState,
-    UpdateStatus,
+    UpdateStatus, warnings,
 };
 
 use super::labels;
 use super::volumes::{self, Copies};
+use crate::scheduler::StartGate;
 
 /// Start time after which a container without an error counts as late.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,6 +26,11 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
     }
     let kept = tables.services.values().filter(|service| !service.pending_delete);
     let copies = Copies::of(tables);
+    let mut gate = StartGate::new(tables);
+    let of_networks = tables.kept_networks().filter_map(|network| {
+        let text = warnings::of_network(network, tables)?;
+        Some(Alert::warning(&format!("network {}", network.spec.name), &text))
+    });
     kept.flat_map(|service| {
         let own = tasks.remove(&service.id).unwrap_or_default();
         let mut alerts = volumes::waits(tables, service, &own);
@@ -38,8 +44,14 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
         alerts.extend(labels::wrong_schedule(service));
         alerts.extend(labels::missing_devices(tables, service));
         alerts.extend(service.update_status.as_ref().and_then(|it| stuck(service, it)));
+        alerts.extend(labels::early_start(&mut gate, service, &own));
+        let title = format!("service {}", service.spec.name);
+        alerts.extend(
+            warnings::of_service(&service.spec, tables).iter().map(|it| Alert::warning(&title, it)),
+        );
         alerts
     })
+    .chain(of_networks)
     .collect()
 }
 
@@ -119,7 +131,7 @@ fn remedy(name: &str, image: &str, reason: Option<TaskReason>) -> String {
              registry needs: docker service update --with-registry-auth {name}"
         );
     }
-    if reason == Some(TaskReason::WaitsForService) {
+    if matches!(reason, Some(TaskReason::WaitsForService | TaskReason::AwaitedJobFailed)) {
         return format!(
             "mend that service, or: docker service update --label-rm swarmnet.after {name}"
         );

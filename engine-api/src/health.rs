@@ -1,0 +1,54 @@
+//! Health of the swarm, with the warnings that only the API can find: it alone knows Docker's fields.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use swarmnet_model::health::Alert;
+use swarmnet_model::name::short_list;
+use swarmnet_model::{CallError, Document, Health, Tables};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use crate::app::App;
+use crate::convert::network_spec::NetworkBody;
+use crate::convert::service::ServiceBody;
+use crate::json::{self, Shape};
+
+/// Longest wait for the tables, which only a manager with a leader has.
+const TABLES_DEADLINE: Duration = Duration::from_secs(1);
+/// Most objects that are named for their fields.
+const OBJECTS_MAX: usize = 20;
+
+pub(crate) async fn health(app: &App) -> Result<Health, CallError> {
+    let mut health = app.control.health().await?;
+    if !health.servers.is_empty()
+        && let Ok(Ok(tables)) = timeout(TABLES_DEADLINE, app.tables()).await
+    {
+        health.alerts.extend(
+            spawn_blocking(move || fields_without_effect(&tables)).await.unwrap_or_default(),
+        );
+    }
+    Ok(health)
+}
+
+fn fields_without_effect(tables: &Tables) -> Vec<Alert> {
+    let services = tables.services.values().filter(|service| !service.pending_delete);
+    let services =
+        services.map(|it| ("service", &it.spec.name, unknown::<ServiceBody>(&it.spec.document)));
+    let networks = tables
+        .kept_networks()
+        .map(|it| ("network", &it.spec.name, unknown::<NetworkBody>(&it.spec.document)));
+    let alert = |(kind, name, paths): (&str, &String, Vec<String>)| {
+        let text = format!("{} is stored but has no effect", short_list(&paths));
+        (!paths.is_empty()).then(|| Alert::warning(&format!("{kind} {name}"), &text))
+    };
+    services.chain(networks).filter_map(alert).take(OBJECTS_MAX).collect()
+}
+
+/// Returns the paths of unknown fields, and of the IPAM options of an overlay network.
+fn unknown<T: Shape>(document: &Document) -> Vec<String> {
+    let Ok(read) = json::read::<T>(document.0.as_bytes()) else { return Vec::new() };
+    let options =
+        read.value.pointer("/IPAM/Options").and_then(Value::as_object).into_iter().flatten();
+    options.map(|(key, _)| format!("IPAM.Options.{key}")).chain(read.unknown).collect()
+}
