@@ -51,6 +51,7 @@ pub(super) struct UpdateProgress<'s, 'a> {
     pub(super) config: UpdateConfig,
     pub(super) deadline: Option<Duration>,
     pub(super) now: Timestamp,
+    started_at: Timestamp,
 }
 
 impl<'a> ServicePass<'a> {
@@ -115,6 +116,7 @@ impl<'a> ServicePass<'a> {
             config: self.update_policy.config.clone(),
             deadline: update_rules::deadline(&service.spec, self.tables),
             now: self.now,
+            started_at,
         };
         for (tended, slot) in slots {
             match self.slot_update(service, slot, started_at) {
@@ -188,7 +190,7 @@ impl<'a> UpdateProgress<'_, 'a> {
     /// Returns the reason for a failed update in Docker's words. For a missed deadline the text is
     /// our own: Docker waits without a limit.
     pub(super) fn reason(&self, task: &Task) -> String {
-        if let Some(why) = refusal(task).filter(|_| awaits_failed_job(task)) {
+        if let Some(why) = refusal(task).filter(|_| self.awaits_failed_job(task)) {
             return format!("because task {} {why}", task.id);
         }
         let late = self.attempts.iter().any(|it| it.task.id == task.id && self.is_late(it));
@@ -203,7 +205,14 @@ impl<'a> UpdateProgress<'_, 'a> {
 
     /// True if the attempt has missed its deadline, or waits for a job that has failed.
     pub(super) fn is_late(&self, attempt: &UpdateAttempt<'_, '_>) -> bool {
-        attempt.is_coming() && (attempt.is_overdue(self.now) || awaits_failed_job(attempt.task))
+        attempt.is_coming()
+            && (attempt.is_overdue(self.now) || self.awaits_failed_job(attempt.task))
+    }
+
+    /// True if the scheduler has found a failed job during this update, not during the one before.
+    fn awaits_failed_job(&self, task: &Task) -> bool {
+        task.status.reason == Some(TaskReason::AwaitedJobFailed)
+            && task.updated_at >= self.started_at
     }
 
     /// True if the attempt ended by itself within the monitor period, or missed the deadline.
@@ -232,10 +241,6 @@ impl<'a> UpdateProgress<'_, 'a> {
         let (monitor, delay) = (self.config.monitor(), self.config.delay);
         if delay >= monitor { delay + Duration::from_secs(1) } else { monitor }
     }
-}
-
-fn awaits_failed_job(task: &Task) -> bool {
-    task.status.reason == Some(TaskReason::AwaitedJobFailed)
 }
 
 fn is_above(failures: usize, slots: usize, ratio: f32) -> bool {

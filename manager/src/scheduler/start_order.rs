@@ -46,11 +46,13 @@ pub(crate) struct StartGate<'t> {
     services: BTreeMap<&'t str, &'t Service>,
     tasks: BTreeMap<&'t ServiceId, Vec<&'t Task>>,
     known: BTreeMap<&'t ServiceId, Option<Readiness>>,
+    has_old_tasks: BTreeMap<&'t ServiceId, bool>,
 }
 
 impl<'t> StartGate<'t> {
     pub(crate) fn new(tables: &'t Tables) -> Self {
-        Self { tables, services: BTreeMap::new(), tasks: BTreeMap::new(), known: BTreeMap::new() }
+        let (services, tasks, known, has_old_tasks) = Default::default();
+        Self { tables, services, tasks, known, has_old_tasks }
     }
 
     /// Returns `None` if the task may get a node now.
@@ -58,7 +60,9 @@ impl<'t> StartGate<'t> {
         let service = self.tables.services.get(&task.service_id)?;
         let order = StartOrder::read(&service.spec.labels).ok()??;
         self.index();
-        let limit = task.created_at.plus(order.timeout);
+        // A repeated update takes the waiting task over, and gives it the whole time again.
+        let update = self.update_start(service).map(|at| at.max(task.created_at));
+        let limit = update.unwrap_or(task.created_at).plus(order.timeout);
         let mut pause = Timestamp::UNSET;
         let mut first = None;
         for name in &order.names {
@@ -77,7 +81,9 @@ impl<'t> StartGate<'t> {
                     pause = pause.max(ready.nodes_since.max(task.created_at).plus(REPORT_TIME));
                     continue;
                 }
-                None if self.fails_update(service, task, awaited, now >= limit) => {
+                None if update
+                    .is_some_and(|since| self.fails_update(awaited, since, now >= limit)) =>
+                {
                     let text =
                         format!("waits for service {}, which has not completed", awaited.spec.name);
                     return Some(Wait {
@@ -110,39 +116,38 @@ impl<'t> StartGate<'t> {
         })
     }
 
-    /// True if the task must not replace a serving one, because the awaited job has failed or is overdue.
-    /// An earlier failure counts only at the timeout: `docker stack deploy` may be about to correct the job.
-    fn fails_update(
-        &self,
-        service: &Service,
-        task: &Task,
-        job: &Service,
-        is_overdue: bool,
-    ) -> bool {
-        let state = service.update_status.as_ref().map(|status| status.state);
-        let is_over =
-            |it: &&Task| it.desired_state.is_terminal() || it.status.state == TaskState::Complete;
-        let has_failed = |it: &&Task| {
-            it.status.ended_by_itself()
-                && it.updated_at >= task.created_at
-                && is_up_to_date(it, job, self.tables)
-        };
+    /// Returns the start of a rolling update, while a task of the old version serves.
+    fn update_start(&mut self, service: &'t Service) -> Option<Timestamp> {
+        let start =
+            match service.update_status.as_ref().map(|status| (status.state, status.started_at)) {
+                None => service.updated_at,
+                Some((UpdateState::Updating | UpdateState::Paused, at)) => at,
+                Some(_) => return None,
+            };
         let is_old =
             |it: &&Task| self.tables.serves(it) && !is_up_to_date(it, service, self.tables);
-        let attempts = self.tasks_of(job);
-        matches!(state, Some(UpdateState::Updating | UpdateState::Paused))
-            && (job.spec.mode.is_job() || may_be_one_shot(job))
-            && (is_overdue
-                || attempts.iter().all(is_over)
-                    && attempts
-                        .iter()
-                        .filter(|it| it.status.state != TaskState::Complete)
-                        .any(has_failed))
-            && self.tasks_of(service).iter().any(is_old)
+        let mut tasks = self.tasks.get(&service.id).into_iter().flatten();
+        self.has_old_tasks.entry(&service.id).or_insert_with(|| tasks.any(is_old)).then_some(start)
     }
 
-    fn tasks_of(&self, service: &Service) -> &[&'t Task] {
-        self.tasks.get(&service.id).map_or(&[], Vec::as_slice)
+    /// True for a job that is overdue, or has failed for good since the start of an update. An earlier
+    /// failure counts only at the timeout: `docker stack deploy` may be about to correct the job.
+    fn fails_update(&self, job: &Service, since: Timestamp, is_overdue: bool) -> bool {
+        let open = || {
+            self.tasks
+                .get(&job.id)
+                .into_iter()
+                .flatten()
+                .filter(|it| it.status.state != TaskState::Complete)
+        };
+        let has_failed = |it: &&Task| {
+            it.status.ended_by_itself()
+                && it.updated_at >= since
+                && is_up_to_date(it, job, self.tables)
+        };
+        (job.spec.mode.is_job() || may_be_one_shot(job))
+            && (is_overdue
+                || open().all(|it| it.desired_state.is_terminal()) && open().any(has_failed))
     }
 
     fn index(&mut self) {
