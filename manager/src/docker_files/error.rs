@@ -5,6 +5,10 @@
 pub enum DockerFileError {
     #[error("{file} of Docker Swarm is damaged, or has a format that swarmnet does not know")]
     Format { file: &'static str },
+    #[error(
+        "the Raft log of Docker Swarm is damaged after entry {after}: begin the move on another manager"
+    )]
+    DamagedLog { after: u64 },
     #[error("the key of Docker Swarm's log does not open with the swarm's unlock key")]
     Locked,
     #[error("swarmnet does not support swarms in FIPS mode")]

@@ -20,6 +20,7 @@ messages! {
     }
     LogRecord {
         kind: u64 = (uint64, tag = "1"),
+        crc: u32 = (uint32, tag = "2"),
         data: Vec<u8> = (bytes = "vec", tag = "3"),
     }
     LogEntry {

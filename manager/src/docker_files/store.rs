@@ -27,10 +27,10 @@ pub struct RaftFiles {
     pub logs: Vec<Vec<u8>>,
 }
 
-/// Returns the state after the last readable entry.
+/// Returns the state after the last entry.
 ///
 /// # Errors
-/// The keys cannot be read, or the files hold no swarm.
+/// The keys cannot be read, the log is damaged, or the files hold no swarm.
 pub fn read_store(
     files: &RaftFiles,
     unlock_key: Option<&UnlockKey>,
@@ -42,12 +42,22 @@ pub fn read_store(
     let mut store = DockerStore::default();
     apply(&mut store, StoreAction { kind: CREATE, services, networks, clusters, secrets, volumes });
     // Entries up to the snapshot may have a key that is gone.
-    let entries = raft_log::entries(&files.logs);
-    let following = (index.saturating_add(1)..u64::MAX).map_while(|index| entries.get(&index));
-    let writes = following.filter(|entry| entry.kind == WRITE);
-    let requests =
-        writes.map_while(|entry| RaftRequest::decode(decrypt(&entry.data, &keys)?.as_slice()).ok());
-    requests.flat_map(|request| request.actions).for_each(|action| apply(&mut store, action));
+    let following = raft_log::entries(&files.logs)?.split_off(&index.saturating_add(1));
+    for (after, entry) in (index..).zip(following.into_values()) {
+        let damaged = DockerFileError::DamagedLog { after };
+        if entry.index != after + 1 {
+            return Err(damaged);
+        }
+        if entry.kind == WRITE {
+            let request =
+                decrypt(&entry.data, &keys).and_then(|it| RaftRequest::decode(it.as_slice()).ok());
+            request
+                .ok_or(damaged)?
+                .actions
+                .into_iter()
+                .for_each(|action| apply(&mut store, action));
+        }
+    }
     match store == DockerStore::default() {
         true => Err(DockerFileError::Format { file: "the Raft log" }),
         false => Ok(store),
@@ -122,13 +132,19 @@ mod tests {
         EncryptedRecord { algorithm: SECRETBOX, data, nonce: vec![1; 24] }.encode_to_vec()
     }
 
+    fn log(entries: &[(u64, u64, &str)]) -> Vec<u8> {
+        let mut crc = 0;
+        entries.iter().flat_map(|entry| frame(*entry, &mut crc)).collect()
+    }
+
     /// Returns the frame of an entry that creates or removes a secret.
-    fn frame(index: u64, kind: u64, id: &str) -> Vec<u8> {
+    fn frame((index, kind, id): (u64, u64, &str), crc: &mut u32) -> Vec<u8> {
         let secrets = vec![Secret { id: id.into(), spec: SecretSpec { data: id.into() } }];
         let actions = vec![StoreAction { kind, secrets, ..StoreAction::default() }];
         let data = encrypted(&LOG_KEY, &RaftRequest { actions }.encode_to_vec());
         let data = LogEntry { kind: WRITE, index, data }.encode_to_vec();
-        let record = LogRecord { kind: raft_log::ENTRY, data }.encode_to_vec();
+        *crc = crc32c::crc32c_append(*crc, &data);
+        let record = LogRecord { kind: raft_log::ENTRY, crc: *crc, data }.encode_to_vec();
         let padding = (8 - record.len() % 8) % 8;
         let head = record.len() | (0x80 | padding) << 56;
         [&head.to_le_bytes()[..], &record, &vec![0; padding]].concat()
@@ -147,25 +163,39 @@ mod tests {
 
     #[test]
     fn entries_that_a_new_leader_has_replaced_do_not_count() {
-        let old = [frame(1, CREATE, "a"), frame(2, CREATE, "b"), frame(3, REMOVE, "a")].concat();
-        assert_eq!(secrets(&old).unwrap(), ["b"]);
-        assert_eq!(secrets(&[old, frame(2, CREATE, "c")].concat()).unwrap(), ["a", "c"]);
+        let all = [(1, CREATE, "a"), (2, CREATE, "b"), (3, REMOVE, "a"), (2, CREATE, "c")];
+        assert_eq!(secrets(&log(&all[..3])).unwrap(), ["b"]);
+        assert_eq!(secrets(&log(&all)).unwrap(), ["a", "c"]);
     }
 
     #[test]
-    fn a_log_ends_at_a_gap_and_at_any_damage() {
-        let (first, second) = (frame(1, CREATE, "a"), frame(2, CREATE, "b"));
-        assert_eq!(secrets(&[first.clone(), frame(3, CREATE, "c")].concat()).unwrap(), ["a"]);
-        for written in 0..second.len() - 8 {
-            let torn = [&first[..], &second[..written], &[0; 200]].concat();
-            assert_eq!(secrets(&torn).unwrap(), ["a"], "{written} bytes");
+    fn a_log_ends_at_a_record_that_is_half_written() {
+        let whole = log(&[(1, CREATE, "a"), (2, CREATE, "b")]);
+        for written in log(&[(1, CREATE, "a")]).len()..whole.len() - 8 {
+            for reserved in [0, 200] {
+                let torn = [&whole[..written], &vec![0; reserved]].concat();
+                assert_eq!(secrets(&torn).unwrap(), ["a"], "{written} bytes");
+            }
         }
-        assert!(matches!(secrets(&[0xff; 99]), Err(DockerFileError::Format { .. })));
+    }
+
+    #[test]
+    fn a_gap_and_a_changed_byte_are_reported() {
+        let all = [(1, CREATE, "a"), (2, CREATE, "b"), (3, CREATE, "c")];
+        let damaged = Err(DockerFileError::DamagedLog { after: 1 });
+        assert_eq!(secrets(&log(&[all[0], all[2]])), damaged);
+        for place in log(&all[..1]).len() + 8..log(&all[..2]).len() - 8 {
+            let mut changed = log(&all);
+            changed[place] ^= 1;
+            assert_eq!(secrets(&changed), damaged, "byte {place}");
+        }
+        assert_eq!(secrets(&[0xff; 99]), Err(DockerFileError::DamagedLog { after: 0 }));
+        assert!(matches!(secrets(&[0; 99]), Err(DockerFileError::Format { .. })));
     }
 
     #[test]
     fn a_locked_log_opens_only_with_its_unlock_key() {
-        let files = files(&UnlockKey::generate(), frame(1, CREATE, "a"));
+        let files = files(&UnlockKey::generate(), log(&[(1, CREATE, "a")]));
         for key in [None, Some(&UnlockKey::generate())] {
             assert_eq!(read_store(&files, key), Err(DockerFileError::Locked));
         }
