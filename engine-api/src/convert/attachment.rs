@@ -305,12 +305,16 @@ impl ContainerNetworks {
     /// Reads the inspection of a container.
     pub(crate) fn read(container: &Value, local: &LocalNetworks) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        // An inspection has null for empty lists, which only `json::read` takes for absent.
+        let host = crate::json::read::<HostBody>(container["HostConfig"].to_string().as_bytes());
         let mut facts = Self {
             id: text(&container["Id"]),
             name: text(&container["Name"]).trim_start_matches('/').to_owned(),
             is_task: !container["Config"]["Labels"]["com.docker.swarm.task.id"].is_null(),
             is_running: container["State"]["Running"] == true,
-            publishes: typed::<HostBody>(&container["HostConfig"]).is_ok_and(|h| h.publishes()),
+            publishes: host
+                .and_then(|it| typed::<HostBody>(&it.value))
+                .is_ok_and(|it| it.publishes()),
             attachment: None,
             swarm: Vec::new(),
             way_out: None,
