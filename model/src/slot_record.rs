@@ -17,7 +17,7 @@ const TALLIES_MAX: usize = 10;
 pub struct SlotFacts {
     /// `None` unless the task replaces an ended task.
     pub record: Option<SlotRecord>,
-    /// Node on which the slot has run last, for a task with named volumes.
+    /// Node on which the slot has run last, for a task with named volumes or from Docker Swarm.
     pub last_node: Option<NodeId>,
     /// Task that this task replaces on an emptier node.
     pub replaces: Option<TaskId>,

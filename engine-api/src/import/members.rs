@@ -5,9 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use serde_json::Value;
 use swarmnet_model::docker_swarm::DockerStore;
 use swarmnet_model::feature::Level;
+use swarmnet_model::local_volumes::MORE_VOLUMES;
 use swarmnet_model::{
     Cluster, ClusterId, ClusterSpec, JoinTokens, Node, NodeDescription, NodeId, NodeReason,
-    NodeState, NodeStatus, RootCa, SecretText, Version,
+    NodeState, NodeStatus, NodeVolumes, RootCa, SecretText, Version,
 };
 
 use super::answers::{DockerAnswers, body, document, id, list, text, time};
@@ -94,6 +95,8 @@ fn description(old: &Value, swarmnet_version: &str) -> NodeDescription {
         level: Some(Level::current()),
         engine_version: Some(owned(&old["Engine"]["EngineVersion"])).filter(|it| !it.is_empty()),
         engine_labels: typed(&old["Engine"]["Labels"]).unwrap_or_default(),
+        // Docker does not know the volumes of a node, so it may have any.
+        volumes: NodeVolumes { local: [MORE_VOLUMES.to_owned()].into(), ..NodeVolumes::default() },
         ..NodeDescription::default()
     }
 }

@@ -7,8 +7,8 @@ use swarmnet_model::docker_swarm::{
     ImportedObject, ImportedService, ImportedSwarm, ImportedTask, Obstacle,
 };
 use swarmnet_model::{
-    Attachment, DesiredState, FileObjectId, IdSource, NetworkId, NodeState, Service, ServiceId,
-    Tables, Task, TaskId, TaskState, TaskStatus, Timestamp, compat,
+    Attachment, DesiredState, FileObjectId, IdSource, NetworkId, Node, NodeState, Service,
+    ServiceId, Tables, Task, TaskId, TaskState, TaskStatus, Timestamp, compat, local_volumes,
 };
 
 use super::call::decide;
@@ -43,8 +43,11 @@ pub fn import(
         let Some(task) = task(&tables, old, ids) else { continue };
         // The order of ended tasks decides about restarts.
         let created_at = if old.state.is_terminal() { old.created_at } else { now };
-        let change = Change::CreateTask(Box::new(task));
-        note(&format!("task {}", old.id), write(&mut tables, created_at, vec![change]));
+        let changes = volume_uses(&tables, &task, now)
+            .into_iter()
+            .chain([Change::CreateTask(Box::new(task))])
+            .collect();
+        note(&format!("task {}", old.id), write(&mut tables, created_at, changes));
     }
     (tables, obstacles)
 }
@@ -115,7 +118,11 @@ fn task(tables: &Tables, old: &ImportedTask, ids: &mut dyn IdSource) -> Option<T
         compat::unfold_task_reason(&mut task.status);
         return Some(task);
     }
-    tables.nodes.get(&old.node_id).filter(|node| node.status.state != NodeState::Down)?;
+    task.slot_facts.last_node = Some(old.node_id.clone());
+    if tables.nodes.get(&old.node_id)?.status.state == NodeState::Down {
+        // The scheduler decides whether the task waits for a node that was left out.
+        return (!service.spec.mode.is_per_node()).then_some(Task { node_id: None, ..task });
+    }
     // Without its addresses the task stays new, for the allocator.
     let Some(attachments) = attachments(&task, old) else { return Some(task) };
     let ingress = tables.ingress_network().filter(|_| attachments.is_empty());
@@ -128,6 +135,15 @@ fn task(tables: &Tables, old: &ImportedTask, ids: &mut dyn IdSource) -> Option<T
     let state = if needs_scheduler { TaskState::Pending } else { TaskState::Assigned };
     task.status = TaskStatus::new(old.created_at, state, MOVED);
     Some(task)
+}
+
+/// Records the volumes of a task whose node was left out, which no running task will show.
+fn volume_uses(tables: &Tables, task: &Task, now: Timestamp) -> Option<Change> {
+    let id = task.slot_facts.last_node.as_ref().filter(|_| task.node_id.is_none())?;
+    let mut node = Box::new(Node::clone(tables.nodes.get(id)?));
+    let written = local_volumes::of_task(task).filter(|(_, mount)| !mount.read_only);
+    node.volume_uses.extend(written.map(|(name, _)| (name, now)));
+    Some(Change::UpdateNode { expected: node.spec_version, node })
 }
 
 fn attachments(task: &Task, old: &ImportedTask) -> Option<Vec<Attachment>> {

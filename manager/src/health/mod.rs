@@ -117,8 +117,8 @@ fn down_node(node: &Node) -> Alert {
     }
     if node.status.reason == Some(NodeReason::Moving) {
         let remedy = format!(
-            "start the server, and run `swarmnet move` there. To start its containers on other servers, without \
-             its volumes: docker node update --availability drain {host}"
+            "start the server, and run `swarmnet move` there. To start its containers on other servers: docker node \
+             update --availability drain {host}. Sole writers of volumes wait until: docker node rm --force {host}"
         );
         let what = "this server has not moved over from Docker Swarm";
         return Alert::fault(host, what, "its containers wait for it", &remedy);
