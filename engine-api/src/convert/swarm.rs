@@ -94,6 +94,9 @@ pub(crate) fn spec(mut document: Value, base: &ClusterSpec) -> Result<ClusterSpe
         },
         document: Document::default(),
     };
+    if spec.log_driver.is_none() {
+        strip(&mut document, "TaskDefaults.LogDriver");
+    }
     // Keys of a certificate authority must never be stored beside the spec.
     for path in ["CAConfig.SigningCACert", "CAConfig.SigningCAKey", "CAConfig.ForceRotate"] {
         strip(&mut document, path);

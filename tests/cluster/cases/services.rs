@@ -43,6 +43,8 @@ pub(super) const CASES: &[Case] = &[
     full("labels_run_jobs_by_the_clock", Shared(labels::starts::run_jobs_by_the_clock)),
     full("labels_move_tasks_to_an_empty_node", Shared(labels::placement::move_tasks_to_an_empty_node)),
     gate("tasks_stay_with_their_volumes", Shared(labels::placement::tasks_stay_with_their_volumes)),
+    gate("settings_are_read_and_set", Shared(labels::settings::are_read_and_set)),
+    gate("the_status_repeats_warnings", Shared(labels::settings::the_status_repeats_warnings)),
     full("old_images_are_removed", Shared(registry::old_images_are_removed)),
     gate("a_replicated_job_ends", Shared(jobs::a_replicated_job_ends)),
     full("a_global_job_ends_on_every_node", Shared(jobs::a_global_job_ends_on_every_node)),

@@ -3,4 +3,5 @@
 pub(crate) mod containers;
 mod example;
 pub(crate) mod placement;
+pub(crate) mod settings;
 pub(crate) mod starts;

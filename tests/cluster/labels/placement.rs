@@ -35,9 +35,11 @@ pub(crate) fn tasks_stay_with_their_volumes(lab: &Lab) {
     );
     assert_eq!(node(lab, "shop_db"), "node02");
     inside(lab, "shop_db", &format!("touch {data}/orders"));
-    // A new service finds the volume of the old one, although other nodes are emptier.
+    // A new service finds the volume of the old one, although other nodes are emptier, and one has an old copy.
     lab.create("--name ballast --constraint node.hostname==node02 nginx");
+    lab.docker("run --rm --network none -v shop_data:/data busybox touch /data/outdated");
     lab.docker("stack rm shop");
+    wait_for("the end of the task", || lab.task_containers("node02").len() == 1);
     deploy(lab, "volumes.yml", &sleeping);
     assert_eq!(node(lab, "shop_db"), "node02");
     assert!(has_data());

@@ -6,7 +6,8 @@ use swarmnet_tests::harness::engine::Engine;
 
 use super::{all_paths_work, create_all, create_on_every_server, remove_networks};
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
-use crate::vip_client::{call, container};
+use crate::updates::assert_lost_nothing;
+use crate::vip_client::{Client, call, container};
 
 /// Longer than the 300 s after which a bridge of Linux forgets an address.
 const SILENCE: Duration = Duration::from_secs(310);
@@ -75,25 +76,48 @@ pub(crate) fn silence_after_a_cut(lab: &Lab) {
     assert!(answers("node01") && answers("master"), "the first packets after the silence");
 }
 
-/// Upgrades one server after the other from the program that `PREVIOUS` names.
+/// Upgrades one server after the other from the program that `PREVIOUS` names, under load, and takes
+/// a manager back.
 pub(crate) fn mixed_versions(engine: Engine) {
     let previous = std::env::var_os("PREVIOUS").expect("PREVIOUS names an earlier swarmnet");
     let folder = tempfile::tempdir_in(binaries()).unwrap();
     let program = folder.path().join("swarmnet");
-    std::fs::copy(previous, &program).unwrap();
-    let lab = Lab::on_engine(engine, "mixed", &["--swarmnet", program.to_str().unwrap()]);
+    std::fs::copy(&previous, &program).unwrap();
+    let lab = Lab::on_engine(
+        engine,
+        "mixed",
+        &["--swarm", "--managers", "3", "--swarmnet", program.to_str().unwrap()],
+    );
     create_on_every_server(&lab);
+    lab.create("--name front --replicas 3 --publish 8094:80 --label swarmnet.shm-size=1g whoami");
+    lab.create(&format!("--name db --mount source=rows,target=/data {SLEEPER}"));
     let containers = HOSTS.map(|host| lab.task_containers(host));
-    std::fs::remove_file(&program).unwrap();
-    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
-    for host in ["node01", "master", "node02"] {
+    let client = Client::on_host(&lab, "client", "load", "--each 10.20.20.110 8094");
+    let (new, old) = (binaries().join("swarmnet"), previous.into());
+    for (step, (host, version)) in
+        [("node01", &new), ("master", &new), ("node02", &new), ("master", &old)]
+            .into_iter()
+            .enumerate()
+    {
+        std::fs::remove_file(&program).unwrap();
+        std::fs::copy(version, &program).unwrap();
         lab.restart_daemon(host);
         wait_for("three ready nodes", || lab.ready_nodes() == 3);
         wait_for("the end of the old programs", || {
             lab.sh(host, "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
         });
         all_paths_work(&lab);
+        lab.docker(&format!("service update --detach --label-add step={step} front"));
+        for reader in HOSTS {
+            let label = lab.ok(
+                reader,
+                &["docker", "service", "inspect", "-f", "{{.Spec.Labels.step}}", "front"],
+            );
+            assert_eq!(label.trim(), step.to_string(), "{reader} follows the log");
+        }
     }
+    assert_contains(&lab.post("/swarm/backup", "").1, "rows@");
     assert_eq!(HOSTS.map(|host| lab.task_containers(host)), containers);
+    assert_lost_nothing(&lab, client);
     lab.stop();
 }
