@@ -28,6 +28,7 @@ use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
 use crate::figures::Figures;
 use crate::files::{FileStore, ManagerFileSource};
+use crate::health::MOVE_FOLDER;
 use crate::health::{Checkup, swarm};
 use crate::logs::publish::LogParts;
 use crate::logs::run as logs;
@@ -40,6 +41,7 @@ use crate::session::stored::{LocalError, LocalState, keep_written};
 use crate::session::{SessionParts, Sessions};
 use crate::task::engine_networks::EngineNetworks;
 use crate::task::image_cleanup::{ImageCleanup, ImageCleanupConfig};
+use crate::task::inherited_volumes::INHERITED_VOLUMES;
 use crate::task::leases::Leases;
 use crate::task::runner::{self, Runner, RunnerParts};
 use crate::wiring::{GATEWAY_LABEL_VALUE, Wiring};
@@ -106,9 +108,7 @@ impl Agent {
         let (local, seed) = (LocalState::new(&config.state_dir), seed(config.node_id.as_str()));
         let view = Arc::new(stored(local.view(&config.node_id)));
         let reporter = Arc::new(Reporter::new(known_statuses(&local, &view)));
-        let views = begin_with(&config, Arc::clone(&view));
-
-        let kept = watch::Sender::new(Arc::clone(&view));
+        let (views, kept) = (begin_with(&config, view.clone()), watch::Sender::new(view.clone()));
         let (learned, ordered, facts, networks, idle) = (new(), new(), new(), new(), new());
         let problem = watch::Sender::new(Some(NO_SESSION.to_owned()));
         let ((wake_tx, wakes), (plain_tx, plain)) = (mpsc::channel(EVENT_QUEUE), watch::channel(0));
@@ -146,6 +146,7 @@ impl Agent {
             networks: Arc::clone(&attacher.engine_networks),
             files: files(&config.files_dir, &attacher),
             cleanup: agent.start_cleanup(),
+            inherited_volumes: Some(config.state_dir.join(MOVE_FOLDER).join(INHERITED_VOLUMES)),
             idle,
         });
         let sessions = SessionParts {

@@ -42,8 +42,8 @@ pub struct StoredService {
     pub registry: RegistryAccess,
 }
 
-/// Reason why a swarm cannot move, with a remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Reason why a swarm cannot move, or a difference after the move, with a remedy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Obstacle {
     pub problem: String,
     pub remedy: String,
@@ -103,3 +103,6 @@ pub struct ImportedTask {
     pub err: Option<String>,
     pub addresses: Vec<Vip>,
 }
+
+/// Names of a container's anonymous volumes, by their paths in the container.
+pub type AnonymousVolumes = BTreeMap<String, String>;

@@ -249,6 +249,11 @@ impl Task {
             || states.any(|state| (TaskState::Starting..=TaskState::Complete).contains(&state))
     }
 
+    /// Returns the task's node if its program may have written there, else the node of its predecessors.
+    pub fn last_node(&self) -> Option<&NodeId> {
+        self.node_id.as_ref().filter(|_| self.has_run()).or(self.slot_facts.last_node.as_ref())
+    }
+
     /// Returns the time at which the scheduler has assigned the task.
     pub fn assigned_at(&self) -> Option<Timestamp> {
         let mut states =

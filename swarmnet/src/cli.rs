@@ -89,7 +89,7 @@ pub(crate) enum Command {
     /// Move a running Docker swarm to swarmnet, with its services, networks, secrets and configs
     ///
     /// Run it on every server, on the managers last. Nothing moves until the last manager has shown the plan and
-    /// asked. Then each container stops and starts once. Exits with 1 if something cannot move.
+    /// asked. Then each container stops and starts once. Exits with 1 if something cannot move, or differs afterwards.
     #[command(
         after_help = "Example:\n  swarmnet move --check\n  swarmnet move\n  swarmnet move --back"
     )]

@@ -28,6 +28,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 
 use crate::clock::SystemClock;
+use crate::from_docker::inspector::Inspector;
+use crate::from_docker::replicas;
 use crate::metrics;
 use crate::node::{LocalAgent, Request, Status, texts};
 
@@ -41,6 +43,7 @@ pub(crate) struct NodeDirectories {
 /// Control plane of this node for the API.
 pub(crate) struct NodeControl {
     directories: NodeDirectories,
+    inspector: Inspector,
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<Status>,
 }
@@ -48,10 +51,11 @@ pub(crate) struct NodeControl {
 impl NodeControl {
     pub(crate) fn new(
         directories: NodeDirectories,
+        inspector: Inspector,
         requests: mpsc::Sender<Request>,
         status: watch::Receiver<Status>,
     ) -> Self {
-        Self { directories, requests, status }
+        Self { directories, inspector, requests, status }
     }
 
     /// Returns a copy, because a borrow is a lock and must not be held while reading further
@@ -201,6 +205,18 @@ impl ControlPlane for NodeControl {
             Question::Raft => json(&self.manager()?.raft_facts()),
             Question::Connectivity => json(&self.manager()?.test_connectivity().await?),
             Question::Differences => json(&self.agent()?.agent.verify().await),
+            Question::MoveVerdict => {
+                json(&self.inspector.after_move().await.map_err(|it| unanswered(&*it))?)
+            }
+            Question::Replicas => json(&replicas::of(&self.manager()?.store().snapshot())),
+            Question::AnonymousVolumes => json(
+                &self
+                    .inspector
+                    .containers()
+                    .await
+                    .map_err(|it| unanswered(&it))?
+                    .anonymous_volumes(),
+            ),
             question => {
                 self.agent()?;
                 let NodeDirectories { bpffs, state_dir } = self.directories.clone();

@@ -24,6 +24,7 @@ use crate::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
 use crate::free_memory;
+use crate::from_docker::inspector::Inspector;
 use crate::from_docker::mover::Mover;
 use crate::node::Node;
 use crate::page;
@@ -67,7 +68,8 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     tasks.spawn(Mover::new(&config, requests.clone(), status.clone()).run(stop.clone()));
     let directories =
         NodeDirectories { bpffs: config.bpffs.clone(), state_dir: config.state_dir.clone() };
-    let control = Arc::new(NodeControl::new(directories, requests, status));
+    let control =
+        Arc::new(NodeControl::new(directories, Inspector::new(&config), requests, status));
     if let Some(addr) = config.metrics_addr {
         match TcpListener::bind(addr).await {
             Ok(listener) => {

@@ -37,6 +37,9 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
         Question::Client(_)
         | Question::Life { .. }
         | Question::Raft
+        | Question::MoveVerdict
+        | Question::Replicas
+        | Question::AnonymousVolumes
         | Question::Connectivity
         | Question::Differences => Err(DebugError::NoManager),
         Question::Drops => {

@@ -19,6 +19,7 @@ mod entry;
 pub mod image_cleanup;
 mod image_record;
 mod images;
+pub mod inherited_volumes;
 pub mod leases;
 mod listening;
 mod obstacle;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::TryFutureExt;
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use super::creation::ContainerCreator;
 use super::engine_networks::EngineNetworks;
 use super::images::{ImagePuller, Logins};
+use super::inherited_volumes::Inheritance;
 use super::obstacle::Obstacle;
 use super::predefined::predefined;
 use crate::engine::container::{ContainerRequest, container_request};
@@ -26,11 +28,12 @@ use crate::wiring::{PrepareError, TaskNetworks, Wiring};
 /// Length of a default host name: first characters of the container's id, as in Docker.
 const HOSTNAME_LENGTH: usize = 12;
 
-/// Facts about the node that templates in a container's spec may use.
+/// Facts about the node that go into its containers.
 #[derive(Clone, Debug)]
 pub(super) struct NodeFacts {
     pub(super) node_id: NodeId,
     pub(super) hostname: String,
+    pub(super) inherited_volumes: Option<PathBuf>,
 }
 
 /// Creates networks, image and container of a task.
@@ -81,7 +84,9 @@ impl Preparer {
             predefined => TaskNetworks { predefined, ..TaskNetworks::default() },
         };
         let prepared = PreparedTask { gateway: networks.gateway };
-        let context = self.context(task, &facts);
+        let inheritance =
+            self.node.inherited_volumes.as_ref().and_then(|folder| Inheritance::find(folder, task));
+        let context = self.context(inheritance.as_ref().map_or(task, |it| &it.task), &facts);
         let request = container_request(&context, &networks, &self.files.of(&task.id))?;
         let mut warnings = Vec::new();
         match container {
@@ -104,6 +109,7 @@ impl Preparer {
                 // The file must exist first: the engine refuses to mount a missing file.
                 write_hosts(task, &networks, &request, "")?;
                 let id = self.creator.create(&task.id, &request).await?;
+                inheritance.iter().for_each(Inheritance::accept);
                 write_hosts(task, &networks, &request, &id)?;
                 self.connect(&id, &[], &request).await?;
                 warnings.extend(self.volume_warnings(&request).await);

@@ -4,6 +4,7 @@ mod absence;
 mod safety;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ pub struct RunnerParts {
     pub files: Arc<FileStore>,
     /// `None` if pulled images stay.
     pub cleanup: Option<Arc<ImageCleanup>>,
+    /// Folder with the anonymous volumes of tasks from Docker Swarm.
+    pub inherited_volumes: Option<PathBuf>,
     /// True while the node has neither tasks nor networks.
     pub idle: watch::Sender<bool>,
 }
@@ -98,7 +101,11 @@ enum JobResult {
 
 impl Runner {
     pub fn new(parts: RunnerParts) -> Self {
-        let node = NodeFacts { node_id: parts.node_id.clone(), hostname: parts.hostname };
+        let node = NodeFacts {
+            node_id: parts.node_id.clone(),
+            hostname: parts.hostname,
+            inherited_volumes: parts.inherited_volumes,
+        };
         let preparer = Preparer::new(
             (Arc::clone(&parts.engine), ImagePuller::new(Arc::clone(&parts.engine), parts.cleanup)),
             Arc::clone(&parts.wiring),

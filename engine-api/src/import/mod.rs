@@ -14,6 +14,7 @@ use swarmnet_model::{FileObjectKind, NodeId};
 
 use answers::title;
 pub use answers::{DockerAnswers, list, text};
+pub use services::unfinished_update;
 pub use tasks::tasks;
 
 /// Returns the objects that can move, and the obstacles. Nodes in `absent` count as down.
@@ -56,7 +57,6 @@ pub fn swarm(
             Err(error) => obstacles.push(Obstacle::refused(&title(kind, object), error.message())),
         }
     }
-    obstacles.extend(answers.services.iter().filter_map(services::unfinished_update));
     Ok((swarm, obstacles))
 }
 

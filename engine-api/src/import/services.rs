@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use swarmnet_model::docker_swarm::{DockerStore, ImportedObject, ImportedService, Obstacle};
+use swarmnet_model::docker_swarm::{
+    DockerStore, ImportedObject, ImportedService, ImportedTask, Obstacle,
+};
 use swarmnet_model::{
     Call, EndpointSpec, JobStatus, NetworkId, PortSpec, PredefinedNetwork, PublishMode,
     ServiceEndpoint, ServiceSpec, Vip,
@@ -43,13 +45,21 @@ pub(super) fn service(
 
 /// Returns an obstacle while tasks may run with an older spec: a move would give all tasks the
 /// newest spec, which may be the one that fails.
-pub(super) fn unfinished_update(service: &Value) -> Option<Obstacle> {
+pub fn unfinished_update(service: &Value, tasks: &[ImportedTask]) -> Option<Obstacle> {
     let (name, state) = (text(&service["Spec"]["Name"]), text(&service["UpdateStatus"]["State"]));
     let remedy = match state {
         "" | "completed" | "rollback_completed" => return None,
         "updating" | "rollback_started" => "wait for its end".to_owned(),
         _ => format!("docker service rollback {name}, or update it with a spec that works"),
     };
+    // Docker also pauses the update of a one-shot service, because its new task ends.
+    let began = time(&service["UpdateStatus"]["StartedAt"]);
+    let own = tasks.iter().filter(|task| task.service_id.as_str() == id(service));
+    let (older, newer): (Vec<_>, Vec<_>) = own.partition(|task| task.created_at < began);
+    if older.iter().all(|task| task.state.is_terminal()) && (older.is_empty() || !newer.is_empty())
+    {
+        return None;
+    }
     Some(Obstacle::new(format!("service {name}: its update has not ended ({state})"), remedy))
 }
 

@@ -41,6 +41,10 @@ pub(crate) async fn look(mut x: Exchange) -> Answer {
     if let Question::Client(address) = question {
         return reply::ok(&client::find(&x.app, address).await?);
     }
+    let node = x.query.get("node");
+    if !node.is_empty() {
+        return reply::ok(&ask::<Value>(&x.app, &NodeId::from_text(node), &question).await?);
+    }
     // A manager knows the node of the task.
     match placed(&x.app, &question) {
         Some((node, question)) => reply::ok(&ask::<Value>(&x.app, &node, &question).await?),

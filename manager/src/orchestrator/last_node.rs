@@ -19,7 +19,7 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], chang
     let mut oldest_first = tasks.to_vec();
     oldest_first.sort_by_key(|task| (task.created_at, &task.id));
     let last: BTreeMap<_, _> =
-        oldest_first.iter().filter_map(|it| Some((it.slot, (*it, last_node(it)?)))).collect();
+        oldest_first.iter().filter_map(|it| Some((it.slot, (*it, it.last_node()?)))).collect();
     let mut replicas: BTreeMap<&NodeId, usize> = BTreeMap::new();
     last.values().for_each(|(_, node)| *replicas.entry(node).or_default() += 1);
     let may_spread = local_volumes::service_affinity(&service.spec, tables) < Affinity::Required;
@@ -37,11 +37,6 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], chang
             task.slot_facts.last_node = (!leaves).then(|| node.id.clone());
         }
     }
-}
-
-/// Returns the task's node if its program may have written there, else the node of its predecessors.
-fn last_node(task: &Task) -> Option<&NodeId> {
-    task.node_id.as_ref().filter(|_| task.has_run()).or(task.slot_facts.last_node.as_ref())
 }
 
 /// True if a change of the spec excludes the node. A change of the node, such as a demotion for

@@ -74,7 +74,7 @@ impl Display for HealthText<'_> {
 
 /// Replaces control characters: texts come from any server of the swarm, and must not control the
 /// terminal or start new lines.
-fn plain(text: &str) -> String {
+pub(super) fn plain(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
 

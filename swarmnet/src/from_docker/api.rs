@@ -3,10 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use swarmnet_agent::engine::{EngineError, delete, post, read};
 use swarmnet_engine_api::import::list;
 pub(crate) use swarmnet_engine_api::import::text;
+use swarmnet_model::NodeId;
+use swarmnet_model::look::Question;
 use tokio::time::timeout;
 
 /// Time limit of a call; Docker's own limit for a call to its managers is 20 seconds.
@@ -43,7 +46,7 @@ impl Api {
     }
 
     /// Returns a client with another time limit.
-    pub(super) fn within(&self, patience: Duration) -> Self {
+    pub(crate) fn within(&self, patience: Duration) -> Self {
         Self { patience, ..self.clone() }
     }
 
@@ -68,8 +71,20 @@ impl Api {
         Ok(if let Value::Array(all) = self.get(path).await? { all } else { Vec::new() })
     }
 
-    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<(), ApiFailure> {
+    pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<(), ApiFailure> {
         self.call(path, post(&self.socket, path, body)).await.map(drop)
+    }
+
+    /// Asks the swarmnet daemon, or through it the daemon of another node.
+    pub(crate) async fn ask<T: DeserializeOwned>(
+        &self,
+        node: Option<&NodeId>,
+        question: &Question,
+    ) -> anyhow::Result<T> {
+        let path = format!("/swarm/look?node={}", node.map_or("", NodeId::as_str));
+        Ok(serde_json::from_value(
+            self.call(&path, post(&self.socket, &path, &json!(question))).await?,
+        )?)
     }
 
     /// Writes the spec of a listed object, unless the object has changed since; `kind` is like `nodes`.
@@ -111,6 +126,6 @@ pub(super) fn unless_missing(result: Result<(), ApiFailure>) -> Result<(), ApiFa
     result.or_else(|failure| if failure.status == Some(404) { Ok(()) } else { Err(failure) })
 }
 
-pub(super) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn elements(value: &Value) -> impl Iterator<Item = &Value> {
     list(value).iter()
 }

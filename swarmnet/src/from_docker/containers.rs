@@ -11,6 +11,7 @@ use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::anonymous_volumes;
 use super::api::{Api, ApiFailure, text, unless_missing};
 
 /// Time limit for the setup of the ingress network; the engine waits 30 seconds for a silent peer.
@@ -27,6 +28,7 @@ pub(super) async fn stop_tasks(
     node: &NodeId,
     grace_periods: &BTreeMap<String, Duration>,
 ) -> Result<(), ApiFailure> {
+    anonymous_volumes::protect(engine).await?;
     let mut stops = JoinSet::new();
     for container in of_tasks(engine, node).await?.iter().filter(|it| it["State"] != "exited") {
         let grace = grace_periods.get(text(&container["Labels"][TASK_ID_LABEL]));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -78,6 +79,28 @@ impl DockerNode {
     /// Returns the identity in Docker's certificate, also while the manager is locked.
     pub(super) fn certified(&self) -> anyhow::Result<PeerIdentity> {
         Ok(PeerIdentity::from_pem(&self.read_text(CERTIFICATE)?)?)
+    }
+
+    pub(super) fn addr(&self) -> IpAddr {
+        self.addr.parse().unwrap_or(Ipv4Addr::LOCALHOST.into())
+    }
+
+    /// Returns the port on which this manager listens.
+    pub(super) fn listen_port(&self) -> anyhow::Result<u16> {
+        let settings = self.read_json(SETTINGS)?;
+        let port =
+            text(&settings["ListenAddr"]).rsplit(':').next().and_then(|port| port.parse().ok());
+        port.context("Docker Swarm has stored no listen address")
+    }
+
+    /// Returns a text that changes with each rotation of the certificates or the unlock key.
+    pub(super) fn key_files(&self) -> anyhow::Result<SecretText> {
+        Ok(SecretText::new(self.read_text(KEY)? + &self.read_text(ROOT)?))
+    }
+
+    /// True if autolock has encrypted the key of this manager.
+    pub(crate) fn has_autolock(&self) -> anyhow::Result<bool> {
+        Ok(self.identity()?.is_none())
     }
 
     pub(super) fn root_certificate(&self) -> anyhow::Result<String> {

@@ -12,19 +12,28 @@
 //! ```
 //!
 //! Invariants: before the engine leaves Docker Swarm, the new membership and a copy of Docker's folder are on disk;
-//! a server runs tasks of only one swarm; every step can be repeated after a crash.
+//! a server runs tasks of only one swarm; every step can be repeated after a crash; a node records its
+//! containers (`inventory.rs`) and protects their anonymous volumes before it stops any.
 
 pub(crate) mod advice;
+mod anonymous_volumes;
 pub(crate) mod api;
 mod containers;
 pub(crate) mod docker_node;
 mod empty_network;
 mod folder_copy;
+pub(crate) mod inspector;
+pub(crate) mod inventory;
+pub(crate) mod liveness;
+pub(crate) mod membership;
 pub(crate) mod mover;
 mod order_watch;
 mod pause;
 mod plain_containers;
 pub(crate) mod plan;
 pub(crate) mod record;
+pub(crate) mod replicas;
+mod restart;
 pub(crate) mod survey;
 pub(crate) mod waiting;
+mod way_back;

@@ -3,20 +3,24 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use swarmnet_engine_api::LocalState;
 use swarmnet_model::{NodeId, SecretText};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::api::{Api, ApiFailure, text};
 use super::docker_node::{DockerNode, unlock_key};
 use super::folder_copy::OpenFolder;
+use super::inspector::Inspector;
 use super::order_watch::OrderWatch;
 use super::plan::{self, Order, Stage, Step};
 use super::record::{MoveFolder, Progress};
-use super::{containers, pause, plain_containers, survey, waiting};
+use super::{
+    anonymous_volumes, containers, liveness, membership, pause, plain_containers, replicas, survey,
+    waiting,
+};
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::files;
@@ -25,21 +29,27 @@ use crate::node::{self, Answer, Request, Status};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Period in which a waiting server reads Docker's managers again, and renews its sign.
 const WAIT_ROUND: Duration = Duration::from_secs(30);
-/// The same period on a manager with autolock, until Docker has given the unlock key.
-const LOCKED_ROUND: Duration = Duration::from_secs(2);
-/// Time limit for the unlock key: Docker's managers may have lost their majority by the move.
-const UNLOCK_KEY_PATIENCE: Duration = Duration::from_secs(5);
+/// Period in which a waiting server looks for rotated keys.
+const KEY_CHECK: Duration = Duration::from_secs(1);
+/// Time limit for calls that ask Docker's managers, which may have lost their majority by the move.
+const QUORUM_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Carries out the orders of `swarmnet move`.
 pub(crate) struct Mover {
-    folder: MoveFolder,
-    engine: Api,
-    swarmnet: Api,
-    docker_socket: DockerSocket,
+    pub(super) folder: MoveFolder,
+    pub(super) engine: Api,
+    pub(super) swarmnet: Api,
+    pub(super) docker_socket: DockerSocket,
     requests: mpsc::Sender<Request>,
-    status: watch::Receiver<Status>,
+    pub(super) status: watch::Receiver<Status>,
     /// Key of the staged files of a manager with autolock. After a restart, the user gives the key.
     unlock_key: Option<SecretText>,
+    pub(super) inspector: Inspector,
+    /// Docker's key files at the last staging.
+    staged_from: Option<SecretText>,
+    /// Last answers of the engine, for calls that hang once Docker's managers have lost their majority.
+    known_node: Option<DockerNode>,
+    known_networks: Option<Vec<Value>>,
 }
 
 impl Mover {
@@ -56,6 +66,10 @@ impl Mover {
             requests,
             status,
             unlock_key: None,
+            inspector: Inspector::new(config),
+            staged_from: None,
+            known_node: None,
+            known_networks: None,
         }
     }
 
@@ -109,7 +123,7 @@ impl Mover {
         progress: &Progress,
         orders: &mut OrderWatch,
     ) -> anyhow::Result<Option<Stage>> {
-        let node = DockerNode::observe(&self.engine).await?;
+        let node = self.observe(step).await?;
         let id = progress.node_id.as_ref().unwrap_or(&node.id);
         let absent = if let Order::Lead { absent } = order { absent.as_slice() } else { &[] };
         Ok(Some(match step {
@@ -123,8 +137,9 @@ impl Mover {
             Step::Prepare => self.prepare(&node).await?,
             Step::AwaitManager => self.await_manager(&node, orders).await?,
             Step::BeginPause => {
-                self.folder
-                    .note(|progress| (progress.has_paused, progress.refusal) = (true, None))?;
+                self.folder.note(|it| {
+                    (it.has_paused, it.refusal, it.warnings) = (true, None, Vec::new())
+                })?;
                 Stage::Pausing
             }
             Step::Pause => self.pause(&node, id, absent).await?,
@@ -134,6 +149,25 @@ impl Mover {
             Step::PutBack => self.put_back(&node, id).await?,
             Step::Resume => self.resume(&node, id, progress).await?,
         }))
+    }
+
+    async fn observe(&mut self, step: Step) -> Result<DockerNode, ApiFailure> {
+        let observed = DockerNode::observe(&self.engine);
+        let node = match self.known_node.take().filter(|it| it.is_manager && step == Step::Leave) {
+            Some(known) => timeout(QUORUM_PATIENCE, observed).await.unwrap_or(Ok(known))?,
+            None => observed.await?,
+        };
+        self.known_node = (step == Step::AwaitManager).then(|| node.clone());
+        Ok(node)
+    }
+
+    async fn networks(&mut self) -> Result<Vec<Value>, ApiFailure> {
+        let listed = self.engine.list("/networks");
+        let networks = match self.known_networks.clone() {
+            Some(known) => timeout(QUORUM_PATIENCE, listed).await.unwrap_or(Ok(known))?,
+            None => listed.await?,
+        };
+        Ok(self.known_networks.insert(networks).clone())
     }
 
     /// True if another manager has moved first. Docker Swarm may then never answer this one again.
@@ -168,7 +202,8 @@ impl Mover {
     }
 
     async fn prepare(&mut self, node: &DockerNode) -> anyhow::Result<Stage> {
-        self.stage_member(node).await?;
+        self.folder.save_inventory_of_way_back(None)?;
+        self.restage(node).await?;
         let id = node.certified()?.node_id;
         self.folder.note(|progress| progress.node_id = Some(id))?;
         waiting::show_sign(&self.engine).await?;
@@ -176,25 +211,25 @@ impl Mover {
     }
 
     async fn stage_member(&mut self, node: &DockerNode) -> anyhow::Result<()> {
-        let (identity, key) = match (node.identity()?, self.unlock_key.clone()) {
-            (Some(identity), _) => (identity, None),
-            (None, Some(key)) => (node.new_identity(&key)?, Some(key)),
-            (None, None) => {
-                let key = unlock_key(&self.engine.within(UNLOCK_KEY_PATIENCE)).await?;
-                let key = key.context("the key of Docker's certificate cannot be read")?;
-                (node.new_identity(&key)?, Some(key))
-            }
-        };
-        let (staged, addresses) = (self.folder.staged(), node.addresses()?);
-        node::stage_member(
-            &staged,
-            (&identity, key.clone()),
-            addresses.of_member(),
-            node.managers()?,
-        )
-        .await?;
-        self.unlock_key = key;
+        let (files, mut key) = (node.key_files()?, self.unlock_key.clone());
+        if node.has_autolock()? && self.staged_from.as_ref() != Some(&files) {
+            key = unlock_key(&self.engine.within(QUORUM_PATIENCE)).await.unwrap_or(key);
+        }
+        membership::stage(&self.folder, node, key.as_ref()).await?;
+        (self.unlock_key, self.staged_from) = (key, Some(files));
         Ok(())
+    }
+
+    /// Stages the membership anew. An earlier one will do, unless Docker has another certificate authority.
+    async fn restage(&mut self, node: &DockerNode) -> anyhow::Result<()> {
+        let Err(error) = self.stage_member(node).await else { return Ok(()) };
+        if membership::is_current(&self.folder, node) {
+            tracing::debug!(error = format!("{error:#}"), "the move keeps its earlier certificate");
+            return Ok(());
+        }
+        Err(error.context(
+            "this node has no certificate for the move; with autolock, run swarmnet move here",
+        ))
     }
 
     async fn await_manager(
@@ -202,34 +237,48 @@ impl Mover {
         node: &DockerNode,
         orders: &mut OrderWatch,
     ) -> anyhow::Result<Stage> {
-        waiting::show_sign(&self.engine).await?;
-        let lacks_key = self.unlock_key.is_none() && node.identity()?.is_none();
-        if lacks_key && node.is_manager {
-            self.restage(node).await;
-        }
-        let round = if lacks_key { LOCKED_ROUND } else { WAIT_ROUND };
         let has_moved = tokio::select! {
-            has_moved = waiting::has_manager_moved(node, round) => has_moved?,
+            has_moved = waiting::has_manager_moved(node, WAIT_ROUND) => has_moved?,
+            shown = self.show_readiness(node) => shown.map(|()| false)?,
             () = orders.changed() => false,
         };
+        if has_moved || self.staged_from != Some(node.key_files()?) {
+            // Docker may have renewed the certificate, or changed role and managers.
+            self.restage(node).await?;
+        }
         if !has_moved {
             return Ok(Stage::Waiting);
         }
-        // Docker may have renewed the certificate, or changed role and managers.
-        self.restage(node).await;
         let id = node.certified()?.node_id;
         self.folder.note(|progress| progress.node_id = Some(id))?;
-        self.keep_for_way_back(node).await
+        let stage = self.keep_for_way_back(node).await?;
+        self.take_inventory(node).await?;
+        Ok(stage)
     }
 
-    async fn restage(&mut self, node: &DockerNode) {
-        if let Err(error) = self.stage_member(node).await {
-            tracing::warn!(error = format!("{error:#}"), "the move keeps its earlier certificate");
+    /// Shows Docker's managers that this node is ready, until its keys differ from the staged ones.
+    async fn show_readiness(&mut self, node: &DockerNode) -> anyhow::Result<()> {
+        let _alive =
+            membership::is_current(&self.folder, node).then(|| liveness::show(node)).transpose()?;
+        waiting::show_sign(&self.engine).await?;
+        self.networks().await?;
+        let managers = node.managers()?;
+        loop {
+            sleep(KEY_CHECK).await;
+            if self.staged_from != Some(node.key_files()?) || node.managers()? != managers {
+                return Ok(());
+            }
         }
     }
 
-    async fn keep_for_way_back(&self, node: &DockerNode) -> anyhow::Result<Stage> {
-        let networks = self.engine.list("/networks").await?;
+    async fn take_inventory(&self, node: &DockerNode) -> anyhow::Result<()> {
+        let ingress = self.folder.progress()?.ingress;
+        let inventory = self.inspector.before_move(node.addr(), ingress.as_deref()).await?;
+        Ok(self.folder.save_inventory(&inventory)?)
+    }
+
+    async fn keep_for_way_back(&mut self, node: &DockerNode) -> anyhow::Result<Stage> {
+        let networks = self.networks().await?;
         let endpoints = plain_containers::endpoints(&self.engine, &networks).await?;
         let ingress = networks.iter().find(|network| network["Ingress"] == true);
         let ingress = ingress.map(|network| text(&network["Id"]).to_owned());
@@ -248,8 +297,9 @@ impl Mover {
         pause::pause(&self.engine, id).await?;
         let tasks = survey::tasks(&self.engine).await?;
         self.folder.note(|progress| progress.tasks = tasks)?;
-        self.stage_first_manager(node, id, absent).await?;
         self.keep_for_way_back(node).await?;
+        self.take_inventory(node).await?;
+        self.stage_first_manager(node, id, absent).await?;
         Ok(Stage::Stopping)
     }
 
@@ -277,6 +327,12 @@ impl Mover {
         if let Some(obstacle) = survey.obstacles.first() {
             bail!("{}", obstacle.problem);
         }
+        let (mut services, anonymous) = (
+            replicas::of(&survey.tables),
+            self.folder.inventory()?.unwrap_or_default().anonymous_volumes(),
+        );
+        services.iter_mut().for_each(|service| service.add_anonymous(id, &anonymous));
+        self.folder.note(|progress| progress.replicas = services)?;
         let key = survey.tables.cluster.as_ref().and_then(|cluster| cluster.unlock_key.clone());
         let addresses = node.addresses()?;
         node::stage_first_manager(
@@ -285,7 +341,7 @@ impl Mover {
             addresses.of_first_manager(),
         )
         .await?;
-        self.unlock_key = key;
+        (self.unlock_key, self.staged_from) = (key, None);
         Ok(())
     }
 
@@ -316,6 +372,7 @@ impl Mover {
         // Else the deleted files could be there again after a power cut.
         files::sync_directory(&node.folder)?;
         containers::remove_remains(&self.engine, id).await?;
+        anonymous_volumes::release(&self.engine).await?;
         waiting::remove_sign(&self.engine).await?;
         Ok(Stage::Entering)
     }
@@ -326,6 +383,7 @@ impl Mover {
             self.docker_socket.choose(SocketHolder::Swarmnet)?;
         }
         self.docker_socket.start();
+        self.folder.pass_on_volumes()?;
         self.ask(|reply| Request::EnterStaged(self.folder.staged(), reply)).await?;
         let local = self.status.borrow().local.clone();
         ensure!(
@@ -340,69 +398,30 @@ impl Mover {
                 .context("this manager is locked: run docker swarm unlock")?;
             self.ask(|reply| Request::Unlock(key, reply)).await?;
         }
-        let endpoints = &progress.plain_endpoints;
+        // The list of networks before the move may have lacked a new local one.
+        let (mut endpoints, local) = (
+            progress.plain_endpoints.clone(),
+            plain_containers::local_networks(&self.engine).await?,
+        );
+        endpoints.retain(|it| local.iter().all(|network| network["Name"] != *it.network));
+        let endpoints = &endpoints;
         let mut warnings = plain_containers::release(&self.engine, endpoints).await?;
         warnings.extend(plain_containers::connect(&self.swarmnet, endpoints).await?);
         self.folder.note(|progress| progress.warnings = warnings)?;
-        self.unlock_key = None;
+        (self.unlock_key, self.staged_from) = (None, None);
         Ok(Stage::Moved)
     }
 
-    async fn put_back(&self, node: &DockerNode, id: &NodeId) -> anyhow::Result<Stage> {
-        let copy = OpenFolder::open(&self.folder.copy())?;
-        if node.is_in_swarm() {
-            ensure!(node.certified()?.node_id == *id, "the Docker Engine is in another swarm");
-        }
-        let local = self.status.borrow().local.clone();
-        if local.state != LocalState::Inactive {
-            self.ask(|reply| Request::Leave { force: true, reply }).await?;
-        }
-        self.docker_socket.undo_take()?;
-        if !node.is_in_swarm() {
-            copy.write_into(&node.folder)?;
-        }
-        Ok(Stage::Returning)
-    }
-
-    async fn resume(
-        &self,
-        node: &DockerNode,
-        id: &NodeId,
-        progress: &Progress,
-    ) -> anyhow::Result<Stage> {
-        let has_left = progress.stage == Stage::Returning;
-        ensure!(node.is_in_swarm() || !has_left, "the Docker Engine has to restart");
-        if node.is_in_swarm() {
-            ensure!(node.state == "active", ApiFailure::not_active(&node.state));
-            let mut stopped = progress.tasks.clone();
-            stopped.retain(|task| {
-                has_left || progress.stage == Stage::Stopping && task.node_id == *id
-            });
-            if progress.has_paused {
-                pause::restart(&self.engine, &stopped).await?;
-                // A repeated step must not restart the tasks that Docker has placed by then.
-                self.folder.note(|progress| progress.tasks.clear())?;
-                pause::resume(&self.engine, id).await?;
-            }
-        }
-        self.folder.note(|progress| (progress.tasks, progress.has_paused) = (Vec::new(), false))?;
-        if has_left {
-            for warning in
-                plain_containers::connect(&self.engine, &progress.plain_endpoints).await?
-            {
-                tracing::warn!("{warning}");
-            }
-        }
-        Ok(Stage::Unprepared)
-    }
-
     async fn forget(&mut self) -> anyhow::Result<Option<Stage>> {
-        self.unlock_key = None;
+        (self.unlock_key, self.staged_from) = (None, None);
         waiting::remove_sign(&self.engine).await?;
         Ok(None)
     }
 
-    async fn ask(&self, request: impl FnOnce(Answer<()>) -> Request) -> anyhow::Result<()> {
+    pub(super) async fn ask(
+        &self,
+        request: impl FnOnce(Answer<()>) -> Request,
+    ) -> anyhow::Result<()> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(request(reply)).await.ok().context("the daemon stops")?;
         Ok(answer.await??)

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
-use swarmnet_agent::wiring::PLACEHOLDER_LABEL_VALUE;
+use swarmnet_agent::wiring::task_networks::DRIVER;
+use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
 use swarmnet_model::name::check_dns_name;
 
 use super::api::{Api, ApiFailure, text, unless_missing};
@@ -15,8 +16,8 @@ use super::empty_network;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct PlainEndpoint {
     container_id: String,
-    container_name: String,
-    network: String,
+    pub(super) container_name: String,
+    pub(super) network: String,
     /// `EndpointConfig` of Docker's API, with aliases and fixed addresses.
     settings: Value,
 }
@@ -49,6 +50,30 @@ pub(super) async fn endpoints(
         }));
     }
     Ok(found)
+}
+
+/// Returns the networks of an engine outside Docker Swarm that are not swarmnet's.
+pub(super) async fn local_networks(engine: &Api) -> Result<Vec<Value>, ApiFailure> {
+    let mut networks = engine.list("/networks").await?;
+    networks.retain(|network| {
+        network["Driver"] != DRIVER && network["Labels"].get(NETWORK_LABEL).is_none()
+    });
+    Ok(networks)
+}
+
+/// Returns the endpoints in swarmnet. Those from the day of the move keep the settings that Docker knew.
+pub(super) async fn present_endpoints(
+    engine: &Api,
+    swarmnet: &Api,
+    earlier: &[PlainEndpoint],
+) -> Result<Vec<PlainEndpoint>, ApiFailure> {
+    let known = |now: PlainEndpoint| {
+        let same = |old: &&PlainEndpoint| {
+            (&old.container_id, &old.network) == (&now.container_id, &now.network)
+        };
+        earlier.iter().find(same).cloned().unwrap_or(now)
+    };
+    Ok(endpoints(swarmnet, &local_networks(engine).await?).await?.into_iter().map(known).collect())
 }
 
 fn networks_of(container: &Value) -> impl Iterator<Item = (&String, &Value)> {

@@ -34,7 +34,7 @@ pub(crate) enum Stage {
     Returning,
 }
 
-/// Step that the daemon carries out; `mover.rs` has a function for each.
+/// Step that the daemon carries out; `mover.rs` and `way_back.rs` have a function for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Prepare,

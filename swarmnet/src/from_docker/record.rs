@@ -1,17 +1,27 @@
 //! Files of a move, in `docker-swarm/` of the state directory.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use swarmnet_agent::health::{MOVE_FOLDER, OLD_SWARM_COPY};
-use swarmnet_model::NodeId;
+use swarmnet_agent::task::inherited_volumes::INHERITED_VOLUMES;
 use swarmnet_model::docker_swarm::ImportedTask;
+use swarmnet_model::{NodeId, Timestamp};
 
 use super::folder_copy::CERTIFICATE;
+use super::inventory::Inventory;
 use super::plain_containers::PlainEndpoint;
 use super::plan::{Order, Stage};
+use super::replicas::Replicas;
 use crate::files::{self, PRIVATE, StateError};
+
+const INVENTORY: &str = "inventory.json";
+/// File beside the folder, which is gone when the user checks the way back.
+const INVENTORY_OF_WAY_BACK: &str = "docker-swarm-inventory.json";
+/// File that exists once the node has been found equal to its inventory.
+const VERIFIED: &str = "verified";
 
 /// State of a move; only the daemon writes it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -24,6 +34,13 @@ pub(crate) struct Progress {
     pub(super) has_paused: bool,
     /// Tasks before the first container was stopped; only on the leading manager.
     pub(crate) tasks: Vec<ImportedTask>,
+    /// Nodes of the replicas; only on the leading manager.
+    pub(super) replicas: Vec<Replicas>,
+    /// Services of Docker Swarm that the way back has scaled to 0, by id, with their replicas.
+    pub(super) held: BTreeMap<String, u64>,
+    /// Time at which the engine was first seen in Docker Swarm again.
+    pub(super) resumed_at: Option<Timestamp>,
+    pub(super) has_restored_standalone: bool,
     pub(super) plain_endpoints: Vec<PlainEndpoint>,
     /// Id of Docker's ingress network.
     pub(super) ingress: Option<String>,
@@ -31,7 +48,7 @@ pub(crate) struct Progress {
     pub(crate) error: Option<String>,
     /// Reason why the last move that this server led was undone.
     pub(crate) refusal: Option<String>,
-    /// Plain containers that could not be connected again.
+    /// Plain containers that could not be connected again, or services that an undone move has changed.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -86,6 +103,46 @@ impl MoveFolder {
         let mut progress = before.clone();
         change(&mut progress);
         if progress == before { Ok(()) } else { write(&self.0.join("progress.json"), &progress) }
+    }
+
+    /// Returns the inventory from before the move.
+    pub(crate) fn inventory(&self) -> Result<Option<Inventory>, StateError> {
+        files::read_json(&self.0.join(INVENTORY))
+    }
+
+    pub(super) fn save_inventory(&self, inventory: &Inventory) -> Result<(), StateError> {
+        write(&self.0.join(INVENTORY), inventory)
+    }
+
+    pub(crate) fn inventory_of_way_back(&self) -> Result<Option<Inventory>, StateError> {
+        files::read_json(&self.0.with_file_name(INVENTORY_OF_WAY_BACK))
+    }
+
+    /// Writes the inventory; `None` removes it.
+    pub(crate) fn save_inventory_of_way_back(
+        &self,
+        inventory: Option<&Inventory>,
+    ) -> Result<(), StateError> {
+        let path = self.0.with_file_name(INVENTORY_OF_WAY_BACK);
+        inventory.map_or_else(|| files::remove(&path), |inventory| write(&path, inventory))
+    }
+
+    pub(super) fn is_verified(&self) -> bool {
+        self.0.join(VERIFIED).exists()
+    }
+
+    pub(super) fn set_verified(&self) -> Result<(), StateError> {
+        if self.is_verified() { Ok(()) } else { write(&self.0.join(VERIFIED), &true) }
+    }
+
+    /// Tells the agent which anonymous volumes its first tasks take over.
+    pub(super) fn pass_on_volumes(&self) -> Result<(), StateError> {
+        let (folder, tasks) = (
+            self.0.join(INHERITED_VOLUMES),
+            self.inventory()?.unwrap_or_default().anonymous_volumes(),
+        );
+        files::ensure_directory(&folder)?;
+        tasks.iter().try_for_each(|(task, volumes)| write(&folder.join(task), volumes))
     }
 
     /// Removes all files. The order goes first: a crash must not leave an order without its progress.

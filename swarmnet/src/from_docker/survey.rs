@@ -14,7 +14,7 @@ use swarmnet_model::{Clock, NodeId, Tables};
 
 use super::api::{Api, ApiFailure, text};
 use super::docker_node::{DockerNode, unlock_key};
-use super::{advice, pause};
+use super::{advice, pause, replicas};
 use crate::clock::SystemClock;
 use crate::version::VERSION;
 
@@ -76,8 +76,8 @@ fn convert(
     let (store, now) = (node.store(answers.unlock_key.as_ref())?, SystemClock.now());
     let mut obstacles = Vec::from_iter(other_leader(&answers.nodes, &node.id));
     answers.nodes = answers.nodes.iter().map(pause::unpaused).collect();
-    let notes =
-        answers.services.iter().flat_map(|it| advice::notes(it, tasks, &answers.nodes)).collect();
+    let mut notes: Vec<_> =
+        answers.services.iter().flat_map(|it| advice::notes(it, tasks)).collect();
     let (swarm, refused) = match import::swarm(&answers, &store, absent, VERSION) {
         Ok(converted) => converted,
         Err(obstacle) => {
@@ -85,6 +85,8 @@ fn convert(
         }
     };
     let (mut tables, invalid) = control::import(swarm, tasks, now, &mut OsIds);
+    notes.splice(..0, replicas::notes(&tables));
+    obstacles.extend(answers.services.iter().filter_map(|it| import::unfinished_update(it, tasks)));
     // The services on a refused network have no fault of their own.
     let lacks_network = |it: &Obstacle| {
         answers.networks.iter().any(|network| {

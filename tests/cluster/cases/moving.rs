@@ -10,6 +10,8 @@ use crate::runner::case::{Case, full, gate, on_request};
 pub(super) const CASES: &[Case] = &[
     full("a_move_outlives_power_cuts", OwnLab(moving::faults::outlives_power_cuts)).on(&[V28, V20]),
     full("a_move_keeps_locked_managers", OwnLab(moving::faults::keeps_locked_managers)).on(&[V28, V26]),
+    full("a_move_keeps_every_row", OwnLab(moving::data::keeps_every_row)).on(&[V28, V20]),
+    full("a_move_follows_rotated_keys", OwnLab(moving::keys::follows_rotated_keys)),
     full("a_move_keeps_all_objects", OwnLab(moving::whole::move_and_return)).on(&[V20]),
     full("a_move_works_on_engine_26", OwnLab(moving::whole::move_and_return)).on(&[V26]),
     full("a_move_names_its_obstacles", OwnLab(moving::obstacles::are_named)).on(&[V28, V20]),

@@ -57,20 +57,21 @@ impl DockerSwarm {
         ran.ok().then_some(ran.stdout)
     }
 
+    /// Pauses all nodes but these, so that new tasks go there without a constraint.
+    pub(super) fn activate(&self, hosts: &[&str]) {
+        for host in HOSTS {
+            let availability = if hosts.contains(&host) { "active" } else { "pause" };
+            self.line(
+                "master",
+                &format!("docker node update --availability {availability} {host}"),
+            );
+        }
+    }
+
     /// Creates `db` on a host without a constraint, with a secret and a row in a local volume. Like many
     /// databases it exits with 0 when it is stopped, which its restart policy takes for the end.
     pub(super) fn create_database(&self, host: &str) {
-        let others: Vec<_> = HOSTS.into_iter().filter(|other| *other != host).collect();
-        let set = |availability| {
-            let nodes = others.join(" ");
-            self.line(
-                "master",
-                &format!(
-                    "for n in {nodes}; do docker node update --availability {availability} $n; done"
-                ),
-            )
-        };
-        set("pause");
+        self.activate(&[host]);
         self.line(
             "master",
             "printf hunter2 | docker secret create password -; docker service create --detach --no-resolve-image \
@@ -78,7 +79,7 @@ impl DockerSwarm {
              --restart-delay 1s busybox sh -c 'trap \"exit 0\" TERM; sleep 100000 & wait'",
         );
         self.await_services(&["db 1/1"]);
-        set("active");
+        self.activate(&HOSTS);
         self.inside(host, "db", &format!("sh -c 'echo kept >{ROW}; sync {ROW}'")).unwrap();
     }
 
@@ -107,14 +108,17 @@ impl DockerSwarm {
 
     /// Takes the way back on every host; the lab has no systemd that would restart the engines.
     pub(super) fn go_back(&self) {
-        for host in HOSTS {
-            assert_contains(
-                &self.line(host, "swarmnet move --back --yes"),
-                "restart the Docker Engine",
-            );
-            self.0.lab_ok(&["stop", host, "engine"]);
-            self.0.lab_ok(&["start", host, "engine"]);
-        }
+        HOSTS.iter().for_each(|host| drop(self.go_back_on(host)));
+    }
+
+    /// Takes the way back on a host, and returns the words of the command.
+    pub(super) fn go_back_on(&self, host: &str) -> String {
+        let said = self.line(host, "swarmnet move --back --yes");
+        assert_contains(&said, "restart the Docker Engine");
+        assert!(!said.contains('✓'), "nothing is checked yet: {said}");
+        self.0.lab_ok(&["stop", host, "engine"]);
+        self.0.lab_ok(&["start", host, "engine"]);
+        said
     }
 
     /// Waits until Docker Swarm works, and no trace of a move is left.

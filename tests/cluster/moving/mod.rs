@@ -1,7 +1,10 @@
 //! `swarmnet move` on real Docker swarms. Each case has a lab of its own.
 
+pub(crate) mod data;
 mod docker_swarm;
 pub(crate) mod faults;
+pub(crate) mod keys;
 pub(crate) mod obstacles;
 pub(crate) mod outage;
+mod standalone;
 pub(crate) mod whole;

@@ -3,13 +3,16 @@
 use swarmnet_tests::harness::engine::Engine;
 
 use super::docker_swarm::{DockerSwarm, QUICK};
-use crate::lab::{SLEEPER, assert_contains, wait_for};
+use crate::lab::{HOSTS, SLEEPER, assert_contains, wait_for};
 
 pub(crate) fn are_named(engine: Engine) {
     let swarm = &DockerSwarm::start(engine, "move-check", &[]);
     swarm.get_ready(&["node01"]);
     swarm.create_database("node01");
     objects_are_named(swarm);
+    an_ended_one_shot_service_is_no_obstacle(swarm);
+    a_node_without_its_daemon_is_not_ready(swarm);
+    an_undone_move_starts_tasks_beside_their_data(swarm);
     a_failed_move_is_undone(swarm);
     a_server_is_left_out_and_follows(swarm);
     swarm.line("master", "touch -d '31 days ago' /var/lib/swarmnet/docker-swarm/copy");
@@ -30,11 +33,13 @@ fn objects_are_named(swarm: &DockerSwarm) {
         &format!(
             "docker service create {QUICK} --name clash --replicas 0 --publish 2377:80 whoami"
         ),
-        &format!("docker service create {QUICK} --name stuck {SLEEPER}"),
+        &format!(
+            "docker service create {QUICK} --name stuck --replicas 2 --update-delay 1m {SLEEPER}"
+        ),
     ] {
         swarm.line("master", line);
     }
-    swarm.await_services(&["stuck 1/1"]);
+    swarm.await_services(&["stuck 2/2"]);
     swarm.line("master", "docker service update --detach --no-resolve-image --args false stuck");
     wait_for("the update pauses", || {
         swarm.line("master", "docker service inspect stuck").contains("\"paused\"")
@@ -57,6 +62,53 @@ fn objects_are_named(swarm: &DockerSwarm) {
     swarm.line("master", "test ! -e /var/lib/swarmnet/docker-swarm");
     swarm.line("master", "docker service rm clash stuck; docker network rm double");
     assert_contains(&swarm.line("master", "swarmnet move --check"), "! node02 is not ready");
+}
+
+fn an_ended_one_shot_service_is_no_obstacle(swarm: &DockerSwarm) {
+    swarm.line(
+        "master",
+        &format!("docker service create {QUICK} --name once --restart-condition none busybox true"),
+    );
+    wait_for("the end", || swarm.line("master", "docker service ps once").contains("Complete"));
+    swarm.line("master", "docker service update --detach --env-add V=2 once");
+    wait_for("the update pauses", || {
+        swarm.line("master", "docker service inspect once").contains("\"paused\"")
+    });
+    swarm.line("master", "swarmnet move --check");
+}
+
+fn a_node_without_its_daemon_is_not_ready(swarm: &DockerSwarm) {
+    let check = || swarm.line("master", "swarmnet move --check");
+    wait_for("node01 is ready", || !check().contains("node01 is not"));
+    swarm.0.lab_ok(&["kill", "node01", "daemon"]);
+    assert_contains(&check(), "node01 is not ready: its daemon gives no sign of life");
+    swarm.0.lab_ok(&["start", "node01", "daemon"]);
+}
+
+/// An obstacle appears while master stops its containers.
+fn an_undone_move_starts_tasks_beside_their_data(swarm: &DockerSwarm) {
+    swarm.activate(&["master"]);
+    swarm.line(
+        "master",
+        "docker service create -d --no-resolve-image --name files --stop-grace-period 2m --replicas 2 \
+         --mount type=bind,source=/etc/docker,target=/d busybox \
+         sh -c 'trap \"touch /d/stops; until test -e /d/go; do sleep 1; done; exit\" TERM; sleep 100000 & wait'",
+    );
+    swarm.await_services(&["files 2/2"]);
+    swarm.activate(&HOSTS);
+    std::thread::scope(|scope| {
+        let moving =
+            scope.spawn(|| swarm.try_line("master", "swarmnet move --yes --without node02"));
+        wait_for("the stop", || swarm.try_line("master", "test -e /etc/docker/stops").ok());
+        swarm.line("master", &format!("docker service create {QUICK} --name clash --replicas 0 -p 2377:80 whoami; touch /etc/docker/go"));
+        assert_contains(&moving.join().unwrap().stderr, "the move is undone");
+    });
+    swarm.await_services(&["files 2/2"]);
+    let nodes =
+        swarm.line("master", "docker service ps -f desired-state=running --format {{.Node}} files");
+    assert_eq!(nodes, "master\nmaster\n");
+    assert!(!swarm.line("master", "docker service inspect files db").contains("node.id"));
+    swarm.line("master", "docker service rm files clash; swarmnet move --back");
 }
 
 fn a_failed_move_is_undone(swarm: &DockerSwarm) {
@@ -83,10 +135,26 @@ fn a_server_is_left_out_and_follows(swarm: &DockerSwarm) {
     let token = swarm.line("master", "docker swarm join-token -q worker");
     let refused = swarm.try_line("master", "swarmnet move --yes");
     assert_contains(&refused.stdout, "✗ node02 is not ready");
-    swarm.line("master", "swarmnet move --yes --without node02");
+    swarm.activate(&["node02"]);
+    swarm.line(
+        "master",
+        &format!(
+            "docker service create {QUICK} --name far --mount source=far,target=/data {SLEEPER}"
+        ),
+    );
+    swarm.await_services(&["far 1/1"]);
+    swarm.activate(&HOSTS);
+    swarm.inside("node02", "far", "touch /data/row").unwrap();
+    let said = swarm.line("master", "swarmnet move --yes --without node02");
+    assert_contains(&said, "far keeps data in the volume far on node02, and waits");
+    assert_contains(
+        &swarm.try_line("master", "swarmnet status").stdout,
+        "task far.1 waits for its data",
+    );
     swarm.await_database("node01");
     assert_contains(&swarm.line("master", "docker node ls"), "Down");
     assert_contains(&swarm.line("node02", "swarmnet move"), "This server has moved");
+    assert_eq!(swarm.inside("node02", "far", "ls /data").unwrap(), "row\n");
     swarm.await_moved();
     swarm.line(
         "node02",

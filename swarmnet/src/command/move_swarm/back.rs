@@ -2,24 +2,40 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use swarmnet_model::Clock;
+use swarmnet_model::docker_swarm::Obstacle;
 
-use super::terminal::confirm;
-use super::watch;
+use super::terminal::{confirm, print, print_notes};
+use super::{verify, watch};
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::engine;
 use crate::from_docker::api::Api;
 use crate::from_docker::docker_node::DockerNode;
+use crate::from_docker::inspector::Inspector;
+use crate::from_docker::inventory::Verdict;
 use crate::from_docker::plan::{Order, Stage};
 use crate::from_docker::record::MoveFolder;
+use crate::from_docker::replicas::Replicas;
 use crate::move_args::MoveArgs;
 use crate::node::has_ended;
 
+/// Time for the first check. Tasks start only when the user has brought the other nodes back.
+const FIRST_CHECK: Duration = Duration::from_secs(20);
+const AS_BEFORE: &str =
+    "This server is in Docker Swarm again, with its containers, mounts and ports.";
+
 pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
+    if folder.inventory_of_way_back()?.is_some()
+        && DockerNode::observe(&engine).await?.is_in_swarm()
+    {
+        verify::report(&check(config, verify::START_TIME).await?, AS_BEFORE)?;
+        return Ok(folder.save_inventory_of_way_back(None)?);
+    }
     ensure!(
         folder.path().exists(),
         "this server has no move to undo, and no copy of a Docker swarm"
@@ -30,6 +46,7 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
             "This server returns to the Docker swarm as it was at the move. Later changes of services, networks, \
              secrets and configs are lost; volumes stay. The Docker Engine restarts, with all its containers."
         );
+        print_plan(config).await?;
         confirm("Go back?", args.yes)?;
     }
     folder.give(&Order::Back)?;
@@ -40,14 +57,62 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
         println!("✓ This server stays in Docker Swarm, and is no longer ready to move.");
         return Ok(());
     }
-    match DockerNode::observe(&engine).await?.is_in_swarm() || restart_engine()? {
-        true => {
-            println!("✓ This server is in Docker Swarm again. With autolock: docker swarm unlock")
-        }
-        false => println!("✓ Now restart the Docker Engine. It then is in Docker Swarm again."),
+    let is_back = DockerNode::observe(&engine).await?.is_in_swarm() || restart_engine()?;
+    match is_back {
+        true => println!("  The Docker Engine has restarted. With autolock: docker swarm unlock"),
+        false => println!("  Now restart the Docker Engine. It then is in Docker Swarm again."),
     }
     println!("  Run \"swarmnet move --back\" on your other servers, the managers first.");
+    if folder.inventory_of_way_back()?.is_none() {
+        return Ok(());
+    }
+    let verdict = if is_back { Some(check(config, FIRST_CHECK).await?) } else { None };
+    if let Some(verdict) = verdict.as_ref().filter(|it| it.missing.is_empty()) {
+        return verify::report(verdict, AS_BEFORE);
+    }
+    println!(
+        "! Not checked yet. When all servers are back, run \"swarmnet move --back\" here again."
+    );
+    let differences = verdict.unwrap_or_default().differences;
+    print(&differences);
+    ensure!(differences.is_empty(), "not all is as before");
     Ok(())
+}
+
+async fn print_plan(config: &Config) -> anyhow::Result<()> {
+    let (inspector, progress) =
+        (Inspector::new(config), MoveFolder::new(&config.state_dir).progress()?);
+    let (services, inventory) =
+        (inspector.replicas_for_way_back(&progress).await, inspector.before_way_back().await?);
+    let again = |name| {
+        format!("container {name} was created on a network of swarmnet: create it again afterwards")
+    };
+    let notes =
+        services.iter().filter_map(Replicas::note).chain(inventory.bound_to_swarmnet().map(again));
+    print_notes(&notes.collect::<Vec<_>>());
+    Ok(())
+}
+
+/// Compares this node with its inventory once the daemon has done its part; a manager also counts the replicas.
+async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
+    let (folder, inspector) = (MoveFolder::new(&config.state_dir), Inspector::new(config));
+    let before = folder.inventory_of_way_back()?.context("the record of this server is gone")?;
+    let look = async || {
+        let (progress, mut verdict) =
+            (folder.progress()?, inspector.after_way_back(&before).await?);
+        if progress.stage == Stage::Returning {
+            let problem = progress.error.unwrap_or_else(|| "the way back has not ended".to_owned());
+            verdict
+                .missing
+                .push(Obstacle::new(problem, "bring all servers back; journalctl -u swarmnet"));
+        } else {
+            verdict.missing.extend(
+                verify::lacking_replicas(&Api::new(&config.engine), &before.replicas).await?,
+            );
+        }
+        Ok(verdict)
+    };
+    Ok(verify::settle(limit, look).await)
 }
 
 fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {

@@ -3,15 +3,18 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use serde_json::{Value, json};
 use swarmnet_agent::dataplane::encryption::apply::has_wireguard;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::docker_swarm::Obstacle;
 use swarmnet_model::encryption::ENCRYPTED_OPTION;
-use swarmnet_model::{FileObjectKind, Tables};
+use swarmnet_model::look::Question;
+use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
 
 use super::servers::{UnreadyServers, unready};
-use super::terminal::{confirm, count, refuse};
+use super::terminal::{confirm, count, print_notes, read_unlock_key, refuse};
+use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
 use crate::check_config::{self, CheckMark};
 use crate::config::Config;
@@ -19,8 +22,11 @@ use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine;
 use crate::from_docker::api::{Api, text};
 use crate::from_docker::docker_node::DockerNode;
+use crate::from_docker::inspector::Inspector;
+use crate::from_docker::liveness::LiveDaemons;
+use crate::from_docker::membership;
 use crate::from_docker::plan::{Order, Stage};
-use crate::from_docker::record::MoveFolder;
+use crate::from_docker::record::{MoveFolder, Progress};
 use crate::from_docker::survey::{self, Survey};
 use crate::from_docker::waiting::has_manager_moved;
 use crate::move_args::MoveArgs;
@@ -47,12 +53,20 @@ pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
         (Stage::Moved, _) if node.is_in_swarm() => {
             bail!("this server has the copy of an earlier move: swarmnet move --forget")
         }
-        _ => return watch::until_moved(&folder).await.map(drop),
+        _ => return finish(config, &[], STOP_GRACE_PERIOD).await,
     }
     ensure!(node.is_in_swarm(), "the Docker Engine is in no swarm, so there is nothing to move");
-    ensure!(node.state != "locked", "this manager is locked: run docker swarm unlock");
-    let obstacles = local_obstacles(config, &engine, &node).await?;
     let is_late = has_manager_moved(&node, ANSWER_TIME).await?;
+    ensure!(is_late || node.state != "locked", "this manager is locked: run docker swarm unlock");
+    let obstacles = local_obstacles(config, &engine, &node).await?;
+    let inventory = Inspector::new(config).containers().await?;
+    print_notes(&inventory.socket_notes());
+    for (task, volumes) in inventory.anonymous_volumes() {
+        let note = |(path, name)| {
+            format!("the next task of {task} takes over the anonymous volume {name} at {path}")
+        };
+        print_notes(&volumes.iter().map(note).collect::<Vec<_>>());
+    }
     if node.is_manager && !is_late {
         return on_manager(config, args, &node, obstacles).await;
     }
@@ -60,13 +74,61 @@ pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     if args.check {
         println!("✓ This server can move. Run the check on a manager, too: it knows the services.");
     } else if is_late {
-        folder.give(&Order::Follow)?;
-        watch::until_moved(&folder).await?;
+        follow_late(config, &node).await?;
     } else {
         become_ready(&folder).await?;
         println!("  Now run \"swarmnet move\" on your other servers, the managers last.");
     }
     Ok(())
+}
+
+/// Moves a node whose swarm has moved. Docker Swarm can no longer tell the unlock key.
+async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
+    let (folder, swarmnet) = (MoveFolder::new(&config.state_dir), Api::new(&config.socket));
+    let key = node.has_autolock()?.then(read_unlock_key).transpose()?;
+    if key.is_some() {
+        membership::stage(&folder, node, key.as_ref()).await?;
+    }
+    folder.give(&Order::Follow)?;
+    if let Some(key) = key {
+        let waits = |it: &Progress| {
+            it.stage > Stage::Entering || it.stage == Stage::Entering && it.error.is_some()
+        };
+        watch::until(&folder, None, waits).await?;
+        if DockerNode::observe(&swarmnet).await?.state == "locked" {
+            swarmnet.post("/swarm/unlock", &json!({"UnlockKey": key.expose()})).await?;
+        }
+    }
+    finish(config, &[], STOP_GRACE_PERIOD).await
+}
+
+/// Waits for the end of the move, and checks its promises: on the leading manager those of all nodes.
+async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow::Result<()> {
+    let (folder, swarmnet) = (MoveFolder::new(&config.state_dir), Api::new(&config.socket));
+    let Some(progress) = watch::until_moved(&folder).await? else {
+        bail!("the move was called off")
+    };
+    if folder.inventory()?.is_none() {
+        println!("! An earlier swarmnet has moved this server, without a record to compare.");
+        return Ok(());
+    }
+    let limit = START_TIME.saturating_add(outage);
+    let Some(Order::Lead { absent }) = folder.order()? else {
+        let verdict =
+            verify::settle(limit, async || swarmnet.ask(None, &Question::MoveVerdict).await).await;
+        return verify::report(
+            &verdict,
+            "The containers, mounts and ports of this server are as before.",
+        );
+    };
+    println!("  To go back: swarmnet move --back, on each server, the managers first.");
+    let before = SwarmBefore { tasks: &progress.tasks, services, absent: &absent };
+    let verdict = verify::settle(limit, async || before.compare(&swarmnet).await).await;
+    let scope = if absent.is_empty() { "" } else { " on the nodes that have moved" };
+    verify::report(
+        &verdict,
+        &format!("The swarm has moved, and its services run{scope}, with their mounts and ports."),
+    )
 }
 
 async fn local_obstacles(
@@ -115,14 +177,14 @@ async fn on_manager(
     local: Vec<Obstacle>,
 ) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
-    let servers = unready(&engine.list("/nodes").await?, &node.id, &args.without);
+    let servers = unready_servers(&engine, node, args).await?;
     let tasks = survey::tasks(&engine).await?;
     let Survey { tables, obstacles, notes } =
         survey::survey(&engine, node, &tasks, &servers.absent).await?;
     if obstacles.is_empty() {
         println!("Your Docker swarm: {}", contents(&tables));
     }
-    notes.iter().for_each(|note| println!("! {note}"));
+    print_notes(&notes);
     refuse(&[local, obstacles, servers.mistakes].concat())?;
     if args.check {
         servers
@@ -143,23 +205,47 @@ async fn on_manager(
     if !servers.absent.is_empty() {
         let absent = count(servers.absent.len(), "server");
         println!(
-            "! The move leaves out {absent}: containers there run on, and start on other servers, too."
+            "! The move leaves out {absent}: containers there run on, and start on other servers, too, unless they wait for a volume."
         );
     }
-    let grace =
-        tables.tasks.values().map(|task| task.grace_period()).max().unwrap_or(STOP_GRACE_PERIOD);
-    let seconds = grace.saturating_add(SWITCH_TIME).as_secs();
+    let outage = outage(&tables, &node.id);
+    let seconds = outage.as_secs();
     println!(
         "Each container stops and starts once. Your services are away for up to about {seconds} seconds."
     );
     confirm("Move now?", args.yes)?;
-    folder.give(&Order::Lead { absent: servers.absent })?;
-    let Some(progress) = watch::until_moved(&folder).await? else {
-        bail!("the move was called off")
+    // The question may have been open for long.
+    let still = await_servers(&engine, node, args).await?;
+    refuse(&[still.missing, still.mistakes].concat())?;
+    let services = engine.list("/services").await?;
+    folder.give(&Order::Lead { absent: still.absent })?;
+    finish(config, &services, outage).await
+}
+
+/// Returns the longest outage: the other nodes stop their containers when this manager has stopped its own.
+fn outage(tables: &Tables, own: &NodeId) -> Duration {
+    let stop = |is_own: bool| {
+        let tasks = tables
+            .tasks
+            .values()
+            .filter(|it| it.is_live() && (it.node_id.as_ref() == Some(own)) == is_own);
+        tasks.map(|task| task.grace_period().saturating_add(SWITCH_TIME)).max().unwrap_or_default()
     };
-    let result = watch::until_swarm_runs(&Api::new(&config.socket), &progress, grace).await;
-    println!("To go back: swarmnet move --back, on each server, the managers first.");
-    result
+    let has_other_managers =
+        tables.nodes.values().any(|it| it.id != *own && it.spec.role == Role::Manager);
+    // A manager whose swarm has lost its majority leaves more slowly.
+    stop(true)
+        .saturating_add(stop(false))
+        .saturating_add(SWITCH_TIME * u32::from(has_other_managers))
+}
+
+async fn unready_servers(
+    engine: &Api,
+    node: &DockerNode,
+    args: &MoveArgs,
+) -> anyhow::Result<UnreadyServers> {
+    let alive = LiveDaemons::observe(node).await?;
+    Ok(unready(&engine.list("/nodes").await?, &node.id, &args.without, |id| alive.contains(id)))
 }
 
 async fn await_servers(
@@ -169,7 +255,7 @@ async fn await_servers(
 ) -> anyhow::Result<UnreadyServers> {
     let (deadline, mut has_told) = (Instant::now() + SIGN_TIME, false);
     loop {
-        let servers = unready(&engine.list("/nodes").await?, &node.id, &args.without);
+        let servers = unready_servers(engine, node, args).await?;
         if servers.missing.is_empty() || Instant::now() > deadline {
             return Ok(servers);
         }

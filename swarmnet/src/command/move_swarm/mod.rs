@@ -4,7 +4,11 @@ mod back;
 mod forward;
 mod servers;
 mod terminal;
+mod verify;
 mod watch;
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use nix::unistd::geteuid;
@@ -14,11 +18,18 @@ use crate::cli::DaemonArgs;
 use crate::config::Config;
 use crate::move_args::MoveArgs;
 
+/// Time in which the daemon gives the socket of an engine that has just started its second name.
+const ENGINE_SOCKET_TIME: Duration = Duration::from_secs(5);
+
 pub(super) fn run(args: &MoveArgs) -> anyhow::Result<()> {
     ensure!(geteuid().is_root(), "a move reads the files of Docker Swarm: run it as root (sudo)");
     let config =
         Config::load(&DaemonArgs { config: args.config.clone(), ..DaemonArgs::default() })?;
     ping(&config.socket).context("the swarmnet daemon does not run (systemctl start swarmnet)")?;
+    let began = Instant::now();
+    while !args.forget && ping(&config.engine).is_err() && began.elapsed() < ENGINE_SOCKET_TIME {
+        sleep(Duration::from_millis(100));
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match (args.back, args.forget) {
         (true, _) => runtime.block_on(back::go_back(&config, args)),

@@ -23,20 +23,33 @@ pub(super) struct UnreadyServers {
 
 /// Sorts the other servers. A name in `without` leaves out only servers that are not ready, because a
 /// server that has joined anew shares its name with its former node.
-pub(super) fn unready(nodes: &[Value], own: &NodeId, without: &[String]) -> UnreadyServers {
+pub(super) fn unready(
+    nodes: &[Value],
+    own: &NodeId,
+    without: &[String],
+    is_alive: impl Fn(&str) -> bool,
+) -> UnreadyServers {
     let is_named = |node: &Value, name: &String| hostname(node) == name || node["ID"] == **name;
     let unknown = without.iter().filter(|name| !nodes.iter().any(|node| is_named(node, name)));
     let mistake = |name| Obstacle::new(format!("--without: {name} is no node"), "docker node ls");
     let mut found =
         UnreadyServers { mistakes: unknown.map(mistake).collect(), ..UnreadyServers::default() };
-    for node in nodes.iter().filter(|node| node["ID"] != own.as_str() && !is_ready(node)) {
+    for node in nodes.iter().filter(|node| {
+        node["ID"] != own.as_str() && !(is_ready(node) && is_alive(text(&node["ID"])))
+    }) {
         let (host, is_up) = (hostname(node), node["Status"]["State"] == "ready");
         let manages = is_up && node["Spec"]["Role"] == "manager";
         if !without.iter().any(|name| is_named(node, name)) {
-            let state = if is_up { "not ready" } else { "down" };
-            let remedy = format!("run \"swarmnet move\" there, or leave it out: --without {host}");
+            let (state, step) = match (is_up, is_ready(node)) {
+                (false, _) => ("down", "run \"swarmnet move\""),
+                (true, false) => ("not ready", "run \"swarmnet move\""),
+                (true, true) => {
+                    ("not ready: its daemon gives no sign of life", "start or upgrade swarmnet")
+                }
+            };
+            let remedy = format!("{step} there, or leave it out: --without {host}");
             found.missing.push(Obstacle::new(format!("{host} is {state}"), remedy));
-            found.lacks_manager |= manages;
+            found.lacks_manager |= manages && !is_ready(node);
         } else if manages {
             let problem = format!("--without: the manager {host} would go on with Docker Swarm");
             found.mistakes.push(Obstacle::new(problem, format!("docker node demote {host}")));
@@ -67,7 +80,7 @@ mod tests {
         ];
         let sorted = |names: &[&str]| {
             let names: Vec<_> = names.iter().map(ToString::to_string).collect();
-            unready(&nodes, &NodeId::from_text("own"), &names)
+            unready(&nodes, &NodeId::from_text("own"), &names, |_| true)
         };
         assert_eq!((sorted(&[]).missing.len(), sorted(&[]).lacks_manager), (2, true));
         assert_eq!(sorted(&["a"]).absent, [NodeId::from_text("old")]);

@@ -3,16 +3,18 @@
 use std::io::{Write, stdin, stdout};
 
 use anyhow::ensure;
+use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
+use swarmnet_model::SecretText;
 use swarmnet_model::docker_swarm::Obstacle;
+
+use crate::command::status::plain;
 
 /// Prints the obstacles with their remedies.
 ///
 /// # Errors
 /// There are obstacles.
 pub(super) fn refuse(obstacles: &[Obstacle]) -> anyhow::Result<()> {
-    for Obstacle { problem, remedy } in obstacles {
-        println!("✗ {problem}\n    to do: {remedy}");
-    }
+    print(obstacles);
     ensure!(obstacles.is_empty(), "the swarm cannot move yet; Docker Swarm runs as before");
     Ok(())
 }
@@ -37,4 +39,31 @@ pub(super) fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {
 /// Returns `1 server` or `3 servers`.
 pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+pub(super) fn print(obstacles: &[Obstacle]) {
+    for Obstacle { problem, remedy } in obstacles {
+        println!("✗ {}\n    to do: {}", plain(problem), plain(remedy));
+    }
+}
+
+pub(super) fn print_notes(notes: &[String]) {
+    notes.iter().for_each(|note| println!("! {}", plain(note)));
+}
+
+/// Reads the unlock key from standard input; a terminal does not show it.
+pub(super) fn read_unlock_key() -> anyhow::Result<SecretText> {
+    print!("This manager has autolock. Unlock key of the Docker swarm: ");
+    stdout().flush()?;
+    let before = tcgetattr(stdin()).ok();
+    if let Some(mut hidden) = before.clone() {
+        hidden.local_flags.remove(LocalFlags::ECHO);
+        tcsetattr(stdin(), SetArg::TCSANOW, &hidden)?;
+    }
+    let mut key = String::new();
+    let read = stdin().read_line(&mut key);
+    before.map_or(Ok(()), |before| tcsetattr(stdin(), SetArg::TCSANOW, &before))?;
+    println!();
+    ensure!(read? > 0, "the unlock key is missing on standard input");
+    Ok(SecretText::new(key.trim()))
 }

@@ -1,21 +1,15 @@
 //! Follows the daemon through a move, and tells the user. The move goes on without this command.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use swarmnet_model::{NodeReason, TaskState};
 use tokio::time::{Instant, sleep};
 
-use crate::from_docker::advice::hostname;
-use crate::from_docker::api::{Api, text};
 use crate::from_docker::plan::{Order, Stage};
 use crate::from_docker::record::{MoveFolder, Progress};
 
 /// Time limit for a step that stops no container.
 pub(super) const STEP_TIME: Duration = Duration::from_secs(60);
-/// Time for all containers to run again, beside their grace period.
-const START_TIME: Duration = Duration::from_secs(120);
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Waits for a state of the move, and prints each new error of the daemon.
@@ -57,7 +51,7 @@ pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Pr
     let progress = until(folder, None, has_ended).await?;
     if progress.stage == Stage::Moved {
         println!(
-            "✓ This server has moved. A copy of its old swarm is in {}",
+            "  This server has moved. A copy of its old swarm is in {}",
             folder.path().display()
         );
         progress.warnings.iter().for_each(|warning| println!("! {warning}"));
@@ -65,56 +59,11 @@ pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Pr
     }
     match (folder.order()?, folder.progress()?.refusal) {
         (Some(Order::Follow), Some(refusal)) => {
+            let is_undone = |it: &Progress| !matches!(it.stage, Stage::Pausing | Stage::Stopping);
+            let undone = until(folder, Some(STEP_TIME), is_undone).await;
+            undone.iter().flat_map(|it| &it.warnings).for_each(|warning| println!("! {warning}"));
             bail!("the move is undone on this server, which stays ready: {refusal}")
         }
         _ => Ok(None),
     }
-}
-
-/// Waits until all servers have moved and all services run as many tasks as before.
-///
-/// # Errors
-/// Names the servers and services that are missing at the deadline.
-pub(super) async fn until_swarm_runs(
-    swarmnet: &Api,
-    progress: &Progress,
-    grace: Duration,
-) -> anyhow::Result<()> {
-    let mut before = BTreeMap::new();
-    let running = progress
-        .tasks
-        .iter()
-        .filter(|it| it.state == TaskState::Running && it.job_iteration.is_none());
-    running.for_each(|task| *before.entry(task.service_id.as_str()).or_default() += 1);
-    let (began, limit) = (Instant::now(), START_TIME.saturating_add(grace));
-    loop {
-        let missing =
-            missing(swarmnet, &before).await.unwrap_or_else(|error| vec![format!("{error:#}")]);
-        if missing.is_empty() {
-            println!("✓ The swarm has moved, and its services run.");
-            return Ok(());
-        }
-        if began.elapsed() > limit {
-            missing.iter().for_each(|line| println!("✗ {line}"));
-            bail!("the move goes on; swarmnet status says more");
-        }
-        sleep(LOOK).await;
-    }
-}
-
-async fn missing(swarmnet: &Api, before: &BTreeMap<&str, u64>) -> anyhow::Result<Vec<String>> {
-    let nodes = swarmnet.list("/nodes").await?;
-    let late =
-        nodes.iter().filter(|node| node["Status"]["Message"] == NodeReason::Moving.message());
-    let mut missing: Vec<_> =
-        late.map(|node| format!("{} has not moved yet", hostname(node))).collect();
-    for service in swarmnet.list("/v1.41/services?status=true").await? {
-        let tasks = |key: &str| service["ServiceStatus"][key].as_u64().unwrap_or_default();
-        let wanted = tasks("DesiredTasks")
-            .min(before.get(text(&service["ID"])).copied().unwrap_or_default());
-        let (name, running) = (text(&service["Spec"]["Name"]), tasks("RunningTasks"));
-        missing
-            .extend((running < wanted).then(|| format!("{name} runs {running} of {wanted} tasks")));
-    }
-    Ok(missing)
 }

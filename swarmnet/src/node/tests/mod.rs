@@ -18,7 +18,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::config::Config;
 use crate::control_plane::{NodeControl, NodeDirectories};
+use crate::from_docker::inspector::Inspector;
 use crate::node::Node;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 
@@ -108,7 +110,8 @@ impl TestNode {
             bpffs: dir.path().join("bpffs"),
             state_dir: dir.path().join("state"),
         };
-        let control = NodeControl::new(directories, requests, status);
+        let config = Config::without_file(&Default::default()).unwrap();
+        let control = NodeControl::new(directories, Inspector::new(&config), requests, status);
         Self { dir, port, control, managers, ordered, names, stop, tasks }
     }
 

@@ -1,0 +1,143 @@
+//! Checks the promises of a move: the services' replicas and ports, and each node's inventory.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde_json::Value;
+use swarmnet_model::docker_swarm::{ImportedTask, Obstacle};
+use swarmnet_model::look::Question;
+use swarmnet_model::{NodeId, TaskState};
+use tokio::time::{Instant, sleep};
+
+use super::terminal::{print, print_notes};
+use crate::from_docker::advice::{hostname, task_counts};
+use crate::from_docker::api::{Api, elements, text};
+use crate::from_docker::inventory::Verdict;
+
+/// Time for all containers to run again, beside their grace period.
+pub(super) const START_TIME: Duration = Duration::from_secs(120);
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Repeats a check while containers or ports are missing, up to the limit.
+pub(super) async fn settle(
+    limit: Duration,
+    check: impl AsyncFn() -> anyhow::Result<Verdict>,
+) -> Verdict {
+    let began = Instant::now();
+    loop {
+        let verdict = check().await.unwrap_or_else(|error| unchecked(&error));
+        if verdict.missing.is_empty() || began.elapsed() > limit {
+            return verdict;
+        }
+        sleep(LOOK).await;
+    }
+}
+
+fn unchecked(error: &anyhow::Error) -> Verdict {
+    let missing = Obstacle::new(format!("not checked: {error:#}"), "run this command on that node");
+    Verdict { missing: vec![missing], ..Verdict::default() }
+}
+
+/// Prints a verdict, and `success` only if all holds.
+///
+/// # Errors
+/// Something differs.
+pub(super) fn report(verdict: &Verdict, success: &str) -> anyhow::Result<()> {
+    print_notes(&verdict.notes);
+    print(&verdict.differences);
+    print(&verdict.missing);
+    ensure!(verdict.holds(), "not all is as before; this command checks again");
+    println!("✓ {success}");
+    Ok(())
+}
+
+/// Returns the services of Docker Swarm that run fewer tasks than before the way back.
+pub(super) async fn lacking_replicas(
+    engine: &Api,
+    before: &BTreeMap<String, u64>,
+) -> anyhow::Result<Vec<Obstacle>> {
+    if before.is_empty() {
+        return Ok(Vec::new());
+    }
+    let lack = |service: &Value| {
+        let (name, [running, desired]) = (text(&service["Spec"]["Name"]), task_counts(service));
+        let wanted = desired.min(*before.get(name)?);
+        let remedy = format!("docker service ps --no-trunc {name}");
+        (running < wanted)
+            .then(|| Obstacle::new(format!("{name} runs {running} of {wanted} tasks"), remedy))
+    };
+    Ok(engine.list("/services?status=true").await?.iter().filter_map(lack).collect())
+}
+
+/// Docker swarm before its move.
+pub(super) struct SwarmBefore<'b> {
+    pub(super) tasks: &'b [ImportedTask],
+    /// Empty in a repeated command.
+    pub(super) services: &'b [Value],
+    pub(super) absent: &'b [NodeId],
+}
+
+impl SwarmBefore<'_> {
+    /// Compares the services, and collects the verdicts of all nodes.
+    pub(super) async fn compare(&self, swarmnet: &Api) -> anyhow::Result<Verdict> {
+        let mut verdict =
+            self.compare_services(&swarmnet.list("/v1.41/services?status=true").await?);
+        for node in swarmnet.list("/nodes").await? {
+            let id = NodeId::from_text(text(&node["ID"]));
+            let of_node = match node["Status"]["State"] == "ready" {
+                _ if self.absent.contains(&id) => continue,
+                true => swarmnet.ask(Some(&id), &Question::MoveVerdict).await,
+                false => Err(anyhow::anyhow!("{}", text(&node["Status"]["Message"]))),
+            };
+            verdict.add(hostname(&node), of_node.unwrap_or_else(|error| unchecked(&error)));
+        }
+        Ok(verdict)
+    }
+
+    fn compare_services(&self, services: &[Value]) -> Verdict {
+        let (mut verdict, mut counts) = (Verdict::default(), BTreeMap::<_, (u64, u64)>::new());
+        for task in self
+            .tasks
+            .iter()
+            .filter(|it| it.state == TaskState::Running && it.job_iteration.is_none())
+        {
+            let (moved, all) = counts.entry(task.service_id.as_str()).or_default();
+            (*moved, *all) = (*moved + u64::from(!self.absent.contains(&task.node_id)), *all + 1);
+        }
+        let old: BTreeMap<_, _> = self.services.iter().map(|it| (text(&it["ID"]), it)).collect();
+        for service in services {
+            let (id, name) = (text(&service["ID"]), text(&service["Spec"]["Name"]));
+            let [running, desired] = task_counts(service);
+            let (moved, all) = counts.get(id).copied().unwrap_or_default();
+            let lack = format!("{name} runs {running} of {} tasks", all.min(desired));
+            if running < moved.min(desired) {
+                verdict
+                    .missing
+                    .push(Obstacle::new(lack, format!("docker service ps --no-trunc {name}")));
+            } else if running < all.min(desired) {
+                verdict
+                    .notes
+                    .push(format!("{lack} so far: the others were on nodes that are left out"));
+            }
+            let now: Vec<_> = published(service).collect();
+            for port in
+                old.get(id).into_iter().flat_map(|it| published(it)).filter(|it| !now.contains(it))
+            {
+                let remedy = format!("docker service update --publish-add {port} {name}");
+                verdict
+                    .differences
+                    .push(Obstacle::new(format!("{name} does not publish {port}"), remedy));
+            }
+        }
+        verdict
+    }
+}
+
+/// Returns the ports of a service in the routing mesh, such as `8080:80/tcp`.
+fn published(service: &Value) -> impl Iterator<Item = String> {
+    let ports =
+        elements(&service["Endpoint"]["Ports"]).filter(|port| port["PublishMode"] == "ingress");
+    ports
+        .map(|it| format!("{}:{}/{}", it["PublishedPort"], it["TargetPort"], text(&it["Protocol"])))
+}

@@ -1,0 +1,252 @@
+//! Pure: the containers, mounts and published ports of a node, and their differences after a move.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use serde::{Deserialize, Serialize};
+use swarmnet_model::docker_swarm::{AnonymousVolumes, Obstacle};
+use swarmnet_model::local_volumes::is_anonymous;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Inventory {
+    pub(super) containers: Vec<Container>,
+    /// Published TCP ports that accept connections, each with its container or service.
+    pub(super) ports: BTreeMap<SocketAddr, String>,
+    /// Running tasks of each service before the way back; only on the manager that has led the move.
+    pub(crate) replicas: BTreeMap<String, u64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Container {
+    pub(super) id: String,
+    /// Name of a standalone container, or of a task without its id: `db.1`.
+    pub(super) name: String,
+    /// `None` for a standalone container.
+    pub(super) service: Option<String>,
+    /// Volumes and host paths by their paths in the container.
+    pub(super) mounts: BTreeMap<String, Mount>,
+    /// Published ports of a standalone container, such as `80/tcp`.
+    pub(super) ports: BTreeSet<String>,
+    /// Networks of a standalone container.
+    pub(super) networks: BTreeSet<String>,
+    pub(super) mounts_docker_socket: bool,
+    /// True for a standalone container whose settings name a network of swarmnet.
+    pub(super) needs_swarmnet: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Mount {
+    /// Name of a volume, or a path of the host.
+    pub(super) source: String,
+    /// True if the container writes there, and only this node has the files.
+    pub(super) has_data: bool,
+}
+
+/// Result of a comparison.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Verdict {
+    pub(crate) differences: Vec<Obstacle>,
+    /// Containers and ports that are not back, or not yet.
+    pub(crate) missing: Vec<Obstacle>,
+    /// Steps for the user that are no fault of the move.
+    pub(crate) notes: Vec<String>,
+}
+
+impl Verdict {
+    pub(crate) fn holds(&self) -> bool {
+        self.differences.is_empty() && self.missing.is_empty()
+    }
+
+    /// Adds the verdict of a node.
+    pub(crate) fn add(&mut self, host: &str, other: Self) {
+        let named = |it: Obstacle| Obstacle::new(format!("{host}: {}", it.problem), it.remedy);
+        self.differences.extend(other.differences.into_iter().map(named));
+        self.missing.extend(other.missing.into_iter().map(named));
+        self.notes.extend(other.notes.iter().map(|note| format!("{host}: {note}")));
+    }
+}
+
+impl Inventory {
+    /// Returns the anonymous volumes by the name of their task. An empty one may get files at the stop.
+    pub(crate) fn anonymous_volumes(&self) -> BTreeMap<String, AnonymousVolumes> {
+        let of_task = |task: &Container| {
+            let mounts = task.mounts.iter().filter(|(_, mount)| is_anonymous(&mount.source));
+            let volumes: AnonymousVolumes =
+                mounts.map(|(path, mount)| (path.clone(), mount.source.clone())).collect();
+            (task.service.is_some() && !volumes.is_empty()).then(|| (task.name.clone(), volumes))
+        };
+        self.containers.iter().filter_map(of_task).collect()
+    }
+
+    /// Names the standalone containers that keep the engine's socket, which no longer knows the swarm.
+    pub(crate) fn socket_notes(&self) -> Vec<String> {
+        let users =
+            self.containers.iter().filter(|it| it.service.is_none() && it.mounts_docker_socket);
+        let note = |Container { name, .. }: &Container| {
+            format!(
+                "container {name} mounts the Docker socket, and sees the moved swarm only after: docker restart {name}"
+            )
+        };
+        users.map(note).collect()
+    }
+
+    /// Returns the standalone containers that cannot run in Docker Swarm.
+    pub(crate) fn bound_to_swarmnet(&self) -> impl Iterator<Item = &str> {
+        self.containers.iter().filter(|it| it.needs_swarmnet).map(|it| it.name.as_str())
+    }
+
+    /// Compares this earlier inventory with the present one.
+    pub(super) fn compare(&self, now: &Self) -> Verdict {
+        let mut verdict = Verdict::default();
+        for old in &self.containers {
+            match &old.service {
+                Some(service) => compare_task(old, service, now, &mut verdict),
+                None => compare_standalone(old, now, &mut verdict),
+            }
+        }
+        for (addr, owner) in self.ports.iter().filter(|(addr, _)| !now.ports.contains_key(addr)) {
+            let problem = format!("port {addr} of {owner} accepts no connection");
+            verdict.missing.push(Obstacle::new(
+                problem,
+                format!("check that {owner} runs, and publishes the port"),
+            ));
+        }
+        verdict
+    }
+}
+
+impl Container {
+    /// Returns path and source of the mounts with data.
+    fn data(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.mounts
+            .iter()
+            .filter(|(_, mount)| mount.has_data)
+            .map(|(path, mount)| (path, &mount.source))
+    }
+
+    fn has_mount(&self, path: &str, source: &str) -> bool {
+        self.mounts.get(path).is_some_and(|mount| mount.source == source)
+    }
+}
+
+/// Compares the data of a task. A task without data may run on any node, and a manager counts those.
+fn compare_task(old: &Container, service: &str, now: &Inventory, verdict: &mut Verdict) {
+    let successors = || now.containers.iter().filter(|it| it.service == old.service);
+    let name = &old.name;
+    for (path, source) in
+        old.data().filter(|(path, source)| !successors().any(|it| it.has_mount(path, source)))
+    {
+        if successors().any(|it| it.name == *name) {
+            let remedy = format!(
+                "copy the files, or mount them: docker service update --mount-add source={source},target={path} {service}"
+            );
+            verdict.differences.push(Obstacle::new(
+                format!("task {name} no longer has {source} at {path}"),
+                remedy,
+            ));
+        } else {
+            let remedy = format!(
+                "docker service ps --no-trunc {service}; if it runs elsewhere, add a constraint for this node"
+            );
+            verdict.missing.push(Obstacle::new(
+                format!("task {name} does not run beside its data in {source}"),
+                remedy,
+            ));
+        }
+    }
+}
+
+fn compare_standalone(old: &Container, now: &Inventory, verdict: &mut Verdict) {
+    let name = &old.name;
+    let new = now.containers.iter().find(|it| it.service.is_none() && it.name == *name);
+    let again = "remove the container, and create it again";
+    if old.needs_swarmnet && new.is_none_or(|new| new.id == old.id) {
+        verdict.differences.push(Obstacle::new(
+            format!("container {name} was created on a network of swarmnet"),
+            again,
+        ));
+        return;
+    }
+    let Some(new) = new else {
+        verdict.missing.push(Obstacle::new(
+            format!("container {name} does not run"),
+            format!("docker start {name}"),
+        ));
+        return;
+    };
+    for network in old.networks.difference(&new.networks) {
+        let remedy = format!("docker network connect {network} {name}");
+        verdict
+            .missing
+            .push(Obstacle::new(format!("container {name} is not on network {network}"), remedy));
+    }
+    for port in old.ports.difference(&new.ports) {
+        verdict.missing.push(Obstacle::new(
+            format!("container {name} does not publish its port {port}"),
+            again,
+        ));
+    }
+    for (path, source) in old.data().filter(|(path, source)| !new.has_mount(path, source)) {
+        let remedy = format!("{again} with -v {source}:{path}");
+        verdict.differences.push(Obstacle::new(
+            format!("container {name} no longer has {source} at {path}"),
+            remedy,
+        ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn container(name: &str, volume: &str) -> Container {
+        let service = name.split_once('.').map(|(service, _)| service.to_owned());
+        let mount = Mount { source: volume.into(), has_data: volume != "nfs" };
+        Container {
+            name: name.into(),
+            service,
+            mounts: [("/data".into(), mount)].into(),
+            ..Container::default()
+        }
+    }
+
+    #[test]
+    fn each_difference_is_named() {
+        let proxy = Container {
+            ports: ["80/tcp".into()].into(),
+            networks: ["front".into()].into(),
+            ..container("proxy", "certs")
+        };
+        let others =
+            [("db.1", "a"), ("queue.1", "b"), ("web.1", "nfs"), ("cache.1", "c"), ("cron", "d")];
+        let before = Inventory {
+            containers: others
+                .iter()
+                .map(|(name, volume)| container(name, volume))
+                .chain([proxy])
+                .collect(),
+            ports: [("10.0.0.1:80".parse().unwrap(), "proxy".into())].into(),
+            ..Inventory::default()
+        };
+        assert!(before.compare(&before).holds());
+        let containers =
+            vec![container("db.1", "new"), container("cache.2", "c"), container("proxy", "certs")];
+        let Verdict { differences, missing, .. } =
+            before.compare(&Inventory { containers, ..Inventory::default() });
+        let problems: Vec<_> =
+            differences.iter().chain(&missing).map(|it| it.problem.as_str()).collect();
+        assert_eq!(
+            problems,
+            [
+                "task db.1 no longer has a at /data",
+                "task queue.1 does not run beside its data in b",
+                "container cron does not run",
+                "container proxy is not on network front",
+                "container proxy does not publish its port 80/tcp",
+                "port 10.0.0.1:80 of proxy accepts no connection",
+            ]
+        );
+    }
+}

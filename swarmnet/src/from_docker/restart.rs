@@ -1,0 +1,227 @@
+//! Restart of the tasks that a move has stopped, in Docker Swarm, whose nodes are still paused.
+//!
+//! Docker has no constraint for a single replica. But while all other nodes are paused, a new task goes to
+//! the one that is left.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde_json::Value;
+use swarmnet_model::NodeId;
+use swarmnet_model::name::short_list;
+use tokio::time::{Instant, sleep};
+
+use super::advice::{self, replica_count, scaled};
+use super::api::{Api, ApiFailure, text};
+use super::pause;
+use super::plan::Stage;
+use super::record::{MoveFolder, Progress};
+use super::replicas::Replicas;
+
+/// Time limit for Docker to replace or place tasks. Docker replaces only as many at once as a service's
+/// update may, so the limit can be reached.
+const REPLACEMENT_TIME: Duration = Duration::from_secs(10);
+/// Time after which a new leader no longer shows the stored states of nodes and tasks.
+const SETTLING_TIME: Duration = Duration::from_secs(2);
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Restart by the manager that has paused the nodes. Each step can be repeated.
+pub(super) struct Restart<'r> {
+    pub(super) engine: &'r Api,
+    pub(super) folder: &'r MoveFolder,
+    pub(super) own: &'r NodeId,
+}
+
+impl Restart<'_> {
+    /// Changes the services. After an undone move, also places the stopped tasks on this node.
+    pub(super) async fn prepare(&self, progress: &Progress) -> anyhow::Result<()> {
+        let has_left = progress.stage == Stage::Returning;
+        let mut stopped = progress.tasks.clone();
+        stopped
+            .retain(|it| has_left || progress.stage == Stage::Stopping && it.node_id == *self.own);
+        if stopped.is_empty() {
+            return Ok(());
+        }
+        let (tasks, mut awaited) = (wanted_tasks(self.engine).await?, Vec::new());
+        for service in self.engine.list("/services").await? {
+            let data = progress
+                .replicas
+                .iter()
+                .find(|it| it.has_data && service["Spec"]["Name"] == *it.service);
+            let is_displaced =
+                !has_left && data.is_some_and(|it| self.is_displaced(&service, it, &tasks));
+            if is_displaced || advice::has_stopped_tasks(&service, &stopped) {
+                let data = data.filter(|it| has_left || is_displaced || !it.anonymous.is_empty());
+                awaited.push(self.change(&service, data).await?);
+            }
+        }
+        // Any node would take a waiting task that lacks the new constraint.
+        if !self
+            .await_tasks(|tasks| awaited.iter().all(|it| advice::has_only_new_tasks(it, tasks)))
+            .await?
+        {
+            tracing::warn!("Docker Swarm has not replaced all tasks; check where they start");
+        }
+        sleep(SETTLING_TIME).await;
+        if !has_left {
+            pause::resume(self.engine, self.own, Some(self.own)).await?;
+            self.await_tasks(|tasks| tasks.iter().all(is_placed)).await?;
+        }
+        // A repeated step must not restart the tasks that Docker has placed by then.
+        Ok(self.folder.note(|progress| progress.tasks.clear())?)
+    }
+
+    /// True if a replica with data on another node waits for a node, for example after an update.
+    fn is_displaced(&self, service: &Value, data: &Replicas, tasks: &[Value]) -> bool {
+        let mut waiting =
+            tasks.iter().filter(|it| it["ServiceID"] == service["ID"] && !is_placed(it));
+        waiting.any(|task| {
+            data.slots.iter().any(|it| task["Slot"] == it.number && it.node != *self.own)
+        })
+    }
+
+    async fn change(&self, service: &Value, data: Option<&Replicas>) -> anyhow::Result<Value> {
+        let changed = advice::for_restart(service, data);
+        if changed == *service {
+            return Ok(changed);
+        }
+        self.folder.note(|progress| {
+            if replica_count(&changed) != replica_count(service) {
+                progress.held.insert(text(&service["ID"]).to_owned(), replica_count(service));
+            }
+            let note =
+                data.and_then(Replicas::note).filter(|note| !progress.warnings.contains(note));
+            progress.warnings.extend(note);
+        })?;
+        self.engine.update("services", &changed).await?;
+        Ok(changed)
+    }
+
+    /// Fails while nodes with replicas are not back: the first node would get all tasks.
+    pub(super) async fn check_nodes(&self, progress: &Progress) -> anyhow::Result<()> {
+        let has_replicas = |node: &Value| {
+            progress
+                .replicas
+                .iter()
+                .flat_map(|it| &it.slots)
+                .any(|it| node["ID"] == it.node.as_str())
+        };
+        let mut away = self.engine.list("/nodes").await?;
+        away.retain(|node| pause::mark(node).is_some() && has_replicas(node) && !is_ready(node));
+        ensure!(
+            away.is_empty(),
+            "Docker Swarm stays paused until these nodes are back: {}",
+            short_list(away.iter().map(advice::hostname))
+        );
+        Ok(())
+    }
+
+    /// Starts the replicas of held services on their nodes; fails while such a node is not back.
+    pub(super) async fn release_held(&self) -> anyhow::Result<()> {
+        let (progress, mut waiting) = (self.folder.progress()?, Vec::new());
+        for (id, wanted) in &progress.held {
+            match self.release(id, *wanted, &progress.replicas).await? {
+                Some(name) => waiting.push(name),
+                None => self.folder.note(|progress| progress.held.retain(|held, _| held != id))?,
+            }
+        }
+        ensure!(
+            waiting.is_empty(),
+            "replicas wait for the nodes with their data: {}",
+            short_list(&waiting)
+        );
+        Ok(())
+    }
+
+    /// Scales a service up, replica by replica; returns its name if a replica has to wait.
+    async fn release(
+        &self,
+        id: &str,
+        wanted: u64,
+        all: &[Replicas],
+    ) -> anyhow::Result<Option<String>> {
+        while let Some(service) = self.engine.find(&format!("/services/{id}")).await? {
+            let (name, count) = (text(&service["Spec"]["Name"]), replica_count(&service));
+            let Some(data) = all.iter().find(|it| it.service == name && count < wanted) else {
+                break;
+            };
+            let (tasks, nodes) =
+                (wanted_tasks(self.engine).await?, self.engine.list("/nodes").await?);
+            let started: Vec<_> = nodes_of(&tasks, id).collect();
+            if count > 0 && started.len() >= data.slots.len() {
+                self.engine.update("services", &scaled(&service, wanted)).await?;
+                break;
+            }
+            let next = data.next_slots(&started).into_iter();
+            let next: Vec<_> = next
+                .filter_map(|it| {
+                    Some((it, nodes.iter().find(|node| node["ID"] == it.node.as_str())?))
+                })
+                .collect();
+            let is_placed = match next.iter().find(|(_, node)| is_ready(node)) {
+                Some((slot, _)) => self.add_replica(&service, &slot.node).await?,
+                None if next.is_empty() => false,
+                None => return Ok(Some(name.to_owned())),
+            };
+            if !is_placed {
+                tracing::warn!(
+                    service = name,
+                    count,
+                    wanted,
+                    "no further replica can start beside its data: scale the service yourself"
+                );
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Starts one more replica on a node; takes it back and returns false if the node refuses it.
+    async fn add_replica(&self, service: &Value, node: &NodeId) -> anyhow::Result<bool> {
+        let (id, count) = (text(&service["ID"]), replica_count(service));
+        pause::pause(self.engine, self.own).await?;
+        pause::resume(self.engine, self.own, Some(node)).await?;
+        self.engine.update("services", &scaled(service, count + 1)).await?;
+        let is_placed =
+            self.await_tasks(|tasks| nodes_of(tasks, id).count() as u64 > count).await?;
+        if !is_placed {
+            let present = self.engine.get(&format!("/services/{id}")).await?;
+            self.engine.update("services", &scaled(&present, count)).await?;
+            sleep(SETTLING_TIME).await;
+        }
+        pause::resume(self.engine, self.own, None).await?;
+        Ok(is_placed)
+    }
+
+    async fn await_tasks(&self, is_reached: impl Fn(&[Value]) -> bool) -> Result<bool, ApiFailure> {
+        let deadline = Instant::now() + REPLACEMENT_TIME;
+        while Instant::now() < deadline {
+            if is_reached(&wanted_tasks(self.engine).await?) {
+                return Ok(true);
+            }
+            sleep(LOOK).await;
+        }
+        Ok(false)
+    }
+}
+
+async fn wanted_tasks(engine: &Api) -> Result<Vec<Value>, ApiFailure> {
+    let mut tasks = engine.list("/tasks").await?;
+    tasks.retain(|task| matches!(text(&task["DesiredState"]), "ready" | "running"));
+    Ok(tasks)
+}
+
+fn nodes_of<'t>(tasks: &'t [Value], service: &'t str) -> impl Iterator<Item = &'t str> {
+    tasks
+        .iter()
+        .filter(move |task| task["ServiceID"] == service)
+        .filter_map(|task| task["NodeID"].as_str())
+}
+
+fn is_placed(task: &Value) -> bool {
+    task["NodeID"].is_string()
+}
+
+fn is_ready(node: &Value) -> bool {
+    node["Status"]["State"] == "ready"
+}

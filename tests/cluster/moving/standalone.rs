@@ -1,0 +1,40 @@
+//! Standalone containers on node01, through a move and back.
+
+use super::docker_swarm::DockerSwarm;
+use crate::lab::{SLEEPER, assert_contains};
+
+const LATER: &str = "docker run -d --name later --network shared -p 7002:80 whoami";
+
+pub(super) fn create(swarm: &DockerSwarm) {
+    swarm.line(
+        "master",
+        "docker network create -d overlay --attachable --subnet 10.79.0.0/24 shared",
+    );
+    swarm.line("node01", "docker run -d --name proxy --restart always --network shared --ip 10.79.0.200 -p 7001:80 whoami");
+    swarm.line(
+        "node01",
+        &format!("docker run -d --name watcher -v /var/run/docker.sock:/docker.sock {SLEEPER}"),
+    );
+}
+
+/// Checks the containers; `said` are the words of the move on master.
+pub(super) fn after_move(swarm: &DockerSwarm, said: &str) {
+    assert_contains(said, "node01: container watcher mounts the Docker socket");
+    assert_contains(&swarm.0.curl("client", "http://node01:7001/"), "Hostname");
+    swarm.line("node01", LATER);
+    swarm.line("node01", "docker network connect shared watcher");
+}
+
+pub(super) fn after_way_back(swarm: &DockerSwarm) {
+    let checked = swarm.try_line("node01", "swarmnet move --back");
+    assert_eq!(
+        (checked.code, checked.stdout.matches(['✗', '✓']).count()),
+        (Some(1), 1),
+        "{}",
+        checked.text()
+    );
+    assert_contains(&checked.stdout, "✗ container later was created on a network of swarmnet");
+    assert_contains(&swarm.0.curl("client", "http://node01:7001/"), "Hostname");
+    swarm.line("node01", "docker exec watcher timeout 5 wget -qO - http://10.79.0.200/");
+    swarm.line("node01", &format!("docker rm -f later; {LATER}"));
+}
