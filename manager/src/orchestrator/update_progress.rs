@@ -190,7 +190,7 @@ impl<'a> UpdateProgress<'_, 'a> {
     /// Returns the reason for a failed update in Docker's words. For a missed deadline the text is
     /// our own: Docker waits without a limit.
     pub(super) fn reason(&self, task: &Task) -> String {
-        if let Some(why) = refusal(task).filter(|_| self.awaits_failed_job(task)) {
+        if let Some(why) = refusal(task).filter(|_| self.has_failed_job(task)) {
             return format!("because task {} {why}", task.id);
         }
         let late = self.attempts.iter().any(|it| it.task.id == task.id && self.is_late(it));
@@ -205,12 +205,11 @@ impl<'a> UpdateProgress<'_, 'a> {
 
     /// True if the attempt has missed its deadline, or waits for a job that has failed.
     pub(super) fn is_late(&self, attempt: &UpdateAttempt<'_, '_>) -> bool {
-        attempt.is_coming()
-            && (attempt.is_overdue(self.now) || self.awaits_failed_job(attempt.task))
+        attempt.is_coming() && (attempt.is_overdue(self.now) || self.has_failed_job(attempt.task))
     }
 
     /// True if the scheduler has found a failed job during this update, not during the one before.
-    fn awaits_failed_job(&self, task: &Task) -> bool {
+    fn has_failed_job(&self, task: &Task) -> bool {
         task.status.reason == Some(TaskReason::AwaitedJobFailed)
             && task.updated_at >= self.started_at
     }
