@@ -31,9 +31,11 @@ pub(crate) async fn stage(
     .await
 }
 
-/// True if the staged membership trusts the same certificate authority as Docker does now.
+/// True if the staged membership trusts the same certificate authority as Docker does now. The files of
+/// an undone attempt to lead do not count: they would begin a second swarm.
 pub(super) fn is_current(folder: &MoveFolder, node: &DockerNode) -> bool {
     let staged = std::fs::read_to_string(folder.staged().join(ROOT)).ok();
+    let staged = staged.filter(|_| node::is_staged_member(&folder.staged()));
     staged
         .zip(node.root_certificate().ok())
         .is_some_and(|(staged, root)| staged.trim() == root.trim())

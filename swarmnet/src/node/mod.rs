@@ -53,6 +53,6 @@ pub(crate) use identity::IdentityFiles;
 pub(crate) use new_cluster::identity as manager_identity;
 pub(crate) use renewal::has_ended;
 pub(crate) use request::{Answer, Request};
-pub(crate) use staged::{stage_first_manager, stage_member};
+pub(crate) use staged::{is_staged_member, stage_first_manager, stage_member};
 pub(crate) use state_machine::Node;
 pub(crate) use status::Status;

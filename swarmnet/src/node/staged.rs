@@ -38,6 +38,11 @@ pub(crate) async fn stage_member(
     Ok(files::replace_directory(draft.state_dir(), directory)?)
 }
 
+/// True for the files of [`stage_member`], which has no place in Raft yet.
+pub(crate) fn is_staged_member(directory: &Path) -> bool {
+    NodeFile::load(directory).ok().flatten().is_some_and(|file| file.raft_id.is_none())
+}
+
 /// Stages the first manager of a swarm with these tables, which have its node.
 ///
 /// # Errors
@@ -81,4 +86,21 @@ pub(super) fn move_in(directory: &Path, state_dir: &Path) -> Result<(), StateErr
         files::rename(&directory.join(name), &state_dir.join(name))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_manager_is_no_staged_member() {
+        let folder = tempfile::tempdir().unwrap();
+        assert!(!is_staged_member(folder.path()));
+        for (raft_id, expected) in [(None, true), (Some(FIRST_RAFT_ID), false)] {
+            let text = r#"{"listen": "0.0.0.0:2377", "managers": []}"#;
+            let file = NodeFile { raft_id, ..serde_json::from_str(text).unwrap() };
+            file.save(folder.path()).unwrap();
+            assert_eq!(is_staged_member(folder.path()), expected);
+        }
+    }
 }
