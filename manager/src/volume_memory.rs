@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
-use swarmnet_model::{Node, NodeId, Tables};
+use swarmnet_model::{Node, NodeId, Tables, Task, local_volumes};
 
 use crate::store::Change;
 use crate::volume_users::VolumeUsers;
@@ -30,8 +30,9 @@ impl VolumeMemory {
             let concerned = self.users.recorded_on(&name).chain(last.as_ref().map(|it| it.node));
             for node in concerned.filter_map(|id| tables.nodes.get(id)) {
                 let present = edited.get(&node.id).unwrap_or(node);
-                let wanted =
-                    last.as_ref().filter(|it| *it.node == node.id && may_record(present, &name));
+                let wanted = last.as_ref().filter(|it| {
+                    *it.node == node.id && node.may_have_volume(&name) && has_room(present, &name)
+                });
                 if wanted.map(|it| &it.at) == present.volume_uses.get(&name) {
                     continue;
                 }
@@ -48,9 +49,34 @@ impl VolumeMemory {
     }
 }
 
-fn may_record(node: &Node, name: &str) -> bool {
+/// Records the volumes of tasks whose start a node reports while its engine is away, as after a power
+/// cut. Such a node cannot list the volumes that these tasks have created.
+pub(crate) fn of_late_reports(
+    tables: &Tables,
+    node: &NodeId,
+    reports: &[Change],
+) -> Option<Change> {
+    let present = tables.nodes.get(node).filter(|node| !node.has_engine())?;
+    let started = reports.iter().filter_map(|report| {
+        let Change::ReportTask { id, status, .. } = report else { return None };
+        let task =
+            tables.tasks.get(id).filter(|it| it.node_id.as_ref() == Some(node) && !it.has_run())?;
+        tables.services.get(&task.service_id).filter(|service| !service.spec.mode.is_per_node())?;
+        Task { status: (**status).clone(), ..Task::clone(task) }.has_run().then_some(task)
+    });
+    let mut node = Box::new(Node::clone(present));
+    for task in started {
+        for (name, mount) in local_volumes::of_task(task) {
+            if !mount.read_only && !node.has_volume(&name) && has_room(&node, &name) {
+                node.volume_uses.insert(name, task.created_at);
+            }
+        }
+    }
+    (*node != **present).then_some(Change::UpdateNode { node, expected: present.spec_version })
+}
+
+fn has_room(node: &Node, name: &str) -> bool {
     let bytes =
         || node.volume_uses.keys().map(|known| known.len() + NAME_ENTRY_BYTES).sum::<usize>();
-    node.may_have_volume(name)
-        && (node.volume_uses.contains_key(name) || bytes() + name.len() < RECORD_BYTES_MAX)
+    node.volume_uses.contains_key(name) || bytes() + name.len() < RECORD_BYTES_MAX
 }

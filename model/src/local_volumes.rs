@@ -105,7 +105,9 @@ impl Node {
 
     /// True unless the node's report shows that it lacks this local volume.
     pub fn may_have_volume(&self, name: &str) -> bool {
-        self.has_volume(name) || self.has_volume(MORE_VOLUMES) && !self.has_shared_volume(name)
+        let is_unknown = self.has_volume(MORE_VOLUMES)
+            || !self.has_engine() && self.volume_uses.contains_key(name);
+        self.has_volume(name) || is_unknown && !self.has_shared_volume(name)
     }
 
     /// True if the node has this local volume, and has not found it empty.

@@ -32,7 +32,7 @@ use super::run::LoopRequest;
 use super::share::LogShares;
 use super::{split_writes, tunnel_keys};
 use crate::store::{Change, ProposeError, Store};
-use crate::{address, control};
+use crate::{address, control, volume_memory};
 
 fn late() -> Status {
     Status::deadline_exceeded("too few managers confirmed in time")
@@ -147,6 +147,7 @@ impl DispatcherService {
                 changes.push(Change::ReportTask { id, node_id, status });
             }
         }
+        changes.splice(..0, volume_memory::of_late_reports(&tables, node_id, &changes));
         Ok(changes)
     }
 }

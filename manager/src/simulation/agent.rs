@@ -13,6 +13,7 @@ use super::bugs::Bug;
 use super::volumes::volume_of;
 use crate::orchestrator::tests::simulation::step;
 use crate::store::Change;
+use crate::volume_memory;
 
 /// Agent of a node.
 #[derive(Default)]
@@ -142,7 +143,10 @@ impl Simulation {
         let known = |(task, status): &(TaskId, TaskStatus)| {
             self.tables.tasks.get(task).is_none_or(|task| task.status == *status)
         };
-        let news = reports.into_iter().filter(|report| !known(report)).map(report);
-        self.write(described.into_iter().chain(news).collect()).map(drop)
+        let news: Vec<_> =
+            reports.into_iter().filter(|report| !known(report)).map(report).collect();
+        self.write(Vec::from_iter(described)).map(drop)?;
+        let recorded = volume_memory::of_late_reports(&self.tables, id, &news);
+        self.write(recorded.into_iter().chain(news).collect()).map(drop)
     }
 }
