@@ -2,19 +2,15 @@
 //!
 //! The certificate names the calling node; a node can report only its own statuses and description.
 
-use std::mem;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use swarmnet_model::limits::{
-    CALL_TIMEOUT, DESCRIPTION_BYTES_MAX, PORTS_PER_SERVICE_MAX, STATUSES_PER_REPORT,
-    TASK_ERROR_LENGTH_MAX,
-};
+use swarmnet_model::limits::{CALL_TIMEOUT, DESCRIPTION_BYTES_MAX, STATUSES_PER_REPORT};
 use swarmnet_model::{
     AttachCall, Code, Feature, FileData, FileReference, NodeDescription, NodeId, NodeState, Role,
-    Tables, TaskId, TaskStatus,
+    Tables, TaskId,
 };
 use swarmnet_proto::transport::{PeerAddr, TlsContext};
 use swarmnet_proto::v1::dispatcher_server::Dispatcher;
@@ -28,6 +24,7 @@ use super::health_checker::HealthChecker;
 use super::images;
 use super::inbox::{Inbox, not_leading};
 use super::outgoing::{SendBudget, stream_queue};
+use super::reported_status;
 use super::run::LoopRequest;
 use super::share::LogShares;
 use super::{split_writes, tunnel_keys};
@@ -132,14 +129,9 @@ impl DispatcherService {
         let tables = self.store.snapshot();
         let mut changes = Vec::new();
         for report in reports {
-            let mut status: TaskStatus =
-                document::decode("tasks.status", &report.status).map_err(bad_document)?;
-            status.err = status.err.map(shortened);
-            status.message = shortened(status.message);
-            status.ports.truncate(PORTS_PER_SERVICE_MAX);
-            if let Some(container) = &mut status.container {
-                container.container_id = shortened(mem::take(&mut container.container_id));
-            }
+            let status = reported_status::accept(
+                document::decode("tasks.status", &report.status).map_err(bad_document)?,
+            );
             let id = TaskId::from_text(report.task_id);
             let known = tables.tasks.get(&id).is_none_or(|task| task.status == status);
             if !known {
@@ -160,10 +152,6 @@ fn is_down(tables: &Tables, id: &NodeId) -> bool {
 /// Returns changes that take the plain containers of a leaving node off the networks.
 fn forget_attached(tables: &Tables, node: &NodeId) -> Vec<Change> {
     tables.attached_on(node).map(|c| Change::RemoveAttached { id: c.id.clone() }).collect()
-}
-
-fn shortened(text: String) -> String {
-    text.chars().take(TASK_ERROR_LENGTH_MAX).collect()
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used as map_err's function")]
