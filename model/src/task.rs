@@ -144,6 +144,12 @@ impl TaskStatus {
     /// Docker's error of a task whose container has failed its health check.
     pub const UNHEALTHY: &str = "dockerexec: unhealthy container";
 
+    /// Returns the scheduler's reason to hold the task back. The report of an assigned task is its
+    /// node's word, and does not count.
+    pub fn pending_reason(&self) -> Option<TaskReason> {
+        self.reason.filter(|_| self.state <= TaskState::Pending)
+    }
+
     /// True if the managers have ended the task because the node no longer meets the task's
     /// constraints or reservations.
     pub fn is_enforced(&self) -> bool {
@@ -265,7 +271,7 @@ impl Task {
     pub fn waits_for_volume(&self) -> bool {
         self.is_live()
             && matches!(
-                self.status.reason,
+                self.status.pending_reason(),
                 Some(TaskReason::WaitsForVolume | TaskReason::AmbiguousVolume)
             )
     }
@@ -273,5 +279,19 @@ impl Task {
     /// True if the task still takes part: desired to run and not ended.
     pub fn is_live(&self) -> bool {
         !self.desired_state.is_terminal() && !self.status.state.is_terminal()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_pending_task_has_a_reason_of_the_scheduler() {
+        let reason = Some(TaskReason::WaitsForVolume);
+        let read = |state| {
+            TaskStatus { reason, ..TaskStatus::new(Timestamp::UNSET, state, "") }.pending_reason()
+        };
+        assert_eq!([TaskState::Pending, TaskState::Assigned].map(read), [reason, None]);
     }
 }

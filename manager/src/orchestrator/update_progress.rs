@@ -210,7 +210,7 @@ impl<'a> UpdateProgress<'_, 'a> {
 
     /// True if the scheduler has found a failed job during this update, not during the one before.
     fn has_failed_job(&self, task: &Task) -> bool {
-        task.status.reason == Some(TaskReason::AwaitedJobFailed)
+        task.status.pending_reason() == Some(TaskReason::AwaitedJobFailed)
             && task.updated_at >= self.started_at
     }
 
