@@ -155,6 +155,7 @@ impl Replicas {
             && let Some(volumes) = by_task.get(&format!("{}.{}", self.service, slot.number))
         {
             (self.anonymous, self.has_data) = (volumes.clone(), true);
+            self.anonymous.retain(|_, name| local_volumes::is_anonymous(name));
         }
     }
 
@@ -200,6 +201,17 @@ mod tests {
         assert_eq!(paths.map(|path| is_data_path(Path::new(path))), [true, true, false]);
         let devices = ["", "/srv/db", ":/export", "//nas/share"];
         assert_eq!(devices.map(|device| is_on_node("local", device)), [true, true, false, false]);
+    }
+
+    #[test]
+    fn a_node_cannot_add_a_named_volume_to_a_service() {
+        let node = NodeId::from_text("a");
+        let slots = vec![Slot { number: 1, node: node.clone(), host: String::new() }];
+        let mut replicas = Replicas { service: "db".to_owned(), slots, ..Replicas::default() };
+        let own = ("/data".to_owned(), "a".repeat(64));
+        let answer = [own.clone(), ("/etc".to_owned(), "payroll".to_owned())].into();
+        replicas.add_anonymous(&node, &[("db.1".to_owned(), answer)].into());
+        assert_eq!(replicas.anonymous, [own].into());
     }
 
     #[test]
