@@ -1,7 +1,7 @@
 //! Lists the named volumes of the engine's driver `local`.
 //!
-//! The engine's folder is read, because the engine's own list waits for every volume plugin. No link or
-//! mount is followed, because a network file system may hang.
+//! The engine's folder is read, because the engine's own list waits for every volume plugin. The data of a
+//! shared volume is not read, because a network file system may hang.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -75,7 +75,7 @@ fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<Nod
         let entry = entry?;
         let (name, data) =
             (entry.file_name().to_string_lossy().into_owned(), entry.path().join("_data"));
-        if is_anonymous(&name) || !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+        if is_anonymous(&name) || entry.file_type().is_ok_and(|kind| !kind.is_dir()) {
             continue;
         }
         let is_mounted = data.ancestors().find_map(|path| mount_points.get(path)) == Some(&true);
