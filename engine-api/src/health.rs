@@ -1,28 +1,23 @@
 //! Health of the swarm, with the warnings that only the API can find: it alone knows Docker's fields.
 
-use std::time::Duration;
-
 use serde_json::Value;
 use swarmnet_model::health::Alert;
 use swarmnet_model::name::short_list;
 use swarmnet_model::{CallError, Document, Health, Tables};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use crate::app::App;
 use crate::convert::network_spec::NetworkBody;
 use crate::convert::service::ServiceBody;
 use crate::json::{self, Shape};
 
-/// Longest wait for the tables, which only a manager with a leader has.
-const TABLES_DEADLINE: Duration = Duration::from_secs(1);
 /// Most objects that are named for their fields.
 const OBJECTS_MAX: usize = 20;
 
 pub(crate) async fn health(app: &App) -> Result<Health, CallError> {
     let mut health = app.control.health().await?;
     if !health.servers.is_empty()
-        && let Ok(Ok(tables)) = timeout(TABLES_DEADLINE, app.tables()).await
+        && let Some(tables) = app.control.known_tables()
     {
         health.alerts.extend(
             spawn_blocking(move || fields_without_effect(&tables)).await.unwrap_or_default(),
