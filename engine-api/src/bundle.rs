@@ -14,6 +14,7 @@ use swarmnet_model::{Node, NodeState};
 use tokio::time::{sleep, timeout};
 
 use crate::app::Exchange;
+use crate::health::health;
 use crate::page::events::present_state;
 use crate::reply::{self, Answer};
 use crate::trace::ask::ask;
@@ -48,7 +49,7 @@ pub(crate) async fn answer(x: Exchange) -> Answer {
     let answers =
         answers.buffer_unordered(NODES_ASKED_AT_ONCE).take_until(sleep(ALL_ANSWERS_TIMEOUT));
     node_answers.extend(answers.collect::<Vec<_>>().await);
-    let (health, raft) = (app.control.health().await, app.control.look(Question::Raft).await);
+    let (health, raft) = (health(app).await, app.control.look(Question::Raft).await);
     let mut bundle = json!({
         "swarm": present_state(app, tables).await,
         "health": health.ok(),
