@@ -1,7 +1,8 @@
 //! Pure: deletes ended tasks beyond the history limit, and removed services and networks without tasks.
 //!
 //! Also ends tasks for which no agent will report the end: tasks without a node that are no longer wanted, and tasks of
-//! nodes that were removed or have been down for long.
+//! nodes that were removed or have been down for long. Records the node that has written each volume last, which
+//! a deleted task no longer shows.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

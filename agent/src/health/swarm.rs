@@ -18,6 +18,7 @@ use crate::managers::{Client, KnownManagers};
 /// Longest wait for the leader, which asks all nodes and may be busy with another test.
 const PATIENCE: Duration = Duration::from_secs(18);
 const CONNECT: Duration = Duration::from_secs(1);
+
 /// Asks the leader. Without a leader, returns this node's findings; `problem` is the reason for the
 /// missing session.
 pub(crate) async fn health(

@@ -50,8 +50,8 @@ struct TaskGroup<'t> {
 }
 
 impl Scheduler {
-    /// Assigns the pending tasks, beginning with the service that waits longest; each assignment
-    /// adds to the load for the next.
+    /// Assigns the pending tasks, those with a home first, then by their time of waiting; each
+    /// assignment adds to the load for the next.
     pub fn plan(&mut self, tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
         self.follow(tables);
         let mut waiting: Vec<&Arc<Task>> =
@@ -134,7 +134,7 @@ impl Scheduler {
     }
 }
 
-/// Groups tasks with the same requirements, in the order of the first task of each group.
+/// Groups tasks with the same requirements and homes, in the order of their assignment.
 fn groups<'t>(
     tables: &Tables,
     volumes: &VolumeUsers,
