@@ -42,9 +42,9 @@ pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
 
 /// Gives the new node the records of the volumes that its host has written last.
 fn pass_on_volumes(old: &Node, new: &Node, now: Timestamp) -> Option<Change> {
-    let mut node = Box::new(new.clone());
+    let mut node = new.clone();
     node.volume_uses.extend(old.volume_uses.keys().map(|name| (name.clone(), now)));
-    (*node != *new).then_some(Change::UpdateNode { node, expected: new.spec_version })
+    (node != *new).then(|| Change::update_node(node))
 }
 
 /// Returns true if the node has left, or was lost before its host joined again at `joined`. If a user has changed the

@@ -43,9 +43,7 @@ impl VolumeMemory {
                 self.unwritten.insert(name.clone());
             }
         }
-        let update =
-            |node: Node| Change::UpdateNode { expected: node.spec_version, node: Box::new(node) };
-        edited.into_values().map(update).collect()
+        edited.into_values().map(Change::update_node).collect()
     }
 }
 
@@ -64,15 +62,15 @@ pub(crate) fn of_late_reports(
         tables.services.get(&task.service_id).filter(|service| !service.spec.mode.is_per_node())?;
         Task { status: (**status).clone(), ..Task::clone(task) }.has_run().then_some(task)
     });
-    let mut node = Box::new(Node::clone(present));
+    let mut node = Node::clone(present);
     for task in started {
-        for (name, mount) in local_volumes::of_task(task) {
-            if !mount.read_only && !node.has_volume(&name) && has_room(&node, &name) {
+        for name in local_volumes::written_by(task) {
+            if !node.has_volume(&name) && has_room(&node, &name) {
                 node.volume_uses.insert(name, task.created_at);
             }
         }
     }
-    (*node != **present).then_some(Change::UpdateNode { node, expected: present.spec_version })
+    (node != **present).then(|| Change::update_node(node))
 }
 
 fn has_room(node: &Node, name: &str) -> bool {

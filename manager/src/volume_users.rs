@@ -31,7 +31,7 @@ impl VolumeUsers {
         let mut changed = BTreeSet::new();
         for MapDifference { key, old, new } in differences(&before.tasks, &tables.tasks) {
             let Some(task) = new.or(old).filter(|task| task.node_id.is_some()) else { continue };
-            for (name, _) in local_volumes::of_task(task).filter(|(_, mount)| !mount.read_only) {
+            for name in local_volumes::written_by(task) {
                 let service = tables.services.get(&task.service_id);
                 let counts = service.is_some_and(|service| !service.spec.mode.is_per_node());
                 put(&mut self.writers, &name, key, new.filter(|_| counts).cloned());

@@ -65,6 +65,11 @@ pub fn of_task(task: &Task) -> impl Iterator<Item = (String, &Mount)> {
     })
 }
 
+/// Returns the names of the volumes that a task may write.
+pub fn written_by(task: &Task) -> impl Iterator<Item = String> {
+    of_task(task).filter(|(_, mount)| !mount.read_only).map(|(name, _)| name)
+}
+
 /// True if no other replica has this volume: the service has one replica, or a volume per slot. A task
 /// may still be pending when its service is scaled to 0.
 pub fn is_exclusive(mount: &Mount, mode: ServiceMode) -> bool {

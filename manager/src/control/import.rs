@@ -140,10 +140,9 @@ fn task(tables: &Tables, old: &ImportedTask, ids: &mut dyn IdSource) -> Option<T
 /// Records the volumes of a task whose node was left out, which no running task will show.
 fn volume_uses(tables: &Tables, task: &Task, now: Timestamp) -> Option<Change> {
     let id = task.slot_facts.last_node.as_ref().filter(|_| task.node_id.is_none())?;
-    let mut node = Box::new(Node::clone(tables.nodes.get(id)?));
-    let written = local_volumes::of_task(task).filter(|(_, mount)| !mount.read_only);
-    node.volume_uses.extend(written.map(|(name, _)| (name, now)));
-    Some(Change::UpdateNode { expected: node.spec_version, node })
+    let mut node = Node::clone(tables.nodes.get(id)?);
+    node.volume_uses.extend(local_volumes::written_by(task).map(|name| (name, now)));
+    Some(Change::update_node(node))
 }
 
 fn attachments(task: &Task, old: &ImportedTask) -> Option<Vec<Attachment>> {

@@ -25,8 +25,7 @@ pub(super) fn update(
     check_role(tables, present, spec.role)?;
     let mut node = present.clone();
     node.spec = NodeSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
-    let expected = present.spec_version;
-    Ok(CallDecision::done(Change::UpdateNode { node: Box::new(node), expected }))
+    Ok(CallDecision::done(Change::update_node(node)))
 }
 
 fn check_role(tables: &Tables, present: &Node, wanted: Role) -> Result<(), CallError> {

@@ -204,6 +204,5 @@ fn alone_in(tables: &Tables, raft_id: u64, own: &Member) -> Vec<Change> {
 fn with_role(node: &Arc<Node>, role: Role) -> Change {
     let mut node = Node::clone(node);
     node.spec.role = role;
-    let expected = node.spec_version;
-    Change::UpdateNode { node: Box::new(node), expected }
+    Change::update_node(node)
 }

@@ -213,6 +213,13 @@ pub enum Change {
     },
 }
 
+impl Change {
+    /// Writes an edited copy of a node, unless its spec has changed since the copy.
+    pub(crate) fn update_node(node: Node) -> Self {
+        Self::UpdateNode { expected: node.spec_version, node: Box::new(node) }
+    }
+}
+
 /// Reason for which a transaction was refused as a whole.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
