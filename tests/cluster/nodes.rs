@@ -301,7 +301,7 @@ pub(crate) fn find_the_manager_of_a_backup(lab: &Lab) {
     let key = told.split_whitespace().find(|word| word.starts_with("SWNKEY-")).expect(&told);
     lab.docker("swarm leave --force");
     let restore = |key: &str| lab.sh("master", &format!("echo {key} | {swarmnet} restore {file}"));
-    let other = key.replace('0', "1");
+    let other = format!("SWNKEY-1-{}", "1".repeat(64));
     assert_contains(&restore(&other).text(), "the key belongs to another swarm");
     assert_contains(&restore(key).text(), "Swarm restored: 1 services, 1 networks, 1 secrets");
     assert_contains(&restore(key).text(), "This node is already part of a swarm.");
