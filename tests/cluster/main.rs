@@ -15,6 +15,7 @@ mod compose;
 mod connections;
 mod connectivity;
 mod datagrams;
+mod differential;
 mod docker_socket;
 mod egress;
 mod elsewhere;

@@ -1,5 +1,6 @@
 //! All cluster cases, by area. `runner/case.rs` explains the columns.
 
+mod differential;
 mod engine;
 mod mesh;
 mod moving;
@@ -12,6 +13,7 @@ use crate::runner::case::Case;
 
 /// Areas of `make test-full AREA=…`. Areas with long cases come first, so that all labs end together.
 pub(crate) const AREAS: &[(&str, &[Case])] = &[
+    ("differential", differential::CASES),
     ("move", moving::CASES),
     ("operations", operations::CASES),
     ("raft", raft::CASES),

@@ -1,0 +1,14 @@
+//! Cases that compare swarmnet with a real Docker swarm.
+
+use swarmnet_tests::harness::engine::Engine::V28;
+
+use crate::differential;
+use crate::runner::case::Body::OwnLab;
+use crate::runner::case::{Case, full};
+
+#[rustfmt::skip]
+pub(super) const CASES: &[Case] = &[
+    full("same_as_docker_for_service_specs", OwnLab(differential::service_specs)).on(&[V28]),
+    full("same_as_docker_for_standalone_containers", OwnLab(differential::standalone_containers)).on(&[V28]),
+    full("same_as_docker_for_lifecycles", OwnLab(differential::lifecycles)).on(&[V28]),
+];

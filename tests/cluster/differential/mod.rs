@@ -1,0 +1,29 @@
+//! Differential test: the same steps on a real Docker swarm and on swarmnet, with the same engine.
+//!
+//! After each step, both swarms must show the same facts, except for the differences in
+//! `differences.txt`. The lab's kernel may lack IPVS, so services use `dnsrr` and host-mode ports.
+//! `SEED=7 make case T=same_as_docker` tries other sequences.
+
+mod facts;
+mod known;
+mod lifecycle;
+mod pair;
+mod specs;
+mod standalone;
+mod swarm;
+
+use swarmnet_tests::harness::engine::Engine;
+
+use pair::Pair;
+
+pub(crate) fn service_specs(engine: Engine) {
+    Pair::judge(engine, "specs", specs::run);
+}
+
+pub(crate) fn standalone_containers(engine: Engine) {
+    Pair::judge(engine, "alone", standalone::run);
+}
+
+pub(crate) fn lifecycles(engine: Engine) {
+    Pair::judge(engine, "life", lifecycle::run);
+}
