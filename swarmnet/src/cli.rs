@@ -104,6 +104,9 @@ pub(crate) enum Command {
         /// Shell the script is for
         shell: Shell,
     },
+    /// Let this server forward the IPv4 packets of containers, and no others, until its next boot
+    #[command(after_help = "Example:\n  swarmnet enable-forwarding")]
+    EnableForwarding,
     /// Write the man pages of all commands, for packages
     #[command(hide = true, after_help = "Example:\n  swarmnet man-pages /usr/share/man/man1")]
     ManPages {

@@ -100,6 +100,10 @@ pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
     let setting = |key: &str| lab.ok("node02", &["sysctl", "-n", &format!("net.ipv6.conf.{key}")]);
     assert_eq!(setting("eth0.accept_ra").trim(), "2", "the server still listens to its router");
 
+    // As ifupdown does it at each `ifup`.
+    lab.sh("node02", "sysctl net.ipv6.conf.eth0.accept_ra=1; ip addr add fd21::1 dev eth0; ip addr del fd21::1 dev eth0");
+    wait_for("the server listens to its router again", || setting("eth0.accept_ra").trim() == "2");
+
     let shown =
         lab.beside("node02", "who", &["ip", "-6", "-br", "addr", "show", "scope", "global"]);
     let own = shown.stdout.split([' ', '/']).find(|word| word.starts_with("fd73:")).unwrap();

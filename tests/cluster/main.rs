@@ -54,6 +54,7 @@ mod publish;
 mod quorum;
 mod registry;
 mod restart;
+mod routing;
 mod runner;
 mod schedule;
 mod screenshot;

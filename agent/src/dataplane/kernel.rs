@@ -10,6 +10,7 @@ use swarmnet_ebpf::program::{Dataplane, DataplaneError};
 
 use crate::dataplane::edit::Edit;
 use crate::dataplane::resolver_namespace::Namespace;
+use crate::netlink::forwarding::ForwardingError;
 use crate::netlink::nft_rules::PortAddress;
 use crate::netlink::snapshot::Snapshot;
 use crate::netlink::{Netlink, NetlinkError};
@@ -18,6 +19,8 @@ use crate::netlink::{Netlink, NetlinkError};
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
     #[error(transparent)]
+    Forwarding(#[from] ForwardingError),
+    #[error(transparent)]
     Netlink(#[from] NetlinkError),
     #[error(transparent)]
     Map(#[from] MapError),
@@ -25,7 +28,7 @@ pub enum ApplyError {
     Program(#[from] DataplaneError),
     #[error("writing a kernel setting")]
     Sysctl(#[source] io::Error),
-    #[error("switching the checksum offload of a device")]
+    #[error("switching an offload of a device")]
     Offload(#[source] io::Error),
     #[error("writing the journal")]
     Journal(#[source] io::Error),

@@ -11,6 +11,7 @@
 pub mod addr;
 pub mod diag_message;
 pub mod engine_resolver;
+pub mod forwarding;
 mod gateway_routes6;
 pub mod iptables;
 pub mod ipv6;
@@ -21,6 +22,7 @@ pub mod neighbor;
 pub mod netns;
 pub mod nft;
 pub mod nft_rules;
+pub mod nft_table;
 pub mod protocol;
 pub mod route;
 pub mod snapshot;

@@ -9,7 +9,8 @@ use tokio::process::{Child, Command};
 
 use super::masquerade::{self, MasqueradedNetworks};
 use super::netns;
-use super::nft_rules::{Family, Fingerprint, TABLE, TableSpec, fingerprint_of};
+use super::nft_rules::{TABLE, TableSpec};
+use super::nft_table::{Family, Fingerprint, Table, fingerprint_of};
 
 /// Longest run of a child process; nft waits for the lock of concurrent transactions.
 const RUN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,12 +43,17 @@ pub enum FirewallError {
 pub async fn ensure_table(spec: &TableSpec) -> Result<bool, FirewallError> {
     let mut is_written = false;
     for family in spec.families() {
-        if observed(family).await? != Some(spec.fingerprint(family)) {
-            run("nft", &["-f", "-"], &spec.script(family)).await?;
-            is_written = true;
-        }
+        is_written |= ensure(&spec.table(family)).await?;
     }
     Ok(is_written)
+}
+
+pub(super) async fn ensure(table: &Table) -> Result<bool, FirewallError> {
+    let differs = observed(table.family, table.name).await? != Some(table.fingerprint());
+    if differs {
+        run("nft", &["-f", "-"], &table.script()).await?;
+    }
+    Ok(differs)
 }
 
 /// Removes the table; a missing table is no error.
@@ -55,10 +61,10 @@ pub async fn ensure_table(spec: &TableSpec) -> Result<bool, FirewallError> {
 /// # Errors
 /// `FirewallError`.
 pub async fn remove_table() -> Result<(), FirewallError> {
-    run("nft", &["-f", "-"], &Family::Ipv4.removal()).await?;
+    run("nft", &["-f", "-"], &Family::Ipv4.removal(TABLE)).await?;
     // A kernel without IPv6 refuses both commands.
-    if observed(Family::Ipv6).await.is_ok_and(|table| table.is_some()) {
-        run("nft", &["-f", "-"], &Family::Ipv6.removal()).await?;
+    if observed(Family::Ipv6, TABLE).await.is_ok_and(|table| table.is_some()) {
+        run("nft", &["-f", "-"], &Family::Ipv6.removal(TABLE)).await?;
     }
     Ok(())
 }
@@ -85,8 +91,8 @@ pub async fn masqueraded() -> Result<MasqueradedNetworks, FirewallError> {
 }
 
 /// Returns the fingerprint of the kernel's table; `None` without a table.
-async fn observed(family: Family) -> Result<Option<Fingerprint>, FirewallError> {
-    let listing = match run("nft", &["-j", "list", "table", family.name(), TABLE], "").await {
+async fn observed(family: Family, name: &str) -> Result<Option<Fingerprint>, FirewallError> {
+    let listing = match run("nft", &["-j", "list", "table", family.name(), name], "").await {
         Ok(text) => text,
         Err(FirewallError::Refused { message, .. }) if message.contains("No such file") => {
             return Ok(None);

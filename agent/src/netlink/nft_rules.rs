@@ -1,10 +1,7 @@
-//! Pure: text of the nft tables `swarmnet`, and their comparison with a listing.
-//!
-//! Each rule carries a comment made of its own text, so a listing is compared by comments: nft
-//! prints rules in another form than the written text.
+//! Pure: the rules of swarmnet's nft tables.
 
 use std::collections::BTreeSet;
-use std::fmt::{Display, Write as _};
+use std::fmt::Display;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
 
@@ -12,6 +9,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, MESH_SELF, NEXT_HOP};
 
 use super::masquerade::MasqueradedNetworks;
+use super::nft_table::{Chain, Family, Table};
 use super::protocol::protocol_name;
 
 /// Name of our table; rules in other tables are never touched.
@@ -63,37 +61,6 @@ impl Display for PortAddress {
         }
         write!(f, "{}/{}", self.port, protocol_name(self.protocol))
     }
-}
-
-/// Chain name and comment of each rule, in order.
-pub type Fingerprint = Vec<(String, String)>;
-
-/// Version of IP; each has a table of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
-    Ipv4,
-    Ipv6,
-}
-
-impl Family {
-    /// Returns the name for nft.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Ipv4 => "ip",
-            Self::Ipv6 => "ip6",
-        }
-    }
-
-    /// Returns the script that removes the table, whether it exists or not.
-    pub fn removal(self) -> String {
-        format!("add table {0} {TABLE}\ndelete table {0} {TABLE}\n", self.name())
-    }
-}
-
-struct Chain {
-    name: &'static str,
-    hook: &'static str,
-    rules: Vec<String>,
 }
 
 impl TableSpec {
@@ -244,29 +211,29 @@ impl TableSpec {
         Chain { name: "forward", hook: "type filter hook forward priority filter", rules }
     }
 
-    /// Returns the script that replaces any earlier table in one transaction.
-    pub fn script(&self, family: Family) -> String {
-        let mut text = family.removal();
-        let _ = writeln!(text, "table {} {TABLE} {{", family.name());
-        for chain in self.chains(family) {
-            let _ = writeln!(text, "  chain {} {{\n    {}; policy accept;", chain.name, chain.hook);
-            for rule in &chain.rules {
-                let _ = writeln!(text, "    {rule} comment \"{}\"", comment(rule));
-            }
-            text.push_str("  }\n");
-        }
-        text.push_str("}\n");
-        text
+    pub(super) fn table(&self, family: Family) -> Table {
+        Table { family, name: TABLE, chains: self.chains(family) }
     }
+}
 
-    /// Returns the fingerprint of the intact table.
-    pub fn fingerprint(&self, family: Family) -> Fingerprint {
-        let rules = |chain: Chain| {
-            let name = chain.name.to_owned();
-            chain.rules.into_iter().map(move |rule| (name.clone(), comment(&rule)))
-        };
-        self.chains(family).into_iter().flat_map(rules).collect()
-    }
+/// Returns the table that drops forwarded packets unless they concern containers. Other tables, such
+/// as the engine's, still judge the accepted packets.
+pub(super) fn no_routing_table(family: Family, outer_bridges: &BTreeSet<String>) -> Table {
+    let mut rules = vec![
+        "ct state { established, related } accept".to_owned(),
+        "ct status dnat accept".to_owned(),
+        "iifname \"swg*\" accept".to_owned(),
+        "iifname \"swn-host\" accept".to_owned(),
+        format!("meta iifkind \"bridge\"{} accept", all_but("iifname", outer_bridges)),
+        "oifname \"docker0\" accept".to_owned(),
+        format!("oifname \"br-*\"{} accept", all_but("oifname", outer_bridges)),
+    ];
+    // With br_netfilter, frames between the ports of a bridge pass this hook.
+    rules
+        .extend(outer_bridges.iter().map(|it| format!("iifname \"{it}\" oifname \"{it}\" accept")));
+    rules.push("counter drop".to_owned());
+    let chain = Chain { name: "forward", hook: "type filter hook forward priority filter", rules };
+    Table { family, name: "swarmnet-no-routing", chains: vec![chain] }
 }
 
 /// Returns the chain that masquerades the packets with the match `outside`.
@@ -314,31 +281,6 @@ fn at_all(served: &BTreeSet<PortAddress>, (number, name): (u8, &str)) -> Option<
     Some(format!("{FROM_OUTSIDE} {name} dport {{ {ports} }} drop"))
 }
 
-/// Returns the fingerprint of the output of `nft -j list table`; rules of other programs have no
-/// comment.
-pub fn fingerprint_of(listing: &serde_json::Value) -> Fingerprint {
-    let Some(items) = listing.get("nftables").and_then(serde_json::Value::as_array) else {
-        return Fingerprint::new();
-    };
-    let text = |rule: &serde_json::Value, key: &str| {
-        rule.get(key).and_then(serde_json::Value::as_str).unwrap_or_default().to_owned()
-    };
-    items
-        .iter()
-        .filter_map(|item| item.get("rule"))
-        .map(|rule| (text(rule, "chain"), text(rule, "comment")))
-        .collect()
-}
-
-/// Returns the comment of a rule: the FNV-1a hash of its text, which is stable over restarts and
-/// versions.
-fn comment(rule: &str) -> String {
-    let hash = rule.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    });
-    format!("swarmnet {hash:016x}")
-}
-
 /// Returns the longest range of source ports without a published port.
 fn largest_gap(published: &BTreeSet<u16>) -> RangeInclusive<u16> {
     let mut best = MASQUERADE_PORTS;
@@ -358,6 +300,7 @@ fn largest_gap(published: &BTreeSet<u16>) -> RangeInclusive<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::netlink::nft_table::{Fingerprint, fingerprint_of};
     use expect_test::expect;
 
     fn at(protocol: u8, address: impl Into<Ipv4Addr>, port: u16) -> PortAddress {
@@ -417,13 +360,13 @@ mod tests {
               }
             }
         "#]]
-        .assert_eq(&spec(&[]).script(Family::Ipv4));
+        .assert_eq(&spec(&[]).table(Family::Ipv4).script());
     }
 
     #[test]
     fn tasks_reach_bridges_that_lead_to_other_machines() {
         let outer_bridges = ["br0".to_owned(), "br1".to_owned()].into();
-        let script = TableSpec { outer_bridges, ..spec(&[]) }.script(Family::Ipv4);
+        let script = TableSpec { outer_bridges, ..spec(&[]) }.table(Family::Ipv4).script();
         let rule = r#"meta oifkind "bridge" oifname != { "br0", "br1" } drop"#;
         assert!(script.contains(rule), "{script}");
     }
@@ -431,7 +374,7 @@ mod tests {
     #[test]
     fn other_nodes_come_by_their_bridges_alone() {
         let node_bridges = ["br0".to_owned()].into();
-        let script = TableSpec { node_bridges, ..spec(&[]) }.script(Family::Ipv4);
+        let script = TableSpec { node_bridges, ..spec(&[]) }.table(Family::Ipv4).script();
         let rule = r#"meta iifkind "bridge" iifname != { "br0" } udp dport 4789 drop"#;
         assert!(script.contains(rule), "{script}");
     }
@@ -441,7 +384,7 @@ mod tests {
         let all = Ipv4Addr::UNSPECIFIED;
         let published = [at(6, all, 80), at(6, all, 443), at(17, [10, 0, 0, 1], 53)].into();
         let of_host = [at(6, [10, 0, 0, 2], 443)].into();
-        let script = TableSpec { published, of_host, ..spec(&[]) }.script(Family::Ipv4);
+        let script = TableSpec { published, of_host, ..spec(&[]) }.table(Family::Ipv4).script();
         let rules = [
             "ip daddr . tcp dport { 10.0.0.2 . 443 } accept",
             "ip daddr . udp dport { 10.0.0.1 . 53 } drop",
@@ -453,12 +396,12 @@ mod tests {
 
     #[test]
     fn clients_out_of_ipsec_reach_the_mesh_by_the_hosts_stack() {
-        let script = TableSpec { protected: true, ..spec(&[80]) }.script(Family::Ipv4);
+        let script = TableSpec { protected: true, ..spec(&[80]) }.table(Family::Ipv4).script();
         let rule = "meta ipsec exists fib daddr type local tcp dport { 80 } dnat to 169.254.87.1";
         assert!(script.contains(rule), "{script}");
         assert!(script.contains("udp dport 4789 fib saddr . iif oif missing drop"), "{script}");
         assert!(
-            !spec(&[80]).script(Family::Ipv4).contains("ipsec"),
+            !spec(&[80]).table(Family::Ipv4).script().contains("ipsec"),
             "kernels without it refuse the match"
         );
     }
@@ -470,13 +413,13 @@ mod tests {
             sources: network("172.17.0.0/16"),
             spared: network("10.0.0.0/8"),
         };
-        let script = TableSpec { masqueraded, ..spec(&[40_000]) }.script(Family::Ipv4);
+        let script = TableSpec { masqueraded, ..spec(&[40_000]) }.table(Family::Ipv4).script();
         let rule = "ip saddr { 172.17.0.0/16 } ip daddr != { 10.0.0.0/8, 172.17.0.0/16 } \
                     tcp sport { 40000 } masquerade to :40001-60999";
         assert!(script.contains(rule), "{script}");
         assert!(!script.contains("udp sport"), "{script}");
         assert!(
-            !spec(&[40_000]).script(Family::Ipv4).contains("sport"),
+            !spec(&[40_000]).table(Family::Ipv4).script().contains("sport"),
             "nobody else is masqueraded"
         );
     }
@@ -491,7 +434,10 @@ mod tests {
 
     #[test]
     fn a_changed_rule_changes_the_fingerprint() {
-        assert_ne!(spec(&[]).fingerprint(Family::Ipv4), spec(&[50_000]).fingerprint(Family::Ipv4));
+        assert_ne!(
+            spec(&[]).table(Family::Ipv4).fingerprint(),
+            spec(&[50_000]).table(Family::Ipv4).fingerprint()
+        );
         let listing = serde_json::json!({"nftables": [
             {"metainfo": {}}, {"table": {"name": "swarmnet"}},
             {"rule": {"chain": "output", "comment": "swarmnet 1"}}, {"rule": {"chain": "x"}},

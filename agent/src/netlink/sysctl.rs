@@ -44,6 +44,23 @@ pub fn ensure_forwarding6() -> io::Result<()> {
     write("net/ipv6/conf/all/forwarding", "1")
 }
 
+/// True if `accept_ra` of an interface is 1 again after [`ensure_forwarding6`], as after each `ifup`. A
+/// host that was a router before has not got the default of 2.
+pub fn has_lost_router_advertisements(interface: &str) -> bool {
+    let is = |of: &str, value: &str| {
+        read(&format!("net/ipv6/conf/{of}/accept_ra")).is_ok_and(|it| it == value)
+    };
+    is("default", "2") && is(interface, "1")
+}
+
+/// Lets an interface accept router advertisements although the host forwards.
+///
+/// # Errors
+/// `/proc/sys` cannot be written.
+pub fn accept_router_advertisements(interface: &str) -> io::Result<()> {
+    write(&format!("net/ipv6/conf/{interface}/accept_ra"), "2")
+}
+
 /// True if the host forwards IPv6 packets.
 ///
 /// # Errors

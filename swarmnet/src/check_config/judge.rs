@@ -198,7 +198,7 @@ fn forwarding6() -> Finding {
 fn forwarding() -> Finding {
     Finding::bad(
         "the Docker Engine does not start with its nftables backend while the server forwards no packets",
-        "echo net.ipv4.ip_forward=1 >/etc/sysctl.d/99-docker.conf && sysctl --system",
+        "swarmnet enable-forwarding   # the package runs this before each start of the engine",
     )
 }
 

@@ -8,6 +8,7 @@ mod connectivity;
 mod daemon;
 mod debug;
 mod docker_socket;
+mod forwarding;
 mod man_pages;
 mod move_swarm;
 mod port;
@@ -36,6 +37,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         Command::Move(args) => move_swarm::run(&args),
         Command::Status(args) => status::run(&args),
         Command::Settings(args) => settings::run(&args),
+        Command::EnableForwarding => forwarding::run(),
         Command::Version => version::run(),
         Command::Completion { shell } => completion::run(shell),
         Command::ManPages { directory } => man_pages::run(&directory),

@@ -4,7 +4,7 @@ use crate::runner::case::Body::{Destructive, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
     churn, datagrams, egress, encryption, guard, ipv6_networks, ipv6_servers, mtu, names, networks,
-    overlay, own_networks, statements, vip,
+    overlay, own_networks, routing, statements, vip,
 };
 
 #[rustfmt::skip]
@@ -63,4 +63,5 @@ pub(super) const CASES: &[Case] = &[
     full("statements_of_node_networks", Shared(statements::networks::node_networks)),
     on_request("a_hundred_networks", Shared(statements::networks::a_hundred)),
     full("no_answer_is_wrong_under_churn", Shared(churn::every_answer_is_right)).timed(),
+    full("hosts_become_no_routers", Destructive(routing::hosts_become_no_routers)),
 ];

@@ -21,8 +21,9 @@ use crate::netlink::addr::Address;
 use crate::netlink::link::VethEnd;
 use crate::netlink::neighbor::Neighbor;
 use crate::netlink::nft_rules::PortAddress;
+use crate::netlink::nft_table::Family;
 use crate::netlink::route::{HostRoute, OnlinkRoute};
-use crate::netlink::sysctl;
+use crate::netlink::{forwarding, sysctl};
 
 /// Applies an action.
 ///
@@ -37,7 +38,7 @@ pub async fn apply(
     match action {
         Action::Pair(pair) => shape_pair(kernel, *pair).await,
         Action::Conf(conf) => kernel.write::<Conf>(&Edit::Set(0, *conf)),
-        Action::Forwarding => sysctl::ensure_forwarding().map(|_| ()).map_err(ApplyError::Sysctl),
+        Action::Forwarding => forward(kernel, Family::Ipv4).await,
         Action::LocalAddr(edit) => kernel.write::<LocalAddrs>(edit),
         Action::LocalAddr6(edit) => kernel.write::<LocalAddrs6>(edit),
         Action::UplinkIface(edit) => kernel.write::<Ifaces>(edit),
@@ -86,10 +87,17 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
     netlink.set_neighbor(Neighbor { ifindex, addr, mac: VMAC }).await?;
     if pair.ipv6 {
         sysctl::enable_bare_ipv6(HOST_DEVICE).map_err(ApplyError::Sysctl)?;
-        sysctl::ensure_forwarding6().map_err(ApplyError::Sysctl)?;
+        forward(kernel, Family::Ipv6).await?;
+        for uplink in observe::uplinks_without_router(kernel) {
+            sysctl::accept_router_advertisements(uplink).map_err(ApplyError::Sysctl)?;
+        }
         netlink.route_gateways6(ifindex).await?;
     }
     Ok(())
+}
+
+async fn forward(kernel: &Kernel, family: Family) -> Result<(), ApplyError> {
+    Ok(forwarding::enable(family, &kernel.snapshot.outer_bridges(None)).await?)
 }
 
 /// Gives the host the alias of its node, and leads packets for other aliases to the programs.

@@ -33,7 +33,9 @@ pub fn desired(inputs: &Inputs) -> State {
     let alias = inputs.node_addr().filter(|_| inputs.has_ipv6_underlay());
     state.pair =
         Some(Pair { up: true, program: true, source, ipv6: inputs.has_ipv6_egress(), alias });
-    state.forwarding = true;
+    // The engine sets the forward policy to drop only if it finds forwarding switched off. A container
+    // shows that the engine has had its turn.
+    state.forwarding = inputs.local_endpoints().next().is_some();
     let outer = inputs.snapshot.outer_bridges(source);
     for (link, hook) in uplinks(&inputs.snapshot) {
         state.uplinks.insert(link.index, Uplink { name: link.name.clone(), hook });

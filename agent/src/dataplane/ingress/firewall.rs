@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::netlink::forwarding::NoRoutingTables;
 use crate::netlink::masquerade::MasqueradedNetworks;
 use crate::netlink::monitor::{ChangeSignal, Subject};
 use crate::netlink::nft_rules::TableSpec;
@@ -26,6 +27,7 @@ const READ_OTHERS_EVERY: Duration = Duration::from_secs(60);
 /// Keeps the wanted rules in place until `stop`; `None` leaves the firewall alone.
 pub async fn run(mut wanted: watch::Receiver<Option<TableSpec>>, stop: CancellationToken) {
     let monitor = open_monitor().await;
+    let mut no_routing = NoRoutingTables::default();
     let (mut failing, mut may_differ) = (false, true);
     let (mut last, mut masqueraded, mut read_at) =
         (None, MasqueradedNetworks::default(), Instant::now());
@@ -38,7 +40,7 @@ pub async fn run(mut wanted: watch::Receiver<Option<TableSpec>>, stop: Cancellat
         }
         if let Some(spec) = spec {
             let spec = TableSpec { masqueraded: masqueraded.clone(), ..spec };
-            failing = assert_rules(&spec, failing).await;
+            failing = assert_rules(&spec, &mut no_routing, failing).await;
         }
         let until_reading = READ_OTHERS_EVERY.saturating_sub(read_at.elapsed());
         let longest = if may_differ { until_reading } else { PAUSE_MAX };
@@ -86,7 +88,7 @@ async fn read_others(spec: Option<&TableSpec>) -> MasqueradedNetworks {
 
 /// Writes the rules and returns true on failure; only the first of several failures in a row is
 /// logged as a warning.
-async fn assert_rules(spec: &TableSpec, failing: bool) -> bool {
+async fn assert_rules(spec: &TableSpec, no_routing: &mut NoRoutingTables, failing: bool) -> bool {
     let table = nft::ensure_table(spec).await;
     let accepts = iptables::ensure_accepts(spec).await;
     if matches!(table, Ok(true)) {
@@ -95,7 +97,7 @@ async fn assert_rules(spec: &TableSpec, failing: bool) -> bool {
     if let Ok(added @ 1..) = accepts {
         tracing::info!(added, action = "accepts added to DOCKER-USER", "firewall");
     }
-    let error = table.err().or(accepts.err());
+    let error = table.err().or(accepts.err()).or(no_routing.keep(&spec.outer_bridges).await.err());
     if let Some(error) = error.as_ref().filter(|_| !failing) {
         tracing::warn!(%error, "tasks may not reach the outside: firewall rules not written");
     }

@@ -86,6 +86,13 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
             .routes
             .iter()
             .any(|it| (it.ifindex, it.net.ip()) == (host.index, GATEWAYS6))
-            && sysctl::is_forwarding6().unwrap_or(false),
+            && sysctl::is_forwarding6().unwrap_or(false)
+            && uplinks_without_router(kernel).next().is_none(),
     })
+}
+
+/// Returns the uplinks that ignore their router because of `ipv6-egress`.
+pub fn uplinks_without_router(kernel: &Kernel) -> impl Iterator<Item = &str> {
+    let names = super::uplinks::uplinks(&kernel.snapshot).map(|(link, _)| link.name.as_str());
+    names.filter(|name| sysctl::has_lost_router_advertisements(name))
 }

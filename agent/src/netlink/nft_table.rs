@@ -1,0 +1,97 @@
+//! Pure: an nft table as a script, and its comparison with a listing.
+//!
+//! Each rule carries a comment made of its own text, so a listing is compared by comments: nft
+//! prints rules in another form than the written text.
+
+use std::fmt::Write as _;
+
+/// Chain name and comment of each rule, in order.
+pub type Fingerprint = Vec<(String, String)>;
+
+/// Version of IP; each has a table of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Family {
+    Ipv4,
+    Ipv6,
+}
+
+impl Family {
+    /// Returns the name for nft.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ipv4 => "ip",
+            Self::Ipv6 => "ip6",
+        }
+    }
+
+    /// Returns the script that removes a table, whether it exists or not.
+    pub fn removal(self, table: &str) -> String {
+        format!("add table {0} {table}\ndelete table {0} {table}\n", self.name())
+    }
+}
+
+pub(super) struct Chain {
+    pub(super) name: &'static str,
+    pub(super) hook: &'static str,
+    pub(super) rules: Vec<String>,
+}
+
+pub(super) struct Table {
+    pub(super) family: Family,
+    pub(super) name: &'static str,
+    pub(super) chains: Vec<Chain>,
+}
+
+impl Table {
+    /// Returns the table's line in `nft list tables`.
+    pub(super) fn title(&self) -> String {
+        format!("table {} {}", self.family.name(), self.name)
+    }
+
+    /// Returns the script that replaces any earlier table in one transaction.
+    pub(super) fn script(&self) -> String {
+        let mut text = self.family.removal(self.name);
+        let _ = writeln!(text, "{} {{", self.title());
+        for chain in &self.chains {
+            let _ = writeln!(text, "  chain {} {{\n    {}; policy accept;", chain.name, chain.hook);
+            for rule in &chain.rules {
+                let _ = writeln!(text, "    {rule} comment \"{}\"", comment(rule));
+            }
+            text.push_str("  }\n");
+        }
+        text.push_str("}\n");
+        text
+    }
+
+    /// Returns the fingerprint of the intact table.
+    pub(super) fn fingerprint(&self) -> Fingerprint {
+        let rules =
+            self.chains.iter().flat_map(|chain| chain.rules.iter().map(|rule| (chain.name, rule)));
+        rules.map(|(chain, rule)| (chain.to_owned(), comment(rule))).collect()
+    }
+}
+
+/// Returns the fingerprint of the output of `nft -j list table`; rules of other programs have no
+/// comment.
+pub fn fingerprint_of(listing: &serde_json::Value) -> Fingerprint {
+    let Some(items) = listing.get("nftables").and_then(serde_json::Value::as_array) else {
+        return Fingerprint::new();
+    };
+    let text = |rule: &serde_json::Value, key: &str| {
+        rule.get(key).and_then(serde_json::Value::as_str).unwrap_or_default().to_owned()
+    };
+    items
+        .iter()
+        .filter_map(|item| item.get("rule"))
+        .map(|rule| (text(rule, "chain"), text(rule, "comment")))
+        .collect()
+}
+
+/// Returns the comment of a rule: the FNV-1a hash of its text, which is stable over restarts and
+/// versions.
+fn comment(rule: &str) -> String {
+    let hash = rule.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    });
+    format!("swarmnet {hash:016x}")
+}
