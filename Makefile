@@ -8,7 +8,7 @@ MAKEFLAGS += --no-print-directory
 export CARGO ?= cargo
 INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
-KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
+KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
 ifneq ($(SUDO),)
 # Tests that need root are started by sudo as well; cargo itself is not.

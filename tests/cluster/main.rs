@@ -46,6 +46,7 @@ mod neighbours;
 mod networks;
 mod nodes;
 mod observe;
+mod offloads;
 mod overlay;
 mod own_networks;
 mod page;

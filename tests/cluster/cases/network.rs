@@ -1,10 +1,10 @@
 //! Cases about overlay networks, VIPs, DNS and egress.
 
-use crate::runner::case::Body::{Destructive, Shared};
+use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
     churn, datagrams, egress, encryption, guard, ipv6_networks, ipv6_servers, mtu, names, networks,
-    overlay, own_networks, routing, statements, vip,
+    offloads, overlay, own_networks, routing, statements, vip,
 };
 
 #[rustfmt::skip]
@@ -64,4 +64,5 @@ pub(super) const CASES: &[Case] = &[
     on_request("a_hundred_networks", Shared(statements::networks::a_hundred)),
     full("no_answer_is_wrong_under_churn", Shared(churn::every_answer_is_right)).timed(),
     full("hosts_become_no_routers", Destructive(routing::hosts_become_no_routers)),
+    full("bulk_passes_cards_with_offloads", OwnLab(offloads::bulk_passes_on_every_path)),
 ];

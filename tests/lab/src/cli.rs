@@ -8,7 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use crate::clock::Offset;
 use crate::faults::Percent;
 use crate::release::Release;
-use crate::spec::DEFAULT_LAB;
+use crate::spec::{DEFAULT_LAB, Nics};
 use crate::status::Log;
 use crate::target::Part;
 
@@ -169,6 +169,9 @@ pub(crate) struct Up {
     /// The Docker Engine of this Debian release, fetched at its first use, not the installed one
     #[arg(long, value_name = "RELEASE", env = "SWARMNET_LAB_ENGINE")]
     pub(crate) engine: Option<Release>,
+    /// Network cards of the hosts
+    #[arg(long, value_name = "KIND", default_value = "veth", env = "SWARMNET_LAB_NICS")]
+    pub(crate) nics: Nics,
     /// Start the engines only
     #[arg(long, hide = true, conflicts_with = "swarm")]
     pub(crate) no_daemon: bool,

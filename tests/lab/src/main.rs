@@ -34,6 +34,7 @@ mod launch;
 mod machine;
 mod mounts;
 mod namespace;
+mod nic;
 mod parallel;
 mod process;
 mod release;
@@ -120,6 +121,7 @@ fn run(cli: Cli) -> Result<i32> {
 fn wanted(options: cli::Up) -> Wanted {
     Wanted {
         hosts: options.hosts,
+        nics: options.nics,
         managers: (options.swarm || options.docker_swarm).then_some(options.managers),
         kind: if options.docker_swarm { SwarmKind::Docker } else { SwarmKind::Swarmnet },
         swarmnet: options.swarmnet,

@@ -139,10 +139,23 @@ pub(crate) struct DaemonOptions {
     pub(crate) attach_mode: Option<String>,
 }
 
+/// Kind of the hosts' network cards.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Nics {
+    /// Fast, but blind to faults of offloads
+    #[default]
+    Veth,
+    /// Like virtio: packets are really segmented, checksummed and merged
+    Tap,
+}
+
 /// What one `up` asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Spec {
     pub(crate) hosts: Vec<Host>,
+    #[serde(default)]
+    pub(crate) nics: Nics,
     /// Absent in a lab without swarmnet daemons (`up --no-daemon`).
     pub(crate) daemon: Option<DaemonOptions>,
     /// False in a lab without Docker Engines (`up --no-engine`).

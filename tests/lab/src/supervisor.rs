@@ -20,9 +20,10 @@ use crate::children::Children;
 use crate::control::{Answer, Request};
 use crate::launch::close_inherited;
 use crate::machine;
+use crate::nic::Cable;
 use crate::service::NOTIFY_SOCKET;
 use crate::sockets::{Sockets, listen};
-use crate::spec::{Lab, Role, Spec};
+use crate::spec::{Lab, Nics, Role, Spec};
 use crate::store::Store;
 
 /// Becomes a new host and serves until killed.
@@ -34,6 +35,7 @@ pub(crate) fn run(lab: &Lab, name: &str) -> Result<()> {
     setsid().context("leaving the terminal")?;
     let spec = Spec::require(lab)?;
     let host = spec.host(name)?.clone();
+    let cable = (spec.nics == Nics::Tap).then(|| Cable::open(lab, name)).transpose()?;
     machine::enter_new(lab, name)?;
     if !spec.engines {
         cgroup::narrow(lab, name)?;
@@ -49,6 +51,9 @@ pub(crate) fn run(lab: &Lab, name: &str) -> Result<()> {
     };
     let control = listen(&lab.control_socket(name), 0o600)?;
     let children = Children::new(lab.clone(), spec, host, sockets);
+    if let Some(cable) = cable {
+        cable.start();
+    }
     println!("ready");
     dup2_stdout(std::io::stderr())?;
     if is_node {

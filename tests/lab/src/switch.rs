@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::command::{run, run_with_input};
 use crate::hosts::{GATEWAY, OUTSIDE, PREFIX_BITS, mac};
 use crate::namespace;
-use crate::spec::{Host, Lab, SWITCH};
+use crate::spec::{Host, Lab, Nics, SWITCH};
 
 /// Makes the switch without any port.
 pub(crate) fn create(lab: &Lab) -> Result<()> {
@@ -29,17 +29,28 @@ pub(crate) fn create(lab: &Lab) -> Result<()> {
 }
 
 /// Connects a host's namespace to the switch and configures its `eth0`.
-pub(crate) fn plug(lab: &Lab, host: &Host) -> Result<()> {
+pub(crate) fn plug(lab: &Lab, host: &Host, nics: Nics) -> Result<()> {
     let Host { name, address, .. } = host;
     let (switch, netns) = (lab.netns(SWITCH), lab.netns(name));
     let (alias, mac) = (lab.link_alias(), mac(*address));
+    if nics == Nics::Tap {
+        let tap = |name: &str| {
+            format!("tuntap add dev {name} mode tap\nlink set dev {name} txqueuelen 10000\n")
+        };
+        batch(&switch, &tap(name))?;
+        batch(&netns, &format!("{}link set eth0 address {mac}\n", tap("eth0")))?;
+        // GRO waits 0.2 ms for further segments, as with a card that coalesces interrupts.
+        let setting = "/sys/class/net/eth0/gro_flush_timeout";
+        run_with_input("ip", &["netns", "exec", &netns, "tee", setting], "200000")?;
+    } else {
+        batch(
+            &switch,
+            &format!("link add name {name} type veth peer name eth0 address {mac} netns {netns}\n"),
+        )?;
+    }
     batch(
         &switch,
-        &format!(
-            "link add name {name} type veth peer name eth0 address {mac} netns {netns}\n\
-             link set dev {name} alias {alias}\n\
-             link set dev {name} master br0 up\n"
-        ),
+        &format!("link set dev {name} alias {alias}\nlink set dev {name} master br0 up\n"),
     )?;
     batch(
         &netns,

@@ -114,7 +114,7 @@ fn start_host(lab: &Lab, spec: &Spec, host: &Host, owner: &Owner) -> Result<()> 
         let _absent = switch::unplug(lab, &host.name);
         namespace::unpin(lab, &host.name)?;
         namespace::remove_network(&lab.netns(&host.name))?;
-        up::boot(lab, host)?;
+        up::boot(lab, host, spec.nics)?;
     }
     up::start_services(lab, spec, host)
 }

@@ -19,7 +19,7 @@ use crate::namespace;
 use crate::parallel::for_each;
 use crate::release::{self, Release};
 use crate::service::{self, Service};
-use crate::spec::{DaemonOptions, Host, Lab, Role, Spec};
+use crate::spec::{DaemonOptions, Host, Lab, Nics, Role, Spec};
 use crate::swarm::{self, SwarmKind};
 use crate::switch;
 
@@ -38,6 +38,7 @@ const TOOLS: [(&str, &str); 8] = [
 /// What `up` was asked for.
 pub(crate) struct Wanted {
     pub(crate) hosts: Vec<String>,
+    pub(crate) nics: Nics,
     /// Number of managers of the swarm to form; `None` for no swarm.
     pub(crate) managers: Option<usize>,
     pub(crate) kind: SwarmKind,
@@ -87,7 +88,7 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
     // One after the other: each host begins as a copy of the machine's mounts, without its
     // neighbours' still growing ones.
     for host in &spec.hosts {
-        boot(lab, host)?;
+        boot(lab, host, spec.nics)?;
         println!("{:8} {:14} is up{}", host.name, host.address.to_string(), since(started));
     }
     ask(lab, hosts::REGISTRY, Request::Start(Service::Registry))?;
@@ -99,9 +100,9 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
 }
 
 /// Makes a host's namespaces, its cable and its supervisor.
-pub(crate) fn boot(lab: &Lab, host: &Host) -> Result<()> {
+pub(crate) fn boot(lab: &Lab, host: &Host, nics: Nics) -> Result<()> {
     namespace::create_network(&lab.netns(&host.name))?;
-    switch::plug(lab, host)?;
+    switch::plug(lab, host, nics)?;
     let mut supervisor = spawn_supervisor(lab, &host.name)?;
     let stdout = supervisor.stdout.take().expect("stdout is piped");
     let mut line = String::new();
@@ -197,7 +198,13 @@ fn plan(wanted: &Wanted) -> Result<Spec> {
         Engines::Of(release) => Some(release::usr(release)?),
         Engines::Installed | Engines::LeftOut => None,
     };
-    Ok(Spec { hosts, daemon, engines: wanted.engines != Engines::LeftOut, engine_usr })
+    Ok(Spec {
+        hosts,
+        nics: wanted.nics,
+        daemon,
+        engines: wanted.engines != Engines::LeftOut,
+        engine_usr,
+    })
 }
 
 fn daemon_options(wanted: &Wanted) -> Result<DaemonOptions> {
