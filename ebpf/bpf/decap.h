@@ -105,6 +105,12 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	holder = bpf_map_lookup_elem(&local_addrs, &o.ip.daddr);
 	if (*vni == VNI_PROBE || !holder)
 		return 0;
+	/*
+	 * A reply goes on to the client's interface. A GSO packet would keep its tunnel marks here,
+	 * and virtio with tunnel offload would refuse the packet.
+	 */
+	if (*vni == VNI_MESH_RET && *(volatile __u32 *)&skb->gso_size)
+		return 0;
 	peer = bpf_map_lookup_elem(&peers, &o.ip.saddr);
 	if (!peer || peer->ipv6)
 		return 0;
