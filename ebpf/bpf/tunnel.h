@@ -104,12 +104,28 @@ static __always_inline int is_too_long(struct __sk_buff *skb, __u32 mtu)
 	return skb->len - L3 > mtu;
 }
 
+/* `struct bpf_tunnel_key` of Linux 5.19; older headers lack the source address. */
+struct tunnel_key {
+	__u32 tunnel_id;
+	__u32 remote[4];
+	__u8 tunnel_tos, tunnel_ttl;
+	__u16 tunnel_ext;
+	__u32 tunnel_label;
+	__u32 local[4];
+};
+
+/* Size of the key in older kernels. The route then chooses the source address. */
+#define SHORT_KEY offsetof(struct tunnel_key, local)
+
+/* 1 in tests that let the kernel refuse the long key, as Linux 5.15 does. Set at load and frozen. */
+volatile const __u32 swn_short_key = 0;
+
 /* Sends the frame to a node through the VXLAN device of its tunnel. */
 static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vni)
 {
 	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
 	struct conf *c = the_conf();
-	struct bpf_tunnel_key key = {};
+	struct tunnel_key key = {};
 	__u64 flags = BPF_F_ZERO_CSUM_TX;
 	__u32 device;
 
@@ -121,17 +137,18 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 	if (!n->addr)
 		DROP(DROP_NO_ENDPOINT);
 	key.tunnel_id = vni;
-	key.remote_ipv4 = bpf_ntohl(n->addr);
+	key.remote[0] = bpf_ntohl(n->addr);
 	key.tunnel_ttl = OUTER_TTL;
-	key.local_ipv4 = bpf_ntohl(n->src);
+	key.local[0] = bpf_ntohl(n->src);
 	/* By IPv6 the device makes no fragments: a long frame goes to the alias, see `fragment_to_node`. */
 	if (n->addr6.word[0])
 		flags = is_too_long(skb, n->mtu) ? 0 : BPF_F_TUNINFO_IPV6;
 	if (flags == BPF_F_TUNINFO_IPV6) {
-		__builtin_memcpy(key.remote_ipv6, &n->addr6, sizeof(n->addr6));
-		__builtin_memcpy(key.local_ipv6, &n->src6, sizeof(n->src6));
+		__builtin_memcpy(key.remote, &n->addr6, sizeof(n->addr6));
+		__builtin_memcpy(key.local, &n->src6, sizeof(n->src6));
 	}
-	if (bpf_skb_set_tunnel_key(skb, &key, sizeof(key), flags))
+	if (bpf_skb_set_tunnel_key(skb, (void *)&key, swn_short_key ? sizeof(key) - 4 : sizeof(key), flags) &&
+	    bpf_skb_set_tunnel_key(skb, (void *)&key, SHORT_KEY, flags))
 		DROP(DROP_HELPER_FAILED);
 	note(ACT_TUNNEL, device, vni, n->addr);
 	return bpf_redirect(device, 0);
@@ -157,7 +174,7 @@ struct tunnel_source {
 /* Reads the outer packet of a frame; returns 0 or a drop reason. */
 static __noinline int tunnel_source(struct __sk_buff *skb, struct tunnel_source *from)
 {
-	struct bpf_tunnel_key key = {};
+	struct tunnel_key key = {};
 
 	if (swn_test) {
 		struct test_in *t = the_test();
@@ -168,12 +185,12 @@ static __noinline int tunnel_source(struct __sk_buff *skb, struct tunnel_source 
 		from->remote = t->remote;
 		return 0;
 	}
-	from->ipv6 = !!bpf_skb_get_tunnel_key(skb, &key, offsetof(struct bpf_tunnel_key, local_ipv6), 0);
+	from->ipv6 = !!bpf_skb_get_tunnel_key(skb, (void *)&key, SHORT_KEY, 0);
 	if (from->ipv6 &&
-	    bpf_skb_get_tunnel_key(skb, &key, offsetof(struct bpf_tunnel_key, local_ipv6), BPF_F_TUNINFO_IPV6))
+	    bpf_skb_get_tunnel_key(skb, (void *)&key, SHORT_KEY, BPF_F_TUNINFO_IPV6))
 		return DROP_VTEP_NO_KEY;
 	from->vni = key.tunnel_id;
-	from->remote = from->ipv6 ? alias_of_peer((void *)key.remote_ipv6) : bpf_htonl(key.remote_ipv4);
+	from->remote = from->ipv6 ? alias_of_peer((void *)key.remote) : bpf_htonl(key.remote[0]);
 	return 0;
 }
 

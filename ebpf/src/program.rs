@@ -80,7 +80,7 @@ pub enum DataplaneError {
     #[error("loading the eBPF object")]
     Load(#[source] Box<aya::EbpfError>),
     /// The kernel refused a program; the source contains the verifier's log.
-    #[error("loading program {program}; swarmnet runs on Linux 6.1 or newer")]
+    #[error("loading program {program}; swarmnet runs on Linux 5.15 or newer")]
     Program {
         /// Name of the program.
         program: String,
@@ -230,6 +230,9 @@ impl Dataplane {
     }
 }
 
+/// Variable by which tests let the kernel refuse the long tunnel key, as Linux 5.15 does.
+const SHORT_TUNNEL_KEY: &str = "SWARMNET_TEST_SHORT_TUNNEL_KEY";
+
 fn load_object(
     pins: &Pins,
     run_mode: u32,
@@ -239,10 +242,12 @@ fn load_object(
     // If the test fails, loading the object reports the error.
     let has_ipsec = is_helper_supported(ProgramType::SchedClassifier, helper).unwrap_or(true);
     let has_ipsec = u32::from(has_ipsec);
+    let short_key = u32::from(std::env::var_os(SHORT_TUNNEL_KEY).is_some());
     let mut loader = EbpfLoader::new();
     loader
         .default_map_pin_directory(pins.maps())
         .override_global("swn_test", &run_mode, true)
+        .override_global("swn_short_key", &short_key, true)
         .override_global("swn_ipsec", &has_ipsec, true);
     for map in MapId::ALL {
         loader.map_max_entries(map.name(), size(*map));

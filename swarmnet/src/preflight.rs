@@ -26,7 +26,7 @@ pub(crate) fn check(bpffs: &Path) -> anyhow::Result<()> {
     if !Path::new("/proc/sys/kernel/unprivileged_bpf_disabled").exists() {
         bail!(
             "this kernel has no BPF (CONFIG_BPF_SYSCALL). Boot a kernel of a current \
-             distribution, 6.1 or later."
+             distribution, 5.15 or later."
         );
     }
     match statfs(bpffs) {

@@ -40,6 +40,13 @@ attach() { run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one "$@
 clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way; }
 tcx() { attach all_walks_work_on_tcx what_is_detached; }
 
+# The fallback for Linux 5.15, which refuses a tunnel key with a source address.
+short_key() (
+    export SWARMNET_TEST_SHORT_TUNNEL_KEY=1
+    attach all_walks_work_on_clsact
+    "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✓ .*, from the source address of the route"
+)
+
 # A kernel whose modules are in a package that is not installed. No check can follow.
 without_modules() {
     for kind in veth vxlan; do

@@ -39,7 +39,7 @@ on_kernel() { # suite
     case $1,$short in
         no-btf,*) checks=(serve) ;; # BTF decides only whether the programs load
         *,yes) checks=(short_packets serve) ;;
-        bookworm,) checks=(packets encryption clsact serve without_modules) ;;
+        bookworm,) checks=(packets encryption clsact short_key serve without_modules) ;;
         *) checks=(packets encryption tcx serve) ;;
     esac
     tests/kernels/run-on.sh "$1" /usr/bin/sh "$PWD/tests/kernels/guest.sh" "${checks[@]}"

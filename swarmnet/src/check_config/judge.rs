@@ -139,7 +139,7 @@ fn kernel(facts: &MachineFacts) -> Finding {
         Ok(()) => Finding::good(format!("Linux {linux} loads all eBPF programs and has VXLAN")),
         Err(error) => Finding::bad(
             format!("Linux {linux} lacks something: {error}"),
-            "swarmnet needs Linux 6.1 or newer, as Debian 12 and Ubuntu 24.04 have it, and root rights",
+            "swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights",
         ),
     }
 }
@@ -350,7 +350,7 @@ mod tests {
             ..facts()
         };
         expect_test::expect![[r#"
-            ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 6.1 or newer, as Debian 12 and Ubuntu 24.04 have it, and root rights
+            ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights
             ✗ port 2377/tcp is in use by nginx (pid 7) | give this program another port, or stop it
             ! no rule of the firewall names 2377/tcp, which the other servers must reach | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your servers
             ✗ port 4789/udp is in use by the VXLAN device flannel.1 | docker swarm init --data-path-port 4790   # another port for the swarm
