@@ -12,6 +12,16 @@ use crate::cli::AttachMode;
 /// `BPF_FS_MAGIC` of linux/magic.h.
 const BPF_FS_MAGIC: FsType = FsType(0xcafe_4a11);
 
+pub(crate) const USER_NAMESPACE: &str =
+    "an unprivileged container, such as one of LXC, may not load eBPF programs";
+pub(crate) const USER_NAMESPACE_REMEDY: &str = "use a virtual machine";
+
+/// True if root here is not the machine's root.
+pub(crate) fn is_in_user_namespace() -> bool {
+    std::fs::read_to_string("/proc/self/uid_map")
+        .is_ok_and(|map| map.split_whitespace().ne(["0", "0", "4294967295"]))
+}
+
 /// Checks that programs can be loaded and pinned here.
 ///
 /// # Errors
@@ -22,6 +32,9 @@ pub(crate) fn check(bpffs: &Path) -> anyhow::Result<()> {
             "swarmnet needs root: it makes network devices and loads BPF programs. Start it with \
              sudo or as a system service."
         );
+    }
+    if is_in_user_namespace() {
+        bail!("{USER_NAMESPACE}: {USER_NAMESPACE_REMEDY}.");
     }
     if !Path::new("/proc/sys/kernel/unprivileged_bpf_disabled").exists() {
         bail!(

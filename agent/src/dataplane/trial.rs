@@ -2,48 +2,149 @@
 //! daemon.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::path::Path;
+use std::time::Duration;
 
-use swarmnet_ebpf::abi::VMAC;
+use swarmnet_ebpf::abi::{Be32, ConfValue, Node, PROBE_WHOLE, Peer, Probe, VMAC};
+use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::map::{Conf, MapError, Maps, Nodes, Peers, Probes};
 use swarmnet_ebpf::program::{Dataplane, DataplaneError, Options};
-use swarmnet_ebpf::{netns, sizes};
+use swarmnet_ebpf::{drops, netns, sizes};
 use swarmnet_model::defaults::DATA_PATH_PORT;
+use tokio::net::UdpSocket;
+use tokio::time::{Instant, sleep};
 
 use crate::netlink::link::VethEnd;
+use crate::netlink::nft::{self, FirewallError};
+use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{Netlink, NetlinkError};
+use crate::probe::frame::datagram;
 
 /// Directory for the pins of the trial, apart from those of a running daemon.
 const DIRECTORY: &str = "swarmnet-check";
 const ETHERNET_MTU: u32 = 1500;
+const VXLAN: &str = "check";
+/// Address of the node that the trial plays, and source address of the tunnel to this node.
+const PEER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
+const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+const ANSWER_TIME: Duration = Duration::from_secs(3);
 
 /// Part of the trial that the kernel refused.
 #[derive(Debug, thiserror::Error)]
 pub enum TrialError {
     #[error(transparent)]
     Programs(#[from] DataplaneError),
-    #[error("making a network namespace")]
-    Namespace(#[source] io::Error),
+    #[error("working in a new network namespace")]
+    Namespace(#[from] io::Error),
     #[error(transparent)]
     Device(#[from] NetlinkError),
+    #[error(transparent)]
+    Map(#[from] MapError),
+    #[error(transparent)]
+    Firewall(#[from] FirewallError),
+    #[error("the eBPF programs load, but no VXLAN packet passes them (drops: {0})")]
+    Packets(String),
 }
 
-/// Loads every program, and makes a VXLAN device and a veth pair in a new network namespace; all
-/// are removed again.
+/// Chooser of the source address of packets from the VXLAN device.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TunnelSource {
+    Programs,
+    /// Before Linux 5.19.
+    Route,
+}
+
+/// Loads every program, and sends packets through a VXLAN device in a new network namespace; all is
+/// removed again. Blocks.
 ///
 /// # Errors
 /// Part of the trial that the kernel refused.
-pub async fn try_kernel(bpffs: &Path) -> Result<(), TrialError> {
+pub fn try_kernel(bpffs: &Path) -> Result<TunnelSource, TrialError> {
     let directory = bpffs.join(DIRECTORY);
     let sizes = sizes::for_memory(sizes::memory_bytes());
     let options = Options { bpffs: directory.clone(), sizes, ..Options::default() };
-    let removed = Dataplane::load(&options).and_then(|plane| plane.remove());
-    // If loading fails half way, pins are left in the directory.
+    let result = in_new_namespace(async || {
+        let plane = Dataplane::load(&options)?;
+        make_tunnel(&plane).await?;
+        send_packets(&plane.maps()).await
+    });
+    // The directory is missing if no pin could be made.
     let _ = std::fs::remove_dir_all(&directory);
-    removed?;
-    let netlink = netns::inside_new(|| Netlink::open().map_err(io::Error::other));
-    let netlink = netlink.map_err(TrialError::Namespace)?;
-    netlink.add_vxlan("check", DATA_PATH_PORT).await?;
+    result
+}
+
+/// Writes swarmnet's nft table in a new network namespace. Blocks.
+///
+/// # Errors
+/// `nft` is missing, or the kernel lacks a module for a rule.
+pub fn try_firewall() -> Result<(), TrialError> {
+    let spec = TableSpec {
+        pool: SOURCE.into(),
+        host: Some(PEER),
+        vxlan_port: DATA_PATH_PORT,
+        published: Default::default(),
+        of_host: Default::default(),
+        outer_bridges: Default::default(),
+        node_bridges: Default::default(),
+        protected: false,
+        ipv6_egress: false,
+        ipv6_underlay: false,
+        masqueraded: Default::default(),
+    };
+    in_new_namespace(async || Ok(nft::ensure_table(&spec).await.map(drop)?))
+}
+
+fn in_new_namespace<T: Send>(
+    work: impl AsyncFnOnce() -> Result<T, TrialError> + Send,
+) -> Result<T, TrialError> {
+    netns::inside_new(|| {
+        Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work()))
+    })?
+}
+
+async fn make_tunnel(plane: &Dataplane) -> Result<(), TrialError> {
+    let netlink = Netlink::open()?;
+    netlink.add_vxlan(VXLAN, DATA_PATH_PORT).await?;
     let end = |name: &str| VethEnd { name: name.to_owned(), mac: VMAC, index: None };
     netlink.add_veth(&end("near"), &end("far"), ETHERNET_MTU).await?;
-    Ok(())
+    let vx_if = netlink.link(VXLAN).await?.index;
+    netlink.set_up(netlink.link("lo").await?.index).await?;
+    netlink.set_up(vx_if).await?;
+    plane.attach(Hook::Tunnel, VXLAN, vx_if)?;
+    let maps = plane.maps();
+    maps.set::<Conf>(&0, &ConfValue { vx_if, ..ConfValue::default() })?;
+    maps.set::<Nodes>(
+        &1,
+        &Node { addr: Be32::new(PEER), src: Be32::new(SOURCE), ..Node::default() },
+    )?;
+    Ok(maps.set::<Peers>(&Be32::new(PEER), &Peer { node: 1, ipv6: 0 })?)
+}
+
+/// Sends frames of the connectivity test. The programs answer through the VXLAN device, and receive
+/// their own answer. Each possible source address of the answer counts as a node.
+async fn send_packets(maps: &Maps) -> Result<TunnelSource, TrialError> {
+    let sources =
+        [(2, SOURCE, TunnelSource::Programs), (3, Ipv4Addr::LOCALHOST, TunnelSource::Route)];
+    let socket = UdpSocket::bind((PEER, 0)).await?;
+    for (node, address, _) in sources {
+        maps.set::<Peers>(&Be32::new(address), &Peer { node, ipv6: 0 })?;
+        maps.set::<Probes>(&node.into(), &Probe { node, ..Probe::default() })?;
+        socket
+            .send_to(&datagram(PROBE_WHOLE, 1, node.into(), 1400), (SOURCE, DATA_PATH_PORT))
+            .await?;
+    }
+    let deadline = Instant::now() + ANSWER_TIME;
+    while Instant::now() < deadline {
+        sleep(Duration::from_millis(5)).await;
+        for (node, _, source) in sources {
+            if maps.get::<Probes>(&node.into())?.is_some_and(|probe| probe.answered_ns != 0) {
+                return Ok(source);
+            }
+        }
+    }
+    let counted = drops::counts(maps)?;
+    let reasons: Vec<_> =
+        counted.iter().filter(|it| it.count.packets > 0).map(|it| it.reason.name).collect();
+    Err(TrialError::Packets(reasons.join(", ")))
 }

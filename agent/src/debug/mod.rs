@@ -25,6 +25,7 @@ mod port_owners;
 mod program;
 pub mod table;
 mod traffic;
+pub mod tunnels;
 pub mod visitors;
 mod walk;
 

@@ -2,28 +2,40 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 use ipnetwork::Ipv4Network;
+use swarmnet_agent::dataplane::trial::TunnelSource;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
 
 use super::firewall::{Firewall, lacks_zone, lets_in};
 use crate::docker_socket::SocketHolder;
 use crate::engine::{self, EngineState};
+use crate::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
 
 /// Bytes that VXLAN adds to a packet.
 const VXLAN_BYTES: u32 = 50;
-/// Smallest MTU of an uplink without a warning: containers then get 1,280 bytes, the minimum of
-/// IPv6, on which some programs rely.
-const MTU_MIN: u32 = 1280 + VXLAN_BYTES;
+/// Smallest MTU of containers without a warning: the minimum of IPv6, on which some programs rely.
+const MTU_MIN: u32 = 1280;
 
 /// Facts about a machine.
 #[derive(Clone, Debug)]
 pub(super) struct MachineFacts {
     pub(super) linux: String,
     /// Error of the kernel when loading the data plane, if any.
-    pub(super) kernel: Result<(), String>,
+    pub(super) kernel: Result<TunnelSource, String>,
+    pub(super) is_in_user_namespace: bool,
+    /// Reason why swarmnet's nft table cannot be written.
+    pub(super) nft_error: Option<String>,
+    /// Reason why interfaces, routes and tunnels are unknown.
+    pub(super) network_error: Option<String>,
+    /// MTU of containers by the routes to the other nodes, in a swarm.
+    pub(super) tunnel_mtu: Option<u32>,
+    /// Address of this node, and of a node to which the route has another source address.
+    pub(super) other_source: Option<(Ipv4Addr, Ipv4Addr)>,
+    pub(super) ipv6_egress: bool,
     /// Needed options that the kernel is built without, as far as its configuration is known.
     pub(super) missing_options: Vec<&'static str>,
     pub(super) has_wireguard: bool,
@@ -106,6 +118,10 @@ impl Finding {
 /// Returns the findings of all checks, in the order in which users would fix them.
 pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     let mut findings = vec![kernel(facts)];
+    findings.extend(
+        facts.other_source.filter(|_| facts.kernel == Ok(TunnelSource::Route)).map(source_address),
+    );
+    findings.extend(facts.nft_error.as_deref().map(nft));
     findings.extend(engine(facts));
     findings.extend(facts.lacks_forwarding.then(forwarding));
     findings.extend(facts.will_forward_ipv6.then(forwarding6));
@@ -118,7 +134,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
         findings.extend(port_is_open(facts, (Protocol::Udp, facts.encryption_port)));
     }
     findings.extend(lacks_zone(&facts.rules).then(way_out));
-    findings.extend(facts.uplink.as_ref().map(mtu));
+    findings.extend(mtu(facts));
     findings.push(clock(facts));
     findings.push(addresses(facts));
     findings.extend(facts.holder.map(docker_socket));
@@ -129,19 +145,48 @@ fn kernel(facts: &MachineFacts) -> Finding {
     let linux = &facts.linux;
     let missing = facts.missing_options.join(", CONFIG_");
     let wanted = format!("boot a kernel that has CONFIG_{missing}, as those of distributions have");
-    match &facts.kernel {
-        Ok(()) if !missing.is_empty() => {
+    let works = format!("Linux {linux} loads all eBPF programs and carries VXLAN packets");
+    match facts.kernel.as_ref().map_err(|error| shortened(error)) {
+        Err(_) if facts.is_in_user_namespace => Finding::bad(USER_NAMESPACE, USER_NAMESPACE_REMEDY),
+        Ok(_) if !missing.is_empty() => {
             Finding::bad(format!("Linux {linux} is built without CONFIG_{missing}"), wanted)
         }
         Err(error) if !missing.is_empty() => {
             Finding::bad(format!("Linux {linux} lacks something: {error}"), wanted)
         }
-        Ok(()) => Finding::good(format!("Linux {linux} loads all eBPF programs and has VXLAN")),
+        Ok(TunnelSource::Programs) => Finding::good(works),
+        Ok(TunnelSource::Route) => {
+            Finding::good(format!("{works}, from the source address of the route"))
+        }
         Err(error) => Finding::bad(
             format!("Linux {linux} lacks something: {error}"),
             "swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights",
         ),
     }
+}
+
+/// Returns the first and the last lines of an error: a log of the verifier has thousands.
+fn shortened(error: &str) -> String {
+    match error.trim().lines().collect::<Vec<_>>().as_slice() {
+        [first, _, .., a, b, c, d, e] => [*first, "…", a, b, c, d, e].join("\n    "),
+        lines => lines.join("\n    "),
+    }
+}
+
+fn source_address((own, peer): (Ipv4Addr, Ipv4Addr)) -> Finding {
+    Finding::bad(
+        format!(
+            "the route to node {peer} has another source address than {own}, so that node drops VXLAN packets"
+        ),
+        format!("add \"src {own}\" to the route, or boot Linux 5.19 or newer"),
+    )
+}
+
+fn nft(error: &str) -> Finding {
+    Finding::bad(
+        format!("the rules for the egress of containers cannot be written: {}", shortened(error)),
+        "install nftables, and the package with the kernel's modules",
+    )
 }
 
 /// Judges the readiness for encrypted networks. Most swarms have none, so nothing here is a fault.
@@ -244,17 +289,27 @@ fn way_out() -> Finding {
     )
 }
 
-fn mtu(uplink: &Uplink) -> Finding {
-    let Uplink { name, mtu } = uplink;
-    let inside = mtu.saturating_sub(VXLAN_BYTES);
-    let what = format!("{name} carries packets of {mtu} bytes, so containers get {inside}");
-    match *mtu >= MTU_MIN {
-        true => Finding::good(what),
-        false => Finding::look(
-            what,
-            format!("raise it, if your network carries more: ip link set {name} mtu BYTES"),
+fn mtu(facts: &MachineFacts) -> Option<Finding> {
+    let (name, inside, what) = match (facts.tunnel_mtu, &facts.uplink) {
+        (Some(inside), _) => {
+            ("INTERFACE", inside, "the routes to the other nodes set the MTU".to_owned())
+        }
+        (None, Some(Uplink { name, mtu })) => (
+            name.as_str(),
+            mtu.saturating_sub(VXLAN_BYTES),
+            format!("{name} carries packets of {mtu} bytes"),
         ),
-    }
+        (None, None) => return None,
+    };
+    let what = format!("{what}, so containers get {inside}");
+    let remedy = format!("raise it, if your network carries more: ip link set {name} mtu BYTES");
+    Some(match inside {
+        MTU_MIN.. => Finding::good(what),
+        _ if facts.ipv6_egress => {
+            Finding::bad(format!("{what}; ipv6-egress needs {MTU_MIN}"), remedy)
+        }
+        _ => Finding::look(what, remedy),
+    })
 }
 
 fn clock(facts: &MachineFacts) -> Finding {
@@ -268,6 +323,12 @@ fn clock(facts: &MachineFacts) -> Finding {
 }
 
 fn addresses(facts: &MachineFacts) -> Finding {
+    if let Some(error) = &facts.network_error {
+        return Finding::look(
+            format!("interfaces and routes are not checked: {error}"),
+            "try again as root",
+        );
+    }
     let pool: Ipv4Network = ADDRESS_POOL.parse().expect("it is a prefix");
     let wider = |network: &&Ipv4Network| network.prefix() > 0 && pool.is_subnet_of(**network);
     match facts.networks.iter().find(wider) {
@@ -292,140 +353,5 @@ fn docker_socket(holder: SocketHolder) -> Finding {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn facts() -> MachineFacts {
-        MachineFacts {
-            linux: "6.1.0".to_owned(),
-            kernel: Ok(()),
-            missing_options: Vec::new(),
-            has_wireguard: true,
-            encryption_port: 7946,
-            encrypts: false,
-            engine: EngineState::Ready { version: "26.1".to_owned(), live_restore: true },
-            engine_path: "/run/docker.sock".into(),
-            lacks_forwarding: false,
-            will_forward_ipv6: false,
-            taken: Vec::new(),
-            rules: String::new(),
-            uplink: Some(Uplink { name: "eth0".to_owned(), mtu: 1500 }),
-            keeps_time: true,
-            holder: Some(SocketHolder::Swarmnet),
-            networks: ["10.1.2.0/24", "0.0.0.0/0"].map(|text| text.parse().unwrap()).into(),
-        }
-    }
-
-    /// The findings that are not good, one in each line.
-    fn told(facts: &MachineFacts) -> String {
-        let findings = judge(facts).into_iter().filter(|finding| finding.mark != CheckMark::Good);
-        findings
-            .map(|found| format!("{} {} | {}\n", found.mark, found.what, found.remedy))
-            .collect()
-    }
-
-    #[test]
-    fn nothing_is_said_against_a_good_machine() {
-        assert_eq!(told(&facts()), "");
-    }
-
-    #[test]
-    fn everything_in_the_way_is_told_with_its_remedy() {
-        let taken = |port, protocol, holder: Option<&str>| UsedPort {
-            protocol,
-            port,
-            holder: holder.map(str::to_owned),
-        };
-        let facts = MachineFacts {
-            kernel: Err("no VXLAN".to_owned()),
-            holder: Some(SocketHolder::Engine),
-            taken: vec![
-                taken(2377, Protocol::Tcp, Some("nginx (pid 7)")),
-                taken(4789, Protocol::Udp, Some("the VXLAN device flannel.1")),
-            ],
-            rules: "-P INPUT DROP\n-N ufw-user-input\n".to_owned(),
-            uplink: Some(Uplink { name: "wg0".to_owned(), mtu: 1300 }),
-            keeps_time: false,
-            networks: ["10.0.0.0/8".parse().unwrap()].into(),
-            ..facts()
-        };
-        expect_test::expect![[r#"
-            ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights
-            ✗ port 2377/tcp is in use by nginx (pid 7) | give this program another port, or stop it
-            ! no rule of the firewall names 2377/tcp, which the other servers must reach | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your servers
-            ✗ port 4789/udp is in use by the VXLAN device flannel.1 | docker swarm init --data-path-port 4790   # another port for the swarm
-            ! no rule of the firewall names 4789/udp, which the other servers must reach | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your servers
-            ! wg0 carries packets of 1300 bytes, so containers get 1250 | raise it, if your network carries more: ip link set wg0 mtu BYTES
-            ! no program is known to keep the clock right, and certificates depend on it | apt install systemd-timesyncd, if nothing else sets the clock
-            ! this machine has a route to 10.0.0.0/8, from which networks of containers get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14
-            ! docker commands reach the Docker Engine, not the swarm | swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for commands about it
-        "#]].assert_eq(&told(&facts));
-    }
-
-    #[test]
-    fn obstacles_to_encryption_are_worth_a_look() {
-        let without = told(&MachineFacts { has_wireguard: false, ..facts() });
-        assert!(without.starts_with("! the kernel has no WireGuard"), "{without}");
-        let holder = Some("consul (pid 7)".to_owned());
-        let taken = vec![UsedPort { protocol: Protocol::Udp, port: 7946, holder }];
-        let used = told(&MachineFacts { taken, ..facts() });
-        assert!(used.contains("in use by consul (pid 7) | set encryption-port"), "{used}");
-        let rules = "-P INPUT DROP\n".to_owned();
-        assert!(
-            told(&MachineFacts { encrypts: true, rules, ..facts() }).contains("names 7946/udp")
-        );
-    }
-
-    #[test]
-    fn forwarding_of_ipv6_is_explained_before_it_begins() {
-        let told = told(&MachineFacts { will_forward_ipv6: true, ..facts() });
-        assert!(told.contains("IPv6AcceptRA=yes"), "{told}");
-    }
-
-    #[test]
-    fn the_nftables_backend_of_the_engine_needs_forwarding() {
-        let told = told(&MachineFacts { lacks_forwarding: true, ..facts() });
-        assert!(told.contains("nftables backend") && told.contains("ip_forward=1"), "{told}");
-    }
-
-    #[test]
-    fn firewalld_needs_the_zone_of_the_package() {
-        let told = |rules: &str| {
-            let open = "tcp dport 2377 accept\nudp dport 4789 accept\n";
-            told(&MachineFacts {
-                rules: format!("table inet firewalld {{\n{open}{rules}"),
-                ..facts()
-            })
-        };
-        assert!(told("").starts_with("! firewalld may refuse"), "{}", told(""));
-        let own = "\t\tiifname \"swg*\" ip daddr 169.254.1.1 dnat to 10.0.0.1\n";
-        assert!(told(own).starts_with("! firewalld may refuse"), "{}", told(own));
-        assert_eq!(told("\t\tiifname \"swg*\" goto filter_FWD_swarmnet\n"), "");
-    }
-
-    #[test]
-    fn options_that_the_kernel_is_built_without_are_named() {
-        let missing = MachineFacts { missing_options: vec!["VXLAN", "NFT_NAT"], ..facts() };
-        let without = "✗ Linux 6.1.0 is built without CONFIG_VXLAN, CONFIG_NFT_NAT | boot a kernel";
-        assert!(told(&missing).starts_with(without), "{}", told(&missing));
-        let refused = MachineFacts { kernel: Err("no VXLAN".to_owned()), ..missing };
-        assert!(told(&refused).contains("no VXLAN | boot a kernel that has CONFIG_VXLAN, CONFIG"));
-    }
-
-    #[test]
-    fn an_engine_in_a_swarm_is_not_blamed_for_its_ports() {
-        let holder = Some("dockerd (pid 7)".to_owned());
-        let taken = vec![UsedPort { protocol: Protocol::Tcp, port: 2377, holder }];
-        let told = told(&MachineFacts { engine: EngineState::InSwarm, taken, ..facts() });
-        assert!(told.contains("swarm leave --force") && !told.contains("2377"), "{told}");
-    }
-
-    #[test]
-    fn an_engine_that_stops_its_containers_is_worth_a_look() {
-        let engine = EngineState::Ready { version: "26.1".to_owned(), live_restore: false };
-        assert!(
-            told(&MachineFacts { engine, ..facts() })
-                .starts_with("! when the Docker Engine restarts")
-        );
-    }
-}
+#[path = "judge_tests.rs"]
+mod tests;

@@ -6,10 +6,11 @@ use std::path::Path;
 
 use ipnetwork::Ipv4Network;
 use nix::sys::utsname::uname;
-use swarmnet_agent::dataplane::trial::try_kernel;
+use swarmnet_agent::dataplane::trial::{try_firewall, try_kernel};
 use swarmnet_agent::dataplane::{encryption, overlay};
+use swarmnet_agent::debug::tunnels::{self, Tunnel};
 use swarmnet_agent::host_ports::socket_programs;
-use swarmnet_agent::netlink::{Netlink, NetlinkError, nft, sysctl};
+use swarmnet_agent::netlink::{Netlink, nft, sysctl};
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 
@@ -32,13 +33,16 @@ const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 pub(super) async fn observe(config: &Config) -> MachineFacts {
     let kernel = match preflight::check(&config.bpffs) {
-        Ok(()) => try_kernel(&config.bpffs).await.map_err(anyhow::Error::from),
+        Ok(()) => try_kernel(&config.bpffs).map_err(anyhow::Error::from),
         Err(error) => Err(error),
     };
     // The second name does not exist before the first start of a daemon or `swarmnet docker-socket`.
     let engine = [&config.engine, &config.docker_socket].into_iter().find(|path| path.exists());
     let engine_path = engine.unwrap_or(&config.docker_socket).clone();
-    let network = NetworkFacts::observe().await.unwrap_or_default();
+    let (network, network_error) = match NetworkFacts::observe(&config.bpffs).await {
+        Ok(network) => (network, None),
+        Err(error) => (NetworkFacts::default(), Some(format!("{error:#}"))),
+    };
     let linux = uname().map(|name| name.release().to_string_lossy().into_owned());
     let linux = linux.unwrap_or_default();
     let configuration = std::fs::read_to_string(format!("/boot/config-{linux}"));
@@ -56,7 +60,17 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         missing_options: configuration
             .map_or_else(|_| Vec::new(), |it| kernel_options::missing(&it)),
         linux,
+        is_in_user_namespace: preflight::is_in_user_namespace(),
+        nft_error: kernel
+            .is_ok()
+            .then(try_firewall)
+            .and_then(Result::err)
+            .map(|error| error.to_string()),
         kernel: kernel.map_err(|error| format!("{error:#}")),
+        network_error,
+        tunnel_mtu: network.tunnel_mtu,
+        other_source: network.other_source,
+        ipv6_egress: config.node_rules.ipv6_egress,
         engine: engine::ask(&engine_path).await,
         engine_path,
         lacks_forwarding: has_nftables_backend() && !sysctl::is_forwarding().unwrap_or(true),
@@ -83,22 +97,41 @@ struct NetworkFacts {
     /// VXLAN device of another program that has our port.
     vxlan: Option<String>,
     uplink: Option<Uplink>,
+    tunnel_mtu: Option<u32>,
+    other_source: Option<(Ipv4Addr, Ipv4Addr)>,
     routes: BTreeSet<Ipv4Network>,
 }
 
 impl NetworkFacts {
-    async fn observe() -> Result<Self, NetlinkError> {
+    async fn observe(bpffs: &Path) -> anyhow::Result<Self> {
+        let tunnels = tunnels::pinned(bpffs)?;
         let netlink = Netlink::open()?;
-        let (links, way) = (netlink.links().await?, netlink.way_to(OUTSIDE).await?);
+        let (links, way) = (netlink.links().await?, netlink.way_to(OUTSIDE).await);
+        // A host may have no default route.
+        let way = way.ok().flatten();
         let device = way.and_then(|way| links.values().find(|link| link.index == way.ifindex));
         Ok(Self {
             has_swarmnet: links.contains_key(overlay::DEVICE),
             encrypts: links.contains_key(encryption::DEVICE),
             vxlan: overlay::other_vxlan(&links, DATA_PATH_PORT).map(str::to_owned),
             uplink: device.map(|link| Uplink { name: link.name.clone(), mtu: link.mtu }),
+            tunnel_mtu: tunnels.iter().map(|tunnel| tunnel.mtu).min(),
+            other_source: other_source(&netlink, &tunnels).await,
             routes: netlink.routes().await?.networks,
         })
     }
+}
+
+/// Returns the ends of a tunnel whose route has another source address.
+async fn other_source(netlink: &Netlink, tunnels: &[Tunnel]) -> Option<(Ipv4Addr, Ipv4Addr)> {
+    for (own, peer) in tunnels.iter().filter_map(|tunnel| tunnel.ends) {
+        if let Ok(Some(route)) = netlink.way_to(peer).await
+            && route.source != Some(own)
+        {
+            return Some((own, peer));
+        }
+    }
+    None
 }
 
 /// Returns the ports of swarmnet that another program uses; `vxlan` is a device that has the data

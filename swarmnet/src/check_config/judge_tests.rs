@@ -1,0 +1,156 @@
+//! Tests of the findings of `check-config`.
+
+use super::*;
+
+fn facts() -> MachineFacts {
+    MachineFacts {
+        linux: "6.1.0".to_owned(),
+        kernel: Ok(TunnelSource::Programs),
+        is_in_user_namespace: false,
+        nft_error: None,
+        network_error: None,
+        tunnel_mtu: None,
+        other_source: None,
+        ipv6_egress: false,
+        missing_options: Vec::new(),
+        has_wireguard: true,
+        encryption_port: 7946,
+        encrypts: false,
+        engine: EngineState::Ready { version: "26.1".to_owned(), live_restore: true },
+        engine_path: "/run/docker.sock".into(),
+        lacks_forwarding: false,
+        will_forward_ipv6: false,
+        taken: Vec::new(),
+        rules: String::new(),
+        uplink: Some(Uplink { name: "eth0".to_owned(), mtu: 1500 }),
+        keeps_time: true,
+        holder: Some(SocketHolder::Swarmnet),
+        networks: ["10.1.2.0/24", "0.0.0.0/0"].map(|text| text.parse().unwrap()).into(),
+    }
+}
+
+/// The findings that are not good, one in each line.
+fn told(facts: &MachineFacts) -> String {
+    let findings = judge(facts).into_iter().filter(|finding| finding.mark != CheckMark::Good);
+    findings.map(|found| format!("{} {} | {}\n", found.mark, found.what, found.remedy)).collect()
+}
+
+#[test]
+fn nothing_is_said_against_a_good_machine() {
+    assert_eq!(told(&facts()), "");
+}
+
+#[test]
+fn everything_in_the_way_is_told_with_its_remedy() {
+    let taken = |port, protocol, holder: Option<&str>| UsedPort {
+        protocol,
+        port,
+        holder: holder.map(str::to_owned),
+    };
+    let facts = MachineFacts {
+        kernel: Err("no VXLAN".to_owned()),
+        holder: Some(SocketHolder::Engine),
+        taken: vec![
+            taken(2377, Protocol::Tcp, Some("nginx (pid 7)")),
+            taken(4789, Protocol::Udp, Some("the VXLAN device flannel.1")),
+        ],
+        rules: "-P INPUT DROP\n-N ufw-user-input\n".to_owned(),
+        uplink: Some(Uplink { name: "wg0".to_owned(), mtu: 1300 }),
+        keeps_time: false,
+        networks: ["10.0.0.0/8".parse().unwrap()].into(),
+        ..facts()
+    };
+    expect_test::expect![[r#"
+            ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights
+            ✗ port 2377/tcp is in use by nginx (pid 7) | give this program another port, or stop it
+            ! no rule of the firewall names 2377/tcp, which the other servers must reach | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your servers
+            ✗ port 4789/udp is in use by the VXLAN device flannel.1 | docker swarm init --data-path-port 4790   # another port for the swarm
+            ! no rule of the firewall names 4789/udp, which the other servers must reach | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your servers
+            ! wg0 carries packets of 1300 bytes, so containers get 1250 | raise it, if your network carries more: ip link set wg0 mtu BYTES
+            ! no program is known to keep the clock right, and certificates depend on it | apt install systemd-timesyncd, if nothing else sets the clock
+            ! this machine has a route to 10.0.0.0/8, from which networks of containers get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14
+            ! docker commands reach the Docker Engine, not the swarm | swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for commands about it
+        "#]].assert_eq(&told(&facts));
+}
+
+#[test]
+fn obstacles_to_encryption_are_worth_a_look() {
+    let without = told(&MachineFacts { has_wireguard: false, ..facts() });
+    assert!(without.starts_with("! the kernel has no WireGuard"), "{without}");
+    let holder = Some("consul (pid 7)".to_owned());
+    let taken = vec![UsedPort { protocol: Protocol::Udp, port: 7946, holder }];
+    let used = told(&MachineFacts { taken, ..facts() });
+    assert!(used.contains("in use by consul (pid 7) | set encryption-port"), "{used}");
+    let rules = "-P INPUT DROP\n".to_owned();
+    assert!(told(&MachineFacts { encrypts: true, rules, ..facts() }).contains("names 7946/udp"));
+}
+
+#[test]
+fn forwarding_of_ipv6_is_explained_before_it_begins() {
+    let told = told(&MachineFacts { will_forward_ipv6: true, ..facts() });
+    assert!(told.contains("IPv6AcceptRA=yes"), "{told}");
+}
+
+#[test]
+fn the_nftables_backend_of_the_engine_needs_forwarding() {
+    let told = told(&MachineFacts { lacks_forwarding: true, ..facts() });
+    assert!(told.contains("nftables backend") && told.contains("ip_forward=1"), "{told}");
+}
+
+#[test]
+fn firewalld_needs_the_zone_of_the_package() {
+    let told = |rules: &str| {
+        let open = "tcp dport 2377 accept\nudp dport 4789 accept\n";
+        told(&MachineFacts { rules: format!("table inet firewalld {{\n{open}{rules}"), ..facts() })
+    };
+    assert!(told("").starts_with("! firewalld may refuse"), "{}", told(""));
+    let own = "\t\tiifname \"swg*\" ip daddr 169.254.1.1 dnat to 10.0.0.1\n";
+    assert!(told(own).starts_with("! firewalld may refuse"), "{}", told(own));
+    assert_eq!(told("\t\tiifname \"swg*\" goto filter_FWD_swarmnet\n"), "");
+}
+
+#[test]
+fn options_that_the_kernel_is_built_without_are_named() {
+    let missing = MachineFacts { missing_options: vec!["VXLAN", "NFT_NAT"], ..facts() };
+    let without = "✗ Linux 6.1.0 is built without CONFIG_VXLAN, CONFIG_NFT_NAT | boot a kernel";
+    assert!(told(&missing).starts_with(without), "{}", told(&missing));
+    let refused = MachineFacts { kernel: Err("no VXLAN".to_owned()), ..missing };
+    assert!(told(&refused).contains("no VXLAN | boot a kernel that has CONFIG_VXLAN, CONFIG"));
+}
+
+#[test]
+fn an_engine_in_a_swarm_is_not_blamed_for_its_ports() {
+    let holder = Some("dockerd (pid 7)".to_owned());
+    let taken = vec![UsedPort { protocol: Protocol::Tcp, port: 2377, holder }];
+    let told = told(&MachineFacts { engine: EngineState::InSwarm, taken, ..facts() });
+    assert!(told.contains("swarm leave --force") && !told.contains("2377"), "{told}");
+}
+
+#[test]
+fn an_engine_that_stops_its_containers_is_worth_a_look() {
+    let engine = EngineState::Ready { version: "26.1".to_owned(), live_restore: false };
+    assert!(
+        told(&MachineFacts { engine, ..facts() }).starts_with("! when the Docker Engine restarts")
+    );
+}
+
+#[test]
+fn faults_of_other_distributions_are_named() {
+    let ends = Some(([10, 0, 0, 1].into(), [10, 0, 0, 2].into()));
+    assert_eq!(told(&MachineFacts { other_source: ends, ..facts() }), "");
+    let log = format!("loading\n{}R1 invalid access", "instruction\n".repeat(14_000));
+    for (facts, wanted) in [
+        (
+            MachineFacts { other_source: ends, kernel: Ok(TunnelSource::Route), ..facts() },
+            "src 10.0.0.1",
+        ),
+        (
+            MachineFacts { tunnel_mtu: Some(1230), ipv6_egress: true, ..facts() },
+            "get 1230; ipv6-egress needs 1280",
+        ),
+        (MachineFacts { kernel: Err(log), ..facts() }, "R1 invalid access"),
+    ] {
+        let text = told(&facts);
+        assert!(text.starts_with('✗') && text.contains(wanted) && text.len() < 500, "{text}");
+    }
+}
