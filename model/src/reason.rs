@@ -11,6 +11,8 @@ pub enum TaskReason {
     EngineAway,
     /// The container has failed its health check.
     Unhealthy,
+    /// The container runs without a health check, and does not listen on a published port yet.
+    AwaitsListener,
     /// The node lacks the image, and cannot pull it.
     ImageUnavailable,
     /// Every node refuses the task.

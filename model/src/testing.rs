@@ -123,6 +123,7 @@ pub fn backend(id: &str, node: &str) -> Backend {
         attachments: Vec::new(),
         gateway: None,
         encrypted_gateway: None,
+        lacks_listener: false,
     }
 }
 

@@ -210,6 +210,10 @@ pub struct Backend {
     /// Replaces `gateway` if the mesh must encrypt, so that an older entry node finds no backend.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encrypted_gateway: Option<Ipv4Addr>,
+    /// True while only the wait for a listener keeps the task from being active. DNS names such a task,
+    /// because a program may look for its peers before it listens.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_listener: bool,
 }
 
 /// Task that this node must run or stop.

@@ -191,6 +191,7 @@ fn backend(service: u32, number: u32, state: BackendState) -> (ItemKey, Item) {
         attachments: vec![Attachment { network_id: network_id(), address, aliases: Vec::new() }],
         gateway: Some(Ipv4Addr::from(u32::from(Ipv4Addr::new(172, 31, 240, 1)) + number)),
         encrypted_gateway: None,
+        lacks_listener: false,
     };
     (ItemKey::Backend(task_id), Item::Backend(item))
 }

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use swarmnet_model::view::BackendState;
+use swarmnet_model::view::{Backend, BackendState};
 use swarmnet_model::{ServiceId, TaskId};
 
 use super::name::Name;
@@ -114,12 +114,12 @@ impl NameTargets {
         self.serving.extend(vip);
     }
 
-    /// Adds a backend of a service: the VIP if the service has one, else the backend's address
-    /// while active.
-    pub(super) fn backend(&mut self, state: BackendState, addr: Ipv4Addr, vip: Option<Ipv4Addr>) {
-        let serves = state == BackendState::Active;
+    /// Adds a backend of a service: the VIP if the service has one, else the backend's address from
+    /// the moment at which Docker would call the task running.
+    pub(super) fn backend(&mut self, backend: &Backend, addr: Ipv4Addr, vip: Option<Ipv4Addr>) {
+        let serves = backend.state == BackendState::Active;
         self.is_served |= serves;
-        self.serving.extend(vip.or(serves.then_some(addr)));
+        self.serving.extend(vip.or((serves || backend.lacks_listener).then_some(addr)));
     }
 
     /// Adds the addresses of another name.

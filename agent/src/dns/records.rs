@@ -308,7 +308,7 @@ impl<'a> NetworkDraft<'a> {
         entry.owners.extend(owners);
         entry.claim(stack, |targets| {
             for (backend, attachment) in members {
-                targets.backend(backend.state, attachment.address.ip(), vip);
+                targets.backend(backend, attachment.address.ip(), vip);
             }
         });
     }
@@ -339,9 +339,9 @@ impl<'a> NetworkDraft<'a> {
         for alias in attachment.aliases.iter().filter(|alias| link(alias).is_none()) {
             if service.is_some() {
                 let tasks = format!("tasks.{alias}");
-                self.claim(&tasks, &owner_in_stack, |targets| targets.backend(state, addr, None));
+                self.claim(&tasks, &owner_in_stack, |targets| targets.backend(backend, addr, None));
             }
-            self.claim(alias, &owner_in_stack, |targets| targets.backend(state, addr, vip));
+            self.claim(alias, &owner_in_stack, |targets| targets.backend(backend, addr, vip));
         }
     }
 

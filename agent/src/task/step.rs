@@ -131,7 +131,13 @@ fn refreshed_status(input: &StepInput<'_>) -> Option<TaskStatus> {
     }
     let container = container_status(input, input.container);
     let err = status.err.clone().filter(|_| !status.is_engine_away());
-    let shown = TaskStatus { err, reason: None, container, ..status.clone() };
+    let is_unchecked = |it: &ContainerFacts| {
+        matches!(it.state, ContainerState::Running { health: Health::Unchecked, .. })
+    };
+    let lacks_listener =
+        status.state == TaskState::Starting && input.container.is_some_and(is_unchecked);
+    let reason = lacks_listener.then_some(TaskReason::AwaitsListener);
+    let shown = TaskStatus { err, reason, container, ..status.clone() };
     (shown != *status).then_some(shown)
 }
 

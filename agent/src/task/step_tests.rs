@@ -360,6 +360,7 @@ fn a_restarted_agent_adopts_what_runs() {
         preparing `preparing` pid 42 exit 0
         ready `prepared` pid 42 exit 0
         starting `starting` pid 42 exit 0
+        starting `starting` pid 42 exit 0
         → AwaitListening { pid: 42 }
         running `started` pid 42 exit 0
         → Rest

@@ -14,7 +14,7 @@ use swarmnet_model::view::{
 };
 use swarmnet_model::{
     AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, Node, NodeId, NodeState,
-    PublishMode, Service, Tables, Task, TaskState, Timestamp,
+    PublishMode, Service, Tables, Task, TaskReason, TaskState, Timestamp,
 };
 
 use crate::registry_logins::RegistryLogins;
@@ -128,6 +128,7 @@ fn backend(
         attachments,
         gateway: task.status.gateway.filter(|_| !encrypted),
         encrypted_gateway: task.status.gateway.filter(|_| encrypted),
+        lacks_listener: task.is_live() && task.status.reason == Some(TaskReason::AwaitsListener),
     }))
 }
 
@@ -189,6 +190,7 @@ fn plain(
         attachments,
         gateway: None,
         encrypted_gateway: None,
+        lacks_listener: false,
     }))
 }
 

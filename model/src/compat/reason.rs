@@ -9,7 +9,8 @@ use crate::node::NodeStatus;
 use crate::reason::{NodeReason, TaskReason};
 use crate::task::TaskStatus;
 
-const TASK_CODES: [(TaskReason, &str); 10] = [
+const TASK_CODES: [(TaskReason, &str); 11] = [
+    (TaskReason::AwaitsListener, " [awaits-listener]"),
     (TaskReason::Enforced, " [enforced]"),
     (TaskReason::Interrupted, " [interrupted]"),
     (TaskReason::EngineAway, " [engine-away]"),
