@@ -20,10 +20,12 @@ use tokio_util::sync::CancellationToken;
 use crate::agents::EngineAgents;
 use crate::cli::AttachMode;
 use crate::config::Config;
+use crate::container_ports;
 use crate::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
 use crate::free_memory;
+use crate::from_docker::api::Api;
 use crate::from_docker::inspector::Inspector;
 use crate::from_docker::mover::Mover;
 use crate::node::Node;
@@ -60,6 +62,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     tasks.spawn(docker_socket.keep(api_at_end, stop.clone()));
     tasks.spawn(watch_engine(config.engine.clone(), stop.clone()));
     tasks.spawn(free_memory::run(stop.clone()));
+    tasks.spawn(until(
+        stop.clone(),
+        container_ports::release(plane.clone(), Api::new(&config.engine)),
+    ));
     let agents = Arc::new(EngineAgents::new(&config, plane.clone()));
     let (mut node, requests, status) =
         Node::new(config.state_dir.clone(), config.engine.clone(), agents);
@@ -76,7 +82,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
                 let (control, stop) = (control.clone(), stop.clone());
                 let answer = move |stream| serve_metrics(stream, control.clone());
                 let serving = visitors::serve(listener, METRICS_CONNECTIONS_MAX, answer);
-                tasks.spawn(async move { stop.run_until_cancelled(serving).await.unwrap_or(()) });
+                tasks.spawn(until(stop, serving));
             }
             // A daemon without metrics is still useful.
             Err(error) => tracing::error!(%addr, %error, "no metrics: metrics-addr cannot be used"),
@@ -101,6 +107,10 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     plane.shutdown().await;
     Ok(())
+}
+
+async fn until(stop: CancellationToken, work: impl Future<Output = ()>) {
+    stop.run_until_cancelled(work).await;
 }
 
 /// Starts the data plane with its sockets.

@@ -17,6 +17,7 @@ mod cli;
 mod clock;
 mod command;
 mod config;
+mod container_ports;
 mod control_plane;
 mod daemon;
 mod dns_sockets;

@@ -56,6 +56,7 @@ need_group() {
             ;;
         test)
             need e2fsprogs mkfs.ext4
+            need openssl openssl
             need chromium-driver chromedriver
             ;;
         bench)
@@ -73,6 +74,7 @@ need_group() {
         machines)
             need_emulator "$(dpkg --print-architecture)"
             need e2fsprogs mkfs.ext4
+            need openssl openssl
             need systemd-container systemd-nspawn
             need debootstrap debootstrap
             need openssh-client ssh

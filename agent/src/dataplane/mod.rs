@@ -66,6 +66,7 @@ use crate::error::chain;
 use crate::etc_files::TaskFiles;
 use crate::etc_files::resolv::resolv_conf_here;
 use crate::figures::Figures;
+use crate::host_ports::port_owners::Owner;
 use crate::managers::received_view::ReceivedView;
 use crate::plugin::server;
 use crate::plugin::wire_up::Plugin;
@@ -97,6 +98,7 @@ struct Inner {
     pool: Ipv4Network,
     routes: watch::Receiver<Vec<Ipv4Network>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
+    owners: watch::Sender<Vec<Owner>>,
     files: TaskFiles,
     answered: Arc<Counters>,
     admissions: Semaphore,
@@ -275,6 +277,7 @@ impl DataPlane {
             applied: applied_rx,
             routes: routes_rx,
             encryption: watch::Sender::default(),
+            owners: watch::Sender::default(),
             journal: Arc::clone(&journal),
             pool,
             files: TaskFiles::of(&config.state_dir).map_err(DataPlaneError::State)?,
@@ -297,6 +300,7 @@ impl DataPlane {
             firewall: firewall_tx,
             mtu: mtu_tx,
             routes: routes_tx,
+            owners: plane.inner.owners.clone(),
             encryption: plane.inner.encryption.clone(),
             sandboxes: sandboxes_tx,
         };
@@ -310,9 +314,7 @@ impl DataPlane {
             }
         };
         plane.age_flows(&reconciler);
-        let maps = plane.inner.maps.get_or_init(|| reconciler.loaded_maps()).clone();
-        let sources = ProbeInputs { maps, views: views_rx.clone(), mtu: mtu_rx };
-        tasks.spawn(probe::run(orders_rx, sources, stop.child_token()));
+        plane.serve_probes(&reconciler, orders_rx, mtu_rx);
         let fed = NameChannels { views: views_rx.clone(), wired: wired_rx, applied: applied_tx };
         plane.serve_names(config.resolver, names, fed);
         plane.reconcile(reconciler, views_rx, commands_rx);
@@ -326,6 +328,24 @@ impl DataPlane {
         let Inner { journal, views, commands, plugin, .. } = &*self.inner;
         let (journal, views, commands) = (Arc::clone(journal), views.subscribe(), commands.clone());
         plugin.start(listener, Plugin { journal, views, commands, mtu, ipv6_egress });
+    }
+
+    /// Starts the loop for connectivity tests.
+    fn serve_probes(
+        &self,
+        reconciler: &Reconciler,
+        orders: mpsc::Receiver<TestRequest>,
+        mtu: watch::Receiver<u32>,
+    ) {
+        let Inner { stop, tasks, maps, views, .. } = &*self.inner;
+        let maps = maps.get_or_init(|| reconciler.loaded_maps()).clone();
+        let inputs = ProbeInputs { maps, views: views.subscribe(), mtu };
+        tasks.spawn(probe::run(orders, inputs, stop.child_token()));
+    }
+
+    /// Returns the programs of the host that have published ports.
+    pub fn port_owners(&self) -> watch::Receiver<Vec<Owner>> {
+        self.inner.owners.subscribe()
     }
 
     /// Starts the DNS server of tasks, and the loop that updates its names from the view.

@@ -70,13 +70,26 @@ pub struct Program {
     /// True for containers and programs of a login session: they do not start by themselves at the
     /// next boot.
     pub is_passing: bool,
+    /// Id of the program's container, which is on the host's network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<String>,
+}
+
+/// Programs of the engine that listen on the ports of containers.
+pub(super) const OF_CONTAINERS: [&str; 2] = ["docker-proxy", "dockerd"];
+
+impl Program {
+    /// True if the engine has the port for a container with `-p`.
+    pub fn is_engine(&self) -> bool {
+        self.name.split(' ').next().is_some_and(|name| OF_CONTAINERS.contains(&name))
+    }
 }
 
 impl Default for Program {
     /// Returns a program without a name: for a socket of the kernel, or one that `/proc` shows in
     /// no process.
     fn default() -> Self {
-        Self { name: "another program".to_owned(), is_passing: false }
+        Self { name: "another program".to_owned(), is_passing: false, container: None }
     }
 }
 
@@ -302,7 +315,8 @@ mod tests {
     fn a_container_that_is_gone_does_not_keep_its_port_for_a_day() {
         let mut host = Host::new();
         host.after(HOUR, &[listener(SSH, 7)]);
-        let program = Program { name: "docker-proxy (pid 9)".to_owned(), is_passing: true };
+        let program =
+            Program { name: "docker-proxy (pid 9)".to_owned(), is_passing: true, container: None };
         host.owners.name(&[(7, program)].into());
         assert_eq!(host.after(OTHER_KEPT / 2, &[]), [SSH], "it may start again");
         assert_eq!(host.after(OTHER_KEPT / 2, &[]), []);
@@ -347,7 +361,8 @@ mod tests {
     fn a_port_is_given_to_the_mesh_only_when_its_program_has_ended() {
         let mut host = Host::new();
         host.after(HOUR, &[listener(SSH, 7)]);
-        let program = Program { name: "sshd (pid 812)".to_owned(), is_passing: false };
+        let program =
+            Program { name: "sshd (pid 812)".to_owned(), is_passing: false, container: None };
         host.owners.name(&[(7, program.clone())].into());
         assert_eq!(host.owners.forget(SSH).unwrap_err().program, program);
         host.after(HOUR, &[]);

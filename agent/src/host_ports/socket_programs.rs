@@ -6,15 +6,13 @@ use std::path::Path;
 
 use swarmnet_model::Protocol;
 
-use super::port_owners::Program;
+use super::port_owners::{OF_CONTAINERS, Program};
 
 /// State of a listening socket in `/proc/net/tcp`.
 const LISTENING: &str = "0A";
 
 /// Parts of the cgroup path of a process in a container or in a login session.
 const PASSING_GROUPS: [&str; 5] = ["user.slice", "docker-", "docker/", "libpod", "kubepods"];
-/// Programs of the engine that listen on the ports of containers.
-const OF_CONTAINERS: [&str; 2] = ["docker-proxy", "dockerd"];
 
 /// Returns name and process id of the program that serves a port of this host, if `/proc` shows it.
 pub fn find(protocol: Protocol, port: u16) -> Option<String> {
@@ -94,7 +92,10 @@ fn program(process: &Path, pid: u32) -> Program {
         "" => format!("pid {pid}"),
         name => format!("{name} (pid {pid})"),
     };
-    Program { name, is_passing }
+    let ids = groups.lines().filter(|line| !line.contains("libpod") && !line.contains("kubepods"));
+    let container =
+        ids.flat_map(|line| line.split(|c: char| !c.is_ascii_hexdigit())).find(|id| id.len() == 64);
+    Program { name, is_passing, container: container.map(str::to_owned) }
 }
 
 #[cfg(test)]

@@ -36,6 +36,7 @@ const NOT_MANAGER: &str = "This node is not a swarm manager. Worker nodes can't 
                            promote the current node to a manager.";
 
 pub(crate) struct FakeControl {
+    pub(crate) lacks_leader: bool,
     pub(crate) node: Mutex<LocalNode>,
     pub(crate) tables: Mutex<Tables>,
     pub(crate) networks: Mutex<LocalNetworks>,
@@ -55,6 +56,7 @@ pub(crate) struct FakeControl {
 impl FakeControl {
     fn new(node: LocalNode, tables: Tables) -> Self {
         Self {
+            lacks_leader: false,
             node: Mutex::new(node),
             tables: Mutex::new(tables),
             networks: Mutex::default(),
@@ -218,6 +220,7 @@ impl ControlPlane for FakeControl {
     async fn read(&self) -> Result<Arc<Tables>, CallError> {
         let node = self.local_node();
         match (node.state, node.is_manager) {
+            (LocalState::Active, true) if self.lacks_leader => Err(CallError::no_leader()),
             (LocalState::Active, true) => Ok(Arc::new(self.tables.lock().unwrap().clone())),
             (LocalState::Active, false) => Err(CallError::api(Code::Unavailable, NOT_MANAGER)),
             _ => Err(CallError::api(Code::Unavailable, "no swarm")),

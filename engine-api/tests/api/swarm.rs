@@ -457,3 +457,16 @@ async fn network_targets_are_resolved_or_refused() {
     }
     bed.stop().await;
 }
+
+#[tokio::test]
+async fn a_manager_without_a_leader_does_not_say_not_found() {
+    let mut control = FakeControl::manager();
+    control.lacks_leader = true;
+    let bed = Bed::with(control);
+    for path in ["/networks/unknown", "/networks/unknown?scope=swarm"] {
+        let (_, text) = bed.client.get(path).await.refusal();
+        assert!(text.contains("does not have a leader"), "{path}: {text}");
+    }
+    assert_eq!(bed.client.get("/networks/bridge").await.status.as_u16(), 200);
+    bed.stop().await;
+}

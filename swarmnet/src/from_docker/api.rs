@@ -60,7 +60,7 @@ impl Api {
     }
 
     /// Reads an object; `None` if the object does not exist.
-    pub(super) async fn find(&self, path: &str) -> Result<Option<Value>, ApiFailure> {
+    pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, ApiFailure> {
         match self.get(path).await {
             Err(failure) if failure.status == Some(404) => Ok(None),
             answer => answer.map(Some),

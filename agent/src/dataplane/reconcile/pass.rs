@@ -76,6 +76,7 @@ pub(crate) struct ReconcilerParts {
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
+    pub(crate) owners: watch::Sender<Vec<Owner>>,
     pub(crate) encryption: watch::Sender<Option<NodeEncryption>>,
     pub(crate) sandboxes: watch::Sender<BTreeSet<PathBuf>>,
 }
@@ -116,6 +117,7 @@ pub struct Reconciler {
     pub(crate) underlay: Underlay,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
+    pub(crate) owners: watch::Sender<Vec<Owner>>,
     pub(crate) encryption: watch::Sender<Option<NodeEncryption>>,
     /// Maps in use, for the sweep of the flow table.
     pub(crate) maps: watch::Sender<Option<Maps>>,
@@ -149,6 +151,7 @@ impl Reconciler {
             firewall,
             mtu,
             routes,
+            owners,
             encryption,
             sandboxes,
         } = parts;
@@ -200,6 +203,7 @@ impl Reconciler {
             underlay: Underlay::default(),
             mtu,
             routes,
+            owners,
             encryption,
             backends_left: Arc::default(),
             reported: BTreeSet::new(),

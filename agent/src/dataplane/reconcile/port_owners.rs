@@ -102,6 +102,7 @@ impl Reconciler {
 
     pub(crate) fn write_port_owners(&mut self) {
         let owners = self.port_owners.owners();
+        self.owners.send_if_modified(|known| std::mem::replace(known, owners.clone()) != owners);
         if self.owners_written.as_ref() == Some(&owners) {
             return;
         }

@@ -1,0 +1,89 @@
+//! Gives a published port to its service when the container that had the port is removed or has finished.
+//!
+//! The data plane keeps a port for its owner over a restart. Only the engine knows whether a container
+//! comes back.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde_json::Value;
+use swarmnet_agent::dataplane::DataPlane;
+use swarmnet_agent::host_ports::port_owners::Owner;
+use tokio::time::sleep;
+
+use crate::from_docker::api::{Api, ApiFailure, elements, text};
+
+/// Time between two looks, which must agree: a container is gone for a moment in `docker restart` and
+/// in `docker compose up`.
+const LOOK_PAUSE: Duration = Duration::from_secs(3);
+
+/// Runs until dropped. Asks the engine only while a container has a port that a service publishes.
+pub(crate) async fn release(plane: DataPlane, engine: Api) {
+    let mut owners = plane.port_owners();
+    let mut unclaimed_before = BTreeSet::new();
+    while owners.wait_for(|all| all.iter().any(is_of_container)).await.is_ok() {
+        let all = owners.borrow().clone();
+        let mut unclaimed = BTreeSet::new();
+        for owner in all.iter().filter(|it| is_of_container(it)) {
+            let port = owner.port_name();
+            let is_kept_for_program =
+                all.iter().any(|it| it.port_name() == port && !it.listens && !is_of_container(it));
+            // Without an answer of the engine, the port stays kept.
+            if !is_kept_for_program && matches!(is_claimed(&engine, owner).await, Ok(false)) {
+                unclaimed.insert(port);
+            }
+        }
+        for port in unclaimed.intersection(&unclaimed_before).filter_map(|port| port.parse().ok()) {
+            if plane.take_port(port).await.is_ok() {
+                tracing::info!(%port, "the container with this published port has ended");
+            }
+        }
+        unclaimed_before = &unclaimed - &unclaimed_before;
+        sleep(LOOK_PAUSE).await;
+    }
+}
+
+fn is_of_container(owner: &Owner) -> bool {
+    owner.program.is_engine() || owner.program.container.is_some()
+}
+
+/// True if a container has the owner's port, or will ask for it again.
+async fn is_claimed(engine: &Api, owner: &Owner) -> Result<bool, ApiFailure> {
+    let inspect = async |id: &str| engine.find(&format!("/containers/{id}/json")).await;
+    if let Some(id) = owner.program.container.as_ref().filter(|_| !owner.program.is_engine()) {
+        return Ok(inspect(id).await?.is_some_and(|it| is_unfinished(&it)));
+    }
+    let listed = engine.list("/containers/json?all=1").await?;
+    if listed.iter().flat_map(|it| elements(&it["Ports"])).any(|it| it["PublicPort"] == owner.port)
+    {
+        return Ok(true);
+    }
+    // The list has no ports of stopped containers. Tasks bind none.
+    let may_bind = |it: &&Value| {
+        it["State"] != "running" && it["Labels"]["com.docker.swarm.task.id"].is_null()
+    };
+    for stopped in listed.iter().filter(may_bind) {
+        if inspect(text(&stopped["Id"]))
+            .await?
+            .is_some_and(|it| binds(&it, owner.port) && is_unfinished(&it))
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn binds(container: &Value, port: u16) -> bool {
+    let bindings = container["HostConfig"]["PortBindings"].as_object().into_iter().flatten();
+    bindings
+        .flat_map(|(_, hosts)| elements(hosts))
+        .any(|it| text(&it["HostPort"]).parse() == Ok(port))
+}
+
+fn is_unfinished(container: &Value) -> bool {
+    !matches!(text(&container["State"]["Status"]), "exited" | "dead" | "removing")
+        || matches!(
+            text(&container["HostConfig"]["RestartPolicy"]["Name"]),
+            "always" | "unless-stopped"
+        )
+}
