@@ -10,7 +10,7 @@ use swarmnet_model::{
 };
 
 use crate::convert::endpoint::{self, EndpointBody};
-use crate::convert::service_document::{insert_defaults, show_revisions};
+use crate::convert::service_document::{insert_defaults, show_revisions, strip_call_options};
 use crate::convert::task_template::{NetworkBody, TemplateBody, task_spec};
 use crate::convert::update::{UpdateBody, update_config};
 use crate::error::ApiError;
@@ -142,6 +142,8 @@ pub(crate) fn iteration(index: u64) -> Value {
 fn render_spec(spec: &ServiceSpec, revisions: &Revisions, with_defaults: bool) -> Value {
     let parsed = serde_json::from_str(&spec.document.0).ok().filter(Value::is_object);
     let mut document = parsed.unwrap_or_else(|| bare_spec(spec));
+    // Versions up to 0.2 have stored them.
+    strip_call_options(&mut document);
     if with_defaults {
         insert_defaults(&mut document);
     }

@@ -51,9 +51,23 @@ const KEYS_SINCE: [(ApiVersion, &[&str]); 5] = [
     ),
 ];
 
+/// Options of the call itself, which dockerode and Portainer also send in the body. A stored `version`
+/// would override the one of the client's next update, and `authconfig` has a password.
+const CALL_OPTIONS: [&str; 7] =
+    ["version", "rollback", "registryAuthFrom", "registryId", "authconfig", "abortSignal", "id"];
+
+pub(crate) fn is_call_option(key: &str) -> bool {
+    CALL_OPTIONS.contains(&key)
+}
+
+pub(crate) fn strip_call_options(document: &mut Value) {
+    CALL_OPTIONS.iter().for_each(|key| strip(document, key));
+}
+
 /// Removes keys that the client's version does not have, and moves networks from the former place:
 /// client libraries and Portainer still use that place in every version.
 pub(crate) fn gate(document: &mut Value, version: ApiVersion) {
+    strip_call_options(document);
     for (since, paths) in KEYS_SINCE {
         if version < since {
             paths.iter().for_each(|path| strip(document, path));

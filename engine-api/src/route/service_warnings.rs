@@ -7,6 +7,7 @@ use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, local_volumes};
 use tokio::time::timeout;
 
+use crate::convert::service_document::is_call_option;
 use crate::credentials::Credentials;
 use crate::engine::Engine;
 use crate::path::encode;
@@ -19,7 +20,7 @@ pub(super) fn of_request(unknown: Vec<String>, auth: &Credentials) -> Vec<String
     let stored = |path: String| format!("{path} is stored but has no effect");
     let unread = matches!(auth, Credentials::Unreadable);
     let unread = unread.then(|| "X-Registry-Auth cannot be read and is ignored".to_owned());
-    unknown.into_iter().map(stored).chain(unread).collect()
+    unknown.into_iter().filter(|path| !is_call_option(path)).map(stored).chain(unread).collect()
 }
 
 /// Tells that a new job does not run yet: the CLI waits for the end of a job.
