@@ -126,6 +126,11 @@ impl Inputs {
     /// that leave towards the advertised address, or towards another node.
     pub fn host_addr(&self) -> Option<Ipv4Addr> {
         let own = self.node_addr()?;
+        // No packet from a loopback address may leave by another interface.
+        if own.is_loopback() {
+            let others = self.snapshot.addresses.iter().filter(|it| !it.addr.is_loopback());
+            return others.min_by_key(|it| it.ifindex).map(|it| it.addr);
+        }
         let held = self.snapshot.holder_of(own).map(|_| own);
         held.or_else(|| self.ways.get(&own.into()).or_else(|| self.ways.values().next())?.source)
     }
