@@ -39,7 +39,8 @@ pub(crate) struct NetworkAttacher {
 }
 
 impl NetworkAttacher {
-    /// Requests addresses, waits until the view has them, and creates the engine networks.
+    /// Requests addresses, waits until the view has them, and creates the engine networks. A request
+    /// without networks is about the present ones.
     ///
     /// # Errors
     /// Refusal with the managers' text; the addresses are then released.
@@ -52,7 +53,10 @@ impl NetworkAttacher {
         let (id, name) = (request.id.clone(), request.name.clone());
         let networks = request.networks.clone();
         let call = AttachCall::Attach { id, name, networks };
-        let given = ask(&self.managers, &call).await?;
+        let given = match request.networks.as_slice() {
+            [] => self.present(&request.id),
+            _ => ask(&self.managers, &call).await?,
+        };
         match timeout_at(deadline, self.wire(request, &given, &mut lease)).await {
             Ok(Ok((networks, resolv_conf))) => {
                 Ok(attached(request.id.clone(), networks, &resolv_conf, lease))
@@ -60,6 +64,14 @@ impl NetworkAttacher {
             Ok(Err(error)) => Err(self.given_back(request, &given, error).await),
             Err(_) => Err(self.given_back(request, &given, too_late()).await),
         }
+    }
+
+    fn present(&self, id: &TaskId) -> Vec<Attachment> {
+        let view = Arc::clone(&self.views.borrow().view);
+        let Some(Item::Backend(backend)) = view.get(&ItemKey::Backend(id.clone())) else {
+            return Vec::new();
+        };
+        backend.attachments.clone()
     }
 
     /// Detaches a container from the given networks; `None` for all networks.
@@ -118,7 +130,9 @@ impl NetworkAttacher {
         given: &[Attachment],
         error: CallError,
     ) -> CallError {
-        if let Err(left) = self.detach(&request.id, Some(given)).await {
+        if !request.networks.is_empty()
+            && let Err(left) = self.detach(&request.id, Some(given)).await
+        {
             tracing::warn!(attachment.id = %request.id, error = %left, "attachment not given back");
         }
         error

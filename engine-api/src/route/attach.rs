@@ -271,7 +271,7 @@ pub(crate) async fn connect(mut x: Exchange, reference: &str) -> Answer {
     let swarm = SwarmNetworks::read(&x.app).await;
     match network_scope(&x.app, &swarm, reference).await {
         NetworkScope::Swarm => {}
-        NetworkScope::Engine => return forward_read(x, bytes).await,
+        NetworkScope::Engine => return change_engine_network(x, bytes, reference).await,
         // The engine would accept an unknown network for a stopped container, which then never
         // starts again.
         NetworkScope::Unknown => return Err(CallError::not_found("network", reference).into()),
@@ -363,7 +363,7 @@ pub(crate) async fn disconnect(mut x: Exchange, reference: &str) -> Answer {
         }
         found => found,
     };
-    let Some(network) = network else { return forward_read(x, bytes).await };
+    let Some(network) = network else { return change_engine_network(x, bytes, reference).await };
     let body: DisconnectBody = typed(&json::read::<DisconnectBody>(&bytes)?.value)?;
     let container = container_networks(&x, &body.container).await?;
     let local = x.app.control.local_networks();
@@ -371,7 +371,7 @@ pub(crate) async fn disconnect(mut x: Exchange, reference: &str) -> Answer {
     let there = engine.filter(|present| container.swarm.contains(&present.engine_name));
     let Some(there) = there else {
         if network_scope(&x.app, &swarm, reference).await == NetworkScope::Engine {
-            return forward_read(x, bytes).await;
+            return change_engine_network(x, bytes, reference).await;
         }
         let text = format!("container {} is not connected to network {reference}", body.container);
         return Err(ApiError::forbidden(text));
@@ -388,4 +388,52 @@ pub(crate) async fn disconnect(mut x: Exchange, reference: &str) -> Answer {
         release_attachment(&x.app, id, (!all).then_some(&network.id)).await;
     }
     off.relayed()
+}
+
+/// Connects a container to a network of the engine, or disconnects it. A container that is left with
+/// swarm networks alone needs another endpoint for its egress and its published ports.
+async fn change_engine_network(x: Exchange, bytes: Bytes, reference: &str) -> Answer {
+    // The engine words the errors about a wrong body and a missing container.
+    let Ok(document) = json::read::<DisconnectBody>(&bytes) else {
+        return forward_read(x, bytes).await;
+    };
+    let before = match container_networks(
+        &x,
+        document.value["Container"].as_str().unwrap_or_default(),
+    )
+    .await
+    {
+        Ok(container) if !container.swarm.is_empty() => container,
+        Ok(_) | Err(_) => return forward_read(x, bytes).await,
+    };
+    if let Some(hidden) = &before.way_out
+        && x.path.rest.ends_with("/connect")
+        && x.app.engine.get_json(&format!("/networks/{}", encode(reference))).await?["Name"]
+            == *hidden
+    {
+        disconnect_engine(&x, &before.id, hidden, true).await?;
+    }
+    let changed = engine(&x, &Method::POST, &x.path.rest, &document.value).await?;
+    let restored = restore_egress(&x, &container_networks(&x, &before.id).await?).await?;
+    restored.filter(|it| !it.is_success()).unwrap_or(changed).relayed()
+}
+
+/// Gives a container an endpoint for its egress, if it lacks one; returns the engine's answer.
+async fn restore_egress(
+    x: &Exchange,
+    container: &ContainerNetworks,
+) -> Result<Option<BufferedAnswer>, ApiError> {
+    let lacks_egress = container.way_out.is_none() && !container.on_engine_network;
+    let Some(id) = container.attachment.clone().filter(|_| lacks_egress) else { return Ok(None) };
+    let dns = DnsConfig { nameservers: container.nameservers.clone(), ..DnsConfig::default() };
+    let name = container.name.clone();
+    let attached = ask(
+        &x.app,
+        AttachRequest { id, name, networks: Vec::new(), gateway: !container.publishes, dns },
+    )
+    .await?;
+    match way_out(&x.app, &attached, container.publishes) {
+        Some(endpoint) => connect_engine(x, &container.id, &endpoint).await.map(Some),
+        None => Ok(None),
+    }
 }
