@@ -90,7 +90,7 @@ async fn reply_to(
         Verdict::Reply(_) => server.counters.answered.add(1),
         Verdict::Forward(query) => match server.enter_forward(asker) {
             Some(_place) => {
-                let (lidx, upstreams) = (asker.lidx, &asker.upstreams);
+                let (lidx, upstreams) = (asker.lidx, asker.upstreams_for(&query));
                 server.forwarder.reply(&query, lidx, upstreams, &mut out).await;
             }
             None => server.refuse(&query, &mut out),

@@ -132,7 +132,7 @@ impl UdpLoop {
             return;
         };
         let (socket, server) = (Arc::clone(&self.socket), Arc::clone(&self.server));
-        let (lidx, upstreams) = (asker.lidx, asker.upstreams.clone());
+        let (lidx, upstreams) = (asker.lidx, asker.upstreams_for(&query).clone());
         self.server.spawn(async move {
             server.forwarder.reply(&query, lidx, &upstreams, &mut out).await;
             drop(place);

@@ -10,6 +10,7 @@ use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{assigned, network};
 use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
 
+use super::message::Query;
 use super::name::Name;
 use super::name_targets::{NameEntry, Port};
 use super::records::{Names, Network, link};
@@ -37,6 +38,8 @@ pub struct Asker {
     /// Networks in search order: by name, as in Docker.
     networks: Vec<Arc<Network>>,
     pub upstreams: Upstreams,
+    /// Upstreams for names without a dot, if these differ.
+    for_short_names: Option<Upstreams>,
 }
 
 /// Addresses and ports of a name, as seen by an asker.
@@ -62,12 +65,14 @@ pub enum Upstreams {
     Engines { container: ContainerSandbox, others: Arc<Self> },
 }
 
-/// Container outside any service: the user may connect further networks at any time.
+/// Container that the user may connect to further networks at any time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ContainerSandbox {
     pub sandbox: PathBuf,
     /// Addresses on swarmnet's networks.
     pub own: Arc<[Ipv4Addr]>,
+    /// True for a task, whose engine resolver has this node's resolver as its upstream.
+    pub is_task: bool,
 }
 
 impl Zone {
@@ -79,8 +84,15 @@ impl Zone {
     /// Builds the zone from existing names of the same view.
     pub fn with_names(names: Arc<Names>, view: &NodeView, journal: &EndpointJournal) -> Self {
         let mut by_task: BTreeMap<&TaskId, Vec<&Endpoint>> = BTreeMap::new();
+        // The user may have connected the container of a task to further networks.
+        let of_tasks = journal.joined().filter(|(_, it)| assigned(view, &it.task).is_some());
+        let sandboxes: BTreeMap<_, _> =
+            of_tasks.filter_map(|(_, it)| Some((it.sandbox.as_ref()?, &it.task))).collect();
         for (_, endpoint) in journal.joined() {
-            by_task.entry(&endpoint.task).or_default().push(endpoint);
+            let added_to =
+                endpoint.sandbox.as_ref().filter(|_| assigned(view, &endpoint.task).is_none());
+            let task = added_to.and_then(|sandbox| sandboxes.get(sandbox)).copied();
+            by_task.entry(task.unwrap_or(&endpoint.task)).or_default().push(endpoint);
         }
         let askers = by_task.into_iter().flat_map(|(task, own)| {
             let asker = Arc::new(asker(&names, view, &own, task));
@@ -110,6 +122,19 @@ impl Zone {
 }
 
 impl Asker {
+    /// Returns the name servers for a query outside the zone. In a task, a query without `RD` may be our
+    /// own, which the engine's resolver passes back.
+    pub fn upstreams_for(&self, query: &Query) -> &Upstreams {
+        let has_one_label = query
+            .name()
+            .split_first()
+            .is_some_and(|(length, rest)| usize::from(*length) == rest.len());
+        self.for_short_names
+            .as_ref()
+            .filter(|_| has_one_label && query.recursion_desired())
+            .unwrap_or(&self.upstreams)
+    }
+
     /// Returns the addresses and ports of a name for this asker. As in Docker, links are searched
     /// first.
     pub fn find(&self, name: &[u8]) -> Option<ResolvedName<'_>> {
@@ -173,15 +198,25 @@ fn asker(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> As
         _ if internal => Upstreams::Nobody,
         _ => Upstreams::Host,
     };
-    let upstreams = match plain_container(view, task, own) {
-        Some(container) => Upstreams::Engines { container, others: Arc::new(upstreams) },
-        None => upstreams,
-    };
+    let is_task = assigned(view, task).is_some();
+    let by_engine = container_sandbox(own, is_task)
+        .map(|container| Upstreams::Engines { container, others: Arc::new(upstreams.clone()) });
+    // Few tasks are on a network of the engine, so names of the internet are spared the look.
+    let (upstreams, for_short_names) =
+        if is_task { (upstreams, by_engine) } else { (by_engine.unwrap_or(upstreams), None) };
     let labels = assigned(view, task).map(|assigned| &assigned.task.service_labels);
     let stack = labels.and_then(stack_of).map(Into::into);
     let lidx = own.iter().map(|endpoint| endpoint.lidx).min().unwrap_or_default();
     let networks = networks.into_values().collect();
-    Asker { task: task.clone(), lidx, stack, links: links(view, task), networks, upstreams }
+    Asker {
+        task: task.clone(),
+        lidx,
+        stack,
+        links: links(view, task),
+        networks,
+        upstreams,
+        for_short_names,
+    }
 }
 
 fn links(view: &NodeView, task: &TaskId) -> BTreeMap<Name, Name> {
@@ -196,12 +231,10 @@ fn links(view: &NodeView, task: &TaskId) -> BTreeMap<Name, Name> {
     names.collect()
 }
 
-fn plain_container(view: &NodeView, task: &TaskId, own: &[&Endpoint]) -> Option<ContainerSandbox> {
-    if assigned(view, task).is_some() {
-        return None;
-    }
+fn container_sandbox(own: &[&Endpoint], is_task: bool) -> Option<ContainerSandbox> {
     let sandbox = own.iter().find_map(|endpoint| endpoint.sandbox.clone())?;
     Some(ContainerSandbox {
+        is_task,
         sandbox,
         own: own.iter().map(|endpoint| endpoint.address.ip()).collect(),
     })

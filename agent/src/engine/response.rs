@@ -76,7 +76,9 @@ fn health(state: &EngineState) -> Health {
 
 /// Converts an entry of the container list; `None` for the container of a task.
 pub(super) fn plain_container(summary: ContainerSummary) -> Option<PlainContainer> {
-    if summary.labels.is_some_and(|labels| labels.contains_key(TASK_ID_LABEL)) {
+    // The user may connect a running task to further networks. The addresses of an ended task are free.
+    let runs = matches!(summary.state, Some(SummaryState::RUNNING | SummaryState::PAUSED));
+    if !runs && summary.labels.is_some_and(|labels| labels.contains_key(TASK_ID_LABEL)) {
         return None;
     }
     let address = |endpoint: EndpointSettings| endpoint.ipam_config?.ipv4_address?.parse().ok();

@@ -286,7 +286,6 @@ pub(crate) fn settings(document: &Value, network: &str) -> Value {
 pub(crate) struct ContainerNetworks {
     pub(crate) id: String,
     pub(crate) name: String,
-    pub(crate) is_task: bool,
     pub(crate) is_running: bool,
     pub(crate) publishes: bool,
     /// Attachment id of a container on a swarm network.
@@ -310,7 +309,6 @@ impl ContainerNetworks {
         let mut facts = Self {
             id: text(&container["Id"]),
             name: text(&container["Name"]).trim_start_matches('/').to_owned(),
-            is_task: !container["Config"]["Labels"]["com.docker.swarm.task.id"].is_null(),
             is_running: container["State"]["Running"] == true,
             publishes: host
                 .and_then(|it| typed::<HostBody>(&it.value))
@@ -326,7 +324,10 @@ impl ContainerNetworks {
         let networks = container["NetworkSettings"]["Networks"].as_object();
         for (name, endpoint) in networks.into_iter().flatten() {
             let attachment = endpoint["DriverOpts"][ATTACHMENT_OPTION].as_str();
-            if let Some(id) = attachment {
+            // Networks that the user adds to a task have an attachment of their own.
+            if let Some(id) = attachment
+                .filter(|id| container["Config"]["Labels"]["com.docker.swarm.task.id"] != *id)
+            {
                 facts.attachment = Some(TaskId::from_text(id));
             }
             if local.is_gateway(name) || is_way_out(endpoint) {

@@ -328,12 +328,6 @@ fn check_may_connect(
     swarm: &SwarmNetworks,
     reference: &str,
 ) -> Result<(), ApiError> {
-    if container.is_task {
-        return Err(ApiError::forbidden(format!(
-            "container {} is a task of a service: its networks are the service's",
-            container.name
-        )));
-    }
     let local = x.app.control.local_networks();
     let found = swarm.find(reference).or_else(|| swarm.find_by_prefix(reference));
     let id = found.map(|network| network.id);

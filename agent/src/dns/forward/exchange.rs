@@ -111,7 +111,7 @@ async fn open(question: &Question, to: SocketAddr, kind: Type) -> io::Result<Soc
 
 fn encode(question: &Question, id: u16) -> io::Result<Vec<u8>> {
     let mut message = Message::new(id, MessageType::Query, OpCode::Query);
-    message.metadata.recursion_desired = true;
+    message.metadata.recursion_desired = question.recursion_desired;
     message.metadata.checking_disabled = question.checking_disabled;
     let asked = question_of(&question.name, question.kind);
     message.add_query(asked.ok_or(io::ErrorKind::InvalidInput)?);

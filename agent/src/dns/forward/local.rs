@@ -1,4 +1,4 @@
-//! Finds the engine's resolver in a plain container: only the engine knows the names on its own
+//! Finds the engine's resolver in a container: only the engine knows the names on its own
 //! networks.
 
 use std::fs;
@@ -25,7 +25,7 @@ pub(super) struct Ports {
 /// engine; `None` otherwise. Looks each time, because users connect and disconnect such networks at
 /// any moment.
 pub(super) async fn engines_ports(container: &ContainerSandbox) -> Option<Ports> {
-    let ContainerSandbox { sandbox, own } = container.clone();
+    let ContainerSandbox { sandbox, own, .. } = container.clone();
     let look =
         move || netns::inside(&sandbox, || if is_elsewhere(&own)? { ports() } else { Ok(None) });
     match tokio::task::spawn_blocking(look).await {

@@ -59,7 +59,10 @@ impl Forwarder {
             empty(query, Rcode::NoSuchName, out);
             return;
         };
+        let is_of_task =
+            matches!(upstreams, Upstreams::Engines { container, .. } if container.is_task);
         let question = Question {
+            recursion_desired: !is_of_task || *servers != [ENGINE_RESOLVER],
             servers,
             sandbox,
             name: query.name().into(),

@@ -23,6 +23,7 @@ pub(in crate::dns) struct Question {
     /// (`DO`).
     pub(super) edns: Option<bool>,
     pub(super) checking_disabled: bool,
+    pub(super) recursion_desired: bool,
     /// Ports of the upstreams.
     pub(super) ports: Ports,
 }

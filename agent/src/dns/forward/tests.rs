@@ -370,6 +370,7 @@ async fn a_question_that_nobody_waits_for_any_more_gives_its_place_back() {
 
 fn kept(name: &str, size: usize, ttl: u32, at: Instant) -> (Arc<Question>, Arc<UpstreamAnswer>) {
     let question = Question {
+        recursion_desired: true,
         servers: Arc::new([]),
         sandbox: None,
         name: name.as_bytes().into(),
