@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use swarmnet_model::restart::RestartCondition;
 use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{
     Availability, Service, Task, TaskReason, TaskState, Timestamp, UpdateConfig, local_volumes,
@@ -162,6 +163,17 @@ impl UpdateAttempt<'_, '_> {
         self.task.status.state.is_terminal() && !self.old.is_empty()
     }
 
+    /// True if a task that is meant to run once has exited with 0, as after a forced update by swarm-cronjob.
+    fn is_finished_run(&self) -> bool {
+        let runs_once = self
+            .task
+            .spec
+            .restart
+            .as_ref()
+            .is_some_and(|it| it.condition == RestartCondition::None);
+        runs_once && self.task.status.state == TaskState::Complete && self.old.is_empty()
+    }
+
     /// Returns the time of the next check for a task that does not run yet.
     pub(super) fn wake_at(&self, now: Timestamp) -> Option<Timestamp> {
         let waits = self.is_coming() || self.has_failed_beside_old();
@@ -221,7 +233,7 @@ impl<'a> UpdateProgress<'_, 'a> {
     /// Without such an attempt, every end counts.
     fn counts_as_failure(&self, index: usize) -> bool {
         let attempt = &self.attempts[index];
-        let failed = attempt.task.status.ended_by_itself();
+        let failed = attempt.task.status.ended_by_itself() && !attempt.is_finished_run();
         if self.is_late(attempt) {
             return true;
         }
