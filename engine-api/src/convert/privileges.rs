@@ -44,7 +44,7 @@ wire! { AppArmor { "Mode" => mode: String, } }
 /// # Errors
 /// 400 naming the setting.
 pub(crate) fn security_options(privileges: Privileges) -> Result<Vec<String>, ApiError> {
-    let mut options = se_linux(privileges.se_linux.unwrap_or_default())?;
+    let mut options = se_linux(privileges.se_linux.unwrap_or_default());
     options.extend(seccomp(&privileges.seccomp.unwrap_or_default())?);
     match privileges.app_armor.unwrap_or_default().mode.as_str() {
         "" | "default" => {}
@@ -57,7 +57,8 @@ pub(crate) fn security_options(privileges: Privileges) -> Result<Vec<String>, Ap
     Ok(options)
 }
 
-fn se_linux(context: SeLinux) -> Result<Vec<String>, ApiError> {
+fn se_linux(context: SeLinux) -> Vec<String> {
+    let disable = context.disable.then(|| "label=disable".to_owned());
     let labels = [
         ("user", context.user),
         ("role", context.role),
@@ -65,23 +66,15 @@ fn se_linux(context: SeLinux) -> Result<Vec<String>, ApiError> {
         ("level", context.level),
     ];
     let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
-    let labels: Vec<_> = labels.map(|(name, value)| format!("label={name}:{value}")).collect();
-    match (context.disable, labels.is_empty()) {
-        (true, true) => Ok(vec!["label=disable".to_owned()]),
-        (true, false) => Err(invalid("SELinuxContext: Disable excludes the other fields")),
-        (false, _) => Ok(labels),
-    }
+    disable.into_iter().chain(labels.map(|(name, value)| format!("label={name}:{value}"))).collect()
 }
 
 fn seccomp(wanted: &Seccomp) -> Result<Option<String>, ApiError> {
     match (wanted.mode.as_str(), wanted.profile.is_empty()) {
-        ("" | "default", true) => Ok(None),
-        ("unconfined", true) => Ok(Some("seccomp=unconfined".to_owned())),
+        ("", true) | ("default", _) => Ok(None),
+        ("unconfined", _) => Ok(Some("seccomp=unconfined".to_owned())),
         ("" | "custom", false) => profile(&wanted.profile).map(Some),
         ("custom", true) => Err(invalid("Seccomp.Profile: mode \"custom\" needs one")),
-        ("default" | "unconfined", false) => {
-            Err(invalid(&format!("Seccomp.Profile: mode {:?} takes none", wanted.mode)))
-        }
         _ => Err(invalid(&format!("Seccomp.Mode: {:?}", wanted.mode))),
     }
 }
@@ -144,14 +137,24 @@ mod tests {
         for (privileges, field) in [
             (json!({"Seccomp": {"Mode": "x"}}), "Seccomp.Mode"),
             (json!({"Seccomp": {"Mode": "custom"}}), "Seccomp.Profile"),
-            (json!({"Seccomp": {"Mode": "unconfined", "Profile": "e30="}}), "Seccomp.Profile"),
             (json!({"Seccomp": {"Profile": "!!"}}), "Seccomp.Profile"),
             (json!({"Seccomp": {"Profile": "W10="}}), "Seccomp.Profile"),
             (json!({"AppArmor": {"Mode": "x"}}), "AppArmor.Mode"),
-            (json!({"SELinuxContext": {"Disable": true, "User": "u"}}), "SELinuxContext"),
         ] {
             let message = options(privileges).unwrap_err();
             assert!(message.starts_with(&format!("invalid Privileges.{field}")), "{message}");
         }
+    }
+
+    #[test]
+    fn redundant_fields_are_accepted_as_in_docker() {
+        let given = json!({
+            "SELinuxContext": {"Disable": true, "User": "u"},
+            "Seccomp": {"Mode": "unconfined", "Profile": "e30="},
+        });
+        assert_eq!(
+            options(given).unwrap(),
+            ["label=disable", "label=user:u", "seccomp=unconfined"]
+        );
     }
 }

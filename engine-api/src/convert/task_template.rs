@@ -50,7 +50,7 @@ pub(crate) fn task_spec(body: TemplateBody) -> Result<TaskSpec, ApiError> {
         resources: resources(body.resources)?,
         restart: body.restart.map(restart_policy).transpose()?,
         placement: placement(body.placement),
-        networks: networks.into_iter().map(network).collect(),
+        networks: merged(networks.into_iter().map(network)),
         // Filled in later from the cluster's tables, which tell such networks from overlays.
         node_networks: Vec::new(),
         predefined,
@@ -104,6 +104,22 @@ fn split(
             "TaskTemplate.Networks: only one of bridge and host is possible",
         )),
     }
+}
+
+/// Joins the entries for the same network, which Docker accepts.
+fn merged(networks: impl Iterator<Item = NetworkAttachmentSpec>) -> Vec<NetworkAttachmentSpec> {
+    let (mut merged, mut places) = (Vec::<NetworkAttachmentSpec>::new(), BTreeMap::new());
+    for network in networks {
+        let place = *places.entry(network.network_id.clone()).or_insert(merged.len());
+        match merged.get_mut(place) {
+            Some(first) => {
+                first.aliases.extend(network.aliases);
+                first.driver_options.extend(network.driver_options);
+            }
+            None => merged.push(network),
+        }
+    }
+    merged
 }
 
 fn network(body: NetworkBody) -> NetworkAttachmentSpec {
