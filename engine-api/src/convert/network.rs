@@ -167,6 +167,10 @@ pub(crate) fn attached_network(network: &Network) -> Value {
         "IPAMOptions": {"Driver": {}},
         "Scope": "swarm",
     });
+    if !spec.ingress {
+        shown["DriverConfiguration"]["Name"] = json!("overlay");
+        shown["IPAMOptions"]["Driver"]["Name"] = json!("default");
+    }
     for (name, present) in [
         ("Ingress", spec.ingress),
         ("Internal", spec.internal),
