@@ -6,6 +6,8 @@
 use serde_json::{Value, json};
 use swarmnet_model::{LocalNetworks, PortSpec};
 
+use crate::json::member;
+
 const TASK_LABEL: &str = "com.docker.swarm.task.id";
 /// Address shown for a host-mode port, which is served on every address of the node.
 const ANY_ADDRESS: &str = "0.0.0.0";
@@ -20,7 +22,8 @@ pub(crate) fn add(container: &mut Value, local: &LocalNetworks) {
     if container["State"] == "running" {
         add_to_listed(container, served);
     } else if container["State"]["Running"] == true {
-        add_to_inspected(container, served);
+        add_bindings(member(&mut container["NetworkSettings"], "Ports"), served, ANY_ADDRESS);
+        add_bindings(member(&mut container["HostConfig"], "PortBindings"), served, "");
     }
 }
 
@@ -43,12 +46,20 @@ fn add_to_listed(container: &mut Value, served: &[PortSpec]) {
     }
 }
 
-fn add_to_inspected(container: &mut Value, served: &[PortSpec]) {
-    let Some(settings) = container["NetworkSettings"].as_object_mut() else { return };
-    let ports = settings.entry("Ports").or_insert_with(|| json!({}));
+/// True if a listed container has a port of the filter `publish`, such as `80` or `8000-8080/udp`.
+pub(crate) fn publishes(container: &Value, wanted: &str) -> bool {
+    let (range, protocol) = wanted.split_once('/').unwrap_or((wanted, "tcp"));
+    let (first, last) = range.split_once('-').unwrap_or((range, range));
+    let (Ok(first), Ok(last)) = (first.parse(), last.parse()) else { return false };
+    let ports =
+        container["Ports"].as_array().into_iter().flatten().filter(|it| it["Type"] == protocol);
+    ports.filter_map(|it| it["PublicPort"].as_u64()).any(|port| (first..=last).contains(&port))
+}
+
+fn add_bindings(ports: &mut Value, served: &[PortSpec], address: &str) {
     for port in served {
         let key = format!("{}/{}", port.target_port, port.protocol);
-        let binding = json!({"HostIp": ANY_ADDRESS, "HostPort": port.published_port.to_string()});
+        let binding = json!({"HostIp": address, "HostPort": port.published_port.to_string()});
         match ports[&key].as_array_mut() {
             Some(bindings) => bindings.push(binding),
             None => ports[&key] = json!([binding]),

@@ -18,15 +18,32 @@ use crate::reply::Answer;
 /// the engine's own swarm.
 const TASK_LABEL: &str = "com.docker.swarm.task";
 
+/// Part of a list's filters that the engine cannot apply.
+#[derive(Debug, Default, PartialEq)]
+struct OwnFilters {
+    without_tasks: bool,
+    /// Values of `publish`: the engine does not know the host-mode ports of tasks.
+    publish: Vec<String>,
+    limit: Option<usize>,
+}
+
+impl OwnFilters {
+    fn keeps(&self, container: &Value) -> bool {
+        (!self.without_tasks || container["Labels"].get(TASK_LABEL).is_none())
+            && (self.publish.is_empty()
+                || self.publish.iter().any(|it| node_ports::publishes(container, it)))
+    }
+}
+
 pub(crate) async fn list(x: Exchange) -> Answer {
     let local = x.app.control.local_networks();
     let mut query = x.query.clone();
-    let limit = engine_query(&mut query, &local);
+    let own = engine_query(&mut query, &local);
     if is_empty(&local) && query == x.query {
         return forward(x).await;
     }
     let path = format!("{}?{}", x.path.rest, query.to_text());
-    translated(&x, &path, &local, limit).await
+    translated(&x, &path, &local, &own).await
 }
 
 pub(crate) async fn inspect(x: Exchange) -> Answer {
@@ -38,36 +55,30 @@ pub(crate) async fn inspect(x: Exchange) -> Answer {
         Some(query) => format!("{}?{query}", x.path.rest),
         None => x.path.rest.clone(),
     };
-    translated(&x, &path, &local, None).await
+    translated(&x, &path, &local, &OwnFilters::default()).await
 }
 
 fn is_empty(local: &LocalNetworks) -> bool {
     local.view.is_empty() && local.networks.is_empty() && local.gateway_engine_name.is_empty()
 }
 
-/// Sends the request to the engine and translates the answer; with `others`, keeps at most that
-/// number of containers, without tasks.
-async fn translated(
-    x: &Exchange,
-    path: &str,
-    local: &LocalNetworks,
-    others: Option<usize>,
-) -> Answer {
+/// Sends the request to the engine and translates the answer.
+async fn translated(x: &Exchange, path: &str, local: &LocalNetworks, own: &OwnFilters) -> Answer {
     let answer = ask_path(x, path).await?;
     if answer.response.status() != StatusCode::OK {
         return Ok(relay(answer.response, answer.connection));
     }
     let (head, incoming) = answer.response.into_parts();
     let bytes = x.app.engine.collect(http::Response::new(incoming)).await?;
-    let untouched = others.is_none() && !concerns(&bytes, local);
-    let changed = if untouched { None } else { translate(&bytes, local, others) };
+    let untouched = *own == OwnFilters::default() && !concerns(&bytes, local);
+    let changed = if untouched { None } else { translate(&bytes, local, own) };
     let mut response = relay_bytes(head, changed.unwrap_or(bytes));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     Ok(response)
 }
 
 /// Translates an answer; `None` if the answer is not JSON and is passed on unchanged.
-fn translate(bytes: &Bytes, local: &LocalNetworks, others: Option<usize>) -> Option<Bytes> {
+fn translate(bytes: &Bytes, local: &LocalNetworks, own: &OwnFilters) -> Option<Bytes> {
     let mut value: Value = serde_json::from_slice(bytes).ok()?;
     let present = |container: &mut Value| {
         rewrite(container, local);
@@ -75,11 +86,9 @@ fn translate(bytes: &Bytes, local: &LocalNetworks, others: Option<usize>) -> Opt
     };
     match value.as_array_mut() {
         Some(containers) => {
-            if let Some(limit) = others {
-                containers.retain(|container| container["Labels"].get(TASK_LABEL).is_none());
-                containers.truncate(limit);
-            }
             containers.iter_mut().for_each(present);
+            containers.retain(|container| own.keeps(container));
+            containers.truncate(own.limit.unwrap_or(usize::MAX));
         }
         None => present(&mut value),
     }
@@ -89,17 +98,16 @@ fn translate(bytes: &Bytes, local: &LocalNetworks, others: Option<usize>) -> Opt
 }
 
 /// Translates the filters: swarm networks become the engine's networks, and tasks are found by
-/// label. The engine has no filter against tasks: the result is the number of such containers that
-/// the client wants.
-fn engine_query(query: &mut Query, local: &LocalNetworks) -> Option<usize> {
+/// label.
+fn engine_query(query: &mut Query, local: &LocalNetworks) -> OwnFilters {
+    let mut own = OwnFilters::default();
     // The engine refuses invalid filters.
-    let mut filters = Filters::read(query.get("filters")).ok()?;
+    let Ok(mut filters) = Filters::read(query.get("filters")) else { return own };
     let before = filters.clone();
     filters.map("network", |name| {
         let network = local.by_reference(name);
         network.map_or_else(|| name.to_owned(), |network| network.engine_id.clone())
     });
-    let mut limit = None;
     match filters.values("is-task") {
         [word] if matches!(word.as_str(), "1" | "true") => {
             filters.remove("is-task");
@@ -107,18 +115,23 @@ fn engine_query(query: &mut Query, local: &LocalNetworks) -> Option<usize> {
         }
         [word] if matches!(word.as_str(), "0" | "false") => {
             filters.remove("is-task");
-            let wanted = query.get("limit").parse().ok().filter(|limit| *limit > 0);
-            if wanted.is_some() {
-                // The engine's limit would count tasks as well.
-                query.remove("limit");
-                query.set("all", "1");
-            }
-            limit = Some(wanted.unwrap_or(usize::MAX));
+            own.without_tasks = true;
         }
         _ => {}
+    }
+    if !local.host_ports.is_empty() && !filters.has("expose") {
+        own.publish = filters.values("publish").to_vec();
+        filters.remove("publish");
+    }
+    own.limit =
+        query.get("limit").parse().ok().filter(|limit| *limit > 0 && own != OwnFilters::default());
+    if own.limit.is_some() {
+        // The engine's limit would count the other containers as well.
+        query.remove("limit");
+        query.set("all", "1");
     }
     if filters != before {
         query.set("filters", &filters.to_json());
     }
-    limit
+    own
 }

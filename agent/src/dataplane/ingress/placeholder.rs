@@ -1,4 +1,4 @@
-//! Placeholder sockets keep published ports from other programs: bound, never listening.
+//! Placeholder sockets keep published ports from other programs. They get no connection.
 //!
 //! The kernel answers a missed connection attempt with a reset, and another program that wants the
 //! port gets "address in use".
@@ -39,7 +39,10 @@ impl Placeholders {
         };
         self.held.retain(|held, _| !in_the_way(held));
         if let Entry::Vacant(place) = self.held.entry(at) {
-            place.insert(bind(at)?);
+            let socket = place.insert(bind(at)?).as_ref().filter(|_| at.protocol == TCP);
+            if let Some(Err(error)) = socket.map(show_as_listener) {
+                tracing::debug!(%error, %at, "the published port is missing among the listeners");
+            }
         }
         Ok(())
     }
@@ -62,6 +65,13 @@ impl Placeholders {
         let inode = |socket| u32::try_from(fstat(socket).ok()?.st_ino).ok();
         sockets.filter_map(inode).collect()
     }
+}
+
+/// Lets `ss -ltn` show the port, where installers look for a free one. The socket listens on an interface
+/// from which no packet reaches the host's stack.
+fn show_as_listener(socket: &Socket) -> io::Result<()> {
+    socket.bind_device(Some(super::HOST_PEER.as_bytes()))?;
+    socket.listen(0)
 }
 
 /// Binds a socket; `None` for protocols without placeholders.
