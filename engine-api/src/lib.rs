@@ -19,6 +19,7 @@ mod body;
 mod bundle;
 mod calls;
 mod changes;
+mod client_stream;
 mod control_plane;
 mod convert;
 mod credentials;

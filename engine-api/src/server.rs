@@ -22,7 +22,7 @@ use crate::control_plane::ControlPlane;
 use crate::engine::{Engine, EngineCheck};
 use crate::limits::{ACCEPT_RETRY, CONNECTIONS_MAX, HEAD_BYTES_MAX, SHUTDOWN_GRACE};
 use crate::page_cache::PageCache;
-use crate::{engine_version, reply, router};
+use crate::{client_stream, engine_version, reply, router};
 
 /// Serves the Docker Engine API on the listener until cancelled; returns when every connection has
 /// ended or was cut.
@@ -105,6 +105,9 @@ async fn next(
 
 async fn connection(app: Arc<App>, stream: UnixStream, _permit: OwnedSemaphorePermit) {
     let cancel = app.cancel.clone();
+    let Some(Ok(stream)) = cancel.run_until_cancelled(client_stream::open(stream)).await else {
+        return;
+    };
     let service = service_fn(move |request| answer(app.clone(), request));
     let connection = http1::Builder::new()
         // As with dockerd, a connection may be idle for ever: clients keep a connection for the

@@ -12,6 +12,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::client_stream::ClientStream;
+
 /// Interval of the checks whether a client is still connected.
 const CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -40,16 +42,15 @@ pub(crate) async fn tunnel(
 }
 
 async fn copy(client: Upgraded, mut engine: TokioIo<Upgraded>) -> io::Result<()> {
-    let Parts { io, read_buf, .. } = match client.downcast::<TokioIo<UnixStream>>() {
+    let Parts { io, read_buf, .. } = match client.downcast::<TokioIo<ClientStream>>() {
         Ok(parts) => parts,
         Err(client) => {
             return copy_bidirectional(&mut TokioIo::new(client), &mut engine).await.map(drop);
         }
     };
-    let socket = io.into_inner();
-    let watched = socket.as_fd().try_clone_to_owned()?;
+    let (read, write) = io.into_inner().into_inner();
+    let watched = write.as_ref().as_fd().try_clone_to_owned()?;
     let watched = UnixStream::from_std(watched.into())?;
-    let (read, write) = socket.into_split();
     let mut client = join(Cursor::new(read_buf).chain(read), write);
     tokio::select! {
         copied = copy_bidirectional(&mut client, &mut engine) => copied.map(drop),
