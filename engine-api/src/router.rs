@@ -52,7 +52,7 @@ pub(crate) async fn route(
     let version = negotiate(path.version, announced)?;
     let request = request.map(body::arriving);
     let exchange = Exchange { app, version, path, query, request, calls: None };
-    let mut exchange = match remote_container::answering_node(exchange).await {
+    let mut exchange = match remote_container::answering_node(exchange).await? {
         AnsweringNode::This(exchange) => exchange,
         AnsweringNode::Other { exchange, node } => {
             return remote_container::answer(exchange, node).await;

@@ -50,7 +50,9 @@ pub(crate) async fn inspect(x: Exchange, reference: &str) -> Answer {
     let place = match x.query.get("scope") {
         "swarm" => match PredefinedNetwork::by_reference(reference) {
             Some(found) => NetworkOwner::Predefined(found),
-            None => NetworkOwner::Swarm(swarm.resolve(reference)?),
+            None => NetworkOwner::Swarm(
+                swarm.resolve(reference).map_err(|it| swarm.unless_unknown(it.into()))?,
+            ),
         },
         "local" => locate_local(&x.app, &swarm, reference).await?,
         _ => locate(&x.app, &swarm, reference).await?,
@@ -219,13 +221,13 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
     let pruned: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let mut names: Vec<Value> = pruned["NetworksDeleted"].as_array().cloned().unwrap_or_default();
     if x.app.control.local_node().is_manager {
-        names.extend(prune_swarm(&x.app, &filters).await);
+        names.extend(prune_swarm(&x.app, &filters).await?);
     }
     reply::ok(&json!({"NetworksDeleted": (!names.is_empty()).then_some(names)}))
 }
 
-async fn prune_swarm(app: &App, filters: &Filters) -> Vec<Value> {
-    let Ok(tables) = app.tables().await else { return Vec::new() };
+async fn prune_swarm(app: &App, filters: &Filters) -> Result<Vec<Value>, ApiError> {
+    let tables = app.tables().await?;
     let now = app.control.now();
     // The engine has already refused invalid times.
     let until = filters.values("until").first().and_then(|text| moment::parse(text, now));
@@ -247,7 +249,7 @@ async fn prune_swarm(app: &App, filters: &Filters) -> Vec<Value> {
             names.push(json!(name));
         }
     }
-    names
+    Ok(names)
 }
 
 /// Returns the stored network that a reference means.

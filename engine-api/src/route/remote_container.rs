@@ -33,11 +33,14 @@ pub(crate) enum AnsweringNode {
 }
 
 /// Finds the node of the container that a request names.
-pub(crate) async fn answering_node(mut x: Exchange) -> AnsweringNode {
+///
+/// # Errors
+/// A manager cannot read the tasks.
+pub(crate) async fn answering_node(mut x: Exchange) -> Result<AnsweringNode, ApiError> {
     let path = x.path.clone();
-    match path.segments().as_slice() {
+    Ok(match path.segments().as_slice() {
         ["exec", id, ..] => {
-            let Some((node, id)) = split_exec_id(id) else { return AnsweringNode::This(x) };
+            let Some((node, id)) = split_exec_id(id) else { return Ok(AnsweringNode::This(x)) };
             x.path = renamed(&path, id);
             AnsweringNode::Other { exchange: x, node }
         }
@@ -45,10 +48,10 @@ pub(crate) async fn answering_node(mut x: Exchange) -> AnsweringNode {
         ["containers", name, ..] if is_task_name(name) => {
             let known = format!("/containers/{}/json", encode(name));
             if x.app.engine.get_json(&known).await.is_ok() {
-                return AnsweringNode::This(x);
+                return Ok(AnsweringNode::This(x));
             }
-            let Some((node, container)) = find(&x, name).await else {
-                return AnsweringNode::This(x);
+            let Some((node, container)) = find(&x, name).await? else {
+                return Ok(AnsweringNode::This(x));
             };
             x.path = renamed(&path, &container);
             match node {
@@ -62,7 +65,7 @@ pub(crate) async fn answering_node(mut x: Exchange) -> AnsweringNode {
             None => AnsweringNode::This(x),
         },
         _ => AnsweringNode::This(x),
-    }
+    })
 }
 
 /// True for requests that only read from a container or work inside. Stopping or changing a task's
@@ -93,20 +96,25 @@ fn is_container_id(name: &str) -> bool {
 }
 
 /// Returns the container of a task by name, and the node if the container is on another node.
-async fn find(x: &Exchange, name: &str) -> Option<(Option<NodeId>, String)> {
+async fn find(x: &Exchange, name: &str) -> Result<Option<(Option<NodeId>, String)>, ApiError> {
     let own = x.app.control.local_networks().view;
     let here = newest(tasks(&own).map(|assigned| &*assigned.task), name);
     if let Some(task) = here.filter(|task| task.is_live()) {
-        return Some((None, container(task)));
+        return Ok(Some((None, container(task))));
     }
     // A worker knows only the tasks of that worker.
-    let tables = x.app.tables().await.ok()?;
-    let task = newest(tables.tasks.values().map(|task| &**task), name)?;
+    if !x.app.control.local_node().is_manager {
+        return Ok(None);
+    }
+    let tables = x.app.tables().await?;
+    let Some(task) = newest(tables.tasks.values().map(|task| &**task), name) else {
+        return Ok(None);
+    };
     let node = task
         .node_id
         .clone()
         .filter(|node| Some(node) != x.app.control.local_node().node_id.as_ref());
-    Some((node, container(task)))
+    Ok(Some((node, container(task))))
 }
 
 /// Returns the engine's reference for the container of a task: the id, which stays valid after a

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::view::NetworkItem;
 use swarmnet_model::{CallError, Code, LocalNetworks, NetworkId, PredefinedNetwork, Tables};
@@ -24,6 +25,8 @@ const STATUS_SINCE: ApiVersion = ApiVersion::new(1, 52);
 pub(crate) struct SwarmNetworks {
     /// Tables of the cluster, on a manager that can read the cluster's state.
     tables: Option<Arc<Tables>>,
+    /// Reason why a manager could not read them.
+    unreadable: Option<ApiError>,
     local: LocalNetworks,
 }
 
@@ -48,8 +51,17 @@ pub(crate) enum NetworkOwner {
 impl SwarmNetworks {
     pub(crate) async fn read(app: &App) -> Self {
         let is_manager = app.control.local_node().is_manager;
-        let tables = if is_manager { app.tables().await.ok() } else { None };
-        Self { tables, local: app.control.local_networks() }
+        let read = if is_manager { Some(app.tables().await) } else { None };
+        let (tables, unreadable) = match read.transpose() {
+            Ok(tables) => (tables, None),
+            Err(error) => (None, Some(error)),
+        };
+        Self { tables, unreadable, local: app.control.local_networks() }
+    }
+
+    /// Replaces "not found" by the reason why this manager does not know all networks.
+    pub(crate) fn unless_unknown(&self, error: ApiError) -> ApiError {
+        self.unreadable.clone().filter(|_| error.status() == StatusCode::NOT_FOUND).unwrap_or(error)
     }
 
     /// True if all networks of the swarm are known, not only the networks on this node.
@@ -259,7 +271,7 @@ pub(crate) async fn locate(
         name: None,
         owner: NetworkOwner::Predefined(*of),
     }));
-    choose(reference, &candidates)
+    choose(reference, &candidates).map_err(|error| swarm.unless_unknown(error))
 }
 
 /// As [`locate`], only among the engine's networks.
