@@ -28,7 +28,7 @@ use crate::body::{self, Body};
 use crate::error::ApiError;
 use crate::limits::{
     ENGINE_ANSWER, ENGINE_ANSWER_AFTER_FAILURE, ENGINE_ANSWER_BYTES_MAX, ENGINE_CONNECT,
-    ENGINE_INFO, ENGINE_VERSION_WAIT, HEAD_BYTES_MAX,
+    ENGINE_INFO, ENGINE_START, ENGINE_VERSION_WAIT, HEAD_BYTES_MAX,
 };
 use crate::version::{ApiVersion, EngineRange};
 
@@ -91,6 +91,15 @@ impl Engine {
         let mut seen = self.seen.clone();
         // After a timeout, the request goes on with the facts known so far.
         let _known = timeout(ENGINE_VERSION_WAIT, seen.wait_for(|seen| seen.checked)).await;
+    }
+
+    /// Waits for the version of an engine that has begun to accept connections, as just after a boot.
+    /// The request that waits would reach the engine untranslated.
+    pub(crate) async fn learn_facts(&self) {
+        if UnixStream::connect(&self.socket).await.is_ok() {
+            let mut seen = self.seen.clone();
+            let _known = timeout(ENGINE_START, seen.wait_for(|seen| seen.facts.is_some())).await;
+        }
     }
 
     /// Returns the engine's API version that is nearest to the client's version.

@@ -39,6 +39,8 @@ pub(crate) const DISK_USAGE: Duration = Duration::from_secs(60);
 pub(crate) const ENGINE_VERSION_REFRESH: Duration = Duration::from_secs(30);
 /// Time between checks of the version of an engine that does not answer.
 pub(crate) const ENGINE_VERSION_RETRY: Duration = Duration::from_secs(1);
+/// Longest wait of a request for an engine that listens, but still restores its containers.
+pub(crate) const ENGINE_START: Duration = Duration::from_secs(300);
 /// Longest wait of a request for the first check of the engine's version.
 pub(crate) const ENGINE_VERSION_WAIT: Duration = Duration::from_millis(500);
 /// Time from the order to stop until open connections are cut.

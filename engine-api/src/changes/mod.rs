@@ -45,6 +45,9 @@ pub(crate) struct AnswerEdits {
 /// 400 for fields and parameters that the engine would ignore, and for a body that cannot be read.
 pub(crate) async fn convert_request(x: &mut Exchange) -> Result<AnswerEdits, ApiError> {
     let mut answer_edits = AnswerEdits { query: x.query.clone(), edits: Vec::new() };
+    if x.versions().is_none() && table::concerns(x.request.method(), &x.path.segments()) {
+        x.app.engine.learn_facts().await;
+    }
     let Some(versions) = x.versions() else { return Ok(answer_edits) };
     let changes = table::between(x.request.method(), &x.path.segments(), versions);
     if changes.is_empty() {

@@ -98,6 +98,11 @@ pub(super) fn between(
     TABLE.iter().filter(concerned).collect()
 }
 
+/// True if a request differs between any two versions.
+pub(super) fn concerns(method: &Method, segments: &[&str]) -> bool {
+    TABLE.iter().any(|change| change.is_of(method, segments))
+}
+
 impl ApiChange {
     fn is_of(&self, method: &Method, segments: &[&str]) -> bool {
         let Some((of, path)) = self.route.split_once(" /") else { return false };
