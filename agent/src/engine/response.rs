@@ -10,7 +10,6 @@ use swarmnet_model::TaskId;
 
 use super::events::TASK_ID_LABEL;
 use super::{ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, PlainContainer};
-use crate::error::chain;
 use crate::wiring::NETWORK_LABEL;
 
 /// Converts an HTTP status with a message to an error.
@@ -32,7 +31,13 @@ pub(super) fn engine_error(error: &Error) -> EngineError {
         Error::DockerStreamError { error } => {
             EngineError::Refused { message: error.trim().to_owned() }
         }
-        other => EngineError::Away { reason: chain(other) },
+        // Only the innermost cause is about the engine; the others name layers of libraries.
+        other => {
+            let causes = std::iter::successors(std::error::Error::source(other), |it| it.source());
+            EngineError::Away {
+                reason: causes.last().map_or_else(|| other.to_string(), ToString::to_string),
+            }
+        }
     }
 }
 
@@ -163,5 +168,22 @@ mod tests {
         assert!(!refusal(500, "boom").is_temporary());
         assert!(refusal(503, "starting").is_temporary());
         assert!(engine_error(&Error::RequestTimeoutError).is_temporary());
+    }
+
+    #[tokio::test]
+    async fn an_engine_that_is_away_is_told_without_libraries() {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("docker.sock");
+        drop(std::os::unix::net::UnixListener::bind(&socket).unwrap());
+        let docker = bollard::Docker::connect_with_unix(
+            socket.to_str().unwrap(),
+            5,
+            bollard::API_DEFAULT_VERSION,
+        )
+        .unwrap();
+        let EngineError::Away { reason } = engine_error(&docker.ping().await.unwrap_err()) else {
+            panic!()
+        };
+        assert_eq!(reason, "Connection refused (os error 111)");
     }
 }
