@@ -1,9 +1,11 @@
 //! gRPC service for Raft messages from other managers. Workers are refused.
 
+use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -15,6 +17,7 @@ use swarmnet_proto::document;
 use swarmnet_proto::transport::{PeerIdentity, TlsContext};
 use swarmnet_proto::v1::{RaftMessage, raft_server};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -25,6 +28,11 @@ use super::peer_contact::PeerContact;
 use super::snapshot::{SnapshotError, SnapshotFile};
 use super::snapshot_pieces::{self, SnapshotReceiver};
 use super::types::{Raft, TypeConfig, is_running};
+
+/// Longest time in which a demoted manager learns of its demotion.
+const DEMOTION_TIME: Duration = Duration::from_secs(20);
+/// Most refused managers that are remembered.
+const REFUSED_MAX: usize = 64;
 
 /// The gRPC service.
 pub struct RaftService(Arc<RaftReceiver>);
@@ -37,6 +45,8 @@ struct RaftReceiver {
     contact: PeerContact,
     /// Whether a warning about a refused manager has been logged.
     has_warned: AtomicBool,
+    /// Time of the first refused message, by Raft id.
+    first_refused: Mutex<BTreeMap<u64, Instant>>,
     /// Whether an error about entries from a newer version has been logged.
     has_met_newer: AtomicBool,
     snapshots: SnapshotReceiver,
@@ -60,6 +70,7 @@ impl RaftService {
             tls,
             contact,
             has_warned,
+            first_refused: Mutex::default(),
             has_met_newer,
             snapshots: SnapshotReceiver::new(file),
             stop,
@@ -141,13 +152,22 @@ impl RaftReceiver {
         if manages && !is_out(&self.tables.borrow(), id) {
             return Ok(());
         }
-        if !self.has_warned.swap(true, Ordering::Relaxed) {
+        if self.persists(id) && !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 raft.id = id,
                 "another manager takes itself for one of this swarm and is not: run `docker swarm leave --force` there",
             );
         }
         Err(Status::failed_precondition(format!("manager {id} is out of Raft")))
+    }
+
+    /// Notes a message of a manager that is out of Raft; true if it has sent them for longer than a demotion takes.
+    fn persists(&self, id: u64) -> bool {
+        let mut first = self.first_refused.lock().unwrap_or_else(PoisonError::into_inner);
+        if first.len() >= REFUSED_MAX {
+            first.pop_first();
+        }
+        first.entry(id).or_insert_with(Instant::now).elapsed() >= DEMOTION_TIME
     }
 }
 
