@@ -1,11 +1,10 @@
 //! `swarmnet check-config`.
 
-use std::io::{Write, stdout};
-
 use anyhow::ensure;
 
 use crate::check_config::{self, CheckMark, Finding};
 use crate::cli::{CheckConfigArgs, DaemonArgs};
+use crate::command::output::stdout;
 use crate::config::Config;
 
 pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {

@@ -2,7 +2,6 @@
 //! paths between all nodes.
 
 use std::fmt::{self, Display};
-use std::io::{Write, stdout};
 
 use anyhow::ensure;
 use swarmnet_agent::debug::table;
@@ -11,6 +10,7 @@ use swarmnet_model::connectivity::{PathTested, Problem};
 
 use super::api::ask;
 use crate::cli::{DaemonQuery, Output};
+use crate::command::output::stdout;
 
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     eprintln!("sending frames between every pair of nodes, which takes up to 16 s …");

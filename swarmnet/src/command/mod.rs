@@ -11,6 +11,7 @@ mod docker_socket;
 mod forwarding;
 mod man_pages;
 mod move_swarm;
+mod output;
 mod port;
 mod settings;
 mod status;
@@ -48,7 +49,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         // A closed pipe means that the reader needs no more output.
         Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("swarmnet: {error:#}");
+            eprintln!("swarmnet: {}", output::plain_lines(&format!("{error:#}")));
             ExitCode::FAILURE
         }
     }

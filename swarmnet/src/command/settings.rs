@@ -1,7 +1,6 @@
 //! `swarmnet settings`: reads and writes the settings of the swarm for which the docker CLI has no option.
 
 use std::fmt::{self, Display};
-use std::io::{Write, stdout};
 
 use anyhow::Context;
 use serde::de::IgnoredAny;
@@ -11,6 +10,7 @@ use swarmnet_model::labels::{REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES
 use swarmnet_model::update_rules::DEADLINE_LABEL;
 
 use super::api::{ask, ask_json};
+use crate::command::output::stdout;
 use crate::settings_args::{NamedSetting, SettingsAction, SettingsArgs};
 use crate::socket_args::DaemonSocket;
 

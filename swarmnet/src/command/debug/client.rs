@@ -1,7 +1,6 @@
 //! `swarmnet debug client`.
 
 use std::fmt;
-use std::io::{Write, stdout};
 use std::net::IpAddr;
 
 use anyhow::ensure;
@@ -11,6 +10,7 @@ use swarmnet_model::name::short_list;
 
 use crate::cli::{ClientArgs, Output};
 use crate::command::api::ask_json;
+use crate::command::output::stdout;
 
 struct VisitorTable<'a>(&'a [(String, Visitor)]);
 

@@ -1,12 +1,11 @@
 //! `swarmnet debug dns`.
 
-use std::io::{Write, stdout};
-
 use anyhow::ensure;
 use swarmnet_model::look::{NameAnswer, Question};
 
 use crate::cli::{DnsArgs, Output};
 use crate::command::api::ask_json;
+use crate::command::output::stdout;
 
 pub(super) fn run(args: &DnsArgs) -> anyhow::Result<()> {
     let DnsArgs { name, from, query } = args;

@@ -1,7 +1,6 @@
 //! `swarmnet debug flows`.
 
 use std::collections::BTreeMap;
-use std::io::{Write, stdout};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use swarmnet_agent::debug::table;
 use swarmnet_model::look::{Question, Traffic};
 
 use crate::cli::{FlowsArgs, Output};
+use crate::command::output::stdout;
 
 const EVERY: Duration = Duration::from_secs(2);
 

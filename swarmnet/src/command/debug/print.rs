@@ -1,11 +1,11 @@
 //! Prints a view as text or JSON.
 
 use std::fmt::Display;
-use std::io::{Write, stdout};
 
 use serde::Serialize;
 
 use crate::cli::{Output, ViewArgs};
+use crate::command::output::stdout;
 
 /// Prints a view in the requested format.
 pub(super) fn print(view: &(impl Display + Serialize), args: &ViewArgs) -> anyhow::Result<()> {

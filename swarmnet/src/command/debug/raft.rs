@@ -1,11 +1,10 @@
 //! `swarmnet debug raft`.
 
-use std::io::{Write, stdout};
-
 use swarmnet_model::look::{Question, RaftFacts};
 
 use crate::cli::{DaemonQuery, Output};
 use crate::command::api::ask_json;
+use crate::command::output::stdout;
 
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let facts: RaftFacts = ask_json(&args.daemon.socket, "POST /swarm/look", &Question::Raft)?;

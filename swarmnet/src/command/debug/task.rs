@@ -1,11 +1,10 @@
 //! `swarmnet debug task`.
 
-use std::io::{Write, stdout};
-
 use swarmnet_model::look::{Life, Question};
 
 use crate::cli::{Output, TaskArgs};
 use crate::command::api::ask_json;
+use crate::command::output::stdout;
 
 pub(super) fn run(args: &TaskArgs) -> anyhow::Result<()> {
     let question = Question::Life { task: args.task.clone() };

@@ -1,12 +1,11 @@
 //! `swarmnet debug trace`.
 
-use std::io::{Write, stdout};
-
 use anyhow::ensure;
 use swarmnet_model::look::{Loss, Trace, TraceRequest};
 
 use crate::cli::{Output, TraceArgs};
 use crate::command::api::ask_json;
+use crate::command::output::stdout;
 
 pub(super) fn run(args: &TraceArgs) -> anyhow::Result<()> {
     let TraceArgs { from, to, live, query } = args;

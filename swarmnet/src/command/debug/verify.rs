@@ -1,12 +1,11 @@
 //! `swarmnet debug verify`.
 
-use std::io::{Write, stdout};
-
 use anyhow::ensure;
 use swarmnet_model::health::Difference;
 
 use crate::cli::{DaemonQuery, Output};
 use crate::command::api::ask;
+use crate::command::output::stdout;
 
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let differences: Vec<Difference> = ask(&args.daemon.socket, "POST /swarm/verify", &[])?;
