@@ -34,6 +34,8 @@ pub struct EngineConfig {
     pub socket: PathBuf,
     /// Version of the swarmnet daemon, for `Server:` and `/version`.
     pub swarmnet_version: String,
+    /// True if requests about containers of other nodes are passed on.
+    pub remote_containers: bool,
 }
 
 /// State shared by all connections.
@@ -41,6 +43,7 @@ pub(crate) struct App {
     pub(crate) control: Arc<dyn ControlPlane>,
     pub(crate) engine: Engine,
     pub(crate) swarmnet_version: String,
+    pub(crate) remote_containers: bool,
     /// Lock held while the engine creates a network: older engines create two networks of the same
     /// name when both requests arrive at the same time.
     pub(crate) network_creation: Mutex<()>,

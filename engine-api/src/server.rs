@@ -70,6 +70,7 @@ fn start(
         control,
         engine,
         swarmnet_version: config.swarmnet_version,
+        remote_containers: config.remote_containers,
         network_creation: Mutex::new(()),
         page_cache: PageCache::default(),
         trace_lock: Mutex::new(()),

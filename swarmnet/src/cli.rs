@@ -221,6 +221,9 @@ pub(crate) struct DaemonArgs {
     /// Where browsers get the page of the swarm, such as `10.0.0.1:8443` [default: only on the daemon's own socket]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_PAGE_ADDR")]
     pub(crate) page_addr: Option<String>,
+    /// Whether exec, cp, logs and inspect on this manager reach tasks of other nodes [default: true]
+    #[arg(long, value_name = "BOOL", env = "SWARMNET_REMOTE_CONTAINERS")]
+    pub(crate) remote_containers: Option<String>,
     /// Take down this node's data plane and exit: for removing swarmnet from a machine
     #[arg(long)]
     pub(crate) cleanup: bool,

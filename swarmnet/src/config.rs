@@ -28,7 +28,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 19] = [
     "socket",
     "engine",
     "state-dir",
@@ -47,6 +47,7 @@ const KEYS: [&str; 18] = [
     "gateway-pool",
     "metrics-addr",
     "page-addr",
+    "remote-containers",
 ];
 
 /// Prefix lengths of a gateway pool: enough addresses for the tasks of a node, and for a pause
@@ -70,6 +71,7 @@ pub(crate) struct Config {
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,
     pub(crate) node_rules: NodeRules,
+    pub(crate) remote_containers: bool,
     pub(crate) image_cleanup: bool,
     pub(crate) image_max_age: Duration,
     /// `None` to choose a free range.
@@ -172,6 +174,8 @@ impl Config {
             log: options::log_filter(&text(&args.log, "log", DEFAULT_LOG)),
             log_format: choice("log-format", args.log_format, file, LogFormat::Text)?,
             node_rules: node_rules(args, file)?,
+            remote_containers: switch("remote-containers", args.remote_containers.as_ref(), file)?
+                .unwrap_or(true),
             image_cleanup: switch("image-cleanup", args.image_cleanup.as_ref(), file)?
                 .unwrap_or(true),
             image_max_age: image_max_age(text(&args.image_max_age, "image-max-age", "168h"))?,

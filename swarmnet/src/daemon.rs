@@ -92,8 +92,11 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         let (state_dir, socket) = (config.state_dir.clone(), config.socket.clone());
         tasks.spawn(page::serve(addr, state_dir, socket, stop.clone()));
     }
-    let engine =
-        EngineConfig { socket: config.engine.clone(), swarmnet_version: VERSION.to_owned() };
+    let engine = EngineConfig {
+        socket: config.engine.clone(),
+        swarmnet_version: VERSION.to_owned(),
+        remote_containers: config.remote_containers,
+    };
     tasks.spawn(serve(api, control, engine, stop.clone()));
     notify(NotifyState::Ready);
     tracing::info!(socket = %config.socket.display(), "ready");

@@ -170,6 +170,11 @@ fn renamed(path: &Path, name: &str) -> Path {
 /// # Errors
 /// 503 if the node cannot be reached.
 pub(crate) async fn answer(x: Exchange, node: NodeId) -> Answer {
+    if !x.app.remote_containers {
+        return Err(ApiError::not_found(
+            "No such container on this node, and its option remote-containers is false",
+        ));
+    }
     let (control, tracker) = (x.app.control.clone(), x.app.tracker.clone());
     let hostname = x
         .app

@@ -65,8 +65,11 @@ impl Bed {
         let listener = UnixListener::bind(&socket).unwrap();
         let control = Arc::new(control);
         let cancel = CancellationToken::new();
-        let config =
-            EngineConfig { socket: engine_socket.clone(), swarmnet_version: "0.1.0".to_owned() };
+        let config = EngineConfig {
+            socket: engine_socket.clone(),
+            swarmnet_version: "0.1.0".to_owned(),
+            remote_containers: true,
+        };
         let mut tasks = JoinSet::new();
         tasks.spawn(serve(listener, control.clone(), config, cancel.clone()));
         Self {
