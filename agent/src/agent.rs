@@ -28,8 +28,8 @@ use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
 use crate::figures::Figures;
 use crate::files::{FileStore, ManagerFileSource};
-use crate::health::MOVE_FOLDER;
 use crate::health::{Checkup, swarm};
+use crate::health::{DaemonChecks, MOVE_FOLDER};
 use crate::logs::publish::LogParts;
 use crate::logs::run as logs;
 use crate::managers::received_view::{ReceivedView, ViewSource};
@@ -51,6 +51,7 @@ const NO_SESSION: &str = "no session with a manager yet";
 
 /// Settings for starting an agent; tests replace engine, data plane and managers.
 pub struct AgentConfig {
+    pub daemon_checks: DaemonChecks,
     pub connect: Connect,
     /// Certificate of this node.
     pub certificate: watch::Receiver<NodeCertificate>,
@@ -362,6 +363,7 @@ fn checkup(
     facts: &watch::Sender<Option<EngineFacts>>,
 ) -> Checkup {
     Checkup {
+        daemon_checks: Arc::clone(&config.daemon_checks),
         hostname: config.daemon.hostname.clone(),
         state_dir: config.state_dir.clone(),
         engine: Arc::clone(&config.engine),

@@ -268,6 +268,7 @@ impl Stage {
     fn agent(&self) -> Agent {
         let directory = self.directory.path().to_owned();
         Agent::start(AgentConfig {
+            daemon_checks: Arc::new(|_| Box::pin(async { Vec::new() })),
             connect: Arc::new(move |addr| {
                 let socket = directory.join(addr);
                 let connector = tower::service_fn(move |_| {

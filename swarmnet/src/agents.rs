@@ -11,15 +11,19 @@ use swarmnet_agent::engine::facts::DaemonFacts;
 use swarmnet_agent::engine::image_store::ImageStore;
 use swarmnet_agent::engine::{DockerEngine, Engine, EngineError, take_down};
 use swarmnet_agent::files::remove_all;
+use swarmnet_agent::health::DaemonChecks;
 use swarmnet_agent::task::image_cleanup::ImageCleanupConfig;
 use swarmnet_agent::{Agent, AgentConfig};
 use swarmnet_model::defaults::TASK_FILES;
+use swarmnet_model::health::Alert;
 use swarmnet_model::{CertificateOrder, NodeId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::clock::SystemClock;
 use crate::config::Config;
+use crate::engine_setup::EngineSetup;
+use crate::from_docker::api::Api;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 use crate::version::VERSION;
 
@@ -33,11 +37,17 @@ pub(crate) struct EngineAgents {
     state_dir: PathBuf,
     image_cleanup: Option<ImageCleanupConfig>,
     plane: DataPlane,
+    checks: DaemonChecks,
 }
 
 impl EngineAgents {
-    pub(crate) fn new(config: &Config, plane: DataPlane) -> Self {
+    pub(crate) fn new(
+        config: &Config,
+        plane: DataPlane,
+        tcp_problem: watch::Receiver<Option<String>>,
+    ) -> Self {
         Self {
+            checks: checks(config, tcp_problem),
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
@@ -56,6 +66,7 @@ impl Agents for EngineAgents {
         let AgentParts { tls, managers, advertise, data_path } = parts;
         let (asked, hostname) = (watch::Sender::new(managers), hostname()?);
         let agent = Agent::start(AgentConfig {
+            daemon_checks: Arc::clone(&self.checks),
             node_id: tls.node_id(),
             certificate: tls.certificate(),
             connect: Arc::new(move |addr| tls.channel(addr)),
@@ -86,6 +97,21 @@ impl Agents for EngineAgents {
             engine_socket: self.engine_socket.clone(),
         }))
     }
+}
+
+fn checks(config: &Config, tcp_problem: watch::Receiver<Option<String>>) -> DaemonChecks {
+    let sockets = (Api::new(&config.engine), config.socket.clone());
+    Arc::new(move |host| {
+        let ((engine, api_socket), problem) = (sockets.clone(), tcp_problem.borrow().clone());
+        Box::pin(async move {
+            let remedy = "correct the options in /etc/swarmnet/swarmnet.toml, or free the port";
+            let closed = problem.map(|what| {
+                Alert::fault(&host, what, "clients by TCP do not reach the swarm", remedy)
+            });
+            let setup = EngineSetup::observe(&engine, &api_socket).await;
+            setup.iter().flat_map(|it| it.alerts(&host)).chain(closed).collect()
+        })
+    })
 }
 
 /// Returns the host name of the system.

@@ -224,6 +224,18 @@ pub(crate) struct DaemonArgs {
     /// Whether exec, cp, logs and inspect on this manager reach tasks of other nodes [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_REMOTE_CONTAINERS")]
     pub(crate) remote_containers: Option<String>,
+    /// Where docker clients with a certificate reach the swarm by TCP, such as `:2376` [default: nowhere]
+    #[arg(long, value_name = "ADDRESS", env = "SWARMNET_TLS_ADDR")]
+    pub(crate) tls_addr: Option<String>,
+    /// Authority that has signed the clients' certificates
+    #[arg(long, value_name = "FILE", env = "SWARMNET_TLSCACERT")]
+    pub(crate) tlscacert: Option<String>,
+    /// Certificate of this server for tls-addr
+    #[arg(long, value_name = "FILE", env = "SWARMNET_TLSCERT")]
+    pub(crate) tlscert: Option<String>,
+    /// Key of this certificate
+    #[arg(long, value_name = "FILE", env = "SWARMNET_TLSKEY")]
+    pub(crate) tlskey: Option<String>,
     /// Take down this node's data plane and exit: for removing swarmnet from a machine
     #[arg(long)]
     pub(crate) cleanup: bool,

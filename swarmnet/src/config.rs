@@ -16,6 +16,7 @@ use swarmnet_model::publish::{BadRule, prefixes};
 
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, LogFormat};
 use crate::options;
+use crate::tcp_api::TcpApi;
 
 const DEFAULT_FILE: &str = "/etc/swarmnet/swarmnet.toml";
 const DEFAULT_SOCKET: &str = "/run/swarmnet/docker.sock";
@@ -28,7 +29,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 19] = [
+const KEYS: [&str; 23] = [
     "socket",
     "engine",
     "state-dir",
@@ -48,6 +49,10 @@ const KEYS: [&str; 19] = [
     "metrics-addr",
     "page-addr",
     "remote-containers",
+    "tls-addr",
+    "tlscacert",
+    "tlscert",
+    "tlskey",
 ];
 
 /// Prefix lengths of a gateway pool: enough addresses for the tasks of a node, and for a pause
@@ -71,6 +76,8 @@ pub(crate) struct Config {
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,
     pub(crate) node_rules: NodeRules,
+    /// `None` to serve the API only on the socket.
+    pub(crate) tcp_api: Option<TcpApi>,
     pub(crate) remote_containers: bool,
     pub(crate) image_cleanup: bool,
     pub(crate) image_max_age: Duration,
@@ -114,6 +121,10 @@ pub(crate) enum ConfigError {
     EncryptionPort { value: String },
     #[error("image-max-age `{value}`: use a duration of at least a second, such as 72h or 30m")]
     ImageMaxAge { value: String },
+    #[error(
+        "tls-addr needs {key}: the API is served only with TLS, and only to clients with a certificate"
+    )]
+    NoTlsFile { key: &'static str },
     #[error("ipv6-egress: this kernel has no IPv6")]
     NoIpv6,
     #[error("{key} must be an absolute path, not `{value}`")]
@@ -174,6 +185,7 @@ impl Config {
             log: options::log_filter(&text(&args.log, "log", DEFAULT_LOG)),
             log_format: choice("log-format", args.log_format, file, LogFormat::Text)?,
             node_rules: node_rules(args, file)?,
+            tcp_api: tcp_api(args, file)?,
             remote_containers: switch("remote-containers", args.remote_containers.as_ref(), file)?
                 .unwrap_or(true),
             image_cleanup: switch("image-cleanup", args.image_cleanup.as_ref(), file)?
@@ -215,6 +227,19 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         allow: prefixes.unwrap_or_default(),
         ..NodeRules::default()
     })
+}
+
+fn tcp_api(args: &DaemonArgs, file: &FileOptions) -> Result<Option<TcpApi>, ConfigError> {
+    let Some(addr) = address("tls-addr", args.tls_addr.as_ref(), file)? else { return Ok(None) };
+    let path = |key: &'static str, flag: &Option<String>| {
+        absolute(key, &given(flag.as_ref(), key, file).ok_or(ConfigError::NoTlsFile { key })?)
+    };
+    Ok(Some(TcpApi {
+        addr,
+        authority: path("tlscacert", &args.tlscacert)?,
+        certificate: path("tlscert", &args.tlscert)?,
+        key: path("tlskey", &args.tlskey)?,
+    }))
 }
 
 fn image_max_age(value: String) -> Result<Duration, ConfigError> {

@@ -14,6 +14,7 @@ use swarmnet_agent::dns;
 use swarmnet_engine_api::{EngineConfig, serve, serve_metrics};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -66,7 +67,11 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         stop.clone(),
         container_ports::release(plane.clone(), Api::new(&config.engine)),
     ));
-    let agents = Arc::new(EngineAgents::new(&config, plane.clone()));
+    let (tcp_problem_tx, tcp_problem_rx) = watch::channel(None);
+    if let Some(tcp_api) = config.tcp_api.clone() {
+        tasks.spawn(until(stop.clone(), tcp_api.serve(config.socket.clone(), tcp_problem_tx)));
+    }
+    let agents = Arc::new(EngineAgents::new(&config, plane.clone(), tcp_problem_rx));
     let (mut node, requests, status) =
         Node::new(config.state_dir.clone(), config.engine.clone(), agents);
     node.resume().await;

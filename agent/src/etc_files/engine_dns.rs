@@ -30,6 +30,7 @@ struct DaemonJson {
     dns: Vec<String>,
     dns_search: Vec<String>,
     dns_opts: Vec<String>,
+    hosts: Vec<String>,
 }
 
 impl Default for EngineDns {
@@ -44,6 +45,19 @@ impl EngineDns {
         self.settings(&self.command_line())
     }
 
+    /// Returns the addresses at which the engine serves its API, which stand in the same places.
+    pub fn hosts(&self) -> Vec<String> {
+        let command_line = self.command_line();
+        let words: Vec<&str> = command_line.split('\0').collect();
+        [values(&words, "-H"), values(&words, "--host"), self.file(&words).hosts].concat()
+    }
+
+    fn file(&self, words: &[&str]) -> DaemonJson {
+        let config_file = values(words, "--config-file").pop().map(PathBuf::from);
+        let text = read(config_file.as_ref().unwrap_or(&self.config_file)).unwrap_or_default();
+        serde_json::from_str(&text).unwrap_or_default()
+    }
+
     /// Returns the command line of the engine's process; empty if there is none.
     pub(crate) fn command_line(&self) -> String {
         let pid = read(&self.pid_file).and_then(|text| text.trim().parse::<u32>().ok());
@@ -54,9 +68,7 @@ impl EngineDns {
     /// Returns the settings of an engine with this command line, whose words end with zero bytes.
     pub(crate) fn settings(&self, command_line: &str) -> DnsConfig {
         let words: Vec<&str> = command_line.trim_end_matches('\0').split('\0').collect();
-        let config_file = values(&words, "--config-file").pop().map(PathBuf::from);
-        let text = read(config_file.as_ref().unwrap_or(&self.config_file)).unwrap_or_default();
-        let file: DaemonJson = serde_json::from_str(&text).unwrap_or_default();
+        let file = self.file(&words);
         let setting = |option: &str, of_file: Vec<String>| {
             let given = values(&words, option);
             if given.is_empty() { of_file } else { given }

@@ -12,6 +12,7 @@ pub(crate) mod verify;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,11 +45,16 @@ const WAYS: Duration = Duration::from_secs(7);
 const ENGINE_ANSWER: Duration = Duration::from_secs(4);
 const NO_CONTAINER: &str = "swarmnet-checkup";
 
+/// Checks of the daemon around the agent, which get the host name.
+pub type DaemonChecks =
+    Arc<dyn Fn(String) -> Pin<Box<dyn Future<Output = Vec<Alert>> + Send>> + Send + Sync>;
+
 /// Checks the health of this node.
 #[derive(Clone)]
 pub struct Checkup {
     pub hostname: String,
     pub state_dir: PathBuf,
+    pub daemon_checks: DaemonChecks,
     pub engine: Arc<dyn Engine>,
     pub wiring: Arc<dyn Wiring>,
     pub clock: Arc<dyn Clock>,
@@ -83,10 +89,14 @@ impl Checkup {
     pub async fn alerts(&self, managers_time: Option<Timestamp>) -> Vec<Alert> {
         let clock_ahead = managers_time.map_or(0, |theirs| self.clock.now().0 - theirs.0);
         let before = self.wiring.look().await;
-        let (silent_name_servers, engine_answers, ()) =
-            tokio::join!(name_servers::silent(), self.engine_answers(), sleep(SECOND_LOOK));
+        let (silent_name_servers, engine_answers, of_daemon, ()) = tokio::join!(
+            name_servers::silent(),
+            self.engine_answers(),
+            timeout(ENGINE_ANSWER, (self.daemon_checks)(self.hostname.clone())),
+            sleep(SECOND_LOOK)
+        );
         let now = self.wiring.look().await;
-        judge(&NodeObservations {
+        let mut alerts = judge(&NodeObservations {
             hostname: &self.hostname,
             engine_answers,
             clock_ahead_s: clock_ahead / 1_000_000_000,
@@ -95,7 +105,10 @@ impl Checkup {
             silent_name_servers,
             before,
             now,
-        })
+        });
+        // An engine that does not answer has an alert of its own.
+        alerts.extend(of_daemon.into_iter().flatten());
+        alerts
     }
 
     fn disks(&self) -> Vec<DiskSpace> {

@@ -19,6 +19,7 @@
 mod bodies;
 mod client;
 mod context;
+mod docker_tls;
 mod expiry;
 mod identity;
 pub mod join;
@@ -36,6 +37,7 @@ mod whereabouts;
 
 pub use self::pem::RootDigest;
 pub use context::{IdentityError, Members, TlsContext, once_certified, verify_manager};
+pub use docker_tls::{DockerTlsError, TlsAcceptor, docker_acceptor};
 pub use expiry::names_expired_certificate;
 pub use identity::{
     MANAGER_SERVER_NAME, NodeIdentity, PeerAddr, PeerIdentity, key_id, serial_number,

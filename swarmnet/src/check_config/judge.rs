@@ -9,6 +9,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::trial::TunnelSource;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
+use swarmnet_model::health::{Alert, Severity};
 
 use super::firewall::{Firewall, lacks_zone, lets_in};
 use crate::docker_socket::SocketHolder;
@@ -44,6 +45,9 @@ pub(super) struct MachineFacts {
     pub(super) encrypts: bool,
     pub(super) engine: EngineState,
     pub(super) engine_path: PathBuf,
+    pub(super) engine_alerts: Vec<Alert>,
+    /// Reason why the files for `tls-addr` cannot be used.
+    pub(super) tls_error: Option<String>,
     /// True if the engine will not start, because its nftables backend finds forwarding switched off.
     pub(super) lacks_forwarding: bool,
     /// True if the option `ipv6-egress` will switch IPv6 forwarding on.
@@ -102,6 +106,11 @@ impl fmt::Display for CheckMark {
 }
 
 impl Finding {
+    fn of_alert(Alert { severity, what, effect, remedy, .. }: &Alert) -> Self {
+        let mark = if *severity == Severity::Fault { CheckMark::Bad } else { CheckMark::Look };
+        Self { mark, what: format!("{what}: {effect}"), remedy: remedy.clone() }
+    }
+
     fn good(what: impl Into<String>) -> Self {
         Self { mark: CheckMark::Good, what: what.into(), remedy: String::new() }
     }
@@ -123,6 +132,13 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     );
     findings.extend(facts.nft_error.as_deref().map(nft));
     findings.extend(engine(facts));
+    findings.extend(facts.engine_alerts.iter().map(Finding::of_alert));
+    findings.extend(
+        facts
+            .tls_error
+            .iter()
+            .map(|it| Finding::bad(format!("tls-addr: {it}"), "name the files that dockerd had")),
+    );
     findings.extend(facts.lacks_forwarding.then(forwarding));
     findings.extend(facts.will_forward_ipv6.then(forwarding6));
     for port in [(Protocol::Tcp, CONTROL_PORT), (Protocol::Udp, DATA_PATH_PORT)] {

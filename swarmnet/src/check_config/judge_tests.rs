@@ -8,6 +8,8 @@ fn facts() -> MachineFacts {
         kernel: Ok(TunnelSource::Programs),
         is_in_user_namespace: false,
         nft_error: None,
+        tls_error: None,
+        engine_alerts: Vec::new(),
         network_error: None,
         tunnel_mtu: None,
         other_source: None,

@@ -18,6 +18,8 @@ use super::judge::{MachineFacts, Uplink, UsedPort};
 use super::kernel_options;
 use crate::config::Config;
 use crate::docker_socket::DockerSocket;
+use crate::engine_setup::EngineSetup;
+use crate::from_docker::api::Api;
 use crate::{engine, preflight};
 
 /// Files that exist while a time synchronisation program runs.
@@ -72,6 +74,16 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         other_source: network.other_source,
         ipv6_egress: config.node_rules.ipv6_egress,
         engine: engine::ask(&engine_path).await,
+        engine_alerts: EngineSetup::observe(&Api::new(&engine_path), &config.socket)
+            .await
+            .iter()
+            .flat_map(|it| it.alerts(""))
+            .collect(),
+        tls_error: config
+            .tcp_api
+            .as_ref()
+            .and_then(|it| it.acceptor().err())
+            .map(|it| format!("{it:#}")),
         engine_path,
         lacks_forwarding: has_nftables_backend() && !sysctl::is_forwarding().unwrap_or(true),
         will_forward_ipv6: config.node_rules.ipv6_egress

@@ -8,6 +8,7 @@ use swarmnet_agent::dataplane::encryption::apply::has_wireguard;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::docker_swarm::Obstacle;
 use swarmnet_model::encryption::ENCRYPTED_OPTION;
+use swarmnet_model::health::Severity;
 use swarmnet_model::look::Question;
 use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
@@ -20,6 +21,7 @@ use crate::check_config::{self, CheckMark};
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine;
+use crate::engine_setup::EngineSetup;
 use crate::from_docker::api::{Api, text};
 use crate::from_docker::docker_node::DockerNode;
 use crate::from_docker::inspector::Inspector;
@@ -61,6 +63,14 @@ pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     let obstacles = local_obstacles(config, &engine, &node).await?;
     let inventory = Inspector::new(config).containers().await?;
     print_notes(&inventory.socket_notes());
+    for alert in EngineSetup::observe(&engine, &config.socket).await?.alerts("") {
+        if alert.severity == Severity::Risk {
+            print_notes(&[format!(
+                "{}: {}. After the move, {}",
+                alert.what, alert.effect, alert.remedy
+            )]);
+        }
+    }
     for (task, volumes) in inventory.anonymous_volumes() {
         let note = |(path, name)| {
             format!("the next task of {task} takes over the anonymous volume {name} at {path}")

@@ -1,0 +1,145 @@
+//! Settings of the Docker Engine that do not go with swarmnet, for `status`, `check-config` and `move`.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
+use serde_json::Value;
+use swarmnet_agent::etc_files::engine_dns::EngineDns;
+use swarmnet_agent::host_ports::socket_programs;
+use swarmnet_model::Protocol;
+use swarmnet_model::health::Alert;
+
+use crate::from_docker::api::{Api, ApiFailure, elements, text};
+
+/// Usual TCP ports of the engine, which systemd may hold for it.
+const TCP_PORTS: [u16; 2] = [2375, 2376];
+
+#[derive(Debug, Default)]
+pub(crate) struct EngineSetup {
+    /// Answer to `GET /info`.
+    info: Value,
+    is_selinux_enforced: bool,
+    tcp_hosts: BTreeSet<String>,
+    /// Containers that have mounted the Docker socket before it became swarmnet's.
+    with_old_socket: Vec<String>,
+}
+
+impl EngineSetup {
+    pub(crate) async fn observe(engine: &Api, api_socket: &Path) -> Result<Self, ApiFailure> {
+        Ok(Self {
+            info: engine.get("/info").await?,
+            is_selinux_enforced: std::fs::read("/sys/fs/selinux/enforce")
+                .is_ok_and(|it| it == b"1"),
+            tcp_hosts: tcp_hosts(),
+            with_old_socket: with_old_socket(engine, api_socket).await?,
+        })
+    }
+
+    pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
+        let mut alerts = Vec::new();
+        if text(&self.info["DockerRootDir"]).starts_with("/var/snap/") {
+            let effect = "it cannot see swarmnet's files, so no task with a network, a port or a secret starts";
+            let remedy = "save its volumes, remove the snap, and install docker.io or docker-ce";
+            alerts.push(Alert::fault(host, "the Docker Engine is a snap", effect, remedy));
+        }
+        if self.is_selinux_enforced
+            && elements(&self.info["SecurityOptions"]).any(|it| it == "name=selinux")
+        {
+            let effect = "tasks may not read their secrets, configs, resolv.conf and hosts, which have no label";
+            let remedy = "start the engine without selinux-enabled, as docker-ce does by default";
+            alerts.push(Alert::fault(
+                host,
+                "the Docker Engine confines containers with SELinux",
+                effect,
+                remedy,
+            ));
+        }
+        alerts.extend(self.tcp_hosts.iter().map(|url| {
+            let addr = url.trim_start_matches("tcp://");
+            let remedy = format!(
+                "take it out of the engine's hosts (-H), set tls-addr = \"{addr}\", tlscacert, tlscert and tlskey in \
+                 /etc/swarmnet/swarmnet.toml, and restart both; or let clients use ssh://"
+            );
+            Alert::risk(host, format!("the Docker Engine listens at {url}"), "clients there do not see swarmnet's swarm", &remedy)
+        }));
+        alerts.extend(self.with_old_socket.iter().map(|name| {
+            let what = format!(
+                "container {name} has mounted the Docker socket before it became swarmnet's"
+            );
+            Alert::risk(host, what, "it does not see the swarm", &format!("docker restart {name}"))
+        }));
+        alerts
+    }
+}
+
+fn tcp_hosts() -> BTreeSet<String> {
+    let hosts = EngineDns::default().hosts();
+    let named: BTreeSet<String> = hosts
+        .iter()
+        .filter(|it| it.contains(':') && !it.starts_with("unix:") && !it.starts_with("fd:"))
+        .cloned()
+        .collect();
+    if !named.is_empty() {
+        return named;
+    }
+    let is_of_engine = |port: &u16| {
+        socket_programs::find(Protocol::Tcp, *port).is_some_and(|it| it.starts_with("systemd "))
+    };
+    TCP_PORTS.into_iter().filter(is_of_engine).map(|port| format!("tcp://0.0.0.0:{port}")).collect()
+}
+
+async fn with_old_socket(engine: &Api, api_socket: &Path) -> Result<Vec<String>, ApiFailure> {
+    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    let (mut names, ours) = (Vec::new(), inode(api_socket));
+    for listed in engine.list("/containers/json").await? {
+        let is_ours = |source: &str| {
+            source.ends_with(".sock") && ours.is_some() && inode(Path::new(source)) == ours
+        };
+        if let Some(mount) = elements(&listed["Mounts"]).find(|it| is_ours(text(&it["Source"])))
+            && let Some(found) =
+                engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
+            && inode_inside(&found["State"]["Pid"], text(&mount["Destination"]))
+                .is_some_and(|it| Some(it) != ours)
+        {
+            names.push(text(&found["Name"]).trim_start_matches('/').to_owned());
+        }
+    }
+    Ok(names)
+}
+
+/// Returns device and inode of a path in a container; `None` if the container has ended.
+fn inode_inside(pid: &Value, path: &str) -> Option<(u64, u64)> {
+    let root = File::open(format!("/proc/{}/root", pid.as_u64()?)).ok()?;
+    let how = OpenHow::new()
+        .flags(OFlag::O_PATH | OFlag::O_CLOEXEC)
+        .resolve(ResolveFlag::RESOLVE_IN_ROOT);
+    let found = File::from(openat2(&root, path, how).ok()?).metadata().ok()?;
+    Some((found.dev(), found.ino()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_snap_and_enforced_selinux_are_named() {
+        let told = |info, is_selinux_enforced| {
+            let alerts =
+                EngineSetup { info, is_selinux_enforced, ..EngineSetup::default() }.alerts("a");
+            alerts.into_iter().map(|it| it.what).collect::<String>()
+        };
+        let selinux = json!({"SecurityOptions": ["name=seccomp,profile=builtin", "name=selinux"]});
+        assert_eq!(told(json!({"DockerRootDir": "/var/lib/docker"}), true), "");
+        assert_eq!(told(selinux.clone(), false), "");
+        assert!(told(selinux, true).contains("SELinux"));
+        assert!(
+            told(json!({"DockerRootDir": "/var/snap/docker/common/var-lib-docker"}), false)
+                .contains("snap")
+        );
+    }
+}

@@ -1,0 +1,102 @@
+//! Serves the Docker API by TCP with mutual TLS, for `DOCKER_HOST=tcp://…`. Each verified client is
+//! connected to the daemon's own socket.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use socket2::{SockRef, TcpKeepalive};
+use swarmnet_proto::transport::{TlsAcceptor, UnauthenticatedConnections, docker_acceptor};
+use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream, UnixStream};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// Most connections in their handshake, and most verified ones: local clients keep a share of the socket.
+const CONNECTIONS_MAX: usize = 256;
+const HANDSHAKE: Duration = Duration::from_secs(10);
+/// Pause before the next try, while the engine still has the port or a file is missing.
+const RETRY: Duration = Duration::from_secs(2);
+const KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// The options `tls-addr`, `tlscacert`, `tlscert` and `tlskey`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TcpApi {
+    pub(crate) addr: SocketAddr,
+    pub(crate) authority: PathBuf,
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+}
+
+impl TcpApi {
+    /// Reads the three files.
+    pub(crate) fn acceptor(&self) -> anyhow::Result<TlsAcceptor> {
+        let read = |path: &Path| {
+            std::fs::read(path).with_context(|| format!("reading {}", path.display()))
+        };
+        Ok(docker_acceptor(&read(&self.authority)?, &read(&self.certificate)?, &read(&self.key)?)?)
+    }
+
+    /// Serves until dropped; `problem` has the reason while the port is closed.
+    pub(crate) async fn serve(self, api_socket: PathBuf, problem: watch::Sender<Option<String>>) {
+        let open = async || anyhow::Ok((self.acceptor()?, TcpListener::bind(self.addr).await?));
+        let (acceptor, listener) = loop {
+            let text = match open().await {
+                Ok(opened) => break opened,
+                Err(error) => {
+                    format!("the swarm does not answer at tls-addr {}: {error:#}", self.addr)
+                }
+            };
+            if problem.send_replace(Some(text.clone())).as_ref() != Some(&text) {
+                tracing::error!("{text}");
+            }
+            sleep(RETRY).await;
+        };
+        problem.send_replace(None);
+        tracing::info!(addr = %self.addr, "the API is served by TCP");
+        accept(listener, acceptor, api_socket.into()).await;
+    }
+}
+
+async fn accept(listener: TcpListener, acceptor: TlsAcceptor, api_socket: Arc<Path>) {
+    let handshakes = UnauthenticatedConnections::new(CONNECTIONS_MAX);
+    let verified = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let mut open = JoinSet::new();
+    loop {
+        while open.try_join_next().is_some() {}
+        let Ok((stream, client)) = listener.accept().await else {
+            sleep(RETRY).await;
+            continue;
+        };
+        let (slot, acceptor) = (handshakes.enter(client.ip()), acceptor.clone());
+        let (verified, api_socket) = (Arc::clone(&verified), Arc::clone(&api_socket));
+        let serving = async move {
+            let stream = slot.lost.run_until_cancelled(handshake(&acceptor, stream)).await;
+            let mut stream = stream.context("too many handshakes")??;
+            drop(slot);
+            let _permit = verified.try_acquire().context("too many connections")?;
+            anyhow::Ok(
+                copy_bidirectional(&mut stream, &mut UnixStream::connect(api_socket).await?)
+                    .await?,
+            )
+        };
+        open.spawn(async move {
+            if let Err(error) = serving.await {
+                tracing::debug!(%client, "a TCP client of the API has ended: {error:#}");
+            }
+        });
+    }
+}
+
+async fn handshake(
+    acceptor: &TlsAcceptor,
+    stream: TcpStream,
+) -> io::Result<impl AsyncRead + AsyncWrite + use<>> {
+    stream.set_nodelay(true)?;
+    SockRef::from(&stream).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
+    timeout(HANDSHAKE, acceptor.accept(stream)).await?
+}
