@@ -20,7 +20,7 @@ TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 # Scripts that shellcheck reads; add each new script.
 SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
-	tests/cluster/differential/inside.sh
+	tests/cluster/differential/inside.sh packaging/debian/preinst
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
 	screenshot lint check fix clean-lab
