@@ -94,7 +94,8 @@ pub fn container_request(
     } = &task.spec.container;
     let of_nodes =
         networks.node_networks.iter().map(|network| node_endpoint(network, &task.service_labels));
-    let mut endpoints = networks.networks.iter().map(endpoint).chain(of_nodes);
+    let mut endpoints =
+        networks.networks.iter().map(|network| endpoint(network, &task.spec)).chain(of_nodes);
     let first = endpoints.next();
     let body = ContainerCreateBody {
         image: Some(image.clone()),
@@ -315,7 +316,14 @@ fn healthcheck(check: &Healthcheck) -> HealthConfig {
     }
 }
 
-fn endpoint(network: &TaskNetwork) -> EndpointRequest {
+/// Returns the endpoint on a network of swarmnet. The engine applies the user's options, such as the
+/// sysctls of the interface.
+fn endpoint(network: &TaskNetwork, spec: &TaskSpec) -> EndpointRequest {
+    let asked =
+        spec.networks.iter().filter(|it| Some(&it.network_id) == network.network_id.as_ref());
+    let of_user = asked
+        .flat_map(|it| it.driver_options.clone())
+        .filter(|(key, _)| !key.starts_with("swarmnet."));
     let settings = EndpointSettings {
         ipam_config: Some(EndpointIpamConfig {
             ipv4_address: Some(network.address.to_string()),
@@ -323,7 +331,7 @@ fn endpoint(network: &TaskNetwork) -> EndpointRequest {
             ..Default::default()
         }),
         aliases: filled(network.aliases.clone()),
-        driver_opts: Some(network.driver_options.clone().into_iter().collect()),
+        driver_opts: Some(of_user.chain(network.driver_options.clone()).collect()),
         ..Default::default()
     };
     EndpointRequest { network: network.engine_name.clone(), settings }
