@@ -163,9 +163,7 @@ impl Wiring for DataPlane {
         let (id, text) = (task.id.as_str(), || resolv_conf_here(&task.spec.container.dns));
         let resolv_conf =
             self.inner.files.resolv.write_once(id, text).map_err(PrepareError::EtcFile)?;
-        // A task without an overlay has no address but its gateway address, and the engine's hosts
-        // file has that one.
-        let hosts = (!task.attachments.is_empty()).then(|| self.inner.files.hosts.path(id));
+        let hosts = Some(self.inner.files.hosts.path(id));
         Ok(TaskNetworks { resolv_conf: Some(resolv_conf), hosts, ..wired })
     }
 

@@ -176,7 +176,9 @@ fn write_hosts(
     // The engine orders devices by network name, so the address of eth0 comes first.
     let overlays: BTreeMap<_, _> = overlays.map(|it| (&it.engine_name, it)).collect();
     let twins = overlays.values().filter_map(|network| network.address6().map(IpAddr::V6));
-    let addresses: Vec<_> = overlays.values().map(|it| it.address.into()).chain(twins).collect();
+    let gateway = networks.gateway.filter(|_| overlays.is_empty());
+    let own = overlays.values().map(|it| it.address).chain(gateway);
+    let addresses: Vec<_> = own.map(IpAddr::V4).chain(twins).collect();
     let has_ipv6 = Path::new("/proc/sys/net/ipv6").exists();
     let text = hosts(hostname, &addresses, &task.spec.container, has_ipv6);
     Ok(etc_files::write(path, &text).map_err(PrepareError::EtcFile)?)
