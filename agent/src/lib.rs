@@ -33,7 +33,7 @@ pub mod attach;
 mod backoff;
 pub mod dataplane;
 pub mod debug;
-mod devices;
+pub mod devices;
 pub mod dns;
 pub mod endpoint_journal;
 pub mod engine;

@@ -70,6 +70,7 @@ features! {
     ContainerOptions:  6, "0.2", TaskNode, false, "labels for devices, privileges, shared memory and fixed addresses";
     MixedNetworks:     7, "0.2", TaskNode, false, "tasks on macvlan and overlay networks together";
     SchedulePrefixes:  8, "0.3", Managers, false, "schedules with @every or CRON_TZ";
+    DeviceRequests:    9, "0.3", TaskNode, false, "CDI devices and GPU capabilities";
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ pub mod feature;
 mod feature_gate;
 pub mod file_object;
 pub mod file_objects;
+pub mod gpu;
 pub mod health;
 pub mod id;
 pub mod image_name;

@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::clock::Timestamp;
 use crate::encryption::{NodeEncryption, TunnelKey};
 use crate::extensions::Extensions;
+use crate::feature::Feature;
 use crate::feature::Level;
+use crate::gpu::{GPU_DEVICE, gpu_count};
 use crate::id::{KeyId, NodeId};
 use crate::limits::ROUTES_PER_NODE_MAX;
 use crate::reason::NodeReason;
@@ -314,6 +316,9 @@ impl Node {
 
     /// Returns whether the node has a device; `None` until the node has looked for the device.
     pub fn has_device(&self, device: &str) -> Option<bool> {
+        // Older nodes do not count their GPUs.
+        let is_uncounted = gpu_count(device).is_some() && !self.supports(Feature::DeviceRequests);
+        let device = if is_uncounted { GPU_DEVICE } else { device };
         self.description.as_ref()?.devices.get(device).copied()
     }
 

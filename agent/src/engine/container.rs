@@ -188,7 +188,11 @@ fn host_config(
         mounts: filled(mounts(context, networks, files)?),
         dns: filled(nameservers(&container.dns, networks)),
         log_config: context.task.log_driver().map(log_config),
-        ..with_labels(&context.task.service_labels, limited(resources, host_options(container)))
+        ..with_labels(
+            &context.task.service_labels,
+            &context.task.assigned_generic,
+            limited(resources, host_options(container)),
+        )
     })
 }
 

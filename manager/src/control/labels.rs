@@ -44,6 +44,9 @@ fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), 
         };
         tables.require(feature).map_err(named)?;
     }
+    if labels::container::has_device_requests(&spec.labels) {
+        tables.require(Feature::DeviceRequests)?;
+    }
     if labels::schedule::has_prefix(&spec.labels) {
         tables.require(Feature::SchedulePrefixes)?;
     }

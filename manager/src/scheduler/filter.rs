@@ -255,7 +255,9 @@ impl<'t> TaskNeeds<'t> {
 fn features(task: &Task) -> Vec<Feature> {
     let is_mixed = !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty();
     let options = labels::has_container_options(task).then_some(Feature::ContainerOptions);
-    options.into_iter().chain(is_mixed.then_some(Feature::MixedNetworks)).collect()
+    let requests = labels::container::has_device_requests(&task.service_labels)
+        .then_some(Feature::DeviceRequests);
+    options.into_iter().chain(requests).chain(is_mixed.then_some(Feature::MixedNetworks)).collect()
 }
 
 /// Lists each lack with the nodes concerned.

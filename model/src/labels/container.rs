@@ -1,6 +1,7 @@
 //! Pure: labels for container options that Docker's services lack: devices, GPUs, privileges, `/dev/shm`.
 
 use super::value::{self, BadLabel, Labels};
+use crate::gpu::GPU_DEVICE;
 
 pub const DEVICES_LABEL: &str = "swarmnet.devices";
 pub const GPUS_LABEL: &str = "swarmnet.gpus";
@@ -9,14 +10,15 @@ pub const SHM_SIZE_LABEL: &str = "swarmnet.shm-size";
 /// Labels whose change replaces the containers.
 pub(super) const LABELS: [&str; 4] = [DEVICES_LABEL, GPUS_LABEL, PRIVILEGED_LABEL, SHM_SIZE_LABEL];
 
-/// Name of NVIDIA's driver among the devices of a node.
-pub const GPU_DEVICE: &str = "NVIDIA GPU";
-
 /// Container options from the labels of a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContainerOptions {
     pub devices: Vec<Device>,
+    /// Names of the Container Device Interface, such as `amd.com/gpu=all`.
+    pub cdi_devices: Vec<String>,
     pub gpus: Option<Gpus>,
+    /// Capabilities of NVIDIA's driver, such as `video`.
+    pub gpu_capabilities: Vec<String>,
     pub privileged: bool,
     pub shm_bytes: Option<i64>,
 }
@@ -45,21 +47,68 @@ impl ContainerOptions {
     pub fn read(labels: &Labels) -> Result<Self, BadLabel> {
         let paths =
             "a list of devices below /dev, such as /dev/ttyACM0,/dev/dri:rw,/dev/sdb:/dev/disk:r";
-        let devices = value::read(labels, DEVICES_LABEL, paths, |text| value::list(text, device))?;
+        let entry = |text: &str| {
+            if is_cdi_name(text) {
+                Some((None, Some(text.to_owned())))
+            } else {
+                Some((Some(device(text)?), None))
+            }
+        };
+        let entries = value::read(labels, DEVICES_LABEL, paths, |text| value::list(text, entry))?;
+        let (devices, cdi_devices): (Vec<_>, Vec<_>) = entries.into_iter().flatten().unzip();
+        let (gpus, capabilities) = value::read(
+            labels,
+            GPUS_LABEL,
+            "all, a number, or device=0,1",
+            gpus_with_capabilities,
+        )?
+        .unzip();
         Ok(Self {
-            devices: devices.unwrap_or_default(),
-            gpus: value::read(labels, GPUS_LABEL, "all, a number, or device=0,1", gpus)?,
+            devices: devices.into_iter().flatten().collect(),
+            cdi_devices: cdi_devices.into_iter().flatten().collect(),
+            gpus,
+            gpu_capabilities: capabilities.unwrap_or_default(),
             privileged: value::switch(labels, PRIVILEGED_LABEL)?.unwrap_or_default(),
             shm_bytes: value::read(labels, SHM_SIZE_LABEL, "a size such as 512m or 1g", bytes)?,
         })
     }
 }
 
-/// Returns the devices that a node must have: paths, and [`GPU_DEVICE`].
+/// Returns the devices that a node must have: paths, CDI names, [`GPU_DEVICE`] and a number of such GPUs.
 pub fn needed_devices(labels: &Labels) -> Vec<String> {
-    let ContainerOptions { devices, gpus, .. } = ContainerOptions::read(labels).unwrap_or_default();
+    let ContainerOptions { devices, cdi_devices, gpus, .. } =
+        ContainerOptions::read(labels).unwrap_or_default();
     let paths = devices.into_iter().map(|device| device.host_path);
-    paths.chain(gpus.map(|_| GPU_DEVICE.to_owned())).collect()
+    let several = if let Some(Gpus::Count(count @ 2..)) = gpus {
+        Some(format!("{count} {GPU_DEVICE}s"))
+    } else {
+        None
+    };
+    paths.chain(cdi_devices).chain(gpus.map(|_| GPU_DEVICE.to_owned())).chain(several).collect()
+}
+
+/// True if the labels need `Feature::DeviceRequests`.
+pub fn has_device_requests(labels: &Labels) -> bool {
+    ContainerOptions::read(labels)
+        .is_ok_and(|it| !it.cdi_devices.is_empty() || !it.gpu_capabilities.is_empty())
+}
+
+/// True for `VENDOR/CLASS=NAME`.
+pub fn is_cdi_name(text: &str) -> bool {
+    let is_part = |part: &&str| {
+        !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c))
+    };
+    let parts = text.split_once('=').and_then(|(kind, name)| Some((kind.split_once('/')?, name)));
+    parts.is_some_and(|((vendor, class), name)| [vendor, class, name].iter().all(is_part))
+}
+
+/// Reads `GPUS[,capabilities=NAME,…]`.
+fn gpus_with_capabilities(text: &str) -> Option<(Gpus, Vec<String>)> {
+    const KNOWN: [&str; 6] = ["compute", "compat32", "graphics", "utility", "video", "display"];
+    let Some((which, names)) = text.split_once(",capabilities=") else {
+        return Some((gpus(text)?, Vec::new()));
+    };
+    Some((gpus(which)?, value::list(names, |name| KNOWN.contains(&name).then(|| name.to_owned()))?))
 }
 
 /// Reads `HOST[:CONTAINER][:PERMISSIONS]`. Names below `/dev/disk/by-path` have colons themselves.

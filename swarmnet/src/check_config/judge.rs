@@ -37,6 +37,7 @@ pub(super) struct MachineFacts {
     /// Address of this node, and of a node to which the route has another source address.
     pub(super) other_source: Option<(Ipv4Addr, Ipv4Addr)>,
     pub(super) ipv6_egress: bool,
+    pub(super) lacks_gpu_toolkit: bool,
     /// Needed options that the kernel is built without, as far as its configuration is known.
     pub(super) missing_options: Vec<&'static str>,
     pub(super) has_wireguard: bool,
@@ -151,6 +152,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     }
     findings.extend(lacks_zone(&facts.rules).then(way_out));
     findings.extend(mtu(facts));
+    findings.extend(facts.lacks_gpu_toolkit.then(gpu_toolkit));
     findings.push(clock(facts));
     findings.push(addresses(facts));
     findings.extend(facts.holder.map(docker_socket));
@@ -296,6 +298,13 @@ fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
             firewall.remedy(protocol, port),
         ),
     })
+}
+
+fn gpu_toolkit() -> Finding {
+    Finding::look(
+        "NVIDIA's driver is there without its Container Toolkit, so tasks with swarmnet.gpus do not come here",
+        "install nvidia-container-toolkit, then restart the Docker Engine",
+    )
 }
 
 fn way_out() -> Finding {

@@ -8,6 +8,7 @@ fn facts() -> MachineFacts {
         kernel: Ok(TunnelSource::Programs),
         is_in_user_namespace: false,
         nft_error: None,
+        lacks_gpu_toolkit: false,
         tls_error: None,
         engine_alerts: Vec::new(),
         network_error: None,
@@ -96,7 +97,10 @@ fn forwarding_of_ipv6_is_explained_before_it_begins() {
 #[test]
 fn the_nftables_backend_of_the_engine_needs_forwarding() {
     let told = told(&MachineFacts { lacks_forwarding: true, ..facts() });
-    assert!(told.contains("nftables backend") && told.contains("ip_forward=1"), "{told}");
+    assert!(
+        told.contains("nftables backend") && told.contains("swarmnet enable-forwarding"),
+        "{told}"
+    );
 }
 
 #[test]

@@ -70,6 +70,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
             .map(|error| error.to_string()),
         kernel: kernel.map_err(|error| format!("{error:#}")),
         network_error,
+        lacks_gpu_toolkit: swarmnet_agent::devices::lacks_gpu_toolkit(Path::new("/")),
         tunnel_mtu: network.tunnel_mtu,
         other_source: network.other_source,
         ipv6_egress: config.node_rules.ipv6_egress,
