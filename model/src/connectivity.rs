@@ -55,6 +55,9 @@ pub struct PathFound {
     /// True if a packet of full size came back by the other node's tunnel device, fragmented or
     /// not.
     pub whole: bool,
+    /// Share of the frames of a bulk transfer that were lost; `None` without such a transfer.
+    #[serde(default)]
+    pub bulk_loss_percent: Option<u32>,
 }
 
 /// Result of a connectivity test.

@@ -39,6 +39,8 @@ const LATE_PEER: Duration = Duration::from_secs(4);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// Most peers tested at a time: each costs a socket, and answers come in bursts.
 const PATHS_AT_ONCE: usize = 64;
+/// Peers that get a bulk transfer: the next ones by id, so that each node gets as many.
+const BULK_PEERS: usize = 2;
 
 /// Request for a test.
 #[derive(Debug)]
@@ -89,7 +91,11 @@ async fn findings(inputs: &ProbeInputs, number: u64) -> Result<Findings, String>
     let (mtu, encrypted_mtu) =
         (mtu_of(false, default_mtu), mtu_of(true, encrypted_mtu(default_mtu)));
     forget_old(&maps).map_err(|error| error.to_string())?;
+    let others = || peers(view).filter(|peer| peer.node_id != received.node_id).cloned();
+    let in_ring = others().filter(|peer| peer.node_id > received.node_id).chain(others());
+    let bulk_peers: Vec<_> = in_ring.take(BULK_PEERS).map(|peer| peer.node_id).collect();
     let settings = |encrypted, port, mtu| path::TestSettings {
+        bulk_peers: bulk_peers.clone(),
         maps: maps.clone(),
         own,
         encrypted,
@@ -97,7 +103,6 @@ async fn findings(inputs: &ProbeInputs, number: u64) -> Result<Findings, String>
         mtu,
         test: number,
     };
-    let others = || peers(view).filter(|peer| peer.node_id != received.node_id).cloned();
     let has_key = peer(view, &received.node_id).is_some_and(|own| own.tunnel_key.is_some());
     let with_key = others().filter(|peer| has_key && peer.tunnel_key.is_some()).collect();
     let (paths, encrypted_paths) = tokio::join!(

@@ -28,6 +28,9 @@ const COPIES: u32 = 5;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// Same limit during the size search, when the round trip time is known.
 const SEARCH_PATIENCE: Duration = Duration::from_millis(250);
+/// Frames of a bulk transfer, and those that are under way at a time.
+const BULK: u32 = 512;
+const BULK_WINDOW: u32 = 32;
 /// Pause between checks for answers; their times come from the kernel.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
@@ -42,6 +45,8 @@ pub(super) struct TestSettings {
     pub(super) encrypted: bool,
     pub(super) port: u16,
     pub(super) mtu: u32,
+    /// Peers that get a bulk transfer.
+    pub(super) bulk_peers: Vec<NodeId>,
     /// Number of the test.
     pub(super) test: u64,
 }
@@ -85,6 +90,7 @@ pub(super) fn untested(to: NodeId, refused: Option<String>) -> PathFound {
         heard: false,
         largest: 0,
         whole: false,
+        bulk_loss_percent: None,
     }
 }
 
@@ -115,6 +121,9 @@ pub(super) async fn test(
         found.largest = way.largest(settings.mtu).await?;
         allow_fragments(way.socket.as_fd(), way.socket.local_addr()?.is_ipv6(), true)?;
         found.whole = way.passes(PROBE_WHOLE, settings.mtu, PATIENCE).await?;
+    }
+    if found.whole && found.answered == SMALL && settings.bulk_peers.contains(&peer.node_id) {
+        found.bulk_loss_percent = Some(way.bulk_loss_percent(settings.mtu).await?);
     }
     Ok(found)
 }
@@ -177,6 +186,28 @@ impl<'a> PathProber<'a> {
             }
         }
         Ok(good)
+    }
+
+    /// Sends frames of full size there and back, until [`BULK`] are sent or two windows have had losses.
+    /// Returns the lower loss of these two, so that a single hiccup does not count.
+    async fn bulk_loss_percent(&self, size: u32) -> Result<u32, PathError> {
+        let window = FrameBurst {
+            kind: PROBE_WHOLE,
+            size,
+            copies: BULK_WINDOW,
+            enough: BULK_WINDOW,
+            patience: PATIENCE,
+        };
+        let (end, mut first_loss) = (Instant::now() + 2 * PATIENCE, None);
+        for _ in (0..BULK / BULK_WINDOW).take_while(|_| Instant::now() < end) {
+            let lost = BULK_WINDOW - self.burst(window).await?.count;
+            if lost > 0
+                && let Some(first) = first_loss.replace(lost)
+            {
+                return Ok(100 * lost.min(first) / BULK_WINDOW);
+            }
+        }
+        Ok(0)
     }
 
     async fn passes(&self, kind: u8, size: u32, patience: Duration) -> Result<bool, PathError> {

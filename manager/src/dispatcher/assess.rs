@@ -137,6 +137,14 @@ impl NodePair<'_> {
             let what = "answers of full size do not come back".to_owned();
             return Some(self.back().at(what, "see the way back, and its MTU".to_owned()));
         }
+        if let Some(percent @ 20..) = found.bulk_loss_percent {
+            let what =
+                format!("single frames pass, but a bulk transfer loses {percent} % of its frames");
+            return Some(self.at(
+                what,
+                "look for a rate limit on UDP, and for drops in: ethtool -S INTERFACE".to_owned(),
+            ));
+        }
         (found.answered < found.sent).then(|| self.lossy(found))
     }
 
@@ -225,6 +233,7 @@ mod tests {
             heard: true,
             largest: MTU,
             whole: true,
+            bulk_loss_percent: Some(0),
         }
     }
 
