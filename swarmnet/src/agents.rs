@@ -15,15 +15,13 @@ use swarmnet_agent::health::DaemonChecks;
 use swarmnet_agent::task::image_cleanup::ImageCleanupConfig;
 use swarmnet_agent::{Agent, AgentConfig};
 use swarmnet_model::defaults::TASK_FILES;
-use swarmnet_model::health::Alert;
 use swarmnet_model::{CertificateOrder, NodeId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::engine_setup::EngineSetup;
-use crate::from_docker::api::Api;
+use crate::daemon_checks;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 use crate::version::VERSION;
 
@@ -47,7 +45,7 @@ impl EngineAgents {
         tcp_problem: watch::Receiver<Option<String>>,
     ) -> Self {
         Self {
-            checks: checks(config, tcp_problem),
+            checks: daemon_checks::new(config, tcp_problem),
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
@@ -97,21 +95,6 @@ impl Agents for EngineAgents {
             engine_socket: self.engine_socket.clone(),
         }))
     }
-}
-
-fn checks(config: &Config, tcp_problem: watch::Receiver<Option<String>>) -> DaemonChecks {
-    let sockets = (Api::new(&config.engine), config.socket.clone());
-    Arc::new(move |host| {
-        let ((engine, api_socket), problem) = (sockets.clone(), tcp_problem.borrow().clone());
-        Box::pin(async move {
-            let remedy = "correct the options in /etc/swarmnet/swarmnet.toml, or free the port";
-            let closed = problem.map(|what| {
-                Alert::fault(&host, what, "clients by TCP do not reach the swarm", remedy)
-            });
-            let setup = EngineSetup::observe(&engine, &api_socket).await;
-            setup.iter().flat_map(|it| it.alerts(&host)).chain(closed).collect()
-        })
-    })
 }
 
 /// Returns the host name of the system.

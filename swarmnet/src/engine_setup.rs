@@ -25,16 +25,20 @@ pub(crate) struct EngineSetup {
     tcp_hosts: BTreeSet<String>,
     /// Containers that have mounted the Docker socket before it became swarmnet's.
     with_old_socket: Vec<String>,
+    /// Standalone containers on swarm networks whose `-p` ports are closed.
+    with_closed_ports: Vec<String>,
 }
 
 impl EngineSetup {
     pub(crate) async fn observe(engine: &Api, api_socket: &Path) -> Result<Self, ApiFailure> {
+        let running = engine.list("/containers/json").await?;
         Ok(Self {
             info: engine.get("/info").await?,
             is_selinux_enforced: std::fs::read("/sys/fs/selinux/enforce")
                 .is_ok_and(|it| it == b"1"),
             tcp_hosts: tcp_hosts(),
-            with_old_socket: with_old_socket(engine, api_socket).await?,
+            with_old_socket: with_old_socket(engine, &running, api_socket).await?,
+            with_closed_ports: with_closed_ports(engine, &running).await?,
         })
     }
 
@@ -71,6 +75,15 @@ impl EngineSetup {
             );
             Alert::risk(host, what, "it does not see the swarm", &format!("docker restart {name}"))
         }));
+        alerts.extend(self.with_closed_ports.iter().map(|name| {
+            let what = format!("container {name} has no network that carries its published ports");
+            Alert::risk(
+                host,
+                what,
+                "these ports are closed",
+                &format!("docker network connect bridge {name}"),
+            )
+        }));
         alerts
     }
 }
@@ -91,10 +104,14 @@ fn tcp_hosts() -> BTreeSet<String> {
     TCP_PORTS.into_iter().filter(is_of_engine).map(|port| format!("tcp://0.0.0.0:{port}")).collect()
 }
 
-async fn with_old_socket(engine: &Api, api_socket: &Path) -> Result<Vec<String>, ApiFailure> {
+async fn with_old_socket(
+    engine: &Api,
+    running: &[Value],
+    api_socket: &Path,
+) -> Result<Vec<String>, ApiFailure> {
     let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
     let (mut names, ours) = (Vec::new(), inode(api_socket));
-    for listed in engine.list("/containers/json").await? {
+    for listed in running {
         let is_ours = |source: &str| {
             source.ends_with(".sock") && ours.is_some() && inode(Path::new(source)) == ours
         };
@@ -103,6 +120,29 @@ async fn with_old_socket(engine: &Api, api_socket: &Path) -> Result<Vec<String>,
                 engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
             && inode_inside(&found["State"]["Pid"], text(&mount["Destination"]))
                 .is_some_and(|it| Some(it) != ours)
+        {
+            names.push(text(&found["Name"]).trim_start_matches('/').to_owned());
+        }
+    }
+    Ok(names)
+}
+
+async fn with_closed_ports(engine: &Api, running: &[Value]) -> Result<Vec<String>, ApiFailure> {
+    let has_any = |object: &Value, fits: fn(&Value) -> bool| {
+        object.as_object().is_some_and(|it| it.values().any(fits))
+    };
+    let mut names = Vec::new();
+    for listed in running.iter().filter(|it| it["Labels"]["com.docker.swarm.task.id"].is_null()) {
+        if elements(&listed["Ports"]).all(|port| port["PublicPort"].is_null())
+            && has_any(&listed["NetworkSettings"]["Networks"], |it| {
+                it["IPAMConfig"]["IPv4Address"].is_string()
+            })
+            && let Some(found) =
+                engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
+            && has_any(&found["HostConfig"]["PortBindings"], Value::is_array)
+            && has_any(&found["NetworkSettings"]["Networks"], |it| {
+                it["DriverOpts"]["swarmnet.task"].is_string()
+            })
         {
             names.push(text(&found["Name"]).trim_start_matches('/').to_owned());
         }

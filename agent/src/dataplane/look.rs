@@ -2,13 +2,15 @@
 
 use std::path::Path;
 
+use swarmnet_ebpf::abi::{PORT_ALLOWLIST, PORT_OF_HOST, SlotRange};
 use swarmnet_ebpf::drops::counts;
-use swarmnet_ebpf::map::Maps;
+use swarmnet_ebpf::map::{Maps, Ports, Svc};
 
 use crate::dataplane::error::DataPlaneError;
 use crate::error::chain;
 use crate::host_ports::owners_file;
 use crate::host_ports::port_owners::Owner;
+use crate::netlink::diag_message::TCP;
 use crate::wiring::commands::PendingChange;
 use crate::wiring::plane_state::{Dropped, OwnedPort, PlaneState};
 
@@ -33,7 +35,24 @@ pub(super) fn look(
     // A program at a loopback address does not hide the service from clients.
     let hides = |owner: &&Owner| owner.is_published && !owner.address.is_loopback();
     let owned_ports = owned_ports.iter().filter(hides).map(owned_port).collect();
-    PlaneState { differences, owned_ports, drops: drops.collect() }
+    PlaneState {
+        differences,
+        owned_ports,
+        open_ports: maps.map(open_ports).unwrap_or_default(),
+        drops: drops.collect(),
+    }
+}
+
+fn open_ports(maps: &Maps) -> Vec<u16> {
+    // Maps that cannot be read are among the differences.
+    let ports = maps.entries::<Ports>().unwrap_or_default();
+    let open = ports.iter().filter(|(key, port)| {
+        key.proto == TCP
+            && key.addr.addr().is_unspecified()
+            && port.flags & (PORT_OF_HOST | PORT_ALLOWLIST) == 0
+            && matches!(maps.get::<Svc>(&port.svc), Ok(Some(service)) if SlotRange::unpack(service.mg).count > 0)
+    });
+    open.map(|(key, _)| key.port.port()).collect()
 }
 
 /// Returns the number of dropped packets by reason.

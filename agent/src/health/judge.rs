@@ -30,6 +30,10 @@ pub(super) struct NodeObservations<'a> {
     pub(super) old_swarm_age_s: Option<i64>,
     /// All name servers of the host, if none answers.
     pub(super) silent_name_servers: Vec<IpAddr>,
+    /// Published TCP ports that the host itself does not reach, each with the reason.
+    pub(super) unreachable_ports: Vec<(u16, String)>,
+    /// Percentage of retransmissions, with the task.
+    pub(super) retransmitting: Option<(u64, String)>,
     pub(super) before: PlaneState,
     pub(super) now: PlaneState,
 }
@@ -50,6 +54,10 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
     alerts.extend(seen.old_swarm_age_s.and_then(|age| old_swarm(host, age)));
     alerts.extend(data_plane(host, &seen.before, &seen.now));
     alerts.extend(seen.now.owned_ports.iter().map(|port| owned(host, port)));
+    let still_open =
+        seen.unreachable_ports.iter().filter(|(port, _)| seen.now.open_ports.contains(port));
+    alerts.extend(still_open.map(|(port, reason)| unreachable(host, *port, reason)));
+    alerts.extend(seen.retransmitting.iter().map(|(percent, task)| lossy(host, task, *percent)));
     if !seen.silent_name_servers.is_empty() {
         let servers: Vec<_> = seen.silent_name_servers.iter().map(ToString::to_string).collect();
         let what = format!("no name server of this server answers: {}", servers.join(", "));
@@ -62,6 +70,29 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
         ));
     }
     alerts
+}
+
+fn unreachable(host: &str, port: u16, reason: &str) -> Alert {
+    let what =
+        format!("the published port {port}/tcp does not answer this server itself: {reason}");
+    let remedy = "see whether the firewall passes the interface swn-host; swarmnet debug trace follows a packet";
+    Alert::fault(
+        host,
+        what,
+        "programs on this server, such as a proxy, do not reach the service",
+        remedy,
+    )
+}
+
+fn lossy(host: &str, task: &str, percent: u64) -> Alert {
+    let what = format!("{percent} % of the TCP segments of task {task} are retransmissions");
+    let remedy = "swarmnet connectivity test; if that passes, try on each server: ethtool -K INTERFACE gro off";
+    Alert::risk(
+        host,
+        what,
+        "packets are lost on the way to its clients, and transfers are slow",
+        remedy,
+    )
 }
 
 /// Alert for a published port that a program on the host uses.
@@ -175,6 +206,8 @@ mod tests {
             }],
             old_swarm_age_s: Some(OLD_SWARM_S_MAX),
             silent_name_servers: Vec::new(),
+            unreachable_ports: Vec::new(),
+            retransmitting: None,
             before: PlaneState::default(),
             now: PlaneState::default(),
         }

@@ -7,9 +7,12 @@
 mod disk_space;
 mod judge;
 mod name_servers;
+mod own_ports;
+mod retransmissions;
 pub(crate) mod swarm;
 pub(crate) mod verify;
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -18,7 +21,8 @@ use std::time::Duration;
 
 use swarmnet_model::connectivity::ProbeOrder;
 use swarmnet_model::health::Alert;
-use swarmnet_model::{Clock, Findings, Timestamp};
+use swarmnet_model::view::tasks;
+use swarmnet_model::{Clock, Findings, Task, TaskState, Timestamp};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -89,10 +93,13 @@ impl Checkup {
     pub async fn alerts(&self, managers_time: Option<Timestamp>) -> Vec<Alert> {
         let clock_ahead = managers_time.map_or(0, |theirs| self.clock.now().0 - theirs.0);
         let before = self.wiring.look().await;
-        let (silent_name_servers, engine_answers, of_daemon, ()) = tokio::join!(
+        let pids = self.task_pids();
+        let segments = retransmissions::read(&pids);
+        let (silent_name_servers, engine_answers, of_daemon, unreachable_ports, ()) = tokio::join!(
             name_servers::silent(),
             self.engine_answers(),
             timeout(ENGINE_ANSWER, (self.daemon_checks)(self.hostname.clone())),
+            own_ports::unreachable(&before.open_ports),
             sleep(SECOND_LOOK)
         );
         let now = self.wiring.look().await;
@@ -103,12 +110,26 @@ impl Checkup {
             disks: self.disks(),
             old_swarm_age_s: self.old_swarm_age_s(),
             silent_name_servers,
+            unreachable_ports,
+            retransmitting: retransmissions::worst(&segments, retransmissions::read(&pids)),
             before,
             now,
         });
         // An engine that does not answer has an alert of its own.
         alerts.extend(of_daemon.into_iter().flatten());
         alerts
+    }
+
+    /// Returns the processes of the running tasks on swarmnet's networks, by task name.
+    fn task_pids(&self) -> BTreeMap<String, i64> {
+        let view = Arc::clone(&self.views.borrow().view);
+        let pid = |task: &Task| {
+            let status =
+                self.reporter.status(&task.id).filter(|it| it.state == TaskState::Running)?;
+            (status.gateway.is_some() || !task.attachments.is_empty())
+                .then_some((task.name(), status.container?.pid))
+        };
+        tasks(&view).filter_map(|assigned| pid(&assigned.task)).collect()
     }
 
     fn disks(&self) -> Vec<DiskSpace> {

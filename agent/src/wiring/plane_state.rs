@@ -9,6 +9,8 @@ pub struct PlaneState {
     pub differences: Vec<String>,
     /// Published ports that programs on the host use.
     pub owned_ports: Vec<OwnedPort>,
+    /// Published TCP ports that have a task, and admit every client at every address.
+    pub open_ports: Vec<u16>,
     /// Dropped packets by reason, without expected drops.
     pub drops: Vec<Dropped>,
 }
