@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 . tests/stages.sh
 
 export CARGO=${CARGO:-cargo} PROFILE=${PROFILE:-dev}
-CLUSTER_AREAS=(differential engine mesh move network operations raft services)
+CLUSTER_AREAS=(differential engine mesh move network operations platforms raft services)
 # All test programs but the one named cluster; `tests/tidy` keeps this pattern true.
 PROGRAMS=(--no-fail-fast --lib --bins --test '[!c]*')
 # This machine may lack WireGuard: emulated machines run these tests.

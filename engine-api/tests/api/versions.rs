@@ -137,3 +137,13 @@ async fn with_a_new_engine_swarm_objects_have_the_newest_shape() {
     assert_eq!(events.header("content-type"), "application/jsonl");
     bed.stop().await;
 }
+
+#[tokio::test]
+async fn the_first_request_after_the_start_of_the_engine_is_translated() {
+    let mut bed = Bed::without_engine(FakeControl::manager());
+    assert_eq!(bed.client.post("/v1.44/volumes/prune", &json!({})).await.status.as_u16(), 503);
+    bed.start_engine();
+    let pruned = bed.client.post("/v1.44/volumes/prune", &json!({})).await.json();
+    assert_eq!(pruned["VolumesDeleted"], json!([ANONYMOUS]));
+    bed.stop().await;
+}

@@ -6,6 +6,7 @@ mod mesh;
 mod moving;
 mod network;
 mod operations;
+mod platforms;
 mod raft;
 mod services;
 
@@ -17,6 +18,7 @@ pub(crate) const AREAS: &[(&str, &[Case])] = &[
     ("move", moving::CASES),
     ("operations", operations::CASES),
     ("raft", raft::CASES),
+    ("platforms", platforms::CASES),
     ("engine", engine::CASES),
     ("mesh", mesh::CASES),
     ("network", network::CASES),

@@ -120,6 +120,8 @@ pub(crate) fn engine(lab: &Lab, spec: &Spec, host: &Host) -> Result<Command> {
             serde_json::from_slice(&text).with_context(|| format!("reading {ENGINE_SETTINGS}"))?;
         settings.into_iter().for_each(|(key, value)| config[key] = value);
     }
+    // The engine refuses hosts in its file beside those of its command line.
+    let hosts = config.as_object_mut().and_then(|it| it.remove("hosts")).unwrap_or_default();
     fs::write("/etc/docker/daemon.json", serde_json::to_vec_pretty(&config)?)
         .context("writing the engine's configuration")?;
     // Nobody else runs an engine here: what a killed one left would only stop the next.
@@ -130,6 +132,9 @@ pub(crate) fn engine(lab: &Lab, spec: &Spec, host: &Host) -> Result<Command> {
     };
     for socket in [DOCKER_SOCKET, ENGINE_SOCKET] {
         command.args(["-H", &format!("unix://{socket}")]);
+    }
+    for host in hosts.as_array().into_iter().flatten().filter_map(|it| it.as_str()) {
+        command.args(["-H", host]);
     }
     for name in ["http_proxy", "https_proxy", "no_proxy"] {
         command.env_remove(name).env_remove(name.to_uppercase());

@@ -1,0 +1,15 @@
+//! Cases about the platforms on top of a swarm, and the hosts below it.
+
+use crate::runner::case::Body::{Destructive, Shared};
+use crate::runner::case::{Case, full, gate};
+use crate::{platforms, status_traffic};
+
+#[rustfmt::skip]
+pub(super) const CASES: &[Case] = &[
+    gate("the_swarm_answers_by_tcp", Destructive(platforms::the_swarm_answers_by_tcp)),
+    full("status_names_broken_traffic", Destructive(status_traffic::is_named)),
+    full("a_swarm_at_the_loopback_address_reaches_its_ports", Destructive(platforms::a_swarm_at_the_loopback_address_reaches_its_ports)),
+    full("a_task_finds_its_peers_before_it_listens", Shared(platforms::a_task_finds_its_peers_before_it_listens)),
+    gate("a_forced_update_runs_a_short_job_everywhere", Shared(platforms::a_forced_update_runs_a_short_job_everywhere)),
+    full("check_config_names_unfit_hosts", Shared(platforms::check_config_names_unfit_hosts)),
+];

@@ -1,0 +1,128 @@
+//! What Portainer, CapRover, Dokploy, swarm-cronjob and pipelines need, beyond the differential test.
+
+use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
+
+/// Makes the files of Docker's guide "Protect the Docker daemon socket" in the present folder.
+const CERTIFICATES: &str = r#"
+new() { name=$1; shift; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=$name -keyout $name.key -out $name.pem "$@"; }
+signed() { new "$@" -CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE; }
+new ca; new stranger
+signed server -addext subjectAltName=IP:10.20.20.100 -addext extendedKeyUsage=serverAuth
+signed cert -addext extendedKeyUsage=clientAuth; cp cert.key key.pem"#;
+
+pub(crate) fn swarmnet(lab: &Lab, host: &str, command: &str) -> String {
+    lab.sh(host, &format!("{} {command}", binaries().join("swarmnet").display())).text()
+}
+
+/// The engine has port 2376 at first, and hands it over.
+pub(crate) fn the_swarm_answers_by_tcp(lab: &Lab) {
+    let folder = tempfile::tempdir().unwrap();
+    let files = folder.path().display();
+    lab.ok("master", &["sh", "-ec", &format!("cd {files}; {CERTIFICATES}")]);
+    let restart_engine = |settings: &str| {
+        lab.ok("master", &["sh", "-c", "echo \"$0\" >/etc/docker/lab.json", settings]);
+        lab.lab_ok(&["stop", "master", "engine"]);
+        lab.lab_ok(&["start", "master", "engine"]);
+    };
+    let tls = [("tlscacert", "ca.pem"), ("tlscert", "server.pem"), ("tlskey", "server.key")];
+    let of_engine = tls.map(|(key, file)| format!(r#""{key}": "{files}/{file}""#)).join(", ");
+    restart_engine(&format!(
+        r#"{{"hosts": ["tcp://0.0.0.0:2376"], "tlsverify": true, {of_engine}}}"#
+    ));
+    for command in ["check-config", "status"] {
+        assert_contains(&swarmnet(lab, "master", command), r#"set tls-addr = "0.0.0.0:2376""#);
+    }
+    assert_contains(
+        &swarmnet(lab, "client", "daemon --tls-addr :2376"),
+        "tls-addr needs tlscacert",
+    );
+    let options = tls.map(|(key, file)| format!("{key} = \"{files}/{file}\"\n")).concat();
+    lab.set_options("master", &format!("{options}tls-addr = \":2376\""));
+    wait_for("an alert", || {
+        swarmnet(lab, "master", "status").contains("does not answer at tls-addr")
+    });
+    restart_engine("{}");
+
+    let variables = format!(
+        "no_proxy=* DOCKER_HOST=tcp://10.20.20.100:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={files}"
+    );
+    let remote =
+        |line: &str| lab.sh("client", &format!("cd {files}; export {variables}; {line}")).text();
+    wait_for("the swarm at the port", || remote("docker node ls").contains("Leader"));
+    remote(&format!(
+        "docker service create -q --name far --constraint node.hostname==node01 {SLEEPER}"
+    ));
+    assert_eq!(remote("head -c 3000000 /dev/zero | docker exec -i far.1 wc -c").trim(), "3000000");
+    let ping = |options: &str| {
+        remote(&format!("curl -s --cacert ca.pem {options} https://10.20.20.100:2376/_ping"))
+    };
+    for (name, answer) in [("cert", "OK"), ("ca", "OK"), ("stranger", ""), ("server", "")] {
+        assert_eq!(ping(&format!("--cert {name}.pem --key {name}.key")), answer, "{name}");
+    }
+    assert_eq!(ping(""), "", "without a certificate");
+    assert!(!remote("curl -s http://10.20.20.100:2376/_ping").contains("OK"));
+    assert!(!swarmnet(lab, "master", "status").contains("2376"));
+
+    lab.set_options("master", "remote-containers = false");
+    assert_eq!(ping("--cert cert.pem --key cert.key"), "", "off unless configured");
+    wait_for("a leader", || lab.ready_nodes() == HOSTS.len());
+    let (status, answer) = lab.api("master", "GET /containers/far.1/archive?path=/etc/hosts", "");
+    assert!(status == 404 && answer.contains("remote-containers"), "{status} {answer}");
+}
+
+pub(crate) fn a_swarm_at_the_loopback_address_reaches_its_ports(lab: &Lab) {
+    lab.docker("swarm leave --force");
+    lab.docker("swarm init --advertise-addr 127.0.0.1");
+    lab.create("--name web -p 8080:80 -p mode=host,published=8081,target=80 whoami");
+    assert_contains(&swarmnet(lab, "master", "status --wait 10"), "✓ everything works");
+    for url in ["127.0.0.1:8080", "127.0.0.1:8081", "10.20.20.100:8080", "10.20.20.100:8081"] {
+        assert_contains(&lab.curl("master", url), "Hostname");
+    }
+}
+
+pub(crate) fn a_task_finds_its_peers_before_it_listens(lab: &Lab) {
+    lab.docker("network create -d overlay agents");
+    let script = "for try in 1 2 3 4 5 6 7; do nslookup -type=a tasks.agent | grep -q ^Name: && \
+                  exec httpd -f -p 9001; sleep 1; done; exit 1";
+    let options = "--name agent --network agents -p 9001:9001 --restart-condition none";
+    assert!(
+        lab.sh("master", &format!("docker service create -d {options} busybox sh -c '{script}'"))
+            .ok()
+    );
+    let state = || lab.docker("service ps agent --format {{.CurrentState}}");
+    wait_for("the end of the start", || {
+        ["Running", "Failed"].iter().any(|it| state().contains(it))
+    });
+    assert_contains(&state(), "Running");
+}
+
+pub(crate) fn a_forced_update_runs_a_short_job_everywhere(lab: &Lab) {
+    lab.create("--detach --name job --mode global --restart-condition none busybox true");
+    let runs = || lab.docker("service ps job").matches("Complete").count();
+    wait_for("the first run", || runs() == HOSTS.len());
+    lab.docker("service update --detach --force job");
+    let state = || lab.sh("master", "docker service inspect job -f {{.UpdateStatus.State}}").stdout;
+    wait_for("the end of the update", || ["completed", "paused"].contains(&state().trim()));
+    assert_eq!(state().trim(), "completed");
+    wait_for("the second run", || runs() == 2 * HOSTS.len());
+}
+
+pub(crate) fn check_config_names_unfit_hosts(lab: &Lab) {
+    let check = |before: &str| {
+        lab.sh(
+            "node01",
+            &format!("{before} {} check-config", binaries().join("swarmnet").display()),
+        )
+        .text()
+    };
+    assert_contains(&check(""), "loads all eBPF programs and carries VXLAN packets\n");
+    assert_contains(
+        &check("SWARMNET_TEST_SHORT_TUNNEL_KEY=1"),
+        "packets, from the source address of the route",
+    );
+    assert_contains(
+        &check("PATH=/absent"),
+        "✗ the rules for the egress of containers cannot be written",
+    );
+    assert_contains(&check("unshare -Urnm"), "use a virtual machine");
+}
