@@ -40,10 +40,17 @@ attach() { run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one "$@
 clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way; }
 tcx() { attach all_walks_work_on_tcx what_is_detached; }
 
+# Uplinks on top of a card.
+stacked() {
+    for kind in bond vlan; do
+        (export SWARMNET_TEST_UPLINK=$kind && run "$SWARMNET_TEST_ATTACH" all_walks_work_on_tcx)
+    done
+}
+
 # The fallback for Linux 5.15, which refuses a tunnel key with a source address.
 short_key() (
     export SWARMNET_TEST_SHORT_TUNNEL_KEY=1
-    attach all_walks_work_on_clsact
+    run "$SWARMNET_TEST_ATTACH" all_walks_work_on_clsact
     "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✓ .*, from the source address of the route"
 )
 

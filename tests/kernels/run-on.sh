@@ -40,7 +40,7 @@ prepare_kernel() {
     mkdir -p "$folder/lib/modules/$version"
     (
         cd "$modules"
-        find kernel -type f -regex 'kernel/\(net\|lib\|crypto\|arch\|fs/overlayfs\|drivers/net/\(veth\|vxlan\|wireguard\)\).*' |
+        find kernel -type f -regex 'kernel/\(net\|lib\|crypto\|arch\|fs/overlayfs\|drivers/net/\(bonding\|veth\|vxlan\|wireguard\)\).*' |
             cpio --quiet --pass-through --make-directories "$folder/lib/modules/$version"
         cp modules.order modules.builtin* "$folder/lib/modules/$version"
     )

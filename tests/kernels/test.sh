@@ -40,6 +40,7 @@ on_kernel() { # suite
         no-btf,*) checks=(serve) ;; # BTF decides only whether the programs load
         *,yes) checks=(short_packets serve) ;;
         bookworm,) checks=(packets encryption clsact short_key serve without_modules) ;;
+        trixie,) checks=(packets encryption tcx stacked serve) ;;
         *) checks=(packets encryption tcx serve) ;;
     esac
     tests/kernels/run-on.sh "$1" /usr/bin/sh "$PWD/tests/kernels/guest.sh" "${checks[@]}"

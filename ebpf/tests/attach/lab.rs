@@ -232,7 +232,14 @@ impl Lab {
 
     fn uplink(&self, name: &str, addr: &str) {
         let (ns, sw) = (self.ns(name), self.ns("sw"));
-        must(&format!("ip -n {sw} link add p-{name} type veth peer name wan0 netns {ns}"));
+        // `tests/kernels` names a kind of interface that stands on top of the card.
+        let kind = std::env::var("SWARMNET_TEST_UPLINK").unwrap_or_default();
+        let (port, card) = if kind.is_empty() { ("p", "wan0") } else { ("c", "card0") };
+        must(&format!("ip -n {sw} link add {port}-{name} type veth peer name {card} netns {ns}"));
+        if !kind.is_empty() {
+            stack(&sw, &kind, &format!("c-{name}"), &format!("p-{name}"));
+            stack(&ns, &kind, card, "wan0");
+        }
         must(&format!("ip -n {sw} link set p-{name} master bridge0 up"));
         must(&format!("ip -n {ns} addr add {addr}/24 dev wan0"));
         must(&format!("ip -n {ns} link set wan0 up"));
@@ -519,4 +526,15 @@ fn place(maps: &Maps, task: &Task, here: bool, swo: u32, swg: u32) {
     let number: u32 = task.name[1..].parse().unwrap();
     maps.set::<Backends>(&(100 + number), &vip).unwrap();
     maps.set::<Backends>(&(200 + number), &mesh).unwrap();
+}
+
+/// Makes the interface `upper` of a kind, `bond` or `vlan`, on top of a card.
+fn stack(netns: &str, kind: &str, card: &str, upper: &str) {
+    if kind == "bond" {
+        must(&format!("ip -n {netns} link add {upper} type bond mode active-backup"));
+        must(&format!("ip -n {netns} link set {card} master {upper}"));
+    } else {
+        must(&format!("ip -n {netns} link add link {card} name {upper} type {kind} id 7"));
+        must(&format!("ip -n {netns} link set {card} up"));
+    }
 }
