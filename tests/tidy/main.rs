@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test that asks cargo")]
 
 mod circles;
+mod differences;
 mod packages;
 mod statements;
 

@@ -17,10 +17,14 @@ stat -c 'mode %n = %a %u:%g' /etc/hosts /etc/hostname /etc/resolv.conf /run/secr
 for file in /run/secrets/* /files/*; do
     [ ! -f "$file" ] || echo "output of $file = $("$file" 2>&1)"
 done
-for interface in /sys/class/net/*; do
-    echo "MTU of ${interface##*/} = $(cat "$interface/mtu")"
+# Docker numbers the overlay interfaces of a task in a random order.
+ip -4 -o address | awk '$4 ~ /^10\.77\./ { print $2, $4 }' | while read -r interface address; do
+    echo "interface with $address = ${interface%?} $(cat "/sys/class/net/$interface/mtu" \
+        "/proc/sys/net/ipv4/conf/$interface/arp_announce" | xargs)"
 done
-echo "own address = $(timeout 2 hostname -i)"
+egress=$(ip route | awk '/^default/ { print $5 }')
+echo "egress interface = ${egress%?}, MTU $(cat "/sys/class/net/$egress/mtu")"
+echo "own address = $(timeout 2 hostname -i | sed 's/^10\.77\..*/on an overlay/')"
 for name in peer tasks.peer peer.front nickname; do
     echo "DNS $name = $(timeout 2 nslookup -type=a "$name." | grep -c '^Name:')" &
 done

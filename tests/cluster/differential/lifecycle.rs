@@ -27,6 +27,7 @@ pub(super) fn run(pair: &mut Pair) {
         ("--mode global-job", 0, 3),
         ("--mode replicated-job --restart-condition none", 3, 1),
         ("--restart-condition on-failure", 0, 1),
+        ("--restart-condition none", 0, 1),
         ("--restart-condition none", 3, 1),
     ] {
         short_tasks(pair, options, code, tasks);
@@ -101,7 +102,9 @@ fn short_tasks(pair: &mut Pair, options: &str, code: u8, tasks: usize) {
             |task: &&Value| task["Spec"]["ForceUpdate"] == 1 && task["Status"]["State"] == end;
         swarm.tasks("app").iter().filter(has_ended).count() == tasks
     });
-    pair.compare(|swarm| observe(swarm, end, |task| task["Spec"]["ForceUpdate"] == 1));
+    pair.compare(|swarm| {
+        observe(swarm, &format!("{options} {end}"), |task| task["Spec"]["ForceUpdate"] == 1)
+    });
 }
 
 fn failing_update(pair: &mut Pair, options: &str, end: &str) {
@@ -111,7 +114,7 @@ fn failing_update(pair: &mut Pair, options: &str, end: &str) {
     );
     await_tasks(pair, "app", 2, "running");
     pair.command(&format!("{UPDATE} --entrypoint /absent app"));
-    pair.await_state(|swarm| swarm.get("/services/app")["UpdateStatus"]["State"] == end);
+    pair.await_docker(|swarm| swarm.get("/services/app")["UpdateStatus"]["State"] == end);
     pair.compare(|swarm| observe(swarm, options, |task| task["Status"]["State"] == "running"));
 }
 

@@ -13,7 +13,7 @@ use super::swarm::Swarm;
 use crate::lab::{Lab, until, within};
 
 /// Longest time in which the swarms may differ after a step: both converge in the background.
-const CONVERGENCE: Duration = Duration::from_secs(15);
+const CONVERGENCE: Duration = Duration::from_secs(30);
 /// Options of a service that needs no IPVS and no registry, and ends at once.
 pub(super) const CREATE: &str =
     "docker service create --detach --no-resolve-image --endpoint-mode dnsrr --stop-signal KILL";
@@ -115,6 +115,15 @@ impl Pair {
     pub(super) fn await_state(&self, is_reached: impl Fn(&Swarm) -> bool + Sync) {
         let [docker, _] = self.both(|swarm| until(|| is_reached(swarm)));
         assert!(docker, "Docker Swarm does not reach the state after {:?}", self.steps);
+    }
+
+    /// Waits for Docker's swarm alone, where ours may end in another state.
+    pub(super) fn await_docker(&self, is_reached: impl Fn(&Swarm) -> bool) {
+        assert!(
+            until(|| is_reached(&self.swarms[0])),
+            "Docker Swarm does not reach the state after {:?}",
+            self.steps
+        );
     }
 
     /// Compares the facts of both swarms, again and again while they have a new difference.

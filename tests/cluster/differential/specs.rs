@@ -62,7 +62,14 @@ fn send(pair: &mut Pair, request: &str, parts: &[&str], earlier: usize) -> bool 
     });
     if is_accepted {
         pair.await_state(|swarm| is_settled(swarm, earlier));
-        pair.compare(observe);
+        let [docker, ours] = pair.both(|swarm| outcome(swarm) == "running");
+        pair.compare(|swarm| {
+            if docker == ours {
+                observe(swarm)
+            } else {
+                Facts::default().text("outcome", &outcome(swarm))
+            }
+        });
     }
     is_accepted
 }
@@ -73,6 +80,12 @@ fn is_settled(swarm: &Swarm, earlier: usize) -> bool {
     let update = swarm.get("/services/app")["UpdateStatus"]["State"].to_string();
     let has_ended = earlier == 0 || update.contains("completed") || update.contains("paused");
     has_ended && swarm.tasks("app").get(earlier).is_some_and(has_result)
+}
+
+/// Returns the error of the newest task, or its state.
+fn outcome(swarm: &Swarm) -> String {
+    let status = &swarm.tasks("app").pop().unwrap_or_default()["Status"];
+    status["Err"].as_str().or(status["State"].as_str()).unwrap_or_default().to_owned()
 }
 
 fn remove(pair: &Pair) {
@@ -112,8 +125,13 @@ fn merge(place: &mut Value, value: Value) {
 }
 
 fn observe(swarm: &Swarm) -> Facts {
-    let (service, task) =
+    let (service, mut task) =
         (swarm.get("/services/app"), swarm.tasks("app").pop().unwrap_or_default());
+    // Docker lists the ports in a random order.
+    if let Some(ports) = task.pointer_mut("/Status/PortStatus/Ports").and_then(Value::as_array_mut)
+    {
+        ports.sort_by_key(|port| port["Protocol"].to_string());
+    }
     let mut facts = Facts::default().json("service", &service).json("task", &task);
     if task["Status"]["State"] != "running" {
         return facts;

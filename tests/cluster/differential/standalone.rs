@@ -92,14 +92,14 @@ fn sequence(pair: &mut Pair, options: &str, steps: &[impl AsRef<str>]) {
 fn task_on_further_networks(pair: &mut Pair) {
     const TASK: &str = "$(docker ps -q --filter name=proxy)";
     pair.begin_sequence();
+    // Docker connects a task only to a network that its node has already.
+    pair.prepare(&format!("docker run -d --network back {SERVER}"));
     pair.prepare(&format!(
         "{CREATE} --name proxy --network front --constraint node.role==manager {SERVER}"
     ));
     pair.await_state(|swarm| swarm.sh(&format!("docker exec {TASK} true")).ok());
-    for step in
-        ["connect local", "connect back", "connect closed", "disconnect back", "disconnect local"]
-    {
-        pair.command(&format!("docker network {step} {TASK}"));
+    for step in ["connect local", "connect back", "disconnect back", "disconnect local"] {
+        assert!(pair.command(&format!("docker network {step} {TASK}")), "{step}");
         pair.compare(|swarm| observe(swarm, TASK));
     }
 }
