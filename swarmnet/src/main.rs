@@ -20,6 +20,7 @@ mod config;
 mod container_ports;
 mod control_plane;
 mod daemon;
+mod daemon_args;
 mod daemon_checks;
 mod dns_sockets;
 mod docker_socket;
