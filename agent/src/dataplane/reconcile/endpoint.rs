@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use swarmnet_ebpf::offload;
 use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 
@@ -166,7 +167,12 @@ async fn ensure_pair(
     let (near, far) = indexes.unzip();
     let host = VethEnd { name: host, mac: swarmnet_ebpf::abi::VMAC, index: near };
     let peer = VethEnd { name: peer, mac: endpoint.mac, index: far };
-    Ok(netlink.add_veth(&host, &peer, endpoint.mtu).await?)
+    netlink.add_veth(&host, &peer, endpoint.mtu).await?;
+    // A task that routes passes GSO packets of an overlay on with their tunnel marks (decap.h).
+    if endpoint.is_gateway() {
+        offload::disable_tunnel_segmentation(&peer.name).map_err(ApplyError::Offload)?;
+    }
+    Ok(())
 }
 
 /// Returns interface indexes for the veth pair of a gateway, so high that the gateway comes last in
