@@ -25,7 +25,15 @@ pub(super) fn update(
     check_role(tables, present, spec.role)?;
     let mut node = present.clone();
     node.spec = NodeSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
-    Ok(CallDecision::done(Change::update_node(node)))
+    let mut decision = CallDecision::done(Change::update_node(node));
+    if (present.spec.role, spec.role) == (Role::Worker, Role::Manager) && present.manager.is_some()
+    {
+        // The end of the demotion may be in the log before this entry. The manager runs on under its Raft id.
+        decision
+            .changes
+            .push(Change::SetManager { id: id.clone(), member: present.manager.clone() });
+    }
+    Ok(decision)
 }
 
 fn check_role(tables: &Tables, present: &Node, wanted: Role) -> Result<(), CallError> {
@@ -219,5 +227,20 @@ mod tests {
             "rpc error: code = FailedPrecondition desc = node m1 is a cluster manager and is a \
              member of the raft cluster. It must be demoted to worker before removal"
         );
+    }
+
+    #[test]
+    fn a_promotion_that_meets_the_end_of_a_demotion_keeps_the_raft_id() {
+        let mut world = World::given("node m1 manager\nnode m2 manager");
+        let id = NodeId::from_text("m2");
+        let manager = Node::clone(&world.tables.nodes[&id]);
+        world.write(vec![Change::update_node(Node {
+            spec: NodeSpec::default(),
+            ..manager.clone()
+        })]);
+        let promotion = update(&world.tables, &id, world.tables.version, &manager.spec).unwrap();
+        world.write(vec![Change::SetManager { id: id.clone(), member: None }]);
+        world.write(promotion.changes);
+        assert_eq!(world.tables.nodes[&id].manager, Some(manager.manager.unwrap()));
     }
 }
