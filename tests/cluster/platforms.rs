@@ -126,3 +126,24 @@ pub(crate) fn check_config_names_unfit_hosts(lab: &Lab) {
     );
     assert_contains(&check("unshare -Urnm"), "use a virtual machine");
 }
+
+pub(crate) fn a_task_is_connected_by_hand(lab: &Lab) {
+    lab.docker("network create -d overlay --attachable added");
+    lab.create("--name app --network added --constraint node.role==worker whoami");
+    lab.create("--name proxy -p 8080:80 --constraint node.role==manager whoami");
+    let task = lab.docker("ps -q --filter name=proxy").trim().to_owned();
+    let reaches_app =
+        || lab.sh("master", &format!("docker exec {task} timeout 3 wget -qO- http://app")).ok();
+    lab.docker(&format!("network connect added {task}"));
+    wait_for("the VIP by its name", reaches_app);
+    lab.restart_daemon("master");
+    wait_for("the same after a restart", || lab.ready_nodes() == HOSTS.len() && reaches_app());
+    lab.docker(&format!("network disconnect added {task}"));
+    assert_contains(&lab.curl("client", "http://master:8080"), "Hostname");
+    lab.docker(&format!("network connect added {task}"));
+    lab.docker("service update --quiet --force proxy");
+    lab.docker("service rm app");
+    wait_for("the address has ended with its task", || {
+        lab.sh("master", "docker network rm added").ok()
+    });
+}

@@ -79,7 +79,7 @@ fn health(state: &EngineState) -> Health {
     }
 }
 
-/// Converts an entry of the container list; `None` for the container of a task.
+/// Converts an entry of the container list; `None` for the container of a task that does not run.
 pub(super) fn plain_container(summary: ContainerSummary) -> Option<PlainContainer> {
     // The user may connect a running task to further networks. The addresses of an ended task are free.
     let runs = matches!(summary.state, Some(SummaryState::RUNNING | SummaryState::PAUSED));

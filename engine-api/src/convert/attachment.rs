@@ -294,6 +294,8 @@ pub(crate) struct ContainerNetworks {
     pub(crate) swarm: Vec<String>,
     /// Engine network that serves only as the container's way out of the node.
     pub(crate) way_out: Option<String>,
+    /// True if this endpoint belongs to a task, and carries its published ports.
+    is_way_out_of_task: bool,
     /// True if the container is on a network of the engine's own.
     pub(crate) on_engine_network: bool,
     /// Name servers set by the user.
@@ -316,6 +318,7 @@ impl ContainerNetworks {
             attachment: None,
             swarm: Vec::new(),
             way_out: None,
+            is_way_out_of_task: false,
             on_engine_network: false,
             nameservers: Vec::new(),
         };
@@ -325,13 +328,14 @@ impl ContainerNetworks {
         for (name, endpoint) in networks.into_iter().flatten() {
             let attachment = endpoint["DriverOpts"][ATTACHMENT_OPTION].as_str();
             // Networks that the user adds to a task have an attachment of their own.
-            if let Some(id) = attachment
-                .filter(|id| container["Config"]["Labels"]["com.docker.swarm.task.id"] != *id)
-            {
+            let is_of_task = attachment
+                .is_some_and(|id| container["Config"]["Labels"]["com.docker.swarm.task.id"] == id);
+            if let Some(id) = attachment.filter(|_| !is_of_task) {
                 facts.attachment = Some(TaskId::from_text(id));
             }
             if local.is_gateway(name) || is_way_out(endpoint) {
                 facts.way_out = Some(name.clone());
+                facts.is_way_out_of_task = is_of_task;
             } else if attachment.is_some() || local.by_engine(name).is_some() {
                 facts.swarm.push(name.clone());
             } else {
@@ -346,7 +350,7 @@ impl ContainerNetworks {
     pub(crate) fn lost_way_out(&self, engine_name: &str, local: &LocalNetworks) -> Option<&str> {
         let internal = |name: &String| local.by_engine(name).is_some_and(|left| left.internal);
         let shut_in = self.swarm.iter().filter(|name| *name != engine_name).all(internal);
-        self.way_out.as_deref().filter(|_| shut_in)
+        self.way_out.as_deref().filter(|_| shut_in && !self.is_way_out_of_task)
     }
 }
 

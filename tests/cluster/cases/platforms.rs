@@ -12,4 +12,5 @@ pub(super) const CASES: &[Case] = &[
     full("a_task_finds_its_peers_before_it_listens", Shared(platforms::a_task_finds_its_peers_before_it_listens)),
     gate("a_forced_update_runs_a_short_job_everywhere", Shared(platforms::a_forced_update_runs_a_short_job_everywhere)),
     full("check_config_names_unfit_hosts", Shared(platforms::check_config_names_unfit_hosts)),
+    full("a_task_is_connected_by_hand", Shared(platforms::a_task_is_connected_by_hand)).matrix(),
 ];
