@@ -90,6 +90,7 @@ pub fn try_firewall() -> Result<(), TrialError> {
         protected: false,
         ipv6_egress: false,
         ipv6_underlay: false,
+        has_endpoints: true,
         masqueraded: Default::default(),
     };
     in_new_namespace(async || Ok(nft::ensure_table(&spec).await.map(drop)?))

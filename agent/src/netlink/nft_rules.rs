@@ -39,6 +39,9 @@ pub struct TableSpec {
     pub protected: bool,
     /// True if tasks have a way out by IPv6.
     pub ipv6_egress: bool,
+    /// True if the node has containers on swarm networks. The first one brings a check at once: after a
+    /// boot, the engine has made its chains only a moment before.
+    pub has_endpoints: bool,
     /// True if the nodes reach each other by IPv6.
     pub ipv6_underlay: bool,
     /// Networks that other programs masquerade; read from the kernel when the table is written.
@@ -320,6 +323,7 @@ mod tests {
             masqueraded: MasqueradedNetworks::default(),
             ipv6_egress: false,
             ipv6_underlay: false,
+            has_endpoints: true,
         }
     }
 

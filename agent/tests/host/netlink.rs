@@ -140,6 +140,7 @@ fn table() -> TableSpec {
         masqueraded: MasqueradedNetworks::default(),
         ipv6_egress: false,
         ipv6_underlay: false,
+        has_endpoints: true,
     }
 }
 

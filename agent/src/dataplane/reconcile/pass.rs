@@ -348,6 +348,7 @@ impl Reconciler {
             node_bridges: node_bridges.map(|link| link.name.clone()).collect(),
             protected: inputs.snapshot.protected,
             ipv6_egress: inputs.has_ipv6_egress(),
+            has_endpoints: wanted.forwarding,
             ipv6_underlay: inputs.has_ipv6_underlay(),
             masqueraded: MasqueradedNetworks::default(),
         };
