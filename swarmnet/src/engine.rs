@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use swarmnet_agent::engine::{EngineError, read};
 
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// State of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -72,6 +72,15 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
     alerts
 }
 
+pub(super) fn slow_engine(host: &str) -> Alert {
+    Alert::risk(
+        host,
+        "the Docker Engine answers slowly",
+        "its settings and containers are not checked",
+        "try again; journalctl -u docker",
+    )
+}
+
 fn unreachable(host: &str, port: u16, reason: &str) -> Alert {
     let what =
         format!("the published port {port}/tcp does not answer this server itself: {reason}");

@@ -115,8 +115,10 @@ impl Checkup {
             before,
             now,
         });
-        // An engine that does not answer has an alert of its own.
-        alerts.extend(of_daemon.into_iter().flatten());
+        // An engine that does not answer at all has an alert of its own.
+        alerts.extend(of_daemon.unwrap_or_else(|_| {
+            Vec::from_iter(engine_answers.then(|| judge::slow_engine(&self.hostname)))
+        }));
         alerts
     }
 

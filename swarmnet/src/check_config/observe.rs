@@ -75,11 +75,14 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         other_source: network.other_source,
         ipv6_egress: config.node_rules.ipv6_egress,
         engine: engine::ask(&engine_path).await,
-        engine_alerts: EngineSetup::observe(&Api::new(&engine_path), &config.socket)
-            .await
-            .iter()
-            .flat_map(|it| it.alerts(""))
-            .collect(),
+        engine_alerts: EngineSetup::observe(
+            &Api::new(&engine_path).within(engine::TIMEOUT),
+            &config.socket,
+        )
+        .await
+        .iter()
+        .flat_map(|it| it.alerts(""))
+        .collect(),
         tls_error: config
             .tcp_api
             .as_ref()
