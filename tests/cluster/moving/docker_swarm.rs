@@ -29,7 +29,11 @@ impl DockerSwarm {
     }
 
     pub(super) fn line(&self, host: &str, line: &str) -> String {
-        let ran = self.try_line(host, line);
+        let mut ran = self.try_line(host, line);
+        // Docker Swarm refuses this if the node has reported between the CLI's read and write.
+        if line.starts_with("docker node update") && ran.stderr.contains("update out of sequence") {
+            ran = self.try_line(host, line);
+        }
         assert!(ran.ok(), "{line} on {host} failed: {}", ran.text());
         ran.stdout
     }
