@@ -1,11 +1,9 @@
 //! Settings of the Docker Engine that do not go with swarmnet, for `status`, `check-config` and `move`.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use serde_json::Value;
 use swarmnet_agent::etc_files::engine_dns::EngineDns;
 use swarmnet_agent::host_ports::socket_programs;
@@ -109,7 +107,6 @@ async fn with_old_socket(
     running: &[Value],
     api_socket: &Path,
 ) -> Result<Vec<String>, ApiFailure> {
-    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
     let (mut names, ours) = (Vec::new(), inode(api_socket));
     for listed in running {
         let is_ours = |source: &str| {
@@ -118,8 +115,10 @@ async fn with_old_socket(
         if let Some(mount) = elements(&listed["Mounts"]).find(|it| is_ours(text(&it["Source"])))
             && let Some(found) =
                 engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
-            && inode_inside(&found["State"]["Pid"], text(&mount["Destination"]))
-                .is_some_and(|it| Some(it) != ours)
+            && let inside =
+                inodes_inside(&found["State"]["Pid"], text(&mount["Destination"]).as_ref())
+            && !inside.is_empty()
+            && inside.into_iter().all(|it| Some(it) != ours)
         {
             names.push(text(&found["Name"]).trim_start_matches('/').to_owned());
         }
@@ -150,14 +149,22 @@ async fn with_closed_ports(engine: &Api, running: &[Value]) -> Result<Vec<String
     Ok(names)
 }
 
-/// Returns device and inode of a path in a container; `None` if the container has ended.
-fn inode_inside(pid: &Value, path: &str) -> Option<(u64, u64)> {
-    let root = File::open(format!("/proc/{}/root", pid.as_u64()?)).ok()?;
-    let how = OpenHow::new()
-        .flags(OFlag::O_PATH | OFlag::O_CLOEXEC)
-        .resolve(ResolveFlag::RESOLVE_IN_ROOT);
-    let found = File::from(openat2(&root, path, how).ok()?).metadata().ok()?;
-    Some((found.dev(), found.ino()))
+fn inode(path: &Path) -> Option<(u64, u64)> {
+    path.metadata().ok().map(|it| (it.dev(), it.ino()))
+}
+
+/// Returns device and inode of a container's mounts with the file name of `target`; none if it has ended.
+///
+/// Paths come from the mount table, since `target` may have a link such as `/var/run`, which would lead
+/// to the host's file.
+fn inodes_inside(pid: &Value, target: &Path) -> Vec<(u64, u64)> {
+    let table = std::fs::read(format!("/proc/{pid}/mountinfo")).unwrap_or_default();
+    String::from_utf8_lossy(&table)
+        .lines()
+        .filter_map(|line| line.split(' ').nth(4))
+        .filter(|mount_point| Path::new(mount_point).file_name() == target.file_name())
+        .filter_map(|mount_point| inode(format!("/proc/{pid}/root{mount_point}").as_ref()))
+        .collect()
 }
 
 #[cfg(test)]
