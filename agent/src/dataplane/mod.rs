@@ -64,6 +64,7 @@ use crate::dns::{self, Table};
 use crate::endpoint_journal::{EndpointJournal, JOURNAL, JournalFile};
 use crate::error::chain;
 use crate::etc_files::TaskFiles;
+use crate::etc_files::hosts::names_host_gateway;
 use crate::etc_files::resolv::resolv_conf_here;
 use crate::figures::Figures;
 use crate::host_ports::port_owners::Owner;
@@ -163,7 +164,10 @@ impl Wiring for DataPlane {
         let (id, text) = (task.id.as_str(), || resolv_conf_here(&task.spec.container.dns));
         let resolv_conf =
             self.inner.files.resolv.write_once(id, text).map_err(PrepareError::EtcFile)?;
-        let hosts = Some(self.inner.files.hosts.path(id));
+        // The engine's file has its own `host-gateway`, the only address of some programs of the host.
+        let is_left_to_engine =
+            task.attachments.is_empty() && names_host_gateway(&task.spec.container);
+        let hosts = (!is_left_to_engine).then(|| self.inner.files.hosts.path(id));
         Ok(TaskNetworks { resolv_conf: Some(resolv_conf), hosts, ..wired })
     }
 

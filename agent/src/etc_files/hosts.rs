@@ -25,8 +25,13 @@ ff02::1\tip6-allnodes
 ff02::2\tip6-allrouters
 ";
 
-/// Returns the text of the file. `addresses` are the task's addresses on swarm networks; `has_ipv6`
-/// is true if the host has IPv6.
+/// True if a spec asks for the host's address.
+pub(crate) fn names_host_gateway(spec: &ContainerSpec) -> bool {
+    spec.hosts.iter().any(|line| line.split_whitespace().next() == Some(HOST_GATEWAY))
+}
+
+/// Returns the text of the file. `addresses` are the task's addresses on swarm networks, else its
+/// gateway address; `has_ipv6` is true if the host has IPv6.
 pub(crate) fn hosts(
     hostname: &str,
     addresses: &[IpAddr],
