@@ -3,6 +3,8 @@
 //! The data plane serves these ports. The engine binds no port for tasks, so the engine's answers
 //! name exposed ports only.
 
+use std::ops::RangeInclusive;
+
 use serde_json::{Value, json};
 use swarmnet_model::{LocalNetworks, PortSpec};
 
@@ -46,14 +48,31 @@ fn add_to_listed(container: &mut Value, served: &[PortSpec]) {
     }
 }
 
-/// True if a listed container has a port of the filter `publish`, such as `80` or `8000-8080/udp`.
-pub(crate) fn publishes(container: &Value, wanted: &str) -> bool {
-    let (range, protocol) = wanted.split_once('/').unwrap_or((wanted, "tcp"));
-    let (first, last) = range.split_once('-').unwrap_or((range, range));
-    let (Ok(first), Ok(last)) = (first.parse(), last.parse()) else { return false };
-    let ports =
-        container["Ports"].as_array().into_iter().flatten().filter(|it| it["Type"] == protocol);
-    ports.filter_map(|it| it["PublicPort"].as_u64()).any(|port| (first..=last).contains(&port))
+/// Value of the filter `publish`, such as `80` or `8000-8080/udp`.
+#[derive(Debug, PartialEq)]
+pub(crate) struct PublishFilter {
+    ports: RangeInclusive<u64>,
+    protocol: String,
+}
+
+impl PublishFilter {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (range, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let port = |text: &str| text.parse::<u16>().ok().map(u64::from);
+        let ports = port(first)?..=port(last)?;
+        (!ports.is_empty()).then(|| Self { ports, protocol: protocol.to_owned() })
+    }
+
+    /// True if a listed container publishes one of the ports.
+    pub(crate) fn matches(&self, container: &Value) -> bool {
+        let ports = container["Ports"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|it| it["Type"] == self.protocol);
+        ports.filter_map(|it| it["PublicPort"].as_u64()).any(|port| self.ports.contains(&port))
+    }
 }
 
 fn add_bindings(ports: &mut Value, served: &[PortSpec], address: &str) {

@@ -9,6 +9,7 @@ use swarmnet_model::LocalNetworks;
 use crate::app::Exchange;
 use crate::convert::node_networks::{concerns, rewrite};
 use crate::convert::node_ports;
+use crate::convert::node_ports::PublishFilter;
 use crate::filters::Filters;
 use crate::passthrough::{ask_path, forward, relay, relay_bytes};
 use crate::query::Query;
@@ -23,15 +24,14 @@ const TASK_LABEL: &str = "com.docker.swarm.task";
 struct OwnFilters {
     without_tasks: bool,
     /// Values of `publish`: the engine does not know the host-mode ports of tasks.
-    publish: Vec<String>,
+    publish: Vec<PublishFilter>,
     limit: Option<usize>,
 }
 
 impl OwnFilters {
     fn keeps(&self, container: &Value) -> bool {
         (!self.without_tasks || container["Labels"].get(TASK_LABEL).is_none())
-            && (self.publish.is_empty()
-                || self.publish.iter().any(|it| node_ports::publishes(container, it)))
+            && (self.publish.is_empty() || self.publish.iter().any(|it| it.matches(container)))
     }
 }
 
@@ -119,8 +119,12 @@ fn engine_query(query: &mut Query, local: &LocalNetworks) -> OwnFilters {
         }
         _ => {}
     }
-    if !local.host_ports.is_empty() && !filters.has("expose") {
-        own.publish = filters.values("publish").to_vec();
+    if !local.host_ports.is_empty()
+        && !filters.has("expose")
+        && let Some(valid) =
+            filters.values("publish").iter().map(|it| PublishFilter::parse(it)).collect()
+    {
+        own.publish = valid;
         filters.remove("publish");
     }
     own.limit =
@@ -134,4 +138,25 @@ fn engine_query(query: &mut Query, local: &LocalNetworks) -> OwnFilters {
         query.set("filters", &filters.to_json());
     }
     own
+}
+
+#[cfg(test)]
+mod tests {
+    use swarmnet_model::TaskId;
+
+    use super::*;
+
+    #[test]
+    fn an_invalid_publish_filter_is_left_for_the_engine_to_refuse() {
+        let host_ports = [(TaskId::from_text("t1"), Vec::new())].into();
+        let local = LocalNetworks { host_ports, ..LocalNetworks::default() };
+        let is_passed_on = |port: &str| {
+            let mut query = Query::default();
+            query.set("filters", &format!(r#"{{"publish": ["{port}"]}}"#));
+            engine_query(&mut query, &local);
+            query.get("filters").contains(port)
+        };
+        assert_eq!(["80", "80-90/udp"].map(is_passed_on), [false; 2]);
+        assert_eq!(["http", "90-80", "70000", "80:80"].map(is_passed_on), [true; 4]);
+    }
 }
