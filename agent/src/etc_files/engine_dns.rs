@@ -1,7 +1,7 @@
 //! DNS settings of the Docker Engine, which count for each container without settings of its own:
 //! `dns`, `dns-search` and `dns-opts` in `daemon.json`, or the same options of `dockerd`.
 //!
-//! The engine's API does not show them, so command line and file are read.
+//! The engine's API does not show them, so command line and file are read. The same holds for `hosts`.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -27,10 +27,10 @@ pub struct EngineDns {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 struct DaemonJson {
-    dns: Vec<String>,
-    dns_search: Vec<String>,
-    dns_opts: Vec<String>,
-    hosts: Vec<String>,
+    dns: Option<Vec<String>>,
+    dns_search: Option<Vec<String>>,
+    dns_opts: Option<Vec<String>>,
+    hosts: Option<Vec<String>>,
 }
 
 impl Default for EngineDns {
@@ -49,7 +49,12 @@ impl EngineDns {
     pub fn hosts(&self) -> Vec<String> {
         let command_line = self.command_line();
         let words: Vec<&str> = command_line.split('\0').collect();
-        [values(&words, "-H"), values(&words, "--host"), self.file(&words).hosts].concat()
+        [
+            values(&words, "-H"),
+            values(&words, "--host"),
+            self.file(&words).hosts.unwrap_or_default(),
+        ]
+        .concat()
     }
 
     fn file(&self, words: &[&str]) -> DaemonJson {
@@ -69,9 +74,9 @@ impl EngineDns {
     pub(crate) fn settings(&self, command_line: &str) -> DnsConfig {
         let words: Vec<&str> = command_line.trim_end_matches('\0').split('\0').collect();
         let file = self.file(&words);
-        let setting = |option: &str, of_file: Vec<String>| {
+        let setting = |option: &str, of_file: Option<Vec<String>>| {
             let given = values(&words, option);
-            if given.is_empty() { of_file } else { given }
+            if given.is_empty() { of_file.unwrap_or_default() } else { given }
         };
         DnsConfig {
             nameservers: setting("--dns", file.dns),
@@ -129,5 +134,14 @@ mod tests {
         assert_eq!(of_engine.settings(&words.join("\0")), settings);
         let elsewhere = of_engine.settings("dockerd\0--config-file\0/nowhere/daemon.json");
         assert_eq!(elsewhere, DnsConfig::default());
+    }
+
+    #[test]
+    fn a_list_that_is_null_leaves_the_others() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = r#"{"dns": ["192.0.2.1"], "dns-opts": null, "hosts": null}"#;
+        std::fs::write(&file, text).unwrap();
+        let of_engine = EngineDns { pid_file: "/nowhere".into(), config_file: file.path().into() };
+        assert_eq!(of_engine.read().nameservers, ["192.0.2.1"]);
     }
 }
