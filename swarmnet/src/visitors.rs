@@ -1,6 +1,7 @@
-//! Accepts connections from outside to the page or the metrics: a limited number, shared fairly
+//! Accepts connections from outside to the page, the metrics or the API: a limited number, shared fairly
 //! between sources.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use swarmnet_proto::transport::UnauthenticatedConnections;
@@ -24,16 +25,20 @@ pub(crate) async fn serve<S>(
     let mut open = JoinSet::new();
     loop {
         while open.try_join_next().is_some() {}
+        let (stream, addr) = accept(&listener).await;
+        let (place, answering) = (connections.enter(addr.ip()), answer(stream));
+        open.spawn(async move { place.lost.run_until_cancelled(answering).await });
+    }
+}
+
+/// Returns the next connection; a failure is logged and tried again.
+pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
+    loop {
         match listener.accept().await {
-            Ok((stream, addr)) => {
-                let (place, answering) = (connections.enter(addr.ip()), answer(stream));
-                open.spawn(async move { place.lost.run_until_cancelled(answering).await });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a visitor");
-                sleep(ACCEPT_RETRY).await;
-            }
+            Ok(accepted) => return accepted,
+            Err(error) => tracing::warn!(%error, "cannot accept a visitor"),
         }
+        sleep(ACCEPT_RETRY).await;
     }
 }
 
