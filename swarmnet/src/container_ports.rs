@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use swarmnet_agent::dataplane::DataPlane;
+use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::host_ports::port_owners::Owner;
 use tokio::time::sleep;
 
@@ -59,9 +60,7 @@ async fn is_claimed(engine: &Api, owner: &Owner) -> Result<bool, ApiFailure> {
         return Ok(true);
     }
     // The list has no ports of stopped containers. Tasks bind none.
-    let may_bind = |it: &&Value| {
-        it["State"] != "running" && it["Labels"]["com.docker.swarm.task.id"].is_null()
-    };
+    let may_bind = |it: &&Value| it["State"] != "running" && it["Labels"][TASK_ID_LABEL].is_null();
     for stopped in listed.iter().filter(may_bind) {
         if inspect(text(&stopped["Id"]))
             .await?

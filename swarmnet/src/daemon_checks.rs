@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use swarmnet_agent::debug::tunnels;
 use swarmnet_agent::health::DaemonChecks;
+use swarmnet_model::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::health::Alert;
 use tokio::sync::watch;
 
@@ -33,8 +34,8 @@ async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) 
 
 fn ipv6_egress(config: &Config, host: &str) -> Option<Alert> {
     let tunnels = config.node_rules.ipv6_egress.then(|| tunnels::pinned(&config.bpffs))?.ok()?;
-    let mtu = tunnels.iter().map(|tunnel| tunnel.mtu).min().filter(|mtu| *mtu < 1280)?;
-    let what = format!("containers get an MTU of {mtu}, and ipv6-egress needs 1280");
+    let mtu = tunnels.iter().map(|tunnel| tunnel.mtu).min().filter(|mtu| *mtu < IPV6_MTU_MIN)?;
+    let what = format!("containers get an MTU of {mtu}, and ipv6-egress needs {IPV6_MTU_MIN}");
     let remedy = "raise the MTU of the routes to the other nodes, or switch ipv6-egress off";
     Some(Alert::fault(host, what, "containers reach no IPv6 address outside", remedy))
 }

@@ -5,8 +5,10 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use serde_json::Value;
+use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::etc_files::engine_dns::EngineDns;
 use swarmnet_agent::host_ports::socket_programs;
+use swarmnet_agent::wiring::task_networks::TASK_OPTION;
 use swarmnet_model::Protocol;
 use swarmnet_model::health::Alert;
 
@@ -131,7 +133,7 @@ async fn with_closed_ports(engine: &Api, running: &[Value]) -> Result<Vec<String
         object.as_object().is_some_and(|it| it.values().any(fits))
     };
     let mut names = Vec::new();
-    for listed in running.iter().filter(|it| it["Labels"]["com.docker.swarm.task.id"].is_null()) {
+    for listed in running.iter().filter(|it| it["Labels"][TASK_ID_LABEL].is_null()) {
         if elements(&listed["Ports"]).all(|port| port["PublicPort"].is_null())
             && has_any(&listed["NetworkSettings"]["Networks"], |it| {
                 it["IPAMConfig"]["IPv4Address"].is_string()
@@ -140,7 +142,7 @@ async fn with_closed_ports(engine: &Api, running: &[Value]) -> Result<Vec<String
                 engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
             && has_any(&found["HostConfig"]["PortBindings"], Value::is_array)
             && has_any(&found["NetworkSettings"]["Networks"], |it| {
-                it["DriverOpts"]["swarmnet.task"].is_string()
+                it["DriverOpts"][TASK_OPTION].is_string()
             })
         {
             names.push(text(&found["Name"]).trim_start_matches('/').to_owned());

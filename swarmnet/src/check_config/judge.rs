@@ -9,6 +9,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::trial::TunnelSource;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
+use swarmnet_model::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::health::{Alert, Severity};
 
 use super::firewall::{Firewall, lacks_zone, lets_in};
@@ -19,7 +20,7 @@ use crate::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
 /// Bytes that VXLAN adds to a packet.
 const VXLAN_BYTES: u32 = 50;
 /// Smallest MTU of containers without a warning: the minimum of IPv6, on which some programs rely.
-const MTU_MIN: u32 = 1280;
+const MTU_MIN: u32 = IPV6_MTU_MIN;
 
 /// Facts about a machine.
 #[derive(Clone, Debug)]
