@@ -74,7 +74,6 @@ need_group() {
         machines)
             need_emulator "$(dpkg --print-architecture)"
             need e2fsprogs mkfs.ext4
-            need openssl openssl
             need systemd-container systemd-nspawn
             need debootstrap debootstrap
             need openssh-client ssh
