@@ -1,4 +1,4 @@
-//! Writes the nft table `swarmnet` in a single transaction, and only if the kernel's table differs.
+//! Writes each nft table of swarmnet in a single transaction, and only if the kernel's table differs.
 
 use std::path::Path;
 use std::process::Stdio;

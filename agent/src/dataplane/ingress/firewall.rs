@@ -17,7 +17,7 @@ use crate::netlink::monitor::{ChangeSignal, Subject};
 use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{iptables, nft};
 
-/// Shortest pause between two checks of unchanged wishes; a check costs two short-lived processes.
+/// Shortest pause between two checks of unchanged wishes; a check costs a few short-lived processes.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// Longest pause between two checks while the kernel reports no change.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
