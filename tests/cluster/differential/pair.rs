@@ -86,7 +86,11 @@ impl Pair {
     /// Runs a shell line as a step; true if it succeeds on both swarms.
     pub(super) fn command(&mut self, line: &str) -> bool {
         self.step(line, |swarm| {
-            let ran = swarm.sh(line);
+            let mut ran = swarm.sh(line);
+            // A swarm refuses the update if the node has reported between the CLI's read and write.
+            if line.starts_with("docker node update") && ran.stderr.contains("out of sequence") {
+                ran = swarm.sh(line);
+            }
             if ran.ok() { Ok(()) } else { Err(ran.stderr) }
         })
     }
