@@ -10,9 +10,8 @@ use swarmnet_model::labels::{REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES
 use swarmnet_model::update_rules::DEADLINE_LABEL;
 
 use super::api::{ask, ask_json};
+use crate::cli::{DaemonSocket, NamedSetting, SettingsAction, SettingsArgs};
 use crate::command::output::stdout;
-use crate::settings_args::{NamedSetting, SettingsAction, SettingsArgs};
-use crate::socket_args::DaemonSocket;
 
 const LABEL_PREFIX: &str = "swarmnet.";
 const LOG_DRIVER: &str = "log-driver";

@@ -10,6 +10,7 @@ use swarmnet_model::docker_swarm::Obstacle;
 
 use super::terminal::{confirm, print, print_notes};
 use super::{verify, watch};
+use crate::cli::MoveArgs;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::engine;
@@ -20,7 +21,6 @@ use crate::from_docker::inventory::Verdict;
 use crate::from_docker::plan::{Order, Stage};
 use crate::from_docker::record::MoveFolder;
 use crate::from_docker::replicas::Replicas;
-use crate::move_args::MoveArgs;
 use crate::node::has_ended;
 
 /// Time for the first check. Tasks start only when the user has brought the other nodes back.

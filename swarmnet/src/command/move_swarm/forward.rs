@@ -18,6 +18,7 @@ use super::terminal::{confirm, count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
 use crate::check_config::{self, CheckMark};
+use crate::cli::MoveArgs;
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine;
@@ -31,7 +32,6 @@ use crate::from_docker::plan::{Order, Stage};
 use crate::from_docker::record::{MoveFolder, Progress};
 use crate::from_docker::survey::{self, Survey};
 use crate::from_docker::waiting::has_manager_moved;
-use crate::move_args::MoveArgs;
 
 /// Longest time until Docker's managers know that a server is ready: engines report every 20 seconds.
 const SIGN_TIME: Duration = Duration::from_secs(25);

@@ -15,8 +15,8 @@ use nix::unistd::geteuid;
 
 use super::api::ping;
 use crate::cli::DaemonArgs;
+use crate::cli::MoveArgs;
 use crate::config::Config;
-use crate::move_args::MoveArgs;
 
 /// Time in which the daemon gives the socket of an engine that has just started its second name.
 const ENGINE_SOCKET_TIME: Duration = Duration::from_secs(5);

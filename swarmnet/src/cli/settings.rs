@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use crate::socket_args::DaemonSocket;
+use super::common::DaemonSocket;
 
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::socket_args::path;
+use super::common::path;
 
 #[derive(Args, Debug)]
 pub(crate) struct MoveArgs {

@@ -1,9 +1,9 @@
-//! Command line arguments for paths and for the daemon's socket.
+//! Command line arguments that several commands have.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::options;
 
@@ -25,4 +25,20 @@ pub(crate) struct DaemonSocket {
         value_parser = path
     )]
     pub(crate) socket: PathBuf,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Output {
+    Table,
+    Json,
+}
+
+/// Arguments of commands that print an answer of the daemon.
+#[derive(Args, Debug)]
+pub(crate) struct DaemonQuery {
+    /// Form of the output
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", ignore_case = true)]
+    pub(crate) output: Output,
+    #[command(flatten)]
+    pub(crate) daemon: DaemonSocket,
 }

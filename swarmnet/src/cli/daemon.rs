@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use crate::socket_args::path;
+use super::common::path;
 
 /// Maker of the VXLAN packets to other servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -110,4 +110,17 @@ pub(crate) struct DaemonArgs {
     /// Take down this node's data plane and exit: for removing swarmnet from a machine
     #[arg(long)]
     pub(crate) cleanup: bool,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct PluginStandbyArgs {
+    /// Directory with the plugin's journal
+    pub(crate) state_dir: PathBuf,
+    /// Socket by which the next daemon ends this process
+    pub(crate) control: PathBuf,
+    /// Path of the plugin's socket
+    pub(crate) plugin_socket: PathBuf,
+    /// Answer at once, instead of after the end of the daemon at the other end of standard input
+    #[arg(long)]
+    pub(crate) now: bool,
 }

@@ -1,0 +1,146 @@
+//! Command line arguments of `swarmnet debug`.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+use super::common::{DaemonQuery, DaemonSocket, Output, path};
+
+#[derive(Args, Debug)]
+pub(crate) struct DebugArgs {
+    #[command(subcommand)]
+    pub(crate) view: DebugView,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DebugView {
+    /// VIPs and published ports with their backends
+    #[command(after_help = "Example:\n  swarmnet debug lb")]
+    Lb(ViewArgs),
+    /// Networks, endpoints and peers
+    #[command(after_help = "Example:\n  swarmnet debug overlay -o json")]
+    Overlay(ViewArgs),
+    /// Published ports with their services, addresses and permitted clients
+    #[command(after_help = "Example:\n  swarmnet debug ingress")]
+    Ingress(ViewArgs),
+    /// Dropped packets by reason, with cause and fix
+    #[command(after_help = "Example:\n  swarmnet debug drops")]
+    Drops(ViewArgs),
+    /// Differences between the managers' plan and this server's kernel and containers
+    ///
+    /// What is being changed at the moment does not count. Exits with 1 if there is a difference.
+    #[command(after_help = "Example:\n  swarmnet debug verify")]
+    Verify(DaemonQuery),
+    /// Path of a connection from server to server, and the point where it fails
+    ///
+    /// FROM is a container of a service (`web.1`), a service, a server, an address, or `outside`. Nothing is sent.
+    /// Exits with 1 if the connection would not be made.
+    #[command(
+        after_help = "Example:\n  swarmnet debug trace web db:5432\n  swarmnet debug trace outside node01:30000"
+    )]
+    Trace(TraceArgs),
+    /// Addresses of a DNS name for a container, and the name servers for all other names
+    #[command(after_help = "Example:\n  swarmnet debug dns db --from web.1")]
+    Dns(DnsArgs),
+    /// IPv6 visitor behind an alias such as 250.1.2.3, or the alias of an IPv6 address
+    #[command(after_help = "Example:\n  swarmnet debug client 250.1.2.3")]
+    Client(ClientArgs),
+    /// Traffic of the containers on this server, with dropped packets
+    #[command(after_help = "Example:\n  swarmnet debug flows --follow")]
+    Flows(FlowsArgs),
+    /// History of a task: time of each state, and the servers that refuse the task
+    #[command(after_help = "Example:\n  swarmnet debug task web.1")]
+    Task(TaskArgs),
+    /// Raft state of the managers: leader, term and log entries
+    #[command(after_help = "Example:\n  swarmnet debug raft")]
+    Raft(DaemonQuery),
+    /// All of the above from all servers, in one file for somebody who helps
+    ///
+    /// It has names, addresses, labels, errors and counters; no environment, no secrets, no logs.
+    #[command(after_help = "Example:\n  swarmnet debug bundle bundle.json")]
+    Bundle(BundleArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct TraceArgs {
+    /// Source of the connection
+    pub(crate) from: String,
+    /// Target of the connection: name or address, with a port unless a port is published
+    #[arg(value_name = "TO[:PORT]")]
+    pub(crate) to: String,
+    /// Also open the connection, and show where packets are dropped
+    #[arg(long)]
+    pub(crate) live: bool,
+    #[command(flatten)]
+    pub(crate) query: DaemonQuery,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct DnsArgs {
+    /// DNS name to look up
+    pub(crate) name: String,
+    /// Container that sends the query, such as `web.1`, or a service
+    #[arg(long, value_name = "TASK")]
+    pub(crate) from: String,
+    #[command(flatten)]
+    pub(crate) query: DaemonQuery,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ClientArgs {
+    /// Address from the log of an app, or IPv6 address of a visitor
+    pub(crate) address: IpAddr,
+    #[command(flatten)]
+    pub(crate) query: DaemonQuery,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct TaskArgs {
+    /// Name such as `web.1`, or id
+    pub(crate) task: String,
+    #[command(flatten)]
+    pub(crate) query: DaemonQuery,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct BundleArgs {
+    /// File to write; an existing file is replaced
+    pub(crate) file: PathBuf,
+    #[command(flatten)]
+    pub(crate) daemon: DaemonSocket,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct FlowsArgs {
+    /// Show new traffic every two seconds
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    #[command(flatten)]
+    pub(crate) view: ViewArgs,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ViewArgs {
+    /// Form of the output
+    #[arg(short, long, value_name = "FORMAT", default_value = "table", ignore_case = true)]
+    pub(crate) output: Output,
+    /// Directory of the daemon's state
+    #[arg(
+        long,
+        value_name = "DIR",
+        env = "SWARMNET_STATE_DIR",
+        default_value = "/var/lib/swarmnet",
+        value_parser = path
+    )]
+    pub(crate) state_dir: PathBuf,
+    /// Mounted BPF file system
+    #[arg(
+        long,
+        value_name = "DIR",
+        env = "SWARMNET_BPFFS",
+        default_value = "/sys/fs/bpf",
+        value_parser = path
+    )]
+    pub(crate) bpffs: PathBuf,
+}

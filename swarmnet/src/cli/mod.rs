@@ -1,0 +1,186 @@
+//! Command line of swarmnet: the commands here, their arguments in a file each.
+
+mod backup;
+mod checks;
+mod common;
+mod daemon;
+mod debug;
+mod docker_socket;
+mod migrate;
+mod port;
+mod settings;
+
+use std::path::PathBuf;
+
+use clap::{Parser, Subcommand};
+use clap_complete::Shell;
+
+pub(crate) use backup::{BackupArgs, RestoreArgs};
+pub(crate) use checks::{CheckConfigArgs, ConnectivityAction, ConnectivityArgs, StatusArgs};
+pub(crate) use common::{DaemonQuery, DaemonSocket, Output};
+pub(crate) use daemon::{AttachMode, DaemonArgs, Encapsulation, LogFormat, PluginStandbyArgs};
+pub(crate) use debug::{
+    BundleArgs, ClientArgs, DebugArgs, DebugView, DnsArgs, FlowsArgs, TaskArgs, TraceArgs, ViewArgs,
+};
+pub(crate) use docker_socket::{DockerSocketAction, DockerSocketArgs};
+pub(crate) use migrate::MoveArgs;
+pub(crate) use port::PortAction;
+pub(crate) use settings::{NamedSetting, SettingsAction, SettingsArgs};
+
+/// Docker Swarm mode with an eBPF data plane.
+///
+/// The daemon runs beside a Docker Engine. Clusters, nodes and services are managed with the docker
+/// command line: over /var/run/docker.sock once swarmnet has taken it (`swarmnet docker-socket take`), or
+/// over the daemon's own socket (`export DOCKER_HOST=unix:///run/swarmnet/docker.sock`).
+#[derive(Debug, Parser)]
+#[command(
+    name = "swarmnet",
+    version,
+    subcommand_required = true,
+    arg_required_else_help = true,
+    after_help = "Example:\n  swarmnet daemon\n  \
+                  docker -H unix:///run/swarmnet/docker.sock swarm init"
+)]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Run the daemon of this node
+    ///
+    /// Options may also stand in the file (one per line, `state-dir = "/var/lib/swarmnet"`) or in
+    /// the environment (SWARMNET_STATE_DIR). Flags win over the environment, the environment over
+    /// the file, the file over the defaults. Stopping the daemon leaves containers and flows alone.
+    #[command(after_help = "Example:\n  swarmnet daemon --engine unix:///var/run/docker.sock")]
+    Daemon(Box<DaemonArgs>),
+    /// Choose whether swarmnet or the Docker Engine answers at /var/run/docker.sock
+    #[command(after_help = "Example:\n  swarmnet docker-socket take\n  \
+                            swarmnet docker-socket release")]
+    DockerSocket {
+        #[command(subcommand)]
+        action: DockerSocketAction,
+    },
+    /// Check whether this machine has what swarmnet needs, before or after its installation
+    ///
+    /// One line for each check: ✓ is good, ! is worth a look, ✗ must be mended. Each of the last two has a remedy.
+    /// Nothing is changed. Exits with 1 if something must be mended.
+    #[command(after_help = "Example:\n  swarmnet check-config")]
+    CheckConfig(CheckConfigArgs),
+    /// Show the problems of the swarm, each with a remedy
+    ///
+    /// Works on any server of the swarm. Every server looks at itself and at its ways to the others. The worst comes
+    /// first: ✗ does not work, ! may soon not work. Exits with 1 if something does not work.
+    #[command(after_help = "Example:\n  swarmnet status\n  swarmnet status --wait 60")]
+    Status(StatusArgs),
+    /// Look into this node's data plane; changes nothing
+    #[command(after_help = "Example:\n  swarmnet debug lb\n  swarmnet debug drops -o json")]
+    Debug(DebugArgs),
+    /// Test how the nodes of the cluster reach each other
+    #[command(after_help = "Example:\n  swarmnet connectivity test")]
+    Connectivity(ConnectivityArgs),
+    /// Choose whether a published port belongs to its service or to a program on this server
+    #[command(after_help = "Example:\n  swarmnet port take 80")]
+    Port {
+        #[command(subcommand)]
+        action: PortAction,
+    },
+    /// List or change the settings of the swarm, on a manager
+    #[command(after_help = "Example:\n  swarmnet settings\n  swarmnet settings set rebalance true")]
+    Settings(SettingsArgs),
+    /// Write all objects of the swarm into one sealed file
+    ///
+    /// Services, networks, secrets, configs and the keys of the swarm, as they are at this moment. Run it on a
+    /// manager. Volumes are not in it.
+    #[command(after_help = "Example:\n  swarmnet backup /root/swarm.backup")]
+    Backup(BackupArgs),
+    /// Lead the swarm of a backup, when all its managers are lost
+    ///
+    /// Run it on a node that is in no swarm; it reads the key of the backup from standard input. Workers that
+    /// still run find the new manager by themselves, and their containers run on.
+    #[command(after_help = "Example:\n  swarmnet restore /root/swarm.backup")]
+    Restore(RestoreArgs),
+    /// Move a running Docker swarm to swarmnet, with its services, networks, secrets and configs
+    ///
+    /// Run it on every server, on the managers last. Nothing moves until the last manager has shown the plan and
+    /// asked. Then each container stops and starts once. Exits with 1 if something cannot move, or differs afterwards.
+    #[command(
+        after_help = "Example:\n  swarmnet move --check\n  swarmnet move\n  swarmnet move --back"
+    )]
+    Move(MoveArgs),
+    /// Print the version
+    #[command(after_help = "Example:\n  swarmnet version")]
+    Version,
+    /// Print a completion script for a shell
+    #[command(after_help = "Example:\n  swarmnet completion bash > \
+                      /usr/share/bash-completion/completions/swarmnet")]
+    Completion {
+        /// Shell the script is for
+        shell: Shell,
+    },
+    /// Let this server forward the IPv4 packets of containers, and no others, until its next boot
+    #[command(after_help = "Example:\n  swarmnet enable-forwarding")]
+    EnableForwarding,
+    /// Write the man pages of all commands, for packages
+    #[command(hide = true, after_help = "Example:\n  swarmnet man-pages /usr/share/man/man1")]
+    ManPages {
+        /// Existing directory to write them to
+        directory: PathBuf,
+    },
+    /// Answer the engine's network plugin calls while no daemon runs; started by the daemon
+    #[command(
+        hide = true,
+        after_help = "Example:\n  swarmnet plugin-standby /var/lib/swarmnet \
+                      /run/swarmnet/plugin-standby.sock /run/docker/plugins/swarmnet.sock"
+    )]
+    PluginStandby(PluginStandbyArgs),
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    fn all(command: &clap::Command) -> Vec<clap::Command> {
+        let below = command.get_subcommands().flat_map(all);
+        std::iter::once(command.clone()).chain(below).collect()
+    }
+
+    #[test]
+    fn the_definition_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn every_command_explains_itself_with_an_example() {
+        for mut command in all(&Cli::command()) {
+            let help = command.render_long_help().to_string();
+            assert!(help.contains("Example:\n  swarmnet"), "{}: {help}", command.get_name());
+            assert!(command.get_about().is_some(), "{}", command.get_name());
+        }
+    }
+
+    #[test]
+    fn the_labs_command_line_is_understood() {
+        let line = "swarmnet daemon --socket /run/swarmnet/docker.sock --engine \
+                    unix:///run/docker.sock --state-dir /var/lib/swarmnet --plugin-socket \
+                    /run/docker/plugins/swarmnet.sock --bpffs /sys/fs/bpf --attach-mode clsact";
+        let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
+        let Command::Daemon(args) = cli.command else { panic!("{cli:?}") };
+        assert_eq!(args.attach_mode, Some(AttachMode::Clsact));
+        assert_eq!(args.engine.as_deref(), Some("unix:///run/docker.sock"));
+    }
+
+    #[test]
+    fn lists_may_be_repeated_and_sockets_may_be_urls() {
+        let line = "swarmnet daemon --closed-ports 5432 22 --closed-ports 80 --attach-mode TCX";
+        let cli = Cli::try_parse_from(line.split(' ')).unwrap();
+        let Command::Daemon(args) = cli.command else { panic!("{cli:?}") };
+        assert_eq!(args.closed_ports, ["5432", "22", "80"]);
+        let cli = Cli::try_parse_from(["swarmnet", "status", "--socket", "unix:///a.sock"]);
+        let Command::Status(args) = cli.unwrap().command else { panic!("another command") };
+        assert_eq!(args.query.daemon.socket, std::path::Path::new("/a.sock"));
+    }
+}
