@@ -31,6 +31,8 @@ pub(super) struct MachineFacts {
     pub(super) is_in_user_namespace: bool,
     /// Reason why swarmnet's nft table cannot be written.
     pub(super) nft_error: Option<String>,
+    /// True if the program `nft` is not installed.
+    pub(super) lacks_nft: bool,
     /// Reason why interfaces, routes and tunnels are unknown.
     pub(super) network_error: Option<String>,
     /// MTU of containers by the routes to the other nodes, in a swarm.
@@ -157,6 +159,18 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     findings.push(clock(facts));
     findings.push(addresses(facts));
     findings.extend(facts.holder.map(docker_socket));
+    findings
+}
+
+/// Returns the findings, with warnings in place of the faults whose remedy needs the installation.
+pub(super) fn before_install(facts: &MachineFacts) -> Vec<Finding> {
+    let mut later = vec![forwarding()];
+    later.extend(facts.nft_error.as_deref().filter(|_| facts.lacks_nft).map(nft));
+    if facts.engine == EngineState::InSwarm {
+        later.extend(engine(facts));
+    }
+    let mut findings = judge(facts);
+    findings.iter_mut().filter(|it| later.contains(it)).for_each(|it| it.mark = CheckMark::Look);
     findings
 }
 

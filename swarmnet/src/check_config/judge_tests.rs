@@ -8,6 +8,7 @@ fn facts() -> MachineFacts {
         kernel: Ok(TunnelSource::Programs),
         is_in_user_namespace: false,
         nft_error: None,
+        lacks_nft: false,
         lacks_gpu_toolkit: false,
         tls_error: None,
         engine_alerts: Vec::new(),
@@ -159,4 +160,17 @@ fn faults_of_other_distributions_are_named() {
         let text = told(&facts);
         assert!(text.starts_with('✗') && text.contains(wanted) && text.len() < 500, "{text}");
     }
+}
+
+#[test]
+fn faults_that_need_the_installation_do_not_prevent_it() {
+    let faults =
+        |findings: Vec<Finding>| findings.iter().filter(|it| it.mark == CheckMark::Bad).count();
+    let refused =
+        MachineFacts { nft_error: Some("no".into()), engine: EngineState::InSwarm, ..facts() };
+    let missing = MachineFacts { lacks_nft: true, ..refused.clone() };
+    assert_eq!(
+        [judge(&missing), before_install(&missing), before_install(&refused)].map(faults),
+        [2, 0, 1]
+    );
 }

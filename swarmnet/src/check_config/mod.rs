@@ -14,6 +14,7 @@ use crate::config::Config;
 pub(crate) use judge::{CheckMark, Finding};
 
 /// Checks the machine without changing anything.
-pub(crate) async fn run(config: &Config) -> Vec<Finding> {
-    judge::judge(&observe::observe(config).await)
+pub(crate) async fn run(config: &Config, before_install: bool) -> Vec<Finding> {
+    let facts = observe::observe(config).await;
+    if before_install { judge::before_install(&facts) } else { judge::judge(&facts) }
 }

@@ -70,6 +70,7 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
             .map(|error| error.to_string()),
         kernel: kernel.map_err(|error| format!("{error:#}")),
         network_error,
+        lacks_nft: !has_program("nft"),
         lacks_gpu_toolkit: swarmnet_agent::devices::lacks_gpu_toolkit(Path::new("/")),
         tunnel_mtu: network.tunnel_mtu,
         other_source: network.other_source,
@@ -99,6 +100,11 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         holder: DockerSocket::new(config).holder().ok().flatten(),
         networks: network.routes,
     }
+}
+
+fn has_program(name: &str) -> bool {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| folder.join(name).exists())
 }
 
 /// True if the engine's settings choose its nftables backend, which Docker Engine 29 brought.

@@ -12,6 +12,9 @@ pub(crate) struct CheckConfigArgs {
     /// The daemon's file with options [default: /etc/swarmnet/swarmnet.toml, if it exists]
     #[arg(long, value_name = "FILE", env = "SWARMNET_CONFIG", value_parser = path)]
     pub(crate) config: Option<PathBuf>,
+    /// Only warn of a missing nft, which the package brings, and of a Docker swarm, which can move
+    #[arg(long)]
+    pub(crate) before_install: bool,
 }
 
 #[derive(Args, Debug)]

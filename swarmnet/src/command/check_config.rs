@@ -10,7 +10,7 @@ use crate::config::Config;
 pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {
     let config = Config::load(&DaemonArgs { config: args.config, ..DaemonArgs::default() })?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let findings = runtime.block_on(check_config::run(&config));
+    let findings = runtime.block_on(check_config::run(&config, args.before_install));
     let mut out = stdout();
     for Finding { mark, what, remedy } in &findings {
         writeln!(out, "{mark} {what}")?;

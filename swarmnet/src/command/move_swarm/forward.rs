@@ -147,7 +147,7 @@ async fn local_obstacles(
     node: &DockerNode,
 ) -> anyhow::Result<Vec<Obstacle>> {
     let in_swarm = engine::in_swarm(&config.engine);
-    let faults = check_config::run(config).await.into_iter();
+    let faults = check_config::run(config, false).await.into_iter();
     let faults = faults.filter(|it| it.mark == CheckMark::Bad && !in_swarm.starts_with(&it.what));
     let mut obstacles: Vec<_> = faults.map(|it| Obstacle::new(it.what, it.remedy)).collect();
     let networks = engine.list("/networks").await?;
