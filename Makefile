@@ -20,10 +20,11 @@ TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 # Scripts that shellcheck reads; add each new script.
 SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
-	tests/cluster/differential/inside.sh packaging/debian/preinst
+	tests/cluster/differential/inside.sh packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
+	packaging/install.sh packaging/release.sh packaging/version.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
-	screenshot lint check fix clean-lab
+	release screenshot lint check fix clean-lab
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
@@ -70,6 +71,10 @@ kernels: build ## the eBPF tests on the kernels of Debian 12, 13 and sid, and on
 package: ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
 	@$(INSTALL) build
 	@ARCH=$(ARCH) packaging/build.sh $(or $(PROFILE),dist)
+
+release: ## .deb, .rpm, archive, SBOM, install.sh and SHA256SUMS, in target/release-files (SIGNING_KEY=FILE signs)
+	@$(INSTALL) build release
+	@packaging/release.sh $(or $(PROFILE),dist)
 
 test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks there
 	@$(INSTALL) machines

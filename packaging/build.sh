@@ -11,24 +11,21 @@ profile=${1:-dist}
 generated=target/package
 own=$(dpkg --print-architecture)
 case ${ARCH:-$own} in
-    "$own") target=() built=target/$profile emulator=() ;;
+    "$own") target=() built=target/${profile/dev/debug} emulator=() ;;
     arm64)
         tests/lab/install-packages.sh arm64
         export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
         target=(--target aarch64-unknown-linux-gnu)
-        built=target/${target[1]}/$profile
+        built=target/${target[1]}/${profile/dev/debug}
         emulator=(qemu-aarch64 -L /usr/aarch64-linux-gnu)
         ;;
     *) echo "no package is made here for $ARCH" >&2; exit 1 ;;
 esac
 
 command -v cargo-deb >/dev/null || cargo install cargo-deb --locked --version 3.8.0
-# Each build of another source is an upgrade for apt. Only the newest package is kept.
-stamp=$(git log -1 --format=%cd --date=format:%Y%m%d%H%M%S)
-git diff --quiet HEAD || stamp=$(date +%Y%m%d%H%M%S)
-number=$(cargo pkgid --package swarmnet | sed 's/.*[#@]//')
-export SWARMNET_VERSION="$number+git$stamp"
-cargo build --profile "$profile" --package swarmnet "${target[@]}"
+SWARMNET_VERSION=${SWARMNET_VERSION:-$(packaging/version.sh)}
+export SWARMNET_VERSION
+cargo build --locked --profile "$profile" --package swarmnet "${target[@]}"
 
 rm -rf $generated
 mkdir -p $generated/man
@@ -38,6 +35,7 @@ swarmnet=("${emulator[@]}" "$built/swarmnet")
 "${swarmnet[@]}" completion zsh >$generated/_swarmnet
 "${swarmnet[@]}" completion fish >$generated/swarmnet.fish
 
-rm -f target/debian/swarmnet_*.deb
+# Only the newest package of a processor is kept.
+rm -f target/debian/swarmnet_*_"${ARCH:-$own}".deb
 cargo deb --quiet --no-build --profile "$profile" --package swarmnet --deb-version "$SWARMNET_VERSION" \
     "${target[@]}"

@@ -199,7 +199,7 @@ finish() {
 for tool in "${TOOLS[@]}" debootstrap:debootstrap curl:curl; do
     command -v "${tool%:*}" >/dev/null || { echo "missing: apt-get install ${tool#*:}" >&2; exit 1; }
 done
-PACKAGE=$(echo target/debian/swarmnet_*.deb)
+PACKAGE=$(echo target/debian/swarmnet_*_"$(dpkg --print-architecture)".deb)
 [ -e "$PACKAGE" ] || { echo "missing: make package" >&2; exit 1; }
 
 prepare_debian

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, bench, kernels, machines, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, bench, kernels, machines, release, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -78,6 +78,11 @@ need_group() {
             need debootstrap debootstrap
             need openssh-client ssh
             need tcpdump tcpdump
+            ;;
+        release)
+            need rpm rpmbuild
+            need dpkg-dev dpkg-shlibdeps
+            need openssh-client ssh-keygen
             ;;
         screenshot)
             need chromium-driver chromedriver

@@ -65,3 +65,12 @@ fn units_of_new_packages_are_disabled_also_after_a_failure() {
         assert!(!commands.contains("old.service"), "{commands}");
     }
 }
+
+#[test]
+fn a_release_refuses_a_program_that_needs_a_newer_glibc() {
+    let passes = |glibc| {
+        let mut check = Command::new(super::root().join("packaging/check-glibc.sh"));
+        check.args(["/bin/bash", glibc]).output().unwrap().status.success()
+    };
+    assert_eq!(["2.9", "2.100"].map(passes), [false, true]);
+}
