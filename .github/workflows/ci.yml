@@ -1,0 +1,97 @@
+# The gate for each change, the full tier each night, and a draft release for a tag such as v1.2.3.
+name: ci
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+env:
+  # Debian 12, and a fixed compiler: warnings are errors.
+  IMAGE: rust:1.95-bookworm
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    env:
+      TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && 'test-full' || 'test' }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the full tier upgrades from an earlier commit
+          persist-credentials: false
+      - name: Load the kernel modules of the lab
+        run: sudo modprobe --all vxlan veth tun macvlan ipvlan br_netfilter nf_tables
+      # The lab makes namespaces and cgroups, loads BPF programs and runs Docker Engines.
+      - name: Run the tier
+        run: |
+          docker run --init --privileged --cgroupns host --volume /var/lib/swarmnet-lab \
+            --volume /lib/modules:/lib/modules:ro --volume "$PWD:/source" --workdir /source "$IMAGE" sh -ec "
+              git config --global --add safe.directory /source
+              rustup component add clippy rustfmt
+              cargo fetch --locked
+              make $TIER"
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: test-report
+          path: target/test-report
+
+  oldest-rust:
+    runs-on: ubuntu-24.04
+    container: rust:1.90-bookworm
+    steps:
+      - uses: actions/checkout@v4
+      - run: tests/lab/install-packages.sh build
+      - run: cargo check --locked --workspace
+
+  dependencies:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo install cargo-deny --locked --version 0.19.0
+      - run: cargo deny --locked check
+
+  release:
+    if: github.ref_type == 'tag'
+    needs: [test, oldest-rust, dependencies]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Compare the tag with Cargo.toml
+        run: test "v$(packaging/version.sh | cut -d+ -f1)" = "$GITHUB_REF_NAME"
+      - name: Build the release files
+        run: |
+          docker run --init --volume "$PWD:/source" --workdir /source "$IMAGE" sh -ec "
+            git config --global --add safe.directory /source
+            rustup target add aarch64-unknown-linux-gnu
+            make release"
+          cp -r target/release-files "$RUNNER_TEMP/files"
+      # A step of its own keeps the key away from the build scripts of dependencies.
+      - name: Sign SHA256SUMS, if the repository has a key
+        env:
+          KEY: ${{ secrets.SIGNING_KEY }}
+        run: |
+          [ -n "$KEY" ] || exit 0
+          eval "$(ssh-agent)"
+          ssh-add - <<<"$KEY"
+          ssh-add -L >"$RUNNER_TEMP/key.pub"
+          ssh-keygen -Y sign -f "$RUNNER_TEMP/key.pub" -n swarmnet-release "$RUNNER_TEMP/files/SHA256SUMS"
+          ssh-agent -k
+      - name: Draft the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create --draft --verify-tag --notes-file CHANGELOG.md "$GITHUB_REF_NAME" "$RUNNER_TEMP"/files/*
