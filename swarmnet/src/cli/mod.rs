@@ -9,6 +9,7 @@ mod docker_socket;
 mod migrate;
 mod port;
 mod settings;
+mod setup;
 
 use std::path::PathBuf;
 
@@ -26,6 +27,7 @@ pub(crate) use docker_socket::{DockerSocketAction, DockerSocketArgs};
 pub(crate) use migrate::MoveArgs;
 pub(crate) use port::PortAction;
 pub(crate) use settings::{NamedSetting, SettingsAction, SettingsArgs};
+pub(crate) use setup::SetupArgs;
 
 /// Docker Swarm mode with an eBPF data plane.
 ///
@@ -55,6 +57,14 @@ pub(crate) enum Command {
     /// the file, the file over the defaults. Stopping the daemon leaves containers and flows alone.
     #[command(after_help = "Example:\n  swarmnet daemon --engine unix:///var/run/docker.sock")]
     Daemon(Box<DaemonArgs>),
+    /// Install swarmnet on hosts over SSH and make a swarm of them, or upgrade it
+    ///
+    /// All hosts are checked before one is changed. Run it again after an interruption, with a further host, or with
+    /// newer release files: then it upgrades node by node, and stops at the first one that is not healthy.
+    #[command(
+        after_help = "Example:\n  swarmnet setup --managers 3 root@host1 root@host2 root@host3"
+    )]
+    Setup(SetupArgs),
     /// Choose whether swarmnet or the Docker Engine answers at /var/run/docker.sock
     #[command(after_help = "Example:\n  swarmnet docker-socket take\n  \
                             swarmnet docker-socket release")]

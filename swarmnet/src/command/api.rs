@@ -100,7 +100,8 @@ fn exchange(
     Ok(answer)
 }
 
-fn understand<T: DeserializeOwned>(answer: &[u8]) -> anyhow::Result<T> {
+/// Returns the JSON body of an HTTP/1.0 answer, or the refusal in it.
+pub(super) fn understand<T: DeserializeOwned>(answer: &[u8]) -> anyhow::Result<T> {
     let split = answer.windows(4).position(|window| window == b"\r\n\r\n");
     let (head, body) = answer.split_at(split.map_or(answer.len(), |at| at + 4));
     let head = String::from_utf8_lossy(head);

@@ -31,7 +31,7 @@ fn problems(result: &Connectivity) -> impl Iterator<Item = &Problem> {
 }
 
 /// Test result as text: every path, then the problems with their remedies.
-struct ConnectivityText<'a>(&'a Connectivity);
+pub(super) struct ConnectivityText<'a>(pub(super) &'a Connectivity);
 
 impl Display for ConnectivityText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

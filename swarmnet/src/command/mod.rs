@@ -14,6 +14,7 @@ mod move_swarm;
 mod output;
 mod port;
 mod settings;
+mod setup;
 mod status;
 mod version;
 
@@ -39,6 +40,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         Command::Status(args) => status::run(&args),
         Command::Settings(args) => settings::run(&args),
         Command::EnableForwarding => forwarding::run(),
+        Command::Setup(args) => setup::run(&args),
         Command::Version => version::run(),
         Command::Completion { shell } => completion::run(shell),
         Command::ManPages { directory } => man_pages::run(&directory),

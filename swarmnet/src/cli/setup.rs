@@ -1,0 +1,58 @@
+//! Command line arguments of `swarmnet setup`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+#[derive(Args, Debug)]
+pub(crate) struct SetupArgs {
+    /// Destinations as for ssh; a user other than root needs sudo without a password
+    #[arg(value_name = "HOST", required = true, value_parser = destination)]
+    pub(crate) hosts: Vec<String>,
+    /// Folder or base URL of the release files
+    #[arg(long, value_name = "SOURCE", default_value = ".")]
+    pub(crate) from: String,
+    /// Public SSH key that must have signed SHA256SUMS
+    #[arg(long, value_name = "FILE")]
+    pub(crate) key: Option<PathBuf>,
+    /// Least number of managers, taken from the first hosts; no manager is demoted
+    #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    pub(crate) managers: u8,
+    /// Interface or subnet by which new nodes reach each other [default: a manager's subnet, else the address of the SSH connection]
+    #[arg(long, value_name = "INTERFACE|SUBNET")]
+    pub(crate) advertise_addr: Option<String>,
+    /// Configuration file for ssh, as with its -F
+    #[arg(long, value_name = "FILE")]
+    pub(crate) ssh_config: Option<PathBuf>,
+    /// Time for a node to become healthy
+    #[arg(long, value_name = "SECONDS", default_value_t = 90, value_parser = crate::options::seconds)]
+    pub(crate) wait: u64,
+    /// Upgrade although `swarmnet status` shows faults; a new fault still stops the upgrade
+    #[arg(long)]
+    pub(crate) ignore_faults: bool,
+    /// Check all hosts and print the plan; change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}
+
+/// Refuses what ssh would take for an option, or pass to the shell of a `ProxyCommand`.
+fn destination(text: &str) -> Result<String, &'static str> {
+    let is_allowed = |char: char| char.is_alphanumeric() || "@.-_:/[]%+".contains(char);
+    if text.is_empty() || text.starts_with('-') || !text.chars().all(is_allowed) {
+        return Err("write HOST, USER@HOST or ssh://USER@HOST:PORT, with spaces between hosts");
+    }
+    Ok(text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_destination_is_no_option_and_no_command() {
+        for good in ["a", "root@10.0.0.1", "ssh://me@[fd00::1]:2222"] {
+            assert_eq!(super::destination(good).unwrap(), good);
+        }
+        for bad in ["", "-oProxyCommand", "a,b", "a b", "$(id)"] {
+            assert!(super::destination(bad).is_err(), "{bad}");
+        }
+    }
+}

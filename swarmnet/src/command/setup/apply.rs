@@ -1,0 +1,108 @@
+//! Carries out the steps of a plan.
+
+use std::net::IpAddr;
+
+use anyhow::Context as _;
+use serde_json::{Value, json};
+use swarmnet_model::Role;
+use swarmnet_model::health::Alert;
+
+use super::facts::HostFacts;
+use super::plan::{Action, Step};
+use super::progress::{PARALLEL, Progress};
+use super::release::Release;
+use super::ssh::Host;
+use super::wait::{check_daemon, check_health, check_ready, retry};
+use super::{installer, observe};
+
+pub(super) struct Setup<'a> {
+    pub(super) hosts: &'a [Host],
+    pub(super) facts: Vec<HostFacts>,
+    pub(super) release: &'a Release,
+    pub(super) steps: Vec<Step>,
+    /// Index of the host that is asked about the swarm.
+    pub(super) manager: usize,
+    /// Faults that do not stop an upgrade.
+    pub(super) known_faults: Vec<Alert>,
+    /// Seconds for a node to become healthy.
+    pub(super) wait: u64,
+}
+
+impl Setup<'_> {
+    /// Takes one step after the other; only hosts outside the swarm install at the same time.
+    pub(super) async fn apply(&self, progress: &Progress<'_>) -> anyhow::Result<()> {
+        for group in self.steps.chunk_by(|a, b| (a.1, b.1) == (Action::Install, Action::Install)) {
+            let action = group[0].1;
+            let step = async |host: usize| {
+                progress.print(host, &format!("{} …", action.describe(&self.facts[host])));
+                progress.print(host, self.take(host, action).await?);
+                Ok(())
+            };
+            progress.on_each(group.iter().map(|(host, _)| *host), PARALLEL, step).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the line for a step that is done.
+    async fn take(&self, index: usize, action: Action) -> anyhow::Result<&'static str> {
+        let (host, facts) = (&self.hosts[index], &self.facts[index]);
+        let role = match action {
+            Action::Install => {
+                installer::install(host, self.release, &facts.package).await?;
+                return Ok("✓ installed");
+            }
+            Action::Upgrade => {
+                self.upgrade(host, facts).await?;
+                return Ok("✓ upgraded and healthy");
+            }
+            Action::Init(address) => {
+                host.post::<Value>(
+                    "/swarm/init",
+                    &json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": address}),
+                )
+                .await?;
+                Role::Manager
+            }
+            Action::Join(address, role) => {
+                self.join(host, address, role).await?;
+                role
+            }
+            Action::Promote => {
+                retry(self.wait, async || self.promote(facts).await).await?;
+                Role::Manager
+            }
+        };
+        retry(self.wait, async || check_ready(host, &self.hosts[self.manager], role).await).await?;
+        Ok("✓ ready")
+    }
+
+    async fn upgrade(&self, host: &Host, facts: &HostFacts) -> anyhow::Result<()> {
+        installer::install(host, self.release, &facts.package).await?;
+        let role = if facts.is_manager { Role::Manager } else { Role::Worker };
+        let healthy = async || {
+            check_daemon(host, &facts.offered).await?;
+            check_ready(host, &self.hosts[self.manager], role).await?;
+            check_health(host, &self.known_faults).await
+        };
+        retry(self.wait, healthy).await
+    }
+
+    async fn join(&self, host: &Host, address: IpAddr, role: Role) -> anyhow::Result<()> {
+        let leader = retry(self.wait, async || observe::swarm(self.hosts, self.manager).await)
+            .await?
+            .address;
+        let swarm: Value = self.hosts[self.manager].get("/swarm").await?;
+        let token = &swarm["JoinTokens"][if role == Role::Manager { "Manager" } else { "Worker" }];
+        let request = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": address, "RemoteAddrs": [leader], "JoinToken": token});
+        host.post::<Value>("/swarm/join", &request).await.map(drop)
+    }
+
+    async fn promote(&self, facts: &HostFacts) -> anyhow::Result<()> {
+        let (manager, id) =
+            (&self.hosts[self.manager], facts.node.as_deref().context("it is no node")?);
+        let mut node: Value = manager.get(&format!("/nodes/{id}")).await?;
+        *node.pointer_mut("/Spec/Role").context("the node has no role")? = json!("manager");
+        let path = format!("/nodes/{id}/update?version={}", node["Version"]["Index"]);
+        manager.post::<Value>(&path, &node["Spec"]).await.map(drop)
+    }
+}

@@ -1,0 +1,121 @@
+//! Reads the state of a host and of the swarm.
+
+use std::net::SocketAddr;
+
+use anyhow::{Context as _, bail, ensure};
+use ipnetwork::IpNetwork;
+use serde_json::Value;
+use swarmnet_model::Role;
+
+use super::facts::{HostFacts, SwarmFacts};
+use super::installer;
+use super::release::Release;
+use super::ssh::{Host, SHORT};
+use super::wait::retry;
+use crate::from_docker::api::text;
+
+/// Prints facts as `key=value`. While swarmnet is installed, the engine answers at a second socket.
+const PROBE: &str = r#"command -v docker >/dev/null || { echo install the Docker Engine and its CLI first >&2; exit 1; }
+socket=/run/docker-engine.sock; [ -S $socket ] || socket=/run/docker.sock
+echo "docker_swarm=$(timeout 30 docker -H unix://$socket info --format "{{.Swarm.LocalNodeState}}")"
+echo "boot_id=$(cat /proc/sys/kernel/random/boot_id)"
+echo "connection=$1"
+echo "daemon=$(systemctl is-active swarmnet)"
+[ ! -e /var/lib/swarmnet/certificates/swarm-node.crt ] || echo certificate=yes
+ip -oneline address show up scope global | sed s/^/address=/"#;
+
+fn values<'a>(lines: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
+    lines.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
+}
+
+/// Returns the facts of a host; `wait` is the time in seconds for a daemon that starts or joins.
+pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::Result<HostFacts> {
+    let lines = installer::describe(host, release).await? + &host.run(PROBE, &[], SHORT).await?;
+    let value = |key: &'static str| values(&lines, key).next().unwrap_or_default();
+    match value("docker_swarm") {
+        "inactive" => {}
+        "" => bail!("the Docker Engine does not answer: systemctl start docker"),
+        _ => bail!(
+            "this host is in a Docker swarm. To bring it along, run install.sh and then `swarmnet move` on each node"
+        ),
+    }
+    let runs = value("daemon") == "active";
+    ensure!(
+        runs || value("certificate").is_empty(),
+        "this host is a node, but swarmnet does not run: see `journalctl -u swarmnet` there, or run install.sh"
+    );
+    let swarm = if runs { membership(host, wait).await? } else { Value::Null };
+    let package = release.package(value("suffix"))?;
+    let if_set = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    Ok(HostFacts {
+        name: host.name.clone(),
+        boot_id: value("boot_id").to_owned(),
+        package: package.name,
+        offered: package.version,
+        installed: if_set(value("installed")),
+        runs,
+        node: if_set(text(&swarm["NodeID"])),
+        is_manager: swarm["ControlAvailable"] == true,
+        ssh_address: value("connection").split(' ').nth(2).and_then(|it| it.parse().ok()),
+        addresses: values(&lines, "address").filter_map(interface_address).collect(),
+    })
+}
+
+/// Returns `Swarm` of `docker info`, after a join that is under way.
+async fn membership(host: &Host, wait: u64) -> anyhow::Result<Value> {
+    let settled = async || {
+        let swarm = host.get::<Value>("/info").await?["Swarm"].take();
+        ensure!(
+            swarm["LocalNodeState"] != "pending",
+            "this node still looks for its managers: see `swarmnet status` there"
+        );
+        Ok(swarm)
+    };
+    let swarm = retry(wait, settled).await?;
+    match text(&swarm["LocalNodeState"]) {
+        "active" | "inactive" => Ok(swarm),
+        "locked" => bail!("this manager is locked: run `docker swarm unlock` there"),
+        state => bail!("this node is in the state {state:?}: {}", text(&swarm["Error"])),
+    }
+}
+
+/// Reads a line of `ip -oneline address`; `None` for an IPv6 address that will not last.
+fn interface_address(line: &str) -> Option<(String, IpNetwork)> {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let lasts = !words.contains(&"temporary") && !words.contains(&"deprecated");
+    lasts.then_some(((*words.get(1)?).to_owned(), words.get(3)?.parse().ok()?))
+}
+
+/// Returns the swarm as the manager `hosts[manager]` knows it.
+pub(super) async fn swarm(hosts: &[Host], manager: usize) -> anyhow::Result<SwarmFacts> {
+    let nodes: Vec<Value> = hosts[manager].get("/nodes").await?;
+    let role =
+        |node: &Value| if node["Spec"]["Role"] == "manager" { Role::Manager } else { Role::Worker };
+    let roles = nodes.iter().map(|node| (text(&node["ID"]).to_owned(), role(node))).collect();
+    Ok(SwarmFacts { manager, address: leader_address(&nodes)?, roles })
+}
+
+fn leader_address(nodes: &[Value]) -> anyhow::Result<SocketAddr> {
+    let leader =
+        nodes.iter().map(|node| &node["ManagerStatus"]).find(|status| status["Leader"] == true);
+    Ok(text(&leader.context("the swarm has no leader")?["Addr"]).parse()?)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn addresses_are_read_as_ip_prints_them() {
+        let read = |line| {
+            super::interface_address(line).map(|(name, address)| format!("{name} {address}"))
+        };
+        assert_eq!(
+            read("2: eth0    inet 10.0.0.2/24 brd 10.0.0.255 scope global eth0\\").unwrap(),
+            "eth0 10.0.0.2/24"
+        );
+        assert_eq!(
+            read("5: tun0    inet 10.8.0.6 peer 10.8.0.5/32 scope global").unwrap(),
+            "tun0 10.8.0.6/32"
+        );
+        assert_eq!(read("2: eth0    inet6 fd00::9/64 scope global temporary dynamic \\"), None);
+    }
+}

@@ -1,0 +1,89 @@
+//! Waits for nodes to become ready and healthy.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use serde_json::{Value, json};
+use swarmnet_model::health::{Alert, Severity};
+use swarmnet_model::{Health, Role};
+use tokio::time::{Instant, sleep};
+
+use super::ssh::{Host, SHORT};
+use crate::from_docker::api::{elements, text};
+
+const PAUSE: Duration = Duration::from_millis(500);
+/// Time for which an upgraded daemon must run before its health counts.
+const SETTLING: Duration = Duration::from_secs(3);
+
+/// Repeats a check until it succeeds; after `seconds`, returns its last error.
+pub(super) async fn retry<T>(
+    seconds: u64,
+    check: impl AsyncFn() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let began = Instant::now();
+    loop {
+        match check().await {
+            Err(_) if began.elapsed().as_secs() < seconds => sleep(PAUSE).await,
+            result => return result,
+        }
+    }
+}
+
+/// Checks that the managers list a host as ready, and that it has taken its role.
+pub(super) async fn check_ready(host: &Host, manager: &Host, role: Role) -> anyhow::Result<()> {
+    let info: Value = host.get("/info").await?;
+    let state = text(&info["Swarm"]["LocalNodeState"]);
+    ensure!(state != "locked", "the manager is locked: run `docker swarm unlock` there");
+    ensure!(state == "active", "the node is {state}");
+    // A worker's text must not become part of a request to a manager.
+    let nodes: Value = manager.get("/nodes").await?;
+    let node =
+        elements(&nodes).find(|node| node["ID"] == info["Swarm"]["NodeID"]).unwrap_or(&Value::Null);
+    ensure!(node["Status"]["State"] == "ready", "the managers do not list the node as ready");
+    let manages = node["ManagerStatus"]["Reachability"] == "reachable"
+        && info["Swarm"]["ControlAvailable"] == true;
+    ensure!(role == Role::Worker || manages, "the node is no reachable manager");
+    Ok(())
+}
+
+/// Returns the faults that `swarmnet status` shows on a host.
+pub(super) async fn faults(host: &Host) -> anyhow::Result<Vec<Alert>> {
+    let mut health: Health = host.post("/swarm/health", &json!({})).await?;
+    health.alerts.retain(|alert| alert.severity == Severity::Fault);
+    Ok(health.alerts)
+}
+
+/// Checks that the swarm has no faults but the `known` ones.
+pub(super) async fn check_health(host: &Host, known: &[Alert]) -> anyhow::Result<()> {
+    // Times and counts in a text change from call to call.
+    let kind = |alert: &Alert| (alert.host.clone(), alert.what.replace(char::is_numeric, ""));
+    let mut faults = faults(host).await?;
+    for old in known {
+        if let Some(index) = faults.iter().position(|alert| kind(alert) == kind(old)) {
+            faults.remove(index);
+        }
+    }
+    let lines: String = faults
+        .iter()
+        .map(|it| format!("\n✗ {}: {}\n    to do: {}", it.host, it.what, it.remedy))
+        .collect();
+    ensure!(faults.is_empty(), "the swarm is not healthy:{lines}");
+    Ok(())
+}
+
+/// Checks that the daemon has this version, and does not restart within [`SETTLING`].
+pub(super) async fn check_daemon(host: &Host, version: &str) -> anyhow::Result<()> {
+    let start =
+        async || host.run("systemctl show --property InvocationID swarmnet", &[], SHORT).await;
+    let first = start().await?;
+    sleep(SETTLING).await;
+    let answer: Value = host.get("/version").await?;
+    let is_new = elements(&answer["Components"])
+        .any(|it| it["Name"] == "swarmnet" && it["Version"] == version);
+    ensure!(is_new, "the running daemon is not {version}: run `systemctl restart swarmnet` there");
+    ensure!(
+        start().await? == first,
+        "the daemon keeps restarting: see `journalctl -u swarmnet` there"
+    );
+    Ok(())
+}
