@@ -9,9 +9,6 @@ const INSTALL: &str = "install clang: apt-get install clang libbpf-dev";
 fn main() {
     println!("cargo::rerun-if-env-changed=CLANG");
     println!("cargo::rerun-if-changed=bpf");
-    for entry in std::fs::read_dir("bpf").expect("the folder bpf is part of the crate").flatten() {
-        println!("cargo::rerun-if-changed={}", entry.path().display());
-    }
     let out = std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");
     compile(&PathBuf::from(out).join("swarmnet.bpf.o"));
 }

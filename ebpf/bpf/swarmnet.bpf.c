@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0 OR GPL-2.0
 /* swarmnet.bpf.c: all programs of the data plane in one object: one program per kind of device. */
 #include "abi.h"
-#include "maps.h"
-#include "from_task.h"
-#include "from_gw.h"
-#include "from_net.h"
-#include "from_uplink.h"
-#include "from_host.h"
-#include "from_dns.h"
-#include "socket.h"
+#include "abi/maps.h"
+#include "prog/from_task.h"
+#include "prog/from_gw.h"
+#include "prog/from_tunnel.h"
+#include "prog/from_uplink.h"
+#include "prog/from_host.h"
+#include "prog/from_dns.h"
+#include "prog/socket.h"
 
 /* Makes the compiler describe every enum of abi.h in BTF, for the layout test. */
 struct abi_enums {

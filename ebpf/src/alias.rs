@@ -1,4 +1,4 @@
-//! Pure: IPv4 aliases of IPv6 addresses, as in `bpf/alias.h`.
+//! Pure: IPv4 aliases of IPv6 addresses, as in `bpf/lib/ipv6/alias.h`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,7 +1,7 @@
 //! The eBPF data plane of a node: C programs, the layouts they share with Rust, and a typed loader.
 //!
 //! ```text
-//!  bpf/*.h, swarmnet.bpf.c ──clang (build.rs)──► OBJECT ──program::Dataplane::load──► kernel
+//!  bpf/swarmnet.bpf.c ───────clang (build.rs)──► OBJECT ──program::Dataplane::load──► kernel
 //!  bpf/abi.h  ═ same layouts ═ abi.rs                         │ pins: <bpffs>/swarmnet/<abi>/
 //!                                                             ▼
 //!  the agent ── map::Maps (get, set, delete, entries) ──► maps ◄── programs on veths, vx, uplinks

@@ -252,8 +252,12 @@ fn the_abi_hash_is_short_and_stable() {
 /// The rules of the sources that no compiler checks.
 #[test]
 fn the_sources_drop_only_with_a_reason_and_stay_small() {
-    for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/bpf")).unwrap() {
-        let path = entry.unwrap().path();
+    let mut paths = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("bpf")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
         let text = std::fs::read_to_string(&path).unwrap();
         let shots = text.matches("TC_ACT_SHOT").count();
         let allowed = usize::from(path.ends_with("guard.h"));

@@ -2,7 +2,7 @@
 //!
 //! The engine switches IPv6 off on the gateway device while it starts the container. So this step
 //! follows the start, and is repeated for every task by a new daemon. The programs decide for each
-//! flow whether the task listens on IPv6 (`ebpf/bpf/listeners.h`).
+//! flow whether the task listens on IPv6 (`ebpf/bpf/lib/ipv6/listeners.h`).
 
 use std::collections::BTreeSet;
 use std::fs::File;

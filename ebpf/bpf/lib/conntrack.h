@@ -1,0 +1,401 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * conntrack.h: flow table. A flow has two entries, one per direction. Only the forward direction
+ * creates a flow. Its reverse entry is written first, because it decides whether the rewritten
+ * tuple is free.
+ *
+ * A new flow is in `ct_new`. When the backend has answered and the client has sent again, the flow
+ * is also in `ct` until it ends, and that entry counts. So an idle connection is never evicted by
+ * many short connections, or by connections from forged addresses. A forged address cannot reach
+ * this state: a server answers its segments with a reset, or silently drops segments without ACK,
+ * which do not count here.
+ */
+#ifndef SWN_CONNTRACK_H
+#define SWN_CONNTRACK_H
+
+#include "lib/guard.h"
+#include "lib/node_health.h"
+
+#define EEXIST 17
+#define CT_ENDS (CT_FIN_A | CT_FIN_B | CT_RST)
+#define CT_STATE (CT_SEEN_REPLY | CT_ENDS)
+
+enum verdict { USE, RESELECT, RESET };
+enum claim {
+	CLAIM_STREAM = 1, /* TCP without SYN: the flow existed before, perhaps through another entry node */
+	CLAIM_CLOSED = 2, /* also takes the tuple of a flow that has just closed, or was a single request */
+};
+
+static __always_inline void ct_key_of(struct ct_key *k, const struct pkt *p, __u32 vni, __u32 node,
+				      __u8 dir)
+{
+	__builtin_memset(k, 0, sizeof(*k));
+	k->vni = vni;
+	k->node = node;
+	k->src = p->src;
+	k->dst = p->dst;
+	k->sport = p->sport;
+	k->dport = p->dport;
+	k->proto = p->proto;
+	k->dir = dir;
+	k->pad = p->v6;
+}
+
+static __always_inline struct ct_val *ct_find(const struct ct_key *k)
+{
+	struct ct_val *v = bpf_map_lookup_elem(&ct, k);
+
+	return v ? v : bpf_map_lookup_elem(&ct_new, k);
+}
+
+static __always_inline int same_key(const struct ct_key *a, const struct ct_key *b)
+{
+	return !((a->vni ^ b->vni) | (a->node ^ b->node) | (a->src ^ b->src) | (a->dst ^ b->dst) |
+		 (a->sport ^ b->sport) | (a->dport ^ b->dport) | (a->proto ^ b->proto) |
+		 (a->dir ^ b->dir));
+}
+
+static __always_inline int ct_closing(const struct ct_val *v)
+{
+	return v->flags & CT_RST || (v->flags & (CT_FIN_A | CT_FIN_B)) == (CT_FIN_A | CT_FIN_B);
+}
+
+static __always_inline int ct_dead(const struct ct_val *v)
+{
+	return ct_closing(v) || v->expires < now_s();
+}
+
+static __always_inline __u32 ct_timeout(__u8 proto, __u32 flags, __u32 established)
+{
+	if (proto == IPPROTO_ICMP)
+		return CT_ICMP;
+	if (proto != IPPROTO_TCP)
+		return CT_OTHER;
+	if (flags & CT_RST || (flags & (CT_FIN_A | CT_FIN_B)) == (CT_FIN_A | CT_FIN_B))
+		return CT_TCP_CLOSING;
+	return established ? CT_TCP_ESTABLISHED : CT_TCP_NEW;
+}
+
+/* Writes the key of the flow's other entry; abi.h has the table. */
+CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct ct_key *out)
+{
+	if (!k || !v || !out)
+		return 0;
+	*out = *k;
+	out->node = 0;
+	if (v->flags & CT_HAIRPIN) {
+		out->sport = k->dport;
+		out->dport = k->sport;
+		return 0;
+	}
+	if (k->dir == CT_VIP_REV || k->dir == CT_ENTRY_REV || k->dir == CT_BACK_REV) {
+		/* client's direction: from the client to the called address */
+		int remote = k->dir == CT_BACK_REV && !(v->flags & CT_LOCAL_ENTRY);
+		int vip = k->dir == CT_VIP_REV;
+
+		out->src = vip ? k->dst : v->caddr;
+		out->sport = vip ? k->dport : v->cport;
+		out->dst = remote ? k->src : v->xaddr;
+		out->dport = remote || vip ? k->sport : v->xport;
+		out->node = remote ? v->node : 0;
+		out->dir = vip ? CT_VIP_FWD : remote ? CT_BACK_FWD : CT_ENTRY_FWD;
+		return 0;
+	}
+	/* reply's direction: from the backend to the client, as the backend sees the client */
+	out->src = v->xaddr;
+	out->sport = k->dir == CT_VIP_FWD ? k->dport : v->xport;
+	out->dst = k->dir == CT_VIP_FWD ? k->src : v->caddr;
+	out->dport = k->dir == CT_VIP_FWD ? k->sport : v->cport;
+	out->dir = k->dir == CT_VIP_FWD ? CT_VIP_REV : CT_BACK_REV;
+	if (k->dir == CT_ENTRY_FWD && v->node) {
+		out->node = v->node;
+		out->dir = CT_ENTRY_REV;
+	}
+	return 0;
+}
+
+/* Writes the value of the flow's other entry; abi.h has the table. */
+static __always_inline void ct_mirror(const struct ct_key *k, const struct ct_val *v,
+				      struct ct_val *out)
+{
+	int back = k->dir == CT_VIP_REV || k->dir == CT_ENTRY_REV || k->dir == CT_BACK_REV;
+
+	*out = *v;
+	if (v->flags & CT_HAIRPIN) {
+		out->flags ^= CT_HAIRPIN_BACK;
+		return;
+	}
+	out->xaddr = back ? k->src : k->dst;
+	if (k->dir == CT_VIP_FWD || k->dir == CT_VIP_REV)
+		return;
+	out->xport = back ? k->sport : k->dport;
+	out->caddr = back ? k->dst : k->src;
+	out->cport = back ? k->dport : k->sport;
+	if (k->dir == CT_BACK_FWD) {
+		out->xaddr = 0;
+		out->xport = 0;
+	}
+}
+
+/*
+ * Finds the other entry of a flow and fills its key. Returns null if the entry was evicted, or if
+ * another flow has the tuple by now: the two entries of a flow name each other.
+ */
+static __always_inline struct ct_val *ct_other(const struct ct_key *k, const struct ct_val *v,
+					       struct ct_key *other)
+{
+	struct ct_key back = {};
+	struct ct_val *o;
+
+	ct_pair(k, v, other);
+	o = ct_find(other);
+	if (!o)
+		return 0;
+	ct_pair(other, o, &back);
+	return same_key(&back, k) ? o : 0;
+}
+
+/*
+ * Updates flags and expiry. Both directions write the flags, on two CPUs at once when one FIN
+ * crosses the other, and no flag may be lost. BPF has no atomic operations on 16 bits, so the flags
+ * are the upper half of an aligned word.
+ */
+static __always_inline void ct_note(struct ct_val *v, __u32 flags, __u32 expires)
+{
+	if (flags & CT_STATE & ~v->flags)
+		__sync_fetch_and_or((__u32 *)(v->mac + 4), (flags & CT_STATE) << 16);
+	v->expires = expires;
+}
+
+/* True if the same client's flow now comes through another entry node. */
+static __always_inline int ct_moved(const struct ct_val *old, const struct ct_val *v)
+{
+	return old->caddr && old->caddr == v->caddr && old->cport == v->cport &&
+	       (old->xport == v->xport || !old->xport || !v->xport);
+}
+
+/* Moves an entry back to `ct_new`, where the first copy usually still exists. */
+static __always_inline void ct_leave(const struct ct_key *k, const struct ct_val *v)
+{
+	struct ct_val *old = bpf_map_lookup_elem(&ct_new, k);
+
+	if (old)
+		*old = *v;
+	else
+		bpf_map_update_elem(&ct_new, k, v, BPF_ANY);
+	bpf_map_delete_elem(&ct, k);
+}
+
+/*
+ * Copies flags and expiry to the flow's other entry. An evicted entry is created again. If the flow is
+ * now established or has ended, both entries move to the right table. `goes_on`: the client has
+ * sent after an answer.
+ */
+static __noinline int ct_keep(const struct ct_key *k, const struct ct_val *v, __u32 goes_on)
+{
+	struct ct_val val = *v, mirror;
+	struct ct_key key = *k, other = {};
+	struct ct_val *o = ct_other(&key, &val, &other);
+	int known = !!bpf_map_lookup_elem(&ct, &key);
+	int established = !ct_closing(&val) && (known || goes_on);
+
+	if (o) {
+		ct_note(o, val.flags, val.expires);
+		if (established ? known && bpf_map_lookup_elem(&ct, &other) : !known)
+			return 0;
+	}
+	ct_mirror(&key, &val, &mirror);
+	if (!o) {
+		/*
+		 * the tuple belongs to another flow, or to the same flow through another entry node
+		 */
+		o = ct_find(&other);
+		if (o && (!goes_on || !ct_moved(o, &mirror)))
+			return 0;
+	}
+	if (established) {
+		bpf_map_update_elem(&ct, &other, &mirror, BPF_ANY);
+		bpf_map_update_elem(&ct, &key, &val, BPF_ANY);
+		return 0;
+	}
+	ct_leave(&other, &mirror);
+	if (known)
+		ct_leave(&key, &val);
+	return 0;
+}
+
+/*
+ * Updates a flow for a packet: extends the timeout of both entries, at most once per second. The
+ * flow may move to the other table, so `v` must not be read afterwards.
+ */
+CHECKED_ONCE int ct_update(const struct ct_key *k, struct ct_val *v, const struct pkt *p, __u32 reply)
+{
+	__u32 flags, expires, goes_on, now = now_s();
+
+	if (!k || !v || !p || p->err)
+		return 0;
+	flags = v->flags;
+	if (reply)
+		flags |= CT_SEEN_REPLY;
+	if (p->proto == IPPROTO_TCP && p->tcp & TCP_RST)
+		flags |= CT_RST;
+	if (p->proto == IPPROTO_TCP && p->tcp & TCP_FIN)
+		flags |= reply ? CT_FIN_B : CT_FIN_A;
+	goes_on = !reply && flags & CT_SEEN_REPLY && !ct_closing(v) &&
+		  (p->proto != IPPROTO_TCP || p->tcp & TCP_ACK);
+	expires = now + ct_timeout(p->proto, flags, goes_on || v->expires > now + CT_TCP_NEW);
+	if (flags == v->flags && expires == v->expires)
+		return 0;
+	ct_note(v, flags, expires);
+	return ct_keep(k, v, goes_on);
+}
+
+/*
+ * Removes a flow before a backend is chosen again. If a closed flow has used a published port, the
+ * tuple at the backend stays taken, because the backend keeps it in TIME_WAIT.
+ */
+CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
+{
+	struct ct_key key, other = {};
+
+	if (!k || !v)
+		return 0;
+	key = *k;
+	if ((key.dir == CT_VIP_FWD || !ct_closing(v)) && ct_other(&key, v, &other)) {
+		bpf_map_delete_elem(&ct, &other);
+		bpf_map_delete_elem(&ct_new, &other);
+	}
+	bpf_map_delete_elem(&ct, &key);
+	bpf_map_delete_elem(&ct_new, &key);
+	return 0;
+}
+
+/*
+ * True if a packet may belong to the flow with the same tuple. For a SYN, this means a repeated
+ * SYN: no side has ended the flow, and the entry for the answer exists.
+ */
+static __always_inline int ct_goes_on(const struct ct_key *k, const struct ct_val *v,
+				      const struct pkt *p)
+{
+	struct ct_key other = {};
+
+	if (p->err || (p->proto == IPPROTO_TCP && !is_syn(p)))
+		return 1;
+	if (ct_dead(v))
+		return 0;
+	return p->proto != IPPROTO_TCP || (!(v->flags & CT_ENDS) && ct_other(k, v, &other));
+}
+
+/* Decides whether a flow keeps its backend; a draining backend keeps its flows. */
+CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const struct pkt *p)
+{
+	struct be *b;
+	int stream;
+	__u32 id;
+
+	if (!k || !v || !p)
+		return RESELECT;
+	id = v->be;
+	stream = p->proto == IPPROTO_TCP && !is_syn(p);
+	b = bpf_map_lookup_elem(&backends, &id);
+	if (p->err)
+		return b ? USE : RESELECT;
+	if (!ct_goes_on(k, v, p))
+		return RESELECT;
+	if (!b)
+		return stream ? RESET : RESELECT;
+	if (is_syn(p) && is_silent(b->node))
+		return RESELECT;
+	if (b->state == BE_DRAINING)
+		return is_syn(p) ? RESELECT : USE;
+	if (b->state == BE_DOWN)
+		return stream ? USE : RESELECT;
+	return USE;
+}
+
+/* True if an existing reverse entry belongs to the same flow. */
+static __always_inline int ct_same_flow(const struct ct_val *a, const struct ct_val *b)
+{
+	return a->be == b->be && a->xaddr == b->xaddr && a->xport == b->xport &&
+	       a->caddr == b->caddr && a->cport == b->cport && a->node == b->node;
+}
+
+/*
+ * True if a flow has been idle so long that a new flow may take the tuple when all tuples are
+ * taken. A datagram does not say that no more will follow: a client with 500 DNS queries a second
+ * would use up all ports.
+ */
+static __always_inline int ct_rests(const struct ct_key *k, const struct ct_val *v)
+{
+	return k->proto != IPPROTO_TCP && k->proto != IPPROTO_ICMP &&
+	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !bpf_map_lookup_elem(&ct, k);
+}
+
+/*
+ * Claims a reverse tuple; returns 0 or a drop reason. An old entry of the same flow is taken over.
+ * The tuple of a flow that has just closed is not free for another flow: the backend keeps it in
+ * TIME_WAIT, and would refuse the client's first SYN.
+ */
+CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
+{
+	struct ct_val *old, val;
+	struct ct_key key;
+	long rc;
+	int same;
+
+	if (!k || !v)
+		return DROP_MALFORMED;
+	key = *k;
+	val = *v;
+	old = ct_find(&key);
+	if (old && old->expires >= now_s()) {
+		same = ct_same_flow(old, &val);
+		if (how & CLAIM_STREAM && (same || ct_moved(old, &val)))
+			val.flags |= old->flags & CT_STATE;
+		else if (!same &&
+			 !(how & CLAIM_CLOSED && (ct_closing(old) || ct_rests(&key, old))))
+			return DROP_CT_COLLISION;
+		v->flags = val.flags;
+	}
+	rc = bpf_map_update_elem(&ct_new, &key, &val, old ? BPF_ANY : BPF_NOEXIST);
+	if (rc)
+		return rc == -EEXIST ? DROP_CT_COLLISION : DROP_CT_FULL;
+	if (old)
+		bpf_map_delete_elem(&ct, &key);
+	return 0;
+}
+
+/* Claims a reverse tuple; if the client's own port is taken, with another client port. */
+CHECKED_ONCE int ct_claim_client(struct ct_key *k, struct ct_val *v, __u32 how)
+{
+	__u32 port = bpf_get_prandom_u32() % (65536 - 1024);
+	int i, rc;
+
+	if (!k || !v)
+		return DROP_MALFORMED;
+	rc = ct_claim(k, v, how);
+	if (rc != DROP_CT_COLLISION)
+		return rc;
+	v->flags |= CT_CLIENT_RW;
+	for (i = 0; i < SWN_CLAIM_TRIES; i++) {
+		k->dport = bpf_htons(1024 + (port + i) % (65536 - 1024));
+		rc = ct_claim(k, v, i < SWN_CLAIM_TRIES / 2 ? 0 : CLAIM_CLOSED);
+		if (rc != DROP_CT_COLLISION)
+			return rc;
+	}
+	return rc;
+}
+
+/* Returns how the first packet of a flow may claim its tuple. */
+static __always_inline __u32 claim_of(const struct pkt *p)
+{
+	return p->proto == IPPROTO_TCP && !is_syn(p) ? CLAIM_STREAM : 0;
+}
+
+static __always_inline void ct_start(struct ct_val *v, __u8 proto)
+{
+	v->created = now_s();
+	v->expires = v->created + ct_timeout(proto, v->flags, 0);
+}
+
+#endif /* SWN_CONNTRACK_H */

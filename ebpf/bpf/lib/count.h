@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* count.h: counters: packets and connections by service, traffic by address. */
+#ifndef SWN_COUNT_H
+#define SWN_COUNT_H
+
+#include "lib/guard.h"
+
+/* Sampling rate for packets within a connection: one of 16 is counted, as 16 packets. */
+#define TRAFFIC_SAMPLE 16
+
+static __always_inline void count_svc(struct __sk_buff *skb, __u32 index)
+{
+	struct svc_stat *s = is_traced() ? 0 : bpf_map_lookup_elem(&svc_stats, &index);
+
+	if (s) {
+		s->packets += 1;
+		s->bytes += skb->len;
+	}
+}
+
+static __always_inline void count_flow(__u32 index, __u32 refused)
+{
+	struct svc_stat *s = is_traced() ? 0 : bpf_map_lookup_elem(&svc_stats, &index);
+
+	if (s && refused)
+		s->refused += 1;
+	else if (s)
+		s->flows += 1;
+}
+
+/*
+ * Counts the traffic between two addresses: the last step for a task's packet. Every new connection
+ * and every drop is counted.
+ */
+static __noinline int count_traffic(struct __sk_buff *skb, const struct traffic_key *key, __u32 syn)
+{
+	__u32 reason = skb->cb[0], sampled = !(bpf_get_prandom_u32() % TRAFFIC_SAMPLE);
+	struct traffic first = {}, *t;
+	struct traffic_key k = *key;
+
+	skb->cb[0] = 0;
+	if (reason == COUNT_OUTER_FRAG)
+		reason = 0;
+	if (is_traced() || !(reason || syn || sampled))
+		return 0;
+	t = bpf_map_lookup_elem(&traffic, &k);
+	if (!t) {
+		bpf_map_update_elem(&traffic, &k, &first, BPF_NOEXIST);
+		t = bpf_map_lookup_elem(&traffic, &k);
+	}
+	if (!t)
+		return 0;
+	if (sampled) {
+		__sync_fetch_and_add(&t->packets, TRAFFIC_SAMPLE);
+		__sync_fetch_and_add(&t->bytes, (__u64)skb->len * TRAFFIC_SAMPLE);
+	}
+	if (reason) {
+		__sync_fetch_and_add(&t->dropped, 1);
+		t->reason = reason;
+	} else if (syn) {
+		__sync_fetch_and_add(&t->flows, 1);
+	}
+	return 0;
+}
+
+#endif /* SWN_COUNT_H */

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* flood.h: broadcast and multicast packets of a task, to the other tasks of its network (walk P). */
+#ifndef SWN_FLOOD_H
+#define SWN_FLOOD_H
+
+#include "lib/deliver.h"
+
+/*
+ * Sends the frame to the attachments of a network on this node, from `index` along the ring up to
+ * `stop`: copies to all but the last one, which gets the frame itself. While the agent changes the
+ * ring, an index may belong to another device for a moment.
+ */
+static __noinline int flood_ring(struct __sk_buff *skb, __u32 vni, __u32 index, __u32 stop)
+{
+	struct iface *ifc;
+	__u32 at;
+	int i;
+
+	/* Not bpf_loop: kernels without JIT refuse it. */
+	for (i = 0; i < SWN_MAX_FLOODED; i++) {
+		at = index;
+		ifc = bpf_map_lookup_elem(&ifaces, &at);
+		if (!ifc || ifc->vni != vni || ifc->flags & (IFACE_GW | IFACE_UPLINK) || !copy_allowed())
+			DROP(DROP_MCAST_BCAST);
+		index = ifc->next;
+		if (!index || index == stop || i == SWN_MAX_FLOODED - 1)
+			break;
+		if (!swn_test)
+			bpf_clone_redirect(skb, at, 0);
+	}
+	note(ACT_EGRESS, at, 0, 0);
+	return bpf_redirect(at, 0);
+}
+
+/*
+ * Hands a copy to the agent, which sends it to the other nodes of the network. The copy names the
+ * network in its source address, which begins with 1 if the network is encrypted.
+ */
+static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc)
+{
+	struct conf *c = the_conf();
+	struct ether eth, marked;
+
+	if (swn_test || !c || skb->gso_size || load_ether(skb, &eth) || !flood_allowed(ifc->lidx))
+		return 0;
+	marked = eth;
+	marked.proto = bpf_htons(SWN_ETH_FLOOD);
+	marked.src[0] = !!(ifc->flags & IFACE_ENCRYPTED);
+	__builtin_memcpy(marked.src + 2, &ifc->vni, sizeof(ifc->vni));
+	if (bpf_skb_store_bytes(skb, 0, &marked, sizeof(marked), 0))
+		return 0;
+	bpf_clone_redirect(skb, c->resolver_if, 0);
+	return bpf_skb_store_bytes(skb, 0, &eth, sizeof(eth), 0);
+}
+
+/* Sends a task's broadcast or multicast to the other tasks of its network. */
+static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface *ifc)
+{
+	flood_agent(skb, ifc);
+	return flood_ring(skb, ifc->vni, ifc->next, in_dev(skb));
+}
+
+/*
+ * Sends a packet from another node to the tasks of the network, if it is a broadcast or multicast.
+ * The frame may have the addresses of a network card.
+ */
+static __noinline int flood_from_net(struct __sk_buff *skb, __be32 dst, __u32 vni, __u32 first)
+{
+	const __u8 everybody[6] = { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff };
+	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &first);
+
+	if (!ifc || (!is_mcast_bcast(dst) && dst != (ifc->addr | ~ifc->mask)))
+		DROP(DROP_VTEP_DST);
+	if (set_macs(skb, everybody, vmac))
+		DROP(DROP_HELPER_FAILED);
+	return flood_ring(skb, vni, first, first);
+}
+
+#endif /* SWN_FLOOD_H */

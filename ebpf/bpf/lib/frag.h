@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * frag.h: ports of fragmented datagrams. Only the first fragment has ports; they are remembered for
+ * the later ones.
+ *
+ * Fragments may arrive in any order (RFC 791), and a program cannot let a packet wait. If a later
+ * fragment from outside arrives before the first one, the program keeps a copy and passes the
+ * fragment on to the host's stack, which may be its destination. If the first fragment turns out to
+ * be for a published port, the copies are received once more.
+ */
+#ifndef SWN_FRAG_H
+#define SWN_FRAG_H
+
+#include "lib/packet.h"
+
+#define FRAG_SECONDS 30 /* as long as Linux waits for the rest of a datagram */
+#define HELD_SECONDS 1  /* afterwards, another datagram may have the same identification */
+#define HELD_PIECES 8   /* copies per datagram */
+
+/* Replaces the frame by a kept copy. */
+static __noinline int put_frame(struct __sk_buff *skb, const struct held *h)
+{
+	__u32 len = h->len;
+
+	if (len < L3 || len > SWN_HELD_LEN || bpf_skb_change_tail(skb, len, 0))
+		return DROP_HELPER_FAILED;
+	return bpf_skb_store_bytes(skb, 0, h->frame, len, BPF_F_RECOMPUTE_CSUM) ? DROP_HELPER_FAILED : 0;
+}
+
+/* Copies the frame into the per-CPU buffer; returns null if it is too long. */
+static __always_inline struct held *copy_frame(struct __sk_buff *skb)
+{
+	__u32 zero = 0, len = skb->len;
+	struct held *h = bpf_map_lookup_elem(&held_frame, &zero);
+
+	if (!h || len < L3 || len > SWN_HELD_LEN || bpf_skb_load_bytes(skb, 0, h->frame, len))
+		return 0;
+	h->len = len;
+	h->time = now_s();
+	return h;
+}
+
+/* Keeps a copy of a later fragment; returns 0 if no copy is needed or all places are taken. */
+static __noinline int hold(struct __sk_buff *skb, const struct pkt *p, const struct frag_key *k)
+{
+	__be32 src = p->osrc, dst = p->odst;
+	struct held_key key = { .of = *k };
+	struct held *old, *h = 0;
+	__u32 i, now = now_s();
+
+	/* Nodes of the swarm often send fragments of outer packets; no copies are needed. */
+	if (is_traced() || p->proto != IPPROTO_UDP || !bpf_map_lookup_elem(&local_addrs, &dst) ||
+	    bpf_map_lookup_elem(&peers, &src))
+		return 0;
+	for (i = 0; i < HELD_PIECES; i++) {
+		key.number = i;
+		old = bpf_map_lookup_elem(&held, &key);
+		if (!old || old->time + HELD_SECONDS < now)
+			break;
+	}
+	if (i < HELD_PIECES)
+		h = copy_frame(skb);
+	return h && !bpf_map_update_elem(&held, &key, h, BPF_ANY);
+}
+
+/*
+ * Receives the kept copies of later fragments again, after the first fragment; returns 0 or a drop
+ * reason.
+ */
+static __noinline int release(struct __sk_buff *skb, const struct frag_key *k)
+{
+	struct held_key key = { .of = *k };
+	struct held *h, *first;
+	__u32 i; /* not on the stack: the verifier of Linux 6.1 would find no end of the loop */
+
+	if (is_traced() || !bpf_map_lookup_elem(&held, &key))
+		return 0;
+	first = copy_frame(skb);
+	if (!first)
+		return 0;
+	for (i = 0; i < HELD_PIECES; i++) {
+		key.number = i;
+		h = bpf_map_lookup_elem(&held, &key);
+		if (!h)
+			break;
+		if (h->time + HELD_SECONDS >= first->time && !put_frame(skb, h))
+			bpf_clone_redirect(skb, in_dev(skb), BPF_F_INGRESS);
+		bpf_map_delete_elem(&held, &key);
+	}
+	return put_frame(skb, first);
+}
+
+/* Fills the ports that the first fragment of a datagram had; returns 0 if they are not known. */
+static __always_inline int recall_ports(const struct frag_key *key, __be16 *sport, __be16 *dport)
+{
+	struct frag_val *first = bpf_map_lookup_elem(&frags, key);
+
+	if (!first || first->time + FRAG_SECONDS < now_s())
+		return 0;
+	*sport = first->sport;
+	*dport = first->dport;
+	return 1;
+}
+
+/*
+ * Records the ports of a first fragment, or fills in the ports of a later fragment; returns 0 or a
+ * drop reason.
+ */
+static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __u32 vni)
+{
+	struct frag_key key = { .vni = vni };
+	struct frag_val val = {};
+
+	if (p->frag == FRAG_NONE || p->err)
+		return 0;
+	key.src = p->osrc;
+	key.dst = p->odst;
+	key.id = p->id;
+	key.proto = p->proto;
+	key.pad = p->v6;
+	if (p->frag == FRAG_FIRST) {
+		val.sport = p->sport;
+		val.dport = p->dport;
+		val.time = now_s();
+		bpf_map_update_elem(&frags, &key, &val, BPF_ANY);
+		return vni == VNI_HOST ? release(skb, &key) : 0;
+	}
+	/* While the copy is made, another CPU may meet the first fragment. */
+	if (vni == VNI_HOST && !bpf_map_lookup_elem(&frags, &key) && !hold(skb, p, &key))
+		return DROP_FRAG_NO_FIRST;
+	return recall_ports(&key, &p->sport, &p->dport) ? 0 : DROP_FRAG_NO_FIRST;
+}
+
+/* Like DROP, this macro uses the variable `skb` of the calling function. */
+#define frag_ports(p, vni) ports_of_fragment(skb, p, vni)
+
+#endif /* SWN_FRAG_H */

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* guard.h: drops with a reason, rate limits, and checks of addresses. */
+#ifndef SWN_GUARD_H
+#define SWN_GUARD_H
+
+#include "lib/packet.h"
+
+#define MAX_REPLIES 1000 /* generated RST and ICMP packets per second and CPU */
+
+#define MAX_COPIES 100000 /* frames of a broadcast or multicast per second and CPU */
+
+#define MAX_FLOODS 200 /* broadcasts and multicasts to other nodes per second and attachment */
+
+#define MAX_PROBES 5000 /* frames of the connectivity test sent back per second and CPU */
+
+/* Drops the frame `skb` and counts the reason; every drop uses this macro. */
+#define DROP(reason) return drop(skb, reason)
+
+static __noinline int count_drop(struct __sk_buff *skb, __u32 reason)
+{
+	struct counter *c = is_traced() ? 0 : bpf_map_lookup_elem(&drops, &reason);
+	struct test_out *t = the_note();
+
+	skb->cb[0] = reason; /* for count_traffic() */
+	if (c) {
+		c->packets += 1;
+		c->bytes += skb->len;
+	}
+	if (t)
+		t->reasons |= 1ull << (reason & 63);
+	return TC_ACT_SHOT;
+}
+
+static __always_inline int drop(struct __sk_buff *skb, __u32 reason)
+{
+	return count_drop(skb, reason);
+}
+
+static __always_inline struct budget *this_second(void)
+{
+	__u32 zero = 0, now = now_s();
+	struct budget *b = bpf_map_lookup_elem(&budget, &zero);
+
+	if (b && b->second != now) {
+		b->second = now;
+		b->replies = 0;
+		b->probes = 0;
+		b->copies = 0;
+	}
+	return b;
+}
+
+/* True if another RST or ICMP packet may be generated this second. */
+static __noinline int reply_allowed(void)
+{
+	struct budget *b = this_second();
+
+	return b && ++b->replies <= MAX_REPLIES;
+}
+
+/* True if another frame of the connectivity test may be sent back this second. */
+static __noinline int probe_allowed(void)
+{
+	struct budget *b = this_second();
+
+	return b && ++b->probes <= MAX_PROBES;
+}
+
+/* True if a broadcast or multicast may go to another task this second. */
+static __noinline int copy_allowed(void)
+{
+	struct budget *b = this_second();
+
+	return b && ++b->copies <= MAX_COPIES;
+}
+
+/* Returns what an attachment has asked of the agent in this second. */
+static __always_inline struct asked *asked_by(__u32 lidx)
+{
+	struct asked *a = bpf_map_lookup_elem(&asked, &lidx);
+	__u32 now = now_s();
+
+	if (a && a->second != now) {
+		a->second = now;
+		a->waiting = 0;
+		a->floods = 0;
+	}
+	return a;
+}
+
+/* True if the attachment may send another broadcast or multicast to other nodes this second. */
+static __noinline int flood_allowed(__u32 lidx)
+{
+	struct asked *a = asked_by(lidx);
+
+	return a && ++a->floods <= MAX_FLOODS;
+}
+
+/* Returns a published port, or null. An entry for one address goes before the entry for all addresses. */
+static __always_inline struct port *published_port(__be32 addr, __be16 number, __u8 proto)
+{
+	struct port_key k = { .addr = addr, .port = number, .proto = proto, .pad = 0 };
+	struct port *port = bpf_map_lookup_elem(&ports, &k);
+
+	if (!port) {
+		k.addr = 0;
+		port = bpf_map_lookup_elem(&ports, &k);
+	}
+	return port && !(port->flags & PORT_OF_HOST) ? port : 0;
+}
+
+static __always_inline int in_net(__be32 addr, __be32 net, __be32 mask)
+{
+	return (addr & mask) == net;
+}
+
+static __always_inline int is_mcast_bcast(__be32 addr)
+{
+	return (addr & bpf_htonl(0xf0000000)) == bpf_htonl(0xe0000000) || addr == 0xffffffff;
+}
+
+static __always_inline int is_loopback(__be32 addr)
+{
+	return (addr & bpf_htonl(0xff000000)) == bpf_htonl(0x7f000000);
+}
+
+static __always_inline int in_gw_pool(const struct conf *c, __be32 addr)
+{
+	return c->gw_mask && in_net(addr, c->gw_pool, c->gw_mask);
+}
+
+/* True for the address of a task as the resolver sees it. */
+static __always_inline int is_asker(__be32 addr)
+{
+	return in_net(addr, bpf_htonl(SWN_ASKERS), bpf_htonl(SWN_ASKERS_MASK));
+}
+
+/*
+ * True for addresses that only this host may use; 169.254.169.254 (cloud metadata) is not among
+ * them.
+ */
+static __always_inline int is_ours(__be32 addr)
+{
+	return in_net(addr, bpf_htonl(SWN_MESH_SELF & 0xffffff00), bpf_htonl(0xffffff00)) ||
+	       addr == bpf_htonl(SWN_RESOLVER) || addr == bpf_htonl(SWN_NEXT_HOP) ||
+	       is_asker(addr);
+}
+
+/* True for client addresses that another node may send to this one. */
+static __always_inline int is_client(const struct conf *c, __be32 addr)
+{
+	return addr && !is_loopback(addr) && !is_mcast_bcast(addr) && !in_gw_pool(c, addr);
+}
+
+/*
+ * True if a task's ICMP error quotes a packet that was not sent to this task. Flows are found by
+ * the quoted packet, so the error would change another task's flow.
+ */
+static __always_inline int quotes_foreign(const struct pkt *p, __be32 own)
+{
+	return p->err && p->src != own;
+}
+
+#endif /* SWN_GUARD_H */

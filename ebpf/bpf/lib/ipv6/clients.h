@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * clients.h: real addresses of the flows of IPv6 visitors (walk Q).
+ *
+ * Like its flow, a visitor begins in a table that evicts (`visitors_new`), and is in `visitors` while
+ * the flow is established. So a flood from forged addresses evicts no connected visitor.
+ */
+#ifndef SWN_CLIENTS_H
+#define SWN_CLIENTS_H
+
+#include "lib/conntrack.h"
+#include "lib/frag.h"
+#include "lib/ipv6/nat46x64.h"
+
+static __always_inline struct visitor *find_visitor(const struct ct_key *k)
+{
+	struct visitor *v = bpf_map_lookup_elem(&visitors, k);
+
+	return v ? v : bpf_map_lookup_elem(&visitors_new, k);
+}
+
+static __always_inline int same_visitor(const struct visitor *a, const struct visitor *b)
+{
+	return same_addr6(&a->src, &b->src) && same_addr6(&a->dst, &b->dst);
+}
+
+enum visitor_step {
+	VISITOR_WAITS,   /* a reply, or a packet that needs no earlier reply */
+	VISITOR_GOES_ON, /* establishes the flow, if the backend has answered */
+	VISITOR_RESETS,
+};
+
+/* Moves a visitor to the table for the state of its flow. */
+CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, __u32 step)
+{
+	struct aliased last;
+	struct ct_val *flow;
+	struct visitor ends;
+	struct ct_key key;
+	int is_open;
+
+	if (!k || !v)
+		return 0;
+	key = *k;
+	ends = *v;
+	flow = ct_find(&key);
+	is_open = flow && !ct_closing(flow) && step != VISITOR_RESETS;
+	if (bpf_map_lookup_elem(&visitors, &key)) {
+		if (is_open)
+			return 0;
+		bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY);
+		bpf_map_delete_elem(&visitors, &key);
+	} else if (is_open && step == VISITOR_GOES_ON && flow->flags & CT_SEEN_REPLY) {
+		last.addr = ends.src;
+		last.time = now_s();
+		bpf_map_update_elem(&visitors, &key, &ends, BPF_ANY);
+		if (key.dir == CT_ENTRY_FWD)
+			bpf_map_update_elem(&aliases, &key.src, &last, BPF_ANY);
+	}
+	return 0;
+}
+
+/*
+ * Records the addresses of a visitor's packet; returns 0 or a drop reason. Two visitors may have one
+ * alias, but not with the same port at the same time.
+ */
+CHECKED_ONCE int claim_visitor(const struct ct_key *k, const struct visitor *v)
+{
+	struct visitor ends, *known;
+	struct ct_val *flow;
+	struct ct_key key;
+
+	if (!k || !v)
+		return DROP_MALFORMED;
+	key = *k;
+	ends = *v;
+	known = find_visitor(&key);
+	if (known && same_visitor(known, &ends))
+		return 0;
+	if (known) {
+		flow = ct_find(&key);
+		if (flow && !ct_dead(flow))
+			return DROP_CT_COLLISION;
+		bpf_map_delete_elem(&visitors, &key);
+	}
+	return bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY) ? DROP_CT_FULL : 0;
+}
+
+/* Fills the ports of a later fragment; returns 0 unless the first one was for a published port. */
+static __noinline int fragment_ports(const struct pkt6 *p, struct ct_key *k)
+{
+	struct frag_key key = { .src = k->src, .dst = k->dst, .id = fragment_id(p), .proto = p->proto };
+
+	return recall_ports(&key, &k->sport, &k->dport);
+}
+
+#endif /* SWN_CLIENTS_H */

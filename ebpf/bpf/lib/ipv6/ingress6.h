@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * ingress6.h: IPv6 packets on an uplink (walk Q). A packet for a published port becomes IPv4 and
+ * takes the way of every client; all other packets stay unchanged.
+ */
+#ifndef SWN_INGRESS6_H
+#define SWN_INGRESS6_H
+
+#include "lib/ipv6/listeners.h"
+
+#define TRANSLATED 65 /* verdict: the packet is IPv4 now */
+#define WHOLE_PREFIX (32 + 128)
+
+/* True unless the address is multicast, loopback, unspecified or IPv4 in IPv6. */
+static __always_inline int is_client6(const struct addr6 *addr)
+{
+	return addr->word[0] && !is_multicast6(addr);
+}
+
+/*
+ * True if the client is in the service's allow list, and the best route to the client leads through
+ * the device of the packet: an address may be forged. The kernel answers no questions about routes on
+ * a host that does not forward IPv6, so the agent keeps a copy of them.
+ */
+static __noinline int visitor_allowed(__u32 svc, __u32 ifindex, const struct addr6 *client)
+{
+	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX, .owner = svc, .addr = *client };
+	__u32 *best, *here;
+
+	if (!bpf_map_lookup_elem(&allow_src6, &k))
+		return 0;
+	k.owner = 0;
+	best = bpf_map_lookup_elem(&routes6, &k);
+	k.owner = ifindex;
+	here = bpf_map_lookup_elem(&routes6, &k);
+	return best && here && *best == *here;
+}
+
+/* True if a program of the host has a connection for the packet, or listens at its destination. */
+static __noinline int has_socket6(struct __sk_buff *skb, const struct pkt6 *p)
+{
+	struct bpf_sock_tuple t;
+
+	if (p->tcp & TCP_SYN && p->tcp & TCP_ACK) /* may also answer a client behind the host */
+		return 1;
+	__builtin_memcpy(t.ipv6.saddr, &p->ip.src, 32);
+	t.ipv6.sport = p->sport;
+	t.ipv6.dport = p->dport;
+	return finds_socket6(skb, &t, p->proto, BPF_F_CURRENT_NETNS);
+}
+
+/* Gives a frame of a device without Ethernet the header that every later step expects. */
+static __always_inline int add_ether(struct __sk_buff *skb, __u32 l3)
+{
+	return !l3 && bpf_skb_change_head(skb, ETH_HLEN, 0) ? DROP_HELPER_FAILED : 0;
+}
+
+/* Translates an ICMPv6 error about a reply to a visitor. */
+static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct pkt6 *p)
+{
+	struct ct_key k = { .dir = CT_ENTRY_FWD };
+	struct visitor *known;
+	struct pkt6 quoted;
+	int rc;
+
+	if (!parse_quoted6(skb, l3, p, &quoted))
+		return PASS_ON;
+	k.src = visitor_alias(&quoted.ip.dst);
+	k.dst = host_alias(&p->ip.dst);
+	k.sport = quoted.dport;
+	k.dport = quoted.sport;
+	k.proto = quoted.proto;
+	known = find_visitor(&k);
+	if (!known || !same_addr6(&known->src, &quoted.ip.dst) || !same_addr6(&known->dst, &p->ip.dst))
+		return PASS_ON;
+	rc = add_ether(skb, l3) ?: error_to_ipv4(skb, p, &quoted, &k);
+	if (rc)
+		DROP(rc);
+	return TRANSLATED;
+}
+
+static __always_inline __u32 step_of(const struct pkt6 *p)
+{
+	if (p->tcp & TCP_RST)
+		return VISITOR_RESETS;
+	return p->proto != IPPROTO_TCP || p->tcp & TCP_ACK ? VISITOR_GOES_ON : VISITOR_WAITS;
+}
+
+/* Translates a packet for a published port. */
+static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct pkt6 *p)
+{
+	struct ct_key k = { .sport = p->sport, .dport = p->dport, .proto = p->proto, .dir = CT_ENTRY_FWD };
+	const struct visitor *ends = (const void *)&p->ip.src;
+	struct port *port;
+	int rc;
+
+	k.dst = own_alias(&p->ip.dst);
+	if (!k.dst || !is_client6(&p->ip.src))
+		return PASS_ON;
+	k.src = visitor_alias(&p->ip.src);
+	if (is_later6(p) && !fragment_ports(p, &k))
+		return PASS_ON;
+	port = published_port(k.dst, k.dport, k.proto);
+	if (!port)
+		return PASS_ON;
+	if ((p->tcp & TCP_SYN || !find_visitor(&k)) && (is_from_ipsec(skb) || has_socket6(skb, p)))
+		return PASS_ON;
+	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
+	if (port->flags & PORT_ALLOWLIST && !visitor_allowed(port->svc, in_dev(skb), &p->ip.src)) {
+		count_drop(skb, DROP_NOT_ALLOWED);
+		return PASS_ON;
+	}
+	rc = claim_visitor(&k, ends) ?: add_ether(skb, l3) ?: packet_to_ipv4(skb, p, &k);
+	if (!rc && needs_introduction(skb, p, &k))
+		rc = introduce(skb, &p->ip.src);
+	if (rc)
+		DROP(rc);
+	keep_visitor(&k, ends, step_of(p));
+	return TRANSLATED;
+}
+
+/* Handles the IPv6 packet at `l3`; returns TRANSLATED or the final verdict. */
+static __noinline int admit_visitor(struct __sk_buff *skb, __u32 l3)
+{
+	struct pkt6 p;
+	int verdict;
+
+	if (!parse6(skb, l3, &p) || !is_whole6(skb, l3, &p))
+		return PASS_ON;
+	verdict = p.proto == NEXT_ICMP6 ? admit_error(skb, l3, &p) : admit_packet(skb, l3, &p);
+	if (verdict == TRANSLATED)
+		skb->cb[4] = FROM_VISITOR;
+	return verdict;
+}
+
+#endif /* SWN_INGRESS6_H */

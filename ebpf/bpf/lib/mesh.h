@@ -1,0 +1,428 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * mesh.h: published ports (walks E, F, G, J). The entry node chooses a backend and rewrites only
+ * the destination; the backend's node remembers the client's entry node.
+ */
+#ifndef SWN_MESH_H
+#define SWN_MESH_H
+
+#include "lib/ipv6/alias.h"
+#include "lib/ipv6/client_ip_option.h"
+#include "lib/host_sockets.h"
+#include "lib/vip.h"
+
+/* Bytes that every device towards clients carries: the least MTU that IPv6 allows. */
+#define ANY_DEVICE 1280
+
+/* Published port that a client has called, and the way back to the client. */
+struct entry {
+	__u32 svc;
+	__u32 ifindex;      /* device towards the client */
+	__be16 target_port;
+	__u16 port_flags;
+	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, FROM_VISITOR */
+	__u8 mac[6];        /* next hop towards the client */
+};
+
+/* Finds the published port of a packet; returns 0 if the port is not published. */
+static __noinline int find_port(const struct pkt *p, struct entry *e)
+{
+	struct port *port = published_port(p->dst, p->dport, p->proto);
+
+	if (!port)
+		return 0;
+	e->svc = port->svc;
+	e->target_port = port->target_port;
+	e->port_flags = port->flags;
+	return 1;
+}
+
+/*
+ * True if the client's address is in the allow list. This address may be forged. So a flow begins,
+ * or moves to another device, only if answers to the address leave by the device that the packet
+ * came from. The host itself is always allowed, but not the clients that its firewall sends the
+ * same way. A task of this node counts with the node's address, as its backend sees it.
+ */
+static __always_inline int client_allowed(const struct pkt *p, const struct entry *e)
+{
+	struct allow_key k = { .prefixlen = 64, .svc = e->svc, .addr = p->src };
+	struct conf *c = the_conf();
+
+	if (!(e->port_flags & PORT_ALLOWLIST))
+		return 1;
+	if (e->flags & CT_TO_HOST && bpf_map_lookup_elem(&local_addrs, &k.addr))
+		return 1;
+	if (c && e->flags & CT_TO_TASK)
+		k.addr = c->node_addr;
+	return !!bpf_map_lookup_elem(&allow_src, &k);
+}
+
+/*
+ * True if the task cannot answer this client, because it would look for the client's address in its
+ * own overlay.
+ */
+static __noinline int client_is_inside(const struct mesh_target *t, __be32 client)
+{
+	int i;
+
+	for (i = 0; i < SWN_MAX_SUBNETS; i++) {
+		if (i >= t->nets)
+			return 0;
+		if (in_net(client, t->net[i].addr, t->net[i].mask))
+			return 1;
+	}
+	return 0;
+}
+
+/* Returns the client address that a backend of this node can answer. */
+static __noinline __be32 client_for(const struct ct_key *rev, __be32 client)
+{
+	struct mesh_key mk = {
+		.gw_addr = rev->src, .port = rev->sport, .proto = rev->proto, .pad = 0,
+	};
+	struct mesh_target *t = bpf_map_lookup_elem(&mesh_local, &mk);
+
+	return t && client_is_inside(t, client) ? bpf_htonl(SWN_STAND_IN) : client;
+}
+
+/*
+ * Claims the tuple that a backend answers to, and completes the forward entry; returns 0 or a drop
+ * reason.
+ */
+static __always_inline int entry_claim(const struct ct_key *k, struct ct_val *v, const struct be *b,
+				  const struct entry *e, __u32 how)
+{
+	struct conf *c = the_conf();
+	struct ct_key rev = *k;
+	int rc;
+
+	if (!c)
+		return DROP_HELPER_FAILED;
+	rev.node = v->node;
+	rev.src = b->addr;
+	rev.sport = e->target_port;
+	rev.dport = k->sport;
+	rev.dir = v->node ? CT_ENTRY_REV : CT_BACK_REV;
+	rev.dst = e->flags & CT_TO_TASK ? c->node_addr : k->src;
+	if (!v->node)
+		rev.dst = client_for(&rev, rev.dst);
+	if (rev.dst != k->src) {
+		v->flags |= CT_CLIENT_RW;
+		rev.dport = bpf_htons(1024 + bpf_get_prandom_u32() % (65536 - 1024));
+	}
+	v->xaddr = k->dst;
+	v->xport = k->dport;
+	v->caddr = k->src;
+	v->cport = k->sport;
+	rc = ct_claim_client(&rev, v, how);
+	v->xaddr = rev.src;
+	v->xport = rev.sport;
+	v->caddr = rev.dst;
+	v->cport = rev.dport;
+	return rc;
+}
+
+/*
+ * Chooses a backend for a new client and creates both entries of the flow; returns 0 or a drop
+ * reason.
+ */
+static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k,
+				   const struct pkt *p, const struct entry *e)
+{
+	struct ct_val v = {};
+	struct ct_key key;
+	struct svc *s;
+	struct be *b;
+	int rc;
+
+	v.svc = e->svc;
+	s = bpf_map_lookup_elem(&svc, &v.svc);
+	if (!s)
+		return DROP_PORT_NO_BACKEND;
+	v.be = mesh_pick(s, e->port_flags, k);
+	b = bpf_map_lookup_elem(&backends, &v.be);
+	if (!b)
+		return DROP_PORT_NO_BACKEND;
+	v.node = b->node;
+	v.ifindex = e->ifindex;
+	v.flags = e->flags | (b->node ? 0 : CT_LOCAL_ENTRY);
+	if (!e->flags && !leads_back(skb, e->ifindex, k->dst, k->src)) {
+		if (e->port_flags & PORT_ALLOWLIST)
+			return DROP_NOT_ALLOWED;
+		v.flags |= CT_SAME_HOP;
+	}
+	__builtin_memcpy(v.mac, e->mac, 6);
+	ct_start(&v, k->proto);
+	rc = entry_claim(k, &v, b, e, claim_of(p));
+	if (rc)
+		return rc;
+	count_flow(v.svc, 0);
+	key = *k;
+	return bpf_map_update_elem(&ct_new, &key, &v, BPF_ANY) ? DROP_CT_FULL : 0;
+}
+
+/*
+ * Updates the next hop towards the client in both entries, because the client's router may change.
+ * Returns 0 or a drop reason.
+ */
+static __noinline int entry_learn(struct __sk_buff *skb, const struct ct_key *k, struct ct_val *v,
+				  const struct entry *e)
+{
+	struct ct_key other = {};
+	struct ct_val *o;
+
+	if (same_mac(v->mac, e->mac) && v->ifindex == e->ifindex)
+		return 0;
+	if (v->ifindex != e->ifindex && e->port_flags & PORT_ALLOWLIST && !e->flags &&
+	    !leads_back(skb, e->ifindex, k->dst, k->src))
+		return DROP_NOT_ALLOWED;
+	__builtin_memcpy(v->mac, e->mac, 6);
+	v->ifindex = e->ifindex;
+	o = ct_other(k, v, &other);
+	if (o) {
+		__builtin_memcpy(o->mac, e->mac, 6);
+		o->ifindex = e->ifindex;
+	}
+	return 0;
+}
+
+/* Finds or creates the flow; fills the rewrite and the destination of the packet. */
+static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p,
+				      const struct entry *e, struct xlate *x, struct hop *h)
+{
+	struct ct_val *v;
+	struct ct_key k;
+	struct be *b;
+	int rc, use;
+	__u32 id;
+
+	ct_key_of(&k, p, VNI_HOST, 0, CT_ENTRY_FWD);
+	v = ct_find(&k);
+	use = v ? ct_usable(&k, v, p) : RESELECT;
+	if (use == RESET)
+		return DROP_ENDPOINT_GONE;
+	if (use == RESELECT) {
+		if (p->err || (!v && !e->flags && is_of_host(skb, p)))
+			return DROP_ICMP_BAD_INNER;
+		if (v)
+			ct_forget(&k, v);
+		rc = entry_create(skb, &k, p, e);
+		if (rc)
+			return rc;
+		v = ct_find(&k);
+	}
+	if (!v)
+		return DROP_CT_FULL;
+	id = v->be;
+	b = bpf_map_lookup_elem(&backends, &id);
+	if (!b)
+		return DROP_PORT_NO_BACKEND;
+	hop_of_be(h, b);
+	rc = p->err ? 0 : entry_learn(skb, &k, v, e);
+	if (rc)
+		return rc;
+	x->saddr = v->caddr;
+	x->sport = v->cport;
+	x->daddr = v->xaddr;
+	x->dport = v->xport;
+	ct_update(&k, v, p, 0);
+	return 0;
+}
+
+/* Handles a client's packet to a published port. */
+static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const struct entry *e)
+{
+	struct xlate x = {};
+	struct hop h = {};
+	int rc;
+
+	if (!p->err && !client_allowed(p, e)) {
+		if (!e->flags && is_of_host(skb, p))
+			return PASS_ON;
+		DROP(DROP_NOT_ALLOWED);
+	}
+	if (p->ttl <= 1)
+		DROP(DROP_TTL_EXPIRED);
+	rc = entry_flow(skb, p, e, &x, &h);
+	if (rc == DROP_ICMP_BAD_INNER)
+		return PASS_ON; /* belongs to a connection of this host itself */
+	if (rc == DROP_PORT_NO_BACKEND)
+		count_flow(e->svc, 1);
+	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {
+		if (e->flags & FROM_VISITOR) {
+			mark_for_ipv6(skb, TO_VISITOR, p->dport, p->sport);
+			if (withdraw_introduction(skb, p))
+				DROP(DROP_HELPER_FAILED);
+		}
+		return refuse(skb, p, rc, 1);
+	}
+	if (rc)
+		DROP(rc);
+	count_svc(skb, e->svc);
+	expect_answer(p, h.node);
+	if (h.node) /* clients outside get no ICMP error: their packet is delivered whole */
+		tunnel_limit(skb, p, h.node, 0);
+	rc = dec_ttl(skb, p);
+	if (!rc)
+		rc = apply(skb, p, &x);
+	if (rc)
+		DROP(rc);
+	if (e->flags & FROM_VISITOR && !h.node)
+		mark_for_ipv6(skb, TO_LISTENER, x.sport, x.dport);
+	return to_hop(skb, &h, VNI_MESH_FWD);
+}
+
+/*
+ * Tells a task that its reply is too long for the client's device, also without DF: nothing here
+ * fragments the reply, but the task's stack does, as soon as it knows the MTU. A task of another node
+ * is told as by a router between this node and the client.
+ */
+static __always_inline int refuse_reply(struct __sk_buff *skb, struct pkt *p, __u32 node, __u32 mtu)
+{
+	int rc;
+
+	if (!node)
+		return refuse_too_big(skb, p, mtu);
+	if (!may_answer(p))
+		DROP(DROP_TOO_BIG);
+	count_drop(skb, DROP_TOO_BIG);
+	rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, node);
+	if (rc)
+		DROP(rc);
+	return to_vxlan(skb, node, VNI_MESH_FWD);
+}
+
+/*
+ * Handles a reply at the entry node: restores the published address, and sends the packet to the
+ * client.
+ */
+static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const struct ct_key *k,
+				 struct ct_val *v)
+{
+	struct xlate x = {};
+	struct hop client = {};
+	__u32 flags, limit, growth, spare;
+	int rc;
+
+	x.saddr = v->xaddr;
+	x.sport = v->xport;
+	x.daddr = v->caddr;
+	x.dport = v->cport;
+	flags = v->flags;
+	client.ifindex = v->ifindex;
+	__builtin_memcpy(client.mac, v->mac, 6);
+	growth = flags & CT_SAME_HOP && is_for_visitor(&x.saddr) ? ipv6_growth(p->proto) : 0;
+	if (p->len + growth > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST))) {
+		/* A whole datagram needs no fragment header, but the limit leaves room for one. */
+		spare = growth && !p->frag ? growth - IPV6_GROWTH : 0;
+		limit = device_limit(skb, p, client.ifindex, growth - spare);
+		if (limit)
+			return refuse_reply(skb, p, k->node, limit - spare);
+	}
+	ct_update(k, v, p, 1);
+	rc = dec_ttl(skb, p);
+	if (!rc)
+		rc = apply(skb, p, &x);
+	if (rc)
+		DROP(rc);
+	if (growth)
+		mark_for_ipv6(skb, TO_VISITOR, x.sport, x.dport);
+	if (flags & CT_TO_TASK)
+		return to_peer(skb, client.ifindex, client.mac);
+	if (flags & CT_TO_HOST)
+		return to_host(skb, client.mac);
+	if (flags & CT_SAME_HOP)
+		return to_same_hop(skb, client.ifindex, client.mac);
+	if (k->dir == CT_BACK_REV)
+		return to_client_neigh(client.ifindex);
+	return to_client_fib(skb, &x, client.ifindex, &client);
+}
+
+/*
+ * Handles a reply at the backend's node: restores the client's address as the entry node knows it,
+ * and sends the packet to that node.
+ */
+static __noinline int mesh_return(struct __sk_buff *skb, struct pkt *p, const struct ct_key *k,
+				  struct ct_val *v)
+{
+	__u32 entry_node, limit;
+	struct xlate x = {};
+	int rc;
+
+	x.saddr = p->src;
+	x.sport = p->sport;
+	x.daddr = v->caddr;
+	x.dport = v->cport;
+	entry_node = v->node;
+	limit = tunnel_limit(skb, p, entry_node, 1);
+	if (limit)
+		return refuse_too_big(skb, p, limit);
+	ct_update(k, v, p, 1);
+	rc = apply(skb, p, &x);
+	if (rc)
+		DROP(rc);
+	return to_node(skb, entry_node, VNI_MESH_RET);
+}
+
+/* Creates both entries of a flow that came from an entry node; returns 0 or a drop reason. */
+static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
+{
+	struct ct_key rev = *k;
+	struct ct_val v = {};
+	int rc;
+
+	rev.node = 0;
+	rev.src = k->dst;
+	rev.sport = k->dport;
+	rev.dst = k->src;
+	rev.dport = k->sport;
+	rev.dir = CT_BACK_REV;
+	rev.dst = client_for(&rev, k->src);
+	if (rev.dst != k->src) {
+		v.flags |= CT_CLIENT_RW;
+		rev.dport = bpf_htons(1024 + bpf_get_prandom_u32() % (65536 - 1024));
+	}
+	v.node = k->node;
+	v.caddr = k->src;
+	v.cport = k->sport;
+	ct_start(&v, k->proto);
+	rc = ct_claim_client(&rev, &v, claim_of(p));
+	if (rc)
+		return rc;
+	v.xaddr = k->dst;
+	v.xport = k->dport;
+	v.caddr = rev.dst;
+	v.cport = rev.dport;
+	return bpf_map_update_elem(&ct_new, k, &v, BPF_ANY) ? DROP_CT_FULL : 0;
+}
+
+/* Finds or creates the flow of a packet from an entry node, and fills the rewrite of the packet. */
+static __noinline int back_flow(struct pkt *p, __u32 entry_node, struct xlate *x)
+{
+	struct ct_val *v;
+	struct ct_key k;
+	int rc;
+
+	ct_key_of(&k, p, VNI_HOST, entry_node, CT_BACK_FWD);
+	v = ct_find(&k);
+	if (!v || !ct_goes_on(&k, v, p)) {
+		if (p->err)
+			return DROP_ICMP_BAD_INNER;
+		if (v)
+			ct_forget(&k, v);
+		rc = back_create(&k, p);
+		if (rc)
+			return rc;
+		v = ct_find(&k);
+	}
+	if (!v)
+		return DROP_CT_FULL;
+	x->saddr = v->caddr;
+	x->sport = v->cport;
+	x->daddr = v->xaddr;
+	x->dport = v->xport;
+	ct_update(&k, v, p, 0);
+	return 0;
+}
+
+#endif /* SWN_MESH_H */

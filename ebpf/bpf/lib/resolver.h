@@ -1,0 +1,94 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * resolver.h: DNS queries of tasks to the resolver of their node, and its answers (walk N). The
+ * address by which the resolver sees a task stands for the attachment; the only state is the number
+ * of waiting queries.
+ */
+#ifndef SWN_RESOLVER_H
+#define SWN_RESOLVER_H
+
+#include "lib/deliver.h"
+
+/*
+ * Highest number of queries of one attachment that wait for an answer. All tasks share the
+ * resolver's socket, which has room for ten times as many: a task that floods it would stop name
+ * resolution for all tasks.
+ */
+#define MAX_WAITING 512
+
+/* MAC address of the device in the resolver's namespace. */
+static const __u8 resolver_mac[6] = { 0x02, 0x42, 0xa9, 0xfe, 0x4d, 0x35 };
+
+/*
+ * True for a DNS packet. Fragments are refused: a query is small, and answers are not fragmented
+ * within the node.
+ */
+static __always_inline int is_dns(const struct pkt *p, __be16 port)
+{
+	return !p->err && p->frag == FRAG_NONE && port == bpf_htons(SWN_DNS_PORT) &&
+	       (p->proto == IPPROTO_UDP || p->proto == IPPROTO_TCP);
+}
+
+/* True if the attachment may have one more waiting query, which is then counted. */
+static __noinline int may_ask(__u32 lidx)
+{
+	struct asked *a = asked_by(lidx);
+
+	/* Signed, because answers on two CPUs may both subtract the last query. */
+	if (!a || (int)a->waiting >= MAX_WAITING)
+		return 0;
+	__sync_fetch_and_add(&a->waiting, 1);
+	return 1;
+}
+
+static __noinline int note_answer(__u32 lidx)
+{
+	struct asked *a = asked_by(lidx);
+
+	if (a && (int)a->waiting > 0)
+		__sync_fetch_and_add(&a->waiting, -1);
+	return 0;
+}
+
+/* Sends a task's query into the resolver's namespace. */
+static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+{
+	struct conf *c = the_conf();
+	int rc;
+
+	if (!is_dns(p, p->dport))
+		DROP(DROP_RESOLVER_ONLY);
+	if (!c || !c->resolver_if || !ifc->lidx || ifc->lidx >= SWN_MAX_ASKERS)
+		DROP(DROP_NO_IFACE);
+	if (p->proto == IPPROTO_UDP && !may_ask(ifc->lidx))
+		DROP(DROP_ASKER_FLOOD);
+	rc = set_flow_addr(skb, p, IP_SADDR, bpf_htonl(SWN_ASKERS + ifc->lidx));
+	if (rc)
+		DROP(rc);
+	return to_peer(skb, c->resolver_if, resolver_mac);
+}
+
+/* Sends an answer of the resolver to the task with this stand-in address. */
+static __noinline int answer_asker(struct __sk_buff *skb, struct pkt *p)
+{
+	__u32 lidx = bpf_ntohl(p->odst) - SWN_ASKERS;
+	struct asker *a;
+	struct hop h = {};
+	int rc;
+
+	if (p->osrc != bpf_htonl(SWN_RESOLVER) || !is_dns(p, p->sport))
+		DROP(DROP_RESOLVER_ONLY);
+	a = bpf_map_lookup_elem(&askers, &lidx);
+	if (!a)
+		DROP(DROP_ASKER_GONE);
+	if (p->proto == IPPROTO_UDP)
+		note_answer(lidx);
+	h.ifindex = a->ifindex;
+	__builtin_memcpy(h.mac, a->mac, 6);
+	rc = set_flow_addr(skb, p, IP_DADDR, a->addr);
+	if (rc)
+		DROP(rc);
+	return to_hop(skb, &h, 0);
+}
+
+#endif /* SWN_RESOLVER_H */

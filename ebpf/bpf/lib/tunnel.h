@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* tunnel.h: sends frames into the VXLAN devices, and reads the metadata of frames from them. */
+#ifndef SWN_TUNNEL_H
+#define SWN_TUNNEL_H
+
+#include "lib/ipv6/alias.h"
+
+#define OUTER_TTL 64
+#define NEEDS_FRAGMENTS 8 /* bit in `skb->cb[4]`: the packet or its segments are too long for the tunnel */
+
+/* True if a node index stands for the encrypted tunnel to the node. */
+static __always_inline int is_encrypted(__u32 node_index)
+{
+	return !!(node_index & NODE_ENCRYPTED);
+}
+
+/* True if an attachment of an encrypted network would send to another node in clear text. */
+static __always_inline int would_leak(const struct iface *ifc, __u32 node_index)
+{
+	return node_index && ifc->flags & IFACE_ENCRYPTED && !is_encrypted(node_index);
+}
+
+/* Records the program's action in test builds and packet traces. */
+static __always_inline void note(__u32 action, __u32 ifindex, __u32 vni, __be32 remote)
+{
+	struct test_out *t = the_note();
+
+	if (t) {
+		t->action = action;
+		t->ifindex = ifindex;
+		t->vni = vni;
+		t->remote = remote;
+	}
+}
+
+/*
+ * Returns the length of the packet; for a frame of several segments (GSO), the length of the
+ * longest segment.
+ */
+static __always_inline __u32 packet_len(struct __sk_buff *skb, const struct pkt *p)
+{
+	__u32 head = p->ihl * 4 + l4_head(p->proto);
+	__u32 segment = *(volatile __u32 *)&skb->gso_size; /* read once: clang would keep ctx + offset */
+	__u8 doff = 0;
+
+	if (!segment)
+		return p->len;
+	if (p->proto == IPPROTO_TCP && !bpf_skb_load_bytes(skb, p->l4 + 12, &doff, 1))
+		head = p->ihl * 4 + (doff >> 4) * 4;
+	return head + segment;
+}
+
+/*
+ * Returns the longest packet for a device if the packet is longer, else 0. A redirect checks no length,
+ * and the device would drop the packet. `growth`: bytes that the packet gains before it leaves.
+ */
+static __noinline __u32 device_limit(struct __sk_buff *skb, const struct pkt *p, __u32 ifindex, __u32 growth)
+{
+	__u32 len = packet_len(skb, p) + growth, mtu = len;
+
+	bpf_check_mtu(skb, ifindex, &mtu, 0, 0); /* leaves the length if the device is gone */
+	return mtu < len ? mtu - growth : 0;
+}
+
+/*
+ * Compares the packet with the longest packet that the tunnel to a node carries without fragments.
+ * Returns 0 if the packet may be sent, else the MTU to report to its sender. `tell`: the sender can
+ * get an ICMP error, if it has set DF. Otherwise the packet is sent all the same: the outer packet
+ * is fragmented, and counted here.
+ */
+static __noinline __u32 tunnel_limit(struct __sk_buff *skb, const struct pkt *p, __u32 node_index,
+				     __u32 tell)
+{
+	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
+
+	if (!n || !n->mtu || packet_len(skb, p) <= n->mtu)
+		return 0;
+	if (tell && p->df)
+		return n->mtu;
+	count_drop(skb, COUNT_OUTER_FRAG);
+	skb->cb[4] |= NEEDS_FRAGMENTS;
+	return 0;
+}
+
+/*
+ * Verdict for a frame to another node, with node and VNI in `skb->cb`. Programs that send such
+ * frames end with `finish` (encap.h): there the stack has room for the outer headers.
+ */
+#define TO_NODE 64
+
+/* Addresses the frame to a node inside the network `vni`. */
+static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u32 vni)
+{
+	skb->cb[1] = node_index;
+	skb->cb[2] = vni;
+	return TO_NODE;
+}
+
+/* True if a frame needs outer fragments. Only `tunnel_limit` knows the length of a train's segments. */
+static __always_inline int is_too_long(struct __sk_buff *skb, __u32 mtu)
+{
+	if (*(volatile __u32 *)&skb->gso_size)
+		return skb->cb[4] & NEEDS_FRAGMENTS;
+	return skb->len - L3 > mtu;
+}
+
+/* `struct bpf_tunnel_key` of Linux 5.19; older headers lack the source address. */
+struct tunnel_key {
+	__u32 tunnel_id;
+	__u32 remote[4];
+	__u8 tunnel_tos, tunnel_ttl;
+	__u16 tunnel_ext;
+	__u32 tunnel_label;
+	__u32 local[4];
+};
+
+/* Size of the key in older kernels. The route then chooses the source address. */
+#define SHORT_KEY offsetof(struct tunnel_key, local)
+
+/* 1 in tests that let the kernel refuse the long key, as Linux 5.15 does. Set at load and frozen. */
+volatile const __u32 swn_short_key = 0;
+
+/* Sends the frame to a node through the VXLAN device of its tunnel. */
+static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vni)
+{
+	struct node *n = bpf_map_lookup_elem(&nodes, &node_index);
+	struct conf *c = the_conf();
+	struct tunnel_key key = {};
+	__u64 flags = BPF_F_ZERO_CSUM_TX;
+	__u32 device;
+
+	if (!n || !c)
+		DROP(DROP_NO_ENDPOINT);
+	device = is_encrypted(node_index) ? c->wx_if : c->vx_if;
+	if (is_encrypted(node_index) && !device)
+		DROP(DROP_ENCRYPT_REQUIRED);
+	if (!n->addr)
+		DROP(DROP_NO_ENDPOINT);
+	key.tunnel_id = vni;
+	key.remote[0] = bpf_ntohl(n->addr);
+	key.tunnel_ttl = OUTER_TTL;
+	key.local[0] = bpf_ntohl(n->src);
+	/* By IPv6 the device makes no fragments: a long frame goes to the alias, see `fragment_to_node`. */
+	if (n->addr6.word[0])
+		flags = is_too_long(skb, n->mtu) ? 0 : BPF_F_TUNINFO_IPV6;
+	if (flags == BPF_F_TUNINFO_IPV6) {
+		__builtin_memcpy(key.remote, &n->addr6, sizeof(n->addr6));
+		__builtin_memcpy(key.local, &n->src6, sizeof(n->src6));
+	}
+	if (bpf_skb_set_tunnel_key(skb, (void *)&key, swn_short_key ? sizeof(key) - 4 : sizeof(key), flags) &&
+	    bpf_skb_set_tunnel_key(skb, (void *)&key, SHORT_KEY, flags))
+		DROP(DROP_HELPER_FAILED);
+	note(ACT_TUNNEL, device, vni, n->addr);
+	return bpf_redirect(device, 0);
+}
+
+/* Returns the alias of the node with an IPv6 address; 0 if no node has the address. */
+static __always_inline __be32 alias_of_peer(const struct addr6 *addr)
+{
+	__be32 alias = node_alias(addr);
+	struct peer *peer = bpf_map_lookup_elem(&peers, &alias);
+	struct node *n = peer ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
+
+	return n && same_addr6(&n->addr6, addr) ? alias : 0;
+}
+
+/* Outer packet of a frame from a VXLAN device. */
+struct tunnel_source {
+	__u32 vni;
+	__be32 remote; /* address, or alias */
+	__u32 ipv6;
+};
+
+/* Reads the outer packet of a frame; returns 0 or a drop reason. */
+static __noinline int tunnel_source(struct __sk_buff *skb, struct tunnel_source *from)
+{
+	struct tunnel_key key = {};
+
+	if (swn_test) {
+		struct test_in *t = the_test();
+
+		if (!t || !t->has_key)
+			return DROP_VTEP_NO_KEY;
+		from->vni = t->vni;
+		from->remote = t->remote;
+		return 0;
+	}
+	from->ipv6 = !!bpf_skb_get_tunnel_key(skb, (void *)&key, SHORT_KEY, 0);
+	if (from->ipv6 &&
+	    bpf_skb_get_tunnel_key(skb, (void *)&key, SHORT_KEY, BPF_F_TUNINFO_IPV6))
+		return DROP_VTEP_NO_KEY;
+	from->vni = key.tunnel_id;
+	from->remote = from->ipv6 ? alias_of_peer((void *)key.remote) : bpf_htonl(key.remote[0]);
+	return 0;
+}
+
+#endif /* SWN_TUNNEL_H */

@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * vip.h: load balancing of VIPs on the packet path, only on the node of the client's task (walks C
+ * and K).
+ */
+#ifndef SWN_VIP_H
+#define SWN_VIP_H
+
+#include "lib/conntrack.h"
+#include "lib/count.h"
+#include "lib/frag.h"
+#include "lib/icmp.h"
+#include "lib/hash.h"
+#include "lib/ipv6/overlay6.h"
+
+/* Marks an attachment: from now on, packets to `lidx` need a look-up of VIP_REV. */
+static __always_inline void mark_vip_flows(__u32 lidx)
+{
+	__u32 *f = bpf_map_lookup_elem(&lflags, &lidx);
+
+	if (f && !(*f & LFLAG_VIP_FLOWS))
+		*f |= LFLAG_VIP_FLOWS;
+}
+
+/*
+ * Claims the tuple of a task that is its own backend. Packets of both directions go from the task
+ * to the VIP, so there are two forward entries and no reverse one.
+ */
+static __noinline int vip_claim_hairpin(const struct ct_key *k, struct ct_val *v)
+{
+	struct ct_key back = {};
+	long rc;
+
+	v->flags |= CT_HAIRPIN | CT_HAIRPIN_BACK;
+	ct_pair(k, v, &back);
+	rc = bpf_map_update_elem(&ct_new, &back, v, BPF_ANY);
+	bpf_map_delete_elem(&ct, &back);
+	v->flags &= ~CT_HAIRPIN_BACK;
+	return rc ? DROP_CT_FULL : 0;
+}
+
+/* Chooses a backend and creates both entries of the flow; returns 0 or a drop reason. */
+CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pkt *p)
+{
+	struct svc *s = bpf_map_lookup_elem(&svc, &index);
+	struct ct_val v = {};
+	struct ct_key rev = {}, key;
+	struct be *b;
+	int rc;
+
+	if (!s || !k || !p)
+		return DROP_VIP_NO_BACKEND;
+	v.be = pick_answering(read_range(&s->sel), flow_hash(k), k->proto);
+	b = bpf_map_lookup_elem(&backends, &v.be);
+	if (!b)
+		return DROP_VIP_NO_BACKEND;
+	v.svc = index;
+	v.xaddr = b->addr;
+	ct_start(&v, k->proto);
+	if (b->addr == k->src) {
+		rc = vip_claim_hairpin(k, &v);
+	} else {
+		ct_pair(k, &v, &rev);
+		v.xaddr = k->dst;
+		rc = ct_claim(&rev, &v, claim_of(p) | CLAIM_CLOSED); /* a VIP flow cannot get another client port */
+		v.xaddr = rev.src;
+	}
+	if (rc)
+		return rc;
+	count_flow(index, 0);
+	key = *k;
+	return bpf_map_update_elem(&ct_new, &key, &v, BPF_ANY) ? DROP_CT_FULL : 0;
+}
+
+/* Finds or creates the flow, and fills the destination; returns 0 or a drop reason. */
+static __noinline int vip_flow(struct pkt *p, struct ct_key *k, __u32 index, struct hop *h)
+{
+	struct ct_val *v = ct_find(k);
+	int rc, use = v ? ct_usable(k, v, p) : RESELECT;
+	__be32 source, backend;
+	struct be *b;
+	__u32 id;
+
+	if (use == RESET)
+		return DROP_ENDPOINT_GONE;
+	if (use == RESELECT) {
+		if (p->err)
+			return DROP_ICMP_BAD_INNER;
+		if (v)
+			ct_forget(k, v);
+		rc = vip_create(k, index, p);
+		if (rc)
+			return rc;
+		v = ct_find(k);
+	}
+	if (!v)
+		return DROP_CT_FULL;
+	id = v->be;
+	b = bpf_map_lookup_elem(&backends, &id);
+	if (!b)
+		return DROP_VIP_NO_BACKEND;
+	hop_of_be(h, b);
+	source = v->flags & CT_HAIRPIN ? k->dst : k->src;
+	backend = v->xaddr;
+	ct_update(k, v, p, v->flags & CT_HAIRPIN_BACK);
+	/* the rewritten addresses, returned in place of the key */
+	k->src = source;
+	k->dst = backend;
+	return 0;
+}
+
+/* Sends a task's packet for a VIP to one of the backends. */
+static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
+				  __u32 index)
+{
+	struct xlate x = {};
+	struct ct_key k;
+	struct hop h = {};
+	__u32 limit;
+	int rc;
+
+	rc = frag_ports(p, ifc->vni);
+	if (rc)
+		DROP(rc);
+	ct_key_of(&k, p, ifc->vni, 0, CT_VIP_FWD);
+	rc = vip_flow(p, &k, index, &h);
+	if (rc == DROP_VIP_NO_BACKEND) {
+		count_flow(index, 1);
+		return refuse(skb, p, rc, 0);
+	}
+	if (rc == DROP_ENDPOINT_GONE)
+		return refuse(skb, p, rc, 1);
+	if (rc)
+		DROP(rc);
+	if (would_leak(ifc, h.node))
+		DROP(DROP_ENCRYPT_REQUIRED);
+	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
+	if (limit)
+		return refuse_too_big(skb, p, limit);
+	mark_vip_flows(ifc->lidx);
+	count_svc(skb, index);
+	expect_answer(p, h.node);
+	x.saddr = k.src;
+	x.daddr = k.dst;
+	x.sport = p->sport;
+	x.dport = p->dport;
+	rc = apply_on_overlay(skb, p, &x);
+	if (rc)
+		DROP(rc);
+	return to_hop(skb, &h, ifc->vni);
+}
+
+/*
+ * Handles a packet for a local task that has VIP flows: a reply gets the VIP as its source again.
+ */
+static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vni)
+{
+	struct xlate x = {};
+	struct ct_val *v;
+	struct ct_key k;
+
+	if (frag_ports(p, vni)) /* may be a direct flow: delivered unchanged */
+		return 0;
+	ct_key_of(&k, p, vni, 0, CT_VIP_REV);
+	v = ct_find(&k);
+	if (!v)
+		return 0;
+	x.saddr = v->xaddr;
+	x.daddr = p->dst;
+	x.sport = p->sport;
+	x.dport = p->dport;
+	ct_update(&k, v, p, 1);
+	return apply_on_overlay(skb, p, &x);
+}
+
+/* Sends a packet to an overlay address of this or another node (walks A and B). */
+static __noinline int to_overlay(struct __sk_buff *skb, struct pkt *p, const struct hop *h)
+{
+	__u32 lidx = h->lidx;
+	__u32 *flags;
+	int rc;
+
+	if (h->node)
+		return to_node(skb, h->node, h->vni);
+	flags = bpf_map_lookup_elem(&lflags, &lidx);
+	if (flags && *flags & LFLAG_VIP_FLOWS) {
+		rc = vip_reverse(skb, p, h->vni);
+		if (rc)
+			DROP(rc);
+	}
+	return to_hop(skb, h, h->vni);
+}
+
+#endif /* SWN_VIP_H */

@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* from_gw.h: program for frames that a task sends to its gateway (walks E and F back, H, J, N, R, T). */
+#ifndef SWN_FROM_GW_H
+#define SWN_FROM_GW_H
+
+#include "lib/ipv6/egress6.h"
+#include "prog/from_task.h"
+#include "lib/ipv6/listeners.h"
+#include "lib/mesh.h"
+
+/*
+ * True for an address of this host. The next hop of the default route counts, as the gateway of any
+ * container does.
+ */
+static __always_inline int is_this_host(__be32 addr)
+{
+	return addr == bpf_htonl(SWN_NEXT_HOP) || bpf_map_lookup_elem(&local_addrs, &addr);
+}
+
+/* Handles a task's call of a published port of its own node (walk J). */
+static __always_inline int gw_entry(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+{
+	struct entry e = { .ifindex = in_dev(skb), .flags = CT_TO_TASK };
+
+	if (!is_this_host(p->odst) || !find_port(p, &e))
+		return PASS_ON;
+	__builtin_memcpy(e.mac, ifc->mac, 6);
+	return mesh_entry(skb, p, &e);
+}
+
+/* True if a task sends a TCP segment from a port that it publishes. */
+static __always_inline int is_served(const struct iface *ifc, const struct pkt *p)
+{
+	struct mesh_key port = {
+		.gw_addr = p->src, .port = p->sport, .proto = IPPROTO_TCP, .pad = 0,
+	};
+
+	return ifc->flags & IFACE_PUBLISHES && p->proto == IPPROTO_TCP && !p->err &&
+	       p->frag != FRAG_LATER && bpf_map_lookup_elem(&mesh_local, &port);
+}
+
+/*
+ * True if the host's stack knows the connection of a published port. This is so if the task has
+ * opened the connection (as in FTP), if a process of the host calls the task's gateway address, or
+ * if a rule of the operator translates to this address. Such a connection begins with a SYN that
+ * belongs to no flow, and is remembered from then on.
+ */
+static __noinline int is_of_stack(const struct pkt *p)
+{
+	struct ct_val v = { .created = now_s() }, *known;
+	struct ct_key k;
+
+	ct_key_of(&k, p, VNI_HOST, 0, CT_VIP_FWD);
+	known = ct_find(&k);
+	if (known && known->expires < v.created)
+		known = 0;
+	if (!known && !(p->tcp & TCP_SYN))
+		return p->tcp & TCP_RST; /* a reset for a closed port: the stack makes no connection of it */
+	v.flags = known ? known->flags : 0;
+	if (p->tcp & (TCP_FIN | TCP_RST))
+		v.flags |= CT_RST;
+	v.expires = v.created + ct_timeout(p->proto, v.flags, !(p->tcp & TCP_SYN));
+	if (known && known->expires == v.expires)
+		return 1;
+	if (p->tcp & TCP_SYN)
+		bpf_map_update_elem(&ct_new, &k, &v, BPF_ANY);
+	else
+		bpf_map_update_elem(&ct, &k, &v, BPF_ANY);
+	return 1;
+}
+
+/*
+ * Sends a packet outside or to this host (walk H), unless the destination is another task's gateway
+ * address or the network is internal. A rule of the host's firewall replaces the next hop by an
+ * address of the host.
+ */
+static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
+				const struct pkt *p)
+{
+	struct conf *c = the_conf();
+
+	if (!c || ifc->flags & IFACE_INTERNAL || in_gw_pool(c, p->odst) ||
+	    (is_ours(p->odst) && p->odst != bpf_htonl(SWN_NEXT_HOP)))
+		DROP(DROP_GW_ISOLATION);
+	/*
+	 * The flow was evicted. The host's stack would treat the segment as a connection of its
+	 * own, and the client would reset it. After the drop, the server repeats the segment until
+	 * the client's next packet has created the flow again.
+	 */
+	if (is_served(ifc, p) && !is_of_stack(p))
+		DROP(DROP_CT_INVALID);
+	return TC_ACT_OK;
+}
+
+/*
+ * Sends a packet to a client of a published port, to a port of this node, or outside. `pair` gets
+ * the destination for the traffic counters.
+ */
+static __noinline int gw_route(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
+			       struct traffic_key *pair)
+{
+	struct ct_val *v;
+	struct ct_key k;
+	int rc;
+
+	rc = frag_ports(p, VNI_HOST);
+	if (rc)
+		return gw_egress(skb, ifc, p); /* the stack reassembles fragments that belong to no published port */
+	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
+	v = ct_find(&k);
+	if (v) {
+		pair->dst = bpf_htonl(SWN_MESH_SELF);
+		return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) :
+						   mesh_return(skb, p, &k, v);
+	}
+	rc = gw_entry(skb, ifc, p);
+	return rc == PASS_ON ? gw_egress(skb, ifc, p) : rc;
+}
+
+static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+{
+	struct traffic_key pair = { .vni = VNI_HOST, .src = ifc->addr };
+	int rc;
+
+	if (p->osrc != ifc->addr)
+		DROP(DROP_SPOOF_IP);
+	if (quotes_foreign(p, ifc->addr))
+		DROP(DROP_ICMP_BAD_INNER);
+	if (is_mcast_bcast(p->odst))
+		DROP(DROP_MCAST_BCAST);
+	if (p->odst == bpf_htonl(SWN_RESOLVER))
+		return ask_resolver(skb, ifc, p);
+	rc = gw_route(skb, ifc, p, &pair);
+	count_traffic(skb, &pair, is_syn(p));
+	return rc;
+}
+
+SEC("classifier")
+int sn_from_gw(struct __sk_buff *skb)
+{
+	__u32 ifindex = in_dev(skb);
+	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct ether eth;
+	struct pkt p = {};
+	int rc;
+
+	start(skb);
+	if (!ifc || !(ifc->flags & IFACE_GW))
+		DROP(DROP_NO_IFACE);
+	rc = check_ether(skb, ifc, &eth);
+	if (rc)
+		DROP(rc);
+	if (eth.proto == bpf_htons(ETH_P_ARP))
+		return arp_gateway(skb, ifc);
+	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
+		if (is_discovery(skb))
+			return advertise_neighbor(skb, ifc);
+		rc = reply_to_ipv4(skb, ifc->addr);
+		if (rc && !skb->cb[4] && ifc->flags & IFACE_IPV6)
+			return egress6(skb, ifc);
+	}
+	rc = rc ?: parse(skb, &p);
+	if (rc)
+		DROP(rc);
+	return finish(skb, finish_for_visitor(skb, gw_ip(skb, ifc, &p)));
+}
+
+#endif /* SWN_FROM_GW_H */

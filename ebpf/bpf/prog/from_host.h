@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* from_host.h: program for frames of the host's stack through swn-host (walks G, T and U). */
+#ifndef SWN_FROM_HOST_H
+#define SWN_FROM_HOST_H
+
+#include "lib/ipv6/egress6.h"
+#include "lib/encap.h"
+#include "lib/mesh.h"
+#include "lib/ipv6/nat46x64.h"
+
+/*
+ * Sends a fragment of an outer packet to a node with an IPv6 address. The VXLAN device has sent the
+ * packet to the node's alias, and the host's stack has cut it; the node gets IPv6 fragments.
+ */
+static __noinline int fragment_to_node(struct __sk_buff *skb, const struct conf *c, const struct pkt *p)
+{
+	struct peer *peer = bpf_map_lookup_elem(&peers, &p->odst);
+	struct node *n = peer && peer->ipv6 ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
+	struct visitor ends;
+	struct iphdr ip;
+	__u32 uplink;
+	int rc;
+
+	if (!n || p->osrc != c->node_addr || p->proto != IPPROTO_UDP || p->err ||
+	    bpf_skb_load_bytes(skb, L3, &ip, sizeof(ip)) || ip.ihl != 5)
+		DROP(DROP_NO_ENDPOINT);
+	uplink = n->uplink;
+	if (!uplink || !n->src6.word[0]) /* the packet would pass by IPsec, or has no known source */
+		DROP(DROP_TOO_BIG);
+	ends.src = n->addr6;
+	ends.dst = n->src6;
+	rc = packet_to_ipv6(skb, &ip, &ends);
+	if (rc)
+		DROP(rc);
+	return to_client_neigh(uplink);
+}
+
+static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const struct ether *eth)
+{
+	struct entry e = { .ifindex = c->host_if, .flags = CT_TO_HOST };
+	struct pkt p = {};
+	int rc = parse(skb, &p);
+
+	if (rc)
+		DROP(rc);
+	if (is_host_alias(p.odst))
+		return fragment_to_node(skb, c, &p);
+	rc = frag_ports(&p, VNI_HOST);
+	if (rc)
+		DROP(rc);
+	if (is_mcast_bcast(p.odst))
+		DROP(DROP_MCAST_BCAST);
+	if (p.odst != bpf_htonl(SWN_MESH_SELF))
+		DROP(DROP_NO_ENDPOINT);
+	if (is_loopback(p.osrc))
+		DROP(DROP_LOOPBACK_SRC);
+	if (!find_port(&p, &e))
+		return refuse(skb, &p, DROP_PORT_NO_BACKEND, 1);
+	__builtin_memcpy(e.mac, eth->src, 6);
+	rc = mesh_entry(skb, &p, &e);
+	if (rc == PASS_ON) /* an ICMP error without a flow; there is no stack behind this device */
+		DROP(DROP_ICMP_BAD_INNER);
+	return rc;
+}
+
+SEC("classifier")
+int sn_from_host(struct __sk_buff *skb)
+{
+	struct conf *c = the_conf();
+	struct ether eth;
+
+	start(skb);
+	if (!c)
+		DROP(DROP_NO_IFACE);
+	if (load_ether(skb, &eth))
+		DROP(DROP_MALFORMED);
+	if (is_tagged(skb, &eth))
+		DROP(DROP_VLAN);
+	if (eth.proto == bpf_htons(ETH_P_IPV6))
+		return ingress6(skb);
+	if (eth.proto != bpf_htons(ETH_P_IP))
+		DROP(DROP_ETHERTYPE);
+	return finish(skb, host_ip(skb, c, &eth));
+}
+
+#endif /* SWN_FROM_HOST_H */

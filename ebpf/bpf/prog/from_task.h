@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* from_task.h: program for frames that a task sends into an overlay (walks A, B, C, I, K, N, S). */
+#ifndef SWN_FROM_TASK_H
+#define SWN_FROM_TASK_H
+
+#include "lib/ipv6/icmp6.h"
+#include "lib/arp.h"
+#include "lib/encap.h"
+#include "lib/flood.h"
+#include "lib/resolver.h"
+#include "lib/vip.h"
+
+/* Sends the packet to the node or device of its destination address. */
+static __noinline int route_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+{
+	struct ep_key k = { .vni = ifc->vni, .addr = p->odst };
+	struct ep *ep = bpf_map_lookup_elem(&eps, &k);
+	struct hop h = {};
+	__u32 limit;
+
+	if (!ep || ep->addr != k.addr)
+		DROP(DROP_NO_ENDPOINT);
+	if (ep->kind == EP_VIP)
+		return vip_forward(skb, ifc, p, ep->svc);
+	if (ep->kind == EP_GONE)
+		return refuse(skb, p, DROP_ENDPOINT_GONE, 1);
+	if (ep->kind != EP_LOCAL && ep->kind != EP_REMOTE)
+		DROP(DROP_NO_ENDPOINT);
+	h.vni = ifc->vni;
+	h.node = ep->kind == EP_REMOTE ? ep->node : 0;
+	h.ifindex = ep->ifindex;
+	h.lidx = ep->lidx;
+	__builtin_memcpy(h.mac, ep->mac, 6);
+	if (would_leak(ifc, h.node))
+		DROP(DROP_ENCRYPT_REQUIRED);
+	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
+	if (limit)
+		return refuse_too_big(skb, p, limit);
+	expect_answer(p, h.node);
+	return to_overlay(skb, p, &h);
+}
+
+static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *ifc, int v6)
+{
+	struct traffic_key pair = { .vni = ifc->vni, .src = ifc->addr };
+	struct pkt p = {};
+	int rc = v6 ? parse_overlay6(skb, ifc->vni, &p) : parse(skb, &p);
+
+	if (rc)
+		DROP(rc);
+	if (p.osrc != ifc->addr)
+		DROP(DROP_SPOOF_IP);
+	if (quotes_foreign(&p, ifc->addr))
+		DROP(DROP_ICMP_BAD_INNER);
+	if (is_mcast_bcast(p.odst) || p.odst == (ifc->addr | ~ifc->mask))
+		return flood_from_task(skb, ifc);
+	if (p.odst == bpf_htonl(SWN_RESOLVER))
+		return ask_resolver(skb, ifc, &p);
+	pair.dst = p.odst;
+	rc = route_task(skb, ifc, &p);
+	count_traffic(skb, &pair, is_syn(&p));
+	return skb->cb[4] == REFUSED6 ? refuse6(skb, ifc, &p) : rc;
+}
+
+/* Checks the Ethernet header of a task's frame; returns 0 or a drop reason. */
+static __always_inline int check_ether(struct __sk_buff *skb, const struct iface *ifc,
+				       struct ether *eth)
+{
+	if (load_ether(skb, eth))
+		return DROP_MALFORMED;
+	if (is_tagged(skb, eth))
+		return DROP_VLAN;
+	if (!same_mac(eth->src, ifc->mac))
+		return DROP_SPOOF_MAC;
+	if (eth->proto != bpf_htons(ETH_P_IP) && eth->proto != bpf_htons(ETH_P_ARP) &&
+	    eth->proto != bpf_htons(ETH_P_IPV6))
+		return DROP_ETHERTYPE;
+	return 0;
+}
+
+SEC("classifier")
+int sn_from_task(struct __sk_buff *skb)
+{
+	__u32 ifindex = in_dev(skb);
+	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct ether eth;
+	int rc;
+
+	start(skb);
+	if (!ifc || ifc->flags & (IFACE_GW | IFACE_UPLINK))
+		DROP(DROP_NO_IFACE);
+	rc = check_ether(skb, ifc, &eth);
+	if (rc)
+		DROP(rc);
+	if (eth.proto == bpf_htons(ETH_P_ARP))
+		return arp_overlay(skb, ifc);
+	if (eth.proto == bpf_htons(ETH_P_IPV6) && is_discovery(skb))
+		return advertise_neighbor(skb, ifc);
+	return finish(skb, task_ip(skb, ifc, eth.proto == bpf_htons(ETH_P_IPV6)));
+}
+
+#endif /* SWN_FROM_TASK_H */

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* from_tunnel.h: program for frames out of a tunnel (walk B, mesh forward and mesh return). */
+#ifndef SWN_FROM_TUNNEL_H
+#define SWN_FROM_TUNNEL_H
+
+#include "lib/flood.h"
+#include "lib/ipv6/listeners.h"
+#include "lib/mesh.h"
+#include "lib/probe.h"
+
+/*
+ * Delivers an overlay packet. The sender must be the node of the source address, and the
+ * destination must be on this node.
+ */
+static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from)
+{
+	struct ep_key k = { .vni = vni, .addr = p->osrc };
+	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
+	struct hop h = {};
+	struct ep *ep;
+
+	if (!net)
+		DROP(DROP_VTEP_VNI);
+	if (!!(net->flags & VNI_ENCRYPTED) != is_encrypted(from))
+		DROP(DROP_ENCRYPT_REQUIRED);
+	ep = bpf_map_lookup_elem(&eps, &k);
+	if (!ep || ep->kind != EP_REMOTE || ep->node != from)
+		DROP(DROP_VTEP_SRC);
+	k.addr = p->odst;
+	ep = bpf_map_lookup_elem(&eps, &k);
+	if (ep && ep->kind == EP_GONE)
+		DROP(DROP_ENDPOINT_GONE);
+	if (!ep)
+		return flood_from_net(skb, p->odst, vni, net->first);
+	if (ep->kind != EP_LOCAL || ep->addr != k.addr)
+		DROP(DROP_VTEP_DST);
+	h.vni = vni;
+	h.ifindex = ep->ifindex;
+	h.lidx = ep->lidx;
+	__builtin_memcpy(h.mac, ep->mac, 6);
+	return to_overlay(skb, p, &h);
+}
+
+/*
+ * Delivers a fragment from an entry node that has overtaken the first fragment. The fragment has no
+ * ports, but a gateway address belongs to a single task, and the client's address usually stays the
+ * same.
+ */
+static __noinline int net_early_fragment(struct __sk_buff *skb, const struct pkt *p, __u32 from)
+{
+	struct conf *c = the_conf();
+	struct iface *ifc;
+	__u32 ifindex;
+
+	if (!c || !is_client(c, p->osrc))
+		DROP(DROP_MESH_CLIENT);
+	ifindex = route_to(skb, in_dev(skb), p->osrc, p->odst);
+	ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	if (!ifc || !(ifc->flags & IFACE_GW) || ifc->addr != p->odst)
+		DROP(DROP_FRAG_NO_FIRST);
+	if (ifc->flags & IFACE_ENCRYPTED && !is_encrypted(from))
+		DROP(DROP_ENCRYPT_REQUIRED);
+	return to_peer(skb, ifindex, ifc->mac);
+}
+
+/* Delivers a packet from an entry node to a published task of this node. */
+static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u32 from)
+{
+	struct mesh_key k = { .gw_addr = p->dst, .pad = 0 };
+	struct conf *c = the_conf();
+	struct mesh_target *t;
+	struct xlate x = {};
+	struct hop h = {};
+	int rc;
+
+	rc = frag_ports(p, VNI_MESH_FWD);
+	if (rc)
+		return net_early_fragment(skb, p, from);
+	k.port = p->dport;
+	k.proto = p->proto;
+	t = bpf_map_lookup_elem(&mesh_local, &k);
+	if (!t)
+		DROP(DROP_MESH_NOT_PUBLISHED);
+	if (t->encrypted && !is_encrypted(from))
+		DROP(DROP_ENCRYPT_REQUIRED);
+	if (!c || !is_client(c, p->osrc) || !is_client(c, p->src))
+		DROP(DROP_MESH_CLIENT);
+	h.ifindex = t->ifindex;
+	__builtin_memcpy(h.mac, t->mac, 6);
+	rc = back_flow(p, from, &x);
+	if (!rc)
+		rc = apply(skb, p, &x);
+	if (rc)
+		DROP(rc);
+	if (is_visitor_alias(x.saddr))
+		mark_for_ipv6(skb, TO_LISTENER, x.sport, x.dport);
+	return to_hop(skb, &h, VNI_HOST);
+}
+
+/* Delivers a packet from a backend's node to a client of this entry node. */
+static __noinline int net_mesh_return(struct __sk_buff *skb, struct pkt *p, __u32 from)
+{
+	struct ct_val *v;
+	struct ct_key k;
+	int rc;
+
+	rc = frag_ports(p, VNI_MESH_RET);
+	if (rc)
+		DROP(rc);
+	ct_key_of(&k, p, VNI_HOST, from, CT_ENTRY_REV);
+	v = ct_find(&k);
+	if (!v)
+		DROP(p->err ? DROP_ICMP_BAD_INNER : DROP_CT_INVALID);
+	return mesh_reply(skb, p, &k, v);
+}
+
+static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from, int v6)
+{
+	struct pkt p = {};
+	int rc = v6 ? parse_overlay6(skb, vni, &p) : parse(skb, &p);
+
+	end_silence(from);
+	if (rc)
+		DROP(rc);
+	if (vni == VNI_MESH_FWD)
+		return net_mesh_forward(skb, &p, from);
+	if (vni == VNI_MESH_RET)
+		return net_mesh_return(skb, &p, from);
+	return net_overlay(skb, &p, vni, from);
+}
+
+/* Returns the index of a frame's sender, for the tunnel that the frame came through. */
+static __always_inline __u32 sender_index(struct __sk_buff *skb, const struct peer *peer)
+{
+	struct conf *c = the_conf();
+
+	return c && c->wx_if && in_dev(skb) == c->wx_if ? peer->node | NODE_ENCRYPTED : peer->node;
+}
+
+SEC("classifier")
+int sn_from_net(struct __sk_buff *skb)
+{
+	struct tunnel_source outer = {};
+	struct ether eth;
+	struct peer *peer;
+	__u32 from;
+	int rc;
+
+	start(skb);
+	rc = tunnel_source(skb, &outer);
+	if (rc)
+		DROP(rc);
+	if (load_ether(skb, &eth))
+		DROP(DROP_MALFORMED);
+	if (outer.vni == VNI_PROBE && is_call(skb, &eth))
+		return TC_ACT_UNSPEC; /* no part of the stack handles this ethertype */
+	peer = bpf_map_lookup_elem(&peers, &outer.remote);
+	if (!peer)
+		DROP(DROP_VTEP_PEER);
+	from = sender_index(skb, peer);
+	if (peer->ipv6 != outer.ipv6 && !is_encrypted(from)) /* aliases travel only inside WireGuard */
+		DROP(DROP_VTEP_PEER);
+	if (outer.vni == VNI_PROBE)
+		return net_probe(skb, &eth, from);
+	if (is_tagged(skb, &eth))
+		DROP(DROP_VLAN);
+	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_IPV6))
+		DROP(DROP_ETHERTYPE);
+	return finish_for_visitor(skb, net_ip(skb, outer.vni, from, eth.proto == bpf_htons(ETH_P_IPV6)));
+}
+
+#endif /* SWN_FROM_TUNNEL_H */

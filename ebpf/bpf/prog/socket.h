@@ -1,0 +1,392 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * socket.h: load balancing when a process connects, or sends a datagram without a connection (walks
+ * D and G), without state per packet. The hooks run for all processes of the machine, so each
+ * program first checks the network namespace. A hook never fails a call: if it cannot translate a
+ * destination, the packet path handles the packets. The packet path also balances connected UDP
+ * sockets, because these may outlive any backend.
+ */
+#ifndef SWN_SOCKET_H
+#define SWN_SOCKET_H
+
+#include "lib/ipv6/alias.h"
+#include "lib/conntrack.h"
+#include "lib/count.h"
+#include "lib/hash.h"
+#include "lib/host_sockets.h"
+
+#define MAPPED_PREFIX bpf_htonl(0x0000ffff)
+#define LOCALHOST bpf_htonl(0x7f000001)
+#define LOOPBACK6 { { 0, 0, 0, bpf_htonl(1) } }
+
+/* Kind of the call in which a process names the destination. */
+enum sock_call {
+	SOCK_CONNECT, /* for all packets of the socket */
+	SOCK_SENDMSG, /* for one datagram */
+};
+
+struct sock_dst {
+	__be32 addr;
+	__be16 port;
+	__u8 proto;
+	__u8 pad;
+	__u32 svc;
+};
+
+/*
+ * Returns the hash for the choice of a backend: random for TCP; constant for a UDP socket, so that
+ * all datagrams reach the same backend.
+ */
+static __always_inline __u32 sock_hash(struct bpf_sock_addr *ctx, __u8 proto)
+{
+	__u64 cookie;
+
+	if (proto == IPPROTO_TCP)
+		return bpf_get_prandom_u32();
+	cookie = bpf_get_socket_cookie(ctx);
+	return mix(mix(0x73776e02, cookie), cookie >> 32);
+}
+
+/* Returns the attachment whose subnet contains an address, or null. */
+static __always_inline const struct subnet *sock_subnet(const struct netns *ns, __be32 addr)
+{
+	int i;
+
+	for (i = 0; i < SWN_MAX_SUBNETS; i++) {
+		if (i >= ns->n)
+			break;
+		if (!((addr ^ ns->subnet[i].addr) & ns->subnet[i].mask))
+			return &ns->subnet[i];
+	}
+	return 0;
+}
+
+/*
+ * True if a datagram without a connection belongs to a flow of the packet path. The socket may
+ * still be connected to this VIP. Or the task is a backend that has called itself, and answers a
+ * packet from the VIP.
+ */
+static __always_inline int sock_has_flow(struct bpf_sock_addr *ctx, const struct subnet *own,
+					 const struct sock_dst *d)
+{
+	struct ct_key k = {
+		.vni = own->vni, .src = own->addr, .dst = d->addr, .dport = d->port,
+		.proto = d->proto, .dir = CT_VIP_FWD,
+	};
+
+	if (ctx->sk->dst_ip4 == d->addr)
+		return 1;
+	k.sport = bpf_htons(ctx->sk->src_port);
+	return !!ct_find(&k);
+}
+
+/* Replaces a VIP of one of the task's networks by the address of a backend. */
+static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct netns *ns,
+			       struct sock_dst *d)
+{
+	const struct subnet *own = sock_subnet(ns, d->addr);
+	struct ep_key k = { .addr = d->addr };
+	struct ep *ep;
+	struct svc *s;
+	struct be *b;
+	__u32 id;
+
+	if (!own)
+		return 0;
+	k.vni = own->vni;
+	ep = bpf_map_lookup_elem(&eps, &k);
+	if (!ep || ep->kind != EP_VIP || (d->proto == IPPROTO_UDP && sock_has_flow(ctx, own, d)))
+		return 0;
+	d->svc = ep->svc;
+	s = bpf_map_lookup_elem(&svc, &d->svc);
+	if (!s)
+		return 0;
+	id = pick_answering(read_range(&s->sel), sock_hash(ctx, d->proto), d->proto);
+	b = bpf_map_lookup_elem(&backends, &id);
+	if (!b)
+		return 0;
+	if (d->proto == IPPROTO_TCP) /* this hook runs for every datagram */
+		count_flow(d->svc, 0);
+	d->addr = b->addr;
+	return 1;
+}
+
+/*
+ * Replaces the address of Docker's resolver by that of our resolver, whatever the engine's rules
+ * say.
+ */
+static __always_inline int sock_resolver(struct sock_dst *d)
+{
+	if (d->addr != bpf_htonl(SWN_DOCKERS) || d->port != bpf_htons(SWN_DNS_PORT))
+		return 0;
+	d->addr = bpf_htonl(SWN_RESOLVER);
+	return 1;
+}
+
+/*
+ * True for loopback addresses at which a published port answers: localhost, and Debian's address
+ * for the host's own name. The other loopback addresses belong to programs, such as 127.0.0.53 to
+ * systemd-resolved.
+ */
+static __always_inline int is_localhost(__be32 addr)
+{
+	return addr == LOCALHOST || addr == bpf_htonl(0x7f000101);
+}
+
+/*
+ * Handles a host process's call of a published port at an address of the host. The call goes
+ * through swn-host, even if the task is on this node. If the task was called directly, its answer
+ * could match the flow entry of an earlier call from the same client port, and would go to a
+ * process that has ended.
+ */
+static __noinline int sock_host(struct sock_dst *d)
+{
+	__be32 addr = d->addr;
+	struct port *port;
+
+	if (!is_localhost(addr) && !bpf_map_lookup_elem(&local_addrs, &addr))
+		return 0;
+	port = published_port(addr, d->port, d->proto);
+	if (!port)
+		return 0;
+	d->svc = port->svc;
+	d->addr = bpf_htonl(SWN_MESH_SELF);
+	return 1;
+}
+
+/* Remembers the destination that the process has asked for. */
+static __always_inline void sock_remember(struct bpf_sock_addr *ctx, const struct sock_dst *to,
+				     const struct sock_dst *asked)
+{
+	struct sock_key k = { .cookie = bpf_get_socket_cookie(ctx), .addr = to->addr,
+			      .port = to->port, .proto = to->proto, .pad = 0 };
+	struct sock_val v = { .addr = asked->addr, .port = asked->port, .pad = 0,
+			      .svc = to->svc };
+	struct sock_val *old = bpf_map_lookup_elem(&sock_rev, &k);
+
+	if (old && old->addr == v.addr && old->port == v.port && old->svc == v.svc)
+		return;
+	bpf_map_update_elem(&sock_rev, &k, &v, BPF_ANY);
+}
+
+/*
+ * Translates a destination; returns 0 if it stays the same. If a UDP socket connects to a VIP, the
+ * socket keeps the VIP. A backend's address would stay in the socket for life, and many programs
+ * open one socket for their metrics and never connect again.
+ */
+static __noinline int sock_forward(struct bpf_sock_addr *ctx, struct sock_dst *d, enum sock_call call)
+{
+	struct conf *c = the_conf();
+	struct sock_dst asked;
+	struct netns *ns;
+	__u64 cookie;
+	int done;
+
+	if (d->proto != IPPROTO_TCP && d->proto != IPPROTO_UDP)
+		return 0;
+	cookie = bpf_get_netns_cookie(ctx);
+	ns = bpf_map_lookup_elem(&netns, &cookie);
+	if (!ns && (!c || c->host_netns_cookie != cookie))
+		return 0;
+	if (!ns && !d->addr) /* 0.0.0.0 means localhost, but the kernel replaces it only after this hook */
+		d->addr = LOCALHOST;
+	asked = *d;
+	if (!ns)
+		done = sock_host(d);
+	else if (d->proto == IPPROTO_UDP && call == SOCK_CONNECT)
+		done = sock_resolver(d);
+	else
+		done = sock_resolver(d) || sock_vip(ctx, ns, d);
+	if (done)
+		sock_remember(ctx, d, &asked);
+	return done;
+}
+
+/*
+ * Translates a source back while the service exists; returns 0 if it stays the same. The resolver
+ * always exists.
+ */
+static __noinline int sock_reverse(struct bpf_sock_addr *ctx, struct sock_dst *d)
+{
+	struct sock_key k = { .cookie = bpf_get_socket_cookie(ctx), .addr = d->addr,
+			      .port = d->port, .proto = d->proto, .pad = 0 };
+	struct sock_val *v = bpf_map_lookup_elem(&sock_rev, &k);
+	struct svc *s;
+	__u32 index;
+
+	if (!v)
+		return 0;
+	index = v->svc;
+	s = bpf_map_lookup_elem(&svc, &index);
+	if (index && (!s || !(s->flags & SVC_USED)))
+		return 0;
+	d->addr = v->addr;
+	d->port = v->port;
+	return 1;
+}
+
+static __always_inline void sock_read4(struct bpf_sock_addr *ctx, struct sock_dst *d)
+{
+	__builtin_memset(d, 0, sizeof(*d));
+	d->addr = ctx->user_ip4;
+	d->port = ctx->user_port;
+	d->proto = ctx->protocol;
+}
+
+/* Reads an IPv4-mapped address (::ffff:a.b.c.d); returns 0 for every other address. */
+static __always_inline int sock_read6(struct bpf_sock_addr *ctx, struct sock_dst *d)
+{
+	__builtin_memset(d, 0, sizeof(*d));
+	if (ctx->user_ip6[0] || ctx->user_ip6[1] || ctx->user_ip6[2] != MAPPED_PREFIX)
+		return 0;
+	d->addr = ctx->user_ip6[3];
+	d->port = ctx->user_port;
+	d->proto = ctx->protocol;
+	return 1;
+}
+
+static __always_inline void sock_write6(struct bpf_sock_addr *ctx, const struct addr6 *addr)
+{
+	volatile __u32 *word = ctx->user_ip6;
+
+	word[0] = addr->word[0];
+	word[1] = addr->word[1];
+	word[2] = addr->word[2];
+	word[3] = addr->word[3];
+}
+
+/* True if a socket is not bound to an IPv6 address, and so can reach an IPv4 address. */
+static __always_inline int sock_is_unbound6(struct bpf_sock_addr *ctx)
+{
+	volatile __u32 *word = ctx->sk->src_ip6;
+
+	return !(word[0] | word[1] | word[2] | word[3]);
+}
+
+/*
+ * Handles a host process's call of a published port at ::1 or another IPv6 address of the host: the
+ * socket goes on by IPv4. The kernel allows that only for sockets that connect.
+ */
+static __noinline int sock_host6(struct bpf_sock_addr *ctx)
+{
+	const struct addr6 loopback = LOOPBACK6, mesh = { { 0, 0, MAPPED_PREFIX, bpf_htonl(SWN_MESH_SELF) } };
+	struct sock_dst to = { .addr = mesh.word[3], .port = ctx->user_port, .proto = ctx->protocol }, asked = to;
+	volatile __u32 *word = ctx->user_ip6;
+	struct addr6 addr = { { word[0], word[1], word[2], word[3] } };
+	struct conf *c = the_conf();
+	struct bpf_sock_tuple t = {};
+	struct port *port;
+	__be32 at;
+
+	if (!c || c->host_netns_cookie != bpf_get_netns_cookie(ctx) || !sock_is_unbound6(ctx))
+		return 0;
+	at = same_addr6(&addr, &loopback) ? LOCALHOST : own_alias(&addr);
+	port = at && to.proto != IPPROTO_SCTP ? published_port(at, to.port, to.proto) : 0;
+	if (!port)
+		return 0;
+	to.svc = port->svc;
+	__builtin_memcpy(t.ipv6.saddr, &addr, sizeof(addr));
+	__builtin_memcpy(t.ipv6.daddr, &addr, sizeof(addr));
+	t.ipv6.dport = to.port;
+	if (finds_socket6(ctx, &t, to.proto, BPF_F_CURRENT_NETNS))
+		return 0;
+	asked.addr = host_alias(&addr);
+	sock_remember(ctx, &to, &asked);
+	sock_write6(ctx, &mesh);
+	return 1;
+}
+
+/* Restores the IPv6 address that a host process has called; returns 0 if `alias` stands for none. */
+static __always_inline int sock_restore6(struct bpf_sock_addr *ctx, __be32 alias)
+{
+	struct addr6 addr = LOOPBACK6, *own = bpf_map_lookup_elem(&local_addrs6, &alias);
+
+	if (own)
+		addr = *own;
+	else if (alias != host_alias(&addr))
+		return 0;
+	sock_write6(ctx, &addr);
+	return 1;
+}
+
+static __always_inline int sock_call4(struct bpf_sock_addr *ctx, enum sock_call call)
+{
+	struct sock_dst d;
+
+	sock_read4(ctx, &d);
+	if (sock_forward(ctx, &d, call)) {
+		ctx->user_ip4 = d.addr;
+		ctx->user_port = d.port;
+	}
+	return 1;
+}
+
+static __always_inline int sock_call6(struct bpf_sock_addr *ctx, enum sock_call call)
+{
+	struct sock_dst d;
+
+	if (!sock_read6(ctx, &d)) {
+		if (call == SOCK_CONNECT)
+			sock_host6(ctx);
+	} else if (sock_forward(ctx, &d, call)) {
+		ctx->user_ip6[3] = d.addr;
+		ctx->user_port = d.port;
+	}
+	return 1;
+}
+
+static __always_inline int sock_seen4(struct bpf_sock_addr *ctx)
+{
+	struct sock_dst d;
+
+	sock_read4(ctx, &d);
+	if (sock_reverse(ctx, &d)) {
+		ctx->user_ip4 = d.addr;
+		ctx->user_port = d.port;
+	}
+	return 1;
+}
+
+static __always_inline int sock_seen6(struct bpf_sock_addr *ctx)
+{
+	struct sock_dst d;
+
+	if (sock_read6(ctx, &d) && sock_reverse(ctx, &d) && !sock_restore6(ctx, d.addr)) {
+		ctx->user_ip6[3] = d.addr;
+		ctx->user_port = d.port;
+	}
+	return 1;
+}
+
+#define SOCK_PROGRAM(hook, body, ...)                         \
+	SEC("cgroup/" #hook)                                  \
+	int sn_##hook(struct bpf_sock_addr *ctx)              \
+	{                                                     \
+		return body(ctx, ##__VA_ARGS__);              \
+	}
+
+SOCK_PROGRAM(connect4, sock_call4, SOCK_CONNECT)
+SOCK_PROGRAM(connect6, sock_call6, SOCK_CONNECT)
+SOCK_PROGRAM(sendmsg4, sock_call4, SOCK_SENDMSG)
+SOCK_PROGRAM(sendmsg6, sock_call6, SOCK_SENDMSG)
+SOCK_PROGRAM(recvmsg4, sock_seen4)
+SOCK_PROGRAM(recvmsg6, sock_seen6)
+SOCK_PROGRAM(getpeername4, sock_seen4)
+SOCK_PROGRAM(getpeername6, sock_seen6)
+
+/*
+ * Removes the entry of a closed socket. Otherwise the LRU map would fill with closed sockets and
+ * evict open ones.
+ */
+SEC("cgroup/sock_release")
+int sn_sock_release(struct bpf_sock *sk)
+{
+	struct sock_key k = { .cookie = bpf_get_socket_cookie(sk), .addr = sk->dst_ip4,
+			      .port = sk->dst_port, .proto = sk->protocol, .pad = 0 };
+
+	if (k.addr)
+		bpf_map_delete_elem(&sock_rev, &k);
+	return 1;
+}
+
+#endif /* SWN_SOCKET_H */
