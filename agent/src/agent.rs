@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::health::Difference;
+use swarmnet_model::diagnostics::health::Difference;
 use swarmnet_model::view::{Item, ItemKey, tasks};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, CallError, CertificateOrder, Clock, Health, LocalNetwork,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use swarmnet_model::container::DnsConfig;
+use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::view::Backend;
 
 use super::*;

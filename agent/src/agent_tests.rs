@@ -3,7 +3,7 @@ use std::pin::Pin;
 
 use futures::{Stream, StreamExt};
 use hyper_util::rt::TokioIo;
-use swarmnet_model::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeOrder;
 use swarmnet_model::view::NetworkItem;
 use swarmnet_model::{
     AttachCall, Attachment, CallError, DesiredState, Findings, NodeDescription, TaskState,

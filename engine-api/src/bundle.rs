@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::iter;
 use serde_json::{Map, Value, json};
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{Node, NodeState};
 use tokio::time::{sleep, timeout};
 

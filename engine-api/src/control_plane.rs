@@ -14,8 +14,8 @@ use futures::Stream;
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use swarmnet_model::event::Event;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::event::Event;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Availability, Call, CallError, ClusterSpec, Health,
     LocalNetworks, LogLine, LogOptions, LogSelector, NetworkId, NodeId, NodePort, Reply, RootCa,

@@ -1,7 +1,7 @@
 //! Health of the swarm, with the warnings that only the API can find: it alone knows Docker's fields.
 
 use serde_json::Value;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::name::short_list;
 use swarmnet_model::{CallError, Document, Health, Tables};
 use tokio::task::spawn_blocking;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use swarmnet_model::look::{Party, Traffic};
+use swarmnet_model::diagnostics::look::{Party, Traffic};
 use swarmnet_model::{NodeId, Tables};
 
 /// Largest number of flows on the page, the busiest first: more flows would make a browser slow.

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use swarmnet_model::event::Event;
+use swarmnet_model::diagnostics::event::Event;
+use swarmnet_model::diagnostics::look::RaftFacts;
 use swarmnet_model::id::base36;
 use swarmnet_model::limits::{CALL_TIMEOUT, LOG_READERS_MAX, RPC_MESSAGE_BYTES_MAX};
-use swarmnet_model::look::RaftFacts;
 use swarmnet_model::{
     Call, CallError, Clock, ClusterId, Code, Connectivity, IdSource, LogOptions, LogOrder,
     LogSelector, Node, NodeId, Reply, Role, SentCall, Tables, Timestamp,

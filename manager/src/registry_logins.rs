@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use serde_json::{Map, Value};
-use swarmnet_model::image_name::{is_official, namespace, registry};
-use swarmnet_model::registry::LoginOrigin;
+use swarmnet_model::service::image_name::{is_official, namespace, registry};
+use swarmnet_model::service::registry::LoginOrigin;
 use swarmnet_model::{RegistryAccess, RegistryLogin, SecretText, Service, ServiceId, Timestamp};
 
 /// Members with a secret. The CLI also sends an object for a user who is not logged in.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
-use swarmnet_model::{Node, NodeId, Tables, Task, local_volumes};
+use swarmnet_model::{Node, NodeId, Tables, Task, rules::local_volumes};
 
 use crate::store::Change;
 use crate::volume_users::VolumeUsers;

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::{NodeId, Tables, Task, TaskId, TaskState, Timestamp, local_volumes};
+use swarmnet_model::{NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
 
 /// Tasks and records of each volume, kept from snapshot to snapshot.
 #[derive(Default)]

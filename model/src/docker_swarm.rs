@@ -9,17 +9,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::call::Call;
 use crate::clock::Timestamp;
 use crate::cluster::Cluster;
-use crate::endpoint::{ServiceEndpoint, Vip};
+use crate::cluster::call::Call;
 use crate::id::{NodeId, ServiceId, TaskId};
+use crate::network::endpoint::{ServiceEndpoint, Vip};
 use crate::node::Node;
-use crate::registry::RegistryAccess;
-use crate::secret_bytes::SecretBytes;
-use crate::secret_text::SecretText;
+use crate::secrets::secret_bytes::SecretBytes;
+use crate::secrets::secret_text::SecretText;
+use crate::service::registry::RegistryAccess;
 use crate::service::{JobStatus, ServiceSpec};
-use crate::state::TaskState;
+use crate::task::state::TaskState;
 
 /// Contents of a Docker manager's Raft log that Docker's API hides. Maps are keyed by object id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,121 +8,83 @@
 //!   engine-api ──Call──► manager ──Tables──► (node view) ──Item──► agent
 //! ```
 
-pub mod address_range;
-pub mod attached;
-pub mod call;
 pub mod clock;
 pub mod cluster;
 pub mod compat;
-pub mod connectivity;
-pub mod constraint;
-pub mod container;
 pub mod defaults;
+pub mod diagnostics;
 pub mod difference;
 pub mod docker_swarm;
 pub mod document;
-pub mod dual_stack;
-pub mod encryption;
-pub mod endpoint;
 pub mod error;
-pub mod event;
 pub mod extensions;
 pub mod feature;
-mod feature_gate;
-pub mod file_object;
-pub mod file_objects;
-pub mod gpu;
-pub mod health;
 pub mod id;
-pub mod image_name;
 pub mod labels;
 pub mod limits;
-pub mod local_network;
-pub mod local_volumes;
-pub mod logs;
-pub mod look;
 pub mod moment;
 pub mod name;
 pub mod network;
 pub mod node;
-pub mod node_network;
-pub mod node_port;
-pub mod placement;
-pub mod port;
-pub mod predefined;
-pub mod publish;
+pub mod object_version;
 pub mod reason;
-pub mod recent_calls;
-pub mod registry;
-pub mod relay;
-pub mod resources;
-pub mod restart;
-pub mod secret_bytes;
-pub mod secret_text;
+pub mod rules;
+pub mod secrets;
 pub mod service;
-pub mod slot_record;
-pub mod state;
-pub mod tables;
 pub mod task;
 pub mod template;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-pub mod up_to_date;
-pub mod update;
-pub mod update_rules;
-pub mod version;
 pub mod view;
-pub mod vni;
-pub mod warnings;
 
-pub use attached::{
+pub use clock::{Clock, Timestamp};
+pub use cluster::attached::{
     AttachCall, AttachRequest, AttachedContainer, AttachedEndpoint, AttachedNetworks,
     WantedAttachment,
 };
-pub use call::{Call, Reply, SentCall};
-pub use clock::{Clock, Timestamp};
+pub use cluster::call::{Call, Reply, SentCall};
+pub use cluster::recent_calls::RecentCalls;
+pub use cluster::tables::{NetworkUser, Tables};
 pub use cluster::{CaRotation, Cluster, ClusterSpec, JoinTokens, RootCa};
-pub use connectivity::{Connectivity, Findings};
-pub use constraint::{Constraint, ConstraintError};
-pub use container::ContainerSpec;
+pub use diagnostics::connectivity::{Connectivity, Findings};
+pub use diagnostics::health::Health;
+pub use diagnostics::logs::{LogLine, LogOptions, LogOrder, LogSelector, LogSource};
 pub use document::Document;
-pub use endpoint::{
-    Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort,
-    ServiceEndpoint, Vip,
-};
 pub use error::{CallError, Code, Layer};
 pub use extensions::Extensions;
 pub use feature::Feature;
-pub use file_object::{
-    FileData, FileObject, FileObjectKind, FileObjectSpec, FileReference, FileRevisions, FileTarget,
-};
-pub use health::Health;
 pub use id::{
     CallId, ClusterId, FileObjectId, IdSource, KeyId, NetworkId, NodeId, ServiceId, TaskId,
 };
-pub use local_network::{LocalNetwork, LocalNetworks};
-pub use logs::{LogLine, LogOptions, LogOrder, LogSelector, LogSource};
+pub use network::endpoint::{
+    Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort,
+    ServiceEndpoint, Vip,
+};
+pub use network::node_network::{NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec};
+pub use network::node_port::{NodePort, PortOwner};
+pub use network::predefined::PredefinedNetwork;
+pub use network::vni::Vni;
 pub use network::{IpamConfig, Network, NetworkSpec, Subnet};
+pub use node::constraint::{Constraint, ConstraintError};
+pub use node::relay::RelayOrder;
+pub use node::resources::GenericResource;
 pub use node::{
     Availability, CertificateOrder, Node, NodeCertificate, NodeDescription, NodeSpec, NodeState,
     NodeStatus, NodeVolumes, Role,
 };
-pub use node_network::{NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec};
-pub use node_port::{NodePort, PortOwner};
-pub use predefined::PredefinedNetwork;
+pub use object_version::Version;
 pub use reason::{NodeReason, TaskReason};
-pub use recent_calls::RecentCalls;
-pub use registry::{RegistryAccess, RegistryAuth, RegistryLogin};
-pub use relay::RelayOrder;
-pub use resources::GenericResource;
-pub use secret_bytes::SecretBytes;
-pub use secret_text::SecretText;
+pub use secrets::file_object::{
+    FileData, FileObject, FileObjectKind, FileObjectSpec, FileReference, FileRevisions, FileTarget,
+};
+pub use secrets::secret_bytes::SecretBytes;
+pub use secrets::secret_text::SecretText;
+pub use service::registry::{RegistryAccess, RegistryAuth, RegistryLogin};
+pub use service::update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 pub use service::{JobStatus, Service, ServiceMode, ServiceSpec};
-pub use slot_record::{SlotFacts, SlotRecord};
-pub use state::{DesiredState, TaskState};
-pub use tables::{NetworkUser, Tables};
+pub use task::container::ContainerSpec;
+pub use task::slot_record::{SlotFacts, SlotRecord};
+pub use task::state::{DesiredState, TaskState};
 pub use task::{ContainerStatus, Task, TaskSpec, TaskStatus};
-pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
-pub use version::Version;
+pub use view::local_network::{LocalNetwork, LocalNetworks};
 pub use view::{Item, ItemKey, NodeView, ViewUpdate};
-pub use vni::Vni;

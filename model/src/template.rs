@@ -13,8 +13,8 @@ pub use eval::variable;
 use eval::{Facts, TaskData, expand_with};
 pub use fault::{TemplateError, TemplateFault};
 
-use crate::file_object::{FileData, FileReference};
 use crate::id::NodeId;
+use crate::secrets::file_object::{FileData, FileReference};
 use crate::task::Task;
 
 /// Task and node whose facts replace the placeholders.
@@ -87,9 +87,9 @@ pub fn expand_field(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::file_object::{FileObjectKind, FileTarget};
     use crate::id::FileObjectId;
-    use crate::secret_bytes::SecretBytes;
+    use crate::secrets::file_object::{FileObjectKind, FileTarget};
+    use crate::secrets::secret_bytes::SecretBytes;
     use crate::testing;
 
     fn task() -> Task {

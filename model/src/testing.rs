@@ -13,17 +13,17 @@ use std::net::Ipv4Addr;
 use crate::clock::Timestamp;
 use crate::defaults::DATA_PATH_PORT;
 use crate::document::Document;
-use crate::endpoint::{Attachment, EndpointMode, EndpointSpec};
 use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::network::Subnet;
-use crate::state::{DesiredState, TaskState};
+use crate::network::endpoint::{Attachment, EndpointMode, EndpointSpec};
+use crate::network::vni::Vni;
+use crate::object_version::Version;
+use crate::task::state::{DesiredState, TaskState};
 use crate::task::{Task, TaskSpec, TaskStatus};
-use crate::version::Version;
 use crate::view::{
     AssignedTask, Backend, BackendState, Item, ItemKey, NetworkItem, NodeView, Peer, ServiceItem,
     Settings,
 };
-use crate::vni::Vni;
 
 /// Returns a view with these items.
 pub fn view(items: impl IntoIterator<Item = Item>) -> NodeView {

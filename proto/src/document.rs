@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_rule_with_only_ipv6_closes_the_port_on_an_older_node() {
-        use swarmnet_model::publish::{PublishRules, prefixes};
+        use swarmnet_model::network::publish::{PublishRules, prefixes};
         for (text, older) in [("2001:db8::/32", "0.0.0.0/32"), ("10.0.0.7,fd00::7", "10.0.0.7/32")]
         {
             let list = prefixes("", text).unwrap();

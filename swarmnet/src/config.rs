@@ -12,7 +12,7 @@ use clap::ValueEnum;
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::node_rules::{BadPort, NodeRules};
 use swarmnet_model::moment;
-use swarmnet_model::publish::{BadRule, prefixes};
+use swarmnet_model::network::publish::{BadRule, prefixes};
 
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, LogFormat};
 use crate::options;

@@ -16,8 +16,8 @@ use swarmnet_engine_api::{
 use swarmnet_manager::Manager;
 use swarmnet_manager::life::life;
 use swarmnet_manager::raft::Reachability;
-use swarmnet_model::health::Alert;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
     LogOptions, LogSelector, NetworkId, NodeId, NodePort, Reply, Role, SecretText, Tables, TaskId,

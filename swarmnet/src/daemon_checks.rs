@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use swarmnet_agent::debug::tunnels;
 use swarmnet_agent::health::DaemonChecks;
-use swarmnet_model::dual_stack::IPV6_MTU_MIN;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use tokio::sync::watch;
 
 use crate::config::Config;

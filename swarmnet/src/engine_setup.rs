@@ -10,7 +10,7 @@ use swarmnet_agent::etc_files::engine_dns::EngineDns;
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::wiring::task_networks::TASK_OPTION;
 use swarmnet_model::Protocol;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 
 use crate::from_docker::api::{Api, ApiFailure, elements, text};
 

@@ -6,8 +6,8 @@
 use std::time::{Duration, Instant};
 
 use swarmnet_manager::ids::OsIds;
-use swarmnet_model::file_object::{FileData, FileObjectKind, FileObjectSpec};
 use swarmnet_model::id::base36;
+use swarmnet_model::secrets::file_object::{FileData, FileObjectKind, FileObjectSpec};
 use swarmnet_model::{Call, CallError, IdSource, NodeId, Reply, Role, SecretBytes};
 use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::control_client::ControlClient;

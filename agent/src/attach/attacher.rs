@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use swarmnet_model::container::DnsConfig;
 use swarmnet_model::limits::CALL_TIMEOUT;
+use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::view::network;
 use swarmnet_model::{
     AttachCall, AttachRequest, AttachedEndpoint, AttachedNetworks, Attachment, CallError, Code,

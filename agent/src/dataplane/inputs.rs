@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi;
 use swarmnet_ebpf::alias::node_alias;
-use swarmnet_model::encryption::EncryptionScope;
+use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::network::{MTU_MIN, VXLAN_OVERHEAD};
 use swarmnet_model::view::{
     AssignedTask, Backend, BackendState, NetworkItem, Peer, ServiceItem, assigned, backends,

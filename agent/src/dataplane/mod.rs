@@ -44,7 +44,7 @@ use futures::future::BoxFuture;
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::Be32;
 use swarmnet_ebpf::map::{Listeners6, Maps};
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::{Attachment, Findings, NodePort, NodeView, Task, TaskId};
 use tokio::net::UnixListener;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};

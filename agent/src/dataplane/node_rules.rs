@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use ipnetwork::IpNetwork;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::CONTROL_PORT;
-use swarmnet_model::encryption::ENCRYPTION_PORT;
+use swarmnet_model::network::encryption::ENCRYPTION_PORT;
 
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
 

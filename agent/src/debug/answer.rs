@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use serde_json::Value;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::look::Question;
 
 use super::evidence::Evidence;
 use super::{

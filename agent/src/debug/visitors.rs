@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Aliases, Ct, CtNew, Visitors, VisitorsNew};
-use swarmnet_model::look::Visitor;
+use swarmnet_model::diagnostics::look::Visitor;
 
 use super::DebugError;
 use super::evidence::Evidence;

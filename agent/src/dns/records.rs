@@ -25,7 +25,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::dual_stack::DualStack;
+use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::view::{
     Backend, NetworkItem, OrdMap, ServiceItem, backends, networks, service, services,
 };

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::abi::RESOLVER;
-use swarmnet_model::container::DnsConfig;
+use swarmnet_model::task::container::DnsConfig;
 
 use crate::etc_files::engine_dns::EngineDns;
 

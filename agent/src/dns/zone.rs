@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use swarmnet_model::dual_stack::DualStack;
+use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{assigned, network};
 use swarmnet_model::{Item, ItemKey, NodeView, TaskId};

@@ -12,10 +12,10 @@ use bollard::models::{
     HostConfigLogConfig, NetworkingConfig, ResourcesUlimits, RestartPolicy, RestartPolicyNameEnum,
 };
 use swarmnet_ebpf::abi::RESOLVER;
-use swarmnet_model::container::{DnsConfig, Healthcheck, LogDriver, Ulimit};
 use swarmnet_model::labels::{self, Labels};
-use swarmnet_model::resources::Resources;
+use swarmnet_model::node::resources::Resources;
 use swarmnet_model::task::TaskSpec;
+use swarmnet_model::task::container::{DnsConfig, Healthcheck, LogDriver, Ulimit};
 use swarmnet_model::template::{ExpandError, TemplateContext, expand_field, variable};
 use swarmnet_model::{ContainerSpec, GenericResource, NodeNetworkAttachment, PredefinedNetwork};
 

@@ -2,7 +2,7 @@
 
 use bollard::models::{EventMessage, EventMessageTypeEnum};
 use swarmnet_model::TaskId;
-use swarmnet_model::local_volumes::is_anonymous;
+use swarmnet_model::rules::local_volumes::is_anonymous;
 
 /// Label with the id of the container's task.
 pub const TASK_ID_LABEL: &str = "com.docker.swarm.task.id";

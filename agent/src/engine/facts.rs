@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use bollard::models::{GenericResourcesInner, SystemInfo};
 use ipnetwork::Ipv4Network;
 use serde::Deserialize;
-use swarmnet_model::encryption::NodeEncryption;
 use swarmnet_model::feature::Level;
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::{Extensions, GenericResource, NodeCertificate, NodeDescription, NodeVolumes};
 
 /// Facts about the engine and its machine, for the managers.

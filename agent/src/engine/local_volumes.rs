@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use swarmnet_model::NodeVolumes;
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
-use swarmnet_model::local_volumes::{MORE_VOLUMES, is_anonymous};
+use swarmnet_model::rules::local_volumes::{MORE_VOLUMES, is_anonymous};
 
 /// Beginnings of the types of file systems that several hosts mount at once.
 const SHARED_FILE_SYSTEMS: [&str; 15] = [

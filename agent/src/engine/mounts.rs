@@ -7,7 +7,7 @@ use bollard::models::{
     Mount as EngineMount, MountBindOptions, MountBindOptionsPropagationEnum, MountImageOptions,
     MountTmpfsOptions, MountType, MountVolumeOptions, MountVolumeOptionsDriverConfig,
 };
-use swarmnet_model::container::{LogDriver, Mount, MountKind};
+use swarmnet_model::task::container::{LogDriver, Mount, MountKind};
 use swarmnet_model::template::{ExpandError, TemplateContext, expand_field};
 
 use crate::etc_files::{hosts, resolv};

@@ -8,7 +8,7 @@ use std::io::Read as _;
 use std::path::PathBuf;
 
 use serde::Deserialize;
-use swarmnet_model::container::DnsConfig;
+use swarmnet_model::task::container::DnsConfig;
 
 /// File with the process id of the engine.
 const PID_FILE: &str = "/run/docker.pid";

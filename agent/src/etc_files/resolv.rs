@@ -1,7 +1,7 @@
 //! Builds the `/etc/resolv.conf` of containers on an overlay.
 
 use swarmnet_ebpf::abi::RESOLVER;
-use swarmnet_model::container::DnsConfig;
+use swarmnet_model::task::container::DnsConfig;
 
 use super::engine_dns::EngineDns;
 

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 
 use super::disk_space::DiskSpace;
 use crate::wiring::plane_state::{Dropped, OwnedPort, PlaneState};

@@ -19,8 +19,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::connectivity::ProbeOrder;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{Clock, Findings, Task, TaskState, Timestamp};
 use tokio::sync::watch;

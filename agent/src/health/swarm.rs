@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use swarmnet_model::Health;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_proto::transport::names_expired_certificate;
 use swarmnet_proto::{document, v1};
 use tokio::net::TcpStream;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::health::Difference;
+use swarmnet_model::diagnostics::health::Difference;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{ItemKey, NodeView, TaskId, TaskState};
 use tokio::time::sleep;

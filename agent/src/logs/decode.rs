@@ -4,7 +4,7 @@
 //! terminal, each line is a frame: 1 byte stream, 3 zero bytes, 4 bytes length, text.
 
 use swarmnet_model::limits::{LOG_ATTRIBUTES_BYTES_MAX, LOG_LINE_BYTES_MAX};
-use swarmnet_model::{LogSource, Timestamp, logs};
+use swarmnet_model::{LogSource, Timestamp, diagnostics::logs};
 
 /// Longest accepted frame in bytes: no log driver has longer lines, and a corrupt length must not
 /// fill the memory.

@@ -22,7 +22,7 @@ use rtnetlink::sys::Socket;
 use rtnetlink::sys::protocols::NETLINK_GENERIC;
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::Timestamp;
-use swarmnet_model::encryption::PublicKey;
+use swarmnet_model::network::encryption::PublicKey;
 
 /// Seconds between packets to an idle peer. With this setting, a node begins the handshake as soon
 /// as it learns a key, and a NAT on the way keeps its mapping.

@@ -22,7 +22,7 @@ use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED};
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
 use swarmnet_model::Findings;
-use swarmnet_model::connectivity::PathFound;
+use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::limits::PROBE_BOUND;
 use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::{Peer, data_path_port, networks, node_addr, peer, peers};

@@ -11,7 +11,7 @@ use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::map::{MapError, Maps, Probes};
 use swarmnet_ebpf::probe::{allow_fragments, now_ns};
 use swarmnet_model::NodeId;
-use swarmnet_model::connectivity::PathFound;
+use swarmnet_model::diagnostics::connectivity::PathFound;
 use swarmnet_model::view::Peer;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep};

@@ -22,9 +22,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::connectivity::ProbeOrder;
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::diagnostics::connectivity::ProbeOrder;
 use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT};
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::{NodeCertificate, NodeDescription, NodeView};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::view::Incoming;

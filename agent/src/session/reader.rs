@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use swarmnet_model::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeOrder;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{NodeId, NodeView, Role};
 use swarmnet_proto::view::Incoming;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use ipnetwork::Ipv4Network;
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{
     Attachment, Clock, DesiredState, FileData, FileReference, Findings, NetworkId, NodeId,

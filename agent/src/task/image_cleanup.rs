@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::image_name::canonical;
 use swarmnet_model::limits::CALL_TIMEOUT;
+use swarmnet_model::service::image_name::canonical;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{Clock, Timestamp};
 use swarmnet_proto::v1;

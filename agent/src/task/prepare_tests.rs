@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::container::{Healthcheck, LogDriver, Mount, MountKind};
+use swarmnet_model::task::container::{Healthcheck, LogDriver, Mount, MountKind};
 use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{DesiredState, SecretText, TaskState};
 use tokio::time::Instant;

@@ -1,5 +1,5 @@
 use expect_test::expect;
-use swarmnet_model::container::Healthcheck;
+use swarmnet_model::task::container::Healthcheck;
 use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{DesiredState, TaskState};
 

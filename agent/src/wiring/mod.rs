@@ -19,8 +19,8 @@ use std::path::PathBuf;
 
 use async_trait::async_trait;
 use ipnetwork::{Ipv4Network, Ipv6Network};
-use swarmnet_model::dual_stack::DualStack;
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::dual_stack::DualStack;
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::{
     Attachment, Findings, NetworkId, NodeNetworkAttachment, NodeView, PredefinedNetwork, Task,
     TaskId,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::encryption::EncryptionScope;
+use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::view::{Backend, NetworkItem, NodeView, backends, encryption_scope, network};
 use swarmnet_model::{Attachment, NodeId, PredefinedNetwork, Task, TaskId};
 

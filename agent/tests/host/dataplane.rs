@@ -7,7 +7,7 @@ use swarmnet_agent::dataplane::{Attach, DataPlane};
 use swarmnet_agent::dns::Sockets;
 use swarmnet_agent::managers::received_view::{ReceivedView, ViewSource};
 use swarmnet_agent::wiring::{TaskNetwork, Wiring};
-use swarmnet_model::endpoint::{EndpointSpec, PortSpec};
+use swarmnet_model::network::endpoint::{EndpointSpec, PortSpec};
 use swarmnet_model::view::{Backend, BackendState, NetworkItem, ServiceItem};
 use swarmnet_model::{
     EndpointMode, NodeId, NodeView, Protocol, PublishMode, Task, TaskState, TaskStatus, Timestamp,

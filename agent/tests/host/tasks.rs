@@ -17,7 +17,7 @@ use swarmnet_agent::task::EngineNetworks;
 use swarmnet_agent::task::leases::Leases;
 use swarmnet_agent::task::runner::{Runner, RunnerParts, lives};
 use swarmnet_agent::wiring::Wiring;
-use swarmnet_model::container::{Healthcheck, Mount, MountKind};
+use swarmnet_model::task::container::{Healthcheck, Mount, MountKind};
 use swarmnet_model::view::{AssignedTask, NetworkItem};
 use swarmnet_model::{
     Clock, ContainerSpec, DesiredState, FileData, FileObjectId, FileObjectKind, FileReference,

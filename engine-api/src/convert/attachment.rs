@@ -5,8 +5,8 @@ use std::path::Path;
 use std::str::FromStr;
 
 use serde_json::{Value, json};
-use swarmnet_model::container::DnsConfig;
 use swarmnet_model::defaults::TASK_FILES;
+use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::{AttachedEndpoint, LocalNetworks, NodePort, TaskId, WantedAttachment};
 
 use crate::error::ApiError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use swarmnet_model::container::{DnsConfig, Healthcheck, Ulimit};
+use swarmnet_model::task::container::{DnsConfig, Healthcheck, Ulimit};
 use swarmnet_model::{CallError, ContainerSpec};
 
 use crate::convert::file_object::{ConfigBody, SecretBody, references};

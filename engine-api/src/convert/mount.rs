@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use swarmnet_model::container::{LogDriver, Mount, MountKind};
+use swarmnet_model::task::container::{LogDriver, Mount, MountKind};
 
 use crate::error::ApiError;
 use crate::json::wire;

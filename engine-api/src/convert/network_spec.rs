@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 use std::str::FromStr;
 
 use serde_json::Value;
-use swarmnet_model::dual_stack::Ipv6Spec;
-use swarmnet_model::encryption::ENCRYPTED_OPTION;
+use swarmnet_model::network::dual_stack::Ipv6Spec;
+use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{CallError, Document, IpamConfig, NetworkSpec, NodeNetworkSpec};
 
 use crate::error::ApiError;

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use swarmnet_model::GenericResource;
-use swarmnet_model::placement::{Placement, Platform};
-use swarmnet_model::resources::Resources;
+use swarmnet_model::node::placement::{Placement, Platform};
+use swarmnet_model::node::resources::Resources;
 
 use crate::error::ApiError;
 use crate::json::wire;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use swarmnet_model::file_object::Revisions;
+use swarmnet_model::secrets::file_object::Revisions;
 use swarmnet_model::{
     Document, NodeState, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Task, TaskState,
     UpdateStatus,

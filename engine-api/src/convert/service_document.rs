@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use swarmnet_model::FileReference;
-use swarmnet_model::file_object::{Revisions, is_revision_label, revision_labels};
+use swarmnet_model::secrets::file_object::{Revisions, is_revision_label, revision_labels};
 
 use crate::json::{member, set_default, strip};
 use crate::version::ApiVersion;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use swarmnet_model::cluster::Cluster;
-use swarmnet_model::container::LogDriver;
+use swarmnet_model::task::container::LogDriver;
 use swarmnet_model::{CallError, ClusterSpec, Document, RootCa, SecretText, Timestamp};
 
 use crate::control_plane::{LocalNode, LocalState};

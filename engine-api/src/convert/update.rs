@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use swarmnet_model::restart::{RestartCondition, RestartPolicy};
+use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{CallError, FailureAction, UpdateConfig, UpdateOrder};
 
 use crate::error::ApiError;

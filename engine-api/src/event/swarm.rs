@@ -1,7 +1,7 @@
 //! Pure: cluster events as Docker writes them.
 
 use serde_json::json;
-use swarmnet_model::event::Event;
+use swarmnet_model::diagnostics::event::Event;
 
 use super::filter::{EventFields, EventFilter};
 
@@ -29,7 +29,7 @@ pub(crate) fn line(event: &Event, wanted: &EventFilter) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use swarmnet_model::Timestamp;
-    use swarmnet_model::event::{EventAction, EventKind};
+    use swarmnet_model::diagnostics::event::{EventAction, EventKind};
 
     use super::*;
     use crate::query::Query;

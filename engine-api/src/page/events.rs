@@ -12,7 +12,7 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use serde::Serialize;
-use swarmnet_model::health::Severity;
+use swarmnet_model::diagnostics::health::Severity;
 use swarmnet_model::{Health, Tables, Version};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -135,7 +135,7 @@ fn faults(app: Arc<App>) -> BoxStream<'static, Bytes> {
 }
 
 fn fault_list(health: Health) -> Vec<Fault> {
-    let fault = |alert: swarmnet_model::health::Alert| Fault {
+    let fault = |alert: swarmnet_model::diagnostics::health::Alert| Fault {
         severity: match alert.severity {
             Severity::Fault => "broken",
             Severity::Risk => "warning",

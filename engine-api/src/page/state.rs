@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::service::stack_of;
-use swarmnet_model::up_to_date::is_up_to_date;
 use swarmnet_model::{
     Node, NodeId, NodeState, PublishMode, Role, Service, ServiceId, ServiceMode, Tables, Task,
     TaskState, Timestamp,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::iter;
-use swarmnet_model::look::{Question, Traffic};
+use swarmnet_model::diagnostics::look::{Question, Traffic};
 use swarmnet_model::{NodeId, NodeState, Tables};
 use tokio::time::{Instant, timeout};
 

@@ -5,7 +5,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::moment;
 use swarmnet_model::{
-    Call, CallError, Code, Network, NetworkId, PredefinedNetwork, Tables, warnings,
+    Call, CallError, Code, Network, NetworkId, PredefinedNetwork, Tables, rules::warnings,
 };
 
 use super::encryption;

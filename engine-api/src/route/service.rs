@@ -7,7 +7,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::{
     Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
-    warnings,
+    rules::warnings,
 };
 use tokio::join;
 

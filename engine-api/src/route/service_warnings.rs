@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swarmnet_model::labels::schedule::is_scheduled;
-use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, local_volumes};
+use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, rules::local_volumes};
 use tokio::time::timeout;
 
 use crate::convert::service_document::is_call_option;

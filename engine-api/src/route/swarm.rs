@@ -7,7 +7,7 @@ use http::StatusCode;
 use ipnetwork::Ipv4Network;
 use serde_json::{Value, json};
 use swarmnet_model::defaults::CONTROL_PORT;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{Call, CallError, ClusterSpec, RootCa, SecretText};
 use tokio::time::timeout;
 

@@ -1,6 +1,6 @@
 //! Routes for tasks.
 
-use swarmnet_model::up_to_date;
+use swarmnet_model::rules::up_to_date;
 use swarmnet_model::{
     AttachedContainer, CallError, DesiredState, NodeId, ServiceId, Tables, Task, TaskState,
 };

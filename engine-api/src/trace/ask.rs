@@ -7,7 +7,7 @@ use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use swarmnet_model::NodeId;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::look::Question;
 
 use crate::app::App;
 use crate::body::{BoxError, collect, full};

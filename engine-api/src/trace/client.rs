@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::iter;
 use swarmnet_model::NodeState;
-use swarmnet_model::look::{ClientAnswer, Question, Visitor};
+use swarmnet_model::diagnostics::look::{ClientAnswer, Question, Visitor};
 use tokio::time::timeout;
 
 use super::ask::ask;

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use serde_json::Value;
-use swarmnet_model::look::{
+use swarmnet_model::diagnostics::look::{
     End, Loss, NameAnswer, Question, Start, Trace, TraceRequest, TraceStep, Walk,
 };
 use swarmnet_model::{Node, NodeId, PredefinedNetwork, Tables, Task};

@@ -13,8 +13,8 @@ use swarmnet_engine_api::{
     RestoreRequest, SwarmEvents,
 };
 use swarmnet_model::cluster::{Cluster, JoinTokens, RootCa};
-use swarmnet_model::event::Event;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::event::Event;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::view::{Backend, NetworkItem, NetworkShown, Peer};
 use swarmnet_model::{

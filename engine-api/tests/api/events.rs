@@ -1,7 +1,7 @@
 //! `GET /events`: the engine's and the cluster's.
 
 use serde_json::Value;
-use swarmnet_model::event::{Event, EventAction, EventKind};
+use swarmnet_model::diagnostics::event::{Event, EventAction, EventKind};
 
 use crate::Bed;
 use crate::client::Answer;

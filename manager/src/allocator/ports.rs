@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::port::DYNAMIC_PORTS;
+use swarmnet_model::network::port::DYNAMIC_PORTS;
 use swarmnet_model::{
     PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId, ServiceSpec, Tables,
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use swarmnet_model::{
     CallError, Cluster, ClusterSpec, Code, IdSource, RootCa, SecretText, Tables, Timestamp,
-    Version, labels, update_rules,
+    Version, labels, rules::update_rules,
 };
 
 use crate::ca::{self, JoinToken};

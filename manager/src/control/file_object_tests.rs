@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use swarmnet_model::SecretBytes;
-use swarmnet_model::file_object::IMMUTABLE_LABEL;
+use swarmnet_model::secrets::file_object::IMMUTABLE_LABEL;
 
 use super::*;
 use crate::world::{START, World};

@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use swarmnet_model::image_name::is_host_like;
+use swarmnet_model::service::image_name::is_host_like;
 
 /// Longest name of a repository, including the host.
 const NAME_LENGTH_MAX: usize = 255;

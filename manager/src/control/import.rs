@@ -8,7 +8,8 @@ use swarmnet_model::docker_swarm::{
 };
 use swarmnet_model::{
     Attachment, DesiredState, FileObjectId, IdSource, NetworkId, Node, NodeState, Service,
-    ServiceId, Tables, Task, TaskId, TaskState, TaskStatus, Timestamp, compat, local_volumes,
+    ServiceId, Tables, Task, TaskId, TaskState, TaskStatus, Timestamp, compat,
+    rules::local_volumes,
 };
 
 use super::call::decide;

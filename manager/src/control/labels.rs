@@ -9,7 +9,7 @@ use swarmnet_model::labels::{self, BadLabel, address};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
 use swarmnet_model::{
     Attachment, CallError, EndpointMode, Feature, Network, Service, ServiceId, ServiceSpec, Tables,
-    Task, publish,
+    Task, network::publish,
 };
 
 use crate::allocator::ipam::AddressPool;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::name::{check_dns_name, short_list};
+use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::network::{MTU_MIN, MTU_OPTION, tunnel_overhead};
 use swarmnet_model::{
     CallError, Code, Feature, IdSource, Network, NetworkId, NetworkSpec, NetworkUser, NodeNetwork,

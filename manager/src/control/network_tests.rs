@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use swarmnet_model::NodeNetworkAttachment;
-use swarmnet_model::dual_stack::Ipv6Spec;
-use swarmnet_model::encryption::ENCRYPTED_OPTION;
+use swarmnet_model::network::dual_stack::Ipv6Spec;
+use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
 use swarmnet_proto::document::{decode_whole, encode};
 
 use super::*;

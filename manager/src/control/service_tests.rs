@@ -1,6 +1,6 @@
 //! Tests of the changes and refusals of service calls.
 
-use swarmnet_model::publish;
+use swarmnet_model::network::publish;
 
 use super::*;
 use crate::world::{START, World, port, show, spec};

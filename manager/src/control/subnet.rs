@@ -1,7 +1,7 @@
 //! Pure: chooses the subnet of a new network: the user's, or a free block of the cluster's pools.
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::address_range::{reserved, reserved_part};
+use swarmnet_model::network::address_range::{reserved, reserved_part};
 use swarmnet_model::{CallError, Code, IpamConfig, NetworkSpec, Subnet, Tables};
 
 use crate::allocator::ipam;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 use ipnetwork::Ipv6Network;
-use swarmnet_model::dual_stack::{DualStack, Ipv6Spec};
+use swarmnet_model::network::dual_stack::{DualStack, Ipv6Spec};
 use swarmnet_model::{CallError, Code, Subnet, Tables};
 
 use super::subnet::OVERLAP;

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use swarmnet_model::container::{Healthcheck, Ulimit};
 use swarmnet_model::limits::{NETWORKS_PER_TASK_MAX, PORTS_PER_SERVICE_MAX, TASKS_PER_SERVICE_MAX};
 use swarmnet_model::name::check_dns_name;
-use swarmnet_model::resources::Resources;
+use swarmnet_model::node::resources::Resources;
+use swarmnet_model::task::container::{Healthcheck, Ulimit};
 use swarmnet_model::template;
 use swarmnet_model::{
     CallError, Code, Constraint, ContainerSpec, EndpointMode, EndpointSpec, GenericResource,
     PredefinedNetwork, Protocol, PublishMode, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig,
-    labels, publish, update_rules,
+    labels, network::publish, rules::update_rules,
 };
 
 use super::file_references::check_targets;

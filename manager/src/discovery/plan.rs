@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use swarmnet_model::encryption::EncryptionScope;
 use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::publish::{self, PublishRules};
+use swarmnet_model::network::encryption::EncryptionScope;
+use swarmnet_model::network::publish::{self, PublishRules};
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
 use swarmnet_model::view::{

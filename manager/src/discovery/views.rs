@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::encryption::EncryptionScope;
-use swarmnet_model::image_name::registry;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::{self, Labels, SHARE_LOGINS_LABEL};
+use swarmnet_model::network::encryption::EncryptionScope;
+use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
     Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeView, Service,
     ServiceId, Tables, Task, TaskId, TaskState,

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::connectivity::{
+use swarmnet_model::defaults::DATA_PATH_PORT;
+use swarmnet_model::diagnostics::connectivity::{
     Connectivity, Findings, NodeTested, PathFound, PathTested, Problem,
 };
-use swarmnet_model::defaults::DATA_PATH_PORT;
 use swarmnet_model::network::tunnel_overhead;
 use swarmnet_model::{Node, NodeId, NodeState, Tables};
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use swarmnet_model::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeOrder;
 use swarmnet_model::limits::{CONNECTIVITY_BOUND, CONNECTIVITY_NODES_MAX};
 use swarmnet_model::{CallError, Code, Connectivity, Findings, IdSource, NodeId, Timestamp};
 use swarmnet_proto::document;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use swarmnet_model::Tables;
-use swarmnet_model::image_name::canonical;
+use swarmnet_model::service::image_name::canonical;
 
 /// Part of a node's share of the log that reading one service costs: among ten thousand services, a node
 /// may ask every four seconds.

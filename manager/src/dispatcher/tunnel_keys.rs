@@ -1,6 +1,6 @@
 //! Pure: checks the report of a node on its encrypted tunnel, before the report is stored.
 
-use swarmnet_model::encryption::{EncryptionScope, NodeEncryption};
+use swarmnet_model::network::encryption::{EncryptionScope, NodeEncryption};
 use swarmnet_model::{Feature, NodeId, Tables};
 
 /// Longest reason: it becomes part of the error of every waiting task.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use imbl::OrdMap;
+use swarmnet_model::diagnostics::event::{Event, EventAction, EventKind};
 use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::event::{Event, EventAction, EventKind};
 use swarmnet_model::{
     FileObject, FileObjectKind, Network, Node, NodeId, NodeNetwork, Service, ServiceMode, Tables,
     Timestamp,

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use expect_test::{Expect, expect};
-use swarmnet_model::update::{UpdateState, UpdateStatus};
+use swarmnet_model::service::update::{UpdateState, UpdateStatus};
 use swarmnet_model::{Availability, NodeState, ServiceId};
 
 use super::*;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{Stream, StreamExt};
 use swarmnet_model::Timestamp;
-use swarmnet_model::event::Event;
+use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::limits::{EVENTS_KEPT_MAX, EVENTS_QUEUED_MAX};
 use tokio::sync::broadcast;
 use tokio::time::{MissedTickBehavior, interval};

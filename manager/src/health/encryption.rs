@@ -1,7 +1,7 @@
 //! Pure: finds servers that cannot take part in the swarm's encrypted networks.
 
-use swarmnet_model::encryption::EncryptionScope;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::{NodeState, Tables};
 
 const EFFECT: &str = "containers of encrypted networks do not run there, and their published ports \

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
 use swarmnet_model::name::short_list;

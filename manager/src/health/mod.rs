@@ -10,8 +10,8 @@ mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::connectivity::{PathTested, Problem};
-use swarmnet_model::health::{Alert, Health, ServerFacts};
+use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
+use swarmnet_model::diagnostics::health::{Alert, Health, ServerFacts};
 use swarmnet_model::{
     Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
 };

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::{
     Service, ServiceId, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp, UpdateState,
-    UpdateStatus, warnings,
+    UpdateStatus, rules::warnings,
 };
 
 use super::labels;

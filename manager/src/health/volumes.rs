@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
-use swarmnet_model::local_volumes::{self, Affinity};
 use swarmnet_model::name::short_list;
+use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::{Node, NodeId, Service, Tables, Task, TaskReason};
 
 /// Returns an alert for each task that waits for a volume.

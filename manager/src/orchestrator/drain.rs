@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::{
-    Availability, DesiredState, Node, NodeState, Service, Task, TaskState, update_rules,
+    Availability, DesiredState, Node, NodeState, Service, Task, TaskState, rules::update_rules,
 };
 
 use super::slot::{Slot, refusal};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::schedule::is_scheduled;
-use swarmnet_model::placement::NodeSelector;
+use swarmnet_model::node::placement::NodeSelector;
 use swarmnet_model::{Availability, DesiredState, Node, NodeState, Service, TaskState, Timestamp};
 
 use super::slot::{Slot, SlotKey};

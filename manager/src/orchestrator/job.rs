@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::{DesiredState, Service, Task, TaskState};
 
 use super::global::EligibleNodes;

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::local_volumes::{self, Affinity};
-use swarmnet_model::placement::Placement;
+use swarmnet_model::node::placement::Placement;
+use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::{Node, NodeId, Service, Tables, Task};
 
 use crate::store::Change;

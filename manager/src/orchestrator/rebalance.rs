@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use swarmnet_model::container::MountKind;
 use swarmnet_model::labels::{self, REBALANCE_LABEL};
-use swarmnet_model::local_volumes::Affinity;
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::local_volumes::Affinity;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::task::container::MountKind;
 use swarmnet_model::{
     Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceId, ServiceMode,
-    Tables, Task, TaskId, TaskState, Timestamp, UpdateState, local_volumes, update_rules,
+    Tables, Task, TaskId, TaskState, Timestamp, UpdateState, rules::local_volumes,
+    rules::update_rules,
 };
 
 use super::pass::{ServicePass, new_task};

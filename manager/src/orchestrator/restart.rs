@@ -6,8 +6,8 @@
 //! tasks are forgotten.
 
 use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
-use swarmnet_model::restart::{RestartCondition, RestartPolicy};
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{DesiredState, Service, SlotRecord, Task, TaskState, Timestamp, labels};
 
 use super::slot::Slot;

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::constraint::label_of;
+use swarmnet_model::node::constraint::label_of;
 use swarmnet_model::{NodeId, Tables};
 
 use super::slot::{Slot, SlotKey};

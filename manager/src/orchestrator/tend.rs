@@ -2,8 +2,8 @@
 
 use swarmnet_model::labels::address;
 use swarmnet_model::labels::schedule::is_scheduled;
-use swarmnet_model::restart::RestartCondition;
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{DesiredState, Service, ServiceMode, Task, TaskState};
 
 use super::pass::{ServicePass, goal};

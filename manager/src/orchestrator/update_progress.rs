@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use swarmnet_model::restart::RestartCondition;
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{
-    Availability, Service, Task, TaskReason, TaskState, Timestamp, UpdateConfig, local_volumes,
-    update_rules,
+    Availability, Service, Task, TaskReason, TaskState, Timestamp, UpdateConfig,
+    rules::local_volumes, rules::update_rules,
 };
 
 use super::pass::ServicePass;

@@ -1,6 +1,6 @@
 //! Pure: the policy by which the present update, or rollback, of a service replaces tasks.
 
-use swarmnet_model::update_rules::{self, StopsFirst};
+use swarmnet_model::rules::update_rules::{self, StopsFirst};
 use swarmnet_model::{Service, Tables, UpdateConfig, UpdateOrder, UpdateState};
 
 /// Update policy of a service. Computed once per pass, because this may require a check of every

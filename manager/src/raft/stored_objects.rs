@@ -5,23 +5,27 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use swarmnet_model::cluster::{ClusterSpec, JoinTokens, RootCa};
-use swarmnet_model::container::{DnsConfig, Healthcheck, LogDriver, Mount, MountKind, Ulimit};
-use swarmnet_model::dual_stack::Ipv6Spec;
-use swarmnet_model::encryption::{NodeEncryption, PublicKey, TunnelKey};
-use swarmnet_model::endpoint::{
+use swarmnet_model::network::dual_stack::Ipv6Spec;
+use swarmnet_model::network::encryption::{NodeEncryption, PublicKey, TunnelKey};
+use swarmnet_model::network::endpoint::{
     Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, ServiceEndpoint, Vip,
 };
+use swarmnet_model::network::predefined::PredefinedNetwork;
 use swarmnet_model::network::{IpamConfig, NetworkSpec, Subnet};
+use swarmnet_model::node::placement::{Placement, Platform};
+use swarmnet_model::node::resources::Resources;
 use swarmnet_model::node::{Availability, ManagerMember, NodeSpec};
-use swarmnet_model::placement::{Placement, Platform};
-use swarmnet_model::predefined::PredefinedNetwork;
-use swarmnet_model::registry::RegistryAccess;
-use swarmnet_model::resources::Resources;
-use swarmnet_model::restart::{RestartCondition, RestartPolicy};
+use swarmnet_model::service::registry::RegistryAccess;
+use swarmnet_model::service::update::{
+    FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus,
+};
 use swarmnet_model::service::{JobStatus, ServiceMode, ServiceSpec};
-use swarmnet_model::state::{DesiredState, TaskState};
+use swarmnet_model::task::container::{
+    DnsConfig, Healthcheck, LogDriver, Mount, MountKind, Ulimit,
+};
+use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
+use swarmnet_model::task::state::{DesiredState, TaskState};
 use swarmnet_model::task::{ContainerStatus, NetworkAttachmentSpec, TaskSpec, TaskStatus};
-use swarmnet_model::update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 use swarmnet_model::{
     AttachedContainer, CaRotation, Cluster, ClusterId, ContainerSpec, Document, FileData,
     FileObject, FileObjectId, FileObjectKind, FileReference, FileRevisions, FileTarget,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::constraint::label_of;
+use swarmnet_model::node::constraint::label_of;
 use swarmnet_model::{Node, NodeId, Tables, Task};
 
 use super::filter::TaskNeeds;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use swarmnet_model::container::MountKind;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::name::short_list;
-use swarmnet_model::placement::runs_on;
+use swarmnet_model::node::placement::runs_on;
+use swarmnet_model::task::container::MountKind;
 use swarmnet_model::{
     Availability, Constraint, Feature, GenericResource, Node, NodeDescription, NodeState, Protocol,
     Tables, Task, TaskReason, labels,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use swarmnet_model::slot_record::FAILURE_MEMORY;
+use swarmnet_model::task::slot_record::FAILURE_MEMORY;
 use swarmnet_model::{Node, NodeId, Protocol, ServiceId, Task, TaskId, TaskState, Timestamp};
 
 use super::generic::HeldResources;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{
     DesiredState, IdSource, Node, NodeId, Tables, Task, TaskId, TaskReason, TaskState, Timestamp,
-    compat, local_volumes,
+    compat, rules::local_volumes,
 };
 
 use super::filter::{RefusalCounts, TaskNeeds};

@@ -1,6 +1,6 @@
 //! Pure: chooses numbers for host-mode ports without a published port in the spec.
 
-use swarmnet_model::port::DYNAMIC_PORTS;
+use swarmnet_model::network::port::DYNAMIC_PORTS;
 use swarmnet_model::{PortSpec, PublishMode, PublishedPort, Task, TaskId};
 
 use super::granted::{key, named_ports};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use swarmnet_model::constraint::label_of;
+use swarmnet_model::node::constraint::label_of;
 use swarmnet_model::{NodeId, ServiceId, Task, Timestamp};
 
 use super::nodes::NodeLoad;

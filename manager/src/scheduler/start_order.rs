@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::labels::start_order::StartOrder;
-use swarmnet_model::restart::RestartCondition;
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{
     NodeState, Service, ServiceId, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
     UpdateState,

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use swarmnet_model::local_volumes::{self, Affinity};
 use swarmnet_model::name::short_list;
+use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::{Node, NodeId, Tables, Task, TaskReason};
 
 use crate::volume_users::VolumeUsers;

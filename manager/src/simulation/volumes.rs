@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::{Availability, NodeId, Tables, Task, TaskId, Timestamp, local_volumes};
+use swarmnet_model::{Availability, NodeId, Tables, Task, TaskId, Timestamp, rules::local_volumes};
 
 use crate::health;
 use crate::store::Change;

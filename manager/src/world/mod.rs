@@ -23,9 +23,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use needs::mount;
-use swarmnet_model::restart::{RestartCondition, RestartPolicy};
+use swarmnet_model::rules::update_rules::DEADLINE_LABEL;
 use swarmnet_model::task::NetworkAttachmentSpec;
-use swarmnet_model::update_rules::DEADLINE_LABEL;
+use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{
     Attachment, Availability, Cluster, ClusterId, ContainerSpec, DesiredState, EndpointMode,
     EndpointSpec, FailureAction, IpamConfig, JobStatus, JoinTokens, Network, NetworkId,

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use swarmnet_model::container::{Healthcheck, LogDriver, Mount, MountKind};
-use swarmnet_model::encryption::{ENCRYPTION_PORT, NodeEncryption, PublicKey, TunnelKey};
-use swarmnet_model::placement::Platform;
+use swarmnet_model::network::encryption::{ENCRYPTION_PORT, NodeEncryption, PublicKey, TunnelKey};
+use swarmnet_model::node::placement::Platform;
+use swarmnet_model::task::container::{Healthcheck, LogDriver, Mount, MountKind};
 use swarmnet_model::{GenericResource, Node, TaskSpec};
 
 const CPU: i64 = 1_000_000_000;

@@ -7,8 +7,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
 use crate::clock::Timestamp;
-use crate::registry::{LoginOrigin, RegistryLogin};
-use crate::secret_text::SecretText;
+use crate::secrets::secret_text::SecretText;
+use crate::service::registry::{LoginOrigin, RegistryLogin};
 
 const BEFORE_REGISTRY: &str = r#","swarmnet":{"registry":""#;
 const BEFORE_TIME: &str = r#"","given_at":"#;

@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::labels::{LAST_NODE, REPLACES, SLOT_RECORD, put_extensions, take, take_extensions};
 use crate::clock::Timestamp;
 use crate::id::{NodeId, TaskId};
-use crate::slot_record::{SlotFacts, SlotRecord, Tally};
 use crate::task::Task;
+use crate::task::slot_record::{SlotFacts, SlotRecord, Tally};
 
 impl Serialize for Task {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

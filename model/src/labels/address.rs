@@ -6,7 +6,7 @@
 use std::net::Ipv4Addr;
 
 use super::value::{self, BadLabel, Labels};
-use crate::endpoint::EndpointMode;
+use crate::network::endpoint::EndpointMode;
 use crate::service::{ServiceMode, ServiceSpec, stack_of};
 use crate::task::Task;
 

@@ -3,7 +3,7 @@
 //! Labels are checked when a spec is accepted, and read again wherever they count: no stored object
 //! has a field for them. A wrong value that an older version has stored counts as absent; a job
 //! with a wrong schedule does not run, and `swarmnet status` names it.
-//! Labels for published ports are in [`crate::publish`], the update's deadline in [`crate::update_rules`].
+//! Labels for published ports are in [`crate::network::publish`], the update's deadline in [`crate::rules::update_rules`].
 
 pub mod address;
 pub mod container;
@@ -13,10 +13,10 @@ mod value;
 
 pub use value::{BadLabel, Labels};
 
-use crate::endpoint::EndpointMode;
+use crate::cluster::tables::Tables;
 use crate::feature::Feature;
+use crate::network::endpoint::EndpointMode;
 use crate::service::ServiceSpec;
-use crate::tables::Tables;
 use crate::task::Task;
 
 /// Label of a service, or of the swarm for all services: `true` lets tasks move to emptier nodes.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::container::{ContainerSpec, MountKind};
 use crate::service::ServiceSpec;
+use crate::task::container::{ContainerSpec, MountKind};
 use crate::template::eval::{Facts, expand_with, variable};
 use crate::template::fault::TemplateError;
 

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use super::fault::TemplateError;
 use super::parse::{Line, Node, Operand, Pipe, parse};
-use crate::file_object::{FileData, FileObjectKind, FileReference};
 use crate::limits::{CONFIG_BYTES_BOUND, TEMPLATE_OUTPUT_MAX};
+use crate::secrets::file_object::{FileData, FileObjectKind, FileReference};
 use crate::template::fault::TemplateFault as Fault;
 
 /// Limit for all results of functions together, as a multiple of the longest output: `len` of a

@@ -9,8 +9,8 @@ use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::trial::TunnelSource;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
-use swarmnet_model::dual_stack::IPV6_MTU_MIN;
-use swarmnet_model::health::{Alert, Severity};
+use swarmnet_model::diagnostics::health::{Alert, Severity};
+use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 
 use super::firewall::{Firewall, lacks_zone, lets_in};
 use crate::docker_socket::SocketHolder;

@@ -6,7 +6,7 @@ use std::fmt::{self, Display};
 use anyhow::ensure;
 use swarmnet_agent::debug::table;
 use swarmnet_model::Connectivity;
-use swarmnet_model::connectivity::{PathTested, Problem};
+use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
 
 use super::api::ask;
 use crate::cli::{DaemonQuery, Output};
@@ -68,7 +68,7 @@ fn row(path: &PathTested) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use swarmnet_model::NodeId;
-    use swarmnet_model::connectivity::NodeTested;
+    use swarmnet_model::diagnostics::connectivity::NodeTested;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use swarmnet_agent::debug::table;
 use swarmnet_model::labels::{REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL};
-use swarmnet_model::update_rules::DEADLINE_LABEL;
+use swarmnet_model::rules::update_rules::DEADLINE_LABEL;
 
 use super::api::{ask, ask_json};
 use crate::cli::{DaemonSocket, NamedSetting, SettingsAction, SettingsArgs};

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use swarmnet_agent::debug::table;
 use swarmnet_model::Health;
-use swarmnet_model::health::{Alert, ServerFacts, Severity};
+use swarmnet_model::diagnostics::health::{Alert, ServerFacts, Severity};
 
 use super::api::{ask, ping};
 use crate::cli::{Output, StatusArgs};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
-use swarmnet_model::local_volumes::is_anonymous;
+use swarmnet_model::rules::local_volumes::is_anonymous;
 
 use super::api::{Api, ApiFailure, elements, text};
 

@@ -9,7 +9,7 @@ use swarmnet_agent::engine::{EngineError, delete, post, read};
 use swarmnet_engine_api::import::list;
 pub(crate) use swarmnet_engine_api::import::text;
 use swarmnet_model::NodeId;
-use swarmnet_model::look::Question;
+use swarmnet_model::diagnostics::look::Question;
 use tokio::time::timeout;
 
 /// Time limit of a call; Docker's own limit for a call to its managers is 20 seconds.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use swarmnet_model::docker_swarm::{AnonymousVolumes, Obstacle};
-use swarmnet_model::local_volumes::is_anonymous;
+use swarmnet_model::rules::local_volumes::is_anonymous;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

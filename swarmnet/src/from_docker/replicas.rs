@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use swarmnet_model::container::{Mount, MountKind};
 use swarmnet_model::docker_swarm::AnonymousVolumes;
-use swarmnet_model::local_volumes::{self, Affinity};
 use swarmnet_model::name::short_list;
+use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::{Node, NodeId, NodeState, Service, ServiceId, ServiceMode, Tables, Task};
 
 /// Paths of a host that containers mount for sockets, devices and the time.

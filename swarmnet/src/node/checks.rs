@@ -6,7 +6,7 @@ use std::time::Duration;
 use ipnetwork::Ipv4Network;
 use swarmnet_engine_api::InitRequest;
 use swarmnet_manager::ca::given_root;
-use swarmnet_model::address_range::reserved_part;
+use swarmnet_model::network::address_range::reserved_part;
 use swarmnet_model::{CallError, Code, Timestamp, defaults};
 
 /// Valid ports for VXLAN.

@@ -11,8 +11,8 @@ use swarmnet_manager::ca::{
 use swarmnet_manager::file_lock::UnlockKey;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::store::Change;
-use swarmnet_model::address_range::reserved;
 use swarmnet_model::defaults;
+use swarmnet_model::network::address_range::reserved;
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::{
     Availability, Cluster, ClusterId, IpamConfig, JoinTokens, Network, NetworkId, NetworkSpec,

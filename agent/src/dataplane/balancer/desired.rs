@@ -161,7 +161,7 @@ mod tests {
     use std::sync::Arc;
 
     use expect_test::expect;
-    use swarmnet_model::encryption::{PublicKey, TunnelKey};
+    use swarmnet_model::network::encryption::{PublicKey, TunnelKey};
     use swarmnet_model::{EndpointMode, NetworkId, NodeId, NodeView, ServiceId, Vip, testing};
 
     use super::*;

@@ -21,7 +21,7 @@ pub mod plan;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use swarmnet_model::encryption::PublicKey;
+use swarmnet_model::network::encryption::PublicKey;
 
 /// VXLAN device in the host whose outer packets begin in the namespace. It is made last and removed
 /// first.

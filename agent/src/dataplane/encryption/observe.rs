@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_model::encryption::TunnelKey;
+use swarmnet_model::network::encryption::TunnelKey;
 
 use super::{DEVICE, State, Tunnel};
 use crate::dataplane::kernel::Kernel;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use swarmnet_ebpf::alias::node_alias;
-use swarmnet_model::encryption::PublicKey;
+use swarmnet_model::network::encryption::PublicKey;
 
 use super::{State, Tunnel};
 

@@ -4,7 +4,7 @@
 //! addresses or nodes. A host-mode port belongs to a single container, which must not start without
 //! the port.
 
-use swarmnet_model::publish::PublishRules;
+use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::view::AssignedTask;
 
 use super::placeholder::Placeholders;

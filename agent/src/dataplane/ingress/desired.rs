@@ -9,7 +9,7 @@ use swarmnet_ebpf::abi::{
     PortKey,
 };
 use swarmnet_ebpf::map::MapId;
-use swarmnet_model::publish::{PublishRules, in_both};
+use swarmnet_model::network::publish::{PublishRules, in_both};
 use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
 use super::port_addresses::PortAddresses;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use swarmnet_ebpf::abi::{self, Be32, Be128, Ep, EpKey, Node, Peer, VniValue};
 use swarmnet_ebpf::alias::node_alias;
-use swarmnet_model::dual_stack::DualStack;
+use swarmnet_model::network::dual_stack::DualStack;
 use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use swarmnet_ebpf::offload;
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 
 use crate::dataplane::ingress::claim::claim;

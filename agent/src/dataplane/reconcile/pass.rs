@@ -11,7 +11,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{IFACE_LOCAL, PORT_OF_HOST, Port, PortKey};
 use swarmnet_ebpf::map::{Maps, Netns};
 use swarmnet_ebpf::program::Dataplane;
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 use tokio::sync::{Notify, watch};
 

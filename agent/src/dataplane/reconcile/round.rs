@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::encryption::NodeEncryption;
 
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};

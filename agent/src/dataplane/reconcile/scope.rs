@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::differences;
-use swarmnet_model::publish::PublishRules;
+use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::view::{ServiceItem, backends, services, tasks};
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 

@@ -11,7 +11,7 @@ use std::io;
 use swarmnet_ebpf::abi::{Be32, Listener, gateway6};
 use swarmnet_ebpf::map::{Listeners6, Maps};
 use swarmnet_ebpf::netns::inside;
-use swarmnet_model::dual_stack::IPV6_MTU_MIN;
+use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use swarmnet_model::{Protocol, Task};
 
 use crate::dataplane::kernel::ApplyError;

@@ -1,5 +1,5 @@
 use expect_test::{Expect, expect};
-use swarmnet_model::container::{DnsConfig, Mount, MountKind, Ulimit};
+use swarmnet_model::task::container::{DnsConfig, Mount, MountKind, Ulimit};
 use swarmnet_model::{NodeId, PredefinedNetwork, Task};
 
 use super::*;

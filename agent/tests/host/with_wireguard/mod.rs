@@ -12,7 +12,7 @@ use swarmnet_agent::probe::frame::encapsulated;
 use swarmnet_agent::wiring::Wiring as _;
 use swarmnet_ebpf::abi::VMAC;
 use swarmnet_ebpf::netns;
-use swarmnet_model::encryption::NodeEncryption;
+use swarmnet_model::network::encryption::NodeEncryption;
 
 use server::Container;
 use swarm::{A, B, DATA_PATH_PORT, SECRET_VNI, Swarm, wait_for};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use swarmnet_model::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::{
     Node, NodeId, NodeState, Service, ServiceId, ServiceMode, Tables, Task, TaskState, UpdateState,
 };

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::container::LogDriver;
 use swarmnet_model::defaults::UPDATE_DEADLINE;
-use swarmnet_model::placement::Platform;
+use swarmnet_model::node::placement::Platform;
+use swarmnet_model::task::container::LogDriver;
 use swarmnet_model::{Cluster, Task};
 
 use crate::orchestrator::{Orchestrator, plan};

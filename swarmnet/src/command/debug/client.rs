@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::ensure;
 use swarmnet_agent::debug::{is_visitor_alias, table};
-use swarmnet_model::look::{ClientAnswer, Question, Visitor};
+use swarmnet_model::diagnostics::look::{ClientAnswer, Question, Visitor};
 use swarmnet_model::name::short_list;
 
 use crate::cli::{ClientArgs, Output};

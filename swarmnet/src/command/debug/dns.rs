@@ -1,7 +1,7 @@
 //! `swarmnet debug dns`.
 
 use anyhow::ensure;
-use swarmnet_model::look::{NameAnswer, Question};
+use swarmnet_model::diagnostics::look::{NameAnswer, Question};
 
 use crate::cli::{DnsArgs, Output};
 use crate::command::api::ask_json;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::table;
-use swarmnet_model::look::{Question, Traffic};
+use swarmnet_model::diagnostics::look::{Question, Traffic};
 
 use crate::cli::{FlowsArgs, Output};
 use crate::command::output::stdout;

@@ -1,6 +1,6 @@
 //! `swarmnet debug raft`.
 
-use swarmnet_model::look::{Question, RaftFacts};
+use swarmnet_model::diagnostics::look::{Question, RaftFacts};
 
 use crate::cli::{DaemonQuery, Output};
 use crate::command::api::ask_json;

@@ -1,6 +1,6 @@
 //! `swarmnet debug task`.
 
-use swarmnet_model::look::{Life, Question};
+use swarmnet_model::diagnostics::look::{Life, Question};
 
 use crate::cli::{Output, TaskArgs};
 use crate::command::api::ask_json;

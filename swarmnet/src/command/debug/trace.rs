@@ -1,7 +1,7 @@
 //! `swarmnet debug trace`.
 
 use anyhow::ensure;
-use swarmnet_model::look::{Loss, Trace, TraceRequest};
+use swarmnet_model::diagnostics::look::{Loss, Trace, TraceRequest};
 
 use crate::cli::{Output, TraceArgs};
 use crate::command::api::ask_json;
@@ -46,7 +46,7 @@ fn text(trace: &Trace) -> String {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use swarmnet_model::look::TraceStep;
+    use swarmnet_model::diagnostics::look::TraceStep;
 
     use super::*;
 

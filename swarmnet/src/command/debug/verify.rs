@@ -1,7 +1,7 @@
 //! `swarmnet debug verify`.
 
 use anyhow::ensure;
-use swarmnet_model::health::Difference;
+use swarmnet_model::diagnostics::health::Difference;
 
 use crate::cli::{DaemonQuery, Output};
 use crate::command::api::ask;

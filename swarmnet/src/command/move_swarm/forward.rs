@@ -6,10 +6,10 @@ use anyhow::{bail, ensure};
 use serde_json::{Value, json};
 use swarmnet_agent::dataplane::encryption::apply::has_wireguard;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
+use swarmnet_model::diagnostics::health::Severity;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::docker_swarm::Obstacle;
-use swarmnet_model::encryption::ENCRYPTED_OPTION;
-use swarmnet_model::health::Severity;
-use swarmnet_model::look::Question;
+use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
 

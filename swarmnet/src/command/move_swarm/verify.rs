@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde_json::Value;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::docker_swarm::{ImportedTask, Obstacle};
-use swarmnet_model::look::Question;
 use swarmnet_model::{NodeId, TaskState};
 use tokio::time::{Instant, sleep};
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use swarmnet_model::Role;
-use swarmnet_model::health::Alert;
+use swarmnet_model::diagnostics::health::Alert;
 
 use super::facts::HostFacts;
 use super::plan::{Action, Step};

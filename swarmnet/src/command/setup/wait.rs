@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde_json::{Value, json};
-use swarmnet_model::health::{Alert, Severity};
+use swarmnet_model::diagnostics::health::{Alert, Severity};
 use swarmnet_model::{Health, Role};
 use tokio::time::{Instant, sleep};
 

@@ -1,0 +1,110 @@
+//! Pure: the connectivity test: orders to nodes, findings of nodes, and the result for the user.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::Timestamp;
+use crate::diagnostics::health::Alert;
+use crate::id::NodeId;
+
+/// Order to a node to send test frames to all peers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbeOrder {
+    /// Number of the test; frames and findings with another number are ignored.
+    pub test: u64,
+    /// Time of the leader's clock.
+    #[serde(default)]
+    pub now: Option<Timestamp>,
+    /// True to leave out the paths between nodes, because the cluster has too many.
+    #[serde(default)]
+    pub without_ways: bool,
+}
+
+/// Findings of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Findings {
+    pub test: u64,
+    /// Largest packet of a task that this node must be able to send to every peer.
+    pub mtu: u32,
+    pub paths: Vec<PathFound>,
+    /// The same two for the encrypted tunnel, to the peers that have one.
+    pub encrypted_mtu: u32,
+    pub encrypted_paths: Vec<PathFound>,
+    /// Reason why the node could not test at all.
+    pub problem: Option<String>,
+    /// Faults on the node itself.
+    pub alerts: Vec<Alert>,
+}
+
+/// Findings of a node on the path to another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PathFound {
+    pub to: NodeId,
+    /// Error of the operating system, if the system refused to send.
+    pub refused: Option<String>,
+    /// Small frames that were sent.
+    pub sent: u32,
+    pub answered: u32,
+    pub round_trip_us: Option<u64>,
+    /// True if frames of the other node have arrived.
+    pub heard: bool,
+    /// Largest packet that arrived in one piece.
+    pub largest: u32,
+    /// True if a packet of full size came back by the other node's tunnel device, fragmented or
+    /// not.
+    pub whole: bool,
+    /// Share of the frames of a bulk transfer that were lost; `None` without such a transfer.
+    #[serde(default)]
+    pub bulk_loss_percent: Option<u32>,
+}
+
+/// Result of a connectivity test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Connectivity {
+    pub nodes: Vec<NodeTested>,
+    pub paths: Vec<PathTested>,
+}
+
+impl Connectivity {
+    /// True if every node was tested and every path carries full frames.
+    pub fn is_good(&self) -> bool {
+        self.nodes.iter().all(|node| node.problem.is_none())
+            && self.paths.iter().all(|path| path.problem.is_none())
+    }
+}
+
+/// Node in the result of a test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeTested {
+    pub id: NodeId,
+    pub hostname: String,
+    pub addr: IpAddr,
+    pub problem: Option<Problem>,
+}
+
+/// Path from a node to another node in the result of a test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PathTested {
+    /// Host names of both nodes.
+    pub from: String,
+    pub to: String,
+    pub sent: u32,
+    pub answered: u32,
+    pub round_trip_us: Option<u64>,
+    /// Largest packet that tasks on `from` may send.
+    pub mtu: u32,
+    /// Largest packet that arrived in one piece.
+    pub largest: u32,
+    pub problem: Option<Problem>,
+}
+
+/// Fault on a node or path, with the remedy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// Place of the fault: `node` or `node → node`.
+    pub hop: String,
+    pub what: String,
+    pub fix: String,
+}

@@ -1,0 +1,7 @@
+//! Pure: the reports of a swarm about itself.
+
+pub mod connectivity;
+pub mod event;
+pub mod health;
+pub mod logs;
+pub mod look;

@@ -1,0 +1,54 @@
+//! Pure: checks whether a node, or the swarm, can use a feature.
+
+use crate::cluster::tables::Tables;
+use crate::compat::level_of_version;
+use crate::error::{CallError, Code};
+use crate::feature::{Feature, FeatureRow, Scope};
+use crate::network::encryption::NodeEncryption;
+use crate::node::{Node, NodeState};
+
+impl Node {
+    /// False if the node has reported a program without the feature.
+    pub fn supports(&self, feature: Feature) -> bool {
+        self.description.as_ref().is_none_or(|description| {
+            let of_version = || level_of_version(&description.swarmnet_version);
+            description.level.unwrap_or_else(of_version) >= feature.row().level
+        })
+    }
+
+    /// Returns the reason why the node cannot encrypt; `None` if it can, or has yet to report.
+    pub fn encryption_obstacle(&self) -> Option<&str> {
+        match &self.description.as_ref()?.encryption {
+            Some(NodeEncryption::Unable { reason }) => Some(reason),
+            None if !self.supports(Feature::EncryptedNetworks) => Some("its swarmnet is too old"),
+            Some(NodeEncryption::Ready(_)) | None => None,
+        }
+    }
+}
+
+impl Tables {
+    /// True if every manager has the feature, and so accepts its log entries.
+    pub fn managers_support(&self, feature: Feature) -> bool {
+        self.nodes.values().all(|node| node.manager.is_none() || node.supports(feature))
+    }
+
+    /// Checks that all nodes in the scope of a feature have the feature.
+    ///
+    /// # Errors
+    /// `FailedPrecondition`, with a node to upgrade.
+    pub fn require(&self, feature: Feature) -> Result<(), CallError> {
+        let FeatureRow { title, release, scope, .. } = feature.row();
+        let with_workers = scope == Scope::AllNodes;
+        let counts = |node: &Node| {
+            node.manager.is_some() || with_workers && node.status.state != NodeState::Down
+        };
+        let Some(old) = self.nodes.values().find(|node| counts(node) && !node.supports(feature))
+        else {
+            return Ok(());
+        };
+        let (role, host) = (if with_workers { "server" } else { "manager" }, old.hostname());
+        let message =
+            format!("{title} need swarmnet {release} or newer on every {role}: upgrade {host}");
+        Err(CallError::manager(Code::FailedPrecondition, message))
+    }
+}

@@ -1,0 +1,128 @@
+//! Pure: the definition of a local volume, and how strongly it holds a task on its node.
+//!
+//! A volume is local if its mount has a name but no driver and no options ([`mounts`]), and its node
+//! reports it on the own disk: a volume that was created beforehand may be shared storage.
+
+use crate::cluster::tables::Tables;
+use crate::id::NodeId;
+use crate::labels::{self, STICKY_VOLUMES_LABEL};
+use crate::node::Node;
+use crate::service::{ServiceMode, ServiceSpec};
+use crate::task::Task;
+use crate::task::container::{ContainerSpec, Mount, MountKind};
+use crate::template::{TemplateContext, expand};
+
+/// Entry among a node's volumes if the list is incomplete. No volume has this name.
+pub const MORE_VOLUMES: &str = "*";
+/// Length of the random name of an anonymous volume.
+const ANONYMOUS_LENGTH: usize = 64;
+/// Placeholders in the name of a volume that is meant to differ from node to node, or from task to task.
+const TRANSIENT: [&str; 3] = [".Node.", ".Task.ID", ".Task.Name"];
+
+/// Tie between a task and the nodes with its volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Affinity {
+    None,
+    /// The task fails over if these nodes refuse it.
+    Preferred,
+    /// The task waits for these nodes.
+    Required,
+}
+
+/// True for a name that the engine has chosen.
+pub fn is_anonymous(name: &str) -> bool {
+    name.len() == ANONYMOUS_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns the mounts of named volumes without a driver and without options.
+pub fn mounts(container: &ContainerSpec) -> impl Iterator<Item = &Mount> {
+    let local = container.mounts.iter().filter(|mount| match &mount.kind {
+        MountKind::Volume { driver, .. } => driver.as_ref().is_none_or(|driver| {
+            matches!(&*driver.name, "" | "local") && driver.options.is_empty()
+        }),
+        MountKind::Bind { .. }
+        | MountKind::Tmpfs { .. }
+        | MountKind::Image { .. }
+        | MountKind::Npipe => false,
+    });
+    local.filter(|it| {
+        !it.source.is_empty() && !TRANSIENT.iter().any(|part| it.source.contains(part))
+    })
+}
+
+/// Returns the [`mounts`] of a task, each with the name of its volume.
+pub fn of_task(task: &Task) -> impl Iterator<Item = (String, &Mount)> {
+    mounts(&task.spec.container).filter_map(move |mount| {
+        let node_id = &NodeId::from_text("");
+        let context = TemplateContext {
+            task,
+            node_id,
+            node_hostname: "",
+            node_os: "",
+            node_architecture: "",
+        };
+        Some((expand(&mount.source, &context).ok().filter(|name| !name.contains('/'))?, mount))
+    })
+}
+
+/// Returns the names of the volumes that a task may write.
+pub fn written_by(task: &Task) -> impl Iterator<Item = String> {
+    of_task(task).filter(|(_, mount)| !mount.read_only).map(|(name, _)| name)
+}
+
+/// True if no other replica has this volume: the service has one replica, or a volume per slot. A task
+/// may still be pending when its service is scaled to 0.
+pub fn is_exclusive(mount: &Mount, mode: ServiceMode) -> bool {
+    let is_single = matches!(
+        mode,
+        ServiceMode::Replicated { replicas: 0 | 1 }
+            | ServiceMode::ReplicatedJob { total_completions: 0 | 1, .. }
+    );
+    is_single || mount.source.contains(".Task.Slot")
+}
+
+/// Returns the affinity of one of the [`mounts`]. Without a label, only a sole writer waits.
+pub fn affinity(mount: &Mount, spec: &ServiceSpec, tables: &Tables) -> Affinity {
+    match labels::switch(STICKY_VOLUMES_LABEL, &spec.labels, tables) {
+        _ if spec.mode.is_per_node() => Affinity::None,
+        Some(false) => Affinity::None,
+        Some(true) => Affinity::Required,
+        None if !mount.read_only && is_exclusive(mount, spec.mode) => Affinity::Required,
+        None => Affinity::Preferred,
+    }
+}
+
+/// Returns the strongest affinity of a service to a volume that may be local on some node.
+pub fn service_affinity(spec: &ServiceSpec, tables: &Tables) -> Affinity {
+    let is_local = |mount: &&Mount| {
+        mount.source.contains("{{")
+            || tables.nodes.values().any(|node| node.may_have_volume(&mount.source))
+    };
+    let local = mounts(&spec.task.container).filter(is_local);
+    local.map(|mount| affinity(mount, spec, tables)).max().unwrap_or(Affinity::None)
+}
+
+impl Node {
+    /// True if the node has reported this local volume.
+    pub fn has_volume(&self, name: &str) -> bool {
+        self.description.as_ref().is_some_and(|it| it.volumes.local.contains(name))
+    }
+
+    /// True unless the node's report shows that it lacks this local volume.
+    pub fn may_have_volume(&self, name: &str) -> bool {
+        let is_unknown = self.has_volume(MORE_VOLUMES)
+            || !self.has_engine() && self.volume_uses.contains_key(name);
+        self.has_volume(name) || is_unknown && !self.has_shared_volume(name)
+    }
+
+    /// True if the node has this local volume, and has not found it empty.
+    pub fn has_data_in(&self, name: &str) -> bool {
+        self.has_volume(name)
+            && self.description.as_ref().is_some_and(|it| !it.volumes.empty.contains(name))
+    }
+
+    /// True if the node has this volume on storage that other nodes may have, too.
+    pub fn has_shared_volume(&self, name: &str) -> bool {
+        self.description.as_ref().is_some_and(|it| it.volumes.shared.contains(name))
+    }
+}

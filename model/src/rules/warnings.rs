@@ -1,0 +1,62 @@
+//! Pure: warnings about accepted services and networks. The API's answer has them, and so does
+//! `swarmnet status`: the docker CLI drops the warnings of `network create` and of a first `stack deploy`.
+
+use crate::cluster::tables::Tables;
+use crate::labels::schedule::is_scheduled;
+use crate::network::Network;
+use crate::network::endpoint::PublishMode;
+use crate::network::predefined::PredefinedNetwork;
+use crate::service::{ServiceMode, ServiceSpec};
+use crate::{labels, network::publish, rules::update_rules};
+
+pub fn of_service(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
+    [order(spec, tables), ports(spec), idle_schedule(spec)]
+        .into_iter()
+        .flatten()
+        .chain(idle_labels(spec))
+        .collect()
+}
+
+/// Warns of a route that tasks on a network cannot use, because the user gave the network the same
+/// addresses.
+pub fn of_network(network: &Network, tables: &Tables) -> Option<String> {
+    let subnet = network.spec.ipam.first()?.subnet?;
+    let (node, route) = tables.routes().find(|(_, route)| route.overlaps(subnet))?;
+    let name = node.hostname();
+    Some(format!("subnet {subnet} hides {route}, to which node {name} has a route, from its tasks"))
+}
+
+/// Warns of updates that cannot follow the requested order.
+fn order(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
+    let why = update_rules::stops_first(spec, spec.update.as_ref()?, tables)?;
+    Some(format!("updates of this service will be {why}"))
+}
+
+/// Warns of a schedule without replicas, as files for swarm-cronjob have it.
+fn idle_schedule(spec: &ServiceSpec) -> Option<String> {
+    let is_idle = matches!(spec.mode, ServiceMode::ReplicatedJob { total_completions: 0, .. });
+    (is_idle && is_scheduled(spec))
+        .then(|| "with 0 replicas the scheduled job never runs: give it `replicas: 1`".to_owned())
+}
+
+/// Returns Docker's warning about host-mode ports of tasks on the node's own network.
+fn ports(spec: &ServiceSpec) -> Option<String> {
+    let discarded = spec.task.predefined == Some(PredefinedNetwork::Host)
+        && spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host);
+    discarded.then(|| "Published ports are discarded when using host network mode".to_owned())
+}
+
+/// Warns of labels without effect: with a typing error, or on the container instead of the service.
+fn idle_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
+    let is_known = |label: &&str| {
+        labels::is_known(label)
+            || label.starts_with(publish::PREFIX)
+            || *label == update_rules::DEADLINE_LABEL
+    };
+    let unknown = labels::names(&spec.labels).filter(move |label| !is_known(label));
+    let misplaced = labels::names(&spec.task.container.labels).filter(is_known);
+    let place = "use --label, or `deploy: labels:` in a stack";
+    let unknown = unknown.map(|label| format!("label {label} is unknown and has no effect"));
+    unknown
+        .chain(misplaced.map(move |it| format!("label {it} has no effect on a container: {place}")))
+}

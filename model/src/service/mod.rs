@@ -1,0 +1,126 @@
+//! Pure: services: the user's spec and the managers' bookkeeping.
+
+pub mod image_name;
+pub mod registry;
+pub mod update;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::Timestamp;
+use crate::document::Document;
+use crate::id::{NodeId, ServiceId};
+use crate::network::endpoint::{EndpointSpec, ServiceEndpoint};
+use crate::object_version::Version;
+use crate::secrets::file_object::FileRevisions;
+use crate::service::registry::RegistryAccess;
+use crate::service::update::{UpdateConfig, UpdateState, UpdateStatus};
+use crate::task::{Task, TaskSpec};
+
+/// Spec of a service, from the user. Never edited by the system.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceSpec {
+    pub name: String,
+    pub labels: BTreeMap<String, String>,
+    pub task: TaskSpec,
+    pub mode: ServiceMode,
+    pub update: Option<UpdateConfig>,
+    pub rollback: Option<UpdateConfig>,
+    pub endpoint: EndpointSpec,
+    /// The whole spec as the user wrote it.
+    pub document: Document,
+}
+
+/// Returns the stack of a service or a task, from the labels of the service.
+pub fn stack_of(labels: &BTreeMap<String, String>) -> Option<&str> {
+    labels.get("com.docker.stack.namespace").map(String::as_str)
+}
+
+/// Mode of a service, which determines the number of tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ServiceMode {
+    Replicated { replicas: u64 },
+    Global,
+    ReplicatedJob { max_concurrent: u64, total_completions: u64 },
+    GlobalJob,
+}
+
+impl ServiceMode {
+    /// True for jobs, whose tasks run to completion, once per slot.
+    pub fn is_job(self) -> bool {
+        matches!(self, Self::ReplicatedJob { .. } | Self::GlobalJob)
+    }
+
+    /// True if the service has a slot per node instead of numbered slots.
+    pub fn is_per_node(self) -> bool {
+        matches!(self, Self::Global | Self::GlobalJob)
+    }
+}
+
+/// Present execution of a job. Every update of the service begins a new execution.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobStatus {
+    pub iteration: u64,
+    pub last_execution: Timestamp,
+}
+
+/// Service with the managers' bookkeeping.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Service {
+    pub id: ServiceId,
+    pub version: Version,
+    /// Index of the last write that changed the spec; `?version=` is accepted if no newer write has
+    /// touched the spec.
+    pub spec_version: Version,
+    pub created_at: Timestamp,
+    pub updated_at: Timestamp,
+    pub spec: ServiceSpec,
+    pub previous_spec: Option<ServiceSpec>,
+    /// `None` until the allocator has assigned VIPs and ports for the present spec.
+    pub endpoint: Option<ServiceEndpoint>,
+    pub update_status: Option<UpdateStatus>,
+    /// Present only for jobs.
+    pub job: Option<JobStatus>,
+    /// True after `docker service rm`: first the tasks are removed, then the service.
+    pub pending_delete: bool,
+    #[serde(default)]
+    pub registry: RegistryAccess,
+    #[serde(default)]
+    pub revisions: FileRevisions,
+}
+
+impl Service {
+    /// Keeps the present spec, with credentials and data, for a rollback. Exception: if the present
+    /// spec differs from the kept spec only by newer data, and no update has brought these data to
+    /// the tasks yet, the kept spec stays. `docker stack deploy` sends changed configs one by one,
+    /// and then the services.
+    pub fn keep_for_rollback(&mut self) {
+        if self.has_untried_data() {
+            return;
+        }
+        self.previous_spec = Some(self.spec.clone());
+        self.registry.previous.clone_from(&self.registry.current);
+        self.revisions.previous.clone_from(&self.revisions.current);
+    }
+
+    /// True if newer data are the only change of the present update.
+    pub fn has_untried_data(&self) -> bool {
+        let state = self.update_status.as_ref().map(|status| status.state);
+        matches!(state, None | Some(UpdateState::Updating))
+            && self.revisions.previous != self.revisions.current
+            && self.previous_spec.as_ref() == Some(&self.spec)
+    }
+
+    /// Returns the slot of a task: its number, and its node if the service has a slot per node.
+    pub fn slot_of<'t>(&self, task: &'t Task) -> (u64, Option<&'t NodeId>) {
+        (task.slot, task.node_id.as_ref().filter(|_| self.spec.mode.is_per_node()))
+    }
+
+    /// Begins the next execution of a job; a service that is no job stays unchanged.
+    pub fn execute_again(&mut self, now: Timestamp) {
+        if let Some(job) = &mut self.job {
+            *job = JobStatus { iteration: job.iteration + 1, last_execution: now };
+        }
+    }
+}

@@ -1,0 +1,379 @@
+//! Pure: the view of a node: the node's own tasks, and the services and peers that the node's data
+//! plane needs.
+//!
+//! A view is a set of keyed items. The managers compute the view from a snapshot; the dispatcher
+//! sends the whole view once and then differences, each with a generation; the agent stores the
+//! view and derives the desired state of every subsystem. All items share the same stream and the
+//! same generation, so that "generation G is applied" has a single meaning.
+
+pub mod local_network;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+pub use imbl::OrdMap;
+pub use imbl::ordmap::DiffItem;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::clock::Timestamp;
+use crate::defaults::DATA_PATH_PORT;
+use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
+use crate::network::Subnet;
+use crate::network::encryption::{EncryptionScope, TunnelKey};
+use crate::network::endpoint::{Attachment, EndpointMode, PublishedPort, Vip};
+use crate::network::publish::PublishRules;
+use crate::network::vni::Vni;
+use crate::secrets::secret_text::SecretText;
+use crate::task::Task;
+
+/// Key of an item in a view.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ItemKey {
+    Settings,
+    Peer(NodeId),
+    Network(NetworkId),
+    Service(ServiceId),
+    Backend(TaskId),
+    Task(TaskId),
+}
+
+/// Item of a view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Item {
+    Settings(Settings),
+    Peer(Peer),
+    Network(NetworkItem),
+    Service(ServiceItem),
+    Backend(Backend),
+    Task(Box<AssignedTask>),
+}
+
+/// Items that a node has received, by key.
+///
+/// Cloning is O(1), and a view is compared with its successor in time proportional to the
+/// differences: a view can hold a hundred thousand items of which a single item changes.
+pub type NodeView = OrdMap<ItemKey, Item>;
+
+/// Cluster-wide settings that a node needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    pub cluster_id: ClusterId,
+    pub data_path_port: u16,
+    /// Network that represents the routing mesh: every node lists the network, but no task is on
+    /// it.
+    #[serde(default)]
+    pub ingress: Option<NetworkItem>,
+    #[serde(default)]
+    pub encryption: EncryptionScope,
+    /// Devices that services name; each node reports which of them it has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub devices: BTreeSet<String>,
+}
+
+/// Node of the cluster as a VTEP; the view also includes the receiving node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    pub node_id: NodeId,
+    pub hostname: String,
+    pub addr: IpAddr,
+    /// The node's end of the encrypted tunnel, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel_key: Option<TunnelKey>,
+}
+
+/// Network on which this node has a task or a plain container.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
+pub struct NetworkItem {
+    pub id: NetworkId,
+    pub name: String,
+    pub vni: Vni,
+    pub subnet: Subnet,
+    pub internal: bool,
+    pub attachable: bool,
+    /// MTU of tasks, if the user has set the MTU of the network.
+    pub mtu: Option<u32>,
+    #[serde(default)]
+    pub shown: NetworkShown,
+    #[serde(skip)]
+    pub encrypted: bool,
+}
+
+/// Network as a document. An encrypted network has another shape, and no flag: an older agent would
+/// ignore the flag, and send in clear text.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum NetworkDocument {
+    Encrypted {
+        #[serde(with = "NetworkItem")]
+        encrypted: NetworkItem,
+    },
+    Clear(#[serde(with = "NetworkItem")] NetworkItem),
+}
+
+impl Serialize for NetworkItem {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.encrypted {
+            true => NetworkDocument::Encrypted { encrypted: self.clone() }.serialize(serializer),
+            false => Self::serialize(self, serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for NetworkItem {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(match NetworkDocument::deserialize(deserializer)? {
+            NetworkDocument::Encrypted { encrypted } => Self { encrypted: true, ..encrypted },
+            NetworkDocument::Clear(network) => network,
+        })
+    }
+}
+
+/// Fields of a network that only lists and inspections need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NetworkShown {
+    /// As [`crate::Network::pending_delete`]: another network may already have the name.
+    pub removed: bool,
+    pub created_at: Timestamp,
+    pub labels: BTreeMap<String, String>,
+    pub options: BTreeMap<String, String>,
+    /// As [`crate::IpamConfig::auxiliary`].
+    pub auxiliary: BTreeMap<String, Ipv4Addr>,
+}
+
+/// Service that shares a network with this node, or publishes ports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceItem {
+    pub id: ServiceId,
+    pub name: String,
+    /// Stack of the service; for tasks of the same stack, the service's name means this service
+    /// first.
+    #[serde(default)]
+    pub stack: Option<String>,
+    pub mode: EndpointMode,
+    /// VIPs on networks that this node has.
+    pub vips: Vec<Vip>,
+    /// Networks of the service that this node has; the service's names resolve on these networks
+    /// also while no task runs.
+    #[serde(default)]
+    pub networks: Vec<ServiceNetwork>,
+    /// Published ports in ingress mode only.
+    pub ports: Vec<PublishedPort>,
+    /// Access rules for the ports, also for ports in host mode.
+    #[serde(default)]
+    pub publish: PublishRules,
+}
+
+/// Network for the tasks of a service, with the service's aliases on the network.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceNetwork {
+    pub network_id: NetworkId,
+    pub aliases: Vec<String>,
+}
+
+/// State of a backend, which determines whether traffic may go to the task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum BackendState {
+    /// The addresses are known, so that the guards accept the task's packets, but the task serves
+    /// no traffic yet.
+    Placed,
+    /// Running and healthy: new flows go to the task.
+    Active,
+    /// No new flows; open flows finish.
+    Draining,
+    /// The node is lost. Open TCP connections continue, in case only the managers cannot reach the
+    /// node; other traffic goes to another backend.
+    Down,
+}
+
+/// Location and state of a service's task, or of a plain container on a swarm network. A task is a
+/// backend from `Assigned` until the task has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backend {
+    /// Id of the task; for a plain container, the id of the attachment.
+    pub task_id: TaskId,
+    /// Name of the task; for a plain container, the container's name, empty until the name is
+    /// known.
+    pub task_name: String,
+    /// Host name inside the container; `None` until the container exists, unless the spec has one.
+    #[serde(default)]
+    pub hostname: Option<String>,
+    /// Service of the task; `None` for a plain container, which is `Active` while the container
+    /// runs.
+    pub service_id: Option<ServiceId>,
+    pub node_id: NodeId,
+    pub state: BackendState,
+    /// Attachments to networks that this node has.
+    pub attachments: Vec<Attachment>,
+    /// Address of the task that is local to the task's node, to which the mesh delivers.
+    pub gateway: Option<Ipv4Addr>,
+    /// Replaces `gateway` if the mesh must encrypt, so that an older entry node finds no backend.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encrypted_gateway: Option<Ipv4Addr>,
+    /// True while only the wait for a listener keeps the task from being active. DNS names such a task,
+    /// because a program may look for its peers before it listens.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_listener: bool,
+}
+
+/// Task that this node must run or stop.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedTask {
+    /// Shared object: the managers keep a single copy for the tables and all views.
+    pub task: Arc<Task>,
+    /// True once every node has withdrawn the backend, or the time limit has passed: the agent may
+    /// send the stop signal.
+    pub withdrawn: bool,
+    /// Registry credentials for the task's image; a node keeps credentials in memory only.
+    #[serde(default)]
+    pub registry_auth: Option<SecretText>,
+    /// Newest credentials of any service for the same registry, if these are other credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_registry_auth: Option<SecretText>,
+}
+
+/// New view, or the difference to the previous view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ViewUpdate {
+    /// Number that grows with each update of a session; an update that is not newer is ignored.
+    pub generation: u64,
+    /// True: `put` is the whole view. False: the update changes generation `generation - 1`.
+    pub full: bool,
+    pub put: Vec<(ItemKey, Item)>,
+    pub removed: Vec<ItemKey>,
+}
+
+/// Returns the difference that turns `old` into `new`; `None` if they are equal.
+pub fn difference(old: &NodeView, new: &NodeView, generation: u64) -> Option<ViewUpdate> {
+    let mut update = ViewUpdate { generation, full: false, put: Vec::new(), removed: Vec::new() };
+    for change in old.diff(new) {
+        match change {
+            DiffItem::Add(key, item) | DiffItem::Update { new: (key, item), .. } => {
+                update.put.push((key.clone(), item.clone()));
+            }
+            DiffItem::Remove(key, _) => update.removed.push(key.clone()),
+        }
+    }
+    let changed = !update.put.is_empty() || !update.removed.is_empty();
+    changed.then_some(update)
+}
+
+/// Applies an update to a view; the caller has checked the generation.
+pub fn apply(view: &mut NodeView, update: ViewUpdate) {
+    if update.full {
+        view.clear();
+    }
+    for key in &update.removed {
+        view.remove(key);
+    }
+    view.extend(update.put);
+}
+
+/// Returns the nodes of a view.
+pub fn peers(view: &NodeView) -> impl Iterator<Item = &Peer> {
+    let from = ItemKey::Peer(NodeId::from_text(""));
+    items(view, from).map_while(|item| if let Item::Peer(it) = item { Some(it) } else { None })
+}
+
+/// Returns the UDP port of the tunnel.
+pub fn data_path_port(view: &NodeView) -> u16 {
+    match view.get(&ItemKey::Settings) {
+        Some(Item::Settings(settings)) => settings.data_path_port,
+        _ => DATA_PATH_PORT,
+    }
+}
+
+/// Returns the parts of the swarm that are encrypted.
+pub fn encryption_scope(view: &NodeView) -> EncryptionScope {
+    match view.get(&ItemKey::Settings) {
+        Some(Item::Settings(settings)) => settings.encryption,
+        _ => EncryptionScope::Nothing,
+    }
+}
+
+/// Returns the networks of a view.
+pub fn networks(view: &NodeView) -> impl Iterator<Item = &NetworkItem> {
+    let from = ItemKey::Network(NetworkId::from_text(""));
+    items(view, from).map_while(|item| if let Item::Network(it) = item { Some(it) } else { None })
+}
+
+/// Returns the services of a view.
+pub fn services(view: &NodeView) -> impl Iterator<Item = &ServiceItem> {
+    let from = ItemKey::Service(ServiceId::from_text(""));
+    items(view, from).map_while(|item| if let Item::Service(it) = item { Some(it) } else { None })
+}
+
+/// Returns the backends of a view.
+pub fn backends(view: &NodeView) -> impl Iterator<Item = &Backend> {
+    let from = ItemKey::Backend(TaskId::from_text(""));
+    items(view, from).map_while(|item| if let Item::Backend(it) = item { Some(it) } else { None })
+}
+
+/// Returns the tasks of this node from a view.
+pub fn tasks(view: &NodeView) -> impl Iterator<Item = &AssignedTask> {
+    let from = ItemKey::Task(TaskId::from_text(""));
+    items(view, from).map_while(|item| if let Item::Task(it) = item { Some(&**it) } else { None })
+}
+
+/// Returns the items of a view from a key on. Keys of a kind are adjacent, so that a search for
+/// networks does not walk over 100,000 backends.
+fn items(view: &NodeView, from: ItemKey) -> impl Iterator<Item = &Item> {
+    view.range(from..).map(|(_, item)| item)
+}
+
+/// Returns a task of this node from a view.
+pub fn assigned<'a>(view: &'a NodeView, id: &TaskId) -> Option<&'a AssignedTask> {
+    match view.get(&ItemKey::Task(id.clone())) {
+        Some(Item::Task(task)) => Some(task),
+        _ => None,
+    }
+}
+
+/// Returns a service of a view.
+pub fn service<'a>(view: &'a NodeView, id: &ServiceId) -> Option<&'a ServiceItem> {
+    match view.get(&ItemKey::Service(id.clone())) {
+        Some(Item::Service(service)) => Some(service),
+        _ => None,
+    }
+}
+
+/// Returns a network of a view.
+pub fn network<'a>(view: &'a NodeView, id: &NetworkId) -> Option<&'a NetworkItem> {
+    match view.get(&ItemKey::Network(id.clone())) {
+        Some(Item::Network(network)) => Some(network),
+        _ => None,
+    }
+}
+
+/// Returns a node of a view.
+pub fn peer<'a>(view: &'a NodeView, node: &NodeId) -> Option<&'a Peer> {
+    match view.get(&ItemKey::Peer(node.clone())) {
+        Some(Item::Peer(peer)) => Some(peer),
+        _ => None,
+    }
+}
+
+/// Returns the address of a node in a view.
+pub fn node_addr(view: &NodeView, node: &NodeId) -> Option<IpAddr> {
+    peer(view, node).map(|peer| peer.addr)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{peer, view};
+
+    #[test]
+    fn a_difference_turns_one_view_into_the_other() {
+        let old = view([peer("a", 1).into(), peer("b", 2).into()]);
+        let new = view([peer("b", 3).into(), peer("c", 4).into()]);
+        let update = difference(&old, &new, 7).unwrap();
+        assert_eq!((update.put.len(), update.removed.len()), (2, 1));
+        let mut view = old.clone();
+        apply(&mut view, update);
+        assert_eq!(view, new);
+        assert_eq!(difference(&new, &new, 8), None);
+    }
+}
