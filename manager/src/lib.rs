@@ -19,7 +19,6 @@ pub mod ca;
 pub mod control;
 pub mod discovery;
 pub mod dispatcher;
-pub mod docker_files;
 pub mod enforcer;
 pub mod events;
 pub mod figures;
@@ -38,6 +37,7 @@ mod manager;
 mod manager_address;
 #[cfg(test)]
 mod manager_tests;
+pub mod migrate;
 pub mod orchestrator;
 mod orders;
 pub mod plan;

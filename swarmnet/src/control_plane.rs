@@ -28,9 +28,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 
 use crate::clock::SystemClock;
-use crate::from_docker::inspector::Inspector;
-use crate::from_docker::replicas;
 use crate::metrics;
+use crate::migrate::inspector::Inspector;
+use crate::migrate::replicas;
 use crate::node::{LocalAgent, Request, Status, texts};
 
 /// Directories of the data plane's maps and of the node's state.

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::engine_setup::EngineSetup;
-use crate::from_docker::api::Api;
+use crate::migrate::api::Api;
 
 /// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed.
 pub(crate) fn new(config: &Config, tcp_problem: watch::Receiver<Option<String>>) -> DaemonChecks {

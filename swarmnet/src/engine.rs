@@ -1,7 +1,7 @@
 //! Checks the Docker Engine for the daemon: availability, and membership in a swarm of its own.
 //!
 //! Tasks belong to `agent`, pass-through to `engine-api`, and the calls of moves and other checks to
-//! `from_docker::api`.
+//! `migrate::api`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use swarmnet_model::Task;
-use swarmnet_model::docker_swarm::AnonymousVolumes;
+use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::task::container::{Mount, MountKind};
 
 /// Folder in the folder of a move, with a file of [`AnonymousVolumes`] for each name of a task.

@@ -7,8 +7,8 @@ mod decision;
 mod file_object;
 mod file_references;
 mod image;
-mod import;
 mod labels;
+mod migrate;
 mod network;
 mod node;
 mod service;
@@ -18,4 +18,4 @@ mod validate;
 
 pub use attached::attached;
 pub use call::{call, lead};
-pub use import::import;
+pub use migrate::import;

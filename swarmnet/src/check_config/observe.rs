@@ -19,7 +19,7 @@ use super::kernel_options;
 use crate::config::Config;
 use crate::docker_socket::DockerSocket;
 use crate::engine_setup::EngineSetup;
-use crate::from_docker::api::Api;
+use crate::migrate::api::Api;
 use crate::{engine, preflight};
 
 /// Files that exist while a time synchronisation program runs.

@@ -10,7 +10,7 @@ mod debug;
 mod docker_socket;
 mod forwarding;
 mod man_pages;
-mod move_swarm;
+mod migrate;
 mod output;
 mod port;
 mod settings;
@@ -36,7 +36,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         Command::Port { action } => port::run(&action),
         Command::Backup(args) => backup::back_up(&args),
         Command::Restore(args) => backup::restore(&args),
-        Command::Move(args) => move_swarm::run(&args),
+        Command::Move(args) => migrate::run(&args),
         Command::Status(args) => status::run(&args),
         Command::Settings(args) => settings::run(&args),
         Command::EnableForwarding => forwarding::run(),

@@ -12,7 +12,7 @@ use super::installer;
 use super::release::Release;
 use super::ssh::{Host, SHORT};
 use super::wait::retry;
-use crate::from_docker::api::text;
+use crate::migrate::api::text;
 
 /// Prints facts as `key=value`. While swarmnet is installed, the engine answers at a second socket.
 const PROBE: &str = r#"command -v docker >/dev/null || { echo install the Docker Engine and its CLI first >&2; exit 1; }

@@ -9,7 +9,7 @@ use swarmnet_model::{Health, Role};
 use tokio::time::{Instant, sleep};
 
 use super::ssh::{Host, SHORT};
-use crate::from_docker::api::{elements, text};
+use crate::migrate::api::{elements, text};
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// Time for which an upgraded daemon must run before its health counts.

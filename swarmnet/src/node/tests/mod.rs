@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::control_plane::{NodeControl, NodeDirectories};
-use crate::from_docker::inspector::Inspector;
+use crate::migrate::inspector::Inspector;
 use crate::node::Node;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 

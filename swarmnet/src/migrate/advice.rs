@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
-use swarmnet_model::docker_swarm::ImportedTask;
+use swarmnet_model::migrate::ImportedTask;
 
 use super::api::{elements, text};
 use super::replicas::{Replicas, Slot};
@@ -142,7 +142,7 @@ mod tests {
 
     fn running_on(nodes: &[&str]) -> Vec<ImportedTask> {
         let task = |node| json!({"ServiceID": "s", "NodeID": node, "Status": {"State": "running"}});
-        swarmnet_engine_api::import::tasks(&nodes.iter().map(task).collect::<Vec<_>>())
+        swarmnet_engine_api::migrate::tasks(&nodes.iter().map(task).collect::<Vec<_>>())
     }
 
     fn service(template: &Value) -> Value {

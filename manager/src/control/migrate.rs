@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::docker_swarm::{
+use swarmnet_model::migrate::{
     ImportedObject, ImportedService, ImportedSwarm, ImportedTask, Obstacle,
 };
 use swarmnet_model::{

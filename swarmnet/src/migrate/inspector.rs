@@ -9,7 +9,7 @@ use anyhow::Context;
 use serde_json::Value;
 use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
 use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::docker_swarm::AnonymousVolumes;
+use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::rules::local_volumes::is_anonymous;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

@@ -1,7 +1,7 @@
 //! Pure: tasks of a Docker swarm.
 
 use serde_json::Value;
-use swarmnet_model::docker_swarm::ImportedTask;
+use swarmnet_model::migrate::ImportedTask;
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId, TaskState, Vip};
 
 use super::answers::{id, list, text, time};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
-use swarmnet_model::docker_swarm::{DockerStore, ImportedObject};
+use swarmnet_model::migrate::{DockerStore, ImportedObject};
 use swarmnet_model::{Call, FileData, FileObjectKind};
 
 use super::answers::{body, document, id, imported, not_on_disk, text};

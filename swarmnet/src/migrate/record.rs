@@ -7,7 +7,7 @@ use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use swarmnet_agent::health::{MOVE_FOLDER, OLD_SWARM_COPY};
 use swarmnet_agent::task::inherited_volumes::INHERITED_VOLUMES;
-use swarmnet_model::docker_swarm::ImportedTask;
+use swarmnet_model::migrate::ImportedTask;
 use swarmnet_model::{NodeId, Timestamp};
 
 use super::folder_copy::CERTIFICATE;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use swarmnet_model::docker_swarm::{DockerStore, StoredService};
+use swarmnet_model::migrate::{DockerStore, StoredService};
 use swarmnet_model::{RegistryAccess, SecretBytes, SecretText};
 
 use super::error::DockerFileError;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use swarmnet_model::docker_swarm::AnonymousVolumes;
+use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::task::container::{Mount, MountKind};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use swarmnet_model::docker_swarm::{
+use swarmnet_model::migrate::{
     DockerStore, ImportedObject, ImportedService, ImportedTask, Obstacle,
 };
 use swarmnet_model::{

@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 use swarmnet_model::NodeId;
-use swarmnet_model::docker_swarm::Obstacle;
+use swarmnet_model::migrate::Obstacle;
 
-use crate::from_docker::advice::hostname;
-use crate::from_docker::api::text;
-use crate::from_docker::waiting::is_ready;
+use crate::migrate::advice::hostname;
+use crate::migrate::api::text;
+use crate::migrate::waiting::is_ready;
 
 /// Servers that are not ready.
 #[derive(Debug, Default)]

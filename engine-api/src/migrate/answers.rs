@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use swarmnet_model::docker_swarm::ImportedObject;
+use swarmnet_model::migrate::ImportedObject;
 use swarmnet_model::{Call, SecretText, Timestamp};
 
 use crate::error::ApiError;

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use serde_json::Value;
-use swarmnet_model::docker_swarm::DockerStore;
 use swarmnet_model::feature::Level;
+use swarmnet_model::migrate::DockerStore;
 use swarmnet_model::rules::local_volumes::MORE_VOLUMES;
 use swarmnet_model::{
     Cluster, ClusterId, ClusterSpec, JoinTokens, Node, NodeDescription, NodeId, NodeReason,

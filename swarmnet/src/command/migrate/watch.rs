@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use tokio::time::{Instant, sleep};
 
-use crate::from_docker::plan::{Order, Stage};
-use crate::from_docker::record::{MoveFolder, Progress};
+use crate::migrate::plan::{Order, Stage};
+use crate::migrate::record::{MoveFolder, Progress};
 
 /// Time limit for a step that stops no container.
 pub(super) const STEP_TIME: Duration = Duration::from_secs(60);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
-use swarmnet_model::docker_swarm::{AnonymousVolumes, Obstacle};
+use swarmnet_model::migrate::{AnonymousVolumes, Obstacle};
 use swarmnet_model::rules::local_volumes::is_anonymous;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

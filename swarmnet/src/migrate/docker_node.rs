@@ -9,9 +9,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use swarmnet_manager::ca::given_root;
-use swarmnet_manager::docker_files::{self, RaftFiles};
 use swarmnet_manager::file_lock::UnlockKey;
-use swarmnet_model::docker_swarm::DockerStore;
+use swarmnet_manager::migrate::swarmkit::{self, RaftFiles};
+use swarmnet_model::migrate::DockerStore;
 use swarmnet_model::{Clock, Cluster, JoinTokens, NodeId, RootCa, SecretText};
 use swarmnet_proto::transport::{NodeIdentity, PeerIdentity};
 
@@ -121,7 +121,7 @@ impl DockerNode {
     /// encrypted the key.
     pub(super) fn identity(&self) -> anyhow::Result<Option<NodeIdentity>> {
         let (certificate_pem, root_ca_pem) = (self.read_text(CERTIFICATE)?, self.read_text(ROOT)?);
-        let key = docker_files::node_key(&self.read_text(KEY)?);
+        let key = swarmkit::node_key(&self.read_text(KEY)?);
         Ok(key.map(|key_pem| NodeIdentity { certificate_pem, key_pem, root_ca_pem }))
     }
 
@@ -139,12 +139,12 @@ impl DockerNode {
         let (logs, snapshots) = (self.read_all(LOGS)?, self.read_all(SNAPSHOTS)?);
         let files = RaftFiles { key_file: SecretText::new(self.read_text(KEY)?), snapshots, logs };
         let unlock_key = unlock_key.map(|key| key.expose().parse::<UnlockKey>()).transpose()?;
-        Ok(docker_files::read_store(&files, unlock_key.as_ref())?)
+        Ok(swarmkit::read_store(&files, unlock_key.as_ref())?)
     }
 
     /// Returns the grace periods of this node's tasks, by task id.
     pub(crate) fn grace_periods(&self) -> anyhow::Result<BTreeMap<String, Duration>> {
-        Ok(docker_files::grace_periods(&read(&self.folder.join("worker/tasks.db"))?)?)
+        Ok(swarmkit::grace_periods(&read(&self.folder.join("worker/tasks.db"))?)?)
     }
 
     fn read_all(&self, kind: (&str, &str)) -> anyhow::Result<Vec<Vec<u8>>> {

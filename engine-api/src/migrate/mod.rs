@@ -9,7 +9,7 @@ mod objects;
 mod services;
 mod tasks;
 
-use swarmnet_model::docker_swarm::{DockerStore, ImportedSwarm, Obstacle};
+use swarmnet_model::migrate::{DockerStore, ImportedSwarm, Obstacle};
 use swarmnet_model::{FileObjectKind, NodeId};
 
 use answers::title;
@@ -83,7 +83,7 @@ fn unlisted(answers: &DockerAnswers, store: &DockerStore) -> Vec<Obstacle> {
 mod tests {
     use serde_json::{Value, json};
     use swarmnet_model::Call;
-    use swarmnet_model::docker_swarm::StoredService;
+    use swarmnet_model::migrate::StoredService;
 
     use super::*;
     use crate::convert::network::VNI_OPTION;

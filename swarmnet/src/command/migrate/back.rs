@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use swarmnet_model::Clock;
-use swarmnet_model::docker_swarm::Obstacle;
+use swarmnet_model::migrate::Obstacle;
 
 use super::terminal::{confirm, print, print_notes};
 use super::{verify, watch};
@@ -14,13 +14,13 @@ use crate::cli::MoveArgs;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::engine;
-use crate::from_docker::api::Api;
-use crate::from_docker::docker_node::DockerNode;
-use crate::from_docker::inspector::Inspector;
-use crate::from_docker::inventory::Verdict;
-use crate::from_docker::plan::{Order, Stage};
-use crate::from_docker::record::MoveFolder;
-use crate::from_docker::replicas::Replicas;
+use crate::migrate::api::Api;
+use crate::migrate::docker_node::DockerNode;
+use crate::migrate::inspector::Inspector;
+use crate::migrate::inventory::Verdict;
+use crate::migrate::plan::{Order, Stage};
+use crate::migrate::record::MoveFolder;
+use crate::migrate::replicas::Replicas;
 use crate::node::has_ended;
 
 /// Time for the first check. Tasks start only when the user has brought the other nodes back.

@@ -6,14 +6,14 @@ use std::time::Duration;
 use anyhow::ensure;
 use serde_json::Value;
 use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::docker_swarm::{ImportedTask, Obstacle};
+use swarmnet_model::migrate::{ImportedTask, Obstacle};
 use swarmnet_model::{NodeId, TaskState};
 use tokio::time::{Instant, sleep};
 
 use super::terminal::{print, print_notes};
-use crate::from_docker::advice::{hostname, task_counts};
-use crate::from_docker::api::{Api, elements, text};
-use crate::from_docker::inventory::Verdict;
+use crate::migrate::advice::{hostname, task_counts};
+use crate::migrate::api::{Api, elements, text};
+use crate::migrate::inventory::Verdict;
 
 /// Time for all containers to run again, beside their grace period.
 pub(super) const START_TIME: Duration = Duration::from_secs(120);

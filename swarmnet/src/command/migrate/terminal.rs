@@ -5,7 +5,7 @@ use std::io::{Write, stdin, stdout};
 use anyhow::ensure;
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use swarmnet_model::SecretText;
-use swarmnet_model::docker_swarm::Obstacle;
+use swarmnet_model::migrate::Obstacle;
 
 use crate::command::status::plain;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
-use swarmnet_engine_api::import::{self, DockerAnswers};
+use swarmnet_engine_api::migrate::{self, DockerAnswers};
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::control;
 use swarmnet_manager::ids::OsIds;
-use swarmnet_model::docker_swarm::{ImportedTask, Obstacle};
+use swarmnet_model::migrate::{ImportedTask, Obstacle};
 use swarmnet_model::{Clock, NodeId, Tables};
 
 use super::api::{Api, ApiFailure, text};
@@ -32,7 +32,7 @@ pub(crate) struct Survey {
 
 /// Returns the swarm's present tasks.
 pub(crate) async fn tasks(engine: &Api) -> Result<Vec<ImportedTask>, ApiFailure> {
-    Ok(import::tasks(&engine.list("/tasks").await?))
+    Ok(migrate::tasks(&engine.list("/tasks").await?))
 }
 
 /// Reads the swarm.
@@ -78,7 +78,7 @@ fn convert(
     answers.nodes = answers.nodes.iter().map(pause::unpaused).collect();
     let mut notes: Vec<_> =
         answers.services.iter().flat_map(|it| advice::notes(it, tasks)).collect();
-    let (swarm, refused) = match import::swarm(&answers, &store, absent, VERSION) {
+    let (swarm, refused) = match migrate::swarm(&answers, &store, absent, VERSION) {
         Ok(converted) => converted,
         Err(obstacle) => {
             return Ok(Survey { tables: Tables::default(), obstacles: vec![obstacle], notes });
@@ -86,7 +86,8 @@ fn convert(
     };
     let (mut tables, invalid) = control::import(swarm, tasks, now, &mut OsIds);
     notes.splice(..0, replicas::notes(&tables));
-    obstacles.extend(answers.services.iter().filter_map(|it| import::unfinished_update(it, tasks)));
+    obstacles
+        .extend(answers.services.iter().filter_map(|it| migrate::unfinished_update(it, tasks)));
     // The services on a refused network have no fault of their own.
     let lacks_network = |it: &Obstacle| {
         answers.networks.iter().any(|network| {

@@ -1,7 +1,7 @@
 //! Move of a living Docker swarm to swarmnet, and back.
 //!
 //! Owns: the stages of a move on this server, and all calls to Docker Swarm. Does not own: Docker's file formats
-//! (`manager/src/docker_files`), the conversion of objects (`engine-api/src/import`, `manager/src/control/import.rs`).
+//! (`manager/src/migrate/swarmkit`), the conversion of objects (`engine-api/src/migrate`, `manager/src/control/migrate.rs`).
 //!
 //! `swarmnet move` checks, asks, and writes an order. The daemon carries the order out, so a move outlives the
 //! terminal and reboots. `plan.rs` has the stages.

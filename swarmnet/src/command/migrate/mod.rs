@@ -1,4 +1,4 @@
-//! `swarmnet move`: checks, asks, and gives the daemon its order (`from_docker`).
+//! `swarmnet move`: checks, asks, and gives the daemon its order (`migrate`).
 
 mod back;
 mod forward;
