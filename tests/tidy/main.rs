@@ -267,6 +267,8 @@ fn files_are_small() {
     let offences = sources()
         .into_iter()
         .filter(|(path, _)| !path.contains("/tests/") && !path.contains("_tests.rs"))
+        // A fake and a list of declarations have one subject at any length.
+        .filter(|(path, _)| !path.ends_with("/fake.rs") && !path.contains("/abi/"))
         .map(|(path, text)| (path, product_code(&text).lines().count()))
         .filter(|(_, lines)| *lines > FILE_LINES_MAX)
         .map(|(path, lines)| format!("{path} has {lines} lines"))

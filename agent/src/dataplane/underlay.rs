@@ -2,7 +2,7 @@
 //! route to this address is followed, too.
 //!
 //! Owns: the requests to the kernel, and their interval. Does not own: the MTU that follows from
-//! the routes (`inputs::overlay_mtu`) and its users: the plugin, for new attachments, and
+//! the routes (`mtu.rs`) and its users: the plugin, for new attachments, and
 //! `overlay`, which tells tasks how long a packet to a node may be.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -16,12 +16,68 @@ use tokio_stream::wrappers::BroadcastStream;
 
 use super::container::{ContainerRequest, EndpointRequest};
 use super::events::{EngineEvent, NODE_ID_LABEL, TASK_ID_LABEL};
-use super::fake_state::{FakeContainer, FakeState, missing};
 use super::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineFacts, EngineNetwork, EngineVolume,
     Health, LogBytes, PlainContainer,
 };
 use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
+
+#[derive(Clone, Debug)]
+struct FakeContainer {
+    /// Time from which the engine lists the container; the name is taken before.
+    made_at: Instant,
+    name: String,
+    task: TaskId,
+    node: String,
+    checked: bool,
+    state: ContainerState,
+    networks: Vec<String>,
+}
+
+#[derive(Default)]
+struct FakeState {
+    containers: BTreeMap<String, FakeContainer>,
+    /// Plain containers by id.
+    plain: BTreeMap<String, PlainContainer>,
+    /// Files of the host that containers mount.
+    mounted: BTreeSet<PathBuf>,
+    /// Barrier that the next list of plain containers meets twice: once complete, and before
+    /// returning.
+    slow_list: Option<Arc<Barrier>>,
+    networks: BTreeMap<String, EngineNetwork>,
+    images: BTreeSet<String>,
+    /// Answer of the registry per image; a pull of any other image hangs.
+    registry: BTreeMap<String, Result<(), EngineError>>,
+    volumes: BTreeMap<String, EngineVolume>,
+    /// Duration of slow calls, by log line.
+    slow: BTreeMap<String, Duration>,
+    /// Errors of refused changes, by log line.
+    refusals: BTreeMap<String, EngineError>,
+    away: bool,
+    failure_percent: u64,
+    seed: u64,
+    made: u64,
+    starts: BTreeMap<TaskId, u32>,
+    /// Output of containers in the engine's format; other containers have no readable log.
+    written: BTreeMap<TaskId, Vec<u8>>,
+    /// Options of all log requests.
+    asked_logs: Vec<LogOptions>,
+    log: Vec<String>,
+}
+
+impl FakeState {
+    fn container(&mut self, id: &str) -> Result<&mut FakeContainer, EngineError> {
+        self.containers.get_mut(id).ok_or_else(|| missing("container", id))
+    }
+
+    fn made(&self) -> impl Iterator<Item = (&String, &FakeContainer)> {
+        self.containers.iter().filter(|(_, container)| container.made_at <= Instant::now())
+    }
+}
+
+fn missing(what: &str, name: &str) -> EngineError {
+    EngineError::Missing { message: format!("No such {what}: {name}") }
+}
 
 /// Outcome of a call to an unreliable engine.
 enum CallOutcome {

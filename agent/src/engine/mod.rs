@@ -15,8 +15,6 @@ pub mod events;
 pub mod facts;
 #[cfg(test)]
 pub(crate) mod fake;
-#[cfg(test)]
-mod fake_state;
 mod host_access;
 pub mod image;
 pub mod image_store;
