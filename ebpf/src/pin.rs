@@ -379,4 +379,9 @@ mod tests {
         assert!(FLOW_ENUMS.iter().all(|name| enums.contains(name)), "{enums:?}");
         assert_ne!(flow_hash(), abi_hash());
     }
+
+    #[test]
+    fn the_flow_tables_of_released_versions_are_found() {
+        assert_eq!(flow_hash(), "2124654716e42aa4", "an upgrade would end open connections");
+    }
 }
