@@ -346,7 +346,7 @@ struct ct_key {
 	__be16 dport;
 	__u8 proto;
 	__u8 dir;  /* enum ct_dir */
-	__u16 pad; /* 1: the flow is IPv6 on an overlay */
+	__u16 is_ipv6; /* 1: the flow is IPv6 on an overlay */
 };
 
 /*
@@ -381,7 +381,7 @@ struct frag_key {
 	__be32 dst;
 	__be16 id;
 	__u8 proto;
-	__u8 pad; /* as in ct_key */
+	__u8 is_ipv6; /* as in ct_key */
 };
 
 struct frag_val {

@@ -285,7 +285,7 @@ abi_structs! {
         /// `CT_VIP_FWD` … `CT_BACK_REV`.
         dir: u8,
         /// 1 if the flow is IPv6 on an overlay; the addresses are then the IPv4 twins.
-        pad: u16,
+        is_ipv6: u16,
     }
     /// Value of map `ct`; the meaning of x and c per direction is in `abi.h`.
     CtValue = "ct_val" {
@@ -327,7 +327,7 @@ abi_structs! {
         /// IP protocol number.
         proto: u8,
         /// As in [`CtKey`].
-        pad: u8,
+        is_ipv6: u8,
     }
     /// Value of map `frags`.
     FragValue = "frag_val" {

@@ -46,7 +46,7 @@ pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
         dport: client.1,
         proto: key.proto,
         dir,
-        pad: key.pad,
+        is_ipv6: key.is_ipv6,
     };
     let call = |dir, node, server: (_, _)| CtKey {
         vni: key.vni,
@@ -57,7 +57,7 @@ pub fn pair_of(key: &CtKey, value: &CtValue) -> Option<CtKey> {
         dport: server.1,
         proto: key.proto,
         dir,
-        pad: key.pad,
+        is_ipv6: key.is_ipv6,
     };
     Some(match key.dir {
         _ if value.flags & CT_HAIRPIN != 0 => CtKey { sport: key.dport, dport: key.sport, ..*key },

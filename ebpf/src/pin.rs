@@ -333,6 +333,11 @@ pub fn abi_hash() -> String {
     hash.text()
 }
 
+/// Returns the name of a field in the hashes: the one that it had in the first release.
+fn stable_name(field: &str) -> &str {
+    if field == "is_ipv6" { "pad" } else { field }
+}
+
 /// FNV-1a hash of a text, the same on every machine.
 struct FnvHash(u64);
 
@@ -349,10 +354,17 @@ impl FnvHash {
 
     fn add_layouts(&mut self, structs: impl Fn(&str) -> bool, enums: impl Fn(&str) -> bool) {
         for layout in abi::STRUCTS.iter().filter(|layout| structs(layout.name)) {
-            self.add(&format!("{layout:?}"));
+            let fields: Vec<_> = layout
+                .fields
+                .iter()
+                .map(|(name, offset, size)| (stable_name(name), offset, size))
+                .collect();
+            let abi::Layout { name, size, .. } = layout;
+            self.add(&format!("Layout {{ name: {name:?}, size: {size}, fields: {fields:?} }}"));
         }
         for layout in abi::ENUMS.iter().filter(|layout| enums(layout.name)) {
-            self.add(&format!("{layout:?}"));
+            let abi::EnumLayout { name, values } = layout;
+            self.add(&format!("EnumLayout {{ name: {name:?}, values: {values:?} }}"));
         }
     }
 

@@ -38,7 +38,7 @@ static __always_inline void ct_key_of(struct ct_key *k, const struct pkt *p, __u
 	k->dport = p->dport;
 	k->proto = p->proto;
 	k->dir = dir;
-	k->pad = p->v6;
+	k->is_ipv6 = p->v6;
 }
 
 static __always_inline struct ct_val *ct_find(const struct ct_key *k)

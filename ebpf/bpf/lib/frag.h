@@ -117,7 +117,7 @@ static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __
 	key.dst = p->odst;
 	key.id = p->id;
 	key.proto = p->proto;
-	key.pad = p->v6;
+	key.is_ipv6 = p->v6;
 	if (p->frag == FRAG_FIRST) {
 		val.sport = p->sport;
 		val.dport = p->dport;
