@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0 OR GPL-2.0
 /* swarmnet.bpf.c: all programs of the data plane in one object: one program per kind of device. */
-#include "abi.h"
 #include "abi/maps.h"
 #include "prog/from_task.h"
 #include "prog/from_gw.h"
@@ -10,7 +9,7 @@
 #include "prog/from_dns.h"
 #include "prog/socket.h"
 
-/* Makes the compiler describe every enum of abi.h in BTF, for the layout test. */
+/* Makes the compiler describe every enum of bpf/abi in BTF, for the layout test. */
 struct abi_enums {
 	enum reserved_vni reserved_vni;
 	enum node_flag node_flag;

@@ -1,4 +1,4 @@
-//! Drop reasons in words: cause and remedy. The numbers are those of `abi.h`.
+//! Drop reasons in words: cause and remedy. The numbers are those of `bpf/abi`.
 
 use crate::abi::Counter;
 use crate::map::{Drops, MapError, Maps};
@@ -8,7 +8,7 @@ use crate::map::{Drops, MapError, Maps};
 pub struct Reason {
     /// Number in map `drops`.
     pub number: u32,
-    /// Name without prefix, as in `abi.h`.
+    /// Name without prefix, as in `bpf/abi`.
     pub name: &'static str,
     /// Cause of the drop.
     pub cause: &'static str,
@@ -286,13 +286,13 @@ pub fn counts(maps: &Maps) -> Result<Vec<DropCount>, MapError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::abi::ENUMS;
+    use crate::abi::enums;
     use crate::map::Drops;
     use crate::memory::MemoryMaps;
 
     #[test]
     fn every_drop_reason_of_the_abi_has_its_words() {
-        let c = ENUMS.iter().find(|layout| layout.name == "drop_reason").unwrap();
+        let c = enums().find(|layout| layout.name == "drop_reason").unwrap();
         let ours = REASONS.iter().map(|r| (r.name, r.number));
         let theirs = c.values.iter().map(|(name, value)| (name.split_once('_').unwrap().1, *value));
         assert!(ours.eq(theirs));

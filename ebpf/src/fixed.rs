@@ -1,4 +1,4 @@
-//! Pure: limits and addresses that `bpf/abi.h` fixes for every node.
+//! Pure: limits and addresses that `bpf/abi` fixes for every node.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 

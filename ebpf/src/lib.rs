@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  bpf/swarmnet.bpf.c ───────clang (build.rs)──► OBJECT ──program::Dataplane::load──► kernel
-//!  bpf/abi.h  ═ same layouts ═ abi.rs                         │ pins: <bpffs>/swarmnet/<abi>/
+//!  bpf/abi    ═ same layouts ═ src/abi                        │ pins: <bpffs>/swarmnet/<abi>/
 //!                                                             ▼
 //!  the agent ── map::Maps (get, set, delete, entries) ──► maps ◄── programs on veths, vx, uplinks
 //! ```
@@ -18,7 +18,6 @@
 //! and `swarmnet debug`. Packet walks are in `bpf/README.md`.
 
 pub mod abi;
-mod abi_enums;
 pub mod alias;
 mod attach;
 mod clsact;

@@ -353,7 +353,7 @@ impl FnvHash {
     }
 
     fn add_layouts(&mut self, structs: impl Fn(&str) -> bool, enums: impl Fn(&str) -> bool) {
-        for layout in abi::STRUCTS.iter().filter(|layout| structs(layout.name)) {
+        for layout in abi::structs().filter(|layout| structs(layout.name)) {
             let fields: Vec<_> = layout
                 .fields
                 .iter()
@@ -362,7 +362,7 @@ impl FnvHash {
             let abi::Layout { name, size, .. } = layout;
             self.add(&format!("Layout {{ name: {name:?}, size: {size}, fields: {fields:?} }}"));
         }
-        for layout in abi::ENUMS.iter().filter(|layout| enums(layout.name)) {
+        for layout in abi::enums().filter(|layout| enums(layout.name)) {
             let abi::EnumLayout { name, values } = layout;
             self.add(&format!("EnumLayout {{ name: {name:?}, values: {values:?} }}"));
         }
@@ -385,8 +385,8 @@ mod tests {
 
     #[test]
     fn every_layout_of_the_flow_maps_is_in_their_hash() {
-        let structs: Vec<_> = abi::STRUCTS.iter().map(|layout| layout.name).collect();
-        let enums: Vec<_> = abi::ENUMS.iter().map(|layout| layout.name).collect();
+        let structs: Vec<_> = abi::structs().map(|layout| layout.name).collect();
+        let enums: Vec<_> = abi::enums().map(|layout| layout.name).collect();
         assert!(FLOW_STRUCTS.iter().all(|name| structs.contains(name)), "{structs:?}");
         assert!(FLOW_ENUMS.iter().all(|name| enums.contains(name)), "{enums:?}");
         assert_ne!(flow_hash(), abi_hash());

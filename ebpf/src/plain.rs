@@ -179,7 +179,7 @@ pub type Field = (&'static str, usize, usize);
 /// Layout of one struct, comparable with BTF.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Layout {
-    /// Name of the struct in `abi.h`.
+    /// Name of the struct in `bpf/abi`.
     pub name: &'static str,
     /// Size in bytes.
     pub size: usize,
@@ -187,10 +187,10 @@ pub struct Layout {
     pub fields: &'static [Field],
 }
 
-/// Numeric constants of one C enum: name in `abi.h`, (constant, value) in order.
+/// Numeric constants of one C enum: name in `bpf/abi`, (constant, value) in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EnumLayout {
-    /// Name of the enum in `abi.h`.
+    /// Name of the enum in `bpf/abi`.
     pub name: &'static str,
     /// Constants: C name and value.
     pub values: &'static [(&'static str, u32)],
@@ -238,8 +238,8 @@ macro_rules! abi_structs {
             unsafe impl Plain for $name {}
         )*
 
-        /// Every struct shared with C.
-        pub const STRUCTS: &[Layout] = &[$($name::LAYOUT,)*];
+        /// Every struct of this file.
+        pub(super) const STRUCTS: &[Layout] = &[$($name::LAYOUT,)*];
     };
 }
 
@@ -251,8 +251,8 @@ macro_rules! abi_enums {
             pub const $name: $type = $value;
         )*)*
 
-        /// Every enum shared with C.
-        pub const ENUMS: &[EnumLayout] = &[$(EnumLayout {
+        /// Every enum of this file.
+        pub(super) const ENUMS: &[EnumLayout] = &[$(EnumLayout {
             name: $c,
             values: &[$((stringify!($name), $value),)*],
         },)*];

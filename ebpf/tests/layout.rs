@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use object::{Object as _, ObjectSection as _, ObjectSymbol as _};
-use swarmnet_ebpf::abi::{ENUMS, STRUCTS};
+use swarmnet_ebpf::abi::{enums, structs};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::MapId;
 use swarmnet_ebpf::pin::abi_hash;
@@ -139,7 +139,7 @@ impl Btf {
 #[test]
 fn every_struct_has_the_same_members_at_the_same_offsets() {
     let btf = Btf::of_object();
-    for layout in STRUCTS {
+    for layout in structs() {
         let ty = btf.named(STRUCT, layout.name);
         assert_eq!(ty.size_or_type as usize, layout.size, "size of {}", layout.name);
         let theirs: Vec<(String, usize, usize)> =
@@ -154,8 +154,8 @@ fn every_struct_has_the_same_members_at_the_same_offsets() {
 fn every_enum_has_the_same_constants() {
     let btf = Btf::of_object();
     let all = btf.named(STRUCT, "abi_enums");
-    assert_eq!(btf.members(all).len(), ENUMS.len(), "enums of abi.h and of Rust");
-    for layout in ENUMS {
+    assert_eq!(btf.members(all).len(), enums().count(), "enums of bpf/abi and of Rust");
+    for layout in enums() {
         let ty = btf.named(ENUM, layout.name);
         let theirs: Vec<(String, u32)> =
             ty.extra.chunks(2).map(|v| (btf.string(v[0]), v[1])).collect();

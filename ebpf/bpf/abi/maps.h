@@ -5,7 +5,13 @@
 
 #include <linux/bpf.h>
 #include <bpf/bpf_helpers.h>
-#include "abi_sizes.h"
+#include "abi/conntrack.h"
+#include "abi/counters.h"
+#include "abi/dns.h"
+#include "abi/ipv6.h"
+#include "abi/lb.h"
+#include "abi/overlay.h"
+#include "abi/trace.h"
 
 #define PINNED_MAP(name_, type_, entries_, flags_, key_, value_)           \
 	struct {                                                            \
@@ -25,7 +31,7 @@
 #define LAZY BPF_F_NO_PREALLOC
 #define MMAP BPF_F_MMAPABLE
 
-/* Only the programs use these types, so they are not in abi.h. */
+/* Only the programs use these types, so they are not in bpf/abi. */
 #define SWN_HELD_LEN 2047
 struct held_key {
 	struct frag_key of;

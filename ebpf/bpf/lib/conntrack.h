@@ -76,7 +76,7 @@ static __always_inline __u32 ct_timeout(__u8 proto, __u32 flags, __u32 establish
 	return established ? CT_TCP_ESTABLISHED : CT_TCP_NEW;
 }
 
-/* Writes the key of the flow's other entry; abi.h has the table. */
+/* Writes the key of the flow's other entry; bpf/abi has the table. */
 CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct ct_key *out)
 {
 	if (!k || !v || !out)
@@ -114,7 +114,7 @@ CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct 
 	return 0;
 }
 
-/* Writes the value of the flow's other entry; abi.h has the table. */
+/* Writes the value of the flow's other entry; bpf/abi has the table. */
 static __always_inline void ct_mirror(const struct ct_key *k, const struct ct_val *v,
 				      struct ct_val *out)
 {

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* conntrack.h: layouts for flows, fragments and translated sockets; the rules of common.h hold. */
+#ifndef SWN_ABI_CONNTRACK_H
+#define SWN_ABI_CONNTRACK_H
+
+#include "abi/common.h"
+
+enum lflag {
+	LFLAG_VIP_FLOWS = 1, /* replies to this endpoint need a VIP_REV lookup */
+};
+
+enum ct_dir {
+	CT_VIP_FWD = 1,
+	CT_VIP_REV = 2,
+	CT_ENTRY_FWD = 3,
+	CT_ENTRY_REV = 4,
+	CT_BACK_FWD = 5,
+	CT_BACK_REV = 6,
+};
+
+enum ct_flag {
+	CT_SEEN_REPLY = 1,
+	CT_FIN_A = 2, /* from the client */
+	CT_FIN_B = 4, /* from the backend */
+	CT_RST = 8,
+	CT_HAIRPIN = 16,
+	CT_CLIENT_RW = 32,   /* caddr:cport differ from the packet the client sent */
+	CT_LOCAL_ENTRY = 64, /* BACK_REV: this node is the entry node */
+	CT_TO_HOST = 128,    /* the client is a process of this host */
+	CT_TO_TASK = 256,    /* the client is a task of this node */
+	CT_HAIRPIN_BACK = 512, /* second entry of a hairpin: the server's direction */
+	CT_SAME_HOP = 1024,    /* the routes lead elsewhere: replies go to the hop that the client uses */
+};
+
+enum ct_timeout { /* seconds */
+	CT_TCP_ESTABLISHED = 21600,
+	CT_TCP_NEW = 60,
+	CT_TCP_CLOSING = 65, /* TIME_WAIT lasts 60 s, and the kernel ends it up to 4 s late */
+	CT_OTHER = 120, /* minimum of RFC 4787, REQ-5 */
+	CT_REQUEST = 30, /* of CT_OTHER: after this time, the ports of a single request may be reused, as in Linux */
+	CT_ICMP = 30,
+};
+
+struct ct_key {
+	__u32 vni;
+	__u32 node;
+	__be32 src;
+	__be32 dst;
+	__be16 sport;
+	__be16 dport;
+	__u8 proto;
+	__u8 dir;  /* enum ct_dir */
+	__u16 is_ipv6; /* 1: the flow is IPv6 on an overlay */
+};
+SWN_SIZE(ct_key, 24);
+
+/*
+ * Meaning of xaddr:xport / caddr:cport per direction (ct_pair() derives the other half):
+ *   VIP_FWD    x = backend                c unused
+ *   VIP_REV    x = VIP                    c unused
+ *   VIP_FWD in VNI_HOST: a connection of the host's stack with a published port; x, c, be unused
+ *   ENTRY_FWD  x = gateway address:port   c = client as the backend sees it
+ *   ENTRY_REV, BACK_REV|LOCAL_ENTRY
+ *              x = published address:port c = client as it called us
+ *   BACK_FWD   x = gateway address:port   c = client as the task sees it
+ *   BACK_REV   x unused                   c = client as the entry node sent it; node = entry node
+ */
+struct ct_val {
+	__u32 be;
+	__u32 svc;
+	__be32 xaddr;
+	__be32 caddr;
+	__be16 xport;
+	__be16 cport;
+	__u32 node;
+	__u32 ifindex; /* device towards the client */
+	__u8 mac[6];   /* next hop towards the client */
+	__u16 flags;   /* enum ct_flag */
+	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE */
+	__u32 created;
+};
+SWN_SIZE(ct_val, 44);
+
+struct frag_key {
+	__u32 vni;
+	__be32 src;
+	__be32 dst;
+	__be16 id;
+	__u8 proto;
+	__u8 is_ipv6; /* as in ct_key */
+};
+SWN_SIZE(frag_key, 16);
+
+struct frag_val {
+	__be16 sport;
+	__be16 dport;
+	__u32 time;
+};
+SWN_SIZE(frag_val, 8);
+
+struct sock_key {
+	__u64 cookie;
+	__be32 addr;
+	__be16 port;
+	__u8 proto;
+	__u8 pad;
+};
+SWN_SIZE(sock_key, 16);
+
+struct sock_val {
+	__be32 addr;
+	__be16 port;
+	__u16 pad;
+	__u32 svc; /* 0: the resolver */
+};
+SWN_SIZE(sock_val, 12);
+
+struct subnet {
+	__be32 addr;
+	__be32 mask;
+	__u32 vni;
+};
+
+struct netns {
+	__u32 n;
+	struct subnet subnet[SWN_MAX_SUBNETS];
+	__u32 flags;
+};
+SWN_SIZE(netns, 104);
+
+#endif /* SWN_ABI_CONNTRACK_H */

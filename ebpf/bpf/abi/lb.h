@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* lb.h: layouts for services, backends and published ports; the rules of common.h hold. */
+#ifndef SWN_ABI_LB_H
+#define SWN_ABI_LB_H
+
+#include "abi/common.h"
+
+enum be_state {
+	BE_ACTIVE = 1,
+	BE_DRAINING = 2,
+	BE_DOWN = 3,
+};
+
+enum be_kind {
+	BE_VIP = 1,  /* addr is an overlay address in network vni */
+	BE_MESH = 2, /* addr is a gateway address on node `node` */
+};
+
+enum svc_flag {
+	SVC_USED = 1, /* the index belongs to a service; cleared when it is removed */
+};
+
+enum port_flag {
+	PORT_LOCAL_PREF = 1,
+	PORT_ALLOWLIST = 2,
+	PORT_OF_HOST = 4, /* not published: a program of this host has the port at this address */
+	PORT_STICKY = 8, /* the address of the client alone chooses the backend */
+};
+
+struct svc { /* sel, mg, mgl: base(32) | count(16) | tag(16), one aligned word each */
+	__u64 sel; /* VIP slots */
+	__u64 mg;  /* Maglev table of the mesh */
+	__u64 mgl; /* Maglev table of local backends, used with PORT_LOCAL_PREF; 0 = none */
+	__u32 vni;
+	__be32 vip;
+	__u32 flags; /* enum svc_flag */
+	__u32 pad[7];
+};
+SWN_SIZE(svc, 64);
+
+struct be {
+	__u32 vni;
+	__be32 addr;
+	__u32 node;
+	__u32 ifindex;
+	__u8 mac[6];
+	__u8 state; /* enum be_state */
+	__u8 kind;  /* enum be_kind */
+	__u32 generation;
+};
+SWN_SIZE(be, 28);
+
+struct port_key {
+	__be32 addr; /* 0 = any address of the node */
+	__be16 port;
+	__u8 proto;
+	__u8 pad;
+};
+SWN_SIZE(port_key, 8);
+
+struct port {
+	__u32 svc;
+	__be16 target_port;
+	__u16 flags; /* enum port_flag */
+};
+SWN_SIZE(port, 8);
+
+struct mesh_key {
+	__be32 gw_addr;
+	__be16 port; /* target port */
+	__u8 proto;
+	__u8 pad;
+};
+SWN_SIZE(mesh_key, 8);
+
+struct net {
+	__be32 addr;
+	__be32 mask;
+};
+
+struct mesh_target { /* a published task of this node */
+	__u32 ifindex;
+	__u8 mac[6];
+	__u8 nets;                           /* used entries of `net` */
+	__u8 encrypted;                      /* 1: reached only through the encrypted tunnel */
+	struct net net[SWN_MAX_SUBNETS];     /* the task's own overlay subnets */
+};
+SWN_SIZE(mesh_target, 76);
+
+struct allow_key { /* longest prefix match: prefixlen includes svc (32 + n) */
+	__u32 prefixlen;
+	__u32 svc;
+	__be32 addr;
+};
+SWN_SIZE(allow_key, 12);
+
+#endif /* SWN_ABI_LB_H */

@@ -1,0 +1,50 @@
+//! Pure: the Rust mirror of `bpf/abi`: keys, values, enums and limits, in kernel layout.
+//!
+//! The headers are the definition, this folder follows; `tests/layout.rs` compares both through BTF. Byte
+//! order is part of the type name: [`Be32`] and [`Be16`] are network order, plain integers are host
+//! order. `node` is always an index into the map `nodes`, 0 is this node.
+
+mod conntrack;
+mod counters;
+mod dns;
+mod ipv6;
+mod lb;
+mod overlay;
+mod trace;
+
+pub use self::conntrack::*;
+pub use self::counters::*;
+pub use self::dns::*;
+pub use self::ipv6::*;
+pub use self::lb::*;
+pub use self::overlay::*;
+pub use self::trace::*;
+pub use crate::fixed::{
+    ASKERS, ASKERS_PREFIX, ETH_FLOOD, ETH_PROBE, GATEWAYS6, GATEWAYS6_PREFIX, MAX_DROPS,
+    MAX_SUBNETS, MESH_SELF, NEXT_HOP, RESOLVER, STAND_IN, VMAC, asker, gateway6, task_mac,
+};
+pub use crate::plain::{Be16, Be32, Be128, EnumLayout, Field, Layout, Plain, SlotRange};
+
+/// Returns every struct shared with C. The hashes in `pin.rs` depend on the order.
+#[expect(unused_qualifications, reason = "each file has a list of this name")]
+pub fn structs() -> impl Iterator<Item = &'static Layout> {
+    [
+        overlay::STRUCTS,
+        lb::STRUCTS,
+        conntrack::STRUCTS,
+        dns::STRUCTS,
+        ipv6::STRUCTS,
+        counters::STRUCTS,
+        trace::STRUCTS,
+    ]
+    .into_iter()
+    .flatten()
+}
+
+/// Returns every enum shared with C. The hashes in `pin.rs` depend on the order.
+#[expect(unused_qualifications, reason = "each file has a list of this name")]
+pub fn enums() -> impl Iterator<Item = &'static EnumLayout> {
+    [overlay::ENUMS, lb::ENUMS, conntrack::ENUMS, counters::ENUMS, trace::ENUMS]
+        .into_iter()
+        .flatten()
+}

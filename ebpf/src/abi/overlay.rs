@@ -1,0 +1,133 @@
+//! Pure: the Rust mirror of `bpf/abi/overlay.h`: nodes, networks and endpoints.
+
+use crate::plain::{
+    Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum,
+};
+
+abi_enums! {
+    "reserved_vni" as u32 { VNI_HOST = 0, VNI_MESH_FWD = 1, VNI_MESH_RET = 2, VNI_PROBE = 3, }
+    "node_flag" as u32 { NODE_ENCRYPTED = 4096, }
+    "iface_flag" as u16 {
+        IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
+        IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32, IFACE_IPV6 = 64,
+    }
+    "ep_kind" as u8 { EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, EP_GONE = 5, }
+    "vni_flag" as u32 { VNI_ENCRYPTED = 1, VNI_INTERNAL = 2, }
+}
+
+abi_structs! {
+    /// Node-wide settings; the only element of map `conf`.
+    ConfValue = "conf" {
+        /// Cookie of the host's network namespace.
+        host_netns_cookie: u64,
+        /// The node's own address.
+        node_addr: Be32,
+        /// Index of `swn-vx`.
+        vx_if: u32,
+        /// Index of `swn-host`.
+        host_if: u32,
+        /// Index of the device that leads to the resolver's namespace.
+        resolver_if: u32,
+        /// Network of the gateway addresses of this node.
+        gw_pool: Be32,
+        /// Mask of `gw_pool`.
+        gw_mask: Be32,
+        /// MAC address of `swn-host`.
+        host_mac: [u8; 6],
+        /// UDP port of VXLAN frames whose outer packet is removed on the uplink; 0: the device
+        /// `swn-vx` removes it.
+        vxlan_port: Be16,
+        /// Index of `swn-wx`, the VXLAN device of the encrypted tunnel; 0: none.
+        wx_if: u32,
+        /// Zero.
+        pad: u32,
+        /// Key for the aliases of IPv6 visitors; the same on all nodes.
+        alias_key: [u64; 2],
+    }
+    /// Value of map `ifaces`: one of our devices or an uplink; the key is the interface index.
+    Iface = "iface" {
+        /// Network; 0 for gateways and uplinks.
+        vni: u32,
+        /// Address of the task on this attachment.
+        addr: Be32,
+        /// Netmask of the attachment.
+        mask: Be32,
+        /// MAC of the task side; for an uplink, MAC of the device itself.
+        mac: [u8; 6],
+        /// `IFACE_*`.
+        flags: u16,
+        /// Index for `lflags`.
+        lidx: u32,
+        /// Next attachment of the same network on this node, in a ring; 0 if there is no other.
+        next: u32,
+    }
+    /// Key of map `eps`.
+    EpKey = "ep_key" {
+        /// Network.
+        vni: u32,
+        /// Overlay address.
+        addr: Be32,
+    }
+    /// Value of map `eps`: kind and place of an overlay address.
+    Ep = "ep" {
+        /// `EP_*`.
+        kind: u8,
+        /// Zero.
+        state: u8,
+        /// Zero.
+        flags: u16,
+        /// Index for `lflags` (local).
+        lidx: u32,
+        /// Node index; 0 is this node.
+        node: u32,
+        /// Host side device (local).
+        ifindex: u32,
+        /// Service index (VIP).
+        svc: u32,
+        /// Equal to the key's address.
+        addr: Be32,
+        /// MAC of the task side (local).
+        mac: [u8; 6],
+        /// Zero.
+        pad: u16,
+        /// Generation that wrote the entry.
+        generation: u32,
+    }
+    /// Value of map `peers`; the key is an outer address.
+    Peer = "peer" {
+        /// Node index.
+        node: u32,
+        /// 1 if the key is the alias of an IPv6 address.
+        ipv6: u32,
+    }
+    /// Value of map `nodes`; the key is the node index.
+    Node = "node" {
+        /// Outer address to send to.
+        addr: Be32,
+        /// Own outer source address; zero: the route decides.
+        src: Be32,
+        /// Device that may get outer packets from the programs; zero: all take the VXLAN device.
+        uplink: u32,
+        /// Longest IP packet that the tunnel to this node carries without fragments; zero if
+        /// unknown.
+        mtu: u32,
+        /// Own outer address in a swarm by IPv6; zero: chosen by the route.
+        src6: Be128,
+        /// Outer address in a swarm by IPv6, where `addr` and `src` are aliases; else zero.
+        addr6: Be128,
+    }
+    /// Value of map `vnis`; the key is the VNI.
+    VniValue = "vni" {
+        /// `VNI_*` flags.
+        flags: u32,
+        /// Attachment of the network on this node where a broadcast begins its way round; 0 if there
+        /// is none.
+        first: u32,
+        /// IPv4 subnet of a dual-stack network.
+        addr: Be32,
+        /// Mask of that subnet.
+        mask: Be32,
+        /// IPv6 subnet; zero if the network has none.
+        prefix: Be128,
+    }
+}
