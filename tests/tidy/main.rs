@@ -357,3 +357,14 @@ fn drops_go_through_the_one_macro() {
     }
     assert_none("drops without a reason", &offences);
 }
+
+#[test]
+fn slots_of_the_packet_metadata_are_used_by_name() {
+    let offences = sources()
+        .into_iter()
+        .filter(|(path, text)| path.starts_with("ebpf/bpf/") && text.contains("cb["))
+        .map(|(path, _)| path)
+        .filter(|path| path != "ebpf/bpf/lib/meta.h")
+        .collect();
+    assert_none("indexes of skb->cb outside lib/meta.h", &offences);
+}

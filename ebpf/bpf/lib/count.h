@@ -34,11 +34,11 @@ static __always_inline void count_flow(__u32 index, __u32 refused)
  */
 static __noinline int count_traffic(struct __sk_buff *skb, const struct traffic_key *key, __u32 syn)
 {
-	__u32 reason = skb->cb[0], sampled = !(bpf_get_prandom_u32() % TRAFFIC_SAMPLE);
+	__u32 reason = load_meta(skb, META_DROP_REASON), sampled = !(bpf_get_prandom_u32() % TRAFFIC_SAMPLE);
 	struct traffic first = {}, *t;
 	struct traffic_key k = *key;
 
-	skb->cb[0] = 0;
+	store_meta(skb, META_DROP_REASON, 0);
 	if (reason == COUNT_OUTER_FRAG)
 		reason = 0;
 	if (is_traced() || !(reason || syn || sampled))

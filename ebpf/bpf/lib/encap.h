@@ -66,7 +66,7 @@ static __always_inline void fill_outer(struct __sk_buff *skb, struct outer *o, c
 	o->dport = port;
 	o->len = bpf_htons(len - sizeof(o->ip));
 	o->flags = bpf_htonl(VXLAN_HAS_VNI);
-	o->vni = bpf_htonl(skb->cb[2] << 8);
+	o->vni = bpf_htonl(load_meta(skb, META_VNI) << 8);
 }
 
 /*
@@ -98,7 +98,7 @@ static __noinline int encap(struct __sk_buff *skb)
 		     BPF_F_ADJ_ROOM_ENCAP_L4_UDP | BPF_F_ADJ_ROOM_ENCAP_L2_ETH |
 		     BPF_F_ADJ_ROOM_ENCAP_L2(ETH_HLEN);
 	struct bpf_redir_neigh hop = { .nh_family = ADDRESS_FAMILY_V4 };
-	__u32 index = skb->cb[1], len, uplink;
+	__u32 index = load_meta(skb, META_NODE), len, uplink;
 	struct node *n = bpf_map_lookup_elem(&nodes, &index);
 	struct conf *c = the_conf();
 	struct outer o = {};
@@ -125,7 +125,7 @@ static __noinline int encap(struct __sk_buff *skb)
 /* Last step of a program whose frames may not be encapsulated here: sends a frame for another node. */
 static __always_inline int finish_by_vxlan(struct __sk_buff *skb, int verdict)
 {
-	return verdict == TO_NODE ? to_vxlan(skb, skb->cb[1], skb->cb[2]) : verdict;
+	return verdict == TO_NODE ? to_vxlan(skb, load_meta(skb, META_NODE), load_meta(skb, META_VNI)) : verdict;
 }
 
 /* Last step of a program: sends a frame for another node. Traces show the frame without outer packet. */

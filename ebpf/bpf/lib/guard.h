@@ -21,7 +21,7 @@ static __noinline int count_drop(struct __sk_buff *skb, __u32 reason)
 	struct counter *c = is_traced() ? 0 : bpf_map_lookup_elem(&drops, &reason);
 	struct test_out *t = the_note();
 
-	skb->cb[0] = reason; /* for count_traffic() */
+	store_meta(skb, META_DROP_REASON, reason); /* for count_traffic() */
 	if (c) {
 		c->packets += 1;
 		c->bytes += skb->len;

@@ -174,12 +174,6 @@ static __always_inline int may_answer(const struct pkt *p)
 }
 
 /*
- * Mark in `skb->cb[4]` for an IPv6 packet that needs an answer, with `mtu` and `reset` beside it. The
- * program ends with `refuse6` (icmp6.h): there the stack has room for the headers.
- */
-#define REFUSED6 4
-
-/*
  * Tells the sender why its packet does not arrive, and counts the packet under `reason`. With
  * `mtu`, the answer is the longest allowed packet (RFC 1191); with `reset`, TCP gets an RST;
  * otherwise the answer is ICMP port unreachable.
@@ -193,9 +187,9 @@ static __noinline int answer(struct __sk_buff *skb, struct pkt *p, __u32 reason,
 	if (!may_answer(p) || load_ether(skb, &eth))
 		DROP(reason);
 	if (p->v6) {
-		skb->cb[1] = mtu;
-		skb->cb[2] = reset;
-		skb->cb[4] = REFUSED6;
+		store_meta(skb, META_MTU, mtu);
+		store_meta(skb, META_RESET, reset);
+		add_mark(skb, MARK_REFUSED6);
 		DROP(reason);
 	}
 	count_drop(skb, reason);

@@ -14,15 +14,24 @@
 /* Bytes that every device towards clients carries: the least MTU that IPv6 allows. */
 #define ANY_DEVICE 1280
 
+/* Flag of an entry whose client uses IPv6. Its flow gets the same bit: replies take the hop of the request. */
+#define ENTRY_IPV6 CT_SAME_HOP
+
 /* Published port that a client has called, and the way back to the client. */
 struct entry {
 	__u32 svc;
 	__u32 ifindex;      /* device towards the client */
 	__be16 target_port;
 	__u16 port_flags;
-	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, FROM_VISITOR */
+	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, ENTRY_IPV6 */
 	__u8 mac[6];        /* next hop towards the client */
 };
+
+/* True if the client is outside this host, and uses IPv4. */
+static __always_inline int is_external_ipv4(const struct entry *e)
+{
+	return !(e->flags & (CT_TO_HOST | CT_TO_TASK | ENTRY_IPV6));
+}
 
 /* Finds the published port of a packet; returns 0 if the port is not published. */
 static __noinline int find_port(const struct pkt *p, struct entry *e)
@@ -146,7 +155,7 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 	v.node = b->node;
 	v.ifindex = e->ifindex;
 	v.flags = e->flags | (b->node ? 0 : CT_LOCAL_ENTRY);
-	if (!e->flags && !leads_back(skb, e->ifindex, k->dst, k->src)) {
+	if (is_external_ipv4(e) && !leads_back(skb, e->ifindex, k->dst, k->src)) {
 		if (e->port_flags & PORT_ALLOWLIST)
 			return DROP_NOT_ALLOWED;
 		v.flags |= CT_SAME_HOP;
@@ -173,7 +182,7 @@ static __noinline int entry_learn(struct __sk_buff *skb, const struct ct_key *k,
 
 	if (same_mac(v->mac, e->mac) && v->ifindex == e->ifindex)
 		return 0;
-	if (v->ifindex != e->ifindex && e->port_flags & PORT_ALLOWLIST && !e->flags &&
+	if (v->ifindex != e->ifindex && e->port_flags & PORT_ALLOWLIST && is_external_ipv4(e) &&
 	    !leads_back(skb, e->ifindex, k->dst, k->src))
 		return DROP_NOT_ALLOWED;
 	__builtin_memcpy(v->mac, e->mac, 6);
@@ -202,7 +211,7 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	if (use == RESET)
 		return DROP_ENDPOINT_GONE;
 	if (use == RESELECT) {
-		if (p->err || (!v && !e->flags && is_of_host(skb, p)))
+		if (p->err || (!v && is_external_ipv4(e) && is_of_host(skb, p)))
 			return DROP_ICMP_BAD_INNER;
 		if (v)
 			ct_forget(&k, v);
@@ -237,7 +246,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	int rc;
 
 	if (!p->err && !client_allowed(p, e)) {
-		if (!e->flags && is_of_host(skb, p))
+		if (is_external_ipv4(e) && is_of_host(skb, p))
 			return PASS_ON;
 		DROP(DROP_NOT_ALLOWED);
 	}
@@ -249,8 +258,8 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc == DROP_PORT_NO_BACKEND)
 		count_flow(e->svc, 1);
 	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {
-		if (e->flags & FROM_VISITOR) {
-			mark_for_ipv6(skb, TO_VISITOR, p->dport, p->sport);
+		if (e->flags & ENTRY_IPV6) {
+			mark_for_ipv6(skb, MARK_TO_CLIENT6, p->dport, p->sport);
 			if (withdraw_introduction(skb, p))
 				DROP(DROP_HELPER_FAILED);
 		}
@@ -267,8 +276,8 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 		rc = apply(skb, p, &x);
 	if (rc)
 		DROP(rc);
-	if (e->flags & FROM_VISITOR && !h.node)
-		mark_for_ipv6(skb, TO_LISTENER, x.sport, x.dport);
+	if (e->flags & ENTRY_IPV6 && !h.node)
+		mark_for_ipv6(skb, MARK_TO_LISTENER, x.sport, x.dport);
 	return to_hop(skb, &h, VNI_MESH_FWD);
 }
 
@@ -326,7 +335,7 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc)
 		DROP(rc);
 	if (growth)
-		mark_for_ipv6(skb, TO_VISITOR, x.sport, x.dport);
+		mark_for_ipv6(skb, MARK_TO_CLIENT6, x.sport, x.dport);
 	if (flags & CT_TO_TASK)
 		return to_peer(skb, client.ifindex, client.mac);
 	if (flags & CT_TO_HOST)

@@ -12,7 +12,7 @@
 #include <linux/pkt_cls.h>
 #include <linux/tcp.h>
 #include <bpf/bpf_endian.h>
-#include "abi/maps.h"
+#include "lib/meta.h"
 
 /*
  * CHECKED_ONCE: a global function, which the verifier checks once, and not once per path that leads
@@ -121,11 +121,7 @@ static __always_inline __u32 in_dev(struct __sk_buff *skb)
 /* Clears the metadata that programs of other tools have left; every tc program calls this before it changes a frame. */
 static __always_inline void start(struct __sk_buff *skb)
 {
-	skb->cb[0] = 0;
-	skb->cb[1] = 0;
-	skb->cb[2] = 0;
-	skb->cb[3] = 0;
-	skb->cb[4] = 0;
+	clear_meta(skb);
 	skb->tc_classid = 0;
 }
 

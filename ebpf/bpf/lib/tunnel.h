@@ -6,7 +6,6 @@
 #include "lib/ipv6/alias.h"
 
 #define OUTER_TTL 64
-#define NEEDS_FRAGMENTS 8 /* bit in `skb->cb[4]`: the packet or its segments are too long for the tunnel */
 
 /* True if a node index stands for the encrypted tunnel to the node. */
 static __always_inline int is_encrypted(__u32 node_index)
@@ -78,12 +77,12 @@ static __noinline __u32 tunnel_limit(struct __sk_buff *skb, const struct pkt *p,
 	if (tell && p->df)
 		return n->mtu;
 	count_drop(skb, COUNT_OUTER_FRAG);
-	skb->cb[4] |= NEEDS_FRAGMENTS;
+	add_mark(skb, MARK_NEEDS_FRAGMENTS);
 	return 0;
 }
 
 /*
- * Verdict for a frame to another node, with node and VNI in `skb->cb`. Programs that send such
+ * Verdict for a frame to another node, with META_NODE and META_VNI. Programs that send such
  * frames end with `finish` (encap.h): there the stack has room for the outer headers.
  */
 #define TO_NODE 64
@@ -91,8 +90,8 @@ static __noinline __u32 tunnel_limit(struct __sk_buff *skb, const struct pkt *p,
 /* Addresses the frame to a node inside the network `vni`. */
 static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u32 vni)
 {
-	skb->cb[1] = node_index;
-	skb->cb[2] = vni;
+	store_meta(skb, META_NODE, node_index);
+	store_meta(skb, META_VNI, vni);
 	return TO_NODE;
 }
 
@@ -100,7 +99,7 @@ static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u3
 static __always_inline int is_too_long(struct __sk_buff *skb, __u32 mtu)
 {
 	if (*(volatile __u32 *)&skb->gso_size)
-		return skb->cb[4] & NEEDS_FRAGMENTS;
+		return has_mark(skb, MARK_NEEDS_FRAGMENTS);
 	return skb->len - L3 > mtu;
 }
 

@@ -156,7 +156,7 @@ int sn_from_gw(struct __sk_buff *skb)
 		if (is_discovery(skb))
 			return advertise_neighbor(skb, ifc);
 		rc = reply_to_ipv4(skb, ifc->addr);
-		if (rc && !skb->cb[4] && ifc->flags & IFACE_IPV6)
+		if (rc && !has_mark(skb, MARK_TO_LISTENER) && ifc->flags & IFACE_IPV6)
 			return egress6(skb, ifc);
 	}
 	rc = rc ?: parse(skb, &p);

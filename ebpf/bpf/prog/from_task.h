@@ -59,7 +59,7 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 	pair.dst = p.odst;
 	rc = route_task(skb, ifc, &p);
 	count_traffic(skb, &pair, is_syn(&p));
-	return skb->cb[4] == REFUSED6 ? refuse6(skb, ifc, &p) : rc;
+	return has_mark(skb, MARK_REFUSED6) ? refuse6(skb, ifc, &p) : rc;
 }
 
 /* Checks the Ethernet header of a task's frame; returns 0 or a drop reason. */

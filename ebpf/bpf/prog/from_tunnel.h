@@ -93,7 +93,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 	if (rc)
 		DROP(rc);
 	if (is_visitor_alias(x.saddr))
-		mark_for_ipv6(skb, TO_LISTENER, x.sport, x.dport);
+		mark_for_ipv6(skb, MARK_TO_LISTENER, x.sport, x.dport);
 	return to_hop(skb, &h, VNI_HOST);
 }
 

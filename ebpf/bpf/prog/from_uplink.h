@@ -82,7 +82,7 @@ static __noinline int is_plainly_of_host(struct __sk_buff *skb)
 
 static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 {
-	struct entry e = { .ifindex = in_dev(skb), .flags = skb->cb[4] & FROM_VISITOR };
+	struct entry e = { .ifindex = in_dev(skb), .flags = has_mark(skb, MARK_FROM_CLIENT6) ? ENTRY_IPV6 : 0 };
 	struct conf *c = the_conf();
 	struct pkt p = {};
 	int rc = parse(skb, &p);
@@ -94,9 +94,9 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 		DROP(DROP_VTEP_PEER);
 	if (p.frag == FRAG_LATER && frag_ports(&p, VNI_HOST))
 		return PASS_ON;
-	if (!find_port(&p, &e) || !(e.flags || is_for_host(skb, &p)))
+	if (!find_port(&p, &e) || !(e.flags & ENTRY_IPV6 || is_for_host(skb, &p)))
 		return PASS_ON;
-	if (e.flags) /* `admit_packet` has checked the real address */
+	if (e.flags & ENTRY_IPV6) /* `admit_packet` has checked the real address */
 		e.port_flags &= ~PORT_ALLOWLIST;
 	/*
 	 * If the agent has found IPsec policies, `vxlan_port` is 0, and packets out of IPsec go to
@@ -106,7 +106,7 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 		return PASS_ON;
 	if (!is_client(c, p.osrc) || !is_client(c, p.src))
 		DROP(DROP_MESH_CLIENT);
-	if (p.ihl == INTRODUCTION_IHL && !e.flags && is_visitor_alias(p.src)) /* a forged introduction */
+	if (p.ihl == INTRODUCTION_IHL && !(e.flags & ENTRY_IPV6) && is_visitor_alias(p.src)) /* a forged introduction */
 		DROP(DROP_MESH_CLIENT);
 	if (p.frag == FRAG_FIRST)
 		frag_ports(&p, VNI_HOST);
@@ -118,7 +118,7 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 /* Drops a translated packet that the mesh has not taken: the host's stack knows no aliases. */
 static __always_inline int finish_from_visitor(struct __sk_buff *skb, int verdict)
 {
-	if (verdict == PASS_ON && skb->cb[4] == FROM_VISITOR)
+	if (verdict == PASS_ON && has_mark(skb, MARK_FROM_CLIENT6))
 		DROP(DROP_CT_INVALID);
 	return verdict;
 }

@@ -102,19 +102,15 @@ CHECKED_ONCE __u32 visitor_alias(const struct addr6 *addr)
 	return bpf_htonl(alias == 0xffffffff ? alias - 1 : alias); /* not the broadcast address */
 }
 
-/* Marks in `skb->cb[4]`. */
-#define FROM_VISITOR CT_SAME_HOP /* the packet was IPv6; the mark is also the flag of its flow */
-#define TO_VISITOR 1             /* the packet must become IPv6 */
-#define TO_LISTENER 2            /* the packet of a visitor becomes IPv6 if its task listens on IPv6 */
-
 /*
- * Marks a packet for `finish_for_visitor`. `skb->cb[3]` gets its ports, by which a visitor is found:
+ * Marks a packet for `finish_for_visitor`. META_PORTS gets its ports, by which a visitor is found:
  * fragments lack them.
  */
 static __always_inline void mark_for_ipv6(struct __sk_buff *skb, __u32 mark, __be16 sport, __be16 dport)
 {
-	skb->cb[3] = (__u32)dport << 16 | sport;
-	skb->cb[4] = mark;
+	store_meta(skb, META_PORTS, (__u32)dport << 16 | sport);
+	remove_marks(skb, MARKS_TO_IPV6);
+	add_mark(skb, mark);
 }
 
 /* True if a flow's published address stands for an IPv6 address. Some hosts use 240.0.0.0/4, too. */

@@ -128,10 +128,11 @@ static __noinline int make_unreach6(struct __sk_buff *skb, const struct pkt *p, 
 	return replace_packet(skb, &u, offsetof(struct unreach6, quote) + quote);
 }
 
-/* Answers a packet with the mark REFUSED6. */
+/* Answers a packet with the mark MARK_REFUSED6. */
 static __always_inline int refuse6(struct __sk_buff *skb, const struct iface *ifc, const struct pkt *p)
 {
-	int rc = skb->cb[2] && p->proto == IPPROTO_TCP ? make_rst6(skb, p) : make_unreach6(skb, p, skb->cb[1]);
+	int resets = load_meta(skb, META_RESET) && p->proto == IPPROTO_TCP;
+	int rc = resets ? make_rst6(skb, p) : make_unreach6(skb, p, load_meta(skb, META_MTU));
 
 	if (rc)
 		DROP(rc);

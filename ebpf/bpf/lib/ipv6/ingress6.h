@@ -129,7 +129,7 @@ static __noinline int admit_visitor(struct __sk_buff *skb, __u32 l3)
 		return PASS_ON;
 	verdict = p.proto == NEXT_ICMP6 ? admit_error(skb, l3, &p) : admit_packet(skb, l3, &p);
 	if (verdict == TRANSLATED)
-		skb->cb[4] = FROM_VISITOR;
+		add_mark(skb, MARK_FROM_CLIENT6);
 	return verdict;
 }
 

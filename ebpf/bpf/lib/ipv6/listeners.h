@@ -101,10 +101,10 @@ static __noinline int read_mark(struct __sk_buff *skb, struct ct_key *k)
 	bpf_skb_load_bytes(skb, L3, &ip, sizeof(ip));
 	k->src = ip.daddr;
 	k->dst = ip.saddr;
-	k->sport = skb->cb[3] >> 16;
-	k->dport = skb->cb[3];
+	k->sport = load_meta(skb, META_PORTS) >> 16;
+	k->dport = load_meta(skb, META_PORTS);
 	k->proto = ip.protocol;
-	k->dir = skb->cb[4] == TO_LISTENER ? CT_BACK_REV : CT_ENTRY_FWD;
+	k->dir = has_mark(skb, MARK_TO_LISTENER) ? CT_BACK_REV : CT_ENTRY_FWD;
 	if (ip.protocol != IPPROTO_ICMP)
 		return ip.ihl;
 	bpf_skb_load_bytes(skb, L3 + offsetof(struct error4, quoted.protocol), &k->proto, 1);
@@ -129,7 +129,7 @@ static __always_inline int finish_for_visitor(struct __sk_buff *skb, int verdict
 {
 	int rc;
 
-	if (!(skb->cb[4] & (TO_VISITOR | TO_LISTENER)) || verdict != TC_ACT_REDIRECT)
+	if (!has_mark(skb, MARKS_TO_IPV6) || verdict != TC_ACT_REDIRECT)
 		return verdict;
 	rc = marked_to_ipv6(skb);
 	if (rc)
@@ -173,7 +173,7 @@ static __noinline int reply_to_ipv4(struct __sk_buff *skb, __be32 gateway)
 		return DROP_FRAG_NO_FIRST;
 	if (!ct_find(&k))
 		return DROP_CT_INVALID;
-	mark_for_ipv6(skb, TO_LISTENER, k.dport, k.sport); /* for an ICMP error in place of the reply */
+	mark_for_ipv6(skb, MARK_TO_LISTENER, k.dport, k.sport); /* for an ICMP error in place of the reply */
 	return claim_visitor(&k, (const void *)&p.ip.src) ?: packet_to_ipv4(skb, &p, &k);
 }
 

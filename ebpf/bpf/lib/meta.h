@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* meta.h: metadata of a packet during the run of a program. Only this file indexes `skb->cb`. */
+#ifndef SWN_META_H
+#define SWN_META_H
+
+#include "abi/maps.h"
+
+/* Slots of `skb->cb`. A frame for another node is not refused, so these two uses share slots. */
+enum meta_slot {
+	META_DROP_REASON = 0, /* for `count_traffic` */
+	META_NODE = 1,        /* with the verdict TO_NODE: index of the node */
+	META_VNI = 2,         /* with the verdict TO_NODE */
+	META_MTU = 1,         /* with MARK_REFUSED6: MTU for "packet too big", else 0 */
+	META_RESET = 2,       /* with MARK_REFUSED6: 1 if TCP gets a reset */
+	META_PORTS = 3,       /* with MARKS_TO_IPV6: destination port << 16 | source port */
+	META_MARKS = 4,       /* enum meta_mark */
+};
+
+enum meta_mark {
+	MARK_TO_CLIENT6 = 1,      /* the packet must become IPv6 */
+	MARK_TO_LISTENER = 2,     /* the packet becomes IPv6 if its task listens on IPv6 */
+	MARK_REFUSED6 = 4,        /* the program ends with `refuse6`, where the stack has room for an answer */
+	MARK_NEEDS_FRAGMENTS = 8, /* the packet or its segments are too long for the tunnel */
+	MARK_FROM_CLIENT6 = 16,   /* the packet was IPv6 */
+};
+
+#define MARKS_TO_IPV6 (MARK_TO_CLIENT6 | MARK_TO_LISTENER)
+
+static __always_inline __u32 load_meta(const struct __sk_buff *skb, enum meta_slot slot)
+{
+	return skb->cb[slot];
+}
+
+static __always_inline void store_meta(struct __sk_buff *skb, enum meta_slot slot, __u32 value)
+{
+	skb->cb[slot] = value;
+}
+
+static __always_inline void clear_meta(struct __sk_buff *skb)
+{
+	skb->cb[0] = 0;
+	skb->cb[1] = 0;
+	skb->cb[2] = 0;
+	skb->cb[3] = 0;
+	skb->cb[4] = 0;
+}
+
+/* Returns those of `marks` that the packet has. */
+static __always_inline __u32 has_mark(const struct __sk_buff *skb, __u32 marks)
+{
+	return skb->cb[META_MARKS] & marks;
+}
+
+static __always_inline void add_mark(struct __sk_buff *skb, __u32 mark)
+{
+	skb->cb[META_MARKS] |= mark;
+}
+
+static __always_inline void remove_marks(struct __sk_buff *skb, __u32 marks)
+{
+	skb->cb[META_MARKS] &= ~marks;
+}
+
+#endif /* SWN_META_H */
