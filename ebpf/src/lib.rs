@@ -15,7 +15,7 @@
 //! state of several daemons on one kernel is separate (own bpffs directory, own namespace cookies).
 //!
 //! Inspect with `bpftool map dump pinned <bpffs>/swarmnet/<abi>/maps/<name>`, `tc filter show`,
-//! and `swarmnet debug`. Packet walks are in `bpf/README.md`.
+//! and `swarmnet debug`. Packet paths are in `bpf/README.md`.
 
 pub mod abi;
 pub mod alias;

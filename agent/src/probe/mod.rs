@@ -4,7 +4,7 @@
 //! test of a path to a peer ([`path`]), the round over all peers. Does not own: when to test (the
 //! session), what the findings mean (the managers). A frame is a VXLAN datagram to the peer's port,
 //! so it meets the same firewalls, routes and guards as frames of tasks; the peer's BPF program
-//! returns the frame through its tunnel device, and this node's program records the time (walk O).
+//! returns the frame through its tunnel device, and this node's program records the time (path `probe`).
 //!
 //! Stays true: one test at a time; a test ends within [`PROBE_BOUND`]; only peers are asked.
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* flood.h: broadcast and multicast packets of a task, to the other tasks of its network (walk P). */
+/* flood.h: broadcast and multicast packets of a task, to the other tasks of its network (path `multicast`). */
 #ifndef SWN_FLOOD_H
 #define SWN_FLOOD_H
 

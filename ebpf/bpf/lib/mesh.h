@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * mesh.h: published ports (walks E, F, G, J). The entry node chooses a backend and rewrites only
- * the destination; the backend's node remembers the client's entry node.
+ * mesh.h: published ports (paths `mesh-local`, `mesh-remote`, `host-client`, `task-client`). The
+ * entry node chooses a backend and rewrites only the destination; the backend's node remembers the
+ * client's entry node.
  */
 #ifndef SWN_MESH_H
 #define SWN_MESH_H

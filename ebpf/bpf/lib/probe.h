@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * probe.h: frames of the connectivity test between nodes (walk O).
+ * probe.h: frames of the connectivity test between nodes (path `probe`).
  *
  * A node's agent builds a VXLAN datagram in VNI_PROBE and sends it without fragmentation, so its
  * size shows what the underlay carries. The other node sends the frame back through its tunnel

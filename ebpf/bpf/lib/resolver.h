@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * resolver.h: DNS queries of tasks to the resolver of their node, and its answers (walk N). The
+ * resolver.h: DNS queries of tasks to the resolver of their node, and its answers (path `dns`). The
  * address by which the resolver sees a task stands for the attachment; the only state is the number
  * of waiting queries.
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * vip.h: load balancing of VIPs on the packet path, only on the node of the client's task (walks C
- * and K).
+ * vip.h: load balancing of VIPs on the packet path, only on the node of the client's task (paths `vip`
+ * and `hairpin`).
  */
 #ifndef SWN_VIP_H
 #define SWN_VIP_H
@@ -173,7 +173,7 @@ static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	return apply_on_overlay(skb, p, &x);
 }
 
-/* Sends a packet to an overlay address of this or another node (walks A and B). */
+/* Sends a packet to an overlay address of this or another node (paths `local` and `remote`). */
 static __noinline int to_overlay(struct __sk_buff *skb, struct pkt *p, const struct hop *h)
 {
 	__u32 lidx = h->lidx;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_dns.h: program for answers of the resolver to tasks, out of its namespace (walk N). */
+/* from_dns.h: program for answers of the resolver to tasks, out of its namespace (path `dns`). */
 #ifndef SWN_FROM_DNS_H
 #define SWN_FROM_DNS_H
 

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_gw.h: program for frames that a task sends to its gateway (walks E and F back, H, J, N, R, T). */
+/*
+ * from_gw.h: program for frames that a task sends to its gateway (paths `mesh-local` and `mesh-remote`
+ * back, `egress`, `task-client`, `dns`, `client-ip6`, `egress6`).
+ */
 #ifndef SWN_FROM_GW_H
 #define SWN_FROM_GW_H
 
@@ -17,7 +20,7 @@ static __always_inline int is_this_host(__be32 addr)
 	return addr == bpf_htonl(SWN_NEXT_HOP) || bpf_map_lookup_elem(&local_addrs, &addr);
 }
 
-/* Handles a task's call of a published port of its own node (walk J). */
+/* Handles a task's call of a published port of its own node (path `task-client`). */
 static __always_inline int gw_entry(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
 	struct entry e = { .ifindex = in_dev(skb), .flags = CT_TO_TASK };
@@ -70,7 +73,7 @@ static __noinline int is_of_stack(const struct pkt *p)
 }
 
 /*
- * Sends a packet outside or to this host (walk H), unless the destination is another task's gateway
+ * Sends a packet outside or to this host (path `egress`), unless the destination is another task's gateway
  * address or the network is internal. A rule of the host's firewall replaces the next hop by an
  * address of the host.
  */

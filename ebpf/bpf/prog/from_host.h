@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_host.h: program for frames of the host's stack through swn-host (walks G, T and U). */
+/*
+ * from_host.h: program for frames of the host's stack through swn-host (paths `host-client`, `egress6`
+ * and `underlay6`).
+ */
 #ifndef SWN_FROM_HOST_H
 #define SWN_FROM_HOST_H
 

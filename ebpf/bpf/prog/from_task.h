@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_task.h: program for frames that a task sends into an overlay (walks A, B, C, I, K, N, S). */
+/*
+ * from_task.h: program for frames that a task sends into an overlay (paths `local`, `remote`, `vip`,
+ * `arp`, `hairpin`, `dns`, `overlay6`).
+ */
 #ifndef SWN_FROM_TASK_H
 #define SWN_FROM_TASK_H
 

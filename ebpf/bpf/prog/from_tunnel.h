@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* from_tunnel.h: program for frames out of a tunnel (walk B, mesh forward and mesh return). */
+/* from_tunnel.h: program for frames out of a tunnel (path `remote`, mesh forward and mesh return). */
 #ifndef SWN_FROM_TUNNEL_H
 #define SWN_FROM_TUNNEL_H
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * from_uplink.h: program for frames from outside (walks E, F, L, Q). Frames that do not concern the
- * swarm pass unchanged.
+ * from_uplink.h: program for frames from outside (paths `mesh-local`, `mesh-remote`, `icmp-error`,
+ * `ingress6`). Frames that do not concern the swarm pass unchanged.
  */
 #ifndef SWN_FROM_UPLINK_H
 #define SWN_FROM_UPLINK_H

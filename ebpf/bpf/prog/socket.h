@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * socket.h: load balancing when a process connects, or sends a datagram without a connection (walks
- * D and G), without state per packet. The hooks run for all processes of the machine, so each
- * program first checks the network namespace. A hook never fails a call: if it cannot translate a
- * destination, the packet path handles the packets. The packet path also balances connected UDP
- * sockets, because these may outlive any backend.
+ * socket.h: load balancing when a process connects, or sends a datagram without a connection (paths
+ * `socket-lb` and `host-client`), without state per packet. The hooks run for all processes of the
+ * machine, so each program first checks the network namespace. A hook never fails a call: if it
+ * cannot translate a destination, the packet path handles the packets. The packet path also balances
+ * connected UDP sockets, because these may outlive any backend.
  */
 #ifndef SWN_SOCKET_H
 #define SWN_SOCKET_H

@@ -33,10 +33,10 @@ use swarmnet_ebpf::{conntrack, drops, netns};
 const BULK: usize = 3_000_000;
 
 fn overlay_works(lab: &Lab) {
-    // walk A, on one node
+    // path `local`, on one node
     assert!(lab.ping("t1", "10.0.1.4"), "{}", lab.hosts[0].drops());
     assert_eq!(lab.tcp("t1", "10.0.1.4:80", BULK).unwrap().0, "10.0.1.3");
-    // walk B, through the tunnel, both ways
+    // path `remote`, through the tunnel, both ways
     assert!(lab.ping("t1", "10.0.1.5") && lab.ping("t3", "10.0.1.3"));
     assert_eq!(lab.tcp("t1", "10.0.1.5:80", BULK).unwrap().0, "10.0.1.3");
     assert_eq!(lab.tcp("t3", "10.0.1.4:80", BULK).unwrap().0, "10.0.1.5");
@@ -71,10 +71,10 @@ fn mesh_works(lab: &Lab) {
                 assert_eq!(lab.udp("c", entry, len).unwrap().0, "10.20.20.50", "{place}");
             }
         }
-        // walk J, from a task to its own node's port: the client is the node
+        // path `task-client`, from a task to its own node's port: the client is the node
         let (client, _) = lab.tcp("t2", "10.20.20.100:30000", BULK).unwrap();
         assert_eq!(client, "10.20.20.100", "task to its own node's port, served by {place}");
-        // walk G, the part without socket hooks: a host process by way of swn-host
+        // path `host-client`, the part without socket hooks: a host process by way of swn-host
         let (client, _) = lab.tcp("h1", "169.254.87.1:30000", BULK).unwrap();
         assert_eq!(client, "10.20.20.100", "host process, served by {place}");
     }
@@ -217,12 +217,12 @@ fn sockets_are_balanced_without_touching_packets_and_others_are_left_alone() {
     sandbox.subnet[0] = Subnet { addr: net, mask: Be32::mask(24), vni: OVERLAY };
     maps.set::<Netns>(&cookie, &sandbox).unwrap();
     lab.serve_by(&[3]);
-    // walk D: the process sees the VIP, no flow entry exists
+    // path `socket-lb`: the process sees the VIP, no flow entry exists
     let (client, server) = lab.tcp("t1", "10.0.1.2:80", BULK).unwrap();
     assert_eq!((client.as_str(), server.as_str()), ("10.0.1.3", "10.0.1.2:80"));
     assert_eq!(lab.udp("t1", "10.0.1.2:80", 3000).unwrap().0, "10.0.1.3");
     assert!(conntrack::dump(&maps).unwrap().is_empty());
-    // walk G: to the node's own address and to localhost, backend remote and local
+    // path `host-client`: to the node's own address and to localhost, backend remote and local
     for backend in [3, 1] {
         lab.serve_by(&[backend]);
         for to in ["10.20.20.100:30000", "127.0.0.1:30000"] {

@@ -1,4 +1,4 @@
-//! Walk N over real stacks: one socket in a namespace of its own serves the tasks of its node.
+//! Path `dns` over real stacks: one socket in a namespace of its own serves the tasks of its node.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Walk M: fragments in every order, on every path.
+//! Path `fragments`: fragments in every order, on every path.
 
 use swarmnet_ebpf::map::*;
 

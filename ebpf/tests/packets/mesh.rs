@@ -1,4 +1,5 @@
-//! Walks E, F, G, J and their ICMP errors and fragments (L, M): published ports.
+//! Paths `mesh-local`, `mesh-remote`, `host-client`, `task-client` and their ICMP errors and fragments:
+//! published ports.
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;

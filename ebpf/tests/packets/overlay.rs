@@ -1,4 +1,4 @@
-//! Walks A, B and I: task to task on one node, over the tunnel, and ARP.
+//! Paths `local`, `remote` and `arp`: task to task on one node, over the tunnel, and ARP.
 
 use crate::world::World;
 

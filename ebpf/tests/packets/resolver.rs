@@ -1,4 +1,4 @@
-//! Walk N: a task asks the resolver of its node, and the answer finds its way back.
+//! Path `dns`: a task asks the resolver of its node, and the answer finds its way back.
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::conntrack::now_s;

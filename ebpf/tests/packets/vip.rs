@@ -1,4 +1,4 @@
-//! Walks C, K and their ICMP errors and fragments (L, M): a VIP on the packet path.
+//! Paths `vip`, `hairpin` and their ICMP errors and fragments: a VIP on the packet path.
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;

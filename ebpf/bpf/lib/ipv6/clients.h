@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * clients.h: real addresses of the flows of IPv6 visitors (walk Q).
+ * clients.h: real addresses of the flows of IPv6 visitors (path `ingress6`).
  *
  * Like its flow, a visitor begins in a table that evicts (`visitors_new`), and is in `visitors` while
  * the flow is established. So a flood from forged addresses evicts no connected visitor.

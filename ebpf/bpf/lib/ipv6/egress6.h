@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * egress6.h: way out of tasks by IPv6 (walk T). The host's stack routes and masquerades the packets.
+ * egress6.h: way out of tasks by IPv6 (path `egress6`). The host's stack routes and masquerades the packets.
  * They all pass swn-host, so no other device of the swarm needs IPv6.
  */
 #ifndef SWN_EGRESS6_H

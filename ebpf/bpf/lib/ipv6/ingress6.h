@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * ingress6.h: IPv6 packets on an uplink (walk Q). A packet for a published port becomes IPv4 and
+ * ingress6.h: IPv6 packets on an uplink (path `ingress6`). A packet for a published port becomes IPv4 and
  * takes the way of every client; all other packets stay unchanged.
  */
 #ifndef SWN_INGRESS6_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * listeners.h: real addresses of IPv6 visitors for tasks that listen on IPv6 (walk R).
+ * listeners.h: real addresses of IPv6 visitors for tasks that listen on IPv6 (path `client-ip6`).
  *
  * Between nodes a visitor stays IPv4. Its first packets carry the real address (client_ip_option.h). The
  * task's node removes this option, and looks for an IPv6 socket in the task. If there is one, the flow

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * overlay6.h: IPv6 on dual-stack overlays (walk S). An IPv6 address is the network's prefix with the
+ * overlay6.h: IPv6 on dual-stack overlays (path `overlay6`). An IPv6 address is the network's prefix with the
  * host part of an IPv4 address, its twin. Packets stay IPv6, but all maps are asked for the twins.
  */
 #ifndef SWN_OVERLAY6_H

@@ -1,4 +1,5 @@
-//! Walks E, F, G, H, J: published ports, and what a task sends to its gateway.
+//! Paths `mesh-local`, `mesh-remote`, `host-client`, `egress`, `task-client`: published ports, and what
+//! a task sends to its gateway.
 
 use swarmnet_ebpf::abi::*;
 

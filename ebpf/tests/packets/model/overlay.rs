@@ -1,4 +1,5 @@
-//! Walks A, B, C, I, K, N: what a task sends into an overlay, and what comes out of the tunnel for it.
+//! Paths `local`, `remote`, `vip`, `arp`, `hairpin`, `dns`: what a task sends into an overlay, and what
+//! comes out of the tunnel for it.
 
 use swarmnet_ebpf::abi::*;
 
