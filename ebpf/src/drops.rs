@@ -57,7 +57,7 @@ pub const REASONS: &[Reason] = &[
     noise(
         6,
         "MCAST_BCAST",
-        "multicast or broadcast that no other container on this server gets",
+        "multicast or broadcast that no other container on this node gets",
         "if containers miss it: send it through the interface of their network, such as eth0",
     ),
     reason(
@@ -75,13 +75,13 @@ pub const REASONS: &[Reason] = &[
     reason(
         9,
         "SPOOF_ARP",
-        "an ARP frame that is not a plain question by its owner",
+        "an ARP frame that is not a plain DNS query by its owner",
         "something in the task announces addresses (keepalived, arping)",
     ),
     noise(
         10,
         "ARP_UNKNOWN",
-        "a question for an address nobody has",
+        "a DNS query for an address nobody has",
         "stale address in a client; names resolve to living tasks",
     ),
     reason(
@@ -204,7 +204,7 @@ pub const REASONS: &[Reason] = &[
         32,
         "ENCRYPT_REQUIRED",
         "a packet of an encrypted network has no encrypted tunnel, or came without encryption",
-        "`swarmnet status` names servers that cannot encrypt; else a machine poses as a server",
+        "`swarmnet status` names nodes that cannot encrypt; else a machine poses as a node",
     ),
     reason(
         33,
@@ -245,7 +245,7 @@ pub const REASONS: &[Reason] = &[
     reason(
         40,
         "NOT_FOR_IPV6",
-        "an answer to an IPv6 visitor cannot be sent as IPv6",
+        "an answer to an IPv6 client cannot be sent as IPv6",
         "let the program send UDP with checksums, and without IP options",
     ),
 ];

@@ -43,7 +43,7 @@ function ends(services, from, to) {
     const service = services.get(id);
     return { key: service?.name ?? id, label: service?.label ?? id, name: service?.name ?? id, service };
   };
-  return { from: end(from, VISITORS, 'visitors'), to: end(to, OUTSIDE, 'outside') };
+  return { from: end(from, VISITORS, 'clients'), to: end(to, OUTSIDE, 'outside') };
 }
 
 /** The flows between the busiest boxes, and how many boxes are left out. Those with drops count as the busiest. */

@@ -39,7 +39,7 @@ pub(crate) fn other_version(
     let other = known.next().filter(|other| other.is_ipv4() != addr.is_ipv4())?;
     let version = if other.is_ipv4() { "IPv4" } else { "IPv6" };
     Some(format!(
-        "the servers of this swarm meet by {version}, so {addr} cannot be used: give the node an {version} address"
+        "the nodes of this swarm meet by {version}, so {addr} cannot be used: give the node an {version} address"
     ))
 }
 

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. `swarmnet status` on any server says more about each of them.
+# Alert rules for Prometheus. `swarmnet status` on any node says more about each of them.
 groups:
   - name: swarmnet
     rules:
@@ -11,7 +11,7 @@ groups:
         expr: max(swarm_manager_nodes{state="down"}) > 0
         for: 2m
         annotations:
-          summary: The managers hear nothing of {{ $value }} server(s).
+          summary: The managers hear nothing of {{ $value }} node(s).
       - alert: SwarmServerAlone
         expr: swarmnet_session_up == 0
         for: 2m
@@ -31,7 +31,7 @@ groups:
         expr: sum by (service) (rate(swarmnet_service_refused_total[2m])) > 0
         for: 2m
         annotations:
-          summary: "Service {{ $labels.service }} is called, but none of its containers serves."
+          summary: "Service {{ $labels.service }} is called, but none of its tasks serves."
       - alert: SwarmTableNearlyFull
         expr: swarmnet_table_fill_ratio > 0.8
         for: 10m
@@ -41,4 +41,4 @@ groups:
         expr: max(swarm_manager_tasks_total{state="pending"}) > 0
         for: 5m
         annotations:
-          summary: "{{ $value }} container(s) find no server."
+          summary: "{{ $value }} task(s) find no node."

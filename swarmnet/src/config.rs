@@ -113,7 +113,7 @@ pub(crate) enum ConfigError {
     )]
     Pool { value: String },
     #[error(
-        "{key} `{value}`: use an address of this server with a port, such as 127.0.0.1:9324, or :9324 for all \
+        "{key} `{value}`: use an address of this node with a port, such as 127.0.0.1:9324, or :9324 for all \
          its addresses"
     )]
     Address { key: &'static str, value: String },

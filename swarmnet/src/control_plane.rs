@@ -17,6 +17,7 @@ use swarmnet_manager::Manager;
 use swarmnet_manager::life::life;
 use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::diagnostics::health::OWN_HOST;
 use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
@@ -115,7 +116,7 @@ fn unanswered(error: &dyn std::error::Error) -> CallError {
 /// Returns the alert for a manager that should run on this node and does not: no other node knows
 /// the reason.
 fn manager_trouble(local: &LocalNode) -> Option<Alert> {
-    let (host, effect) = ("this server", "its manager takes no part in the swarm");
+    let (host, effect) = (OWN_HOST, "its manager takes no part in the swarm");
     if local.state == LocalState::Locked {
         return Some(Alert::fault(host, "its manager is locked", effect, "docker swarm unlock"));
     }

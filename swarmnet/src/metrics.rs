@@ -56,7 +56,9 @@ fn starts(starts: &Starts) -> MetricFamily {
     metric.set_histogram(histogram);
     let mut family = MetricFamily::default();
     family.set_name("swarmnet_task_start_seconds".to_owned());
-    family.set_help("Time that tasks took from their making to their running".to_owned());
+    family.set_help(
+        "Time from the creation of a task until it runs, since this manager's start".to_owned(),
+    );
     family.set_field_type(MetricType::HISTOGRAM);
     family.set_metric(vec![metric]);
     family
@@ -66,7 +68,7 @@ struct Metrics(Registry);
 
 impl Metrics {
     fn of_node(&self, node: &NodeFigures) -> prometheus::Result<()> {
-        let (drops, names) = ("Dropped packets", "Names that containers asked for");
+        let (drops, names) = ("Dropped packets", "DNS queries of containers");
         self.counters("swarmnet_dropped_packets_total", drops, "reason", &node.drops)?;
         self.counters("swarmnet_names_total", names, "outcome", &node.names)?;
         let engine = "Whether the Docker Engine answers";
@@ -90,9 +92,9 @@ impl Metrics {
         );
         let help = "Connections to a service that began on this node";
         self.counters("swarmnet_service_connections_total", help, "service", &connections)?;
-        let help = "Bytes that this node has sent to a service for visitors of its ports";
+        let help = "Bytes that this node has sent to a service for clients of its ports";
         self.counters("swarmnet_service_bytes_total", help, "service", &bytes)?;
-        let help = "Packets refused because no container of the service served";
+        let help = "Packets refused because no task of the service served";
         self.counters("swarmnet_service_refused_total", help, "service", &refused)?;
         let help = "Used part of a table of the network, from 0 to 1";
         let fill = GaugeVec::new(Opts::new("swarmnet_table_fill_ratio", help), &["table"])?;

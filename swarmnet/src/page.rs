@@ -57,7 +57,7 @@ async fn run(addr: SocketAddr, state_dir: &Path, api_socket: PathBuf) -> anyhow:
     let acceptor = page_acceptor(&pem).context("page.pem cannot be used")?;
     let listener = TcpListener::bind(addr).await.context("page-addr cannot be used")?;
     let gate = Arc::new(PageGate { password, api_socket });
-    tracing::info!(%addr, password = %state_dir.join(PASSWORD_FILE).display(), "the page is served");
+    tracing::info!(%addr, password = %state_dir.join(PASSWORD_FILE).display(), "the web UI is served");
     let answer = move |stream| {
         let (acceptor, gate) = (acceptor.clone(), Arc::clone(&gate));
         async move {

@@ -36,7 +36,7 @@ pub(crate) async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
             Ok(accepted) => return accepted,
-            Err(error) => tracing::warn!(%error, "cannot accept a visitor"),
+            Err(error) => tracing::warn!(%error, "cannot accept a client"),
         }
         sleep(ACCEPT_RETRY).await;
     }

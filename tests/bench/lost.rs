@@ -26,12 +26,12 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         wait_for("three ready nodes", || lab.ready_nodes() == 3);
     }
     vec![Row {
-        name: "dead server, until no visitor is sent there".to_owned(),
+        name: "dead node, until no client is sent there".to_owned(),
         unit: Unit::Milliseconds,
         ours,
         peer: Samples::new(),
         conditions: vec![
-            "a task on each of 3 servers; node02 is cut off, node01 is asked".to_owned(),
+            "a task on each of 3 nodes; node02 is cut off, node01 is asked".to_owned(),
         ],
     }]
 }

@@ -45,7 +45,7 @@ pub(crate) fn bystanders(lab: &Lab) -> Vec<Row> {
             wait_for("three ready nodes", || lab.ready_nodes() == 3);
         }
         Row {
-            name: format!("longest gap while a third server is {name}"),
+            name: format!("longest gap while a third node is {name}"),
             unit: Unit::Milliseconds,
             ours: Samples::of(seen.new_ms.spread().1.max(seen.kept_ms.spread().1)),
             peer: Samples::new(),

@@ -53,7 +53,7 @@ fn every_command_names_the_reason(lab: &Lab) {
         "no suitable node (no WireGuard on 3 nodes): no encryption ({REASON}) on master, node01, node02"
     );
     wait_for("the task's reason", || error().contains(&text));
-    let cannot = format!("this server cannot encrypt: {REASON}");
+    let cannot = format!("this node cannot encrypt: {REASON}");
     assert_contains(&swarmnet(lab, "status"), &cannot);
     assert_contains(&swarmnet(lab, "check-config"), "! the kernel has no WireGuard");
     assert_contains(&lab.refused("node01", "run --network safe_private busybox true"), &cannot);

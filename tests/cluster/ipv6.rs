@@ -131,7 +131,7 @@ fn every_server_answers(lab: &Lab) -> String {
     wait_for("answers by IPv6", || places.iter().all(|at| seen(lab, "client", at).is_ok()));
     let alias = seen(lab, "client", &places[0]).unwrap();
     for at in &places {
-        assert_eq!(seen(lab, "client", at), Ok(alias.clone()), "one alias on all servers: {at}");
+        assert_eq!(seen(lab, "client", at), Ok(alias.clone()), "one alias on all nodes: {at}");
     }
     let by_udp = ["bash", "-c", "exec 3<>/dev/udp/fd20::110/8080; echo hi >&3; timeout 1 cat <&3"];
     wait_for("an answer by UDP", || lab.on("client", &by_udp).stdout.contains(&alias));
@@ -151,8 +151,8 @@ fn the_alias_is_explained(lab: &Lab, alias: &str) {
         let rows: Vec<_> = rows.collect();
         assert!(HOSTS.iter().all(|host| rows.contains(&vec![alias, VISITOR, host])), "{table}");
     }
-    assert_contains(&debug(lab, "master", "client 2001:db8::1"), "no server remembers");
-    assert_contains(&debug(lab, "master", "client 10.0.0.1"), "stands for no IPv6 visitor");
+    assert_contains(&debug(lab, "master", "client 2001:db8::1"), "no node remembers");
+    assert_contains(&debug(lab, "master", "client 10.0.0.1"), "stands for no IPv6 client");
 }
 
 pub(crate) fn large_transfers_outlive_the_daemon(lab: &Lab) {

@@ -20,7 +20,7 @@ const SEEN: &[(&str, &str)] = &[
     ("the service runs", "text('[data-service=web]').includes('2/2')"),
     ("every node is there", "document.querySelectorAll('[data-node]').length === 3"),
     ("a task waits, and why", "text('[data-service=broken]').includes('no suitable node')"),
-    ("the fault is named", "text('#verdict').includes('service broken runs 0 of 1 containers')"),
+    ("the fault is named", "text('#verdict').includes('service broken runs 0 of 1 tasks')"),
     ("visitors come", "document.querySelector('.flow[data-from=outside][data-to=web]')"),
     ("the log is open", "text('#log').includes('serving on port 80')"),
 ];

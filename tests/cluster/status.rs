@@ -31,7 +31,7 @@ const fn fault(
 }
 
 const ENGINE: &str = "the Docker Engine does not answer";
-const UNHEARD: &str = "hear nothing of this server";
+const UNHEARD: &str = "hear nothing of this node";
 const UNMANAGED: &str = "no answer from these managers: 10.20.20.100:2377";
 const FREE: &str = "node01: nft delete table ip fault";
 const SMALL_DISK: &str = "node01: disk=$(mktemp) && truncate -s 60M $disk && mkfs.ext4 -q $disk && mkdir -p /var/lib/containerd && mount $disk /var/lib/containerd && rm $disk && { cat /dev/zero > /var/lib/containerd/full || true; }";
@@ -54,7 +54,7 @@ const SERVICE_FAULTS: &[Fault] = &[
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 --health-cmd false --health-interval 1s --health-retries 1 nginx", REMOVE), "master", "node01", "unhealthy"),
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 alpine no-such-program", REMOVE), "node02", "node01", "no-such-program"),
     fault(("master: docker service create --detach --name broken --replicas 4 --replicas-max-per-node 1 nginx", REMOVE), "node01", "swarm", "max replicas per node limit exceed"),
-    fault(("master: docker service create --detach --name broken --generic-resource gpu=9 nginx", REMOVE), "node02", "swarm", "runs 0 of 1 containers: no suitable node (insufficient resources"),
+    fault(("master: docker service create --detach --name broken --generic-resource gpu=9 nginx", REMOVE), "node02", "swarm", "runs 0 of 1 tasks: no suitable node (insufficient resources"),
     fault(("master: docker network create --driver overlay --subnet 10.77.0.0/29 tiny\nmaster: docker service create --detach --name broken --replicas 9 --network tiny nginx", "master: docker service rm broken\nmaster: docker network rm tiny"), "node01", "swarm", "no available IPv4 addresses on this network's address pools: tiny"),
     fault(("master: for node in master node01 node02; do docker node update --availability pause $node; done; docker service create --detach --name broken nginx", RESUME), "master", "swarm", "not available for new tasks"),
 ];
@@ -72,8 +72,8 @@ const SERVER_FAULTS: &[Fault] = &[
     fault(("node01: nft 'add table ip fault; add chain ip fault out { type filter hook output priority 0; }; add rule ip fault out tcp dport 2377 drop'", FREE), "node01", "node01", UNMANAGED),
     fault(("node01: nft 'add table ip fault; add chain ip fault in { type filter hook input priority 0; }; add rule ip fault in udp dport 4789 ip length > 1250 drop'", FREE), "master", "node02 → node01", "the underlay carries only 1250 bytes"),
     fault(("lab: clock node02 -2h", "lab: clock node02"), "node01", "node02", "the clock is 2 h behind"),
-    fault(("lab: clock node02 +120d", "lab: clock node02"), "node02", "node02", "the clock of this server or of the managers is wrong"),
-    fault(("lab: clock master +120d", "lab: clock master"), "node01", "node01", "the clock of this server or of the managers is wrong"),
+    fault(("lab: clock node02 +120d", "lab: clock node02"), "node02", "node02", "the clock of this node or of the managers is wrong"),
+    fault(("lab: clock master +120d", "lab: clock master"), "node01", "node01", "the clock of this node or of the managers is wrong"),
     fault((SMALL_DISK, "node01: umount /var/lib/containerd"), "master", "node01", "the disk of /var/lib/containerd has 0 MB left"),
     fault(("master: docker node promote node01", "master: docker node demote node01"), "node02", "swarm", "2 managers are not safer than one"),
     fault(("master: docker node promote node01 node02\nmaster: test $(docker node ls | grep -c Reachable) = 2\nlab: stop node02 daemon", ONE_MANAGER), "node01", "node02", "1 of 3 managers do not answer the others"),

@@ -19,10 +19,10 @@ const TRACES: &[(&str, &str)] = &[
     ("outside node02:8093", "held publishes port 8093 only where its containers run: node01"),
     ("bare node01:8091", "bare.1 uses the network of node02"),
     ("bare node01:8091", "✓"),
-    ("bare web", "call a port that web publishes, at any server: node02:PORT"),
+    ("bare web", "call a port that web publishes, at any node: node02:PORT"),
     ("bare 192.0.2.1:80", "✓ it leaves the swarm"),
     ("outside node02:8091 --live", "leave --live out"),
-    ("web bare:80", "bare uses the network of its servers"),
+    ("web bare:80", "bare uses the network of its nodes"),
     ("shy web", "✓"),
     ("web shy:8000", "listens on port 8000 of 127.0.0.1 only"),
     ("inner 192.0.2.1:80", "inner.1 has no way to 192.0.2.1"),
@@ -54,7 +54,7 @@ pub(crate) fn tells_where_a_connection_ends(lab: &Lab) {
     lab.lab_ok(&["cut", "node01", "node02"]);
     let lost = trace("web db:80 --live");
     lab.lab_ok(&["heal"]);
-    assert_contains(&lost, "no server has dropped it");
+    assert_contains(&lost, "no node has dropped it");
 
     let dns = |words: &str| lab.sh("master", &format!("{swarmnet} debug dns {words}")).text();
     assert_contains(&dns("db --from web.1"), "virtual address of service db on front");
@@ -78,14 +78,14 @@ fn helps_with_one_file(lab: &Lab, swarmnet: &str) {
          alpine echo {canary}"
     );
     lab.docker(&service);
-    wait_for("each server says what it lacks", || {
+    wait_for("each node says what it lacks", || {
         let told = debug("task caged.1");
         told.matches("insufficient resources").count() == 1 + HOSTS.len()
     });
     assert_contains(&debug("raft"), "leader: master");
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("bundle.json").display().to_string();
-    assert_contains(&debug(&format!("bundle {file}")), "3 servers");
+    assert_contains(&debug(&format!("bundle {file}")), "3 nodes");
     let bundle = std::fs::read_to_string(&file).unwrap();
     assert_contains(&bundle, "caged.1");
     assert!(!bundle.contains(canary), "a secret is in the bundle");

@@ -76,7 +76,7 @@ impl AttachmentFollower {
             let present: Vec<Backend> = plain_containers(&view, &self.node_id).cloned().collect();
             if seen.as_ref() != Some(&present) {
                 if let Err(error) = self.pass(&view).await {
-                    debug!(%error, "plain containers not looked at");
+                    debug!(%error, "standalone containers not looked at");
                 }
                 seen = Some(present);
             }
@@ -159,7 +159,7 @@ impl AttachmentFollower {
                     self.has_left_files = true;
                 }
             }
-            Err(error) => debug!(%error, "managers not told of a plain container"),
+            Err(error) => debug!(%error, "managers not told of a standalone container"),
         }
     }
 
@@ -179,7 +179,7 @@ impl AttachmentFollower {
         if self.attacher.engine_networks.lacks(networks)
             && let Err(error) = self.attacher.engine_networks.ensure(networks).await
         {
-            debug!(%error, "engine networks of plain containers not made");
+            debug!(%error, "engine networks of standalone containers not made");
         }
     }
 }

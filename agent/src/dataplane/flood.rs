@@ -102,7 +102,7 @@ pub(super) async fn run(
     let frames = match open(&resolver) {
         Ok(frames) => frames,
         Err(error) => {
-            let problem = "broadcasts of containers stay on this server: does the unit of swarmnet allow AF_PACKET?";
+            let problem = "broadcasts of containers stay on this node: does the unit of swarmnet allow AF_PACKET?";
             tracing::warn!(%error, "{problem}");
             return;
         }

@@ -42,7 +42,7 @@ pub(crate) async fn open(
 pub(crate) fn warn_of_collision(pool: Ipv4Network, routes: &BTreeSet<Ipv4Network>) {
     if let Some(route) = collision(pool, routes) {
         tracing::warn!(%route, gateway_pool = %pool, "tasks of this node cannot reach everything behind \
-            this route: they have the same addresses on their way out; set gateway-pool to a free range");
+            this route: they have the same addresses for egress; set gateway-pool to a free range");
     }
 }
 

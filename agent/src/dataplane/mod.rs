@@ -190,7 +190,7 @@ impl Wiring for DataPlane {
         let _turn = self.inner.admissions.acquire().await;
         if let Err(error) = listener::admit(&maps, task, (id, gateway)).await {
             let error = chain(&error);
-            tracing::warn!(error, task.id = %task.id, "the task sees IPv6 visitors by their aliases");
+            tracing::warn!(error, task.id = %task.id, "the task sees IPv6 clients by their aliases");
         }
     }
 

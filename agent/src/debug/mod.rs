@@ -45,11 +45,11 @@ pub enum DebugError {
     NoPins { bpffs: String },
     #[error("reading the maps")]
     Maps(#[from] MapError),
-    #[error("listing the sockets of this server")]
+    #[error("listing the sockets of this node")]
     Sockets(#[source] std::io::Error),
     #[error("reading the agent's files")]
     Files(#[from] LocalError),
-    #[error("no such task on this server: {task}")]
+    #[error("no such task on this node: {task}")]
     NoTask { task: String },
     #[error("this packet is not one of a trace")]
     NoTrace,
@@ -61,7 +61,7 @@ pub enum DebugError {
     Programs(#[source] DataplaneError),
     #[error("running a program")]
     Run(#[source] std::io::Error),
-    #[error("the packet goes in a circle on this server")]
+    #[error("the packet goes in a circle on this node")]
     Circle,
     #[error("writing the answer")]
     Json(#[source] serde_json::Error),

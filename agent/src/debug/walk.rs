@@ -124,14 +124,14 @@ impl PacketTracer<'_> {
         };
         let device = self.device(|iface| is_of(iface, endpoint))?;
         let Some((ifindex, iface)) = device else {
-            let why = format!("the device of {task} is not in the tables of this server");
+            let why = format!("the device of {task} is not in the tables of this node");
             return Ok(WalkStep::End(End::Lost {
                 why,
                 remedy: "swarmnet debug verify".to_owned(),
             }));
         };
         let by = match endpoint.is_gateway() {
-            true => "by its way out of the server".to_owned(),
+            true => "by its gateway".to_owned(),
             false => format!("on network {}", self.evidence.network_name(endpoint.vni)),
         };
         self.say(format!("{task} ({}) calls {to}, port {port}, {by}", iface.addr.addr()));
@@ -158,7 +158,7 @@ impl PacketTracer<'_> {
             None => self.device(is_uplink)?.map(|(index, _)| index),
         };
         let Some(ifindex) = device else {
-            let why = "no network card of this server has the programs of swarmnet".to_owned();
+            let why = "no network interface of this node has the programs of swarmnet".to_owned();
             return Ok(WalkStep::End(End::Lost {
                 why,
                 remedy: "swarmnet debug verify".to_owned(),

@@ -45,7 +45,7 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
         alerts.push(Alert::fault(
             host,
             "the Docker Engine does not answer",
-            "no container can be started or stopped there; those that have ended start on other servers",
+            "no container can be started or stopped there; those that have ended start on other nodes",
             "systemctl status docker; journalctl -u docker; then: systemctl restart docker",
         ));
     }
@@ -60,7 +60,7 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
     alerts.extend(seen.retransmitting.iter().map(|(percent, task)| lossy(host, task, *percent)));
     if !seen.silent_name_servers.is_empty() {
         let servers: Vec<_> = seen.silent_name_servers.iter().map(ToString::to_string).collect();
-        let what = format!("no name server of this server answers: {}", servers.join(", "));
+        let what = format!("no name server of this node answers: {}", servers.join(", "));
         let effect = "containers there find services by name, but nothing outside the swarm";
         alerts.push(Alert::risk(
             host,
@@ -82,20 +82,19 @@ pub(super) fn slow_engine(host: &str) -> Alert {
 }
 
 fn unreachable(host: &str, port: u16, reason: &str) -> Alert {
-    let what =
-        format!("the published port {port}/tcp does not answer this server itself: {reason}");
+    let what = format!("the published port {port}/tcp does not answer this node itself: {reason}");
     let remedy = "see whether the firewall passes the interface swn-host; swarmnet debug trace follows a packet";
     Alert::fault(
         host,
         what,
-        "programs on this server, such as a proxy, do not reach the service",
+        "programs on this node, such as a proxy, do not reach the service",
         remedy,
     )
 }
 
 fn lossy(host: &str, task: &str, percent: u64) -> Alert {
     let what = format!("{percent} % of the TCP segments of task {task} are retransmissions");
-    let remedy = "swarmnet connectivity test; if that passes, try on each server: ethtool -K INTERFACE gro off";
+    let remedy = "swarmnet connectivity test; if that passes, try on each node: ethtool -K INTERFACE gro off";
     Alert::risk(
         host,
         what,
@@ -112,7 +111,7 @@ fn owned(host: &str, port: &OwnedPort) -> Alert {
         format!("publish another port; or give it to the service: swarmnet port take {port}");
     if *listens {
         let what = format!("{program} has {port}, a published port of a service{place}");
-        let effect = "the program keeps it: there, visitors reach the program and not the service";
+        let effect = "the program keeps it: there, clients reach the program and not the service";
         return Alert::risk(host, what, effect, &format!("{take}, once the program has ended"));
     }
     let what = format!("{port}, a published port of a service, is kept for {program}{place}");
@@ -141,7 +140,7 @@ fn disk_alert(host: &str, disk: &DiskSpace) -> Option<Alert> {
 fn clock(host: &str, ahead: i64) -> Option<Alert> {
     let off = ahead.abs();
     let (direction, effect) = match ahead > 0 {
-        true => ("ahead of", "certificates may seem to have ended: this server may be locked out"),
+        true => ("ahead of", "certificates may seem to have ended: this node may be locked out"),
         false => ("behind", "what is written down there has a wrong time"),
     };
     let what = format!("the clock is {} {direction} that of the leading manager", span(off));
@@ -283,7 +282,7 @@ mod tests {
                 "Risk: 7 packets were dropped within a second: a table is full",
                 "Risk: sshd (pid 7) has 22/tcp, a published port of a service",
                 "Risk: 80/tcp, a published port of a service, is kept for nginx (pid 8) at 10.0.0.1",
-                "Risk: no name server of this server answers: 10.0.0.53",
+                "Risk: no name server of this node answers: 10.0.0.53",
             ]
         );
     }

@@ -63,21 +63,21 @@ fn without_leader(host: &str, silent: &[String], problem: Option<String>) -> Ale
     // Certificates are renewed long before their end, except for removed nodes.
     if names_expired_certificate(&reason) {
         let what = format!(
-            "the clock of this server or of the managers is wrong: certificates do not count{reason}"
+            "the clock of this node or of the managers is wrong: certificates do not count{reason}"
         );
         let remedy = "compare `date` on all of them. Set the wrong one, and let something keep it: \
-                      apt install systemd-timesyncd; timedatectl. If all are right, this server was removed from the \
+                      apt install systemd-timesyncd; timedatectl. If all are right, this node was removed from the \
                       swarm while it was off: docker swarm leave --force, and join again";
         return Alert::fault(host, what, effect, remedy);
     }
     if silent.is_empty() {
-        let what = format!("the managers have no leader, or refuse this server{reason}");
+        let what = format!("the managers have no leader, or refuse this node{reason}");
         let remedy = "more than half of the managers must run and reach each other. If they are lost for good: \
                       docker swarm init --force-new-cluster";
         return Alert::fault(host, what, effect, remedy);
     }
     let what = format!("no answer from these managers: {}{reason}", silent.join(", "));
-    let remedy = "start them (systemctl start swarmnet), and let this server reach 2377/tcp there. If most of them \
+    let remedy = "start them (systemctl start swarmnet), and let this node reach 2377/tcp there. If most of them \
                   are lost for good: docker swarm init --force-new-cluster on one that is left";
     Alert::fault(host, what, effect, remedy)
 }

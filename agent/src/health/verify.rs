@@ -28,7 +28,7 @@ impl Checkup {
         let received = self.views.borrow().clone();
         let mut found = Vec::new();
         if let Some(problem) = self.problem.borrow().as_ref() {
-            let what = format!("this server works by what it was told before: {problem}");
+            let what = format!("this node works by what it was told before: {problem}");
             found.push(Difference::new("managers and server", what));
         }
         let state = self.wiring.look().await;

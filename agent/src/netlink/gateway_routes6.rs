@@ -43,7 +43,7 @@ impl Netlink {
         let local = route().destination_prefix(own, 128).kind(RouteType::Local);
         for route in [route().gateway(NEXT_HOP6).table_id(TABLE), local.table_id(TABLE_LOCAL)] {
             let request = self.handle.route().add(route.build()).execute();
-            self.add_once("a route for IPv6 visitors", request).await?;
+            self.add_once("a route for IPv6 clients", request).await?;
         }
         let replies = self.rule(RULE_FIRST).source_prefix(own, 128);
         self.add_once("the rule for replies", replies.execute()).await?;

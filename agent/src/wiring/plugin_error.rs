@@ -15,7 +15,7 @@ pub enum PluginError {
     #[error("swarmnet was restarted during this call: try again")]
     Repeated,
     #[error(
-        "swarmnet does not run on this server, so no container can join its networks: start swarmnet, then the container"
+        "swarmnet does not run on this node, so no container can join its networks: start swarmnet, then the container"
     )]
     NoDaemon,
     #[error("swarmnet does not know the call {path}")]
@@ -45,7 +45,7 @@ pub enum PluginError {
     Journal(#[from] io::Error),
     #[error(transparent)]
     Port(#[from] ClaimError),
-    #[error("this server cannot encrypt: {reason}")]
+    #[error("this node cannot encrypt: {reason}")]
     NoEncryption { reason: String },
     #[error("wiring failed: {reason}")]
     Wiring { reason: String },

@@ -41,15 +41,15 @@ impl Tracer<'_> {
                 let loss = grown(&before, &self.drops().await).map_or_else(
                     || Loss {
                         host: host.clone(),
-                        why: "nobody answers a real connection, and no server has dropped it"
+                        why: "nobody answers a real connection, and no node has dropped it"
                             .to_owned(),
-                        remedy: "swarmnet connectivity test: it may be lost between the servers"
+                        remedy: "swarmnet connectivity test: it may be lost between the nodes"
                             .to_owned(),
                     },
                     |(node, cause)| Loss {
                         host: self.host(&node),
-                        why: format!("nobody answers a real connection, and meanwhile this server has dropped: {cause}"),
-                        remedy: "swarmnet debug drops, on this server".to_owned(),
+                        why: format!("nobody answers a real connection, and meanwhile this node has dropped: {cause}"),
+                        remedy: "swarmnet debug drops, on this node".to_owned(),
                     },
                 );
                 self.trace.lost.get_or_insert(loss);

@@ -159,7 +159,7 @@ impl Tracer<'_> {
         let remedy = match service(self.tables, name) {
             Some(found) if found.spec.task.predefined == Some(PredefinedNetwork::Host) => {
                 format!(
-                    "{name} uses the network of its servers: call them, or a port that it publishes"
+                    "{name} uses the network of its nodes: call them, or a port that it publishes"
                 )
             }
             Some(_) => format!(
@@ -194,8 +194,8 @@ impl Tracer<'_> {
         }
         self.trace.lost = Some(Loss {
             host: host.to_owned(),
-            why: format!("servers do not know services by name: nobody is called {name} there"),
-            remedy: format!("call a port that {name} publishes, at any server: {host}:PORT"),
+            why: format!("nodes do not know services by name: nobody is called {name} there"),
+            remedy: format!("call a port that {name} publishes, at any node: {host}:PORT"),
         });
         Ok(None)
     }
@@ -259,7 +259,7 @@ impl Tracer<'_> {
                 }
                 End::Answered => return Ok(()),
                 End::Host => {
-                    self.add_step(&host, "leaves by the routes of the server".to_owned());
+                    self.add_step(&host, "leaves by the routes of the node".to_owned());
                     self.trace.leaves = true;
                     return Ok(());
                 }
@@ -272,7 +272,7 @@ impl Tracer<'_> {
             let from = self.tables.nodes.get(&node).map(|it| target::ipv4_of(it)).transpose()?;
             let next = target::node(self.tables, &to.to_string());
             let (Some(from), Some(next)) = (from, next) else {
-                let why = format!("it goes to {to}, which is no server of the swarm");
+                let why = format!("it goes to {to}, which is no node of the swarm");
                 let remedy = "docker node ls; swarmnet debug verify".to_owned();
                 self.trace.lost = Some(Loss { host, why, remedy });
                 return Ok(());

@@ -46,7 +46,7 @@ pub(super) fn caller<'a>(tables: &'a Tables, text: &str) -> Option<Caller<'a>> {
 pub(super) fn ipv4_of(node: &Node) -> Result<Ipv4Addr, ApiError> {
     match node.status.addr {
         IpAddr::V4(addr) => Ok(addr),
-        IpAddr::V6(_) => Err(ApiError::unsupported("traces between servers with IPv6 are")),
+        IpAddr::V6(_) => Err(ApiError::unsupported("traces between nodes with IPv6 are")),
     }
 }
 

@@ -223,10 +223,10 @@ fn attachment(
 /// Returns the reason why a node cannot take part in a network.
 fn obstacle(node: &Node, network: &Network) -> Option<String> {
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
-        return Some("the swarmnet of this server is too old for IPv6".to_owned());
+        return Some("the swarmnet of this node is too old for IPv6".to_owned());
     }
     let reason = node.encryption_obstacle().filter(|_| network.encrypted)?;
-    Some(format!("this server cannot encrypt: {reason}"))
+    Some(format!("this node cannot encrypt: {reason}"))
 }
 
 /// Returns the IPv4 address that the user has asked for, directly or by its IPv6 twin.

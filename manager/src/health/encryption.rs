@@ -4,9 +4,9 @@ use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::{NodeState, Tables};
 
-const EFFECT: &str = "containers of encrypted networks do not run there, and their published ports \
-                      refuse visitors there";
-const REMEDY: &str = "`swarmnet check-config` on this server";
+const EFFECT: &str = "tasks of encrypted networks do not run there, and their published ports \
+                      refuse clients there";
+const REMEDY: &str = "`swarmnet check-config` on this node";
 
 /// Returns an alert for each server that cannot encrypt: a fault if users notice it already.
 pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
@@ -24,7 +24,7 @@ pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
     let unable = ready().filter_map(|node| Some((node.hostname(), node.encryption_obstacle()?)));
     unable
         .map(|(host, reason)| {
-            alert(host, format!("this server cannot encrypt: {reason}"), EFFECT, REMEDY)
+            alert(host, format!("this node cannot encrypt: {reason}"), EFFECT, REMEDY)
         })
         .collect()
 }

@@ -69,10 +69,10 @@ pub(super) fn missing_devices(tables: &Tables, service: &Service) -> Option<Aler
         return None;
     }
     let what = format!(
-        "no server has the devices of service {}: {}",
+        "no node has the devices of service {}: {}",
         service.spec.name,
         short_list(&devices)
     );
     let remedy = "plug the devices in, or correct the label swarmnet.devices";
-    Some(Alert::fault("swarm", what, "the service has no containers", remedy))
+    Some(Alert::fault("swarm", what, "the service has no tasks", remedy))
 }

@@ -87,7 +87,7 @@ fn limit(alerts: &mut Vec<Alert>) {
     if more > 0 {
         alerts.truncate(ALERTS_MAX);
         let what = format!("{more} more things are wrong");
-        alerts.push(Alert::risk("swarm", what, "they are not shown", "mend those above first"));
+        alerts.push(Alert::risk("swarm", what, "they are not shown", "fix those above first"));
     }
 }
 
@@ -113,26 +113,26 @@ fn down_node(node: &Node) -> Alert {
     let (host, message) = (node.hostname(), node.status.message.as_str());
     if node.status.reason == Some(NodeReason::Left) {
         let remedy = format!("docker node rm {host}");
-        return Alert::risk(host, "this server has left the swarm", "it is still listed", &remedy);
+        return Alert::risk(host, "this node has left the swarm", "it is still listed", &remedy);
     }
     if node.status.reason == Some(NodeReason::Moving) {
         let remedy = format!(
-            "start the server, and run `swarmnet move` there. To start its containers on other servers: docker node \
+            "start the node, and run `swarmnet move` there. To start its tasks on other nodes: docker node \
              update --availability drain {host}. Sole writers of volumes wait until: docker node rm --force {host}"
         );
-        let what = "this server has not moved over from Docker Swarm";
-        return Alert::fault(host, what, "its containers wait for it", &remedy);
+        let what = "this node has not moved over from Docker Swarm";
+        return Alert::fault(host, what, "its tasks wait for it", &remedy);
     }
     let reason = if message.is_empty() { String::new() } else { format!(" ({message})") };
     let remedy = format!(
-        "start the server and its daemon (systemctl start swarmnet), and let it reach the managers at 2377/tcp. \
+        "start the node and its daemon (systemctl start swarmnet), and let it reach the managers at 2377/tcp. \
          `swarmnet status` there says more. If it does not come back: docker node rm --force {host}"
     );
-    let what = format!("the managers hear nothing of this server{reason}");
+    let what = format!("the managers hear nothing of this node{reason}");
     let effect = if node.status.state == NodeState::Unknown {
-        "its containers run on; others take their place if it does not come back"
+        "its tasks run on; others take their place if it does not come back"
     } else {
-        "its services run on other servers, as far as there is room; the sole writer of a local volume waits for it"
+        "its services run on other nodes, as far as there is room; the sole writer of a local volume waits for it"
     };
     Alert::fault(host, what, effect, &remedy)
 }
@@ -147,7 +147,7 @@ fn manager_alert(inputs: &HealthInputs<'_>) -> Option<Alert> {
     let effect = "if one more manager is lost, nothing can be changed until it is back";
     if !lost.is_empty() {
         let what = format!("{} of {} managers do not answer the others", lost.len(), all.len());
-        let remedy = "start it again, or let another server take its place: docker node promote";
+        let remedy = "start it again, or let another node take its place: docker node promote";
         let made = if spare == 0 { Alert::fault } else { Alert::risk };
         let effect = if spare == 0 { effect } else { "the others do its work" };
         return Some(made(&lost.join(", "), what, effect, remedy));
@@ -174,7 +174,7 @@ fn path_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
         |id| inputs.tables.nodes.get(id).is_some_and(|node| node.status.state == NodeState::Ready);
     let nodes = inputs.connectivity.nodes.iter().filter(|node| is_ready(&node.id));
     let mute = nodes.filter_map(|node| {
-        let effect = "what was started there runs on, but nothing new reaches this server";
+        let effect = "what was started there runs on, but nothing new reaches this node";
         Some((node.problem.as_ref()?, effect))
     });
     // A busy server may lose a frame of ten.
@@ -184,10 +184,7 @@ fn path_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
     // Without an MTU, the node had no time to test all paths.
     let tested = inputs.connectivity.paths.iter().filter(|path| path.mtu > 0 && !lost_few(path));
     let paths = tested.filter_map(|path| {
-        Some((
-            path.problem.as_ref()?,
-            "containers on these two servers do not reach each other well",
-        ))
+        Some((path.problem.as_ref()?, "tasks on these two nodes do not reach each other well"))
     });
     let mut merged = BTreeSet::new();
     let new = mute.chain(paths).filter(|(problem, _)| merged.insert((&problem.hop, &problem.what)));
@@ -201,7 +198,7 @@ fn version_alert(tables: &Tables) -> Option<Alert> {
         let known =
             versions.iter().map(|version| if version.is_empty() { "older" } else { version });
         let what =
-            format!("servers have different versions: {}", known.collect::<Vec<_>>().join(", "));
+            format!("nodes have different versions: {}", known.collect::<Vec<_>>().join(", "));
         let effect = "neighbouring versions work together; do not stay like this for long";
         Alert::risk("swarm", what, effect, "install the same version everywhere")
     })

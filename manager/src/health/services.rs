@@ -85,7 +85,7 @@ fn lack(
     let name = &service.spec.name;
     let host = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let host = host.map_or("swarm", |node| node.hostname());
-    let what = format!("service {name} runs {running} of {wanted} containers: {reason}");
+    let what = format!("service {name} runs {running} of {wanted} tasks: {reason}");
     let remedy = remedy(name, &task.spec.container.image, task.status.reason);
     Some(match running {
         0 => Alert::fault(host, what, "nobody answers for this service", &remedy),
@@ -127,13 +127,13 @@ fn reason<'a>(tasks: &[&'a Task], now: Timestamp) -> Option<(&'a Task, String)> 
 fn remedy(name: &str, image: &str, reason: Option<TaskReason>) -> String {
     if reason == Some(TaskReason::ImageUnavailable) {
         return format!(
-            "is the name right, and does the server reach the registry? Try there: docker pull {image}. A private \
+            "is the name right, and does the node reach the registry? Try there: docker pull {image}. A private \
              registry needs: docker service update --with-registry-auth {name}"
         );
     }
     if matches!(reason, Some(TaskReason::WaitsForService | TaskReason::AwaitedJobFailed)) {
         return format!(
-            "mend that service, or: docker service update --label-rm swarmnet.after {name}"
+            "fix that service, or: docker service update --label-rm swarmnet.after {name}"
         );
     }
     if reason == Some(TaskReason::NoSuitableNode) {
@@ -148,9 +148,9 @@ fn stuck(service: &Service, update: &UpdateStatus) -> Option<Alert> {
     }
     let name = &service.spec.name;
     let what = format!("the update of service {name} stands still: {}", update.message);
-    let effect = "old and new containers run side by side";
+    let effect = "old and new tasks run side by side";
     let remedy = format!(
-        "mend the cause and run `docker service update {name}`, or go back: docker service rollback {name}"
+        "fix the cause and run `docker service update {name}`, or go back: docker service rollback {name}"
     );
     Some(Alert::risk("swarm", what, effect, &remedy))
 }

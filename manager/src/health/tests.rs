@@ -34,7 +34,7 @@ fn missing_devices_and_failed_runs_are_named() {
         let alerts = services::alerts(&world.tables, world.now);
         alerts.into_iter().map(|alert| alert.what).collect::<Vec<_>>()
     };
-    let no_device = "no server has the devices of service render: /dev/dri";
+    let no_device = "no node has the devices of service render: /dev/dri";
     assert_eq!(named(&world), ["the last run of job backup has not completed: exit 1", no_device]);
     world.line("task backup.0 t2 n1 complete");
     assert_eq!(named(&world), [no_device]);
@@ -72,7 +72,7 @@ fn the_worst_comes_first() {
     assert_eq!(
         judged(text, &[], &[("n2", vec![engine])]),
         [
-            "Fault n3: the managers hear nothing of this server",
+            "Fault n3: the managers hear nothing of this node",
             "Fault n2: its engine hangs",
             "Risk swarm: 2 managers are not safer than one",
         ]
@@ -147,21 +147,21 @@ fn services_say_why_containers_are_missing() {
             services::alerts(&world.tables, world.now.plus(std::time::Duration::from_secs(600)));
         alerts.into_iter().map(|alert| alert.what).collect::<Vec<_>>()
     };
-    let given_up = ["service web runs 0 of 1 containers: it died"];
+    let given_up = ["service web runs 0 of 1 tasks: it died"];
     assert_eq!(of("replicas=1", "task web.1 t1 n1 failed"), given_up, "also long after");
     assert_eq!(of("replicas=0", "task web.1 t1 n1 failed"), [""; 0], "scaled down");
     assert_eq!(of("replicas=1", "task web.1 t1 n1 failed\ntask web.1 t2 n1 running at=5"), [""; 0]);
     let lost = "node n3 down\ntask web.1 t1 n3 running\ntask web.1 t2 n1 failed at=5";
     assert_eq!(of("replicas=1", lost), given_up, "nobody reaches the one on n3");
     let global = "task web.0 t1 n1 running\ntask web.0 t2 n2 failed";
-    assert_eq!(of("global", global), ["service web runs 1 of 2 containers: it died"]);
+    assert_eq!(of("global", global), ["service web runs 1 of 2 tasks: it died"]);
 }
 
 #[test]
 fn a_server_that_cannot_encrypt_is_named_only_in_a_swarm_that_encrypts() {
     let nodes = "node n1 manager key=1\nnode n2 key=unable\n";
     assert_eq!(judged(nodes, &[], &[]), [""; 0]);
-    let unable = "n2: this server cannot encrypt: its kernel has no WireGuard";
+    let unable = "n2: this node cannot encrypt: its kernel has no WireGuard";
     let network = format!("{nodes}network net 10.0.1.0/24 encrypted\n");
     assert_eq!(judged(&network, &[], &[]), [format!("Risk {unable}")]);
     let published = format!("{network}service web net=net publish=80:80\ntask web.1 t1 n1 running");

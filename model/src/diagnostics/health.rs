@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Host of an alert about the asked node, if its name is unknown. Programs compare the text.
+pub const OWN_HOST: &str = "this server";
+
 /// Severity of an alert; the worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -46,7 +46,7 @@ impl Tables {
         else {
             return Ok(());
         };
-        let (role, host) = (if with_workers { "server" } else { "manager" }, old.hostname());
+        let (role, host) = (if with_workers { "node" } else { "manager" }, old.hostname());
         let message =
             format!("{title} need swarmnet {release} or newer on every {role}: upgrade {host}");
         Err(CallError::manager(Code::FailedPrecondition, message))

@@ -25,7 +25,7 @@ impl Firewall {
     pub(super) fn remedy(self, protocol: Protocol, port: u16) -> String {
         match self {
             Self::Ufw => format!(
-                "ufw allow proto {protocol} from 10.0.0.0/24 to any port {port}   # the range of your servers"
+                "ufw allow proto {protocol} from 10.0.0.0/24 to any port {port}   # the range of your nodes"
             ),
             Self::Firewalld => format!(
                 "firewall-cmd --permanent --add-port={port}/{protocol} && firewall-cmd --reload"

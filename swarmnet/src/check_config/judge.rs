@@ -275,7 +275,7 @@ fn forwarding6() -> Finding {
 
 fn forwarding() -> Finding {
     Finding::bad(
-        "the Docker Engine does not start with its nftables backend while the server forwards no packets",
+        "the Docker Engine does not start with its nftables backend while the node forwards no packets",
         "swarmnet enable-forwarding   # the package runs this before each start of the engine",
     )
 }
@@ -308,7 +308,7 @@ fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
         true => Finding::good(format!("the firewall has a rule that accepts {port}/{protocol}")),
         false => Finding::look(
             format!(
-                "no rule of the firewall names {port}/{protocol}, which the other servers must reach"
+                "no rule of the firewall names {port}/{protocol}, which the other nodes must reach"
             ),
             firewall.remedy(protocol, port),
         ),

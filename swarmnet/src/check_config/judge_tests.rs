@@ -67,9 +67,9 @@ fn everything_in_the_way_is_told_with_its_remedy() {
     expect_test::expect![[r#"
             ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights
             ✗ port 2377/tcp is in use by nginx (pid 7) | give this program another port, or stop it
-            ! no rule of the firewall names 2377/tcp, which the other servers must reach | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your servers
+            ! no rule of the firewall names 2377/tcp, which the other nodes must reach | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your nodes
             ✗ port 4789/udp is in use by the VXLAN device flannel.1 | docker swarm init --data-path-port 4790   # another port for the swarm
-            ! no rule of the firewall names 4789/udp, which the other servers must reach | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your servers
+            ! no rule of the firewall names 4789/udp, which the other nodes must reach | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your nodes
             ! wg0 carries packets of 1300 bytes, so containers get 1250 | raise it, if your network carries more: ip link set wg0 mtu BYTES
             ! no program is known to keep the clock right, and certificates depend on it | apt install systemd-timesyncd, if nothing else sets the clock
             ! this machine has a route to 10.0.0.0/8, from which networks of containers get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14

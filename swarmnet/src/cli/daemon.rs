@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 
 use super::common::path;
 
-/// Maker of the VXLAN packets to other servers.
+/// Maker of the VXLAN packets to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Encapsulation {
     /// eBPF where possible: faster, and past the firewall's output rules
@@ -56,13 +56,13 @@ pub(crate) struct DaemonArgs {
     /// How programs are put on devices [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_ATTACH_MODE", ignore_case = true)]
     pub(crate) attach_mode: Option<AttachMode>,
-    /// Maker of the VXLAN packets to other servers [default: auto]
+    /// Maker of the VXLAN packets to other nodes [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_ENCAPSULATION", ignore_case = true)]
     pub(crate) encapsulation: Option<Encapsulation>,
-    /// UDP port at which other servers reach this one on encrypted networks [default: 7946]
+    /// UDP port at which other nodes reach this one on encrypted networks [default: 7946]
     #[arg(long, value_name = "PORT", env = "SWARMNET_ENCRYPTION_PORT")]
     pub(crate) encryption_port: Option<String>,
-    /// Whether new containers reach IPv6 addresses outside; the server then forwards IPv6 [default: false]
+    /// Whether new containers reach IPv6 addresses outside; the node then forwards IPv6 [default: false]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_IPV6_EGRESS", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) ipv6_egress: Option<String>,
     /// Whether images that swarmnet has pulled are removed when no service needs them [default: true]
@@ -83,13 +83,13 @@ pub(crate) struct DaemonArgs {
     /// Clients that may reach published ports of this node, such as `10.0.0.0/8` [default: all]
     #[arg(long, value_name = "PREFIXES", env = "SWARMNET_ALLOWED_CLIENTS", num_args = 1..)]
     pub(crate) allowed_clients: Vec<String>,
-    /// Addresses that containers of this node have on their way out [default: a free range]
+    /// Addresses that containers of this node have for egress [default: a free range]
     #[arg(long, value_name = "PREFIX", env = "SWARMNET_GATEWAY_POOL")]
     pub(crate) gateway_pool: Option<String>,
     /// Where Prometheus gets metrics, such as `127.0.0.1:9324` [default: only on the daemon's own socket]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_METRICS_ADDR")]
     pub(crate) metrics_addr: Option<String>,
-    /// Where browsers get the page of the swarm, such as `10.0.0.1:8443` [default: only on the daemon's own socket]
+    /// Where browsers get the web UI, such as `10.0.0.1:8443` [default: only on the daemon's own socket]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_PAGE_ADDR")]
     pub(crate) page_addr: Option<String>,
     /// Whether exec, cp, logs and inspect on this manager reach tasks of other nodes [default: true]
@@ -101,7 +101,7 @@ pub(crate) struct DaemonArgs {
     /// Authority that has signed the clients' certificates
     #[arg(long, value_name = "FILE", env = "SWARMNET_TLSCACERT")]
     pub(crate) tlscacert: Option<String>,
-    /// Certificate of this server for tls-addr
+    /// Certificate of this node for tls-addr
     #[arg(long, value_name = "FILE", env = "SWARMNET_TLSCERT")]
     pub(crate) tlscert: Option<String>,
     /// Key of this certificate

@@ -27,14 +27,14 @@ pub(crate) enum DebugView {
     /// Dropped packets by reason, with cause and fix
     #[command(after_help = "Example:\n  swarmnet debug drops")]
     Drops(ViewArgs),
-    /// Differences between the managers' plan and this server's kernel and containers
+    /// Differences between the managers' plan and this node's kernel and containers
     ///
     /// What is being changed at the moment does not count. Exits with 1 if there is a difference.
     #[command(after_help = "Example:\n  swarmnet debug verify")]
     Verify(DaemonQuery),
-    /// Path of a connection from server to server, and the point where it fails
+    /// Path of a connection from node to node, and the point where it fails
     ///
-    /// FROM is a container of a service (`web.1`), a service, a server, an address, or `outside`. Nothing is sent.
+    /// FROM is a task (`web.1`), a service, a node, an address, or `outside`. Nothing is sent.
     /// Exits with 1 if the connection would not be made.
     #[command(
         after_help = "Example:\n  swarmnet debug trace web db:5432\n  swarmnet debug trace outside node01:30000"
@@ -43,19 +43,19 @@ pub(crate) enum DebugView {
     /// Addresses of a DNS name for a container, and the name servers for all other names
     #[command(after_help = "Example:\n  swarmnet debug dns db --from web.1")]
     Dns(DnsArgs),
-    /// IPv6 visitor behind an alias such as 250.1.2.3, or the alias of an IPv6 address
+    /// IPv6 client behind an alias such as 250.1.2.3, or the alias of an IPv6 address
     #[command(after_help = "Example:\n  swarmnet debug client 250.1.2.3")]
     Client(ClientArgs),
-    /// Traffic of the containers on this server, with dropped packets
+    /// Traffic of the containers on this node, with dropped packets
     #[command(after_help = "Example:\n  swarmnet debug flows --follow")]
     Flows(FlowsArgs),
-    /// History of a task: time of each state, and the servers that refuse the task
+    /// History of a task: time of each state, and the nodes that refuse the task
     #[command(after_help = "Example:\n  swarmnet debug task web.1")]
     Task(TaskArgs),
     /// Raft state of the managers: leader, term and log entries
     #[command(after_help = "Example:\n  swarmnet debug raft")]
     Raft(DaemonQuery),
-    /// All of the above from all servers, in one file for somebody who helps
+    /// All of the above from all nodes, in one file for somebody who helps
     ///
     /// It has names, addresses, labels, errors and counters; no environment, no secrets, no logs.
     #[command(after_help = "Example:\n  swarmnet debug bundle bundle.json")]
@@ -89,7 +89,7 @@ pub(crate) struct DnsArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ClientArgs {
-    /// Address from the log of an app, or IPv6 address of a visitor
+    /// Address from the log of an app, or IPv6 address of a client
     pub(crate) address: IpAddr,
     #[command(flatten)]
     pub(crate) query: DaemonQuery,

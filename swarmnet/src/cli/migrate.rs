@@ -11,13 +11,13 @@ pub(crate) struct MoveArgs {
     /// Only name whatever cannot move; change nothing
     #[arg(long, group = "mode")]
     pub(crate) check: bool,
-    /// Before the move: no longer be ready. After it: return this server to Docker Swarm. After that: check it
+    /// Before the move: no longer be ready. After it: return this node to Docker Swarm. After that: check it
     #[arg(long, group = "mode")]
     pub(crate) back: bool,
-    /// After the move: delete this server's copy of the old swarm, and with it the way back
+    /// After the move: delete this node's copy of the old swarm, and with it the way back
     #[arg(long, group = "mode")]
     pub(crate) forget: bool,
-    /// Do not wait for these servers (host names or ids); sole writers of their volumes wait for them
+    /// Do not wait for these nodes (host names or ids); sole writers of their volumes wait for them
     #[arg(long, value_name = "NODE", value_delimiter = ',', conflicts_with_all = ["back", "forget"])]
     pub(crate) without: Vec<String>,
     /// Ask no question

@@ -74,13 +74,13 @@ pub(crate) enum Command {
     },
     /// Check whether this machine has what swarmnet needs, before or after its installation
     ///
-    /// One line for each check: ✓ is good, ! is worth a look, ✗ must be mended. Each of the last two has a remedy.
-    /// Nothing is changed. Exits with 1 if something must be mended.
+    /// One line for each check: ✓ is good, ! is worth a look, ✗ must be fixed. Each of the last two has a remedy.
+    /// Nothing is changed. Exits with 1 if something must be fixed.
     #[command(after_help = "Example:\n  swarmnet check-config")]
     CheckConfig(CheckConfigArgs),
     /// Show the problems of the swarm, each with a remedy
     ///
-    /// Works on any server of the swarm. Every server looks at itself and at its ways to the others. The worst comes
+    /// Works on any node of the swarm. Every node looks at itself and at its ways to the others. The worst comes
     /// first: ✗ does not work, ! may soon not work. Exits with 1 if something does not work.
     #[command(after_help = "Example:\n  swarmnet status\n  swarmnet status --wait 60")]
     Status(StatusArgs),
@@ -90,7 +90,7 @@ pub(crate) enum Command {
     /// Test how the nodes of the cluster reach each other
     #[command(after_help = "Example:\n  swarmnet connectivity test")]
     Connectivity(ConnectivityArgs),
-    /// Choose whether a published port belongs to its service or to a program on this server
+    /// Choose whether a published port belongs to its service or to a program on this node
     #[command(after_help = "Example:\n  swarmnet port take 80")]
     Port {
         #[command(subcommand)]
@@ -113,7 +113,7 @@ pub(crate) enum Command {
     Restore(RestoreArgs),
     /// Move a running Docker swarm to swarmnet, with its services, networks, secrets and configs
     ///
-    /// Run it on every server, on the managers last. Nothing moves until the last manager has shown the plan and
+    /// Run it on every node, on the managers last. Nothing moves until the last manager has shown the plan and
     /// asked. Then each container stops and starts once. Exits with 1 if something cannot move, or differs afterwards.
     #[command(
         after_help = "Example:\n  swarmnet move --check\n  swarmnet move\n  swarmnet move --back"
@@ -129,7 +129,7 @@ pub(crate) enum Command {
         /// Shell the script is for
         shell: Shell,
     },
-    /// Let this server forward the IPv4 packets of containers, and no others, until its next boot
+    /// Let this node forward the IPv4 packets of containers, and no others, until its next boot
     #[command(after_help = "Example:\n  swarmnet enable-forwarding")]
     EnableForwarding,
     /// Write the man pages of all commands, for packages

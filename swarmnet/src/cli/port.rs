@@ -7,10 +7,10 @@ use super::common::DaemonSocket;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PortAction {
-    /// Give a port to its service that this server keeps for a program
+    /// Give a port to its service that this node keeps for a program
     ///
     /// A program that listens on a port keeps it when a service publishes the same one, also while the program or the
-    /// server restarts. End the program for good, then run this: the port answers for the service at once.
+    /// node restarts. End the program for good, then run this: the port answers for the service at once.
     #[command(after_help = "Example:\n  swarmnet port take 80\n  swarmnet port take 53/udp")]
     Take {
         /// Port, such as 80 or 53/udp

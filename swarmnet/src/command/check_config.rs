@@ -19,6 +19,6 @@ pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {
         }
     }
     let bad = findings.iter().filter(|finding| finding.mark == CheckMark::Bad).count();
-    ensure!(bad == 0, "{bad} of these must be mended");
+    ensure!(bad == 0, "{bad} of these must be fixed");
     Ok(())
 }

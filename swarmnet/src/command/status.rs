@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use swarmnet_agent::debug::table;
 use swarmnet_model::Health;
-use swarmnet_model::diagnostics::health::{Alert, ServerFacts, Severity};
+use swarmnet_model::diagnostics::health::{Alert, OWN_HOST, ServerFacts, Severity};
 
 use super::api::{ask, ping};
 use crate::cli::{Output, StatusArgs};
@@ -41,7 +41,7 @@ fn health(args: &StatusArgs) -> anyhow::Result<Health> {
         let what = format!("the swarmnet daemon does not answer: {error}");
         let effect = "containers and published ports go on; new names wait, and nothing can be changed from here";
         let remedy = "systemctl start swarmnet; journalctl -u swarmnet says why it ended";
-        let alerts = vec![Alert::fault("this server", what, effect, remedy)];
+        let alerts = vec![Alert::fault(OWN_HOST, what, effect, remedy)];
         return Ok(Health { alerts, ..Health::default() });
     }
     ask(&args.query.daemon.socket, "POST /swarm/health", &[])
@@ -55,6 +55,7 @@ impl Display for HealthText<'_> {
         let Health { alerts, servers } = self.0;
         for Alert { severity, host, what, effect, remedy } in alerts {
             let [host, what, effect, remedy] = [host, what, effect, remedy].map(|text| plain(text));
+            let host = if host == OWN_HOST { "this node" } else { &host };
             let mark = if *severity == Severity::Fault { '✗' } else { '!' };
             writeln!(f, "{mark} {host}: {what}\n    {effect}\n    to do: {remedy}")?;
         }
@@ -68,7 +69,7 @@ impl Display for HealthText<'_> {
         }
         let rows: Vec<_> = servers.iter().map(row).collect();
         writeln!(f)?;
-        table::write(f, &["SERVER", "ROLE", "STATE", "CONTAINERS", "ENGINE", "SWARMNET"], &rows)
+        table::write(f, &["NODE", "ROLE", "STATE", "TASKS", "ENGINE", "SWARMNET"], &rows)
     }
 }
 
@@ -111,14 +112,13 @@ mod tests {
         expect_test::expect![[r"
             ✓ everything works
 
-            SERVER   ROLE    STATE  CONTAINERS  ENGINE  SWARMNET
-            server1  leader  ready  2           -       0.1.0
+            NODE     ROLE    STATE  TASKS  ENGINE  SWARMNET
+            server1  leader  ready  2      -       0.1.0
         "]]
         .assert_eq(&shown(Vec::new()));
         let alerts = vec![Alert::fault("server1", "its disk is full", "no writes", "make room")];
         let text = shown(alerts);
-        let expected =
-            "✗ server1: its disk is full\n    no writes\n    to do: make room\n\nSERVER ";
+        let expected = "✗ server1: its disk is full\n    no writes\n    to do: make room\n\nNODE ";
         assert!(text.starts_with(expected), "{text}");
         let forged = shown(vec![Alert::fault("server1", "x\n✗ server2: \u{1b}[2J", "", "")]);
         assert!(forged.starts_with("✗ server1: x ✗ server2:  [2J\n"), "{forged}");

@@ -21,7 +21,7 @@ pub(super) fn notes(service: &Value, tasks: &[ImportedTask]) -> Vec<String> {
     let spec = service["Spec"].to_string();
     if spec.split(|it: char| !it.is_ascii_digit() && it != '.').any(|word| word == GATEWAY_BRIDGE) {
         notes.push(format!(
-            "{name} names {GATEWAY_BRIDGE}; containers will reach their server at 169.254.1.1"
+            "{name} names {GATEWAY_BRIDGE}; containers will reach their node at 169.254.1.1"
         ));
     }
     notes

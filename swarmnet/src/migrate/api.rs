@@ -28,7 +28,7 @@ pub(crate) struct ApiFailure {
 impl ApiFailure {
     /// Returns the failure of an engine whose swarm mode starts, or is locked.
     pub(super) fn not_active(state: &str) -> Self {
-        let message = format!("Docker Swarm is {state} on this server");
+        let message = format!("Docker Swarm is {state} on this node");
         Self { path: "/info".to_owned(), status: None, message }
     }
 }

@@ -94,7 +94,7 @@ impl DockerSwarm {
 
     pub(super) fn get_ready(&self, hosts: &[&str]) {
         for host in hosts {
-            assert_contains(&self.line(host, "swarmnet move"), "This server is ready");
+            assert_contains(&self.line(host, "swarmnet move"), "This node is ready");
         }
     }
 

@@ -114,7 +114,7 @@ pub(crate) fn keeps_locked_managers(engine: Engine) {
     };
     ready_together();
     let declined = swarm.try_line("master", "echo n | swarmnet move");
-    assert_contains(&declined.stdout, "This server is ready");
+    assert_contains(&declined.stdout, "This node is ready");
     swarm.0.lab_ok(&["kill", "node02", "host"]);
     swarm.0.lab_ok(&["start", "node02", "host"]);
     assert_contains(&swarm.try_line("node02", "swarmnet move").stderr, "docker swarm unlock");

@@ -153,7 +153,7 @@ fn a_server_is_left_out_and_follows(swarm: &DockerSwarm) {
     );
     swarm.await_database("node01");
     assert_contains(&swarm.line("master", "docker node ls"), "Down");
-    assert_contains(&swarm.line("node02", "swarmnet move"), "This server has moved");
+    assert_contains(&swarm.line("node02", "swarmnet move"), "This node has moved");
     assert_eq!(swarm.inside("node02", "far", "ls /data").unwrap(), "row\n");
     swarm.await_moved();
     swarm.line(

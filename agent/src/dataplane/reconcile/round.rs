@@ -308,7 +308,7 @@ impl Reconciler {
                 }
                 Err(error) if matches!(step, ApplyStep::One(action) if action.opens_tunnel()) => {
                     refused.tunnel = Some(chain(&error));
-                    self.warn_once(&step, &error, "this server cannot encrypt");
+                    self.warn_once(&step, &error, "this node cannot encrypt");
                 }
                 Err(error) => failures.push(format!("{step}: {}", chain(&error))),
             }

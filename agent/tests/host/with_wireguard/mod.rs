@@ -95,7 +95,7 @@ fn a_taken_port_is_reported(swarm: &mut Swarm) {
     swarm.tell();
     assert!(swarm.keys()[B].is_some(), "the key is there as soon as the view is applied");
     let reason = "another program has port 7946/udp: set encryption-port to a free port".to_owned();
-    let refusal = format!("this server cannot encrypt: {reason}");
+    let refusal = format!("this node cannot encrypt: {reason}");
     assert_eq!(swarm.report(A), Some(NodeEncryption::Unable { reason }));
     assert_eq!(swarm.start_container("client").err(), Some(refusal));
     swarm.servers[A].shell("ip netns del client");

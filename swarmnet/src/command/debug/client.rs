@@ -19,7 +19,7 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
     if let IpAddr::V4(address) = address {
         ensure!(
             is_visitor_alias(address),
-            "{address} stands for no IPv6 visitor: aliases begin with 248 to 255"
+            "{address} stands for no IPv6 client: aliases begin with 248 to 255"
         );
     }
     let question = Question::Client(address);
@@ -32,7 +32,7 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
     if !answer.silent.is_empty() {
         eprintln!("no answer from {}", short_list(&answer.silent));
     }
-    ensure!(!answer.seen.is_empty(), "no server remembers the visitor {address}");
+    ensure!(!answer.seen.is_empty(), "no node remembers the client {address}");
     Ok(())
 }
 
@@ -44,6 +44,6 @@ impl fmt::Display for VisitorTable<'_> {
             vec![alias, address, host.clone(), last.unwrap_or_default()]
         };
         let rows: Vec<_> = self.0.iter().map(row).collect();
-        table::write(f, &["ALIAS", "VISITOR", "SERVER", "LAST CONNECTION"], &rows)
+        table::write(f, &["ALIAS", "CLIENT", "NODE", "LAST CONNECTION"], &rows)
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::table;
-use swarmnet_model::diagnostics::look::{Question, Traffic};
+use swarmnet_model::diagnostics::look::{Party, Question, Traffic};
 
 use crate::cli::{FlowsArgs, Output};
 use crate::command::output::stdout;
@@ -58,7 +58,8 @@ impl std::fmt::Display for Flows {
         let row = |flow: &Traffic| {
             let why = if flow.dropped > 0 { flow.why.clone() } else { String::new() };
             let numbers = [flow.connections, flow.bytes, flow.dropped].map(|n| n.to_string());
-            let mut row = vec![flow.from.name.clone(), flow.to.name.clone()];
+            let to = if flow.to == Party::visitors() { "clients" } else { &flow.to.name };
+            let mut row = vec![flow.from.name.clone(), to.to_owned()];
             row.extend(numbers);
             row.push(why);
             row

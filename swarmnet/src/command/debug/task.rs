@@ -19,7 +19,7 @@ pub(super) fn run(args: &TaskArgs) -> anyhow::Result<()> {
 
 /// Returns the task's states as text, each with its duration.
 fn text(life: &Life) -> String {
-    let node = life.node.as_deref().unwrap_or("no server yet");
+    let node = life.node.as_deref().unwrap_or("no node yet");
     let mut text = format!("{} ({}) on {node}\n", life.name, life.id);
     let ends = life.states.iter().skip(1).map(|(_, at)| Some(*at)).chain([None]);
     for ((state, at), end) in life.states.iter().zip(ends) {
@@ -56,7 +56,7 @@ mod tests {
             refused_by: vec![("node01".into(), "insufficient resources".into())],
         };
         expect![[r#"
-            web.1 (t1) on no server yet
+            web.1 (t1) on no node yet
               2023-11-14T22:13:20.000000000Z  new        0.020 s
               2023-11-14T22:13:20.020000000Z  pending  
             pending task scheduling

@@ -14,10 +14,11 @@ pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&differences)?)?,
         Output::Table => {
             for Difference { between, what } in &differences {
-                writeln!(out, "✗ {between}: {what}")?;
+                // The JSON form keeps its word: programs compare it.
+                writeln!(out, "✗ {}: {what}", between.replace("server", "node"))?;
             }
             if differences.is_empty() {
-                writeln!(out, "✓ managers, server, kernel and containers agree")?;
+                writeln!(out, "✓ managers, node, kernel and containers agree")?;
             }
         }
     }

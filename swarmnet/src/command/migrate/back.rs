@@ -26,7 +26,7 @@ use crate::node::has_ended;
 /// Time for the first check. Tasks start only when the user has brought the other nodes back.
 const FIRST_CHECK: Duration = Duration::from_secs(20);
 const AS_BEFORE: &str =
-    "This server is in Docker Swarm again, with its containers, mounts and ports.";
+    "This node is in Docker Swarm again, with its containers, mounts and ports.";
 
 pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
@@ -36,14 +36,11 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
         verify::report(&check(config, verify::START_TIME).await?, AS_BEFORE)?;
         return Ok(folder.save_inventory_of_way_back(None)?);
     }
-    ensure!(
-        folder.path().exists(),
-        "this server has no move to undo, and no copy of a Docker swarm"
-    );
+    ensure!(folder.path().exists(), "this node has no move to undo, and no copy of a Docker swarm");
     if (Stage::Leaving..=Stage::Moved).contains(&folder.progress()?.stage) {
         check_way_back(&folder, &DockerNode::observe(&engine).await?)?;
         println!(
-            "This server returns to the Docker swarm as it was at the move. Later changes of services, networks, \
+            "This node returns to the Docker swarm as it was at the move. Later changes of services, networks, \
              secrets and configs are lost; volumes stay. The Docker Engine restarts, with all its containers."
         );
         print_plan(config).await?;
@@ -54,7 +51,7 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
         watch::until(&folder, None, |it| it.stage == Stage::Returning || !folder.path().exists())
             .await?;
     if progress.stage != Stage::Returning {
-        println!("✓ This server stays in Docker Swarm, and is no longer ready to move.");
+        println!("✓ This node stays in Docker Swarm, and is no longer ready to move.");
         return Ok(());
     }
     let is_back = DockerNode::observe(&engine).await?.is_in_swarm() || restart_engine()?;
@@ -62,7 +59,7 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
         true => println!("  The Docker Engine has restarted. With autolock: docker swarm unlock"),
         false => println!("  Now restart the Docker Engine. It then is in Docker Swarm again."),
     }
-    println!("  Run \"swarmnet move --back\" on your other servers, the managers first.");
+    println!("  Run \"swarmnet move --back\" on your other nodes, the managers first.");
     if folder.inventory_of_way_back()?.is_none() {
         return Ok(());
     }
@@ -71,7 +68,7 @@ pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
         return verify::report(verdict, AS_BEFORE);
     }
     println!(
-        "! Not checked yet. When all servers are back, run \"swarmnet move --back\" here again."
+        "! Not checked yet. When all nodes are back, run \"swarmnet move --back\" here again."
     );
     let differences = verdict.unwrap_or_default().differences;
     print(&differences);
@@ -96,7 +93,7 @@ async fn print_plan(config: &Config) -> anyhow::Result<()> {
 /// Compares this node with its inventory once the daemon has done its part; a manager also counts the replicas.
 async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
     let (folder, inspector) = (MoveFolder::new(&config.state_dir), Inspector::new(config));
-    let before = folder.inventory_of_way_back()?.context("the record of this server is gone")?;
+    let before = folder.inventory_of_way_back()?.context("the record of this node is gone")?;
     let look = async || {
         let (progress, mut verdict) =
             (folder.progress()?, inspector.after_way_back(&before).await?);
@@ -104,7 +101,7 @@ async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
             let problem = progress.error.unwrap_or_else(|| "the way back has not ended".to_owned());
             verdict
                 .missing
-                .push(Obstacle::new(problem, "bring all servers back; journalctl -u swarmnet"));
+                .push(Obstacle::new(problem, "bring all nodes back; journalctl -u swarmnet"));
         } else {
             verdict.missing.extend(
                 verify::lacking_replicas(&Api::new(&config.engine), &before.replicas).await?,
@@ -124,7 +121,7 @@ fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> 
     let certificate = folder.copied_certificate()?;
     ensure!(
         !has_ended(&certificate, SystemClock.now()),
-        "this server's certificate for Docker Swarm has expired"
+        "this node's certificate for Docker Swarm has expired"
     );
     Ok(())
 }
@@ -148,8 +145,8 @@ pub(super) fn forget(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let folder = MoveFolder::new(&config.state_dir);
     let has_moved =
         folder.progress()?.stage == Stage::Moved && folder.order()? != Some(Order::Back);
-    ensure!(has_moved, "this server has no copy of a swarm that has moved");
-    confirm("Delete the copy of the old swarm? This server then cannot go back.", args.yes)?;
+    ensure!(has_moved, "this node has no copy of a swarm that has moved");
+    confirm("Delete the copy of the old swarm? This node then cannot go back.", args.yes)?;
     folder.remove()?;
     println!("✓ The copy is deleted.");
     Ok(())

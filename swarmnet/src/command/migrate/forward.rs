@@ -44,7 +44,7 @@ pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
     ensure!(
         folder.order()? != Some(Order::Back),
-        "this server is on its way back: see swarmnet move --back"
+        "this node is on its way back: see swarmnet move --back"
     );
     let node = DockerNode::observe(&engine).await?;
     match (folder.progress()?.stage, folder.order()?) {
@@ -53,7 +53,7 @@ pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
             bail!("a failed move is being undone: try again in a moment")
         }
         (Stage::Moved, _) if node.is_in_swarm() => {
-            bail!("this server has the copy of an earlier move: swarmnet move --forget")
+            bail!("this node has the copy of an earlier move: swarmnet move --forget")
         }
         _ => return finish(config, &[], STOP_GRACE_PERIOD).await,
     }
@@ -82,12 +82,12 @@ pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     }
     refuse(&obstacles)?;
     if args.check {
-        println!("✓ This server can move. Run the check on a manager, too: it knows the services.");
+        println!("✓ This node can move. Run the check on a manager, too: it knows the services.");
     } else if is_late {
         follow_late(config, &node).await?;
     } else {
         become_ready(&folder).await?;
-        println!("  Now run \"swarmnet move\" on your other servers, the managers last.");
+        println!("  Now run \"swarmnet move\" on your other nodes, the managers last.");
     }
     Ok(())
 }
@@ -119,7 +119,7 @@ async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow
         bail!("the move was called off")
     };
     if folder.inventory()?.is_none() {
-        println!("! An earlier swarmnet has moved this server, without a record to compare.");
+        println!("! An earlier swarmnet has moved this node, without a record to compare.");
         return Ok(());
     }
     let limit = START_TIME.saturating_add(outage);
@@ -128,10 +128,10 @@ async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow
             verify::settle(limit, async || swarmnet.ask(None, &Question::MoveVerdict).await).await;
         return verify::report(
             &verdict,
-            "The containers, mounts and ports of this server are as before.",
+            "The containers, mounts and ports of this node are as before.",
         );
     };
-    println!("  To go back: swarmnet move --back, on each server, the managers first.");
+    println!("  To go back: swarmnet move --back, on each node, the managers first.");
     let before = SwarmBefore { tasks: &progress.tasks, services, absent: &absent };
     let verdict = verify::settle(limit, async || before.compare(&swarmnet).await).await;
     let scope = if absent.is_empty() { "" } else { " on the nodes that have moved" };
@@ -156,7 +156,7 @@ async fn local_obstacles(
     {
         let name = text(&network["Name"]);
         let problem =
-            format!("network {name} is encrypted, and this server's kernel has no WireGuard");
+            format!("network {name} is encrypted, and this node's kernel has no WireGuard");
         obstacles
             .push(Obstacle::new(problem, "install the kernel's modules, then: modprobe wireguard"));
     }
@@ -176,7 +176,7 @@ async fn become_ready(folder: &MoveFolder) -> anyhow::Result<()> {
     folder.give(&Order::Follow)?;
     watch::until(folder, Some(watch::STEP_TIME), |progress| progress.stage >= Stage::Waiting)
         .await?;
-    println!("✓ This server is ready. Docker Swarm runs as before.");
+    println!("✓ This node is ready. Docker Swarm runs as before.");
     Ok(())
 }
 
@@ -208,14 +208,14 @@ async fn on_manager(
     let servers = await_servers(&engine, node, args).await?;
     if servers.lacks_manager {
         servers.missing.iter().for_each(|server| println!("! {}", server.problem));
-        println!("  Now run \"swarmnet move\" on your other servers, the managers last.");
+        println!("  Now run \"swarmnet move\" on your other nodes, the managers last.");
         return Ok(());
     }
     refuse(&servers.missing)?;
     if !servers.absent.is_empty() {
-        let absent = count(servers.absent.len(), "server");
+        let absent = count(servers.absent.len(), "node");
         println!(
-            "! The move leaves out {absent}: containers there run on, and start on other servers, too, unless they wait for a volume."
+            "! The move leaves out {absent}: containers there run on, and start on other nodes, too, unless they wait for a volume."
         );
     }
     let outage = outage(&tables, &node.id);
@@ -271,7 +271,7 @@ async fn await_servers(
         }
         if !std::mem::replace(&mut has_told, true) {
             println!(
-                "  Docker needs up to {} seconds to hear which servers are ready.",
+                "  Docker needs up to {} seconds to hear which nodes are ready.",
                 SIGN_TIME.as_secs()
             );
         }
@@ -281,7 +281,7 @@ async fn await_servers(
 
 fn contents(tables: &Tables) -> String {
     let counts = [
-        count(tables.nodes.len(), "server"),
+        count(tables.nodes.len(), "node"),
         count(tables.services.len(), "service"),
         count(tables.networks.len() + tables.node_networks.len(), "network"),
         count(tables.file_objects_of(FileObjectKind::Secret).count(), "secret"),

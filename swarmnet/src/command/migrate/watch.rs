@@ -51,7 +51,7 @@ pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Pr
     let progress = until(folder, None, has_ended).await?;
     if progress.stage == Stage::Moved {
         println!(
-            "  This server has moved. A copy of its old swarm is in {}",
+            "  This node has moved. A copy of its old swarm is in {}",
             folder.path().display()
         );
         progress.warnings.iter().for_each(|warning| println!("! {warning}"));
@@ -62,7 +62,7 @@ pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Pr
             let is_undone = |it: &Progress| !matches!(it.stage, Stage::Pausing | Stage::Stopping);
             let undone = until(folder, Some(STEP_TIME), is_undone).await;
             undone.iter().flat_map(|it| &it.warnings).for_each(|warning| println!("! {warning}"));
-            bail!("the move is undone on this server, which stays ready: {refusal}")
+            bail!("the move is undone on this node, which stays ready: {refusal}")
         }
         _ => Ok(None),
     }

@@ -158,7 +158,7 @@ fn check_invariants(before: &Tables, after: &Tables) {
     assert_eq!(vnis.len(), after.networks.len(), "VNIs are unique");
     let attached: Vec<_> = after.attached.values().flat_map(|c| &c.attachments).collect();
     let held: BTreeSet<_> = attached.iter().map(|a| (&a.network_id, a.address.ip())).collect();
-    assert_eq!(held.len(), attached.len(), "addresses of plain containers are unique");
+    assert_eq!(held.len(), attached.len(), "addresses of standalone containers are unique");
     assert!(held.iter().all(|(id, _)| after.networks.contains_key(*id)), "on no network");
     assert!(after.attached.values().all(|c| after.nodes.contains_key(&c.node_id)), "on no node");
     for service in after.services.values() {
