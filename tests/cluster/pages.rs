@@ -9,6 +9,10 @@ use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
 const PAGES: &[(&str, &str)] = &[
     ("README.md", include_str!("../../README.md")),
     ("docs/install.md", include_str!("../../docs/install.md")),
+    ("docs/dns.md", include_str!("../../docs/dns.md")),
+    ("docs/ipv6.md", include_str!("../../docs/ipv6.md")),
+    ("docs/ports.md", include_str!("../../docs/ports.md")),
+    ("docs/security.md", include_str!("../../docs/security.md")),
     ("docs/moving.md", include_str!("../../docs/moving.md")),
     ("docs/networking.md", include_str!("../../docs/networking.md")),
     ("docs/operations.md", include_str!("../../docs/operations.md")),
@@ -142,7 +146,7 @@ fn types_about_services(reader: &Reader<'_>) {
     let ends = |block: String| block.replace("exec -it web.1 sh", "exec web.1 true");
     reader.types_as("master", "docs/operations.md", "docker exec -it web.1 sh", ends);
     reader.types("master", "docs/services.md", "docker service update --label-add");
-    reader.types("master", "docs/networking.md", "docker service update --label-add");
+    reader.types("master", "docs/ports.md", "docker service update --label-add");
     reader.types("master", "docs/services.md", "docker stack deploy");
     reader.lab.docker("stack rm shop");
     let there = |block: String| block + "docker node ls";
