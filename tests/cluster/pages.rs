@@ -22,7 +22,7 @@ const PAGES: &[(&str, &str)] = &[
 const ON_WHOLE_MACHINES: &str = include_str!("../../vagrant/test.sh");
 /// Blocks that run elsewhere, by how they begin.
 const ELSEWHERE: &[(&str, &str)] = &[
-    ("make demo", "CI runs these"),
+    ("make demo", "CI runs its `make test`; the rest runs by hand"),
     ("make package", "`vagrant/test.sh` asks for it"),
     ("docker service create --detach --name backup", "labels_run_jobs_by_the_clock"),
     ("swarmnet move", "the cases that begin with a_move_"),
