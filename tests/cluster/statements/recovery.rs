@@ -93,6 +93,10 @@ pub(crate) fn mixed_versions(engine: Engine) {
     lab.create(&format!("--name db --mount source=rows,target=/data {SLEEPER}"));
     let containers = HOSTS.map(|host| lab.task_containers(host));
     let client = Client::on_host(&lab, "client", "load", "--each 10.20.20.110 8094");
+    // These clients keep their connections, which live in the flow tables of two nodes.
+    let open = HOSTS.map(|host| {
+        Client::on_host(&lab, "client", host, &format!("{} 8094", crate::lab::address(host)))
+    });
     let (new, old) = (binaries().join("swarmnet"), previous.into());
     for (step, (host, version)) in
         [("node01", &new), ("master", &new), ("node02", &new), ("master", &old)]
@@ -118,6 +122,6 @@ pub(crate) fn mixed_versions(engine: Engine) {
     }
     assert_contains(&lab.post("/swarm/backup", "").1, "rows@");
     assert_eq!(HOSTS.map(|host| lab.task_containers(host)), containers);
-    assert_lost_nothing(&lab, client);
+    open.into_iter().chain([client]).for_each(|client| assert_lost_nothing(&lab, client));
     lab.stop();
 }
