@@ -8,7 +8,7 @@ MAKEFLAGS += --no-print-directory
 export CARGO ?= cargo
 INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
-KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
+KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,UPDATE_EXPECT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
 ifneq ($(SUDO),)
 # Tests that need root are started by sudo as well; cargo itself is not.
@@ -21,10 +21,10 @@ CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 # Scripts that shellcheck reads; add each new script.
 SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
 	tests/cluster/differential/inside.sh packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
-	packaging/install.sh packaging/release.sh packaging/version.sh
+	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
-	release screenshot lint check fix clean-lab
+	release fuzz reference screenshot lint check fix clean-lab
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
@@ -90,9 +90,16 @@ soak: ## both simulations of the control plane for hours, with seeds that `make 
 	@$(INSTALL) build
 	HOURS=$(or $(HOURS),1) $(TEST) --lib -- simulation::everything simulated_hosts::managers --nocapture
 
-screenshot: build ## the picture of the page in README.md, from a lab with a stack
+fuzz: ## every fuzz target for five minutes (T=dns runs some; FUZZ_SECONDS=60)
+	@$(INSTALL) build fuzz
+	@tests/fuzz/run.sh $(or $(FUZZ_SECONDS),300) $(T)
+
+screenshot: build ## the picture of the web UI in README.md, from a lab with a stack
 	@$(INSTALL) screenshot
 	$(TEST) --test cluster -- screenshot
+
+reference: ## write docs/reference anew from the code
+	@UPDATE_EXPECT=1 tests/run.sh unit "" the_reference_has
 
 lint:
 	shellcheck $(SCRIPTS)

@@ -117,4 +117,22 @@ mod tests {
             assert!(matches!(text.parse::<BackupKey>(), Err(BackupError::NoKey)), "{text}");
         }
     }
+
+    /// The input is a file, a key, and the clear text of a file: no fuzzer passes the authentication.
+    #[test]
+    fn fuzz_backups() {
+        let tables = World::given("node n1 manager\nservice web\ntask web.1 t1 n1 running").tables;
+        let (backup, key) = seal(&tables).unwrap();
+        let seeds =
+            [backup[..99].to_vec(), key.to_string().into(), serde_json::to_vec(&tables).unwrap()];
+        swarmnet_fuzz::run(seeds, move |input| {
+            let _ = (open(input, &key), String::from_utf8_lossy(input).parse::<BackupKey>());
+            let Ok(tables) = document::decode_whole::<Tables>(input) else { return false };
+            assert_eq!(
+                document::decode_whole::<Tables>(&document::encode(&tables)).unwrap(),
+                tables
+            );
+            true
+        });
+    }
 }

@@ -260,4 +260,21 @@ mod tests {
             let _outcome = expanded(&text);
         }
     }
+
+    #[test]
+    fn fuzz_templates() {
+        let (task, node_id) = (task(), NodeId::from_text("n1"));
+        swarmnet_fuzz::run_on_text(
+            swarmnet_fuzz::literals(include_str!("template.rs")),
+            move |text| {
+                let context = context(&task, &node_id);
+                let (field, data) = (expand(text, &context), expand_data(text, &[], &context));
+                assert!(
+                    text.contains("{{") || field.as_deref() == Ok(text),
+                    "text without placeholders stays"
+                );
+                field.is_ok() || data.is_ok()
+            },
+        );
+    }
 }

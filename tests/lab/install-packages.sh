@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, bench, kernels, machines, release, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, bench, fuzz, kernels, machines, release, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -78,6 +78,10 @@ need_group() {
             need debootstrap debootstrap
             need openssh-client ssh
             need tcpdump tcpdump
+            ;;
+        fuzz)
+            need libclang-rt-dev /usr/share/doc/libclang-rt-dev
+            need g++ g++
             ;;
         release)
             need rpm rpmbuild

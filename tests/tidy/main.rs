@@ -34,6 +34,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "swarmnet-engine-api",
         ],
     ),
+    ("swarmnet-fuzz", &[]),
     ("swarmnet-lab", &[]),
     ("swarmnet-tidy", &[]),
     ("swarmnet-tests", &["swarmnet-model"]),

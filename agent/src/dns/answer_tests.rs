@@ -654,3 +654,36 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn fuzz_dns() {
+    let zone = World::of(WORLD).zone();
+    let seeds = [
+        "web A",
+        "tasks.db A",
+        "web.front AAAA",
+        "_http._tcp.web SRV",
+        "5.1.0.10.in-addr.arpa PTR",
+        "example.org MX",
+    ];
+    swarmnet_fuzz::run(seeds.map(query), move |message| {
+        let replies = |transport| {
+            let mut out = Vec::new();
+            let verdict =
+                answer(message, transport, (&zone, zone.asker(WEB).unwrap()), 0, &mut out);
+            if matches!(verdict, Verdict::Reply(_)) {
+                assert_eq!(
+                    Message::from_vec(&out).unwrap().metadata.id.to_be_bytes(),
+                    message[..2]
+                );
+                assert!(
+                    out.len()
+                        <= Query::read(message, transport)
+                            .map_or(message.len(), |query| query.limit())
+                );
+            }
+            matches!(verdict, Verdict::Reply(_))
+        };
+        [Transport::Udp, Transport::Tcp].map(replies) == [true; 2]
+    });
+}

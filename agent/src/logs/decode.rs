@@ -272,4 +272,29 @@ mod tests {
             let _ = decoder.end();
         }
     }
+
+    /// The first byte chooses the format and the size of the pieces.
+    #[test]
+    fn fuzz_log_frames() {
+        let line = format!("{TIME} a=1,b=x+y hello world\n");
+        let seeds = [
+            [vec![6], frame(1, &line), frame(2, &line)].concat(),
+            [&[7], line.as_bytes()].concat(),
+        ];
+        swarmnet_fuzz::run(seeds, |input| {
+            let Some((choice, bytes)) = input.split_first() else { return false };
+            let [tty, timestamps, details] = [1, 2, 4].map(|bit| choice & bit != 0);
+            let decode = |size: usize| {
+                let mut decoder = LogDecoder::new(LineFormat { tty, timestamps, details });
+                let lines: Result<Vec<_>, _> =
+                    bytes.chunks(size).map(|piece| decoder.take(piece)).collect();
+                lines.map(|lines| (lines.concat(), decoder.end()))
+            };
+            let whole = decode(usize::MAX);
+            assert!(
+                bytes.len() >= LOG_LINE_BYTES_MAX || whole == decode(usize::from(choice >> 3) + 1)
+            );
+            whole.is_ok()
+        });
+    }
 }

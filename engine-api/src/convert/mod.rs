@@ -5,6 +5,8 @@ pub(crate) mod availability;
 pub(crate) mod container;
 pub(crate) mod endpoint;
 pub(crate) mod file_object;
+#[cfg(test)]
+mod fuzz_tests;
 pub(crate) mod mount;
 pub(crate) mod network;
 pub(crate) mod network_spec;

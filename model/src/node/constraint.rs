@@ -298,4 +298,19 @@ mod tests {
             assert_eq!(Constraint::parse(text).unwrap().to_string(), text);
         }
     }
+
+    #[test]
+    fn fuzz_constraints() {
+        let node = node();
+        swarmnet_fuzz::run_on_text(
+            swarmnet_fuzz::literals(include_str!("constraint.rs")),
+            move |text| {
+                label_of(&node, text);
+                let Ok(constraint) = Constraint::parse(text) else { return false };
+                let again = Constraint::parse(&constraint.to_string()).unwrap();
+                assert_eq!(again.matches(&node), constraint.matches(&node));
+                true
+            },
+        );
+    }
 }

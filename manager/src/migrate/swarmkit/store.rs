@@ -200,4 +200,49 @@ mod tests {
             assert_eq!(read_store(&files, key), Err(DockerFileError::Locked));
         }
     }
+
+    /// Returns a record without encryption, as Docker writes its key without autolock.
+    fn plain(data: Vec<u8>) -> Vec<u8> {
+        EncryptedRecord { data, ..EncryptedRecord::default() }.encode_to_vec()
+    }
+
+    fn key_file() -> String {
+        format!("raft-dek: {}\n", STANDARD.encode(plain(LOG_KEY.into())))
+    }
+
+    fn snapshot_at(index: u64) -> Vec<u8> {
+        let (mut inner, mut file) = (Snapshot::default(), SnapshotFile::default());
+        inner.store.services.push(Service::default());
+        (file.snapshot.data, file.snapshot.metadata.index) = (plain(inner.encode_to_vec()), index);
+        file.encode_to_vec()
+    }
+
+    fn read(key_file: &str, snapshot: &[u8], log: &[u8]) -> Result<DockerStore, DockerFileError> {
+        let (snapshots, logs) = (vec![snapshot.to_vec()], vec![log.to_vec()]);
+        read_store(&RaftFiles { key_file: SecretText::new(key_file), snapshots, logs }, None)
+    }
+
+    /// The input is each of the files in turn.
+    #[test]
+    fn fuzz_docker_files() {
+        let mut tasks = vec![0; 384];
+        (tasks[24], tasks[160], tasks[264], tasks[266]) = (128, 2, 2, 1);
+        let key = key_file();
+        let seeds = [
+            key.clone().into(),
+            snapshot_at(1),
+            snapshot_at(u64::MAX - 1),
+            log(&[(1, CREATE, "a"), (2, REMOVE, "b")]),
+            tasks,
+        ];
+        swarmnet_fuzz::run(seeds, move |input| {
+            let text = String::from_utf8_lossy(input);
+            let _ = (
+                super::super::grace_periods(input),
+                super::super::node_key(&text),
+                log_keys(&text, None),
+            );
+            [read(&key, input, &[]), read(&key, &[], input)].iter().any(Result::is_ok)
+        });
+    }
 }

@@ -174,3 +174,32 @@ fn decode_entries(mut group: &[u8]) -> Option<Vec<LogWrite>> {
     }
     Some(writes)
 }
+
+#[cfg(test)]
+mod tests {
+    use openraft::EntryPayload;
+    use swarmnet_model::Timestamp;
+
+    use super::*;
+    use crate::raft::storage_tests::{log_id, sealer};
+    use crate::raft::stored_changes::every_change;
+    use crate::raft::types::Entry;
+    use crate::store::Transaction;
+
+    /// The input is a file, and the clear text of a record: no fuzzer passes the authentication.
+    #[test]
+    fn fuzz_raft_journal() {
+        let seeds = every_change().into_iter().map(|change| {
+            let payload = EntryPayload::Normal(Transaction::new(Timestamp(1), [change]).into());
+            let encoded = document::encode(&Entry { log_id: log_id(3, 2), payload });
+            encode(&[LogWrite::Append { index: 2, term: 3, encoded }], Some(log_id(3, 1))).unwrap()
+        });
+        let sealer = sealer();
+        swarmnet_fuzz::run(seeds, move |input| {
+            assert_eq!(record(input, 0, &sealer, 1), None, "a record without the key");
+            let writes = decode(input).or_else(|| decode_entries(input)).unwrap_or_default();
+            let is_entry = |write: &&LogWrite| matches!(write, LogWrite::Append { encoded, .. } if document::decode_whole::<Entry>(encoded).is_ok());
+            writes.iter().filter(is_entry).count() > 0
+        });
+    }
+}
