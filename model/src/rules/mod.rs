@@ -1,6 +1,7 @@
 //! Pure: rules that judge a service or a task by the state of the cluster.
 
 mod feature_gate;
+pub mod known_labels;
 pub mod local_volumes;
 pub mod up_to_date;
 pub mod update_rules;

@@ -7,7 +7,7 @@ use crate::network::Network;
 use crate::network::endpoint::PublishMode;
 use crate::network::predefined::PredefinedNetwork;
 use crate::service::{ServiceMode, ServiceSpec};
-use crate::{labels, network::publish, rules::update_rules};
+use crate::{labels, network::publish, rules::known_labels, rules::update_rules};
 
 pub fn of_service(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
     [order(spec, tables), ports(spec), idle_schedule(spec)]
@@ -48,11 +48,8 @@ fn ports(spec: &ServiceSpec) -> Option<String> {
 
 /// Warns of labels without effect: with a typing error, or on the container instead of the service.
 fn idle_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
-    let is_known = |label: &&str| {
-        labels::is_known(label)
-            || label.starts_with(publish::PREFIX)
-            || *label == update_rules::DEADLINE_LABEL
-    };
+    let is_known =
+        |label: &&str| known_labels::is_of_service(label) || label.starts_with(publish::PREFIX);
     let unknown = labels::names(&spec.labels).filter(move |label| !is_known(label));
     let misplaced = labels::names(&spec.task.container.labels).filter(is_known);
     let place = "use --label, or `deploy: labels:` in a stack";

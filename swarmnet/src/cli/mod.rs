@@ -8,6 +8,8 @@ mod debug;
 mod docker_socket;
 mod migrate;
 mod port;
+#[cfg(test)]
+mod reference_tests;
 mod settings;
 mod setup;
 
