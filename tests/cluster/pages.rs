@@ -19,11 +19,11 @@ const PAGES: &[(&str, &str)] = &[
     ("docs/services.md", include_str!("../../docs/services.md")),
     ("docs/status.md", include_str!("../../docs/status.md")),
 ];
-const ON_WHOLE_MACHINES: &str = include_str!("../../vagrant/test.sh");
+const ON_WHOLE_MACHINES: &str =
+    concat!(include_str!("../../vagrant/test.sh"), include_str!("../../vagrant/setup.sh"));
 /// Blocks that run elsewhere, by how they begin.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("make demo", "CI runs its `make test`; the rest runs by hand"),
-    ("make package", "`vagrant/test.sh` asks for it"),
     ("docker service create --detach --name backup", "labels_run_jobs_by_the_clock"),
     ("swarmnet move", "the cases that begin with a_move_"),
     ("docker swarm init --force-new-cluster", "nodes_that_manage_may_be_lost"),
@@ -107,7 +107,7 @@ pub(crate) fn commands_work(lab: &Lab) {
     let folder = folder.path().display().to_string();
     let reader = Reader { lab, folder, done: RefCell::default() };
 
-    let told = reader.types("master", "README.md", "docker swarm init");
+    let told = reader.types("master", "docs/install.md", "docker swarm init");
     let join = told.lines().find(|line| line.contains("docker swarm join --token")).expect(&told);
     for host in &HOSTS[1..] {
         assert!(lab.sh(host, join).ok());
