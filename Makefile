@@ -21,10 +21,11 @@ CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 # Scripts that shellcheck reads; add each new script.
 SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
 	tests/cluster/differential/inside.sh packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
-	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh
+	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
+	vagrant/setup.sh vagrant/two-releases.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
-	release fuzz reference screenshot lint check fix clean-lab
+	release test-setup fuzz reference screenshot lint check fix clean-lab
 
 help: ## list the commands
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
@@ -80,6 +81,11 @@ test-vm: deps ## install, upgrade and remove the package on emulated machines wi
 	@$(INSTALL) machines
 	@packaging/build.sh release
 	@$(SUDO) vagrant/test.sh machines
+
+test-setup: ## swarmnet setup and install.sh on three hosts with systemd and sshd
+	@$(INSTALL) build release machines
+	@vagrant/two-releases.sh $(or $(PROFILE),release)
+	@$(SUDO) vagrant/test.sh containers setup
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
 	@$(INSTALL) bench

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Fills target/release-files. `make release` runs it.
-# usage: packaging/release.sh [PROFILE]
+# usage: packaging/release.sh [PROFILE [FOLDER]]
 # ARCH=amd64: only this processor; by default this machine's, and arm64 if Rust has its library
 # SIGNING_KEY=FILE: private SSH key that signs SHA256SUMS, or the public key of one in ssh-agent
 set -euo pipefail
@@ -11,6 +11,7 @@ cd "$(dirname "$0")/.."
 GLIBC=2.34
 declare -A MACHINE=([amd64]=x86_64 [arm64]=aarch64)
 profile=${1:-dist}
+destination=${2:-target/release-files}
 work=$PWD/target/release-draft
 files=$work/files
 version=${SWARMNET_VERSION:-$(packaging/version.sh)}
@@ -64,7 +65,8 @@ if [ -n "$key" ]; then
 else
     echo "SHA256SUMS is not signed; SIGNING_KEY=FILE names a key" >&2
 fi
-rm -rf target/release-files
-mv "$files" target/release-files
+mkdir -p "$destination"
+rm -f "$destination"/{SHA256SUMS*,swarmnet[-_][0-9]*}
+mv "$files"/* "$destination"
 rm -r "$work"
-ls -l target/release-files
+ls -l "$destination"

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers | machines [encryption | move]]
+# usage, as root, after `make package`: vagrant/test.sh [containers [setup] | machines [encryption | move]]
 # containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
 # Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
 # With the word `move`, the hosts begin as a Docker swarm, which moves to swarmnet and back (move.sh).
+# With the word `setup`, `swarmnet setup` and install.sh do the installing (setup.sh).
 #
 # Each host is a Debian 12 of its own, whose systemd starts the rest.
 # Packages come from Debian's archive before the hosts start; the hosts themselves reach only each other. So
@@ -65,7 +66,7 @@ END
     chroot $DEBIAN apt-get update
     grep --no-filename '^apt-get install' vagrant/provision/*.sh | sed 's/install/install --download-only/' |
         chroot $DEBIAN bash -e
-    chroot $DEBIAN apt-get install --yes --no-install-recommends ufw openssh-server
+    chroot $DEBIAN apt-get install --yes --no-install-recommends ufw openssh-server sudo rpm
     chroot $DEBIAN apt-get install --yes --no-install-recommends --download-only firewalld
 }
 
@@ -80,7 +81,7 @@ provision() { # host
         case $script in
             */hosts.sh) for name in "${HOSTS[@]}"; do arguments+=("$name=${ADDRESS[$name]}"); done ;;
             */nfs-server.sh) [ "$1" = master ] || continue ;;
-            */swarmnet.sh) [ "$PART" != move ] || continue ;;
+            */swarmnet.sh) [[ $PART != @(move|setup) ]] || continue ;;
         esac
         printf '\n== %s: %s\n' "$1" "$script"
         [ -e "$DISKS/$1.traces" ] || [[ $script != */swarmnet.sh ]] || traces "$1" >"$DISKS/$1.traces"
@@ -223,6 +224,12 @@ if [ "$PART" = move ]; then
     test_move
     exit 0
 fi
+if [ "$PART" = setup ]; then
+    # shellcheck source=setup.sh
+    source vagrant/setup.sh
+    test_setup
+    exit 0
+fi
 user master 'docker version' | grep swarmnet || { echo "docker does not reach swarmnet" >&2; exit 1; }
 printf '\nmaster# swarmnet check-config\n'
 on master swarmnet check-config
@@ -330,7 +337,6 @@ printf '\n== it is installed again, and leaves the engine its socket\n'
 on node02 cp /tmp/swarmnet.deb /tmp/swarmnet_1.deb
 reads node02 "$(block docs/install.md "echo 'swarmnet swarmnet/docker-socket boolean false' | debconf-set-selections")"
 wait_for "docker commands reach the engine" reaches_engine node02
-reads node02 "$(block README.md "apt install ./swarmnet_*.deb")"
 reads node02 "$(block docs/install.md "apt install ./swarmnet_*.deb")"
 reads node02 "$(block docs/install.md "swarmnet docker-socket take")"
 wait_for "docker commands reach the engine" reaches_engine node02
