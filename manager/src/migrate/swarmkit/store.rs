@@ -43,7 +43,7 @@ pub fn read_store(
     apply(&mut store, StoreAction { kind: CREATE, services, networks, clusters, secrets, volumes });
     // Entries up to the snapshot may have a key that is gone.
     let following = raft_log::entries(&files.logs)?.split_off(&index.saturating_add(1));
-    for (after, entry) in (index..).zip(following.into_values()) {
+    for (after, entry) in (index..u64::MAX).zip(following.into_values()) {
         let damaged = DockerFileError::DamagedLog { after };
         if entry.index != after + 1 {
             return Err(damaged);
@@ -220,6 +220,13 @@ mod tests {
     fn read(key_file: &str, snapshot: &[u8], log: &[u8]) -> Result<DockerStore, DockerFileError> {
         let (snapshots, logs) = (vec![snapshot.to_vec()], vec![log.to_vec()]);
         read_store(&RaftFiles { key_file: SecretText::new(key_file), snapshots, logs }, None)
+    }
+
+    #[test]
+    fn a_snapshot_may_have_the_highest_index() {
+        let store =
+            read(&key_file(), &snapshot_at(u64::MAX), &log(&[(u64::MAX, CREATE, "a")])).unwrap();
+        assert_eq!((store.services.len(), store.secrets.len()), (1, 0));
     }
 
     /// The input is each of the files in turn.
