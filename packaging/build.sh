@@ -35,6 +35,10 @@ swarmnet=("${emulator[@]}" "$built/swarmnet")
 "${swarmnet[@]}" completion zsh >$generated/_swarmnet
 "${swarmnet[@]}" completion fish >$generated/swarmnet.fish
 
+if [ "${ARCH:-$own}" != "$own" ]; then
+    packaging/check-glibc.sh "$built/swarmnet" 2.34
+    target+=(--variant cross)
+fi
 # Only the newest package of a processor is kept.
 rm -f target/debian/swarmnet_*_"${ARCH:-$own}".deb
 cargo deb --quiet --no-build --profile "$profile" --package swarmnet --deb-version "$SWARMNET_VERSION" \
