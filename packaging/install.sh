@@ -22,7 +22,9 @@ fail() { echo "install.sh: $*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null; }
 
 read_arguments() {
-    source=$(dirname "$0") key='' format='' force='' mode=install
+    source='' key='' format='' force='' mode=install
+    # A script from a pipe has no folder, and other users may have filled the working directory.
+    case $0 in *.sh) source=$(dirname "$0") ;; esac
     while [ $# -gt 0 ]; do
         case $1 in
             --key) key=${2:?--key needs a file}; shift ;;
@@ -35,6 +37,7 @@ read_arguments() {
         esac
         shift
     done
+    [ -n "$source" ] || fail "name the folder or the URL of the release files"
 }
 
 deb_field() { dpkg-query --show --showformat "\${$1}" swarmnet 2>/dev/null || true; }

@@ -165,6 +165,7 @@ every_format_installs() {
     purge node02
     on node02 sh -c 'cat >/tmp/signer.pub' <"$SIGNER"
     refuses "is not signed by" install_sh node02 --key /etc/ssh/ssh_host_ed25519_key.pub $URL/new
+    refuses "name the folder or the URL" install_sh node02
     provide_rpm_dependencies
     install_upgrade_remove deb "apt-get purge swarmnet"
     install_upgrade_remove rpm "$(block docs/install.md "rpm --erase swarmnet")"
