@@ -15,8 +15,9 @@ use tokio::time::sleep;
 use crate::app::App;
 use crate::trace::ask::ask;
 
-/// Longest wait for the answers of the nodes: a warning must not delay a service.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// Longest wait for the answers of the nodes. The slowest are those with something to report: they
+/// search all processes for the listener.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const NODES_ASKED_AT_ONCE: usize = 32;
 
 /// Returns warnings about programs on the ports that a service is about to publish, without ports
