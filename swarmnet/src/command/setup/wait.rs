@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::ssh::{Host, SHORT};
 use crate::migrate::api::{elements, text};
 
+const SEE_STATUS: &str = "run `swarmnet status` there";
 const PAUSE: Duration = Duration::from_millis(500);
 /// Time for which an upgraded daemon must run before its health counts.
 const SETTLING: Duration = Duration::from_secs(3);
@@ -34,15 +35,18 @@ pub(super) async fn check_ready(host: &Host, manager: &Host, role: Role) -> anyh
     let info: Value = host.get("/info").await?;
     let state = text(&info["Swarm"]["LocalNodeState"]);
     ensure!(state != "locked", "the manager is locked: run `docker swarm unlock` there");
-    ensure!(state == "active", "the node is {state}");
+    ensure!(state == "active", "the node is {state}: {SEE_STATUS}");
     // A worker's text must not become part of a request to a manager.
     let nodes: Value = manager.get("/nodes").await?;
     let node =
         elements(&nodes).find(|node| node["ID"] == info["Swarm"]["NodeID"]).unwrap_or(&Value::Null);
-    ensure!(node["Status"]["State"] == "ready", "the managers do not list the node as ready");
+    ensure!(
+        node["Status"]["State"] == "ready",
+        "the managers do not list the node as ready: {SEE_STATUS}"
+    );
     let manages = node["ManagerStatus"]["Reachability"] == "reachable"
         && info["Swarm"]["ControlAvailable"] == true;
-    ensure!(role == Role::Worker || manages, "the node is no reachable manager");
+    ensure!(role == Role::Worker || manages, "the node is no reachable manager: {SEE_STATUS}");
     Ok(())
 }
 
