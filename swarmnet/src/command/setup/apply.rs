@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 use swarmnet_model::Role;
+use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::diagnostics::health::Alert;
 
 use super::facts::HostFacts;
@@ -58,7 +59,7 @@ impl Setup<'_> {
             Action::Init(address) => {
                 host.post::<Value>(
                     "/swarm/init",
-                    &json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": address}),
+                    &json!({"ListenAddr": listen_address(), "AdvertiseAddr": address}),
                 )
                 .await?;
                 Role::Manager
@@ -93,7 +94,7 @@ impl Setup<'_> {
             .address;
         let swarm: Value = self.hosts[self.manager].get("/swarm").await?;
         let token = &swarm["JoinTokens"][if role == Role::Manager { "Manager" } else { "Worker" }];
-        let request = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": address, "RemoteAddrs": [leader], "JoinToken": token});
+        let request = json!({"ListenAddr": listen_address(), "AdvertiseAddr": address, "RemoteAddrs": [leader], "JoinToken": token});
         host.post::<Value>("/swarm/join", &request).await.map(drop)
     }
 
@@ -105,4 +106,8 @@ impl Setup<'_> {
         let path = format!("/nodes/{id}/update?version={}", node["Version"]["Index"]);
         manager.post::<Value>(&path, &node["Spec"]).await.map(drop)
     }
+}
+
+fn listen_address() -> String {
+    format!("0.0.0.0:{CONTROL_PORT}")
 }
