@@ -75,13 +75,13 @@ pub const REASONS: &[Reason] = &[
     reason(
         9,
         "SPOOF_ARP",
-        "an ARP frame that is not a plain DNS query by its owner",
+        "an ARP frame that is not a plain request by its owner",
         "something in the task announces addresses (keepalived, arping)",
     ),
     noise(
         10,
         "ARP_UNKNOWN",
-        "a DNS query for an address nobody has",
+        "an ARP request for an address nobody has",
         "stale address in a client; names resolve to living tasks",
     ),
     reason(
@@ -239,7 +239,7 @@ pub const REASONS: &[Reason] = &[
     reason(
         39,
         "ASKER_FLOOD",
-        "a task had more queries for names waiting than one may have",
+        "a task had more DNS queries waiting than one may have",
         "find the task that asks without waiting for answers",
     ),
     reason(
