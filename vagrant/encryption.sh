@@ -120,7 +120,7 @@ publish_on_node02() { # text
 test_encryption() {
     local host step vni recorder
     # The visitors come from 10.20.20.1; their way to a server is not encrypted.
-    ip netns exec $LAN tcpdump --interface lan --packet-buffered --immediate-mode -Z root -w "$WIRE" not host 10.20.20.1 2>"$WIRE.log" &
+    ip netns exec $LAN tcpdump --interface lan --packet-buffered --immediate-mode --buffer-size 262144 -Z root -w "$WIRE" not host 10.20.20.1 2>"$WIRE.log" &
     recorder=$!
     echo $recorder >"$CGROUP/master/cgroup.procs" # ends with the machines
     wait_for "tcpdump listens" grep --quiet listening "$WIRE.log"
