@@ -24,6 +24,12 @@ struct abi_enums {
 	enum ct_dir ct_dir;
 	enum ct_flag ct_flag;
 	enum ct_timeout ct_timeout;
+	enum policy_bit policy_bit;
+	enum policy_peer policy_peer;
+	enum flow_side flow_side;
+	enum flow_verdict flow_verdict;
+	enum flow_total flow_total;
+	enum flow_limit flow_limit;
 	enum probe_kind probe_kind;
 	enum drop_reason drop_reason;
 	enum run_mode run_mode;

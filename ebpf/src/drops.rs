@@ -248,6 +248,12 @@ pub const REASONS: &[Reason] = &[
         "an answer to an IPv6 client cannot be sent as IPv6",
         "let the program send UDP with checksums, and without IP options",
     ),
+    noise(
+        41,
+        "POLICY",
+        "denied by network policy",
+        "`swarmnet flows --denied` names caller, callee and port",
+    ),
 ];
 
 const fn reason(number: u32, name: &'static str, cause: &'static str, fix: &'static str) -> Reason {

@@ -24,6 +24,7 @@ mod clsact;
 pub mod conntrack;
 pub mod drops;
 mod fixed;
+pub mod flow_stats;
 pub mod hook;
 mod kernel;
 pub mod map;

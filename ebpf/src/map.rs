@@ -16,9 +16,10 @@ use thiserror::Error;
 
 use crate::abi::{
     Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
-    CtValue, Ep, EpKey, FragKey, FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node,
-    Peer, Plain, Port, PortKey, Prefix6Key, Probe, Service, SlotRange, SockKey, SockValue, SvcStat,
-    Traffic, TrafficKey, Visitor, VniValue,
+    CtValue, EgressKey, Ep, EpKey, EpPolicy, FlowKey, FlowName, FlowStat, FragKey, FragValue,
+    Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, Peer, Plain, PolicyCtKey,
+    PolicyCtValue, Port, PortKey, Prefix6Key, Probe, RuleKey, Service, SlotRange, SockKey,
+    SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
 };
 
 /// Failed access to a map.
@@ -418,4 +419,22 @@ maps! {
     BudgetMap = "budget" PercpuArray (0) 1, u32 => Budget;
     /// Queries that wait for the resolver, by lidx.
     AskedMap = "asked" Array (0) 8_192, u32 => Asked;
+    /// Identities and policies of this node's endpoints, by lidx.
+    EpPolicies = "ep_policies" Array (0) 8_192, u32 => EpPolicy;
+    /// Allowed callers, by policy.
+    PolicyRules = "policy_rules" Hash (NO_PREALLOC) 131_072, RuleKey => u32;
+    /// Allowed destinations, by policy.
+    EgressRules = "egress_rules" LpmTrie (NO_PREALLOC) 131_072, EgressKey => u32;
+    /// Directions of connections on overlays.
+    PolicyCt = "policy_ct" LruHash (0) 32_768, PolicyCtKey => PolicyCtValue;
+    /// Counters by caller, callee and port.
+    FlowStats = "flow_stats" Hash (NO_PREALLOC) 32_768, FlowKey => FlowStat;
+    /// Number of entries in `flow_stats`, by the sum of caller and side.
+    FlowShares = "flow_shares" Hash (NO_PREALLOC) 32_768, u64 => u32;
+    /// Connections by verdict, then `TOTAL_*`.
+    FlowTotals = "flow_totals" Array (0) 5, u32 => u64;
+    /// Names of present and former endpoints of this node, by hash.
+    FlowNames = "flow_names" LruHash (0) 8_192, u64 => FlowName;
+    /// Hashes of recent datagrams.
+    Datagrams = "datagrams" Array (0) 4_096, u32 => u64;
 }

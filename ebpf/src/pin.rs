@@ -209,7 +209,7 @@ impl Pins {
             if !theirs.is_dir() {
                 continue;
             }
-            for map in FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS) {
+            for map in FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS).chain(POLICY_MAPS) {
                 let path = self.map(map);
                 pin_also(&other.map(map), &path).map_err(|source| PinError::Kernel {
                     call: "adopting",
@@ -307,6 +307,17 @@ pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapI
 const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Visitors, MapId::VisitorsNew, MapId::Aliases];
 
+/// Maps of network policy, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
+const POLICY_MAPS: [MapId; 8] = [
+    MapId::EpPolicies,
+    MapId::PolicyRules,
+    MapId::EgressRules,
+    MapId::PolicyCt,
+    MapId::FlowStats,
+    MapId::FlowShares,
+    MapId::FlowTotals,
+    MapId::FlowNames,
+];
 const FLOW_STRUCTS: [&str; 6] =
     ["ct_key", "ct_val", "frag_key", "frag_val", "sock_key", "sock_val"];
 const FLOW_ENUMS: [&str; 4] = ["ct_dir", "ct_flag", "lflag", "reserved_vni"];

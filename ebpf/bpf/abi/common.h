@@ -21,6 +21,7 @@
 #define SWN_MAX_FLOODED 256 /* attachments of one network on this node that get a broadcast */
 #define SWN_MAX_ASKERS 8192 /* addresses in SWN_ASKERS: one per lidx */
 
+#define SWN_RECENT_DATAGRAMS 4096
 #define SWN_DNS_PORT 53
 
 /* ---- fixed addresses (host byte order; link-local, except Docker's) ---- */

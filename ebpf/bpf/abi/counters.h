@@ -46,6 +46,7 @@ enum drop_reason {
 	COUNT_OUTER_FRAG = 38, /* not dropped: travels as fragments of the outer packet */
 	DROP_ASKER_FLOOD = 39,
 	DROP_NOT_FOR_IPV6 = 40,
+	DROP_POLICY = 41,
 };
 
 struct counter {
@@ -83,6 +84,7 @@ struct budget { /* per CPU, reset each second */
 	__u32 replies;
 	__u32 probes;
 	__u32 copies;
+	__u64 random; /* state of `sample_random`; not reset */
 };
 
 #endif /* SWN_ABI_COUNTERS_H */

@@ -47,8 +47,10 @@ struct be {
 	__u8 state; /* enum be_state */
 	__u8 kind;  /* enum be_kind */
 	__u32 generation;
+	__u32 lidx;
+	__u32 has_policy; /* as in struct ep */
 };
-SWN_SIZE(be, 28);
+SWN_SIZE(be, 36);
 
 struct port_key {
 	__be32 addr; /* 0 = any address of the node */

@@ -63,6 +63,10 @@ PINNED_MAP(local_addrs6, HASH, 1024, LAZY, __be32, struct addr6); /* by alias */
 PINNED_MAP(allow_src6, LPM, 131072, LAZY, struct prefix6_key, __u32);
 PINNED_MAP(routes6, LPM, 16384, LAZY, struct prefix6_key, __u32); /* -> length of the prefix */
 PINNED_MAP(listeners6, HASH, 16384, LAZY, __be32, struct listener);
+PINNED_MAP(ep_policies, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct ep_policy);
+PINNED_MAP(policy_rules, HASH, 131072, LAZY, struct rule_key, __u32);
+PINNED_MAP(egress_rules, LPM, 131072, LAZY, struct egress_key, __u32);
+PINNED_MAP(flow_names, LRU, 8192, 0, __u64, struct flow_name); /* only for `swarmnet flows` */
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
@@ -77,6 +81,11 @@ PINNED_MAP(lflags, ARRAY, 8192, MMAP, __u32, __u32);
 PINNED_MAP(drops, PERCPU, SWN_MAX_DROPS, 0, __u32, struct counter);
 PINNED_MAP(svc_stats, PERCPU, 16384, 0, __u32, struct svc_stat);
 PINNED_MAP(traffic, LRU, 16384, 0, struct traffic_key, struct traffic);
+PINNED_MAP(policy_ct, LRU, 32768, 0, struct policy_ct_key, struct policy_ct);
+PINNED_MAP(flow_stats, HASH, 32768, LAZY, struct flow_key, struct flow_stat);
+PINNED_MAP(flow_shares, HASH, 32768, LAZY, __u64, __u32); /* caller + side -> entries of flow_stats */
+PINNED_MAP(flow_totals, ARRAY, TOTAL_EVICTED + 1, 0, __u32, __u64);
+PINNED_MAP(datagrams, ARRAY, SWN_RECENT_DATAGRAMS, 0, __u32, __u64);
 PINNED_MAP(heard, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */
 PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> time of a SYN without answer; 0: none */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);

@@ -3,7 +3,7 @@
 #ifndef SWN_ABI_OVERLAY_H
 #define SWN_ABI_OVERLAY_H
 
-#include "abi/common.h"
+#include "abi/policy.h"
 
 /* virtual network ids below 16 are ours */
 enum reserved_vni {
@@ -89,8 +89,10 @@ struct ep {
 	__u8 mac[6];
 	__u16 pad;
 	__u32 generation;
+	__u32 has_policy;         /* 1: frames to this remote endpoint get a tag (lib/policy/tag.h) */
+	struct identity identity; /* only of EP_REMOTE */
 };
-SWN_SIZE(ep, 36);
+SWN_SIZE(ep, 64);
 
 struct peer {
 	__u32 node;

@@ -8,6 +8,18 @@
 /* Sampling rate for packets within a connection: one of 16 is counted, as 16 packets. */
 #define TRAFFIC_SAMPLE 16
 
+/* Returns a random number for samples: a linear congruential generator (Knuth's MMIX) is cheaper than the helper. */
+static __always_inline __u16 sample_random(void)
+{
+	__u32 zero = 0;
+	struct budget *b = bpf_map_lookup_elem(&budget, &zero);
+
+	if (!b)
+		return 0;
+	b->random = b->random * 6364136223846793005ull + 1442695040888963407ull;
+	return b->random >> 48;
+}
+
 static __always_inline void count_svc(struct __sk_buff *skb, __u32 index)
 {
 	struct svc_stat *s = is_traced() ? 0 : bpf_map_lookup_elem(&svc_stats, &index);
@@ -28,13 +40,9 @@ static __always_inline void count_flow(__u32 index, __u32 refused)
 		s->flows += 1;
 }
 
-/*
- * Counts the traffic between two addresses: the last step for a task's packet. Every new connection
- * and every drop is counted.
- */
-static __noinline int count_traffic(struct __sk_buff *skb, const struct traffic_key *key, __u32 syn)
+static __noinline int add_traffic(struct __sk_buff *skb, const struct traffic_key *key, const struct pkt *p)
 {
-	__u32 reason = load_meta(skb, META_DROP_REASON), sampled = !(bpf_get_prandom_u32() % TRAFFIC_SAMPLE);
+	__u32 reason = load_meta(skb, META_DROP_REASON), sampled = !(p->random % TRAFFIC_SAMPLE), syn = is_syn(p);
 	struct traffic first = {}, *t;
 	struct traffic_key k = *key;
 
@@ -61,6 +69,16 @@ static __noinline int count_traffic(struct __sk_buff *skb, const struct traffic_
 		__sync_fetch_and_add(&t->flows, 1);
 	}
 	return 0;
+}
+
+/*
+ * Counts the traffic between two addresses: the last step for a task's packet. Every new connection
+ * and every drop is counted. Other packets seldom pay for a call, which is slow with return thunks.
+ */
+static __always_inline void count_traffic(struct __sk_buff *skb, const struct traffic_key *key, const struct pkt *p)
+{
+	if (load_meta(skb, META_DROP_REASON) || !(p->random % TRAFFIC_SAMPLE) || is_syn(p))
+		add_traffic(skb, key, p);
 }
 
 #endif /* SWN_COUNT_H */

@@ -10,6 +10,7 @@
 #define SWN_DECAP_H
 
 #include "lib/guard.h"
+#include "lib/policy/tag.h"
 
 #define VXLAN_HAS_VNI 0x08000000u
 #define ECN_MARKED 1 /* the congestion mark must move to the inner packet, which the VXLAN device does */
@@ -123,6 +124,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	*from = peer->node;
 	if (bpf_skb_adjust_room(skb, -(int)OUTER_LEN, BPF_ADJ_ROOM_MAC, keep))
 		return 0;
+	read_tag(skb, &o.eth);
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); /* the first checksum that a NIC has checked was the outer one */
 	return 1;
 }

@@ -15,7 +15,7 @@ struct hop {
 	__u32 ifindex;
 	__u32 lidx;
 	__u8 mac[6];
-	__u16 pad;
+	__u16 has_policy;
 };
 
 static __always_inline void hop_of_be(struct hop *h, const struct be *b)
@@ -23,6 +23,8 @@ static __always_inline void hop_of_be(struct hop *h, const struct be *b)
 	h->vni = b->vni;
 	h->node = b->node;
 	h->ifindex = b->ifindex;
+	h->lidx = b->lidx;
+	h->has_policy = b->has_policy;
 	__builtin_memcpy(h->mac, b->mac, 6);
 }
 

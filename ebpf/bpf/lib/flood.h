@@ -3,18 +3,26 @@
 #ifndef SWN_FLOOD_H
 #define SWN_FLOOD_H
 
-#include "lib/deliver.h"
+#include "lib/policy/enforce.h"
+
+/* Receivers of a broadcast or multicast on this node. */
+struct ring {
+	__u32 vni;
+	__u32 first, stop; /* interface indexes */
+	__u32 sender;      /* lidx; 0: on another node */
+};
 
 /*
- * Sends the frame to the attachments of a network on this node, from `index` along the ring up to
+ * Sends the frame to the attachments of a network on this node, from `first` along the ring up to
  * `stop`: copies to all but the last one, which gets the frame itself. While the agent changes the
  * ring, an index may belong to another device for a moment.
  */
-static __noinline int flood_ring(struct __sk_buff *skb, __u32 vni, __u32 index, __u32 stop)
+static __noinline int flood_ring(struct __sk_buff *skb, struct pkt *p, const struct ring *ring)
 {
+	__u32 vni = ring->vni, index = ring->first, stop = ring->stop;
 	struct iface *ifc;
 	__u32 at;
-	int i;
+	int i, takes;
 
 	/* Not bpf_loop: kernels without JIT refuse it. */
 	for (i = 0; i < SWN_MAX_FLOODED; i++) {
@@ -23,11 +31,14 @@ static __noinline int flood_ring(struct __sk_buff *skb, __u32 vni, __u32 index, 
 		if (!ifc || ifc->vni != vni || ifc->flags & (IFACE_GW | IFACE_UPLINK) || !copy_allowed())
 			DROP(DROP_MCAST_BCAST);
 		index = ifc->next;
+		takes = takes_multicast(p, ring->sender, ifc->lidx, vni);
 		if (!index || index == stop || i == SWN_MAX_FLOODED - 1)
 			break;
-		if (!swn_test)
+		if (!swn_test && takes)
 			bpf_clone_redirect(skb, at, 0);
 	}
+	if (!takes)
+		DROP(DROP_POLICY);
 	note(ACT_EGRESS, at, 0, 0);
 	return bpf_redirect(at, 0);
 }
@@ -39,6 +50,7 @@ static __noinline int flood_ring(struct __sk_buff *skb, __u32 vni, __u32 index, 
 static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc)
 {
 	struct conf *c = the_conf();
+	struct ep_policy *own = policy_of(ifc->lidx);
 	struct ether eth, marked;
 
 	if (swn_test || !c || skb->gso_size || load_ether(skb, &eth) || !flood_allowed(ifc->lidx))
@@ -49,31 +61,36 @@ static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc
 	__builtin_memcpy(marked.src + 2, &ifc->vni, sizeof(ifc->vni));
 	if (bpf_skb_store_bytes(skb, 0, &marked, sizeof(marked), 0))
 		return 0;
-	bpf_clone_redirect(skb, c->resolver_if, 0);
+	if (own && (!own->tags || !write_tag(skb, own->identity.task)))
+		bpf_clone_redirect(skb, c->resolver_if, 0);
 	return bpf_skb_store_bytes(skb, 0, &eth, sizeof(eth), 0);
 }
 
 /* Sends a task's broadcast or multicast to the other tasks of its network. */
-static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface *ifc)
+static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
+	struct ring ring = { .vni = ifc->vni, .first = ifc->next, .stop = in_dev(skb), .sender = ifc->lidx };
+
 	flood_agent(skb, ifc);
-	return flood_ring(skb, ifc->vni, ifc->next, in_dev(skb));
+	return flood_ring(skb, p, &ring);
 }
 
 /*
  * Sends a packet from another node to the tasks of the network, if it is a broadcast or multicast.
  * The frame may have the addresses of a network card.
  */
-static __noinline int flood_from_net(struct __sk_buff *skb, __be32 dst, __u32 vni, __u32 first)
+static __noinline int flood_from_net(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 first)
 {
 	const __u8 everybody[6] = { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff };
 	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &first);
+	struct ring ring = { .vni = vni, .first = first, .stop = first };
+	__be32 dst = p->odst;
 
 	if (!ifc || (!is_mcast_bcast(dst) && dst != (ifc->addr | ~ifc->mask)))
 		DROP(DROP_VTEP_DST);
 	if (set_macs(skb, everybody, vmac))
 		DROP(DROP_HELPER_FAILED);
-	return flood_ring(skb, vni, first, first);
+	return flood_ring(skb, p, &ring);
 }
 
 #endif /* SWN_FLOOD_H */

@@ -102,33 +102,54 @@ static __always_inline int recall_ports(const struct frag_key *key, __be16 *spor
 	return 1;
 }
 
+static __always_inline void frag_key_of(struct frag_key *key, const struct pkt *p, __u32 vni)
+{
+	*key = (struct frag_key){
+		.vni = vni, .src = p->osrc, .dst = p->odst, .id = p->id, .proto = p->proto, .is_ipv6 = p->v6,
+	};
+}
+
+static __always_inline void record_ports(const struct frag_key *key, const struct pkt *p)
+{
+	struct frag_val val = { .sport = p->sport, .dport = p->dport, .time = now_s() };
+
+	bpf_map_update_elem(&frags, key, &val, BPF_ANY);
+}
+
 /*
  * Records the ports of a first fragment, or fills in the ports of a later fragment; returns 0 or a
  * drop reason.
  */
 static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __u32 vni)
 {
-	struct frag_key key = { .vni = vni };
-	struct frag_val val = {};
+	struct frag_key key;
 
 	if (p->frag == FRAG_NONE || p->err)
 		return 0;
-	key.src = p->osrc;
-	key.dst = p->odst;
-	key.id = p->id;
-	key.proto = p->proto;
-	key.is_ipv6 = p->v6;
+	frag_key_of(&key, p, vni);
 	if (p->frag == FRAG_FIRST) {
-		val.sport = p->sport;
-		val.dport = p->dport;
-		val.time = now_s();
-		bpf_map_update_elem(&frags, &key, &val, BPF_ANY);
+		record_ports(&key, p);
 		return vni == VNI_HOST ? release(skb, &key) : 0;
 	}
 	/* While the copy is made, another CPU may meet the first fragment. */
 	if (vni == VNI_HOST && !bpf_map_lookup_elem(&frags, &key) && !hold(skb, p, &key))
 		return DROP_FRAG_NO_FIRST;
 	return recall_ports(&key, &p->sport, &p->dport) ? 0 : DROP_FRAG_NO_FIRST;
+}
+
+/* Does the same for fragments that come in order, so that none is held. */
+CHECKED_ONCE int ordered_frag_ports(struct pkt *p, __u32 vni)
+{
+	struct frag_key key;
+
+	if (!p || p->frag == FRAG_NONE || p->err)
+		return 0;
+	frag_key_of(&key, p, vni);
+	if (p->frag == FRAG_FIRST)
+		record_ports(&key, p);
+	else if (!recall_ports(&key, &p->sport, &p->dport))
+		return DROP_FRAG_NO_FIRST;
+	return 0;
 }
 
 /* Like DROP, this macro uses the variable `skb` of the calling function. */

@@ -13,6 +13,7 @@ enum meta_slot {
 	META_MTU = 1,         /* with MARK_REFUSED6: MTU for "packet too big", else 0 */
 	META_RESET = 2,       /* with MARK_REFUSED6: 1 if TCP gets a reset */
 	META_PORTS = 3,       /* with MARKS_TO_IPV6: destination port << 16 | source port */
+	META_SENDER = 3,      /* overlay frame of another node: the task in its tag, or 0 */
 	META_MARKS = 4,       /* enum meta_mark */
 };
 
@@ -28,6 +29,7 @@ enum meta_mark {
 
 static __always_inline __u32 load_meta(const struct __sk_buff *skb, enum meta_slot slot)
 {
+	asm volatile("" : "+r"(skb)); /* clang would keep ctx + offset, which the verifier refuses */
 	return skb->cb[slot];
 }
 

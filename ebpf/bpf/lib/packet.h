@@ -67,6 +67,7 @@ struct pkt {
 	__u16 l4;            /* offset of the L4 header in the frame */
 	__u16 len;           /* IP total length */
 	__u16 in3, in4;      /* ICMP error: offsets of the quoted headers */
+	__u16 random;        /* for the samples of all counters; set only where a packet is counted */
 	__u8 proto;          /* of the flow */
 	__u8 tcp;            /* TCP flags */
 	__u8 err;            /* ICMP error */
@@ -161,7 +162,7 @@ static __always_inline int same_mac(const __u8 *a, const __u8 *b)
 }
 
 /* Fills addresses, lengths and fragment state from the header at `off`. */
-static __noinline int parse_ip(struct __sk_buff *skb, __u32 off, struct pkt *p)
+static __always_inline int parse_ip(struct __sk_buff *skb, __u32 off, struct pkt *p)
 {
 	struct iphdr ip;
 	__u16 frag;
@@ -192,7 +193,7 @@ enum { NO_ICMP = -1, CUT_OFF = -2 };
 /*
  * Fills ports and TCP flags; returns the ICMP type, NO_ICMP, or CUT_OFF if the frame is too short.
  */
-static __noinline int parse_ports(struct __sk_buff *skb, struct pkt *p)
+static __always_inline int parse_ports(struct __sk_buff *skb, struct pkt *p)
 {
 	struct icmp icmp;
 	__be16 ports[2];

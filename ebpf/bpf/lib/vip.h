@@ -12,6 +12,7 @@
 #include "lib/icmp.h"
 #include "lib/hash.h"
 #include "lib/ipv6/overlay6.h"
+#include "lib/policy/enforce.h"
 
 /* Marks an attachment: from now on, packets to `lidx` need a look-up of VIP_REV. */
 static __always_inline void mark_vip_flows(__u32 lidx)
@@ -109,6 +110,15 @@ static __noinline int vip_flow(struct pkt *p, struct ct_key *k, __u32 index, str
 	return 0;
 }
 
+/* Returns 0 if a task's packet may go to the address `dst` at `h`, else the verdict of the policy. */
+static __always_inline int enforce_from_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
+					const struct hop *h, __be32 dst)
+{
+	struct ends e = { .from = ifc->lidx, .to = h->lidx, .dst = dst };
+
+	return dst == ifc->addr ? 0 : enforce(skb, p, &e, ifc->vni, h->has_policy);
+}
+
 /* Sends a task's packet for a VIP to one of the backends. */
 static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
 				  __u32 index)
@@ -119,7 +129,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	__u32 limit;
 	int rc;
 
-	rc = frag_ports(p, ifc->vni);
+	rc = p->frag ? frag_ports(p, ifc->vni) : 0;
 	if (rc)
 		DROP(rc);
 	ct_key_of(&k, p, ifc->vni, 0, CT_VIP_FWD);
@@ -137,6 +147,9 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
 		return refuse_too_big(skb, p, limit);
+	rc = enforce_from_task(skb, ifc, p, &h, k.dst);
+	if (rc)
+		return reject(skb, ifc, p, rc);
 	mark_vip_flows(ifc->lidx);
 	count_svc(skb, index);
 	expect_answer(p, h.node);
@@ -174,7 +187,7 @@ static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vn
 }
 
 /* Sends a packet to an overlay address of this or another node (paths `local` and `remote`). */
-static __noinline int to_overlay(struct __sk_buff *skb, struct pkt *p, const struct hop *h)
+static __always_inline int to_overlay(struct __sk_buff *skb, struct pkt *p, const struct hop *h)
 {
 	__u32 lidx = h->lidx;
 	__u32 *flags;
@@ -188,7 +201,7 @@ static __noinline int to_overlay(struct __sk_buff *skb, struct pkt *p, const str
 		if (rc)
 			DROP(rc);
 	}
-	return to_hop(skb, h, h->vni);
+	return to_peer(skb, h->ifindex, h->mac);
 }
 
 #endif /* SWN_VIP_H */

@@ -104,19 +104,20 @@ static __noinline int gw_route(struct __sk_buff *skb, const struct iface *ifc, s
 {
 	struct ct_val *v;
 	struct ct_key k;
-	int rc;
+	int rc, lacks_ports = p->frag && frag_ports(p, VNI_HOST);
 
-	rc = frag_ports(p, VNI_HOST);
-	if (rc)
-		return gw_egress(skb, ifc, p); /* the stack reassembles fragments that belong to no published port */
 	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
-	v = ct_find(&k);
+	v = lacks_ports ? 0 : ct_find(&k);
 	if (v) {
 		pair->dst = bpf_htonl(SWN_MESH_SELF);
 		return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) :
 						   mesh_return(skb, p, &k, v);
 	}
-	rc = gw_entry(skb, ifc, p);
+	rc = enforce_egress(skb, ifc->lidx, p, 0);
+	if (rc) /* a reset would end a client's connection whose flow was only evicted */
+		return reject(skb, ifc, p, is_served(ifc, p) ? FLOW_UNKNOWN : rc);
+	/* The stack reassembles fragments that belong to no published port. */
+	rc = lacks_ports ? PASS_ON : gw_entry(skb, ifc, p);
 	return rc == PASS_ON ? gw_egress(skb, ifc, p) : rc;
 }
 
@@ -133,8 +134,9 @@ static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc, stru
 		DROP(DROP_MCAST_BCAST);
 	if (p->odst == bpf_htonl(SWN_RESOLVER))
 		return ask_resolver(skb, ifc, p);
+	p->random = sample_random();
 	rc = gw_route(skb, ifc, p, &pair);
-	count_traffic(skb, &pair, is_syn(p));
+	count_traffic(skb, &pair, p);
 	return rc;
 }
 
@@ -160,7 +162,7 @@ int sn_from_gw(struct __sk_buff *skb)
 			return advertise_neighbor(skb, ifc);
 		rc = reply_to_ipv4(skb, ifc->addr);
 		if (rc && !has_mark(skb, MARK_TO_LISTENER) && ifc->flags & IFACE_IPV6)
-			return egress6(skb, ifc);
+			return egress6(skb, ifc, &p);
 	}
 	rc = rc ?: parse(skb, &p);
 	if (rc)

@@ -13,18 +13,13 @@
 #include "lib/resolver.h"
 #include "lib/vip.h"
 
-/* Sends the packet to the node or device of its destination address. */
-static __noinline int route_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+/* Sends the packet to the node or device of its destination, which is no VIP. */
+static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p, const struct ep *ep)
 {
-	struct ep_key k = { .vni = ifc->vni, .addr = p->odst };
-	struct ep *ep = bpf_map_lookup_elem(&eps, &k);
 	struct hop h = {};
 	__u32 limit;
+	int denied;
 
-	if (!ep || ep->addr != k.addr)
-		DROP(DROP_NO_ENDPOINT);
-	if (ep->kind == EP_VIP)
-		return vip_forward(skb, ifc, p, ep->svc);
 	if (ep->kind == EP_GONE)
 		return refuse(skb, p, DROP_ENDPOINT_GONE, 1);
 	if (ep->kind != EP_LOCAL && ep->kind != EP_REMOTE)
@@ -33,14 +28,29 @@ static __noinline int route_task(struct __sk_buff *skb, const struct iface *ifc,
 	h.node = ep->kind == EP_REMOTE ? ep->node : 0;
 	h.ifindex = ep->ifindex;
 	h.lidx = ep->lidx;
+	h.has_policy = ep->has_policy;
 	__builtin_memcpy(h.mac, ep->mac, 6);
 	if (would_leak(ifc, h.node))
 		DROP(DROP_ENCRYPT_REQUIRED);
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
 		return refuse_too_big(skb, p, limit);
+	denied = enforce_from_task(skb, ifc, p, &h, p->odst);
+	if (denied)
+		return reject(skb, ifc, p, denied);
 	expect_answer(p, h.node);
 	return to_overlay(skb, p, &h);
+}
+
+/* Sends the packet to its destination address. The stack has no room for both functions in one chain. */
+static __always_inline int route_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+{
+	struct ep_key k = { .vni = ifc->vni, .addr = p->odst };
+	struct ep *ep = bpf_map_lookup_elem(&eps, &k);
+
+	if (!ep || ep->addr != k.addr)
+		DROP(DROP_NO_ENDPOINT);
+	return ep->kind == EP_VIP ? vip_forward(skb, ifc, p, ep->svc) : to_endpoint(skb, ifc, p, ep);
 }
 
 static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *ifc, int v6)
@@ -56,12 +66,13 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 	if (quotes_foreign(&p, ifc->addr))
 		DROP(DROP_ICMP_BAD_INNER);
 	if (is_mcast_bcast(p.odst) || p.odst == (ifc->addr | ~ifc->mask))
-		return flood_from_task(skb, ifc);
+		return flood_from_task(skb, ifc, &p);
 	if (p.odst == bpf_htonl(SWN_RESOLVER))
 		return ask_resolver(skb, ifc, &p);
 	pair.dst = p.odst;
+	p.random = sample_random();
 	rc = route_task(skb, ifc, &p);
-	count_traffic(skb, &pair, is_syn(&p));
+	count_traffic(skb, &pair, &p);
 	return has_mark(skb, MARK_REFUSED6) ? refuse6(skb, ifc, &p) : rc;
 }
 

@@ -8,6 +8,18 @@
 #include "lib/mesh.h"
 #include "lib/probe.h"
 
+/* Rejects a packet from another node. That node does not know the verdict, so the drop is counted here. */
+static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from, int verdict)
+{
+	struct traffic_key pair = { .vni = vni, .src = p->osrc, .dst = p->odst };
+	int dropped = count_drop(skb, DROP_POLICY);
+
+	count_traffic(skb, &pair, p);
+	if (verdict != FLOW_DENIED || turn_into_reset(skb, p) || set_macs(skb, vmac, vmac))
+		return dropped;
+	return to_vxlan(skb, from, vni);
+}
+
 /*
  * Delivers an overlay packet. The sender must be the node of the source address, and the
  * destination must be on this node.
@@ -17,28 +29,33 @@ static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	struct ep_key k = { .vni = vni, .addr = p->osrc };
 	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
 	struct hop h = {};
+	struct ends e = {};
 	struct ep *ep;
+	int denied;
 
 	if (!net)
 		DROP(DROP_VTEP_VNI);
 	if (!!(net->flags & VNI_ENCRYPTED) != is_encrypted(from))
 		DROP(DROP_ENCRYPT_REQUIRED);
 	ep = bpf_map_lookup_elem(&eps, &k);
-	if (!ep || ep->kind != EP_REMOTE || ep->node != from)
+	if (!ep || ep->kind != EP_REMOTE || ep->node != from || is_of_other_task(skb, &ep->identity))
 		DROP(DROP_VTEP_SRC);
 	k.addr = p->odst;
 	ep = bpf_map_lookup_elem(&eps, &k);
 	if (ep && ep->kind == EP_GONE)
 		DROP(DROP_ENDPOINT_GONE);
 	if (!ep)
-		return flood_from_net(skb, p->odst, vni, net->first);
+		return flood_from_net(skb, p, vni, net->first);
 	if (ep->kind != EP_LOCAL || ep->addr != k.addr)
 		DROP(DROP_VTEP_DST);
 	h.vni = vni;
 	h.ifindex = ep->ifindex;
 	h.lidx = ep->lidx;
 	__builtin_memcpy(h.mac, ep->mac, 6);
-	return to_overlay(skb, p, &h);
+	e.to = h.lidx;
+	p->random = sample_random();
+	denied = enforce(skb, p, &e, vni, 0);
+	return denied ? reject_from_net(skb, p, vni, from, denied) : to_overlay(skb, p, &h);
 }
 
 /*
@@ -166,6 +183,7 @@ int sn_from_net(struct __sk_buff *skb)
 		DROP(DROP_VLAN);
 	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_IPV6))
 		DROP(DROP_ETHERTYPE);
+	read_tag(skb, &eth);
 	return finish_for_visitor(skb, net_ip(skb, outer.vni, from, eth.proto == bpf_htons(ETH_P_IPV6)));
 }
 

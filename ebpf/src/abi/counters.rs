@@ -16,7 +16,7 @@ abi_enums! {
         DROP_ICMP_BAD_INNER = 30, DROP_NOT_ALLOWED = 31, DROP_ENCRYPT_REQUIRED = 32,
         DROP_LOOPBACK_SRC = 33, DROP_RESOLVER_ONLY = 35,
         DROP_ASKER_GONE = 36, DROP_PROBE = 37, COUNT_OUTER_FRAG = 38, DROP_ASKER_FLOOD = 39,
-        DROP_NOT_FOR_IPV6 = 40,
+        DROP_NOT_FOR_IPV6 = 40, DROP_POLICY = 41,
     }
 }
 
@@ -73,5 +73,7 @@ abi_structs! {
         probes: u32,
         /// Frames of broadcasts and multicasts that went to tasks.
         copies: u32,
+        /// State of the generator for samples.
+        random: u64,
     }
 }

@@ -48,6 +48,10 @@ abi_structs! {
         kind: u8,
         /// Generation that wrote the entry.
         generation: u32,
+        /// Index of the endpoint (local).
+        lidx: u32,
+        /// 1 if the endpoint limits its callers (remote).
+        has_policy: u32,
     }
     /// Key of map `ports`.
     PortKey = "port_key" {

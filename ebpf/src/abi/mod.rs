@@ -10,6 +10,7 @@ mod dns;
 mod ipv6;
 mod lb;
 mod overlay;
+mod policy;
 mod trace;
 
 pub use self::conntrack::*;
@@ -18,6 +19,7 @@ pub use self::dns::*;
 pub use self::ipv6::*;
 pub use self::lb::*;
 pub use self::overlay::*;
+pub use self::policy::*;
 pub use self::trace::*;
 pub use crate::fixed::{
     ASKERS, ASKERS_PREFIX, ETH_FLOOD, ETH_PROBE, GATEWAYS6, GATEWAYS6_PREFIX, MAX_DROPS,
@@ -36,6 +38,7 @@ pub fn structs() -> impl Iterator<Item = &'static Layout> {
         ipv6::STRUCTS,
         counters::STRUCTS,
         trace::STRUCTS,
+        policy::STRUCTS,
     ]
     .into_iter()
     .flatten()
@@ -44,7 +47,7 @@ pub fn structs() -> impl Iterator<Item = &'static Layout> {
 /// Returns every enum shared with C. The hashes in `pin.rs` depend on the order.
 #[expect(unused_qualifications, reason = "each file has a list of this name")]
 pub fn enums() -> impl Iterator<Item = &'static EnumLayout> {
-    [overlay::ENUMS, lb::ENUMS, conntrack::ENUMS, counters::ENUMS, trace::ENUMS]
+    [overlay::ENUMS, lb::ENUMS, conntrack::ENUMS, counters::ENUMS, trace::ENUMS, policy::ENUMS]
         .into_iter()
         .flatten()
 }

@@ -1,5 +1,6 @@
 //! Pure: the Rust mirror of `bpf/abi/overlay.h`: nodes, networks and endpoints.
 
+use super::policy::Identity;
 use crate::plain::{
     Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum,
 };
@@ -92,6 +93,10 @@ abi_structs! {
         pad: u16,
         /// Generation that wrote the entry.
         generation: u32,
+        /// 1 if the endpoint limits its callers (remote).
+        has_policy: u32,
+        /// Identity of the endpoint (remote).
+        identity: Identity,
     }
     /// Value of map `peers`; the key is an outer address.
     Peer = "peer" {

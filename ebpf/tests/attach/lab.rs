@@ -510,6 +510,8 @@ fn place(maps: &Maps, task: &Task, here: bool, swo: u32, swg: u32) {
         addr,
         node,
         ifindex: ep.ifindex,
+        lidx: ep.lidx,
+        has_policy: 0,
         mac: ep.mac,
         state: BE_ACTIVE,
         kind: BE_VIP,

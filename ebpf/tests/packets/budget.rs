@@ -42,12 +42,15 @@ fn another_second_has_a_budget_of_its_own() {
 
 #[test]
 fn what_a_run_of_each_program_costs_is_printed() {
-    let world = World::new();
+    let world = World::identified();
+    // As in a swarm where only other services have a policy.
+    world.protect(1, 0, &[]);
     world.vip_to(&[41]);
     world.mesh_to(&[51]);
     world.check("net 1 1: udp 10.20.20.60:4000 > 172.31.0.3:80 => peer tg: udp 10.20.20.60:4000 > 172.31.0.3:80");
     for (walk, place, packet) in [
         ("A, to a task of this node", "t", "tcp 10.0.1.3:4000 > 10.0.1.4:80 A len=1000"),
+        ("B, UDP into the tunnel", "t", "udp 10.0.1.3:4000 > 10.0.1.5:80 len=1000"),
         ("B, into the tunnel", "t", "tcp 10.0.1.3:4000 > 10.0.1.5:80 A len=1000"),
         ("B, out of the tunnel", "net 1 4096", "tcp 10.0.1.5:80 > 10.0.1.3:4000 A len=1000"),
         ("F, back to the entry node", "tg", "udp 172.31.0.3:80 > 10.20.20.60:4000 len=1000"),
@@ -64,7 +67,8 @@ fn what_a_run_of_each_program_costs_is_printed() {
         let (hook, input, src, dst) = world.place(place);
         let arrival = TestFrame { frame: frame::frame(packet, src, dst), input, gso_size: 0 };
         let runner = world.plane.runner(hook, false).unwrap();
-        let cost = runner.duration_ns(&arrival, 20_000).unwrap();
+        // The least of many short runs leaves out the interruptions of a busy machine.
+        let cost = (0..20).map(|_| runner.duration_ns(&arrival, 1_000).unwrap()).min().unwrap();
         println!("{:<16} {walk:<28} {cost:>5} ns", hook.program());
         assert!(cost > 0);
     }
@@ -130,6 +134,7 @@ fn every_drop_reason_has_a_case() {
         include_str!("mesh.rs"),
         include_str!("mtu.rs"),
         include_str!("overlay.rs"),
+        include_str!("policy.rs"),
         include_str!("probe.rs"),
         include_str!("resolver.rs"),
         include_str!("reuse.rs"),

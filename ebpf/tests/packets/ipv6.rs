@@ -46,7 +46,7 @@ fn packet6(ends: [Ipv6Addr; 2], hops: u8, next: u8, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Builds an IPv6 packet with the payload of an IPv4 packet, such as `tcp 1 > 2 S`, between two ports.
-fn between(ends: [Ipv6Addr; 2], hops: u8, text: &str) -> Vec<u8> {
+pub(crate) fn between(ends: [Ipv6Addr; 2], hops: u8, text: &str) -> Vec<u8> {
     let text = text.replacen(' ', " 0.0.0.0:", 1).replace("> ", "> 0.0.0.0:");
     let four = frame::packet(&text);
     packet6(ends, hops, four[9], &four[20..])
@@ -57,7 +57,7 @@ fn request(text: &str) -> Vec<u8> {
 }
 
 /// Runs a packet; returns the packet that leaves, or `pass` or `drop` with the counted reasons.
-fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, String> {
+pub(crate) fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, String> {
     let (hook, input, src, dst) = world.place(place);
     let ethertype = if packet[0] >> 4 == 6 { [0x86, 0xdd] } else { [8, 0] };
     let frame = [&dst[..], &src, &ethertype, packet].concat();

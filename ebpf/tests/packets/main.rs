@@ -19,6 +19,8 @@ mod model;
 mod mtu;
 mod outer;
 mod overlay;
+mod policy;
+mod policy_model;
 mod probe;
 mod resolver;
 mod reuse;

@@ -47,6 +47,15 @@ pub(crate) fn ip(text: &str) -> Be32 {
     Be32::new(text.parse::<Ipv4Addr>().unwrap())
 }
 
+fn lidx_of(ifindex: u32) -> u32 {
+    match ifindex {
+        T => 1,
+        B => 2,
+        T2 => 5,
+        _ => 0,
+    }
+}
+
 /// Gives this thread a bpffs of its own, and a network without routes; they vanish with the thread.
 fn private_bpffs(dir: &Path) {
     let new = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET;
@@ -180,12 +189,7 @@ impl World {
 
     pub(crate) fn ep(&self, vni: u32, addr: &str, kind: u8, node: u32, ifindex: u32) {
         let addr = ip(addr);
-        let lidx = match ifindex {
-            T => 1,
-            B => 2,
-            T2 => 5,
-            _ => 0,
-        };
+        let lidx = lidx_of(ifindex);
         let mac = task_mac(addr.addr());
         let svc = if kind == EP_VIP { VIP_SVC } else { 0 };
         let ep = Ep { kind, node, ifindex, lidx, addr, mac, svc, ..Ep::default() };
@@ -236,6 +240,7 @@ impl World {
             node,
             ifindex,
             mac,
+            lidx: lidx_of(ifindex),
             state: kind.0,
             kind: kind.1,
             ..Backend::default()

@@ -7,15 +7,38 @@
 #define SWN_EGRESS6_H
 
 #include "lib/count.h"
-#include "lib/ipv6/packet6.h"
+#include "lib/frag.h"
+#include "lib/policy/egress.h"
 
-/* Sends a task's packet to the host's stack. */
-static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
+/* Fills what the policy and the counters read of a packet. A hash stands for the destination. */
+CHECKED_ONCE int describe_egress6(const struct pkt6 *h, struct pkt *p)
+{
+	const __be32 *dst;
+
+	if (!h || !p)
+		return 0;
+	dst = h->ip.dst.word;
+	*p = (struct pkt){
+		.osrc = h->ip.src.word[3], .odst = dst[0] ^ dst[1] ^ dst[2] ^ dst[3], .id = fragment_id(h),
+		.l4 = L3 + h->head, .len = sizeof(h->ip) + bpf_ntohs(h->ip.len), .random = sample_random(),
+		.proto = h->proto == NEXT_ICMP6 ? IPPROTO_ICMP : h->proto, .tcp = h->tcp, .v6 = 1,
+		.frag = is_later6(h) ? FRAG_LATER : h->fragment.offset ? FRAG_FIRST : FRAG_NONE,
+	};
+	if (h->proto == IPPROTO_TCP || h->proto == IPPROTO_UDP || h->proto == IPPROTO_SCTP) {
+		p->sport = h->sport;
+		p->dport = h->dport;
+	}
+	return ordered_frag_ports(p, VNI_HOST);
+}
+
+/* Sends a task's packet to the host's stack. `flow` is only room on the stack. */
+static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc, struct pkt *flow)
 {
 	struct traffic_key pair = { .vni = VNI_HOST, .src = ifc->addr };
 	struct mesh_key port = { .gw_addr = ifc->addr, .proto = IPPROTO_TCP };
 	struct conf *c = the_conf();
 	struct pkt6 p;
+	int rc;
 
 	if (!c || !parse6(skb, L3, &p))
 		DROP(DROP_MALFORMED);
@@ -29,8 +52,11 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 	port.port = p.sport;
 	if (p.proto == IPPROTO_TCP && bpf_map_lookup_elem(&mesh_local, &port))
 		DROP(DROP_CT_INVALID);
-	count_traffic(skb, &pair, (p.tcp & (TCP_SYN | TCP_ACK)) == TCP_SYN);
-	return to_host(skb, c->host_mac);
+	describe_egress6(&p, flow);
+	rc = enforce_egress(skb, ifc->lidx, flow, &p.ip.dst);
+	rc = rc ? reject(skb, ifc, flow, rc) : to_host(skb, c->host_mac);
+	count_traffic(skb, &pair, flow);
+	return rc;
 }
 
 /* Sends a packet of the host's stack to the task with its destination address. */

@@ -8,7 +8,7 @@
 //! (which of several backends, which free port) is taken from the program and must be allowed.
 
 mod flows;
-mod generate;
+pub(crate) mod generate;
 mod mesh;
 mod node;
 mod overlay;

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* policy.h: layouts for network policy and flow counters; the rules of common.h hold. */
+#ifndef SWN_ABI_POLICY_H
+#define SWN_ABI_POLICY_H
+
+#include "abi/common.h"
+
+enum policy_bit {
+	POLICY_AUDIT = 1, /* in a policy's id, so that rules and mode change with one word */
+};
+
+enum policy_peer {
+	PEER_INTERNET = 1, /* in a rule, in place of a name */
+};
+
+enum flow_side {
+	FLOW_CALLEE = 0, /* the endpoint of this node is called */
+	FLOW_CALLER = 1, /* it calls another endpoint */
+	FLOW_EGRESS = 2, /* it calls an address outside */
+};
+
+enum flow_verdict {
+	FLOW_ALLOWED = 0,
+	FLOW_AUDITED = 1, /* would be denied */
+	FLOW_DENIED = 2,
+	FLOW_UNKNOWN = 3, /* dropped without a reset or a count: the sender tries again */
+};
+
+enum flow_total { /* indexes of `flow_totals`, after the first three verdicts */
+	TOTAL_UNCOUNTED = 3, /* connections without room in `flow_stats` */
+	TOTAL_EVICTED = 4,   /* connections of entries that the agent has removed to make room */
+};
+
+enum flow_limit {
+	FLOW_SHARE = 2048, /* entries of `flow_stats` for one caller and side */
+};
+
+struct identity { /* hashes, the same on all nodes */
+	__u64 name;  /* of the service or standalone container */
+	__u64 stack; /* 0: none */
+	__u32 task;
+	__u32 vni;
+};
+SWN_SIZE(identity, 24);
+
+struct ep_policy { /* endpoint of this node, by lidx */
+	struct identity identity;
+	__u64 policy; /* hash of the rules for callers, or for a gateway's egress; 0: none */
+	__u32 tags;   /* 1: multicasts to other nodes name the task (lib/policy/tag.h) */
+	__u32 pad;
+};
+SWN_SIZE(ep_policy, 40);
+
+struct rule_key { /* port and protocol 0: all */
+	__u64 policy;
+	__u64 peer; /* name or stack */
+	__be16 port;
+	__u8 proto;
+	__u8 pad[5];
+};
+SWN_SIZE(rule_key, 24);
+
+struct egress_key { /* longest prefix match: prefixlen includes all before `addr` (96 + n) */
+	__u32 prefixlen;
+	__be16 port;
+	__u8 proto;
+	__u8 is_ipv6;
+	__u64 policy;
+	struct addr6 addr; /* IPv4 as ::ffff:a.b.c.d */
+};
+SWN_SIZE(egress_key, 32);
+
+struct policy_ct_key { /* connection as an endpoint of this node sees it */
+	__u32 task, peer_task;
+	__be32 peer;
+	__be16 port, peer_port;
+	__u8 proto;
+	__u8 is_ipv6;
+	__u16 lidx;
+};
+SWN_SIZE(policy_ct_key, 20);
+
+struct policy_ct {
+	__u64 allowed_by; /* policy and caller at the last successful look-up of the rules */
+	__u32 side;       /* enum flow_side */
+	__u32 expires;    /* seconds; not for TCP */
+};
+SWN_SIZE(policy_ct, 16);
+
+struct flow_key {
+	__u64 caller;
+	__u64 callee;      /* 0 for egress */
+	struct addr6 addr; /* only for egress, as in egress_key */
+	__be16 port;
+	__u8 proto;
+	__u8 side; /* enum flow_side */
+	__u32 pad;
+};
+SWN_SIZE(flow_key, 40);
+
+struct flow_count {
+	__u64 connections;
+	__u64 bytes; /* estimated */
+	__u32 seen;  /* seconds, CLOCK_MONOTONIC_COARSE */
+	__u32 pad;
+};
+
+struct flow_stat {
+	struct flow_count of[FLOW_DENIED + 1];
+};
+SWN_SIZE(flow_stat, 72);
+
+struct flow_name { /* text of a name, padded with zeros */
+	__u64 text[16];
+};
+
+#endif /* SWN_ABI_POLICY_H */

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * connection.h: verdict of an endpoint of this node on an overlay packet. The table `policy_ct` knows
+ * which side has opened a connection; the rules then decide about the packets of both directions.
+ */
+#ifndef SWN_CONNECTION_H
+#define SWN_CONNECTION_H
+
+#include "lib/policy/rules.h"
+
+#define EPHEMERAL_PORT_MIN 32768
+
+/* Packet between an endpoint of this node and a peer. */
+struct exchange {
+	struct identity peer;
+	struct policy_ct_key key;
+	struct sample sample;
+	__u8 inbound;
+	__u8 is_error; /* ICMP error about the connection */
+	__u8 side;     /* enum flow_side, once it is known */
+	__u8 pad;
+};
+
+static __always_inline void flow_key_of(struct flow_key *key, __u64 own, const struct exchange *x, __u8 side)
+{
+	int is_callee = side == FLOW_CALLEE;
+
+	key->caller = is_callee ? x->peer.name : own;
+	key->callee = is_callee ? own : x->peer.name;
+	key->proto = x->key.proto;
+	key->port = called_port(key->proto, is_callee ? x->key.port : x->key.peer_port);
+	key->side = side;
+}
+
+/*
+ * Returns the side of a running connection that was evicted, or is older than the table; -1 if it is not
+ * known. The counters know who calls which port.
+ */
+CHECKED_ONCE int recall_side(const struct exchange *x, __u64 own)
+{
+	struct flow_key key = {};
+
+	if (!x)
+		return -1;
+	flow_key_of(&key, own, x, FLOW_CALLEE);
+	if (bpf_map_lookup_elem(&flow_stats, &key))
+		return FLOW_CALLEE;
+	flow_key_of(&key, own, x, FLOW_CALLER);
+	return bpf_map_lookup_elem(&flow_stats, &key) ? FLOW_CALLER : -1;
+}
+
+/* True if the own port looks like that of a caller. */
+static __always_inline int is_ephemeral(const struct policy_ct_key *key)
+{
+	__u16 port = bpf_ntohs(key->port);
+
+	return port >= EPHEMERAL_PORT_MIN && port > bpf_ntohs(key->peer_port);
+}
+
+/* Returns a word that changes with the policy and with the caller's names. */
+static __always_inline __u64 permission(const struct exchange *x, __u64 policy)
+{
+	return policy ^ x->peer.name ^ x->peer.stack;
+}
+
+CHECKED_ONCE int allows_caller(const struct exchange *x, __u64 policy)
+{
+	__be16 port;
+
+	if (!x)
+		return 0;
+	port = called_port(x->key.proto, x->key.port);
+	return !policy || has_rule(policy, x->peer.name, x->key.proto, port) ||
+	       has_rule(policy, x->peer.stack, x->key.proto, port);
+}
+
+CHECKED_ONCE int count_exchange(const struct exchange *x, __u64 own, __u64 verdict)
+{
+	struct flow_key key = {};
+
+	if (!x)
+		return 0;
+	flow_key_of(&key, own, x, x->side);
+	return count_sample(&key, verdict, &x->sample);
+}
+
+/* Judges a packet of a connection in the table. */
+static __always_inline int judge_known(struct exchange *x, const struct ep_policy *own, __u64 policy,
+				       struct policy_ct *known)
+{
+	int verdict = FLOW_ALLOWED;
+
+	x->side = known->side;
+	x->sample.opens = 0;
+	if (x->side == FLOW_CALLEE && known->allowed_by != permission(x, policy)) {
+		if (allows_caller(x, policy))
+			known->allowed_by = permission(x, policy);
+		else
+			verdict = verdict_without_rule(own, policy);
+	}
+	if (x->key.proto != IPPROTO_TCP && verdict < FLOW_DENIED)
+		known->expires = now_s() + CT_OTHER;
+	return verdict;
+}
+
+/* Judges a packet without an entry, and adds one unless the packet is denied: a scan evicts nothing. */
+static __always_inline int judge_unknown(struct exchange *x, const struct ep_policy *own, __u64 policy,
+					 const struct policy_ct_key *key)
+{
+	struct policy_ct entry = {};
+	int side, is_guess, verdict = FLOW_ALLOWED;
+
+	if (policy && key->proto != IPPROTO_TCP)
+		x->sample.opens = !x->is_error;
+	if (x->sample.opens)
+		side = x->inbound ? FLOW_CALLEE : FLOW_CALLER;
+	else
+		side = recall_side(x, own->identity.name);
+	is_guess = side < 0;
+	if (is_guess)
+		side = is_ephemeral(key) ? FLOW_CALLER : FLOW_CALLEE;
+	x->side = side;
+	/* A guess lets nothing in that no rule allows; the endpoint's own next segment settles it. */
+	if ((side == FLOW_CALLEE || (is_guess && x->inbound)) && !allows_caller(x, policy))
+		verdict = verdict_without_rule(own, policy);
+	if (verdict >= FLOW_DENIED)
+		return is_guess && x->inbound ? FLOW_UNKNOWN : verdict;
+	entry.side = side;
+	entry.allowed_by = verdict == FLOW_ALLOWED ? permission(x, policy) : 0;
+	entry.expires = now_s() + CT_OTHER;
+	if (!x->is_error)
+		bpf_map_update_elem(&policy_ct, key, &entry, BPF_ANY);
+	return verdict;
+}
+
+/* Returns the verdict of the endpoint `x->key.lidx` on a packet, and counts the packet. */
+static __always_inline int judge(struct exchange *x)
+{
+	struct ep_policy *own = policy_of(x->key.lidx);
+	struct policy_ct *known = 0;
+	struct policy_ct_key key;
+	__u64 policy;
+	int verdict;
+
+	if (!own)
+		return FLOW_UNKNOWN;
+	policy = policy_id(own);
+	if (!policy && !(own->identity.name && x->sample.bytes | x->sample.opens))
+		return FLOW_ALLOWED;
+	key = x->key;
+	key.task = own->identity.task;
+	if (key.proto != IPPROTO_TCP || !x->sample.opens)
+		known = bpf_map_lookup_elem(&policy_ct, &key);
+	/* Without a policy, too few datagrams come here to keep an entry alive. */
+	if (known && (key.proto == IPPROTO_TCP || !policy || known->expires >= now_s()))
+		verdict = judge_known(x, own, policy, known);
+	else
+		verdict = judge_unknown(x, own, policy, &key);
+	if (x->sample.bytes | x->sample.opens | verdict)
+		count_exchange(x, own->identity.name, verdict);
+	return verdict;
+}
+
+#endif /* SWN_CONNECTION_H */

@@ -1,0 +1,115 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * enforce.h: network policy on overlays (path `policy`). Each node judges for its own endpoints, with the
+ * addresses on the wire: after a VIP's translation, and before the translation back.
+ */
+#ifndef SWN_ENFORCE_H
+#define SWN_ENFORCE_H
+
+#include "lib/frag.h"
+#include "lib/policy/connection.h"
+#include "lib/policy/reject.h"
+#include "lib/policy/tag.h"
+
+/* Sender and receiver of an overlay packet. */
+struct ends {
+	__u16 from, to; /* lidx; 0: on another node */
+	__be32 dst;
+	struct sample sample;
+};
+
+/* Fills the identity of the peer with the index `lidx`, or else with the address in `x`. */
+static __always_inline void identify_peer(struct exchange *x, __u32 lidx, __u32 vni)
+{
+	struct ep_policy *local = policy_of(lidx);
+	struct ep_key key = { .vni = vni };
+	struct ep *remote;
+
+	if (!local)
+		return;
+	key.addr = x->key.peer;
+	remote = lidx ? 0 : bpf_map_lookup_elem(&eps, &key);
+	x->peer = local->identity;
+	if (remote)
+		x->peer = remote->identity;
+	/* The element may have been recycled meanwhile. */
+	if (remote && (*(volatile __be32 *)&remote->addr != key.addr || x->peer.vni != vni))
+		x->peer = local->identity;
+	x->key.peer_task = x->peer.task;
+}
+
+/* Returns the verdict of the receiver (`inbound`) or of the sender. */
+CHECKED_ONCE int judge_end(const struct pkt *p, const struct ends *e, __u32 vni, __u32 inbound)
+{
+	struct exchange x = {};
+	int verdict;
+
+	if (!p || !e)
+		return FLOW_UNKNOWN;
+	x.inbound = inbound;
+	x.is_error = p->err;
+	x.sample = e->sample;
+	x.key.lidx = inbound ? e->to : e->from;
+	x.key.peer = inbound ? p->osrc : e->dst;
+	x.key.port = inbound ? p->dport : p->sport;
+	x.key.peer_port = inbound ? p->sport : p->dport;
+	x.key.proto = p->proto;
+	x.key.is_ipv6 = p->v6;
+	identify_peer(&x, inbound ? e->from : e->to, vni);
+	verdict = judge(&x);
+	return verdict == FLOW_DENIED && !x.peer.name ? FLOW_UNKNOWN : verdict;
+}
+
+/* Returns 0 if both ends let a packet pass, else the verdict. */
+CHECKED_ONCE int judge_ends(const struct pkt *p, const struct ends *e, __u32 vni)
+{
+	int verdict = FLOW_ALLOWED;
+
+	if (!p || !e)
+		return FLOW_UNKNOWN;
+	if (e->from && !p->err)
+		verdict = judge_end(p, e, vni, 0);
+	if (e->to && verdict < FLOW_DENIED)
+		verdict = judge_end(p, e, vni, 1);
+	return verdict < FLOW_DENIED ? 0 : verdict;
+}
+
+/*
+ * Returns 0 if a unicast packet may pass, else its verdict. Without a policy, only first packets and samples
+ * cost more than two array look-ups.
+ */
+static __always_inline int enforce(struct __sk_buff *skb, struct pkt *p, struct ends *e, __u32 vni, int needs_tag)
+{
+	struct ep_policy *from = policy_of(e->from), *to = policy_of(e->to);
+
+	if (!from || !to)
+		return FLOW_UNKNOWN;
+	e->sample.opens = may_open(p, from->identity.task + 2 * to->identity.task + p->osrc, e->dst);
+	e->sample.bytes = sampled_bytes(skb, p->random, e->sample.opens);
+	/* Later segments need no tag: they belong to the connection of a tagged SYN. */
+	if (needs_tag && (p->proto != IPPROTO_TCP || e->sample.opens) && write_tag(skb, from->identity.task))
+		return FLOW_UNKNOWN;
+	if (!(from->policy | to->policy)) {
+		if (!(e->sample.bytes | e->sample.opens) || p->frag == FRAG_LATER)
+			return 0;
+	} else if (p->frag) {
+		ordered_frag_ports(p, vni); /* without ports, only a rule for all ports allows the fragment */
+	}
+	return judge_ends(p, e, vni);
+}
+
+/* True if the endpoint `to` takes a broadcast or multicast. */
+CHECKED_ONCE int takes_multicast(struct pkt *p, __u32 from, __u32 to, __u32 vni)
+{
+	struct ends e = { .from = from, .to = to };
+	struct ep_policy *own = policy_of(to);
+
+	if (!p || !own)
+		return 0;
+	if (own->policy)
+		ordered_frag_ports(p, vni);
+	e.sample.opens = may_open(p, own->identity.task + p->osrc, p->odst);
+	return !(own->policy | e.sample.opens) || judge_end(p, &e, vni, 1) < FLOW_DENIED;
+}
+
+#endif /* SWN_ENFORCE_H */

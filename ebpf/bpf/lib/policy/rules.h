@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/* rules.h: look-up of policy rules. Rules only allow, so a missing entry never opens anything. */
+#ifndef SWN_RULES_H
+#define SWN_RULES_H
+
+#include "lib/policy/flows.h"
+
+/* Returns the entry of an endpoint of this node. Entry 0 stands for other nodes' endpoints, and is empty. */
+static __always_inline struct ep_policy *policy_of(__u32 lidx)
+{
+	return bpf_map_lookup_elem(&ep_policies, &lidx);
+}
+
+/* Reads the id of a policy once: the agent may change it at any moment. */
+static __always_inline __u64 policy_id(const struct ep_policy *own)
+{
+	return *(volatile const __u64 *)&own->policy;
+}
+
+static __noinline int has_rule(__u64 policy, __u64 peer, __u8 proto, __be16 port)
+{
+	struct rule_key key = { .policy = policy, .peer = peer };
+
+	if (!peer)
+		return 0;
+	if (bpf_map_lookup_elem(&policy_rules, &key))
+		return 1;
+	key.proto = proto;
+	key.port = port;
+	return !!bpf_map_lookup_elem(&policy_rules, &key);
+}
+
+/* Returns the verdict for a packet without a rule. The rules of a policy that was just replaced may be gone. */
+static __always_inline int verdict_without_rule(const struct ep_policy *own, __u64 policy)
+{
+	if (policy & POLICY_AUDIT)
+		return FLOW_AUDITED;
+	return policy == policy_id(own) ? FLOW_DENIED : FLOW_UNKNOWN;
+}
+
+#endif /* SWN_RULES_H */
