@@ -21,8 +21,8 @@ use crate::query::{self, Query};
 use crate::reply::{self, Answer};
 use crate::route::remote_container::AnsweringNode;
 use crate::route::{
-    attach, container, events, file_object, info, logs, network, node, remote_container, service,
-    stop, stream_type, swarm, task, volume,
+    attach, container, events, file_object, info, logs, network, node, policy, remote_container,
+    service, stop, stream_type, swarm, task, volume,
 };
 use crate::trace;
 use crate::version::{ApiVersion, negotiate};
@@ -110,6 +110,9 @@ async fn swarm_itself(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "health"]) => swarm::health(x).await,
         (POST, ["swarm", "verify"]) => swarm::verify(x).await,
         (POST, ["swarm", "port", "take"]) => swarm::take_port(x).await,
+        (GET, ["swarm", "flows"]) => policy::flows(x).await,
+        (POST, ["swarm", "policy", "set"]) => policy::set(x).await,
+        (POST, ["swarm", "policy", "suggest"]) => policy::suggest(x).await,
         (POST, ["swarm", "look"]) => trace::look(x).await,
         (POST, ["swarm", "trace"]) => trace::trace(x).await,
         (POST, ["swarm", "bundle"]) => bundle::answer(x).await,

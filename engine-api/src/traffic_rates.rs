@@ -32,6 +32,9 @@ struct Flow {
     /// Packets per second.
     dropped: f64,
     why: String,
+    /// True if network policy drops the packets.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    denied: bool,
 }
 
 /// Sums the new traffic by service. The traffic of answers counts for the caller.
@@ -56,6 +59,7 @@ pub(crate) fn rates(before: &Sample, now: &Sample, passed: Duration, tables: &Ta
         sum.dropped += dropped;
         if dropped > 0.0 {
             sum.why.clone_from(&flow.why);
+            sum.denied |= flow.is_denied;
         }
     }
     let moves = |flow: &Flow| flow.connections + flow.bytes + flow.dropped > 0.0;
@@ -97,7 +101,7 @@ impl FlowEnds {
         let back = (to.clone(), from.clone());
         let there = (from, to);
         let calls = |pair| self.calls.get(pair).copied().unwrap_or_default();
-        if calls(&there) < calls(&back) { back } else { there }
+        if !flow.is_denied && calls(&there) < calls(&back) { back } else { there }
     }
 }
 
@@ -117,7 +121,16 @@ mod tests {
             let counted_by = format!("{} {}", from.name, to.name);
             (
                 counted_by.clone(),
-                Traffic { counted_by, from, to, connections, bytes, dropped: 0, why },
+                Traffic {
+                    is_denied: false,
+                    counted_by,
+                    from,
+                    to,
+                    connections,
+                    bytes,
+                    dropped: 0,
+                    why,
+                },
             )
         });
         [(NodeId::from_text("n"), flows.collect())].into()

@@ -71,6 +71,7 @@ features! {
     MixedNetworks:     7, "0.2", TaskNode, false, "tasks on macvlan and overlay networks together";
     SchedulePrefixes:  8, "0.3", Managers, false, "schedules with @every or CRON_TZ";
     DeviceRequests:    9, "0.3", TaskNode, false, "CDI devices and GPU capabilities";
+    NetworkPolicy:    10, "0.3", TaskNode, true,  "network policies";
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ pub mod name;
 pub mod network;
 pub mod node;
 pub mod object_version;
+pub mod policy;
 pub mod reason;
 pub mod rules;
 pub mod secrets;

@@ -119,3 +119,7 @@ pub const EVENTS_KEPT_MAX: usize = 256;
 pub const EVENTS_QUEUED_MAX: usize = 1_024;
 /// Recent calls whose replies are kept, so that a repeated call is not carried out again.
 pub const RECENT_CALLS_MAX: usize = 4_096;
+/// Entries of a policy label, where each port of a range counts: a node has room for 128 full labels.
+pub const POLICY_ENTRIES_MAX: usize = 1_024;
+/// Flows in an answer of `swarmnet flows`, about 20 MB.
+pub const FLOWS_MAX: usize = 100_000;

@@ -51,6 +51,7 @@ pub fn settings() -> Settings {
         data_path_port: DATA_PATH_PORT,
         ingress: None,
         encryption: Default::default(),
+        uses_policy: false,
         devices: Default::default(),
     }
 }
@@ -124,6 +125,8 @@ pub fn backend(id: &str, node: &str) -> Backend {
         gateway: None,
         encrypted_gateway: None,
         lacks_listener: false,
+        limits_callers: false,
+        stack: None,
     }
 }
 
@@ -165,6 +168,7 @@ pub fn assigned(task: Task) -> AssignedTask {
         withdrawn: false,
         registry_auth: None,
         newest_registry_auth: None,
+        policy: Default::default(),
     }
 }
 

@@ -1,14 +1,22 @@
 //! Metrics of node and manager in Prometheus' text format. Names that begin with `swarm_` are
 //! Docker's own.
 
+use std::cmp::Reverse;
+use std::net::IpAddr;
+
 use prometheus::proto::{Bucket, Histogram, Metric, MetricFamily, MetricType};
 use prometheus::{
-    Encoder, GaugeVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry, TextEncoder,
+    Encoder, GaugeVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+    TextEncoder,
 };
 use swarmnet_agent::debug::load::{Asked, Load};
 use swarmnet_agent::figures::Figures as NodeFigures;
 use swarmnet_manager::figures::ManagerFigures;
 use swarmnet_manager::starts::{BOUNDS, Starts};
+use swarmnet_model::diagnostics::flows::Verdict;
+
+/// Most flows with series of their own.
+const FLOW_SERIES_MAX: usize = 1_000;
 
 /// Returns the metrics as text.
 ///
@@ -28,6 +36,7 @@ pub(crate) fn render(
     if let Some(node) = node {
         metrics.of_node(node)?;
         metrics.of_load(load)?;
+        metrics.of_flows(load)?;
     }
     if let Some(manager) = manager {
         metrics.of_manager(manager)?;
@@ -104,6 +113,45 @@ impl Metrics {
         self.0.register(Box::new(fill))
     }
 
+    fn of_flows(&self, load: &Load) -> prometheus::Result<()> {
+        let help = "Connections to the containers of this node over overlays, and their egress";
+        self.counters("swarmnet_policy_connections_total", help, "verdict", &load.verdicts)?;
+        let lost = IntCounter::new(
+            "swarmnet_flow_lost_connections_total",
+            "Connections that are in no flow, for lack of room",
+        )?;
+        lost.inc_by(load.flows.lost);
+        self.0.register(Box::new(lost))?;
+        let family = |name: &str, what: &str| {
+            let help = format!(
+                "{what} of the {FLOW_SERIES_MAX} flows of this node with most connections, without allowed egress"
+            );
+            IntCounterVec::new(Opts::new(name, help), &["caller", "callee", "port", "verdict"])
+        };
+        let (connections, bytes) = (
+            family("swarmnet_flow_connections_total", "Connections")?,
+            family("swarmnet_flow_bytes_total", "Estimated bytes")?,
+        );
+        // Each address on the internet would be a series.
+        let mut flows: Vec<_> = load
+            .flows
+            .flows
+            .iter()
+            .filter(|it| {
+                it.id.verdict != Verdict::Allowed || it.id.callee.parse::<IpAddr>().is_err()
+            })
+            .collect();
+        flows.sort_by_key(|flow| Reverse(flow.connections));
+        for flow in flows.into_iter().take(FLOW_SERIES_MAX) {
+            let labels =
+                [&flow.id.caller, &flow.id.callee, &flow.id.port_text(), flow.id.verdict.as_str()];
+            connections.with_label_values(&labels).inc_by(flow.connections);
+            bytes.with_label_values(&labels).inc_by(flow.bytes);
+        }
+        self.0.register(Box::new(connections))?;
+        self.0.register(Box::new(bytes))
+    }
+
     fn of_manager(&self, manager: &ManagerFigures) -> prometheus::Result<()> {
         self.gauge("swarm_manager_leader", "Whether this manager leads", manager.leads.into())?;
         let leader = "Whether this manager knows a leader";
@@ -154,6 +202,8 @@ impl Metrics {
 
 #[cfg(test)]
 mod tests {
+    use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows};
+
     use super::*;
 
     #[test]
@@ -167,8 +217,11 @@ mod tests {
             ManagerFigures { tasks: [("running", 2)].into(), ..ManagerFigures::default() };
         [0.7, 3.0].into_iter().for_each(|seconds| manager.starts.observe(seconds));
         let asked = Asked { connections: 5, bytes: 0, refused: 0 };
-        let load =
-            Load { services: [("web".to_owned(), asked)].into(), fill: vec![("addresses", 0.5)] };
+        let load = Load {
+            services: [("web".to_owned(), asked)].into(),
+            fill: vec![("addresses", 0.5)],
+            ..Load::default()
+        };
         let text = render(Some(&node), &load, Some(&manager)).unwrap();
         for line in [
             "swarmnet_dropped_packets_total{reason=\"NO_ROUTE\"} 3",
@@ -193,8 +246,23 @@ mod tests {
             tasks: [("", 0)].into(),
             ..ManagerFigures::default()
         };
-        let load =
-            Load { services: [(String::new(), Asked::default())].into(), fill: vec![("", 0.0)] };
+        let id = FlowId {
+            caller: String::new(),
+            callee: String::new(),
+            port: 0,
+            protocol: String::new(),
+            verdict: Verdict::Denied,
+        };
+        let flows = NodeFlows {
+            flows: vec![Flow { id, connections: 0, bytes: 0, seconds_ago: 0 }],
+            ..NodeFlows::default()
+        };
+        let load = Load {
+            services: [(String::new(), Asked::default())].into(),
+            fill: vec![("", 0.0)],
+            verdicts: vec![("", 0)],
+            flows,
+        };
         let of_worker = render(Some(&node), &load, None).unwrap();
         let mut page = "# Metrics\n\n<!-- Generated by `make reference` from swarmnet/src/metrics.rs. -->\n\n\
         [How Prometheus collects them](../status.md#metrics).\n\n| metric | type | on | meaning |\n|---|---|---|---|\n".to_owned();
@@ -202,9 +270,9 @@ mod tests {
             let lines: Vec<&str> = family.lines().collect();
             let (name, help) = lines[0].split_once(' ').unwrap();
             let kind = lines[1].rsplit(' ').next().unwrap();
-            let labelled = lines[2]
-                .split_once("=\"\"")
-                .map_or(name.to_owned(), |(start, _)| format!("{start}}}"));
+            let series =
+                lines[2].split(' ').next().unwrap().replace("=\"\"", "").replace("=\"denied\"", "");
+            let labelled = if kind == "histogram" { name } else { &series };
             let on = if of_worker.contains(lines[0]) { "all nodes" } else { "managers" };
             page += &format!("| `{labelled}` | {kind} | {on} | {help} |\n");
         }

@@ -137,6 +137,7 @@ pub(crate) fn few() -> NodeView {
     };
     let cluster_id = ClusterId::from_text("cluster1");
     let settings = Settings {
+        uses_policy: false,
         cluster_id,
         data_path_port: 4789,
         ingress: None,
@@ -192,6 +193,8 @@ fn backend(service: u32, number: u32, state: BackendState) -> (ItemKey, Item) {
         gateway: Some(Ipv4Addr::from(u32::from(Ipv4Addr::new(172, 31, 240, 1)) + number)),
         encrypted_gateway: None,
         lacks_listener: false,
+        limits_callers: false,
+        stack: None,
     };
     (ItemKey::Backend(task_id), Item::Backend(item))
 }

@@ -30,6 +30,8 @@ use crate::probe::path;
 const HEADER: usize = 14;
 const ENCRYPTED_AT: usize = 6;
 const VNI_AT: usize = 8;
+/// Beginning of a destination MAC that names the sending task (`ebpf/bpf/lib/policy/tag.h`).
+const TAG_PREFIX: [u8; 2] = [0x06, 0x73];
 const ETH_IPV4: u16 = 0x0800;
 /// Longest packet: that of a network card with large frames.
 const PACKET_MAX: usize = 9_000;
@@ -79,7 +81,12 @@ fn datagram(frame: &[u8]) -> Option<(u32, Vec<u8>)> {
     let vni = u32::from_ne_bytes(header[VNI_AT..VNI_AT + 4].try_into().ok()?);
     let mut packet = packet.to_vec();
     clear_udp_checksum(&mut packet)?;
-    Some((vni, encapsulated(vni, [0xff; 6], ETH_IPV4, &packet)))
+    let to = header
+        .first_chunk()
+        .copied()
+        .filter(|mac: &[u8; 6]| mac.starts_with(&TAG_PREFIX))
+        .unwrap_or([0xff; 6]);
+    Some((vni, encapsulated(vni, to, ETH_IPV4, &packet)))
 }
 
 /// Removes the checksum of a UDP packet (0 means none), because the container's kernel has left the

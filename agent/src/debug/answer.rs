@@ -8,7 +8,8 @@ use swarmnet_model::diagnostics::look::Question;
 
 use super::evidence::Evidence;
 use super::{
-    DebugError, connect, drops, ingress, lb, names, overlay, port_owners, traffic, visitors, walk,
+    DebugError, connect, drops, flows, ingress, lb, names, overlay, port_owners, traffic, visitors,
+    walk,
 };
 
 /// Answers a question; blocks for up to a second.
@@ -20,6 +21,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
     match question {
         Question::PortOwners(ports) => json(&port_owners::of(&evidence, ports)?),
         Question::Name { task, name } => json(&names::of(&evidence, task, name)?),
+        Question::Flows => json(&flows::of(&evidence)?),
         Question::Traffic => json(&traffic::of(&evidence)?),
         Question::Visitors(address) => json(&visitors::of(&evidence, *address)?),
         Question::Walk(start) => json(&walk::walk(&evidence, bpffs, start)?),

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use swarmnet_ebpf::map::{Backends, Eps, Ifaces, MeshLocal, Ports, TypedMap, Vnis};
+use swarmnet_ebpf::map::{
+    Backends, EgressRules, Eps, Ifaces, MeshLocal, PolicyRules, Ports, TypedMap, Vnis,
+};
+use swarmnet_model::diagnostics::flows::{NodeFlows, Verdict};
 
-use super::DebugError;
 use super::evidence::Evidence;
+use super::{DebugError, flows};
 use crate::dataplane::numbers::ServiceKey;
 
 /// Load figures of this node's data plane.
@@ -16,6 +19,9 @@ pub struct Load {
     pub services: BTreeMap<String, Asked>,
     /// Used part of each table that can become full, from 0 to 1.
     pub fill: Vec<(&'static str, f64)>,
+    /// Connections by the verdict of network policy.
+    pub verdicts: Vec<(&'static str, u64)>,
+    pub flows: NodeFlows,
 }
 
 /// Requests to a service through this node, since the service came to the node.
@@ -57,8 +63,14 @@ pub fn load(bpffs: &Path, state_dir: &Path) -> Result<Load, DebugError> {
         ("networks", fill::<Vnis>(&evidence)?),
         ("published_ports", fill::<Ports>(&evidence)?),
         ("published_tasks", fill::<MeshLocal>(&evidence)?),
+        ("policy_rules", fill::<PolicyRules>(&evidence)?),
+        ("egress_rules", fill::<EgressRules>(&evidence)?),
     ];
-    Ok(Load { services, fill })
+    let verdicts = (0..)
+        .zip(Verdict::ALL)
+        .map(|(index, it)| Ok((it.as_str(), flows::total(&evidence, index)?)));
+    let verdicts = verdicts.collect::<Result<_, DebugError>>()?;
+    Ok(Load { services, fill, verdicts, flows: flows::of(&evidence)? })
 }
 
 fn fill<M: TypedMap>(evidence: &Evidence) -> Result<f64, DebugError> {

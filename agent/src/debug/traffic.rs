@@ -1,7 +1,7 @@
 //! Traffic between tasks and services: connections that tasks of this node have made, and calls of
 //! its published ports.
 
-use swarmnet_ebpf::abi::{MESH_SELF, VNI_HOST};
+use swarmnet_ebpf::abi::{DROP_POLICY, MESH_SELF, VNI_HOST};
 use swarmnet_ebpf::drops::reason_of;
 use swarmnet_ebpf::map::TrafficMap;
 use swarmnet_model::diagnostics::look::{Party, Traffic};
@@ -32,6 +32,7 @@ pub(super) fn of(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
             connections: counted.flows,
             bytes: counted.bytes,
             dropped: counted.dropped,
+            is_denied: counted.reason == DROP_POLICY,
             why: reason_of(counted.reason).map_or("", |reason| reason.cause).to_owned(),
         });
     }
@@ -64,6 +65,7 @@ fn visits(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
             connections: stat.flows,
             bytes: stat.bytes,
             dropped: stat.refused,
+            is_denied: false,
             why: why.to_owned(),
         });
     }

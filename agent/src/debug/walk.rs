@@ -13,7 +13,7 @@ use std::path::Path;
 
 use swarmnet_ebpf::abi::{
     ACT_EGRESS, ACT_INGRESS, ACT_NEIGH, ACT_PEER, ACT_TUNNEL, Backend, Be32, COUNT_OUTER_FRAG,
-    IFACE_GW, IFACE_UPLINK, Iface, NODE_ENCRYPTED, TestIn, TestOut, VMAC, VNI_PROBE,
+    DROP_POLICY, IFACE_GW, IFACE_UPLINK, Iface, NODE_ENCRYPTED, TestIn, TestOut, VMAC, VNI_PROBE,
 };
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::conntrack;
@@ -27,9 +27,9 @@ use swarmnet_model::view::peers;
 
 use super::DebugError;
 use super::evidence::Evidence;
-use super::frame;
 use super::parties::Parties;
 use super::program::{PortAccess, served};
+use super::{frame, policy};
 use crate::endpoint_journal::Endpoint;
 
 /// Highest number of devices on the way of a packet: the caller's device, the callee's, and back.
@@ -178,11 +178,19 @@ impl PacketTracer<'_> {
         let arrival = TestFrame { frame: packet.frame, input: packet.input, gso_size: 0 };
         let outcome = runner.run(&arrival).map_err(DebugError::Run)?;
         drop(runner);
+        let rule = if packet.is_answer {
+            None
+        } else {
+            self.deciding_rule(packet.hook, &arrival, &outcome)?
+        };
         if let Some(reason) = lost_for(&outcome) {
-            let (why, remedy) = (reason.cause.to_owned(), reason.fix.to_owned());
+            let (why, remedy) = rule
+                .filter(|_| reason.number == DROP_POLICY)
+                .unwrap_or_else(|| (reason.cause.to_owned(), reason.fix.to_owned()));
             return Ok(WalkStep::End(End::Lost { why, remedy }));
         }
         self.tell_choice(&arrival.frame, &outcome, packet.hook)?;
+        self.steps.extend(rule.map(|(text, _)| text));
         let is_answer = packet.is_answer;
         if outcome.verdict != REDIRECTED {
             if packet.hook != Hook::Uplink {
@@ -209,6 +217,31 @@ impl PacketTracer<'_> {
             }
             _ => WalkStep::End(End::Host),
         })
+    }
+
+    /// Explains the verdict of a network policy on this node, if one has judged the packet.
+    fn deciding_rule(
+        &self,
+        hook: Hook,
+        arrival: &TestFrame,
+        outcome: &RunOutcome,
+    ) -> Result<Option<(String, String)>, DebugError> {
+        let is_denied = outcome.out.reasons & 1 << DROP_POLICY != 0;
+        let device = self.evidence.maps.get::<Ifaces>(&arrival.input.ifindex)?;
+        let vni = device.map_or(arrival.input.vni, |iface| iface.vni);
+        let judged = if is_denied || hook == Hook::Gateway {
+            &arrival.frame
+        } else if outcome.out.action == ACT_PEER {
+            &outcome.frame
+        } else {
+            return Ok(None);
+        };
+        let (from, to) = frame::addresses(judged);
+        Ok(policy::explain(
+            self.evidence,
+            &self.parties,
+            &policy::Call { vni, from, to, port: frame::port(judged), is_denied },
+        ))
     }
 
     /// Checks whether a program in the container listens on the port, and sends its answer back.

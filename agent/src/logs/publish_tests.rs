@@ -126,6 +126,7 @@ impl Scene {
             withdrawn: false,
             registry_auth: None,
             newest_registry_auth: None,
+            policy: Default::default(),
         }));
         self.views.send_modify(|received| {
             let view = NodeView::clone(&received.view).update(ItemKey::Task(id.clone()), item);

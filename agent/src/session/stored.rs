@@ -19,7 +19,8 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use swarmnet_model::view::{Item, ItemKey};
+use swarmnet_model::policy::labels::restricts;
+use swarmnet_model::view::{Item, ItemKey, networks, tasks};
 use swarmnet_model::{NodeId, NodeView, TaskId, TaskStatus};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -58,7 +59,16 @@ pub struct LocalState {
 #[derive(Serialize, Deserialize)]
 struct StoredView {
     node_id: NodeId,
+    #[serde(alias = "items_with_policy")]
     items: Vec<(ItemKey, Item)>,
+}
+
+/// Stored form of a view with a network policy. An older version cannot read it, and so forwards nothing on overlays
+/// until the managers answer, who then stop the protected tasks.
+#[derive(Serialize)]
+struct StoredPolicyView<'n> {
+    node_id: &'n NodeId,
+    items_with_policy: Vec<(ItemKey, Item)>,
 }
 
 impl LocalState {
@@ -99,6 +109,14 @@ impl LocalState {
     /// `Write`; the old file stays.
     pub fn write_view(&self, node_id: &NodeId, view: &NodeView) -> Result<(), LocalError> {
         let items = view.iter().map(|(key, item)| (key.clone(), without_secrets(item))).collect();
+        if tasks(view)
+            .map(|it| &it.policy)
+            .chain(networks(view).map(|it| &it.shown.labels))
+            .any(restricts)
+        {
+            return self
+                .write("view.json", &StoredPolicyView { node_id, items_with_policy: items });
+        }
         self.write("view.json", &StoredView { node_id: node_id.clone(), items })
     }
 
@@ -229,6 +247,7 @@ mod tests {
                 withdrawn: false,
                 registry_auth: None,
                 newest_registry_auth: None,
+                policy: Default::default(),
             })),
         )
     }
@@ -262,7 +281,7 @@ mod tests {
         for stored in fs::read_dir(fixtures).unwrap() {
             let local = LocalState::new(&stored.unwrap().path());
             let (_, view) = local.last_view().unwrap().unwrap();
-            assert!(swarmnet_model::view::tasks(&view).count() >= 4);
+            assert!(tasks(&view).count() >= 4);
             assert!(local.statuses().unwrap().len() >= 4);
         }
     }

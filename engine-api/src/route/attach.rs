@@ -6,6 +6,7 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarmnet_model::AttachRequest;
 use swarmnet_model::limits::CALL_TIMEOUT;
+use swarmnet_model::policy::labels::refuse_all;
 use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::view::network;
 use swarmnet_model::{AttachedEndpoint, AttachedNetworks, CallError, NetworkId, TaskId};
@@ -89,6 +90,9 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
     if of_swarm().next().is_none() {
         return create_local(x, document, bytes, warnings).await;
     }
+    let labels = serde_json::from_value(document["Labels"].clone()).unwrap_or_default();
+    refuse_all(&labels, "no effect on a standalone container: isolate its network")
+        .map_err(|error| ApiError::bad_request(error.to_string()))?;
     let needs_way_out = named.iter().all(|network| network.of_swarm);
     let wanted: Result<Vec<_>, _> = of_swarm().map(|network| body.wanted(&network.name)).collect();
     let request = AttachRequest {

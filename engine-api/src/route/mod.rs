@@ -10,6 +10,7 @@ pub(crate) mod logs;
 pub(crate) mod network;
 mod network_scope;
 pub(crate) mod node;
+pub(crate) mod policy;
 mod port_warnings;
 pub(crate) mod remote_container;
 pub(crate) mod service;

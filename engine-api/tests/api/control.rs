@@ -289,6 +289,9 @@ impl ControlPlane for FakeControl {
                 tables.node_networks.insert(id.clone(), Arc::new(network));
                 Ok(Reply::Created(id.to_string()))
             }
+            Call::SetNetworkPolicy { .. } => {
+                Err(CallError::invalid("cluster cases test this call"))
+            }
             Call::RemoveNetwork { id } => {
                 tables.node_networks.remove(&id);
                 tables.networks.remove(&id);
@@ -446,6 +449,7 @@ fn cluster() -> Cluster {
         ca_rotation: None,
         unlock_key: None,
         next_raft_id: 2,
+        uses_policy: false,
     }
 }
 

@@ -12,7 +12,7 @@ use swarmnet_model::limits::{
 };
 use swarmnet_model::{
     AttachCall, AttachedContainer, Attachment, CallError, Code, Feature, Network, Node, NodeId,
-    Tables, TaskId, Timestamp, WantedAttachment,
+    Tables, TaskId, Timestamp, WantedAttachment, policy,
 };
 
 use crate::allocator;
@@ -224,6 +224,9 @@ fn attachment(
 fn obstacle(node: &Node, network: &Network) -> Option<String> {
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
         return Some("the swarmnet of this node is too old for IPv6".to_owned());
+    }
+    if policy::labels::restricts(&network.spec.labels) && !node.supports(Feature::NetworkPolicy) {
+        return Some("the swarmnet of this node is too old for network policy".to_owned());
     }
     let reason = node.encryption_obstacle().filter(|_| network.encrypted)?;
     Some(format!("this node cannot encrypt: {reason}"))

@@ -7,7 +7,7 @@ use swarmnet_model::{Call, CallError, IdSource, Reply, SentCall, Tables, Timesta
 use tokio::time::timeout;
 
 use super::decision::CallDecision;
-use super::{cluster, file_object, network, node, service};
+use super::{cluster, file_object, network, node, policy, service};
 use crate::ids::OsIds;
 use crate::raft::RaftGroup;
 use crate::store::{CarriedOut, ProposeError, Refused, Store};
@@ -84,7 +84,7 @@ pub(super) fn decide(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<CallDecision, CallError> {
-    match call {
+    let decision = match call {
         Call::UpdateCluster {
             version,
             spec,
@@ -110,6 +110,7 @@ pub(super) fn decide(
         Call::RemoveService { id } => service::remove(tables, id),
         Call::CreateNetwork { spec } => network::create(tables, spec, now, ids),
         Call::CreateNodeNetwork { spec } => network::create_on_nodes(tables, spec, now, ids),
+        Call::SetNetworkPolicy { id, labels } => policy::set(tables, id, labels),
         Call::RemoveNetwork { id } => network::remove(tables, id),
         Call::CreateFileObject { spec } => file_object::create(tables, spec, now, ids),
         Call::UpdateFileObject { id, version, spec } => {
@@ -118,7 +119,8 @@ pub(super) fn decide(
         Call::RemoveFileObject { id } => file_object::remove(tables, id),
         Call::UpdateNode { id, version, spec } => node::update(tables, id, *version, spec),
         Call::RemoveNode { id, force } => node::remove(tables, id, *force),
-    }
+    };
+    policy::admit(tables, decision?)
 }
 
 #[cfg(test)]

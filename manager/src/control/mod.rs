@@ -11,6 +11,7 @@ mod labels;
 mod migrate;
 mod network;
 mod node;
+mod policy;
 mod service;
 mod subnet;
 mod subnet6;

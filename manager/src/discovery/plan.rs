@@ -14,7 +14,7 @@ use swarmnet_model::view::{
 };
 use swarmnet_model::{
     AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, Node, NodeId, NodeState,
-    PublishMode, Service, Tables, Task, TaskReason, TaskState, Timestamp,
+    PublishMode, Service, Tables, Task, TaskReason, TaskState, Timestamp, policy,
 };
 
 use crate::registry_logins::RegistryLogins;
@@ -57,6 +57,7 @@ fn settings(tables: &Tables) -> Option<Item> {
         // Only listed, so it has the shape that every agent reads.
         ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
         encryption: tables.encryption_scope(),
+        uses_policy: cluster.uses_policy,
         devices: tables.services.values().flat_map(|it| needed_devices(&it.spec.labels)).collect(),
     };
     Some(Item::Settings(settings))
@@ -129,6 +130,8 @@ fn backend(
         gateway: task.status.gateway.filter(|_| !encrypted),
         encrypted_gateway: task.status.gateway.filter(|_| encrypted),
         lacks_listener: task.is_live() && task.status.reason == Some(TaskReason::AwaitsListener),
+        limits_callers: tables.service_labels(task).contains_key(policy::labels::ALLOW),
+        stack: stack_of(tables.service_labels(task)).map(str::to_owned),
     }))
 }
 
@@ -191,6 +194,8 @@ fn plain(
         gateway: None,
         encrypted_gateway: None,
         lacks_listener: false,
+        limits_callers: false,
+        stack: None,
     }))
 }
 
@@ -259,11 +264,23 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
 }
 
 /// Returns the item of a task for the task's own node.
-pub(super) fn assigned(logins: &RegistryLogins, task: &Arc<Task>, withdrawn: bool) -> Item {
+pub(super) fn assigned(
+    tables: &Tables,
+    logins: &RegistryLogins,
+    task: &Arc<Task>,
+    withdrawn: bool,
+) -> Item {
     let [registry_auth, newest] = logins.of(&task.service_id, &task.spec.container.image);
     let newest_registry_auth = newest.filter(|_| !task.status.state.is_terminal());
+    let policy = policy::labels::for_nodes(tables.service_labels(task));
     let task = Arc::clone(task);
-    Item::Task(Box::new(AssignedTask { task, withdrawn, registry_auth, newest_registry_auth }))
+    Item::Task(Box::new(AssignedTask {
+        task,
+        withdrawn,
+        registry_auth,
+        newest_registry_auth,
+        policy,
+    }))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
     Item, ItemKey, NetworkId, Node, NodeDescription, NodeId, NodeState, NodeView, Service,
-    ServiceId, Tables, Task, TaskId, TaskState,
+    ServiceId, Tables, Task, TaskId, TaskState, policy,
 };
 
 use super::plan;
@@ -231,7 +231,23 @@ impl NodeViews {
             if devices(old) != devices(new) {
                 changed.items.insert(ItemKey::Settings);
             }
+            let policy = |service: Option<&Arc<Service>>| {
+                service.map(|it| policy::labels::for_nodes(&it.spec.labels))
+            };
+            if policy(old) != policy(new) {
+                self.note_tasks_of(&id, changed);
+            }
             changed.items.insert(ItemKey::Service(id));
+        }
+    }
+
+    /// Marks the tasks of a service, and their backends.
+    fn note_tasks_of(&self, service: &ServiceId, changed: &mut ChangedItems) {
+        for id in self.by_service.get(service).into_iter().flatten() {
+            changed.items.insert(ItemKey::Backend(id.clone()));
+            if let Some((node, _)) = self.tables.tasks.get(id).and_then(|task| place_of(task)) {
+                changed.nodes.entry(node.clone()).or_default().insert(id.clone());
+            }
         }
     }
 
@@ -315,8 +331,9 @@ impl NodeViews {
         for id in tasks {
             let key = ItemKey::Task(id.clone());
             let task = Some(id).filter(there).and_then(|id| self.tables.tasks.get(id));
-            let item =
-                task.map(|task| plan::assigned(&self.logins, task, self.withdrawn.contains(id)));
+            let item = task.map(|task| {
+                plan::assigned(&self.tables, &self.logins, task, self.withdrawn.contains(id))
+            });
             put(&mut own.tasks, key, item);
         }
     }

@@ -128,7 +128,7 @@ impl Session {
 fn is_echo(old: &Item, new: &Item) -> bool {
     let (Item::Task(old), Item::Task(new)) = (old, new) else { return false };
     let goes_on = |task: &Task| !task.status.state.is_terminal();
-    if !goes_on(&old.task) || !goes_on(&new.task) {
+    if !goes_on(&old.task) || !goes_on(&new.task) || old.policy != new.policy {
         return false;
     }
     if (old.withdrawn, &old.registry_auth, &old.newest_registry_auth)

@@ -5,6 +5,7 @@
 
 mod encryption;
 mod labels;
+mod policy;
 mod services;
 mod volumes;
 
@@ -38,6 +39,7 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     alerts.extend(encryption::alerts(inputs.tables));
     alerts.extend(path_alerts(inputs));
     alerts.extend(services::alerts(inputs.tables, inputs.now));
+    alerts.extend(policy::alerts(inputs.tables));
     alerts.extend(version_alert(inputs.tables));
     let mut alerts = merge_hosts(alerts);
     // The sort is stable: earlier alerts explain later ones.

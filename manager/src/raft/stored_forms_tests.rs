@@ -9,13 +9,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_model::feature::Level;
 use swarmnet_model::{
-    NodeId, NodeReason, NodeStatus, SecretText, SlotFacts, SlotRecord, TaskId, TaskReason,
-    TaskStatus, Timestamp,
+    Cluster, NetworkId, NodeId, NodeReason, NodeStatus, SecretText, SlotFacts, SlotRecord, TaskId,
+    TaskReason, TaskStatus, Timestamp, Version,
 };
 use swarmnet_proto::document::{decode_whole, encode};
 
-use super::stored_objects::{description, node, node_status, task, task_status};
+use super::stored_objects::{cluster, description, node, node_status, task, task_status};
 use crate::registry_logins::with_origin;
+use crate::store::Change;
 
 /// Returns the stored form of an object, which must decode to the same object.
 fn stored<T: Serialize + DeserializeOwned + PartialEq + Debug>(object: &T) -> Value {
@@ -114,4 +115,19 @@ fn a_reason_outlives_other_words() {
     assert_eq!(stored(&status)["message"], "message [interrupted]");
     let status = NodeStatus { reason: Some(NodeReason::Left), ..node_status() };
     assert_eq!(stored(&status)["message"], "message [left]");
+}
+
+#[test]
+fn network_policy_is_stored_only_once_it_is_used() {
+    assert_eq!(stored(&cluster()).get("uses_policy"), None);
+    assert_eq!(stored(&Cluster { uses_policy: true, ..cluster() })["uses_policy"], true);
+    let change = Change::SetNetworkLabels {
+        id: NetworkId::from_text("n"),
+        expected: Version(3),
+        labels: [("a".into(), "b".into())].into(),
+    };
+    assert_eq!(
+        stored(&change),
+        json!({"SetNetworkLabels": {"id": "n", "expected": 3, "labels": {"a": "b"}}})
+    );
 }

@@ -107,7 +107,7 @@ impl<'t> TaskNeeds<'t> {
             named_ports: named_ports(task).collect(),
             encryption: tables.needs_encryption(task),
             ipv6: tables.is_on_dual_stack_network(task),
-            features: features(task),
+            features: features(tables, task),
             devices: needed_devices(&task.service_labels),
             home,
         }
@@ -252,12 +252,18 @@ impl<'t> TaskNeeds<'t> {
 }
 
 /// Returns the features that the task's container needs on its node.
-fn features(task: &Task) -> Vec<Feature> {
+fn features(tables: &Tables, task: &Task) -> Vec<Feature> {
     let is_mixed = !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty();
     let options = labels::has_container_options(task).then_some(Feature::ContainerOptions);
     let requests = labels::container::has_device_requests(&task.service_labels)
         .then_some(Feature::DeviceRequests);
-    options.into_iter().chain(requests).chain(is_mixed.then_some(Feature::MixedNetworks)).collect()
+    let policy = tables.has_policy(task).then_some(Feature::NetworkPolicy);
+    options
+        .into_iter()
+        .chain(policy)
+        .chain(requests)
+        .chain(is_mixed.then_some(Feature::MixedNetworks))
+        .collect()
 }
 
 /// Lists each lack with the nodes concerned.

@@ -92,6 +92,12 @@ pub enum Change {
     },
 
     CreateNetwork(Box<Network>),
+    /// Replaces the labels; `expected` is the network's version.
+    SetNetworkLabels {
+        id: NetworkId,
+        expected: Version,
+        labels: BTreeMap<String, String>,
+    },
     /// Refused while a service or task uses the network. While tasks on the network are still stopping, the network is
     /// only marked.
     RemoveNetwork {

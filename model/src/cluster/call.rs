@@ -1,6 +1,8 @@
 //! Pure: writes that the API requests from the managers, as data that a follower can forward to the
 //! leader.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{ClusterSpec, RootCa};
@@ -48,6 +50,11 @@ pub enum Call {
     },
     CreateNodeNetwork {
         spec: Box<NodeNetworkSpec>,
+    },
+    /// Sets policy labels of a network; `None` removes a label.
+    SetNetworkPolicy {
+        id: NetworkId,
+        labels: BTreeMap<String, Option<String>>,
     },
     RemoveNetwork {
         id: NetworkId,

@@ -109,6 +109,9 @@ pub struct Cluster {
     pub data_path_port: u16,
     /// Next Raft id; ids are never reused.
     pub next_raft_id: u64,
+    /// True from the first policy label on. Older managers would ignore the labels, but they refuse this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_policy: bool,
 }
 
 impl Cluster {
@@ -130,6 +133,7 @@ impl Cluster {
             subnet_size_bits: defaults::SUBNET_SIZE_BITS,
             data_path_port: defaults::DATA_PATH_PORT,
             next_raft_id: 2,
+            uses_policy: false,
         }
     }
 

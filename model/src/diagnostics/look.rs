@@ -15,6 +15,8 @@ pub enum Question {
     Name { task: String, name: String },
     /// Traffic between tasks and their peers since the node joined or was last booted: a list of [`Traffic`].
     Traffic,
+    /// Flows that the node has counted: [`NodeFlows`](super::flows::NodeFlows).
+    Flows,
     /// Simulated path of a connection's first packet: [`Walk`].
     Walk(Start),
     /// Real connection from a task: [`Connected`].
@@ -176,6 +178,9 @@ pub struct Traffic {
     pub dropped: u64,
     /// Cause of the last drop.
     pub why: String,
+    /// True if network policy has made the last drop.
+    #[serde(default)]
+    pub is_denied: bool,
 }
 
 /// Party at either end of a connection.

@@ -1,11 +1,12 @@
 //! Pure: the table of all labels that users write. Warnings and `docs/reference/labels.md` follow from it.
 
-use self::Object::{SecretOrConfig, Service, ServiceOrSwarm, Swarm};
+use self::Object::{Network, SecretOrConfig, Service, ServiceOrNetwork, ServiceOrSwarm, Swarm};
 use crate::labels::{
     REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL, address, container, schedule,
     start_order,
 };
 use crate::network::publish;
+use crate::policy::labels as policy;
 use crate::rules::update_rules::DEADLINE_LABEL;
 use crate::secrets::file_object::IMMUTABLE_LABEL;
 
@@ -14,6 +15,8 @@ use crate::secrets::file_object::IMMUTABLE_LABEL;
 enum Object {
     Service,
     ServiceOrSwarm,
+    ServiceOrNetwork,
+    Network,
     Swarm,
     SecretOrConfig,
 }
@@ -33,6 +36,16 @@ const LABELS: &[(&str, Object, &str, &str, &str)] = &[
         "as `docker run --gpus`", "services.md#devices-gpus-privileges-shared-memory"),
     (IMMUTABLE_LABEL, SecretOrConfig, "true",
         "refuses changes of the data", "services.md#secrets-and-configs"),
+    (policy::ALLOW, Service, "proxy,api:5432/tcp",
+        "callers that may connect over overlay networks", "policy.md#labels"),
+    (policy::EGRESS, Service, "10.1.0.0/16:443,internet",
+        "destinations outside the swarm that tasks may reach", "policy.md#labels"),
+    (policy::ISOLATE, Network, "stacks",
+        "each stack, or each service, by itself", "policy.md#labels"),
+    (policy::MODE, ServiceOrNetwork, "audit",
+        "counts what would be denied, and denies nothing", "policy.md#labels"),
+    (policy::TRUSTED, Network, "traefik",
+        "callers that reach everybody on the network", "policy.md#labels"),
     (container::PRIVILEGED_LABEL, Service, "true",
         "as `docker run --privileged`", "services.md#devices-gpus-privileges-shared-memory"),
     (publish::ADDRESS_LABEL, Service, "10.20.0.0/16",
@@ -61,8 +74,9 @@ const LABELS: &[(&str, Object, &str, &str, &str)] = &[
 
 /// True if the label has an effect on a service.
 pub fn is_of_service(label: &str) -> bool {
-    let mut of_services =
-        LABELS.iter().filter(|(_, object, ..)| matches!(object, Service | ServiceOrSwarm));
+    let mut of_services = LABELS
+        .iter()
+        .filter(|(_, object, ..)| matches!(object, Service | ServiceOrSwarm | ServiceOrNetwork));
     of_services.any(|(name, ..)| label == *name || name.ends_with('.') && label.starts_with(name))
 }
 
@@ -87,6 +101,8 @@ mod tests {
             let on = match object {
                 Service => "service",
                 ServiceOrSwarm => "service, swarm",
+                Network => "network",
+                ServiceOrNetwork => "service, network",
                 Swarm => "swarm",
                 SecretOrConfig => "secret, config",
             };
@@ -128,6 +144,7 @@ mod tests {
             let _ = (
                 start_order::StartOrder::read(&labels),
                 publish::rules(&labels),
+                policy::entries(&labels, name),
                 labels::check_swarm(&labels),
             );
             container::ContainerOptions::read(&labels).is_ok()

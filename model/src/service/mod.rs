@@ -32,9 +32,12 @@ pub struct ServiceSpec {
     pub document: Document,
 }
 
+/// Label with the stack of a service or network.
+pub const STACK_LABEL: &str = "com.docker.stack.namespace";
+
 /// Returns the stack of a service or a task, from the labels of the service.
 pub fn stack_of(labels: &BTreeMap<String, String>) -> Option<&str> {
-    labels.get("com.docker.stack.namespace").map(String::as_str)
+    labels.get(STACK_LABEL).map(String::as_str)
 }
 
 /// Mode of a service, which determines the number of tasks.

@@ -69,6 +69,9 @@ pub struct Settings {
     /// Devices that services name; each node reports which of them it has.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub devices: BTreeSet<String>,
+    /// As [`crate::Cluster::uses_policy`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_policy: bool,
 }
 
 /// Node of the cluster as a VTEP; the view also includes the receiving node.
@@ -216,6 +219,12 @@ pub struct Backend {
     /// because a program may look for its peers before it listens.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_listener: bool,
+    /// True if the service names its callers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub limits_callers: bool,
+    /// Stack of the task, which stays known when the service is removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<String>,
 }
 
 /// Task that this node must run or stop.
@@ -232,6 +241,9 @@ pub struct AssignedTask {
     /// Newest credentials of any service for the same registry, if these are other credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_registry_auth: Option<SecretText>,
+    /// Present policy labels and stack label of the service. They come with the task, so no node starts it without them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub policy: BTreeMap<String, String>,
 }
 
 /// New view, or the difference to the previous view.

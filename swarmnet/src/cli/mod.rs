@@ -7,6 +7,7 @@ mod daemon;
 mod debug;
 mod docker_socket;
 mod migrate;
+mod policy;
 mod port;
 #[cfg(test)]
 mod reference_tests;
@@ -27,6 +28,7 @@ pub(crate) use debug::{
 };
 pub(crate) use docker_socket::{DockerSocketAction, DockerSocketArgs};
 pub(crate) use migrate::MoveArgs;
+pub(crate) use policy::{PolicyAction, SwarmFlowsArgs};
 pub(crate) use port::PortAction;
 pub(crate) use settings::{NamedSetting, SettingsAction, SettingsArgs};
 pub(crate) use setup::SetupArgs;
@@ -97,6 +99,21 @@ pub(crate) enum Command {
     Port {
         #[command(subcommand)]
         action: PortAction,
+    },
+    /// Show who has called whom in the whole swarm, with the verdicts of network policy
+    ///
+    /// Run it on a manager. Each node counts from its boot. Bytes are estimated from samples.
+    #[command(
+        after_help = "Example:\n  swarmnet flows --to shop_db\n  swarmnet flows --denied --follow"
+    )]
+    Flows(SwarmFlowsArgs),
+    /// Change the network policy of a network, or get labels for a stack, on a manager
+    #[command(
+        after_help = "Example:\n  swarmnet policy set apps isolate=stacks trusted=traefik\n  swarmnet policy suggest shop"
+    )]
+    Policy {
+        #[command(subcommand)]
+        action: PolicyAction,
     },
     /// List or change the settings of the swarm, on a manager
     #[command(after_help = "Example:\n  swarmnet settings\n  swarmnet settings set rebalance true")]

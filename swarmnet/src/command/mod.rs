@@ -8,10 +8,12 @@ mod connectivity;
 mod daemon;
 mod debug;
 mod docker_socket;
+mod flows;
 mod forwarding;
 mod man_pages;
 mod migrate;
 mod output;
+mod policy;
 mod port;
 mod settings;
 mod setup;
@@ -34,6 +36,8 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
             ConnectivityAction::Test(args) => connectivity::run(args),
         },
         Command::Port { action } => port::run(&action),
+        Command::Flows(args) => flows::run(&args),
+        Command::Policy { action } => policy::run(&action),
         Command::Backup(args) => backup::back_up(&args),
         Command::Restore(args) => backup::restore(&args),
         Command::Move(args) => migrate::run(&args),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use swarmnet_ebpf::conntrack::{SweepResult, collect, now_s};
+use swarmnet_ebpf::flow_stats::make_room;
 use swarmnet_ebpf::map::Maps;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -23,7 +24,9 @@ pub async fn run(loaded: watch::Receiver<Option<Maps>>, stop: CancellationToken)
     let mut pause = PAUSE_MIN;
     while stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
         let Some(maps) = loaded.borrow().clone() else { continue };
-        let sweep = tokio::task::spawn_blocking(move || collect(&maps, now_s())).await;
+        let sweep =
+            tokio::task::spawn_blocking(move || make_room(&maps).and(collect(&maps, now_s())))
+                .await;
         pause = match sweep {
             Ok(Ok(swept)) => {
                 tracing::debug!(entries = swept.entries, removed = swept.removed, "flows swept");

@@ -6,6 +6,7 @@ use swarmnet_model::{Attachment, TaskId};
 
 use super::active::{ActiveBackend, ActiveBackends};
 use super::{ServiceEntry, State, maglev};
+use crate::dataplane::identity::has_policy;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::{Cursor, Directory};
 use crate::dataplane::numbers::{BackendKey, ServiceKey};
@@ -48,20 +49,22 @@ fn entry(
     vni: u32,
     attachment: Option<&Attachment>,
 ) -> Option<Backend> {
-    let encrypted = match attachment {
-        Some(attachment) => directory.network(&attachment.network_id)?.encrypted,
-        None => backend.encrypted_gateway.is_some(),
+    let (encrypted, has_policy) = match attachment {
+        Some(attachment) => directory
+            .network(&attachment.network_id)
+            .map(|it| (it.encrypted, has_policy(backend, it).into()))?,
+        None => (backend.encrypted_gateway.is_some(), 0),
     };
     // Without a backend, a node that cannot encrypt refuses visitors at once.
     let encrypted_gateway = || backend.encrypted_gateway.filter(|_| inputs.has_tunnel_key());
     let place = match (inputs.node_index(&backend.node_id, encrypted)?, attachment) {
         (0, Some(_)) => local(inputs, &backend.task_id, vni).map(place),
         (0, None) => inputs.gateway_of(&backend.task_id).map(place),
-        (node, attachment) => attachment
-            .map(|a| a.address.ip())
-            .or(backend.gateway)
-            .or_else(encrypted_gateway)
-            .map(|addr| Backend { addr: Be32::new(addr), node, ..Backend::default() }),
+        (node, attachment) => {
+            attachment.map(|a| a.address.ip()).or(backend.gateway).or_else(encrypted_gateway).map(
+                |addr| Backend { addr: Be32::new(addr), node, has_policy, ..Backend::default() },
+            )
+        }
     };
     let kind = if attachment.is_some() { abi::BE_VIP } else { abi::BE_MESH };
     Some(Backend { vni, kind, state: map_state(backend.state), ..place? })
@@ -143,6 +146,7 @@ fn place((endpoint, link): (&Endpoint, &Link)) -> Backend {
         addr: Be32::new(endpoint.address.ip()),
         ifindex: link.index,
         mac: endpoint.mac,
+        lidx: endpoint.lidx,
         ..Backend::default()
     }
 }

@@ -10,6 +10,7 @@ use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
 
 use super::{Device, State};
+use crate::dataplane::identity::{Names, has_policy};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::Directory;
 use crate::dataplane::numbers::ServiceKey;
@@ -139,7 +140,15 @@ fn add_placements(inputs: &Inputs, addresses: &mut Addresses) {
             if let Some(network) = directory.network(&attachment.network_id)
                 && let Some(node) = inputs.node_index(&backend.node_id, network.encrypted)
             {
-                let value = Ep { kind: abi::EP_REMOTE, node, ..ep() };
+                let identity =
+                    Names::of_backend(backend).identity(&backend.task_id, network.vni.get());
+                let value = Ep {
+                    kind: abi::EP_REMOTE,
+                    node,
+                    identity,
+                    has_policy: has_policy(backend, network).into(),
+                    ..ep()
+                };
                 addresses.push(place(network, attachment.address.ip(), value));
             }
         }

@@ -14,7 +14,7 @@ pub mod plan;
 
 use std::collections::BTreeMap;
 
-use swarmnet_ebpf::abi::{Be32, Ep, EpKey, Node, Peer, VniValue};
+use swarmnet_ebpf::abi::{Be32, EP_REMOTE, Ep, EpKey, Node, Peer, VniValue};
 
 use crate::dataplane::encryption;
 use crate::netlink::link::{Link, LinkKind};
@@ -41,6 +41,20 @@ pub struct State {
     /// Removed overlay addresses, with the second after which the entry is deleted. Only observed
     /// state has them, never desired state.
     pub tombstones: BTreeMap<EpKey, u32>,
+}
+
+impl State {
+    /// Leaves remote addresses with their observed holders. A view from disk may name former holders, in whose names
+    /// network policy would judge the present ones.
+    pub fn keep_holders_of(&mut self, observed: &Self) {
+        for (key, wanted) in self.eps.iter_mut().filter(|(_, ep)| ep.kind == EP_REMOTE) {
+            let held = observed
+                .eps
+                .get(key)
+                .filter(|ep| ep.kind == EP_REMOTE && ep.identity != wanted.identity);
+            *wanted = *held.unwrap_or(wanted);
+        }
+    }
 }
 
 /// Settings of the VXLAN device.
@@ -86,5 +100,17 @@ mod tests {
         let links = links.map(|link| (link.name.clone(), link)).into();
         assert_eq!(other_vxlan(&links, 4789), Some("flannel.1"));
         assert_eq!(other_vxlan(&links, 4790), None);
+    }
+
+    #[test]
+    fn a_view_from_disk_does_not_bring_back_the_former_holder_of_an_address() {
+        let held_by = |task| {
+            let mut ep = Ep { kind: EP_REMOTE, ..Ep::default() };
+            ep.identity.task = task;
+            State { eps: [(EpKey::default(), ep)].into(), ..State::default() }
+        };
+        let mut desired = held_by(1);
+        desired.keep_holders_of(&held_by(2));
+        assert_eq!(desired, held_by(2));
     }
 }

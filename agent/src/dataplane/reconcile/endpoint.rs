@@ -4,10 +4,12 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use swarmnet_ebpf::map::EpPolicies;
 use swarmnet_ebpf::offload;
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
 
+use crate::dataplane::identity::task_tag;
 use crate::dataplane::ingress::claim::claim;
 use crate::dataplane::kernel::ApplyError;
 use crate::dataplane::reconcile::pass::Reconciler;
@@ -105,9 +107,14 @@ impl Reconciler {
         let wanted = sandbox::desired::desired(&inputs);
         let there = sandbox::observe::observe(&kernel);
         let there = there.map_err(|error| wiring(chain(&error)))?;
+        let policy =
+            kernel.maps.get::<EpPolicies>(&endpoint.lidx).map_err(|error| wiring(chain(&error)))?;
         // Without the tunnel, the container would run and never hear from other nodes.
         let needs_tunnel = !endpoint.is_gateway() && inputs.peers().nth(1).is_some();
         let right = (!needs_tunnel || kernel.snapshot.links.contains_key(overlay::DEVICE))
+            && policy.is_some_and(|it| {
+                (it.identity.task, it.identity.vni) == (task_tag(&endpoint.task), endpoint.vni)
+            })
             && there.links.contains_key(&host)
             && there.links.get(&host) == wanted.links.get(&host)
             && kernel.snapshot.links.get(&host).is_some_and(|link| {

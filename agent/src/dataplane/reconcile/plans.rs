@@ -1,4 +1,4 @@
-//! Plans of the five subsystems, in one common order.
+//! Plans of the six subsystems, in one common order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,12 +13,13 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
 use crate::dataplane::reconcile::scope::PartialInputs;
-use crate::dataplane::{balancer, encryption, ingress, overlay, sandbox};
+use crate::dataplane::{balancer, encryption, ingress, overlay, policy, sandbox};
 use crate::endpoint_journal::JournalFile;
 
 /// Change of one subsystem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
+    Policy(policy::plan::Action),
     Sandbox(sandbox::plan::Action),
     Encryption(encryption::plan::Action),
     Overlay(overlay::plan::Action),
@@ -29,6 +30,7 @@ pub enum Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Policy(action) => write!(f, "policy: {action}"),
             Self::Sandbox(action) => write!(f, "sandbox: {action}"),
             Self::Encryption(action) => write!(f, "encryption: {action}"),
             Self::Overlay(action) => write!(f, "overlay: {action}"),
@@ -41,6 +43,7 @@ impl fmt::Display for Action {
 impl Action {
     pub fn is_removal(&self) -> bool {
         match self {
+            Self::Policy(action) => matches!(action, policy::plan::Action::RemoveRules(_)),
             Self::Sandbox(action) => action.is_removal(),
             Self::Encryption(action) => action.is_removal(),
             Self::Overlay(action) => action.is_removal(),
@@ -82,6 +85,7 @@ impl Action {
         journal: &JournalFile,
     ) -> Result<(), ApplyError> {
         match self {
+            Self::Policy(action) => Ok(policy::apply::apply(&kernel.maps, action)?),
             Self::Sandbox(action) => sandbox::apply::apply(kernel, action).await,
             Self::Encryption(action) => encryption::apply::apply(kernel, action).await,
             Self::Overlay(action) => overlay::apply::apply(kernel, action).await,
@@ -101,6 +105,10 @@ pub struct RoundInput<'a> {
     pub part: Option<&'a PartialInputs>,
     /// False if devices, ports and settings are as the last round left them, and need no plan.
     pub host: bool,
+    /// False if network policy needs no plan.
+    pub policy: bool,
+    /// False for a view from disk.
+    pub is_current: bool,
 }
 
 /// Planned changes of one round, with the observed state that later steps need.
@@ -136,6 +144,20 @@ impl Plans {
         placeholders: &Placeholders,
     ) -> Result<Self, ApplyError> {
         let mut actions = Vec::new();
+        if input.policy {
+            let Inputs { view, journal, .. } = input.inputs;
+            let desired = policy::desired::desired(view, journal);
+            let observed = policy::observe::observe(
+                &kernel.maps,
+                &desired,
+                policy::desired::uses_policy(view),
+            )?;
+            actions.extend(
+                policy::plan::plan(&desired, &observed, input.is_current)
+                    .into_iter()
+                    .map(Action::Policy),
+            );
+        }
         if input.host {
             let plan = sandbox::plan::plan(
                 &sandbox::desired::desired(input.inputs),
@@ -169,7 +191,7 @@ impl Plans {
         // them; comparing them would cost time for every node.
         let desired =
             if input.host { overlay::desired::desired } else { overlay::desired::addresses };
-        let addresses = desired(inputs);
+        let mut addresses = desired(inputs);
         let services = balancer::desired::desired(inputs);
         let mut before = MapKeys::default();
         let extent = match input.part {
@@ -194,6 +216,9 @@ impl Plans {
             // A service or task outside the part has claimed the address.
             ReadExtent::Keys(_) => overlays.eps.keys().any(|key| !before.eps.contains(key)),
         };
+        if !input.is_current {
+            addresses.keep_holders_of(&overlays);
+        }
         let now_s = swarmnet_ebpf::conntrack::now_s();
         let plan = overlay::plan::plan(&addresses, &overlays, now_s);
         actions.extend(plan.into_iter().map(Action::Overlay));
@@ -232,7 +257,8 @@ impl Plans {
                 let id = (key.proto, key.port.port());
                 inputs.closes(id) || inputs.node_rules.is_owned(id, key.addr.addr())
             }
-            Action::Sandbox(_)
+            Action::Policy(_)
+            | Action::Sandbox(_)
             | Action::Encryption(_)
             | Action::Overlay(_)
             | Action::Balancer(_)
@@ -242,7 +268,7 @@ impl Plans {
         self
     }
 
-    /// Returns the changes in order: additions from the sandbox outwards, then removals in the
+    /// Returns the changes in order: additions from policy and sandbox outwards, then removals in the
     /// reverse order.
     pub fn in_order(&self) -> impl Iterator<Item = &Action> {
         let additions = self.actions.iter().filter(|action| !action.is_removal());

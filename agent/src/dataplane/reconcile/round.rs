@@ -102,6 +102,8 @@ impl Reconciler {
             inputs: &round.inputs,
             part: round.part.as_ref().map(|(part, _)| part),
             host: round.host,
+            policy: round.host || round.part.as_ref().is_none_or(|(_, change)| change.policy),
+            is_current: received.is_complete(),
         };
         let plans = Plans::make(input, kernel, &self.placeholders).map_err(|e| chain(&e))?;
         if round.part.is_none() {
@@ -332,7 +334,13 @@ impl Reconciler {
         let kernel = kernel.map_err(|e| chain(&e))?;
         let mut inputs = self.inputs(received, &kernel);
         inputs.numbers = self.numbers.read();
-        let input = RoundInput { inputs: &inputs, part: None, host: true };
+        let input = RoundInput {
+            inputs: &inputs,
+            part: None,
+            host: true,
+            policy: true,
+            is_current: received.is_complete(),
+        };
         let plans = Plans::make(input, &kernel, &self.placeholders).map_err(|e| chain(&e))?;
         // The managers know the reason, and name it.
         let is_unable = matches!(*self.encryption.borrow(), Some(NodeEncryption::Unable { .. }));
@@ -344,6 +352,7 @@ impl Reconciler {
             Action::Overlay(overlay::plan::Action::Device(device)) => Some(device),
             Action::Overlay(_)
             | Action::Encryption(_)
+            | Action::Policy(_)
             | Action::Sandbox(_)
             | Action::Balancer(_)
             | Action::Ingress(_) => None,

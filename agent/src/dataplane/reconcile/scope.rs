@@ -17,6 +17,7 @@ use swarmnet_model::view::{ServiceItem, backends, services, tasks};
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::policy::desired::uses_policy;
 use crate::dataplane::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::Endpoint;
@@ -45,6 +46,8 @@ pub struct ViewChange {
     /// True if the change may affect devices, ports or settings, and not only addresses and
     /// backends.
     pub host: bool,
+    /// True if the change may affect the names or rules of this node's endpoints.
+    pub policy: bool,
 }
 
 /// Services and backends that a round works on.
@@ -105,6 +108,7 @@ impl SettledView {
             if number >= CHANGED_MAX {
                 return None;
             }
+            change.policy |= affects_policy(view, item.old, item.new);
             change.note(item.key, item.old, item.new);
         }
         Some(change)
@@ -207,6 +211,17 @@ impl ViewChange {
                 self.host |= !stays || has_host_ports(old) || has_host_ports(new);
             }
         }
+    }
+}
+
+fn affects_policy(view: &NodeView, old: Option<&Item>, new: Option<&Item>) -> bool {
+    match (old, new) {
+        (Some(Item::Task(old)), Some(Item::Task(new))) => old.policy != new.policy,
+        // The services on a network decide what a name in a rule means.
+        (Some(Item::Service(old)), Some(Item::Service(new))) => old.networks != new.networks,
+        (Some(Item::Service(_)), _) | (_, Some(Item::Service(_))) => uses_policy(view),
+        (_, Some(Item::Backend(backend))) => backend.service_id.is_none(),
+        _ => false,
     }
 }
 

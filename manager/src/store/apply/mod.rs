@@ -89,6 +89,9 @@ impl TableWriter<'_> {
             Change::DescribeNode { id, description } => self.describe_node(id, description),
             Change::SetNodeStatus { id, status } => self.set_node_status(id, status),
             Change::CreateNetwork(network) => return self.create_network(network),
+            Change::SetNetworkLabels { id, expected, labels } => {
+                return self.set_network_labels(id, *expected, labels);
+            }
             Change::RemoveNetwork { id } => return self.remove_network(id),
             Change::CreateNodeNetwork(network) => return self.create_node_network(network),
             Change::RemoveNodeNetwork { id } => return self.remove_node_network(id),

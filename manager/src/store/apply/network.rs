@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::{Network, NetworkId, NodeNetwork};
+use swarmnet_model::labels::Labels;
+use swarmnet_model::{Network, NetworkId, NodeNetwork, Version};
 
 use super::{TableWriter, VersionedObject, conflict, exists, in_use, missing, replace};
 use crate::store::Refused;
@@ -33,6 +34,22 @@ impl TableWriter<'_> {
         network.created_at = self.now;
         network.stamp(self.version, self.now);
         self.tables.networks.insert(network.id.clone(), Arc::new(network));
+        Ok(())
+    }
+
+    pub(super) fn set_network_labels(
+        &mut self,
+        id: &NetworkId,
+        expected: Version,
+        labels: &Labels,
+    ) -> Result<(), Refused> {
+        let mut network =
+            Network::clone(self.tables.networks.get(id).ok_or_else(|| missing("network", id))?);
+        if network.version != expected {
+            return Err(conflict("network", id));
+        }
+        network.spec.labels.clone_from(labels);
+        replace(&mut self.tables.networks, id, network, (self.version, self.now));
         Ok(())
     }
 

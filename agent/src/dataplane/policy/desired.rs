@@ -1,0 +1,142 @@
+//! Pure: view and journal → identities, policies and rules of this node's endpoints.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use swarmnet_ebpf::abi::{
+    EgressKey, EpPolicy, FlowName, Identity, PEER_INTERNET, POLICY_AUDIT, Plain as _, RuleKey,
+};
+use swarmnet_model::labels::Labels;
+use swarmnet_model::policy::entry::{Entry, Peer};
+use swarmnet_model::policy::rules::{self, Policy};
+use swarmnet_model::view::{assigned, network, services};
+use swarmnet_model::{Item, ItemKey, NetworkId, NodeView};
+
+use super::{Rule, State};
+use crate::dataplane::identity::{Names, hash, task_tag};
+use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
+
+/// Id of a policy without rules.
+const CLOSED: u64 = 2;
+static NO_LABELS: Labels = Labels::new();
+
+/// Policies in a view.
+pub struct Policies<'v> {
+    view: &'v NodeView,
+    /// Services by network; only a rule with a name needs them.
+    members: OnceCell<BTreeSet<(&'v NetworkId, &'v str)>>,
+}
+
+impl<'v> Policies<'v> {
+    pub fn new(view: &'v NodeView) -> Self {
+        Self { view, members: OnceCell::new() }
+    }
+
+    /// Returns the names of an endpoint; `None` if the view lacks its task or its network.
+    pub fn names(&self, endpoint: &Endpoint) -> Option<Names> {
+        if let NetworkKind::Overlay(id) = &endpoint.network {
+            network(self.view, id)?;
+        }
+        Names::of_own(self.view, &endpoint.task)
+    }
+
+    fn labels(&self, endpoint: &Endpoint) -> &'v Labels {
+        assigned(self.view, &endpoint.task).map_or(&NO_LABELS, |task| &task.policy)
+    }
+
+    pub fn of(&self, endpoint: &Endpoint, names: &Names) -> Option<Policy<'v>> {
+        let NetworkKind::Overlay(id) = &endpoint.network else {
+            return rules::egress(self.labels(endpoint));
+        };
+        let all = || {
+            services(self.view)
+                .flat_map(|service| {
+                    service.networks.iter().map(|it| (&it.network_id, service.name.as_str()))
+                })
+                .collect()
+        };
+        let is_there = |name: &str| self.members.get_or_init(all).contains(&(id, name));
+        rules::ingress(
+            &names.name,
+            self.labels(endpoint),
+            &network(self.view, id)?.shown.labels,
+            &is_there,
+        )
+    }
+}
+
+pub fn uses_policy(view: &NodeView) -> bool {
+    matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_policy)
+}
+
+/// Returns the desired state. An endpoint that the view lacks has no name; in a swarm with policies, it is closed.
+pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
+    let (policies, uses_policy, mut state) =
+        (Policies::new(view), uses_policy(view), State::default());
+    let mut of_replicas = BTreeMap::new();
+    for (_, endpoint) in journal.joined() {
+        let (identity, policy) = match policies.names(endpoint) {
+            Some(names) => {
+                let identity = names.identity(&endpoint.task, endpoint.vni);
+                state.names.insert(identity.name, FlowName::new(&names.name));
+                let add = || {
+                    policies
+                        .of(endpoint, &names)
+                        .map_or(0, |policy| add_rules(&policy, &mut state.rules))
+                };
+                (
+                    identity,
+                    *of_replicas
+                        .entry((identity.name, endpoint.vni, policies.labels(endpoint)))
+                        .or_insert_with(add),
+                )
+            }
+            None => {
+                let identity = Identity {
+                    task: task_tag(&endpoint.task),
+                    vni: endpoint.vni,
+                    ..Identity::default()
+                };
+                // A standalone container keeps its gateway after its last network; a task starts only from the view.
+                (identity, if uses_policy && !endpoint.is_gateway() { CLOSED } else { 0 })
+            }
+        };
+        state
+            .endpoints
+            .insert(endpoint.lidx, EpPolicy { identity, policy, tags: uses_policy.into(), pad: 0 });
+    }
+    state
+}
+
+/// Adds the rules of a policy, and returns its id.
+fn add_rules(policy: &Policy<'_>, rules: &mut BTreeSet<Rule>) -> u64 {
+    let with_id = |id| policy.rules.iter().flat_map(move |(_, entry)| keys(entry, id));
+    let mut bytes = Vec::new();
+    for rule in with_id(0).collect::<BTreeSet<_>>() {
+        bytes.extend_from_slice(match &rule {
+            Rule::Peer(key) => key.as_bytes(),
+            Rule::Prefix(key) => key.as_bytes(),
+        });
+    }
+    let id =
+        (hash(bytes) & !POLICY_AUDIT).max(CLOSED) | if policy.is_audit { POLICY_AUDIT } else { 0 };
+    rules.extend(with_id(id));
+    id
+}
+
+fn keys(entry: &Entry<'_>, policy: u64) -> impl Iterator<Item = Rule> {
+    (entry.ports.first..=entry.ports.last).map(move |port| {
+        let (port, proto) = (port.into(), entry.ports.protocol);
+        let named = |peer| Rule::Peer(RuleKey { policy, peer, port, proto, ..RuleKey::default() });
+        match &entry.peer {
+            Peer::Name(name) => named(hash(name)),
+            Peer::Internet => named(PEER_INTERNET),
+            Peer::Prefix(prefix) => Rule::Prefix(EgressKey {
+                policy,
+                port,
+                proto,
+                ..EgressKey::of_prefix(prefix.ip(), prefix.prefix())
+            }),
+        }
+    })
+}

@@ -1,0 +1,90 @@
+//! Routes of swarmnet's own for `swarmnet flows` and `swarmnet policy`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::iter;
+use http::StatusCode;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
+use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::policy::suggest::Stack;
+use swarmnet_model::{Call, Feature, NodeState, Tables};
+use tokio::time::timeout;
+
+use super::network::find_swarm_network;
+use crate::app::{App, Exchange};
+use crate::body;
+use crate::error::ApiError;
+use crate::reply::{self, Answer};
+use crate::trace::ask::ask;
+
+const NODES_ASKED_AT_ONCE: usize = 16;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SetRequest {
+    network: String,
+    /// `null` removes a label.
+    labels: BTreeMap<String, Option<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SuggestRequest {
+    stack: String,
+}
+
+pub(crate) async fn flows(x: Exchange) -> Answer {
+    let tables = x.app.tables().await?;
+    reply::ok(&collect(&x.app, &tables).await)
+}
+
+pub(crate) async fn set(mut x: Exchange) -> Answer {
+    let SetRequest { network, labels } = read(&mut x).await?;
+    let tables = x.app.tables().await?;
+    // An older leader cannot read the call, and would not say why.
+    tables.require(Feature::NetworkPolicy)?;
+    let id = find_swarm_network(&tables, &network)?.id.clone();
+    x.app.ask(Call::SetNetworkPolicy { id, labels }).await?;
+    reply::empty(StatusCode::OK)
+}
+
+pub(crate) async fn suggest(mut x: Exchange) -> Answer {
+    let SuggestRequest { stack } = read(&mut x).await?;
+    let tables = x.app.tables().await?;
+    let stack = Stack::find(&tables, &stack)
+        .ok_or_else(|| ApiError::not_found(format!("stack {stack} not found")))?;
+    reply::ok(&stack.suggest(&collect(&x.app, &tables).await))
+}
+
+async fn read<T: DeserializeOwned>(x: &mut Exchange) -> Result<T, ApiError> {
+    let bytes = body::read_json(&mut x.request).await?;
+    serde_json::from_slice(&bytes)
+        .map_err(|error| ApiError::bad_request(format!("invalid request: {error}")))
+}
+
+/// Sums the flows of all nodes, and names the nodes that are down, too old or do not answer.
+async fn collect(app: &App, tables: &Tables) -> Flows {
+    let answers = iter(Vec::from_iter(tables.nodes.values().cloned())).map(|node| async move {
+        let answer = match node.status.state == NodeState::Down {
+            true => None,
+            false => timeout(ANSWER_TIMEOUT, ask::<NodeFlows>(app, &node.id, &Question::Flows))
+                .await
+                .ok(),
+        };
+        answer.and_then(Result::ok).ok_or_else(|| node.hostname().to_owned())
+    });
+    let (mut answers, mut sum, mut silent) =
+        (answers.buffered(NODES_ASKED_AT_ONCE), FlowSum::default(), Vec::new());
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(flows) => sum.add(flows),
+            Err(host) => silent.push(host),
+        }
+    }
+    sum.finish(silent)
+}

@@ -1,0 +1,252 @@
+//! Pure: checks network policy in the writes of services and networks, and changes the policy of a network.
+
+use std::collections::BTreeMap;
+
+use swarmnet_model::labels::{BadLabel, Labels};
+use swarmnet_model::policy::labels::{self, PREFIX};
+use swarmnet_model::{
+    Attachment, CallError, Cluster, Code, Feature, NetworkId, NodeId, Tables, Task, TaskState,
+};
+
+use super::decision::CallDecision;
+use crate::store::Change;
+
+const ONLY_OVERLAYS: &str =
+    "only overlay networks have a policy; published ports have swarmnet.publish.allow";
+
+/// Sets and removes policy labels of a network.
+pub(super) fn set(
+    tables: &Tables,
+    id: &NetworkId,
+    wanted: &BTreeMap<String, Option<String>>,
+) -> Result<CallDecision, CallError> {
+    tables.require(Feature::NetworkPolicy)?;
+    let network =
+        tables.kept_network(id).ok_or_else(|| CallError::not_found("network", id.as_str()))?;
+    let mut labels = network.spec.labels.clone();
+    for (label, value) in wanted {
+        match value {
+            _ if !label.starts_with(PREFIX) => {
+                return Err(invalid(BadLabel::new(label, "only policy labels can change")));
+            }
+            Some(value) => drop(labels.insert(label.clone(), value.clone())),
+            None if labels.remove(label).is_some() => {}
+            None => return Err(invalid(BadLabel::new(label, "the network has no such label"))),
+        }
+    }
+    Ok(CallDecision::done(Change::SetNetworkLabels {
+        id: id.clone(),
+        expected: network.version,
+        labels,
+    }))
+}
+
+/// Checks the policy in the changes of a call. The first policy of a swarm sets [`Cluster::uses_policy`].
+pub(super) fn admit(
+    tables: &Tables,
+    mut decision: CallDecision,
+) -> Result<CallDecision, CallError> {
+    let written = decision
+        .changes
+        .iter()
+        .map(|change| check(tables, change))
+        .collect::<Result<Vec<_>, _>>()?;
+    if !written.into_iter().flatten().any(labels::has_any) {
+        return Ok(decision);
+    }
+    tables.require(Feature::NetworkPolicy)?;
+    if let Some(present) = tables.cluster.as_deref().filter(|cluster| !cluster.uses_policy) {
+        let cluster = Box::new(Cluster { uses_policy: true, ..present.clone() });
+        decision.changes.push(Change::PutCluster { cluster, expected: Some(present.version) });
+    }
+    Ok(decision)
+}
+
+/// Checks a change; returns the labels if it writes a service or an overlay network.
+fn check<'c>(tables: &Tables, change: &'c Change) -> Result<Option<&'c Labels>, CallError> {
+    if let Change::CreateService(service) | Change::UpdateService { service, .. } = change {
+        labels::check_service(&service.spec).map_err(invalid)?;
+        if labels::restricts(&service.spec.labels) {
+            check_nodes(tables, |task| task.service_id == service.id, |_| false)?;
+        }
+        Ok(Some(&service.spec.labels))
+    } else if let Change::CreateNetwork(network) = change {
+        check_network(&network.spec.labels, network.spec.ingress)
+    } else if let Change::CreateNodeNetwork(network) = change {
+        check_network(&network.spec.labels, true)
+    } else if let Change::SetNetworkLabels { id, labels, .. } = change {
+        if labels::restricts(labels) {
+            check_nodes(
+                tables,
+                |task| task.spec.wants(id),
+                |attachment| attachment.network_id == *id,
+            )?;
+        }
+        check_network(labels, tables.ingress_network().is_some_and(|ingress| ingress.id == *id))
+    } else {
+        Ok(None)
+    }
+}
+
+fn check_network(labels: &Labels, takes_none: bool) -> Result<Option<&Labels>, CallError> {
+    let checked = if takes_none {
+        labels::refuse_all(labels, ONLY_OVERLAYS)
+    } else {
+        labels::check_network(labels)
+    };
+    checked.map(|()| Some(labels)).map_err(invalid)
+}
+
+/// Refuses a policy for tasks or standalone containers that run on a node that would ignore it.
+fn check_nodes(
+    tables: &Tables,
+    is_task: impl Fn(&Task) -> bool,
+    is_attachment: impl Fn(&Attachment) -> bool,
+) -> Result<(), CallError> {
+    if tables.nodes.values().all(|node| node.supports(Feature::NetworkPolicy)) {
+        return Ok(());
+    }
+    let tasks = tables
+        .tasks
+        .values()
+        .filter(|it| it.is_live() && it.status.state >= TaskState::Assigned && is_task(it));
+    let containers =
+        tables.attached.values().filter(|it| it.attachments.iter().any(&is_attachment));
+    let mut places = tasks
+        .filter_map(|it| Some((it.name(), it.node_id.as_ref()?)))
+        .chain(containers.map(|it| (it.name.clone(), &it.node_id)));
+    let refusal = |(name, node): (String, &NodeId)| {
+        let host = tables
+            .nodes
+            .get(node)
+            .filter(|node| !node.supports(Feature::NetworkPolicy))?
+            .hostname();
+        Some(format!(
+            "{name} runs on {host}, whose swarmnet is too old for network policy: upgrade {host}"
+        ))
+    };
+    places
+        .find_map(refusal)
+        .map_or(Ok(()), |message| Err(CallError::manager(Code::FailedPrecondition, message)))
+}
+
+fn invalid(error: BadLabel) -> CallError {
+    CallError::invalid(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use swarmnet_model::diagnostics::flows::{Flow, FlowId, FlowSum, NodeFlows, Verdict};
+    use swarmnet_model::feature::Level;
+    use swarmnet_model::policy::suggest::Stack;
+    use swarmnet_model::service::STACK_LABEL;
+
+    use super::*;
+    use crate::world::{World, service};
+
+    fn create(
+        tables: &Tables,
+        words: &str,
+        container_label: Option<&str>,
+    ) -> Result<usize, String> {
+        let mut new = service("new", &words.split(' ').collect::<Vec<_>>());
+        new.spec
+            .task
+            .container
+            .labels
+            .extend(container_label.map(|it| (it.to_owned(), "a".to_owned())));
+        let admitted = admit(tables, CallDecision::done(Change::CreateService(Box::new(new))));
+        admitted.map(|it| it.changes.len()).map_err(|error| error.message)
+    }
+
+    #[test]
+    fn a_policy_that_would_not_hold_is_refused() {
+        let mut tables = World::given("node n1 manager\nnetwork apps 10.0.1.0/24").tables;
+        for (words, on_container, reason) in [
+            ("swarmnet.policy.alow=a", None, "label swarmnet.policy.alow: unknown on a service"),
+            ("swarmnet.policy.isolate=stacks", None, "unknown on a service"),
+            ("swarmnet.policy.allow=", None, "\"\" is no caller"),
+            ("swarmnet.policy.egress=none", None, "needs a service on an overlay network"),
+            ("net=apps", Some(labels::ALLOW), "no effect on a container"),
+        ] {
+            assert!(create(&tables, words, on_container).unwrap_err().contains(reason), "{words}");
+        }
+        let right = "net=apps swarmnet.policy.egress=none";
+        assert_eq!(
+            [create(&tables, "net=apps", None), create(&tables, right, None)],
+            [Ok(1), Ok(2)]
+        );
+        Arc::make_mut(&mut tables.nodes[&NodeId::from_text("n1")])
+            .description
+            .as_mut()
+            .unwrap()
+            .level = Some(Level(9));
+        assert!(create(&tables, right, None).unwrap_err().ends_with("upgrade n1"));
+    }
+
+    #[test]
+    fn suggested_labels_are_accepted_and_name_what_they_leave_out() {
+        let given =
+            "network n 10.0.1.0/24\nservice s_db net=n swarmnet.policy.allow=none\nservice s_api";
+        let mut tables = World::given(given).tables;
+        for id in Vec::from_iter(tables.services.keys().cloned()) {
+            Arc::make_mut(&mut tables.services[&id])
+                .spec
+                .labels
+                .insert(STACK_LABEL.into(), "s".into());
+        }
+        let flow = |(caller, callee, port, protocol, verdict): (&str, &str, u16, &str, Verdict)| {
+            let id = FlowId {
+                caller: caller.into(),
+                callee: callee.into(),
+                port,
+                protocol: protocol.into(),
+                verdict,
+            };
+            Flow { id, connections: 1, bytes: 0, seconds_ago: 0 }
+        };
+        let flows = [
+            ("s_api", "s_db", 5432, "tcp", Verdict::Audited),
+            ("api", "s_db", 0, "icmp", Verdict::Allowed),
+            ("#01", "s_db", 0, "47", Verdict::Allowed),
+            ("bad", "s_db", 22, "tcp", Verdict::Denied),
+            ("a\nprivileged", "s_db", 22, "tcp", Verdict::Allowed),
+            ("s_db", "203.0.113.1", 443, "tcp", Verdict::Allowed),
+            ("s_db", "fd00::1", 53, "udp", Verdict::Allowed),
+        ];
+        let mut sum = FlowSum::default();
+        sum.add(NodeFlows { flows: flows.map(flow).into(), ..NodeFlows::default() });
+        sum.add(NodeFlows {
+            own_names: [("#01".into(), "container/vpn".into())].into(),
+            ..NodeFlows::default()
+        });
+        let text = Stack::find(&tables, "s").unwrap().suggest(&sum.finish(vec!["n2".into()]));
+        expect_test::expect![[r#"
+            # Missing: the flows of n2
+            # Missing: connections that were not counted: 1
+            # Left out, because denied: bad to s_db:22/tcp
+            services:
+              api:
+                deploy:
+                  labels:
+                    swarmnet.policy.allow: "none"
+                    swarmnet.policy.mode: audit
+              db:
+                deploy:
+                  labels:
+                    swarmnet.policy.allow: "api:5432/tcp,container/vpn,service/api:icmp"
+                    swarmnet.policy.egress: "[fd00::1]:53/udp,internet:443/tcp"
+        "#]]
+        .assert_eq(&text);
+        for label in text.lines().filter(|line| line.contains(PREFIX)) {
+            create(
+                &tables,
+                &format!("net=n {}", label.trim().replace(": ", "=").replace('"', "")),
+                None,
+            )
+            .unwrap();
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Pure: finds network policies that do not do what they seem to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::labels::{BadLabel, Labels};
+use swarmnet_model::name::short_list;
+use swarmnet_model::network::publish;
+use swarmnet_model::policy::entry::{CONTAINER, Entry, STACK};
+use swarmnet_model::policy::labels::{self, ALLOW, TRUSTED};
+use swarmnet_model::policy::rules::full_names;
+use swarmnet_model::service::stack_of;
+use swarmnet_model::{Feature, NetworkId, Service, Tables, TaskState};
+
+/// Full names of the services, stacks and standalone containers on each network.
+type Members<'t> = BTreeMap<&'t NetworkId, BTreeSet<String>>;
+
+pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
+    let (members, mut alerts) = (members(tables), on_old_nodes(tables));
+    let is_on =
+        |network, name: &str| members.get(network).is_some_and(|names| names.contains(name));
+    for service in tables.services.values().filter(|it| !it.pending_delete) {
+        let (spec, object) = (&service.spec, format!("service {}", service.spec.name));
+        let is_there = |name: &str| spec.task.networks.iter().any(|it| is_on(&it.network_id, name));
+        alerts.extend(labels::check_service(spec).err().map(|error| wrong(&object, &error)));
+        alerts.extend(unknown_callers(&object, &spec.labels, ALLOW, &is_there));
+        alerts.extend(open_ports(tables, service));
+    }
+    for network in tables.kept_networks() {
+        let (own, object) = (&network.spec.labels, format!("network {}", network.spec.name));
+        alerts.extend(labels::check_network(own).err().map(|error| wrong(&object, &error)));
+        alerts.extend(unknown_callers(&object, own, TRUSTED, &|name| is_on(&network.id, name)));
+    }
+    alerts
+}
+
+fn members(tables: &Tables) -> Members<'_> {
+    let mut members = Members::new();
+    for spec in tables.services.values().filter(|it| !it.pending_delete).map(|it| &it.spec) {
+        for network in &spec.task.networks {
+            let stack = stack_of(&spec.labels).map(|stack| format!("{STACK}{stack}"));
+            members
+                .entry(&network.network_id)
+                .or_default()
+                .extend(stack.into_iter().chain([spec.name.clone()]));
+        }
+    }
+    for container in tables.attached.values() {
+        for attachment in &container.attachments {
+            members
+                .entry(&attachment.network_id)
+                .or_default()
+                .insert(format!("{CONTAINER}{}", container.name));
+        }
+    }
+    members
+}
+
+fn wrong(object: &str, error: &BadLabel) -> Alert {
+    Alert::fault(
+        "swarm",
+        format!("{object} has no valid network policy: {error}"),
+        "a wrong value allows nothing, and a wrong label denies nothing",
+        "correct or remove the label",
+    )
+}
+
+fn unknown_callers(
+    object: &str,
+    labels: &Labels,
+    label: &str,
+    is_there: &dyn Fn(&str) -> bool,
+) -> Option<Alert> {
+    let is_unknown = |entry: &&Entry<'_>| {
+        !full_names(entry, stack_of(labels), is_there).iter().any(|name| is_there(name))
+    };
+    let unknown = short_list(
+        labels::entries(labels, label).ok()?.iter().filter(is_unknown).map(|entry| entry.text),
+    );
+    let what =
+        format!("{object} allows callers that do not exist, or are on other networks: {unknown}");
+    let effect = "a caller with a misspelt name is denied, and whoever takes the name is allowed";
+    (!unknown.is_empty())
+        .then(|| Alert::risk("swarm", what, effect, &format!("correct the label {label}")))
+}
+
+/// Returns an alert for published ports of a protected service. Those of a trusted proxy are meant to be open.
+fn open_ports(tables: &Tables, service: &Service) -> Option<Alert> {
+    let (spec, ports) = (&service.spec, &service.endpoint.as_ref()?.ports);
+    if ports.is_empty() || spec.labels.contains_key(publish::ALLOW_LABEL) {
+        return None;
+    }
+    let is_trusted = |network: &Labels| {
+        let entries = labels::entries(network, TRUSTED).unwrap_or_default();
+        entries
+            .iter()
+            .any(|entry| full_names(entry, stack_of(network), &|_| false).contains(&spec.name))
+    };
+    let mut networks =
+        spec.task.networks.iter().filter_map(|it| tables.networks.get(&it.network_id));
+    let is_protected = spec.labels.contains_key(ALLOW)
+        || networks.any(|it| tables.is_isolated(&it.id) && !is_trusted(&it.spec.labels));
+    let ports = short_list(
+        ports.iter().map(|it| format!("{}/{}", it.published_port, it.protocol.as_str())),
+    );
+    let what = format!("port {ports} opens the protected service {} to everybody", spec.name);
+    let remedy = format!(
+        "name the clients in the label {}; 0.0.0.0/0,::/0 if all are meant",
+        publish::ALLOW_LABEL
+    );
+    is_protected.then(|| {
+        Alert::risk("swarm", what, "denied callers reach it at the address of a node", &remedy)
+    })
+}
+
+fn on_old_nodes(tables: &Tables) -> Vec<Alert> {
+    let old = |id| tables.nodes.get(id).filter(|node| !node.supports(Feature::NetworkPolicy));
+    let tasks = tables
+        .tasks
+        .values()
+        .filter(|it| it.status.state == TaskState::Running && tables.has_policy(it));
+    let containers = tables
+        .attached
+        .values()
+        .filter(|it| it.attachments.iter().any(|on| tables.is_isolated(&on.network_id)));
+    let nodes: BTreeSet<_> = tasks
+        .filter_map(|it| it.node_id.as_ref())
+        .chain(containers.map(|it| &it.node_id))
+        .collect();
+    let what = "its swarmnet is too old for the network policy of its containers";
+    nodes
+        .into_iter()
+        .filter_map(old)
+        .map(|node| {
+            Alert::fault(node.hostname(), what, "they are not protected", "upgrade swarmnet there")
+        })
+        .collect()
+}

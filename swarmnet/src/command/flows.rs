@@ -1,0 +1,167 @@
+//! `swarmnet flows`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::thread::sleep;
+use std::time::Duration;
+
+use ipnetwork::IpNetwork;
+use swarmnet_agent::debug::table;
+use swarmnet_model::diagnostics::flows::{Flow, FlowId, Flows, Verdict};
+use swarmnet_model::name::short_list;
+use swarmnet_model::policy::entry::STACK;
+
+use super::api::ask;
+use super::output::stdout;
+use crate::cli::{Output, SwarmFlowsArgs};
+
+const EVERY: Duration = Duration::from_secs(2);
+
+pub(super) fn run(args: &SwarmFlowsArgs) -> anyhow::Result<()> {
+    let mut before: Option<Flows> = None;
+    loop {
+        let now: Flows = ask(&args.query.daemon.socket, "GET /swarm/flows", &[])?;
+        let mut shown =
+            before.as_ref().map_or_else(|| now.clone(), |before| increase(before, &now));
+        shown.flows.retain(|flow| is_wanted(args, flow));
+        if before.is_none_or(|before| before.silent != now.silent)
+            || !shown.flows.is_empty()
+            || shown.lost > 0
+        {
+            match args.query.output {
+                Output::Json => writeln!(stdout(), "{}", serde_json::to_string(&shown)?)?,
+                Output::Table => write!(stdout(), "{}", FlowTable(&shown))?,
+            }
+        }
+        if !args.follow {
+            return Ok(());
+        }
+        before = Some(now);
+        sleep(EVERY);
+    }
+}
+
+/// Returns what was counted between two answers.
+fn increase(before: &Flows, now: &Flows) -> Flows {
+    let old: BTreeMap<&FlowId, &Flow> = before.flows.iter().map(|flow| (&flow.id, flow)).collect();
+    let flows = now.flows.iter().filter_map(|flow| {
+        let Some(old) = old.get(&flow.id) else { return Some(flow.clone()) };
+        let (connections, bytes) = (
+            flow.connections.saturating_sub(old.connections),
+            flow.bytes.saturating_sub(old.bytes),
+        );
+        (connections > 0 || bytes > 0).then(|| Flow { connections, bytes, ..flow.clone() })
+    });
+    Flows {
+        flows: flows.collect(),
+        lost: now.lost.saturating_sub(before.lost),
+        silent: now.silent.clone(),
+    }
+}
+
+fn is_wanted(args: &SwarmFlowsArgs, flow: &Flow) -> bool {
+    args.from.as_ref().is_none_or(|wanted| is_named(&flow.id.caller, wanted))
+        && args.to.as_ref().is_none_or(|wanted| is_named(&flow.id.callee, wanted))
+        && !(args.denied && flow.id.verdict == Verdict::Allowed)
+        && args.since.is_none_or(|since| u64::from(flow.seconds_ago) <= since.as_secs())
+}
+
+fn is_named(name: &str, wanted: &str) -> bool {
+    if let (Ok(address), Ok(prefix)) = (name.parse(), wanted.parse::<IpNetwork>()) {
+        return prefix.contains(address);
+    }
+    name.strip_suffix(wanted)
+        .is_some_and(|before| before.is_empty() || before.ends_with(['_', '/']))
+        || name
+            .strip_prefix(wanted.trim_start_matches(STACK))
+            .is_some_and(|rest| rest.starts_with('_'))
+}
+
+struct FlowTable<'a>(&'a Flows);
+
+impl fmt::Display for FlowTable<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let row = |Flow { id, connections, bytes, seconds_ago }: &Flow| {
+            vec![
+                id.caller.clone(),
+                id.callee.clone(),
+                id.port_text(),
+                id.verdict.as_str().to_owned(),
+                connections.to_string(),
+                bytes.to_string(),
+                format!("{seconds_ago} s ago"),
+            ]
+        };
+        let rows: Vec<_> = self.0.flows.iter().map(row).collect();
+        table::write(
+            f,
+            &["CALLER", "CALLEE", "PORT", "VERDICT", "CONNECTIONS", "BYTES", "LAST SEEN"],
+            &rows,
+        )?;
+        if self.0.lost > 0 {
+            writeln!(
+                f,
+                "! {} connections are missing: the counters had no room for them",
+                self.0.lost
+            )?;
+        }
+        if !self.0.silent.is_empty() {
+            writeln!(
+                f,
+                "! the flows of {} are missing: down, too old, or no answer",
+                short_list(&self.0.silent)
+            )?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_names_whole_parts() {
+        let names = ["shop_db", "shopping_mongodb", "container/db", "10.1.2.3"];
+        for (wanted, found) in [
+            ("db", "shop_db container/db"),
+            ("shop", "shop_db"),
+            ("stack/shop", "shop_db"),
+            ("10.1.0.0/16", "10.1.2.3"),
+            ("10.1.2.30", ""),
+        ] {
+            assert_eq!(
+                names
+                    .into_iter()
+                    .filter(|name| is_named(name, wanted))
+                    .collect::<Vec<_>>()
+                    .join(" "),
+                found
+            );
+        }
+    }
+
+    #[test]
+    fn follow_prints_only_what_is_new() {
+        let flows = |counts: &[(u16, u64)], lost| {
+            let id = |port| FlowId {
+                caller: "a".into(),
+                callee: "b".into(),
+                port,
+                protocol: "tcp".into(),
+                verdict: Verdict::Denied,
+            };
+            let flows = counts.iter().map(|&(port, connections)| Flow {
+                id: id(port),
+                connections,
+                bytes: 0,
+                seconds_ago: 0,
+            });
+            Flows { flows: flows.collect(), lost, silent: Vec::new() }
+        };
+        assert_eq!(
+            increase(&flows(&[(1, 5), (2, 5)], 1), &flows(&[(1, 5), (2, 7), (3, 1)], 4)),
+            flows(&[(2, 2), (3, 1)], 3)
+        );
+    }
+}
