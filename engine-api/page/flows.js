@@ -22,7 +22,7 @@ export function averageFlows(services) {
   const total = samples.reduce((sum, { seconds }) => sum + seconds, 0);
   const flows = new Map();
   for (const { seconds, flows: sampled } of samples) {
-    for (const { from, to, connections, bytes, dropped, why } of sampled) {
+    for (const { from, to, connections, bytes, dropped, why, denied } of sampled) {
       const key = `${from} ${to}`;
       if (!flows.has(key)) {
         flows.set(key, { key, ...ends(services, from, to), connections: 0, bytes: 0, dropped: 0, why });
@@ -32,6 +32,7 @@ export function averageFlows(services) {
       flow.bytes += bytes * seconds / total;
       flow.dropped += dropped * seconds;
       flow.why ||= why;
+      flow.denied ||= denied;
     }
   }
   return [...flows.values()].filter(({ bytes, dropped }) => bytes || dropped);

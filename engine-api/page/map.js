@@ -99,7 +99,7 @@ function line() {
     node,
     show(flow) {
       setAttribute(node, 'd', flow.path);
-      setAttribute(node, 'class', flow.dropped ? 'flow bad' : 'flow');
+      setAttribute(node, 'class', `flow${flow.dropped ? ' bad' : ''}${flow.denied ? ' denied' : ''}`);
       setAttribute(node, 'stroke-width', lineWidth(flow));
       setAttribute(node, 'data-from', flow.from.name);
       setAttribute(node, 'data-to', flow.to.name);
@@ -115,10 +115,11 @@ function boxOf(key, flows) {
   const sum = (list, name) => list.reduce((total, flow) => total + flow[name], 0);
   const end = incoming[0]?.to ?? outgoing[0].from;
   const dropped = sum(incoming, 'dropped');
+  const fate = incoming.every(flow => flow.denied || !flow.dropped) ? 'denied' : 'dropped';
   return {
     ...end,
     dropped,
-    text: dropped ? `${count(dropped)} dropped` : rate(sum(incoming.length ? incoming : outgoing, 'bytes')),
+    text: dropped ? `${count(dropped)} ${fate}` : rate(sum(incoming.length ? incoming : outgoing, 'bytes')),
   };
 }
 
