@@ -47,7 +47,7 @@ build_tests() {
     RUSTC_WRAPPER=$PWD/tests/quick-rustc.sh must "build of the tests" cargo_test "${PROGRAMS[@]}" --no-run
 }
 
-# Builds the earlier version for the case `mixed_versions`, unless the user names a program.
+# Builds the earlier version for the cases `mixed_versions…`, unless the user names a program.
 build_previous() {
     [ -z "${PREVIOUS:-}" ] || return 0
     export PREVIOUS=$PWD/target/previous/swarmnet
@@ -132,7 +132,7 @@ named_cases() {
     [ $# -gt 0 ] || refuse "T is missing: name cases of tests/cluster/cases, such as T=names_"
     build_daemon
     local part
-    for part; do [[ mixed_versions != *"$part"* ]] || build_previous; done
+    for part; do [[ mixed_versions_and_policy != *"$part"* ]] || build_previous; done
     stage "cluster cases" cluster "$@"
 }
 

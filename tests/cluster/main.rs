@@ -52,6 +52,7 @@ mod own_networks;
 mod page;
 mod pages;
 mod platforms;
+mod policy;
 mod publish;
 mod quorum;
 mod registry;

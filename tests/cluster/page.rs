@@ -7,6 +7,7 @@ use fantoccini::{Client, ClientBuilder, Locator};
 use serde_json::{Value, json};
 
 use crate::lab::Lab;
+use crate::policy::caller_of;
 
 /// First word on the command line that makes this binary the reader of the page.
 pub(crate) const VERB: &str = "read-page";
@@ -22,6 +23,11 @@ const SEEN: &[(&str, &str)] = &[
     ("a task waits, and why", "text('[data-service=broken]').includes('no suitable node')"),
     ("the fault is named", "text('#verdict').includes('service broken runs 0 of 1 tasks')"),
     ("visitors come", "document.querySelector('.flow[data-from=outside][data-to=web]')"),
+    (
+        "denied traffic is drawn",
+        "document.querySelector('.flow.denied[data-from=intruder][data-to=web]')",
+    ),
+    ("and explained", "text('#drops').includes('denied by network policy')"),
     ("the log is open", "text('#log').includes('serving on port 80')"),
 ];
 /// What the reader does then, and what follows on the page by itself.
@@ -30,7 +36,11 @@ const CHANGED: (&str, &str) = ("the change", "text('[data-service=web]').include
 
 pub(crate) fn shows_the_swarm(lab: &Lab) {
     lab.form();
-    lab.docker("service create --quiet --name web --replicas 2 --publish 8090:80 whoami");
+    lab.docker("network create --driver overlay --label swarmnet.policy.isolate=services apart");
+    lab.docker(
+        "service create --quiet --name web --network apart --replicas 2 --publish 8090:80 whoami",
+    );
+    lab.create(&format!("--name intruder --network apart {}", caller_of(&lab.vip("web"))));
     lab.docker("service create --detach --name broken --constraint node.labels.no==such whoami");
     let asks = |password: &str| {
         let curl = format!("curl -sk -o /dev/null -w %{{http_code}} {password} https://{ADDRESS}");
@@ -48,7 +58,7 @@ pub(crate) fn shows_the_swarm(lab: &Lab) {
     visitor.kill().unwrap();
     visitor.wait().unwrap();
     assert!(read.ok(), "the page does not show what it should");
-    lab.docker("service rm web broken");
+    lab.docker("service rm web broken intruder");
 }
 
 /// The reader, on a host of the lab.

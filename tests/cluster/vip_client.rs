@@ -105,7 +105,7 @@ impl Client {
 }
 
 /// A line that is being written is left out.
-fn parse(text: &str) -> Vec<Line> {
+pub(crate) fn parse(text: &str) -> Vec<Line> {
     let whole = text.rfind('\n').map_or("", |end| &text[..end]);
     let pairs = whole.lines().filter_map(|line| line.split_once(' '));
     pairs

@@ -4,7 +4,7 @@ use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
     churn, datagrams, egress, encryption, guard, ipv6_networks, ipv6_servers, mtu, names, networks,
-    offloads, overlay, own_networks, routing, statements, vip,
+    offloads, overlay, own_networks, policy, routing, statements, vip,
 };
 
 #[rustfmt::skip]
@@ -65,4 +65,8 @@ pub(super) const CASES: &[Case] = &[
     full("no_answer_is_wrong_under_churn", Shared(churn::every_answer_is_right)).timed(),
     full("hosts_become_no_routers", Destructive(routing::hosts_become_no_routers)),
     full("bulk_passes_cards_with_offloads", OwnLab(offloads::bulk_passes_on_every_path)),
+    gate("policy_is_written_from_observed_traffic", OwnLab(policy::page::is_written_from_observed_traffic)),
+    full("policy_holds_for_every_kind_of_caller", Destructive(policy::rules::hold_for_every_kind_of_caller)),
+    full("policy_ends_open_connections_within_a_second", Shared(policy::rules::end_open_connections_within_a_second)).timed(),
+    full("policy_has_no_wrong_verdict_under_churn", Destructive(policy::churn::no_verdict_is_wrong)),
 ];

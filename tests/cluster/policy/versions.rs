@@ -1,0 +1,58 @@
+//! Network policy beside a worker with the previous version.
+
+use swarmnet_tests::harness::engine::Engine;
+
+use super::swarmnet;
+use crate::lab::{Lab, assert_contains, binaries, wait_for};
+use crate::vip_client::{call, containers};
+
+pub(crate) fn keeps_off_older_nodes(engine: Engine) {
+    let previous = std::env::var_os("PREVIOUS").expect("PREVIOUS names an earlier swarmnet");
+    let folder = tempfile::tempdir_in(binaries()).unwrap();
+    let program = folder.path().join("swarmnet");
+    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
+    let lab =
+        Lab::on_engine(engine, "policy", &["--swarm", "--swarmnet", program.to_str().unwrap()]);
+    lab.docker("network create --driver overlay apps");
+    lab.create("--name db --hostname db --network apps --mode global --label swarmnet.policy.allow=good whoami");
+    for name in ["good", "bad"] {
+        lab.create(&format!(
+            "--name {name} --network apps --constraint node.hostname==node02 nginx"
+        ));
+    }
+    let target = format!("{} 80", lab.vip("db"));
+    std::fs::remove_file(&program).unwrap();
+    std::fs::copy(previous, &program).unwrap();
+    lab.restart_daemon("node02");
+    wait_for("the end of the task on the older node", || {
+        containers(&lab, "node02", "db").is_empty()
+    });
+    wait_for("the reason", || lab.docker("service ps --no-trunc db").contains("swarmnet too old"));
+    assert_eq!(call(&lab, "node02", "good", &target), "db");
+    assert_contains(&call(&lab, "node02", "bad", &target), "refused");
+    let refusal = "runs on node02, whose swarmnet is too old for network policy";
+    assert_contains(
+        &lab.refused(
+            "master",
+            "service update --detach --label-add swarmnet.policy.egress=none bad",
+        ),
+        refusal,
+    );
+    assert_contains(&swarmnet(&lab, "policy set apps isolate=stacks"), refusal);
+    assert_contains(&swarmnet(&lab, "flows"), "the flows of node02 are missing");
+
+    let addresses = ["master", "node01"].map(|host| lab.address_in(host, "db", "eth0"));
+    lab.lab_ok(&["stop", "master", "daemon"]);
+    lab.lab(&["start", "master", "daemon"]);
+    wait_for("the older manager's refusal", || {
+        lab.lab(&["logs", "master", "daemon"]).text().contains("uses_policy")
+    });
+    wait_for("the older programs", || {
+        lab.sh("master", "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
+    });
+    for address in addresses {
+        let url = format!("http://{address}/");
+        assert!(!lab.beside("node02", "bad", &["curl", "-sm3", &url]).ok(), "{address} is open");
+    }
+    lab.stop();
+}
