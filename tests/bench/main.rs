@@ -30,6 +30,7 @@ mod namespace;
 mod overlay;
 mod path;
 mod peers;
+mod policy;
 mod probe;
 mod program;
 mod recovery;
@@ -68,6 +69,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("failover", Measure::Lab(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
     ("vip", Measure::Lab(vip::measure)),
+    ("policy", Measure::Lab(policy::measure)),
     ("program", Measure::Alone(program::measure)),
     ("dns", Measure::Lab(dns::measure)),
     ("engines", Measure::Alone(engines::measure)),

@@ -44,7 +44,9 @@ pub(crate) fn run(words: &[String]) -> ExitCode {
             let length = Duration::from_millis(millis.parse().unwrap());
             names::ask(target, length, prefix, count.parse().unwrap())
         }
-        ["create", count, network] => services::create(count.parse().unwrap(), network),
+        ["create", count, network, ref labels @ ..] => {
+            services::create(count.parse().unwrap(), network, labels)
+        }
         _ => Err("no such probe".to_owned()),
     })
 }

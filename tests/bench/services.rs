@@ -1,5 +1,6 @@
 //! Ten thousand services, made as fast as the API takes them.
 
+use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
 
 use serde_json::json;
@@ -7,12 +8,14 @@ use serde_json::json;
 use crate::probe::exchange;
 
 /// Creates services without tasks, each with a VIP on a network; the finding is their number.
-pub(crate) fn create(count: usize, network: &str) -> Result<String, String> {
+pub(crate) fn create(count: usize, network: &str, labels: &[&str]) -> Result<String, String> {
+    let labels: BTreeMap<_, _> = labels.iter().filter_map(|it| it.split_once('=')).collect();
     let socket = std::env::var("DOCKER_HOST").map_err(|error| error.to_string())?;
     let socket = socket.trim_start_matches("unix://");
     for number in 0..count {
         let body = json!({
             "Name": format!("bench-vip-{number}"),
+            "Labels": labels,
             "TaskTemplate": {
                 "ContainerSpec": { "Image": "whoami" },
                 "Networks": [{ "Target": network }],
