@@ -81,10 +81,7 @@ impl NodeRules {
 fn range(word: &str) -> Option<PortRange> {
     let (ports, protocol) = match word.split_once('/') {
         None => (word, None),
-        Some((ports, name)) => {
-            let mut all = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter();
-            (ports, Some(all.find(|protocol| protocol.as_str() == name)?))
-        }
+        Some((ports, name)) => (ports, Some(Protocol::from_name(name)?)),
     };
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
     let (first, last) = (first.trim().parse().ok()?, last.trim().parse().ok()?);

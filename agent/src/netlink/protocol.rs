@@ -7,8 +7,7 @@ const ICMP: u8 = 1;
 /// Returns the name of an IP protocol, such as `tcp`; `other` for a protocol that services never
 /// use.
 pub fn protocol_name(number: u8) -> &'static str {
-    let mut with_ports = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter();
-    match with_ports.find(|protocol| protocol.number() == number) {
+    match Protocol::from_number(number) {
         Some(protocol) => protocol.as_str(),
         None if number == ICMP => "icmp",
         None => "other",

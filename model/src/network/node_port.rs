@@ -35,8 +35,7 @@ impl FromStr for NodePort {
 
     fn from_str(text: &str) -> Result<Self, NoPort> {
         let (port, protocol) = text.split_once('/').unwrap_or((text, Protocol::Tcp.as_str()));
-        let mut all = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter();
-        let protocol = all.find(|known| known.as_str() == protocol);
+        let protocol = Protocol::from_name(protocol);
         let port = port.parse().ok().filter(|port| *port != 0);
         let both = port.zip(protocol).map(|(port, protocol)| Self { port, protocol });
         both.ok_or_else(|| NoPort(text.to_owned()))

@@ -12,7 +12,6 @@ pub const STACK: &str = "stack/";
 /// Prefix of a service's full name, which is not looked up in a stack.
 pub const SERVICE: &str = "service/";
 const ICMP: u8 = 1;
-const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
 const NAME_BYTES_MAX: usize = 255;
 
 /// Range of ports of an IP protocol. The default stands for all ports of all protocols.
@@ -30,7 +29,7 @@ impl Ports {
             return Some(Self { protocol: ICMP, ..Self::default() });
         }
         let (range, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-        let protocol = PROTOCOLS.into_iter().find(|it| it.as_str() == protocol)?.number();
+        let protocol = Protocol::from_name(protocol)?.number();
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         let (first, last) = (first.parse().ok()?, last.parse().ok()?);
         (0 < first && first <= last).then_some(Self { protocol, first, last })
@@ -44,7 +43,7 @@ impl Ports {
 
 /// Returns the name of an IP protocol, or else its number.
 pub fn protocol_name(number: u8) -> String {
-    let known = PROTOCOLS.into_iter().find(|it| it.number() == number).map(Protocol::as_str);
+    let known = Protocol::from_number(number).map(Protocol::as_str);
     known.or((number == ICMP).then_some("icmp")).map_or_else(|| number.to_string(), str::to_owned)
 }
 
