@@ -146,7 +146,7 @@ pub fn prefixes(rule: &str, text: &str) -> Result<Vec<IpNetwork>, BadRule> {
 }
 
 /// Returns `10.0.0.0/8` for `10.1.2.3/8`.
-fn first_address(prefix: IpNetwork) -> IpNetwork {
+pub(crate) fn first_address(prefix: IpNetwork) -> IpNetwork {
     IpNetwork::new(prefix.network(), prefix.prefix()).expect("the length is that of a prefix")
 }
 

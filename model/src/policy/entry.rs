@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use ipnetwork::IpNetwork;
 
 use crate::network::endpoint::Protocol;
+use crate::network::publish::first_address;
 
 /// Prefixes of names that are no services.
 pub const CONTAINER: &str = "container/";
@@ -85,8 +86,7 @@ impl<'l> Entry<'l> {
                 return Some(Peer::Internet);
             }
             let bare = place.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(place);
-            let prefix: IpNetwork = bare.parse().ok()?;
-            IpNetwork::new(prefix.network(), prefix.prefix()).ok().map(Peer::Prefix)
+            bare.parse().ok().map(first_address).map(Peer::Prefix)
         })
     }
 
