@@ -1,28 +1,22 @@
 //! Routes of swarmnet's own for `swarmnet flows` and `swarmnet policy`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures::StreamExt as _;
-use futures::stream::iter;
 use http::StatusCode;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
 use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::policy::suggest::Stack;
-use swarmnet_model::{Call, Feature, NodeState, Tables};
-use tokio::time::timeout;
+use swarmnet_model::{Call, Feature, Tables};
 
 use super::network::find_swarm_network;
 use crate::app::{App, Exchange};
 use crate::body;
 use crate::error::ApiError;
 use crate::reply::{self, Answer};
-use crate::trace::ask::ask;
-
-const NODES_ASKED_AT_ONCE: usize = 16;
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::trace::ask::ask_each;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -69,21 +63,13 @@ async fn read<T: DeserializeOwned>(x: &mut Exchange) -> Result<T, ApiError> {
 
 /// Sums the flows of all nodes, and names the nodes that are down, too old or do not answer.
 async fn collect(app: &App, tables: &Tables) -> Flows {
-    let answers = iter(Vec::from_iter(tables.nodes.values().cloned())).map(|node| async move {
-        let answer = match node.status.state == NodeState::Down {
-            true => None,
-            false => timeout(ANSWER_TIMEOUT, ask::<NodeFlows>(app, &node.id, &Question::Flows))
-                .await
-                .ok(),
-        };
-        answer.and_then(Result::ok).ok_or_else(|| node.hostname().to_owned())
-    });
-    let (mut answers, mut sum, mut silent) =
-        (answers.buffered(NODES_ASKED_AT_ONCE), FlowSum::default(), Vec::new());
-    while let Some(answer) = answers.next().await {
+    let nodes = tables.nodes.values().cloned().collect();
+    let mut answers = ask_each::<NodeFlows>(app, nodes, &Question::Flows);
+    let (mut sum, mut silent) = (FlowSum::default(), Vec::new());
+    while let Some((host, answer)) = answers.next().await {
         match answer {
-            Ok(flows) => sum.add(flows),
-            Err(host) => silent.push(host),
+            Some(flows) => sum.add(flows),
+            None => silent.push(host),
         }
     }
     sum.finish(silent)

@@ -1,13 +1,19 @@
 //! Questions to any node about its data plane: directly to this node, by API socket to another
 //! node.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::iter;
+use futures::{Stream, StreamExt as _};
 use http::header::{CONTENT_TYPE, HOST, HeaderValue};
 use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use swarmnet_model::NodeId;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::{Node, NodeId, NodeState};
+use tokio::time::timeout;
 
 use crate::app::App;
 use crate::body::{BoxError, collect, full};
@@ -16,6 +22,8 @@ use crate::error::ApiError;
 
 /// Bytes of an answer; even the traffic of a large node needs less.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
+const NODES_ASKED_AT_ONCE: usize = 16;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends a question to a node, and reads the answer as the type that belongs to the question.
 ///
@@ -34,6 +42,23 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     serde_json::from_value(answer).map_err(|error| {
         ApiError::unavailable(format!("node {node} has another version of swarmnet: {error}"))
     })
+}
+
+/// Asks several nodes, and yields each host name with the answer; `None` for a node that is down,
+/// refuses or is too slow.
+pub(crate) fn ask_each<T: DeserializeOwned>(
+    app: &App,
+    nodes: Vec<Arc<Node>>,
+    question: &Question,
+) -> impl Stream<Item = (String, Option<T>)> {
+    let answers = iter(nodes).map(move |node| async move {
+        let answer = match node.status.state == NodeState::Down {
+            true => None,
+            false => timeout(ANSWER_TIMEOUT, ask(app, &node.id, question)).await.ok(),
+        };
+        (node.hostname().to_owned(), answer.and_then(Result::ok))
+    });
+    answers.buffered(NODES_ASKED_AT_ONCE)
 }
 
 async fn ask_other(app: &App, node: &NodeId, question: &Question) -> Result<Value, ApiError> {
