@@ -133,3 +133,15 @@ pub(crate) fn interleave(paths: &mut [Path<'_>], load: Load, rounds: usize) {
         }
     }
 }
+
+/// Compares requests and new connections of the first path with each other path. The names of the
+/// rows end in `condition`.
+pub(crate) fn compare_first(paths: &mut [Path<'_>], rounds: usize, condition: &str) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for load in [Load::Requests, Load::Connections] {
+        interleave(paths, load, rounds);
+        let named = |row: Row| Row { name: format!("{}, {condition}", row.name), ..row };
+        rows.extend(paths[1..].iter().map(|peer| named(paths[0].row(load, peer))));
+    }
+    rows
+}

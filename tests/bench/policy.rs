@@ -6,8 +6,8 @@ use swarmnet_tests::harness::place::Place;
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::overlay::tasks;
-use crate::path::{Load, Path, interleave};
-use crate::peers::static_overlay;
+use crate::path::{Path, compare_first};
+use crate::peers::{run_nft, static_overlay};
 use crate::report::Row;
 
 const ROUNDS: usize = 15;
@@ -19,10 +19,10 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     (open.name, nft.name) = ("no policy", "nftables");
     let mut paths = [protected(lab), open, nft];
     load_nft(&paths[2], 0);
-    let mut rows = round(&mut paths, "1 rule");
+    let mut rows = compare_first(&mut paths, ROUNDS, "1 rule");
     more_rules(lab);
     load_nft(&paths[2], SERVICES * RULES);
-    rows.extend(round(&mut paths, "10,000 rules"));
+    rows.extend(compare_first(&mut paths, ROUNDS, "10,000 rules"));
     rows
 }
 
@@ -38,16 +38,6 @@ fn protected(lab: &Lab) -> Path<'_> {
     let address = server.address("eth0");
     client.sh(&format!("curl -sv -m 5 {address} 2>&1 | grep refused"));
     Path::new("policy", client, server, address)
-}
-
-fn round(paths: &mut [Path<'_>], rules: &str) -> Vec<Row> {
-    let mut rows = Vec::new();
-    for load in [Load::Requests, Load::Connections] {
-        interleave(paths, load, ROUNDS);
-        let named = |row: Row| Row { name: format!("{}, {rules}", row.name), ..row };
-        rows.extend(paths[1..].iter().map(|peer| named(paths[0].row(load, peer))));
-    }
-    rows
 }
 
 /// Creates the services without tasks. A node has only the rules of its own tasks, so ten tasks bring as many
@@ -82,9 +72,7 @@ table ip bench {{
 ",
         path.client.address("eth0")
     );
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), script).unwrap();
     for end in [&path.client, &path.server] {
-        end.sh(&format!("nft -f {}", file.path().display()));
+        run_nft(end, &script);
     }
 }

@@ -6,8 +6,8 @@ use swarmnet_tests::harness::lab::{Lab, binaries, wait_for};
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::overlay::tasks;
-use crate::path::{Load, Path, interleave};
-use crate::peers::static_overlay;
+use crate::path::{Path, compare_first};
+use crate::peers::{run_nft, static_overlay};
 use crate::report::Row;
 
 const ROUNDS: usize = 11;
@@ -17,14 +17,14 @@ const NFT_VIP: &str = "10.98.0.1";
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let mut paths = paths(lab);
-    let mut rows = round(&mut paths, "1 service");
+    let mut rows = compare_first(&mut paths, ROUNDS, "1 service");
     rows[0].conditions.extend([
         "client on node01, server on node02, both on one CPU; one task behind the VIP".to_owned(),
         "direct: the task's own address, by the same overlay".to_owned(),
         format!("nftables: output DNAT by a map of {SERVICES} addresses, over bridge+vxlan"),
     ]);
     more_services(lab);
-    rows.extend(round(&mut paths, "10,000 services"));
+    rows.extend(compare_first(&mut paths, ROUNDS, "10,000 services"));
     rows
 }
 
@@ -36,19 +36,6 @@ fn paths(lab: &Lab) -> Vec<Path<'_>> {
     let nft = Path::new("nftables", peer.client, peer.server, NFT_VIP.to_owned());
     let direct = Path::new("direct", direct.client, direct.server, direct.address);
     vec![over_vip, direct, nft]
-}
-
-fn round(paths: &mut [Path<'_>], services: &str) -> Vec<Row> {
-    let mut rows = vec![];
-    for load in [Load::Requests, Load::Connections] {
-        interleave(paths, load, ROUNDS);
-        for peer in &paths[1..] {
-            let mut row = paths[0].row(load, peer);
-            row.name = format!("{}, {services}", row.name);
-            rows.push(row);
-        }
-    }
-    rows
 }
 
 /// One element leads to the server, the others to addresses that nobody asks for.
@@ -67,9 +54,7 @@ fn load_nft_map(peer: &Path<'_>) {
 ",
         elements.join(", ")
     );
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), script).unwrap();
-    peer.client.sh(&format!("nft -f {}", file.path().display()));
+    run_nft(&peer.client, &script);
     // The address has to be routed before its DNAT is looked at.
     peer.client.sh(&format!("ip route add 10.96.0.0/13 via {} dev eth0 onlink", peer.address));
 }
