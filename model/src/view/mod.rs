@@ -305,6 +305,11 @@ pub fn encryption_scope(view: &NodeView) -> EncryptionScope {
     }
 }
 
+/// Returns whether the swarm has ever had a network policy.
+pub fn uses_policy(view: &NodeView) -> bool {
+    matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_policy)
+}
+
 /// Returns the networks of a view.
 pub fn networks(view: &NodeView) -> impl Iterator<Item = &NetworkItem> {
     let from = ItemKey::Network(NetworkId::from_text(""));

@@ -9,8 +9,8 @@ use swarmnet_ebpf::abi::{
 use swarmnet_model::labels::Labels;
 use swarmnet_model::policy::entry::{Entry, Peer};
 use swarmnet_model::policy::rules::{self, Policy};
-use swarmnet_model::view::{assigned, network, services};
-use swarmnet_model::{Item, ItemKey, NetworkId, NodeView};
+use swarmnet_model::view::{assigned, network, services, uses_policy};
+use swarmnet_model::{NetworkId, NodeView};
 
 use super::{Rule, State};
 use crate::dataplane::identity::{Names, hash, task_tag};
@@ -63,10 +63,6 @@ impl<'v> Policies<'v> {
             &is_there,
         )
     }
-}
-
-pub fn uses_policy(view: &NodeView) -> bool {
-    matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_policy)
 }
 
 /// Returns the desired state. An endpoint that the view lacks has no name; in a swarm with policies, it is closed.

@@ -5,6 +5,7 @@ use std::fmt;
 
 use swarmnet_ebpf::abi::{Backend, Ep, EpKey, Node};
 use swarmnet_ebpf::map::{Backends, Eps};
+use swarmnet_model::view::uses_policy;
 
 use crate::dataplane::balancer::apply::ServiceWriter;
 use crate::dataplane::edit::Edit;
@@ -147,11 +148,7 @@ impl Plans {
         if input.policy {
             let Inputs { view, journal, .. } = input.inputs;
             let desired = policy::desired::desired(view, journal);
-            let observed = policy::observe::observe(
-                &kernel.maps,
-                &desired,
-                policy::desired::uses_policy(view),
-            )?;
+            let observed = policy::observe::observe(&kernel.maps, &desired, uses_policy(view))?;
             actions.extend(
                 policy::plan::plan(&desired, &observed, input.is_current)
                     .into_iter()

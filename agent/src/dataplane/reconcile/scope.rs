@@ -13,11 +13,10 @@ use std::sync::Arc;
 
 use swarmnet_model::difference::differences;
 use swarmnet_model::network::publish::PublishRules;
-use swarmnet_model::view::{ServiceItem, backends, services, tasks};
+use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy};
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::policy::desired::uses_policy;
 use crate::dataplane::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::Endpoint;
