@@ -1,4 +1,5 @@
-//! Ageing of the BPF flow table: the sweep, and the pause between two sweeps.
+//! Ageing of the BPF flow table: the sweep, and the pause between two sweeps. Each sweep also makes
+//! room in the counters of `swarmnet flows`.
 
 use std::time::Duration;
 

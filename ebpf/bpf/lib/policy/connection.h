@@ -103,7 +103,8 @@ static __always_inline int judge_known(struct exchange *x, const struct ep_polic
 	return verdict;
 }
 
-/* Judges a packet without an entry, and adds one unless the packet is denied: a scan evicts nothing. */
+/* Judges a packet without an entry, and adds one unless the packet is denied. A denied scan adds no
+ * entry for the callee, but can add entries for the caller. */
 static __always_inline int judge_unknown(struct exchange *x, const struct ep_policy *own, __u64 policy,
 					 const struct policy_ct_key *key)
 {
