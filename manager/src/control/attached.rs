@@ -226,7 +226,9 @@ fn obstacle(node: &Node, network: &Network) -> Option<String> {
         return Some("the swarmnet of this node is too old for IPv6".to_owned());
     }
     if policy::labels::restricts(&network.spec.labels) && !node.supports(Feature::NetworkPolicy) {
-        return Some("the swarmnet of this node is too old for network policy".to_owned());
+        return Some(
+            "the swarmnet of this node is too old for network policy: upgrade it".to_owned(),
+        );
     }
     let reason = node.encryption_obstacle().filter(|_| network.encrypted)?;
     Some(format!("this node cannot encrypt: {reason}"))

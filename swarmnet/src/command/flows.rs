@@ -108,7 +108,7 @@ impl fmt::Display for FlowTable<'_> {
         if !self.0.silent.is_empty() {
             writeln!(
                 f,
-                "! the flows of {} are missing: down, too old, or no answer",
+                "! the flows of {} are missing: down, too old, or no answer; see `swarmnet status`",
                 short_list(&self.0.silent)
             )?;
         }
