@@ -72,6 +72,7 @@ features! {
     SchedulePrefixes:  8, "0.3", Managers, false, "schedules with @every or CRON_TZ";
     DeviceRequests:    9, "0.3", TaskNode, false, "CDI devices and GPU capabilities";
     NetworkPolicy:    10, "0.3", TaskNode, true,  "network policies";
+    Locality:         11, "0.3", AllNodes, false, "preferences for near tasks";
 }
 
 #[cfg(test)]

@@ -74,6 +74,8 @@ pub const ROUTES_PER_NODE_MAX: usize = 256;
 pub const NAME_LIST_BYTES_MAX: usize = 16 << 10;
 /// Bytes that an entry of such a list needs beside the name.
 pub const NAME_ENTRY_BYTES: usize = 24;
+/// Node labels by which all services prefer near tasks: every node learns their values on all nodes.
+pub const ZONE_LABELS_MAX: usize = 16;
 /// Networks of a task.
 pub const NETWORKS_PER_TASK_MAX: usize = 256;
 /// Plain containers of a node on swarm networks: a node that asks without end must not fill the

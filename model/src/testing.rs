@@ -63,6 +63,7 @@ pub fn peer(id: &str, last: u8) -> Peer {
         hostname: id.to_owned(),
         addr: [10, 20, 20, last].into(),
         tunnel_key: None,
+        zones: Default::default(),
     }
 }
 
@@ -108,6 +109,7 @@ pub fn service(id: &str) -> ServiceItem {
         networks: Vec::new(),
         ports: Vec::new(),
         publish: Default::default(),
+        vip_prefer: None,
     }
 }
 

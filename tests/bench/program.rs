@@ -134,6 +134,7 @@ pub(crate) fn few() -> NodeView {
         hostname: id.to_owned(),
         addr: Ipv4Addr::new(10, 20, 20, last).into(),
         tunnel_key: None,
+        zones: Default::default(),
     };
     let cluster_id = ClusterId::from_text("cluster1");
     let settings = Settings {
@@ -171,6 +172,7 @@ fn add_service(view: &mut NodeView, service: u32) {
         networks: Vec::new(),
         ports: Vec::new(),
         publish: Default::default(),
+        vip_prefer: None,
     };
     view.insert(ItemKey::Service(id), Item::Service(item));
     for number in 0..BACKENDS {

@@ -143,6 +143,7 @@ mod tests {
                 hostname: id.to_owned(),
                 addr: [10, 20, 20, 1].into(),
                 tunnel_key: None,
+                zones: Default::default(),
             })
         };
         let signed = |sign: char| words.iter().filter_map(move |word| word.strip_prefix(sign));

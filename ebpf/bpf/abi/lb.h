@@ -30,7 +30,7 @@ enum port_flag {
 struct svc { /* sel, mg, mgl: base(32) | count(16) | tag(16), one aligned word each */
 	__u64 sel; /* VIP slots */
 	__u64 mg;  /* Maglev table of the mesh */
-	__u64 mgl; /* Maglev table of local backends, used with PORT_LOCAL_PREF; 0 = none */
+	__u64 mgl; /* backends on this node or in its zone, for a VIP and with PORT_LOCAL_PREF; 0 = none */
 	__u32 vni;
 	__be32 vip;
 	__u32 flags; /* enum svc_flag */

@@ -57,33 +57,41 @@ CHECKED_ONCE int is_silent(__u32 node)
 	return waited >= SILENT_AFTER && waited < SILENT_UNTIL;
 }
 
-/* Like `pick`, but TCP takes one of the next slots if the backend's node is silent. */
-CHECKED_ONCE __u32 pick_answering(__u64 range, __u32 r, __u32 proto)
+/* Like `pick`, but TCP takes one of the next slots if the backend's node is silent; 0 if all are. */
+static __always_inline __u32 skip_silent(__u64 range, __u32 r, __u32 proto)
 {
 	struct be *b;
 	__u32 i, id;
 
-	for (i = 0; proto == IPPROTO_TCP && i < SILENT_SKIPS; i++) {
+	for (i = 0; i < SILENT_SKIPS; i++) {
 		id = pick(range, r + i);
-		b = bpf_map_lookup_elem(&backends, &id);
-		if (!b)
-			break;
-		if (!is_silent(b->node))
+		b = proto == IPPROTO_TCP ? bpf_map_lookup_elem(&backends, &id) : 0;
+		if (!b || !is_silent(b->node))
 			return id;
 	}
-	return pick(range, r);
+	return 0;
 }
 
-/*
- * Returns the backend for a published port: a task of this node if the service prefers local tasks
- * and has one here.
- */
+/* Returns a backend on a node that answers: from the slots `near` if they have one, else from `all`. */
+CHECKED_ONCE __u32 pick_answering(__u64 near, __u64 all, __u32 r, __u32 proto)
+{
+	__u32 id = near ? skip_silent(near, r, proto) : 0;
+
+	return id ?: skip_silent(all, r, proto) ?: pick(all, r);
+}
+
+/* Returns the backend for a VIP. */
+static __always_inline __u32 vip_pick(const struct svc *s, __u32 hash, __u32 proto)
+{
+	return pick_answering(read_range(&s->mgl), read_range(&s->sel), hash, proto);
+}
+
+/* Returns the backend for a published port. */
 static __always_inline __u32 mesh_pick(const struct svc *s, __u32 port_flags, const struct ct_key *k)
 {
-	__u32 hash = mesh_hash(k, port_flags);
-	__u32 local = port_flags & PORT_LOCAL_PREF ? pick(read_range(&s->mgl), hash) : 0;
+	__u64 near = port_flags & PORT_LOCAL_PREF ? read_range(&s->mgl) : 0;
 
-	return local ? local : pick_answering(read_range(&s->mg), hash, k->proto);
+	return pick_answering(near, read_range(&s->mg), mesh_hash(k, port_flags), k->proto);
 }
 
 #endif /* SWN_NODE_HEALTH_H */

@@ -51,7 +51,7 @@ CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pk
 
 	if (!s || !k || !p)
 		return DROP_VIP_NO_BACKEND;
-	v.be = pick_answering(read_range(&s->sel), flow_hash(k), k->proto);
+	v.be = vip_pick(s, flow_hash(k), k->proto);
 	b = bpf_map_lookup_elem(&backends, &v.be);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;

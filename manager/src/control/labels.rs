@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 
 use swarmnet_model::labels::container::{DEVICES_LABEL, needed_devices};
 use swarmnet_model::labels::start_order::{AFTER_LABEL, StartOrder};
-use swarmnet_model::labels::{self, BadLabel, address};
-use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
+use swarmnet_model::labels::{self, BadLabel, address, prefer};
+use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, ZONE_LABELS_MAX};
 use swarmnet_model::{
     Attachment, CallError, EndpointMode, Feature, Network, Service, ServiceId, ServiceSpec, Tables,
     Task, network::publish,
@@ -27,6 +27,7 @@ pub(super) fn check(
     let services = tables.services.values().map(AsRef::as_ref);
     let others: Vec<_> = services.filter(|it| !it.pending_delete && Some(&it.id) != own).collect();
     check_devices(spec, &others)
+        .and_then(|()| check_zones(spec, &others))
         .and_then(|()| check_start_order(spec, &others))
         .and_then(|()| check_addresses(tables, spec, own, &others))
         .map_err(|error| CallError::invalid(error.to_string()))
@@ -46,6 +47,9 @@ fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), 
     }
     if labels::container::has_device_requests(&spec.labels) {
         tables.require(Feature::DeviceRequests)?;
+    }
+    if prefer::node_labels(&spec.labels).next().is_some() {
+        tables.require(Feature::Locality)?;
     }
     if labels::schedule::has_prefix(&spec.labels) {
         tables.require(Feature::SchedulePrefixes)?;
@@ -70,6 +74,19 @@ fn check_devices(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel
         "the devices of all services need more than {NAME_LIST_BYTES_MAX} bytes: name folders"
     );
     Err(BadLabel::new(DEVICES_LABEL, reason))
+}
+
+fn check_zones(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> {
+    let Some((label, _)) = prefer::node_labels(&spec.labels).next() else { return Ok(()) };
+    let specs = others.iter().map(|other| &other.spec).chain([spec]);
+    let names = specs.flat_map(|spec| prefer::node_labels(&spec.labels)).map(|(_, name)| name);
+    if names.collect::<BTreeSet<_>>().len() <= ZONE_LABELS_MAX {
+        return Ok(());
+    }
+    Err(BadLabel::new(
+        label,
+        format!("all services together may name {ZONE_LABELS_MAX} node labels"),
+    ))
 }
 
 /// Refuses services that wait for each other. An unknown service is accepted: `docker stack deploy`
@@ -183,6 +200,10 @@ mod tests {
             ("swarmnet.privileged=yes", "\"yes\" is not true or false"),
             ("swarmnet.rebalance=", "\"\" is not true or false"),
             ("swarmnet.devices=ttyACM0", "is not a list of devices"),
+            ("swarmnet.vip.prefer=zone", "is not local, or a node label"),
+            ("swarmnet.vip.prefer=node.labels.zone==a", "is not local, or a node label"),
+            ("swarmnet.vip.prefer=local dnsrr", "has no VIP"),
+            ("swarmnet.publish.prefer=node.labels.", "or a node label"),
             ("swarmnet.shm-size=big", "is not a size"),
             ("swarmnet.schedule=@daily", "only for the modes"),
             ("swarmnet.schedule=3 job=1/1", "is not a cron expression"),

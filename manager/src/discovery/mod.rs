@@ -13,5 +13,6 @@
 //! before the first packet.
 
 pub mod node_backends;
+mod peers;
 pub mod plan;
 pub mod views;

@@ -1,20 +1,21 @@
 //! Pure: makes the items of a node's view from a snapshot.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use swarmnet_model::labels::container::needed_devices;
+use swarmnet_model::labels::prefer;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::network::publish::{self, PublishRules};
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
 use swarmnet_model::view::{
-    AssignedTask, Backend, BackendState, NetworkItem, NetworkShown, Peer, ServiceItem,
-    ServiceNetwork, Settings,
+    AssignedTask, Backend, BackendState, NetworkItem, NetworkShown, ServiceItem, ServiceNetwork,
+    Settings,
 };
 use swarmnet_model::{
-    AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, Node, NodeId, NodeState,
-    PublishMode, Service, Tables, Task, TaskReason, TaskState, Timestamp, policy,
+    AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, NodeState, PublishMode,
+    Service, Tables, Task, TaskReason, TaskState, policy,
 };
 
 use crate::registry_logins::RegistryLogins;
@@ -61,27 +62,6 @@ fn settings(tables: &Tables) -> Option<Item> {
         devices: tables.services.values().flat_map(|it| needed_devices(&it.spec.labels)).collect(),
     };
     Some(Item::Settings(settings))
-}
-
-/// Returns one peer per address. A host that left and joined again has two nodes until the old one
-/// is removed; meanwhile, the address belongs to the node that uses it now.
-pub(super) fn peers(tables: &Tables) -> impl Iterator<Item = (ItemKey, Item)> {
-    let mut by_addr: BTreeMap<_, &Arc<Node>> = BTreeMap::new();
-    for node in tables.nodes.values().filter(|n| !n.status.addr.is_unspecified()) {
-        let holder = by_addr.entry(node.data_path_addr()).or_insert(node);
-        if claim(node) > claim(holder) {
-            *holder = node;
-        }
-    }
-    by_addr.into_values().map(|node| {
-        let peer = Peer {
-            node_id: node.id.clone(),
-            hostname: node.hostname().to_owned(),
-            addr: node.data_path_addr(),
-            tunnel_key: node.tunnel_key(),
-        };
-        (ItemKey::Peer(node.id.clone()), Item::Peer(peer))
-    })
 }
 
 /// Returns the networks of tasks on a node that have not ended (the containers may still exist),
@@ -211,12 +191,6 @@ fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     }
 }
 
-/// Returns the sort key of a node's claim to an address: nodes that are not down win, then the
-/// youngest.
-fn claim(node: &Node) -> (bool, Timestamp, &NodeId) {
-    (node.status.state != NodeState::Down, node.created_at, &node.id)
-}
-
 fn network_item(network: &Network) -> NetworkItem {
     NetworkItem {
         id: network.id.clone(),
@@ -255,6 +229,7 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
         ports: endpoint.ports.iter().filter(|p| p.mode == PublishMode::Ingress).cloned().collect(),
         // A newer manager may have accepted labels that this one cannot read.
         publish: publish::rules(&service.spec.labels).unwrap_or_else(|_| PublishRules::closed()),
+        vip_prefer: prefer::of_vip(&service.spec.labels).ok().flatten(),
     };
     let known = !item.ports.is_empty()
         || !item.vips.is_empty()

@@ -1,15 +1,16 @@
 //! Text scenarios: the items of each node's view.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
 use swarmnet_model::task::NetworkAttachmentSpec;
 use swarmnet_model::view::backends;
 use swarmnet_model::{
-    Attachment, ContainerSpec, DesiredState, EndpointSpec, NetworkSpec, NodeDescription, NodeId,
-    NodeSpec, NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId,
-    ServiceMode, ServiceSpec, Subnet, TaskId, TaskReason, TaskSpec, TaskStatus, Version, Vip, Vni,
-    testing,
+    Attachment, ContainerSpec, DesiredState, EndpointSpec, NetworkSpec, Node, NodeDescription,
+    NodeId, NodeSpec, NodeStatus, PortSpec, Protocol, Role, SecretText, ServiceEndpoint, ServiceId,
+    ServiceMode, ServiceSpec, Subnet, TaskId, TaskReason, TaskSpec, TaskStatus, Timestamp, Version,
+    Vip, Vni, testing,
 };
 
 use super::*;

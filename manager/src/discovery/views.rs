@@ -18,6 +18,7 @@ use swarmnet_model::{
     ServiceId, Tables, Task, TaskId, TaskState, policy,
 };
 
+use super::peers::{WantedFacts, peers};
 use super::plan;
 use crate::registry_logins::RegistryLogins;
 
@@ -32,6 +33,8 @@ pub struct NodeViews {
     tables: Arc<Tables>,
     /// Encrypted parts of `tables`; finding them takes a walk over all networks.
     scope: EncryptionScope,
+    /// Facts that the services of `tables` ask for.
+    wanted: WantedFacts,
     /// Assigned tasks by node and by service.
     by_node: BTreeMap<NodeId, BTreeSet<TaskId>>,
     by_service: BTreeMap<ServiceId, BTreeSet<TaskId>>,
@@ -82,6 +85,7 @@ impl Default for NodeViews {
         Self {
             tables: Arc::default(),
             scope: EncryptionScope::Nothing,
+            wanted: WantedFacts::default(),
             by_node: BTreeMap::new(),
             by_service: BTreeMap::new(),
             attached: BTreeMap::new(),
@@ -110,7 +114,7 @@ impl NodeViews {
         self.note_networks(&old, &mut changed);
         self.note_encryption(&mut changed);
         for (networks, view) in &mut self.shared {
-            refresh((tables, self.scope), networks, view, &changed);
+            refresh((tables, self.scope, &self.wanted), networks, view, &changed);
         }
         for (node, tasks) in &changed.nodes {
             self.refresh_own(node, tasks);
@@ -216,7 +220,8 @@ impl NodeViews {
         }
     }
 
-    fn note_services(&self, old: &Tables, changed: &mut ChangedItems) {
+    fn note_services(&mut self, old: &Tables, changed: &mut ChangedItems) {
+        let mut wants_other_facts = false;
         for MapDifference { old, new, .. } in differences(&old.services, &self.tables.services) {
             let Some(id) = old.or(new).map(|service| service.id.clone()) else { continue };
             let publishes =
@@ -234,10 +239,16 @@ impl NodeViews {
             let policy = |service: Option<&Arc<Service>>| {
                 service.map(|it| policy::labels::for_nodes(&it.spec.labels))
             };
-            if policy(old) != policy(new) {
+            let differs = WantedFacts::of(old) != WantedFacts::of(new);
+            if differs || policy(old) != policy(new) {
                 self.note_tasks_of(&id, changed);
             }
+            wants_other_facts |= differs;
             changed.items.insert(ItemKey::Service(id));
+        }
+        if wants_other_facts {
+            self.wanted = WantedFacts::of(self.tables.services.values());
+            changed.peers = true;
         }
     }
 
@@ -374,19 +385,19 @@ impl NodeViews {
         changed.items.extend(tasks.cloned().map(ItemKey::Backend));
         changed.items.extend(self.tables.attached.keys().cloned().map(ItemKey::Backend));
         let mut view = NodeView::new();
-        refresh((&self.tables, self.scope), networks, &mut view, &changed);
+        refresh((&self.tables, self.scope, &self.wanted), networks, &mut view, &changed);
         view
     }
 }
 
 fn refresh(
-    (tables, scope): (&Tables, EncryptionScope),
+    (tables, scope, wanted): (&Tables, EncryptionScope, &WantedFacts),
     networks: &NetworkSet,
     view: &mut NodeView,
     changed: &ChangedItems,
 ) {
     if changed.peers {
-        let peers: NodeView = plan::peers(tables).collect();
+        let peers = peers(tables, wanted);
         let from = ItemKey::Peer(NodeId::from_text(""));
         let known = view.range(from..).map(|(key, _)| key);
         let known = known.take_while(|key| matches!(key, ItemKey::Peer(_)));

@@ -7,6 +7,7 @@
 
 pub mod address;
 pub mod container;
+pub mod prefer;
 pub mod schedule;
 pub mod start_order;
 mod value;
@@ -28,7 +29,8 @@ pub const STICKY_VOLUMES_LABEL: &str = "swarmnet.volumes.sticky";
 pub const SHARE_LOGINS_LABEL: &str = "swarmnet.registry.share-logins";
 
 const PREFIX: &str = "swarmnet.";
-const OTHER_LABELS: [&str; 6] = [
+const OTHER_LABELS: [&str; 7] = [
+    prefer::VIP_PREFER_LABEL,
     REBALANCE_LABEL,
     STICKY_VOLUMES_LABEL,
     schedule::SCHEDULE_LABEL,
@@ -46,6 +48,7 @@ pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
     start_order::StartOrder::read(&spec.labels)?;
     schedule::check(spec)?;
     address::check(spec)?;
+    prefer::check(spec)?;
     check_switches(&spec.labels)
 }
 
@@ -87,6 +90,7 @@ pub fn is_known(label: &str) -> bool {
 pub fn feature(label: &str) -> Option<Feature> {
     match label {
         STICKY_VOLUMES_LABEL => None,
+        prefer::VIP_PREFER_LABEL => Some(Feature::Locality),
         _ if OTHER_LABELS.contains(&label) => Some(Feature::ServiceLabels),
         _ => is_known(label).then_some(Feature::ContainerOptions),
     }

@@ -7,6 +7,7 @@ use ipnetwork::{IpNetwork, Ipv4Network};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::PREFIXES_PER_RULE_MAX;
+use crate::network::locality::Locality;
 
 /// Prefix of the labels with access rules. An unknown label with this prefix is refused, because a
 /// typing error must not leave a port open.
@@ -17,8 +18,7 @@ pub const ALLOW_LABEL: &str = "swarmnet.publish.allow";
 /// Label with the node addresses that serve the ports, such as `10.20.0.0/16`; without the label,
 /// all addresses do.
 pub const ADDRESS_LABEL: &str = "swarmnet.publish.address";
-/// Label with the value `local`: a node sends clients to tasks on the same node as long as such
-/// tasks exist.
+/// Label with a [`Locality`]: a node sends clients to near tasks as long as such tasks exist.
 pub const PREFER_LABEL: &str = "swarmnet.publish.prefer";
 /// Label with the value `client`: all connections from an address go to the same task.
 pub const STICKY_LABEL: &str = "swarmnet.publish.sticky";
@@ -35,7 +35,7 @@ pub struct PublishRules {
     pub allow: Vec<IpNetwork>,
     /// Node addresses that serve the ports; empty: every address.
     pub addresses: Vec<IpNetwork>,
-    pub prefer_local: bool,
+    pub prefer: Option<Locality>,
     pub sticky: bool,
 }
 
@@ -62,27 +62,40 @@ struct RulesDocument {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     addresses6: Vec<IpNetwork>,
     prefer_local: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prefer_zone: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     sticky: bool,
 }
 
 impl From<PublishRules> for RulesDocument {
-    fn from(PublishRules { allow, addresses, prefer_local, sticky }: PublishRules) -> Self {
+    fn from(PublishRules { allow, addresses, prefer, sticky }: PublishRules) -> Self {
         let [(allow, allow6), (addresses, addresses6)] = [allow, addresses].map(|rule| {
             let (four, six): (Vec<_>, Vec<_>) = rule.into_iter().partition(IpNetwork::is_ipv4);
             (if four.is_empty() && !six.is_empty() { vec![NOBODY] } else { four }, six)
         });
-        Self { allow, allow6, addresses, addresses6, prefer_local, sticky }
+        let prefer_local = prefer == Some(Locality::Local);
+        let prefer_zone = prefer.and_then(Locality::into_node_label);
+        Self { allow, allow6, addresses, addresses6, prefer_local, prefer_zone, sticky }
     }
 }
 
 impl From<RulesDocument> for PublishRules {
     fn from(document: RulesDocument) -> Self {
-        let RulesDocument { allow, allow6, addresses, addresses6, prefer_local, sticky } = document;
+        let RulesDocument {
+            allow,
+            allow6,
+            addresses,
+            addresses6,
+            prefer_local,
+            prefer_zone,
+            sticky,
+        } = document;
         let [allow, addresses] = [(allow, allow6), (addresses, addresses6)].map(|(four, six)| {
             if four == [NOBODY] && !six.is_empty() { six } else { [four, six].concat() }
         });
-        Self { allow, addresses, prefer_local, sticky }
+        let prefer = prefer_zone.map(Locality::Zone).or(prefer_local.then_some(Locality::Local));
+        Self { allow, addresses, prefer, sticky }
     }
 }
 
@@ -99,7 +112,9 @@ pub enum BadRule {
     Prefix { rule: String, text: String },
     #[error("{rule}: at most {PREFIXES_PER_RULE_MAX} addresses and prefixes")]
     TooMany { rule: String },
-    #[error("label {PREFER_LABEL}: {0:?} is not known, use \"local\"")]
+    #[error(
+        "label {PREFER_LABEL}: {0:?} is not known, use \"local\" or a node label such as node.labels.zone"
+    )]
     Preference(String),
     #[error("label {STICKY_LABEL}: {0:?} is not known, use \"client\"")]
     Stickiness(String),
@@ -115,8 +130,10 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<PublishRules, BadRule>
         match label.as_str() {
             ALLOW_LABEL => rules.allow = prefixes(&format!("label {label}"), text)?,
             ADDRESS_LABEL => rules.addresses = prefixes(&format!("label {label}"), text)?,
-            PREFER_LABEL if text == "local" => rules.prefer_local = true,
-            PREFER_LABEL => return Err(BadRule::Preference(text.clone())),
+            PREFER_LABEL => {
+                let wrong = || BadRule::Preference(text.clone());
+                rules.prefer = Some(Locality::parse(text).ok_or_else(wrong)?);
+            }
             STICKY_LABEL if text == "client" => rules.sticky = true,
             STICKY_LABEL => return Err(BadRule::Stickiness(text.clone())),
             _ => return Err(BadRule::Unknown(label.clone())),
@@ -183,7 +200,7 @@ mod tests {
     fn rules_are_read_from_the_labels_and_other_labels_are_not_concerned() {
         let rules = read(ALLOW_LABEL, "10.1.2.3/8, 192.0.2.7").unwrap();
         assert_eq!(rules.allow, list("10.0.0.0/8,192.0.2.7/32"));
-        assert!(read(PREFER_LABEL, "local").unwrap().prefer_local);
+        assert_eq!(read(PREFER_LABEL, "local").unwrap().prefer, Some(Locality::Local));
         assert!(read(STICKY_LABEL, "client").unwrap().sticky);
         assert_eq!(read("traefik.enable", "true").unwrap(), PublishRules::default());
     }

@@ -2,8 +2,8 @@
 
 use self::Object::{Network, SecretOrConfig, Service, ServiceOrNetwork, ServiceOrSwarm, Swarm};
 use crate::labels::{
-    REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL, address, container, schedule,
-    start_order,
+    REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL, address, container, prefer,
+    schedule, start_order,
 };
 use crate::network::publish;
 use crate::policy::labels as policy;
@@ -53,7 +53,7 @@ const LABELS: &[(&str, Object, &str, &str, &str)] = &[
     (publish::ALLOW_LABEL, Service, "10.0.0.0/8,2001:db8::/32",
         "clients that may reach published ports", "ports.md#who-may-reach-a-published-port"),
     (publish::PREFER_LABEL, Service, "local",
-        "a node prefers its own tasks for published ports", "ports.md#who-may-reach-a-published-port"),
+        "published ports prefer tasks on the same node, or in the same zone", "networking.md#locality"),
     (publish::STICKY_LABEL, Service, "client",
         "sticky sessions by client address", "services.md#sticky-sessions-and-fixed-addresses"),
     (REBALANCE_LABEL, ServiceOrSwarm, "true",
@@ -68,6 +68,8 @@ const LABELS: &[(&str, Object, &str, &str, &str)] = &[
         "as `docker run --shm-size`", "services.md#devices-gpus-privileges-shared-memory"),
     (DEADLINE_LABEL, ServiceOrSwarm, "2m",
         "time for a new task of a rolling update to run", "services.md#rolling-updates"),
+    (prefer::VIP_PREFER_LABEL, Service, "node.labels.zone",
+        "the VIP prefers tasks on the caller's node, or in its zone", "networking.md#locality"),
     (STICKY_VOLUMES_LABEL, ServiceOrSwarm, "true",
         "whether tasks wait for the node with their local volumes", "services.md#volumes"),
 ];

@@ -22,6 +22,7 @@ use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::network::Subnet;
 use crate::network::encryption::{EncryptionScope, TunnelKey};
 use crate::network::endpoint::{Attachment, EndpointMode, PublishedPort, Vip};
+use crate::network::locality::Locality;
 use crate::network::publish::PublishRules;
 use crate::network::vni::Vni;
 use crate::secrets::secret_text::SecretText;
@@ -83,6 +84,9 @@ pub struct Peer {
     /// The node's end of the encrypted tunnel, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel_key: Option<TunnelKey>,
+    /// Labels of the node by which services prefer near tasks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub zones: BTreeMap<String, String>,
 }
 
 /// Network on which this node has a task or a plain container.
@@ -167,6 +171,9 @@ pub struct ServiceItem {
     /// Access rules for the ports, also for ports in host mode.
     #[serde(default)]
     pub publish: PublishRules,
+    /// Tasks that callers of the VIPs prefer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vip_prefer: Option<Locality>,
 }
 
 /// Network for the tasks of a service, with the service's aliases on the network.

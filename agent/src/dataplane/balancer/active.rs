@@ -1,6 +1,6 @@
 //! Pure: the active backends of each service.
 
-use swarmnet_model::TaskId;
+use swarmnet_model::{NodeId, TaskId};
 
 /// Backend that gets new flows of its service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,6 +10,7 @@ pub(super) struct ActiveBackend<'a> {
     /// VNI of the network; 0: the mesh of published ports.
     pub(super) vni: u32,
     pub(super) task: &'a TaskId,
+    pub(super) node: &'a NodeId,
     pub(super) id: u32,
 }
 

@@ -1,6 +1,7 @@
 //! Pure: services and backends of the view → map entries and slots.
 
 use swarmnet_ebpf::abi::{self, Backend, Be32};
+use swarmnet_model::network::locality::Locality;
 use swarmnet_model::view::{self, BackendState};
 use swarmnet_model::{Attachment, TaskId};
 
@@ -30,7 +31,13 @@ pub fn desired(inputs: &Inputs) -> State {
             };
             state.backends.insert(id, value);
             if let Some(service) = service.filter(|_| backend.state == BackendState::Active) {
-                active.push(ActiveBackend { service, vni: key.vni, task: &backend.task_id, id });
+                active.push(ActiveBackend {
+                    service,
+                    vni: key.vni,
+                    task: &backend.task_id,
+                    node: &backend.node_id,
+                    id,
+                });
             }
         }
     }
@@ -77,10 +84,12 @@ fn add_vips(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
             let found = inputs.network(&vip.network_id).zip(inputs.numbers.services.get(&key));
             let Some((network, index)) = found else { continue };
             let vni = network.vni.get();
+            let active = active.of(place, vni);
             let entry = ServiceEntry {
                 vni,
                 vip: Be32::new(vip.address.ip()),
-                vip_slots: active.of(place, vni).iter().map(|active| active.id).collect(),
+                vip_slots: ids(active),
+                local_slots: ids(&near(inputs, active, service.vip_prefer.as_ref())),
                 ..ServiceEntry::default()
             };
             state.services.insert(*index, entry);
@@ -94,13 +103,36 @@ fn add_mesh(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
         let key = ServiceKey::Mesh(service.id.clone());
         let Some(index) = inputs.numbers.services.get(&key) else { continue };
         let active = active.of(place, abi::VNI_HOST);
-        let here = |id: &u32| state.backends.get(id).is_some_and(|backend| backend.node == 0);
-        let preferred = active.iter().filter(|_| service.publish.prefer_local);
-        let local_slots = preferred.map(|active| active.id).filter(here).collect();
+        let near = near(inputs, active, service.publish.prefer.as_ref());
+        // The nodes of a zone must agree on the backend of a client.
+        let is_zone = matches!(service.publish.prefer, Some(Locality::Zone(_)));
+        let local_slots = if is_zone { mesh_slots(&near) } else { ids(&near) };
         let mesh_slots = mesh_slots(active);
         let entry = ServiceEntry { mesh_slots, local_slots, ..ServiceEntry::default() };
         state.services.insert(*index, entry);
     }
+}
+
+/// Returns the backends that this node prefers. A node without the zone's label prefers none.
+fn near<'a>(
+    inputs: &Inputs,
+    active: &[ActiveBackend<'a>],
+    prefer: Option<&Locality>,
+) -> Vec<ActiveBackend<'a>> {
+    let all = active.iter().copied();
+    match prefer {
+        None => Vec::new(),
+        Some(Locality::Local) => all.filter(|it| *it.node == inputs.node_id).collect(),
+        Some(Locality::Zone(label)) => {
+            let zone = |node| view::peer(&inputs.view, node)?.zones.get(label);
+            let own = zone(&inputs.node_id);
+            all.filter(|it| own.is_some() && zone(it.node) == own).collect()
+        }
+    }
+}
+
+fn ids(active: &[ActiveBackend<'_>]) -> Vec<u32> {
+    active.iter().map(|active| active.id).collect()
 }
 
 fn mesh_slots(active: &[ActiveBackend<'_>]) -> Vec<u32> {
@@ -128,7 +160,9 @@ fn add_host_ports(inputs: &Inputs, state: &mut State) {
         let value = Backend { state: be_state, kind, ..place(gateway) };
         state.backends.entry(backend).or_insert(value);
         let vni = abi::VNI_HOST;
-        let mesh_slots = mesh_slots(&[ActiveBackend { service: 0, vni, task: id, id: backend }]);
+        let node = &inputs.node_id;
+        let mesh_slots =
+            mesh_slots(&[ActiveBackend { service: 0, vni, task: id, node, id: backend }]);
         state.services.insert(*index, ServiceEntry { mesh_slots, ..ServiceEntry::default() });
     }
 }

@@ -44,6 +44,6 @@ pub struct ServiceEntry {
     pub vip_slots: Vec<u32>,
     /// Backend ids of the Maglev table for published ports.
     pub mesh_slots: Vec<u32>,
-    /// Backends of this node, if published ports prefer local backends.
+    /// Backends on this node or in its zone, if the service prefers them.
     pub local_slots: Vec<u32>,
 }

@@ -143,7 +143,7 @@ fn add_port(
     port: &PublishedPort,
     rules: &PublishRules,
 ) {
-    let mut flags = if rules.prefer_local { abi::PORT_LOCAL_PREF } else { 0 };
+    let mut flags = if rules.prefer.is_some() { abi::PORT_LOCAL_PREF } else { 0 };
     if rules.sticky {
         flags |= abi::PORT_STICKY;
     }

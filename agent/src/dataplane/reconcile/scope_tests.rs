@@ -92,6 +92,7 @@ impl World {
                 hostname: String::new(),
                 addr: addr.into(),
                 tunnel_key: None,
+                zones: Default::default(),
             };
             view.insert(ItemKey::Peer(node_id(n)), Item::Peer(peer));
         }
