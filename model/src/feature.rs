@@ -73,6 +73,7 @@ features! {
     DeviceRequests:    9, "0.3", TaskNode, false, "CDI devices and GPU capabilities";
     NetworkPolicy:    10, "0.3", TaskNode, true,  "network policies";
     Locality:         11, "0.3", AllNodes, false, "preferences for near tasks";
+    Floating:         12, "0.3", AllNodes, false, "floating addresses";
 }
 
 #[cfg(test)]

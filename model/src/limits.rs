@@ -76,6 +76,12 @@ pub const NAME_LIST_BYTES_MAX: usize = 16 << 10;
 pub const NAME_ENTRY_BYTES: usize = 24;
 /// Node labels by which all services prefer near tasks: every node learns their values on all nodes.
 pub const ZONE_LABELS_MAX: usize = 16;
+/// Floating addresses of a swarm: each costs its holder twenty heartbeats a second to every standby.
+pub const FLOATING_ADDRESSES_MAX: usize = 64;
+/// Nodes that watch the holder of a floating address, and keep copies of its connections.
+pub const FLOATING_STANDBYS_MAX: usize = 8;
+/// Addresses that a node reports: some hosts have thousands.
+pub const ADDRESSES_PER_NODE_MAX: usize = 128;
 /// Networks of a task.
 pub const NETWORKS_PER_TASK_MAX: usize = 256;
 /// Plain containers of a node on swarm networks: a node that asks without end must not fill the

@@ -64,6 +64,7 @@ pub fn peer(id: &str, last: u8) -> Peer {
         addr: [10, 20, 20, last].into(),
         tunnel_key: None,
         zones: Default::default(),
+        floating: Default::default(),
     }
 }
 

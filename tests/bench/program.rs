@@ -135,6 +135,7 @@ pub(crate) fn few() -> NodeView {
         addr: Ipv4Addr::new(10, 20, 20, last).into(),
         tunnel_key: None,
         zones: Default::default(),
+        floating: Default::default(),
     };
     let cluster_id = ClusterId::from_text("cluster1");
     let settings = Settings {

@@ -144,6 +144,7 @@ mod tests {
                 addr: [10, 20, 20, 1].into(),
                 tunnel_key: None,
                 zones: Default::default(),
+                floating: Default::default(),
             })
         };
         let signed = |sign: char| words.iter().filter_map(move |word| word.strip_prefix(sign));

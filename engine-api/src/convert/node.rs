@@ -113,6 +113,7 @@ fn description(description: Option<&NodeDescription>, tls: &TlsInfo) -> Value {
         encryption: _,     // Nor for these.
         volumes: _,
         devices: _,
+        host_network: _,
         level: _,
         extensions: _,
     } = known;

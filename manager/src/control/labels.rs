@@ -28,6 +28,7 @@ pub(super) fn check(
     let others: Vec<_> = services.filter(|it| !it.pending_delete && Some(&it.id) != own).collect();
     check_devices(spec, &others)
         .and_then(|()| check_zones(spec, &others))
+        .and_then(|()| super::floating::check(tables, spec, &others))
         .and_then(|()| check_start_order(spec, &others))
         .and_then(|()| check_addresses(tables, spec, own, &others))
         .map_err(|error| CallError::invalid(error.to_string()))
@@ -37,7 +38,11 @@ pub(super) fn check(
 /// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes.
 fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
     for label in labels::names(&spec.labels) {
-        let of_ports = (label == publish::STICKY_LABEL).then_some(Feature::ServiceLabels);
+        let of_ports = match label {
+            publish::STICKY_LABEL => Some(Feature::ServiceLabels),
+            publish::FLOATING_LABEL => Some(Feature::Floating),
+            _ => None,
+        };
         let Some(feature) = labels::feature(label).or(of_ports) else { continue };
         let named = |error: CallError| CallError {
             message: format!("label {label}: {}", error.message),
@@ -204,6 +209,8 @@ mod tests {
             ("swarmnet.vip.prefer=node.labels.zone==a", "is not local, or a node label"),
             ("swarmnet.vip.prefer=local dnsrr", "has no VIP"),
             ("swarmnet.publish.prefer=node.labels.", "or a node label"),
+            ("swarmnet.publish.floating=10.1.0.9 publish=80:80@host", "no port in ingress mode"),
+            ("swarmnet.publish.floating.constraints=node.role==worker", "needs the label"),
             ("swarmnet.shm-size=big", "is not a size"),
             ("swarmnet.schedule=@daily", "only for the modes"),
             ("swarmnet.schedule=3 job=1/1", "is not a cron expression"),
@@ -247,5 +254,41 @@ mod tests {
         let before_labels = "node m manager version=0.2.0+git20261226164339";
         assert!(refusal(before_labels, "swarmnet.devices=/dev/dri").ends_with("upgrade m"));
         assert_eq!(refusal("node m manager version=0.1.0", "swarmnet.volumes.sticky=false"), "");
+    }
+
+    #[test]
+    fn a_floating_address_is_free_and_within_reach() {
+        let node = "node n1 subnet=10.1.0.1/24 subnet=fd00::1/64";
+        let refusal = |more: &str, value: &str| {
+            refusal(
+                &format!("{node}\n{more}"),
+                &format!("publish=80:80 swarmnet.publish.floating={value}"),
+            )
+        };
+        let many = Vec::from_iter((2..67).map(|n| format!("10.1.0.{n}"))).join(",");
+        for (value, reason) in [
+            ("", "no unicast address"),
+            ("10.1.0.9/24", "no unicast address"),
+            ("224.0.0.1", "no unicast address"),
+            ("::ffff:10.1.0.9", "no unicast address"),
+            ("10.1.0.1", "an address of node n1"),
+            ("10.1.0.9,fd00::1", "an address of node n1"),
+            ("10.2.0.9", "in a subnet of any node"),
+            ("10.1.0.255", "in a subnet of any node"),
+            (
+                "10.1.0.9 swarmnet.publish.floating.constraints=edge==1",
+                "is not a list of constraints",
+            ),
+            (&many, "at most 64"),
+        ] {
+            assert!(refusal("", value).contains(reason), "{value}: {}", refusal("", value));
+        }
+        assert_eq!(refusal("", "10.1.0.9,fd00::9"), "");
+        for more in
+            ["node n2 hook=true", "node n2", "service old swarmnet.publish.floating=10.2.0.9"]
+        {
+            assert_eq!(refusal(more, "10.2.0.9"), "", "{more}");
+        }
+        assert!(refusal("node n2 version=0.2.0", "10.1.0.9").ends_with("upgrade n2"));
     }
 }

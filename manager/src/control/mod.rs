@@ -6,6 +6,7 @@ mod cluster;
 mod decision;
 mod file_object;
 mod file_references;
+mod floating;
 mod image;
 mod labels;
 mod migrate;

@@ -1,12 +1,15 @@
 //! Pure: makes the peers of all views, with the facts that labels of services ask for.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use swarmnet_model::labels::prefer;
+use swarmnet_model::labels::{floating, prefer};
+use swarmnet_model::limits::FLOATING_STANDBYS_MAX;
+use swarmnet_model::node::constraint::Constraint;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
-    Item, ItemKey, Node, NodeId, NodeState, NodeView, Service, Tables, Timestamp,
+    Availability, Item, ItemKey, Node, NodeId, NodeState, NodeView, Service, Tables, Timestamp,
 };
 
 /// Facts about nodes that services ask for.
@@ -14,6 +17,8 @@ use swarmnet_model::{
 pub(super) struct WantedFacts {
     /// Names of node labels.
     zones: BTreeSet<String>,
+    /// Floating addresses, each with the constraints of all its services.
+    floating: BTreeMap<IpAddr, Vec<Constraint>>,
 }
 
 impl WantedFacts {
@@ -22,6 +27,10 @@ impl WantedFacts {
         for service in services.into_iter().filter(|service| !service.pending_delete) {
             let labels = &service.spec.labels;
             wanted.zones.extend(prefer::node_labels(labels).map(|(_, name)| name));
+            for address in floating::addresses(labels) {
+                let constraints = floating::constraints(labels).unwrap_or_default();
+                wanted.floating.entry(address).or_default().extend(constraints);
+            }
         }
         wanted
     }
@@ -37,11 +46,25 @@ pub(super) fn peers(tables: &Tables, wanted: &WantedFacts) -> NodeView {
             *holder = node;
         }
     }
-    let peers: Vec<_> = by_addr.into_values().map(|node| (node, peer(node, wanted))).collect();
+    let mut peers: Vec<_> = by_addr.into_values().map(|node| (node, peer(node, wanted))).collect();
+    // A node that is down may have lost only the managers, so it stays a standby while there is room.
+    peers.sort_by_key(|(node, _)| node.status.state == NodeState::Down);
+    for (address, constraints) in &wanted.floating {
+        let candidates = peers.iter_mut().filter(|(node, _)| may_hold(node, *address, constraints));
+        for (rank, (_, peer)) in candidates.enumerate() {
+            peer.floating.insert(*address, rank < FLOATING_STANDBYS_MAX);
+        }
+    }
     peers
         .into_iter()
         .map(|(node, peer)| (ItemKey::Peer(node.id.clone()), Item::Peer(peer)))
         .collect()
+}
+
+fn may_hold(node: &Node, address: IpAddr, constraints: &[Constraint]) -> bool {
+    node.spec.availability != Availability::Drain
+        && node.host_network().is_some_and(|host| host.reaches(address) && !host.owns(address))
+        && constraints.iter().all(|constraint| constraint.matches(node))
 }
 
 fn peer(node: &Node, wanted: &WantedFacts) -> Peer {
@@ -52,6 +75,7 @@ fn peer(node: &Node, wanted: &WantedFacts) -> Peer {
         addr: node.data_path_addr(),
         tunnel_key: node.tunnel_key(),
         zones: wanted.zones.iter().filter_map(zone).collect(),
+        floating: BTreeMap::new(),
     }
 }
 
@@ -59,4 +83,47 @@ fn peer(node: &Node, wanted: &WantedFacts) -> Peer {
 /// youngest.
 fn claim(node: &Node) -> (bool, Timestamp, &NodeId) {
     (node.status.state != NodeState::Down, node.created_at, &node.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::world::World;
+
+    /// Returns the nodes that may hold an address; standbys have a star.
+    fn candidates(given: &str) -> String {
+        let tables = World::given(given).tables;
+        let view = peers(&tables, &WantedFacts::of(tables.services.values()));
+        let shown = |peer: &Peer| {
+            Some(format!(
+                "{}{} ",
+                peer.hostname,
+                if *peer.floating.values().next()? { "*" } else { "" }
+            ))
+        };
+        swarmnet_model::view::peers(&view).filter_map(shown).collect()
+    }
+
+    #[test]
+    fn candidates_reach_the_address_and_meet_the_constraints_of_all_its_services() {
+        let given = "
+            node a subnet=10.1.0.1/24
+            node b subnet=10.1.0.2/24 drain
+            node c subnet=10.2.0.3/24
+            node d subnet=10.2.0.4/24 hook=true pause
+            node e subnet=10.1.0.9/24
+            node f subnet=10.1.0.6/24 manager
+            node g
+            service web swarmnet.publish.floating=10.1.0.9
+            service git swarmnet.publish.floating=10.1.0.9 swarmnet.publish.floating.constraints=node.role==worker";
+        assert_eq!(candidates(given), "a* d* ");
+    }
+
+    #[test]
+    fn nodes_that_are_down_are_the_last_standbys() {
+        let mut given =
+            "service web swarmnet.publish.floating=10.1.0.9\nnode n0 hook=true down".to_owned();
+        given.extend((1..10).map(|n| format!("\nnode n{n} hook=true")));
+        assert_eq!(candidates(&given), "n0 n1* n2* n3* n4* n5* n6* n7* n8* n9 ");
+    }
 }

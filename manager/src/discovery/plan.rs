@@ -182,7 +182,10 @@ fn plain(
 fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let node_down = node.is_none_or(|node| node.status.state == NodeState::Down);
-    let is_to_stop = task.desired_state.is_terminal() || task.status.is_unhealthy();
+    let is_handed_over = node.is_some_and(|node| node.is_stopping())
+        && tables.service_labels(task).contains_key(publish::FLOATING_LABEL);
+    let is_to_stop =
+        task.desired_state.is_terminal() || task.status.is_unhealthy() || is_handed_over;
     match (task.status.state, node_down, is_to_stop) {
         (TaskState::Running, true, _) => BackendState::Down,
         (TaskState::Running, false, true) => BackendState::Draining,

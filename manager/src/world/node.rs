@@ -3,6 +3,7 @@
 use std::net::Ipv4Addr;
 
 use swarmnet_model::feature::Level;
+use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::{
     Availability, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Role, Version,
 };
@@ -38,6 +39,10 @@ pub(super) fn node(id: &str, last: u8, words: &[&str]) -> Node {
     };
     for word in words {
         match word.split_once('=') {
+            Some(("subnet", value)) => {
+                host_network(&mut node).addresses.push(value.parse().unwrap())
+            }
+            Some(("hook", value)) => host_network(&mut node).has_hook = value.parse().unwrap(),
             Some((key, value)) => needs::node_word(&mut node, key, value),
             None => match *word {
                 "down" => node.status.state = NodeState::Down,
@@ -56,4 +61,8 @@ pub(super) fn node(id: &str, last: u8, words: &[&str]) -> Node {
         }
     }
     node
+}
+
+fn host_network(node: &mut Node) -> &mut HostNetwork {
+    node.description.as_mut().unwrap().host_network.get_or_insert_default()
 }

@@ -8,6 +8,7 @@ use super::labels::{put_extensions, take, take_extensions};
 use crate::clock::Timestamp;
 use crate::extensions::Extensions;
 use crate::feature::Level;
+use crate::node::host_network::HostNetwork;
 use crate::node::{Node, NodeDescription};
 
 // Types of plugins.
@@ -18,6 +19,7 @@ const EXTENSION: &str = "Extension";
 
 // Names of extensions.
 const LEVEL: &str = "level";
+const HOST_NETWORK: &str = "host-network";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
 const VOLUME_USES: &str = "volume-uses";
@@ -50,6 +52,8 @@ impl Serialize for NodeDescription {
         stored.engine_version.get_or_insert_default();
         let extensions = &mut stored.extensions;
         extensions.extend(self.level.map(|level| (LEVEL.to_owned(), level.0.to_string())));
+        let host_network = self.host_network.as_ref().map(host_network_text);
+        extensions.extend(host_network.map(|text| (HOST_NETWORK.to_owned(), text)));
         put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
         put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
         let extensions =
@@ -67,7 +71,8 @@ impl<'de> Deserialize<'de> for NodeDescription {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut description = Self::deserialize(deserializer)?;
         description.engine_version.take_if(|version| version.is_empty());
-        let Self { plugins, volumes, devices, extensions, level, .. } = &mut description;
+        let Self { plugins, volumes, devices, extensions, level, host_network, .. } =
+            &mut description;
         for (kind, name) in std::mem::take(plugins) {
             match (kind.as_str(), name.split_once('=')) {
                 (VOLUME, _) => volumes.local.extend([name]),
@@ -79,6 +84,7 @@ impl<'de> Deserialize<'de> for NodeDescription {
             }
         }
         *level = take(extensions, LEVEL, |text| text.parse().ok().map(Level));
+        *host_network = take(extensions, HOST_NETWORK, parse_host_network);
         volumes.shared = take(extensions, SHARED_VOLUMES, parse_names).unwrap_or_default();
         volumes.empty = take(extensions, EMPTY_VOLUMES, parse_names).unwrap_or_default();
         Ok(description)
@@ -90,6 +96,20 @@ fn put_list(extensions: &mut Extensions, name: &str, entries: impl Iterator<Item
     if !entries.is_empty() {
         extensions.insert(name.to_owned(), entries.join(SEPARATOR));
     }
+}
+
+fn host_network_text(host: &HostNetwork) -> String {
+    let addresses: String = host.addresses.iter().map(|address| format!(",{address}")).collect();
+    format!("{},{}{addresses}", host.has_hook, host.is_stopping)
+}
+
+fn parse_host_network(text: &str) -> Option<HostNetwork> {
+    let mut words = text.split(',');
+    Some(HostNetwork {
+        has_hook: words.next()?.parse().ok()?,
+        is_stopping: words.next()?.parse().ok()?,
+        addresses: words.map(|word| word.parse().ok()).collect::<Option<_>>()?,
+    })
 }
 
 fn parse_names(text: &str) -> Option<BTreeSet<String>> {

@@ -7,6 +7,7 @@
 
 pub mod address;
 pub mod container;
+pub mod floating;
 pub mod prefer;
 pub mod schedule;
 pub mod start_order;
@@ -49,6 +50,7 @@ pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
     schedule::check(spec)?;
     address::check(spec)?;
     prefer::check(spec)?;
+    floating::check(spec)?;
     check_switches(&spec.labels)
 }
 

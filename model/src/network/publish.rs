@@ -1,7 +1,7 @@
 //! Pure: access rules for the published ports of a service, from the labels of the service.
 
-use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnetwork::{IpNetwork, Ipv4Network};
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,10 @@ pub const ADDRESS_LABEL: &str = "swarmnet.publish.address";
 pub const PREFER_LABEL: &str = "swarmnet.publish.prefer";
 /// Label with the value `client`: all connections from an address go to the same task.
 pub const STICKY_LABEL: &str = "swarmnet.publish.sticky";
+/// Label with addresses that move between the nodes, and at which the ports answer, too.
+pub const FLOATING_LABEL: &str = "swarmnet.publish.floating";
+/// Label with placement constraints for the nodes that may hold these addresses.
+pub const FLOATING_CONSTRAINTS_LABEL: &str = "swarmnet.publish.floating.constraints";
 
 /// Prefix that contains no client and no address of a node.
 const NOBODY: IpNetwork =
@@ -37,6 +41,7 @@ pub struct PublishRules {
     pub addresses: Vec<IpNetwork>,
     pub prefer: Option<Locality>,
     pub sticky: bool,
+    pub floating: BTreeSet<IpAddr>,
 }
 
 impl PublishRules {
@@ -66,17 +71,19 @@ struct RulesDocument {
     prefer_zone: Option<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     sticky: bool,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    floating: BTreeSet<IpAddr>,
 }
 
 impl From<PublishRules> for RulesDocument {
-    fn from(PublishRules { allow, addresses, prefer, sticky }: PublishRules) -> Self {
+    fn from(PublishRules { allow, addresses, prefer, sticky, floating }: PublishRules) -> Self {
         let [(allow, allow6), (addresses, addresses6)] = [allow, addresses].map(|rule| {
             let (four, six): (Vec<_>, Vec<_>) = rule.into_iter().partition(IpNetwork::is_ipv4);
             (if four.is_empty() && !six.is_empty() { vec![NOBODY] } else { four }, six)
         });
         let prefer_local = prefer == Some(Locality::Local);
         let prefer_zone = prefer.and_then(Locality::into_node_label);
-        Self { allow, allow6, addresses, addresses6, prefer_local, prefer_zone, sticky }
+        Self { allow, allow6, addresses, addresses6, prefer_local, prefer_zone, sticky, floating }
     }
 }
 
@@ -90,12 +97,13 @@ impl From<RulesDocument> for PublishRules {
             prefer_local,
             prefer_zone,
             sticky,
+            floating,
         } = document;
         let [allow, addresses] = [(allow, allow6), (addresses, addresses6)].map(|(four, six)| {
             if four == [NOBODY] && !six.is_empty() { six } else { [four, six].concat() }
         });
         let prefer = prefer_zone.map(Locality::Zone).or(prefer_local.then_some(Locality::Local));
-        Self { allow, addresses, prefer, sticky }
+        Self { allow, addresses, prefer, sticky, floating }
     }
 }
 
@@ -103,7 +111,8 @@ impl From<RulesDocument> for PublishRules {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRule {
     #[error(
-        "label {0}: unknown, use one of {ALLOW_LABEL}, {ADDRESS_LABEL}, {PREFER_LABEL}, {STICKY_LABEL}"
+        "label {0}: unknown, use one of {ALLOW_LABEL}, {ADDRESS_LABEL}, {PREFER_LABEL}, {STICKY_LABEL}, \
+         {FLOATING_LABEL}, {FLOATING_CONSTRAINTS_LABEL}"
     )]
     Unknown(String),
     #[error(
@@ -118,6 +127,10 @@ pub enum BadRule {
     Preference(String),
     #[error("label {STICKY_LABEL}: {0:?} is not known, use \"client\"")]
     Stickiness(String),
+    #[error(
+        "label {FLOATING_LABEL}: {0:?} is no unicast address without a prefix length, such as 192.0.2.7 or 2001:db8::7"
+    )]
+    Floating(String),
 }
 
 /// Reads the rules among the labels of a service.
@@ -136,10 +149,27 @@ pub fn rules(labels: &BTreeMap<String, String>) -> Result<PublishRules, BadRule>
             }
             STICKY_LABEL if text == "client" => rules.sticky = true,
             STICKY_LABEL => return Err(BadRule::Stickiness(text.clone())),
+            FLOATING_LABEL => rules.floating = floating_addresses(text)?,
+            // Only managers need the constraints: `labels::floating` reads them.
+            FLOATING_CONSTRAINTS_LABEL => {}
             _ => return Err(BadRule::Unknown(label.clone())),
         }
     }
     Ok(rules)
+}
+
+/// Reads the value of [`FLOATING_LABEL`]. Link-local addresses and 240.0.0.0/4 have uses in the data plane.
+pub(crate) fn floating_addresses(text: &str) -> Result<BTreeSet<IpAddr>, BadRule> {
+    let is_unicast = |address: &IpAddr| match address {
+        IpAddr::V4(it) => {
+            (1..224).contains(&it.octets()[0]) && !it.is_loopback() && !it.is_link_local()
+        }
+        IpAddr::V6(it) => (1..0xfe80).contains(&it.segments()[0]),
+    };
+    let read = |word: &str| {
+        word.parse().ok().filter(is_unicast).ok_or_else(|| BadRule::Floating(word.to_owned()))
+    };
+    text.split(',').map(str::trim).map(read).collect()
 }
 
 /// Reads addresses and prefixes with commas between the entries. An empty list is an error: an

@@ -74,6 +74,11 @@ impl Constraint {
         texts.iter().map(|text| Self::parse(text)).collect()
     }
 
+    /// False for a key that no node has.
+    pub fn is_known(&self) -> bool {
+        !matches!(self.key, Key::Unknown(_))
+    }
+
     /// True if the expression compares a fact that only the node's engine can report.
     pub fn is_about_engine(&self) -> bool {
         matches!(self.key, Key::Os | Key::Architecture | Key::EngineLabel(_))

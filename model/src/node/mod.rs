@@ -2,6 +2,7 @@
 
 pub mod constraint;
 pub mod gpu;
+pub mod host_network;
 pub mod placement;
 pub mod relay;
 pub mod resources;
@@ -20,6 +21,7 @@ use crate::id::{KeyId, NodeId};
 use crate::limits::ROUTES_PER_NODE_MAX;
 use crate::network::encryption::{NodeEncryption, TunnelKey};
 use crate::node::gpu::{GPU_DEVICE, gpu_count};
+use crate::node::host_network::HostNetwork;
 use crate::node::resources::GenericResource;
 use crate::object_version::Version;
 use crate::reason::NodeReason;
@@ -196,6 +198,9 @@ pub struct NodeDescription {
     /// Devices that services name, each with true if the node has the device.
     #[serde(skip)]
     pub devices: BTreeMap<String, bool>,
+    /// `None` for a version without floating addresses.
+    #[serde(skip)]
+    pub host_network: Option<HostNetwork>,
     #[serde(skip)]
     pub extensions: Extensions,
 }
@@ -326,6 +331,16 @@ impl Node {
         let is_uncounted = gpu_count(device).is_some() && !self.supports(Feature::DeviceRequests);
         let device = if is_uncounted { GPU_DEVICE } else { device };
         self.description.as_ref()?.devices.get(device).copied()
+    }
+
+    /// Returns the node's facts for floating addresses, if the node has reported them.
+    pub fn host_network(&self) -> Option<&HostNetwork> {
+        self.description.as_ref()?.host_network.as_ref()
+    }
+
+    /// True if the node hands its floating addresses over, before a shutdown or before it leaves.
+    pub fn is_stopping(&self) -> bool {
+        self.host_network().is_some_and(|host| host.is_stopping)
     }
 
     /// False while the node reports that its Docker Engine does not answer.

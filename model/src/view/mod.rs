@@ -87,6 +87,10 @@ pub struct Peer {
     /// Labels of the node by which services prefer near tasks.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub zones: BTreeMap<String, String>,
+    /// Floating addresses that the node may hold, each with true if the node is a standby: it takes
+    /// the address over when the holder fails.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub floating: BTreeMap<IpAddr, bool>,
 }
 
 /// Network on which this node has a task or a plain container.
