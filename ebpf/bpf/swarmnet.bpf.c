@@ -30,6 +30,7 @@ struct abi_enums {
 	enum flow_verdict flow_verdict;
 	enum flow_total flow_total;
 	enum flow_limit flow_limit;
+	enum floating_role floating_role;
 	enum probe_kind probe_kind;
 	enum drop_reason drop_reason;
 	enum run_mode run_mode;

@@ -31,6 +31,7 @@ pub mod map;
 pub mod memory;
 pub mod netns;
 pub mod offload;
+pub mod packet_socket;
 pub mod pin;
 mod plain;
 pub mod probe;

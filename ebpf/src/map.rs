@@ -16,8 +16,8 @@ use thiserror::Error;
 
 use crate::abi::{
     Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
-    CtValue, EgressKey, Ep, EpKey, EpPolicy, FlowKey, FlowName, FlowStat, FragKey, FragValue,
-    Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, Peer, Plain, PolicyCtKey,
+    CtValue, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
+    FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, Peer, Plain, PolicyCtKey,
     PolicyCtValue, Port, PortKey, Prefix6Key, Probe, RuleKey, Service, SlotRange, SockKey,
     SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
 };
@@ -409,6 +409,10 @@ maps! {
     VisitorsNew = "visitors_new" LruHash (0) 16_384, CtKey => Visitor;
     /// Recent IPv6 visitors, by alias.
     Aliases = "aliases" LruHash (0) 16_384, Be32 => Aliased;
+    /// Floating addresses, by address or alias.
+    FloatingMap = "floating" Hash (NO_PREALLOC) 256, Be32 => Floating;
+    /// MAC that has answered for a floating address, in the first six bytes.
+    FloatingSeen = "floating_seen" Hash (NO_PREALLOC) 256, Be32 => u64;
     /// Dropped packets by reason.
     Drops = "drops" PercpuArray (0) 64, u32 => Counter;
     /// Packets per service.

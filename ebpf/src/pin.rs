@@ -209,7 +209,9 @@ impl Pins {
             if !theirs.is_dir() {
                 continue;
             }
-            for map in FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS).chain(POLICY_MAPS) {
+            let shared = FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS).chain(POLICY_MAPS);
+            // The holder of a floating address stays the holder.
+            for map in shared.chain([MapId::FloatingMap]) {
                 let path = self.map(map);
                 pin_also(&other.map(map), &path).map_err(|source| PinError::Kernel {
                     call: "adopting",

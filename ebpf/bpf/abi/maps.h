@@ -8,6 +8,7 @@
 #include "abi/conntrack.h"
 #include "abi/counters.h"
 #include "abi/dns.h"
+#include "abi/floating.h"
 #include "abi/ipv6.h"
 #include "abi/lb.h"
 #include "abi/overlay.h"
@@ -67,6 +68,7 @@ PINNED_MAP(ep_policies, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct ep_policy);
 PINNED_MAP(policy_rules, HASH, 131072, LAZY, struct rule_key, __u32);
 PINNED_MAP(egress_rules, LPM, 131072, LAZY, struct egress_key, __u32);
 PINNED_MAP(flow_names, LRU, 8192, 0, __u64, struct flow_name); /* only for `swarmnet flows` */
+PINNED_MAP(floating, HASH, 256, LAZY, __be32, struct floating);
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
@@ -88,6 +90,7 @@ PINNED_MAP(flow_totals, ARRAY, TOTAL_EVICTED + 1, 0, __u32, __u64);
 PINNED_MAP(datagrams, ARRAY, SWN_RECENT_DATAGRAMS, 0, __u32, __u64);
 PINNED_MAP(heard, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */
 PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> time of a SYN without answer; 0: none */
+PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -> MAC that has answered for it */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct asked);
 

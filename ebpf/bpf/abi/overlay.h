@@ -55,7 +55,7 @@ struct conf {
 	__u8 host_mac[6];  /* of swn-host */
 	__be16 vxlan_port; /* VXLAN port for decapsulation on the uplink; 0 = on the VXLAN device */
 	__u32 wx_if;       /* VXLAN device of the encrypted tunnel; 0: none */
-	__u32 pad;
+	__u32 has_floating; /* 1 if the swarm has a floating address */
 	__u64 alias_key[2]; /* for the aliases of IPv6 visitors; the same on all nodes */
 };
 SWN_SIZE(conf, 64);

@@ -10,6 +10,10 @@ enum probe_kind { /* frames in VNI_PROBE; the ethertype is SWN_ETH_PROBE */
 	PROBE_WHOLE = 2,   /* to be sent back at full size */
 	PROBE_REPLY = 3,
 	PROBE_CALL = 4, /* a manager sends its address */
+	PROBE_HEARTBEAT = 5, /* states of floating addresses, from agent to agent */
+	PROBE_QUERY = 6,     /* one such state; `test` is its key. The programs answer */
+	PROBE_ANSWER = 7,
+	PROBE_FLOWS = 8,     /* copies of a holder's connections */
 };
 
 /* Mode of the programs: the constant `swn_test`. */

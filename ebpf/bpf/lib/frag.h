@@ -49,7 +49,7 @@ static __noinline int hold(struct __sk_buff *skb, const struct pkt *p, const str
 	__u32 i, now = now_s();
 
 	/* Nodes of the swarm often send fragments of outer packets; no copies are needed. */
-	if (is_traced() || p->proto != IPPROTO_UDP || !bpf_map_lookup_elem(&local_addrs, &dst) ||
+	if (is_traced() || p->proto != IPPROTO_UDP || !is_served_address(&dst) ||
 	    bpf_map_lookup_elem(&peers, &src))
 		return 0;
 	for (i = 0; i < HELD_PIECES; i++) {

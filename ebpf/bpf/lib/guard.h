@@ -109,6 +109,25 @@ static __always_inline struct port *published_port(__be32 addr, __be16 number, _
 	return port && !(port->flags & PORT_OF_HOST) ? port : 0;
 }
 
+/* True if the swarm has a floating address; other swarms skip all look-ups for them. */
+static __always_inline int has_floating(void)
+{
+	struct conf *c = the_conf();
+
+	return c && c->has_floating;
+}
+
+static __always_inline int is_floating(const __be32 *addr)
+{
+	return has_floating() && bpf_map_lookup_elem(&floating, addr);
+}
+
+/* True for an address of this host, and for a floating address. */
+static __always_inline int is_served_address(const __be32 *addr)
+{
+	return bpf_map_lookup_elem(&local_addrs, addr) || is_floating(addr);
+}
+
 static __always_inline int in_net(__be32 addr, __be32 net, __be32 mask)
 {
 	return (addr & mask) == net;

@@ -10,6 +10,7 @@
 #ifndef SWN_PROBE_H
 #define SWN_PROBE_H
 
+#include "lib/floating/heartbeat.h"
 #include "lib/tunnel.h"
 
 static __noinline int probe_back(struct __sk_buff *skb, struct probe_header *h, __u32 from)
@@ -76,6 +77,10 @@ static __noinline int net_probe(struct __sk_buff *skb, const struct ether *eth, 
 		DROP(DROP_MALFORMED);
 	if (h.kind == PROBE_REPLY)
 		return probe_answered(skb, &h, from);
+	if (h.kind == PROBE_QUERY)
+		return answer_query(skb, &h, from);
+	if (h.kind == PROBE_HEARTBEAT || h.kind == PROBE_ANSWER || h.kind == PROBE_FLOWS)
+		return to_agent(skb, &h, from);
 	if (h.kind != PROBE_REQUEST && h.kind != PROBE_WHOLE)
 		DROP(DROP_MALFORMED);
 	return probe_back(skb, &h, from);

@@ -24,8 +24,9 @@ static __always_inline int is_this_host(__be32 addr)
 static __always_inline int gw_entry(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
 	struct entry e = { .ifindex = in_dev(skb), .flags = CT_TO_TASK };
+	int is_own = is_this_host(p->odst);
 
-	if (!is_this_host(p->odst) || !find_port(p, &e))
+	if ((!is_own && !is_floating(&p->odst)) || !find_port(p, &e) || !(is_own || e.port_flags & PORT_FLOATING))
 		return PASS_ON;
 	__builtin_memcpy(e.mac, ifc->mac, 6);
 	return mesh_entry(skb, p, &e);

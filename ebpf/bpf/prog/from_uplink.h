@@ -7,6 +7,7 @@
 #define SWN_FROM_UPLINK_H
 
 #include "lib/encap.h"
+#include "lib/floating/neighbor.h"
 #include "prog/from_tunnel.h"
 #include "lib/ipv6/ingress6.h"
 
@@ -94,7 +95,7 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 		DROP(DROP_VTEP_PEER);
 	if (p.frag == FRAG_LATER && frag_ports(&p, VNI_HOST))
 		return PASS_ON;
-	if (!find_port(&p, &e) || !(e.flags & ENTRY_IPV6 || is_for_host(skb, &p)))
+	if (!find_port(&p, &e) || !(e.flags & ENTRY_IPV6 || e.port_flags & PORT_FLOATING || is_for_host(skb, &p)))
 		return PASS_ON;
 	if (e.flags & ENTRY_IPV6) /* `admit_packet` has checked the real address */
 		e.port_flags &= ~PORT_ALLOWLIST;
@@ -130,8 +131,11 @@ int sn_from_uplink(struct __sk_buff *skb)
 	struct ether eth;
 	int verdict;
 
-	if (skb->pkt_type != PKT_HOST || is_plainly_of_host(skb))
+	if (skb->pkt_type == PKT_HOST && is_plainly_of_host(skb))
 		return PASS_ON;
+	verdict = has_floating() ? answer_for_floating(skb) : PASS_ON;
+	if (verdict != PASS_ON || skb->pkt_type != PKT_HOST)
+		return verdict;
 	start(skb);
 	if (load_ether(skb, &eth) || is_vlan(skb, &eth))
 		return PASS_ON;
@@ -163,7 +167,7 @@ static __noinline int may_be_published(struct __sk_buff *skb)
 	if (parse_ip(skb, 0, &p))
 		return 0;
 	if (p.proto == IPPROTO_ICMP || p.frag == FRAG_LATER)
-		return !!bpf_map_lookup_elem(&local_addrs, &p.dst);
+		return is_served_address(&p.dst);
 	return parse_ports(skb, &p) == NO_ICMP && find_port(&p, &e);
 }
 

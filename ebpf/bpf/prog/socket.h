@@ -12,6 +12,7 @@
 #include "lib/ipv6/alias.h"
 #include "lib/conntrack.h"
 #include "lib/count.h"
+#include "lib/floating/address.h"
 #include "lib/hash.h"
 #include "lib/host_sockets.h"
 
@@ -142,12 +143,13 @@ static __always_inline int is_localhost(__be32 addr)
 static __noinline int sock_host(struct sock_dst *d)
 {
 	__be32 addr = d->addr;
+	int is_own = is_localhost(addr) || bpf_map_lookup_elem(&local_addrs, &addr);
 	struct port *port;
 
-	if (!is_localhost(addr) && !bpf_map_lookup_elem(&local_addrs, &addr))
+	if (!is_own && !is_floating(&addr))
 		return 0;
 	port = published_port(addr, d->port, d->proto);
-	if (!port)
+	if (!port || !(is_own || port->flags & PORT_FLOATING))
 		return 0;
 	d->svc = port->svc;
 	d->addr = bpf_htonl(SWN_MESH_SELF);
@@ -276,19 +278,20 @@ static __noinline int sock_host6(struct bpf_sock_addr *ctx)
 	struct conf *c = the_conf();
 	struct bpf_sock_tuple t = {};
 	struct port *port;
-	__be32 at;
+	__be32 own, at;
 
 	if (!c || c->host_netns_cookie != bpf_get_netns_cookie(ctx) || !sock_is_unbound6(ctx))
 		return 0;
-	at = same_addr6(&addr, &loopback) ? LOCALHOST : own_alias(&addr);
+	own = same_addr6(&addr, &loopback) ? LOCALHOST : own_alias(&addr);
+	at = own ?: floating_alias(&addr);
 	port = at && to.proto != IPPROTO_SCTP ? published_port(at, to.port, to.proto) : 0;
-	if (!port)
+	if (!port || !(own || port->flags & PORT_FLOATING))
 		return 0;
 	to.svc = port->svc;
 	__builtin_memcpy(t.ipv6.saddr, &addr, sizeof(addr));
 	__builtin_memcpy(t.ipv6.daddr, &addr, sizeof(addr));
 	t.ipv6.dport = to.port;
-	if (finds_socket6(ctx, &t, to.proto, BPF_F_CURRENT_NETNS))
+	if (own && finds_socket6(ctx, &t, to.proto, BPF_F_CURRENT_NETNS))
 		return 0;
 	asked.addr = host_alias(&addr);
 	sock_remember(ctx, &to, &asked);
@@ -300,9 +303,12 @@ static __noinline int sock_host6(struct bpf_sock_addr *ctx)
 static __always_inline int sock_restore6(struct bpf_sock_addr *ctx, __be32 alias)
 {
 	struct addr6 addr = LOOPBACK6, *own = bpf_map_lookup_elem(&local_addrs6, &alias);
+	struct floating *f = is_host_alias(alias) ? bpf_map_lookup_elem(&floating, &alias) : 0;
 
 	if (own)
 		addr = *own;
+	else if (f)
+		addr = f->addr;
 	else if (alias != host_alias(&addr))
 		return 0;
 	sock_write6(ctx, &addr);

@@ -7,6 +7,7 @@
 mod conntrack;
 mod counters;
 mod dns;
+mod floating;
 mod ipv6;
 mod lb;
 mod overlay;
@@ -16,6 +17,7 @@ mod trace;
 pub use self::conntrack::*;
 pub use self::counters::*;
 pub use self::dns::*;
+pub use self::floating::*;
 pub use self::ipv6::*;
 pub use self::lb::*;
 pub use self::overlay::*;
@@ -39,6 +41,7 @@ pub fn structs() -> impl Iterator<Item = &'static Layout> {
         counters::STRUCTS,
         trace::STRUCTS,
         policy::STRUCTS,
+        floating::STRUCTS,
     ]
     .into_iter()
     .flatten()
@@ -47,7 +50,15 @@ pub fn structs() -> impl Iterator<Item = &'static Layout> {
 /// Returns every enum shared with C. The hashes in `pin.rs` depend on the order.
 #[expect(unused_qualifications, reason = "each file has a list of this name")]
 pub fn enums() -> impl Iterator<Item = &'static EnumLayout> {
-    [overlay::ENUMS, lb::ENUMS, conntrack::ENUMS, counters::ENUMS, trace::ENUMS, policy::ENUMS]
-        .into_iter()
-        .flatten()
+    [
+        overlay::ENUMS,
+        lb::ENUMS,
+        conntrack::ENUMS,
+        counters::ENUMS,
+        trace::ENUMS,
+        policy::ENUMS,
+        floating::ENUMS,
+    ]
+    .into_iter()
+    .flatten()
 }

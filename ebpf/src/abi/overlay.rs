@@ -40,8 +40,8 @@ abi_structs! {
         vxlan_port: Be16,
         /// Index of `swn-wx`, the VXLAN device of the encrypted tunnel; 0: none.
         wx_if: u32,
-        /// Zero.
-        pad: u32,
+        /// 1 if the swarm has a floating address.
+        has_floating: u32,
         /// Key for the aliases of IPv6 visitors; the same on all nodes.
         alias_key: [u64; 2],
     }

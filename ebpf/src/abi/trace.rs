@@ -3,7 +3,10 @@
 use crate::plain::{Be32, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum};
 
 abi_enums! {
-    "probe_kind" as u8 { PROBE_REQUEST = 1, PROBE_WHOLE = 2, PROBE_REPLY = 3, PROBE_CALL = 4, }
+    "probe_kind" as u8 {
+        PROBE_REQUEST = 1, PROBE_WHOLE = 2, PROBE_REPLY = 3, PROBE_CALL = 4, PROBE_HEARTBEAT = 5,
+        PROBE_QUERY = 6, PROBE_ANSWER = 7, PROBE_FLOWS = 8,
+    }
     "run_mode" as u32 { RUN_REAL = 0, RUN_TEST = 1, RUN_TRACE = 2, }
     "test_action" as u32 {
         ACT_NONE = 0, ACT_PEER = 1, ACT_EGRESS = 2, ACT_INGRESS = 3, ACT_NEIGH = 4,

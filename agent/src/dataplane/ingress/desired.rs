@@ -93,7 +93,7 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
         host_mac: host.mac,
         vxlan_port: decap_port(inputs),
         wx_if: encrypted.filter(|_| inputs.encrypts()).map_or(0, |link| link.index),
-        pad: 0,
+        has_floating: inputs.services().any(|it| !it.publish.floating.is_empty()).into(),
         alias_key: ipv6::alias_key(&inputs.view),
     })
 }

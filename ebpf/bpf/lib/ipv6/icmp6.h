@@ -70,6 +70,16 @@ static __always_inline int find_neighbor(const struct iface *ifc, const struct v
 	return key.addr != ifc->addr && bpf_map_lookup_elem(&eps, &key);
 }
 
+/* Replaces a solicitation by the advertisement of `n->mac`; returns 0 or a drop reason. */
+static __always_inline int make_advertisement(struct __sk_buff *skb, struct neighbor6 *n, __u16 flags)
+{
+	n->ip.dst = n->target;
+	turn_around(&n->ip, NEXT_ICMP6, sizeof(*n) - sizeof(n->ip));
+	n->icmp = (struct icmp){ .type = ND_ADVERT, .id = bpf_htons(flags) };
+	n->icmp.check = ~fold(pseudo_sum6(&n->ip) + sum_of(&n->icmp, sizeof(*n) - sizeof(n->ip)));
+	return replace_packet(skb, n, sizeof(*n));
+}
+
 /* Answers a neighbour solicitation in place, as arp.h answers ARP. */
 static __noinline int advertise_neighbor(struct __sk_buff *skb, const struct iface *ifc)
 {
@@ -84,11 +94,7 @@ static __noinline int advertise_neighbor(struct __sk_buff *skb, const struct ifa
 		DROP(DROP_MCAST_BCAST);
 	if (!find_neighbor(ifc, net, &n))
 		DROP(DROP_ARP_UNKNOWN);
-	n.ip.dst = n.target;
-	turn_around(&n.ip, NEXT_ICMP6, sizeof(n) - sizeof(n.ip));
-	n.icmp = (struct icmp){ .type = ND_ADVERT, .id = bpf_htons(ND_SOLICITED_OVERRIDE) };
-	n.icmp.check = ~fold(pseudo_sum6(&n.ip) + sum_of(&n.icmp, sizeof(n) - sizeof(n.ip)));
-	if (replace_packet(skb, &n, sizeof(n)))
+	if (make_advertisement(skb, &n, ND_SOLICITED_OVERRIDE))
 		DROP(DROP_HELPER_FAILED);
 	return send_back(skb, ifc->mac, n.mac);
 }

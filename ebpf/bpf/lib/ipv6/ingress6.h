@@ -6,6 +6,7 @@
 #ifndef SWN_INGRESS6_H
 #define SWN_INGRESS6_H
 
+#include "lib/floating/address.h"
 #include "lib/ipv6/listeners.h"
 
 #define TRANSLATED 65 /* verdict: the packet is IPv4 now */
@@ -91,19 +92,20 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 {
 	struct ct_key k = { .sport = p->sport, .dport = p->dport, .proto = p->proto, .dir = CT_ENTRY_FWD };
 	const struct visitor *ends = (const void *)&p->ip.src;
+	__be32 own = own_alias(&p->ip.dst);
 	struct port *port;
 	int rc;
 
-	k.dst = own_alias(&p->ip.dst);
+	k.dst = own ?: floating_alias(&p->ip.dst);
 	if (!k.dst || !is_client6(&p->ip.src))
 		return PASS_ON;
 	k.src = visitor_alias(&p->ip.src);
 	if (is_later6(p) && !fragment_ports(p, &k))
 		return PASS_ON;
 	port = published_port(k.dst, k.dport, k.proto);
-	if (!port)
+	if (!port || !(own || port->flags & PORT_FLOATING))
 		return PASS_ON;
-	if ((p->tcp & TCP_SYN || !find_visitor(&k)) && (is_from_ipsec(skb) || has_socket6(skb, p)))
+	if ((p->tcp & TCP_SYN || !find_visitor(&k)) && (is_from_ipsec(skb) || (own && has_socket6(skb, p))))
 		return PASS_ON;
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
 	if (port->flags & PORT_ALLOWLIST && !visitor_allowed(port->svc, in_dev(skb), &p->ip.src)) {
