@@ -28,6 +28,7 @@ use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
 use crate::figures::Figures;
 use crate::files::{FileStore, ManagerFileSource};
+use crate::floating::FloatingAddresses;
 use crate::health::{Checkup, swarm};
 use crate::health::{DaemonChecks, MOVE_FOLDER};
 use crate::logs::publish::LogParts;
@@ -227,6 +228,7 @@ impl Agent {
     /// `TasksRemain` if the engine did not finish in time: the remaining containers carry the
     /// node's label. `Local` if the stored state could not be removed.
     pub async fn leave(&self, within: Duration) -> Result<(), LeaveError> {
+        self.floating().hand_over().await;
         self.sessions.cancel();
         // Before the first container stops, so that other nodes send no more clients here.
         leave::notify(&self.attacher.managers).await;
@@ -299,6 +301,11 @@ impl Agent {
     pub async fn health(&self) -> Health {
         let problem = self.problem.borrow().clone();
         swarm::health(&self.attacher.managers, &self.checkup, problem).await
+    }
+
+    /// Returns the floating addresses of this node.
+    pub fn floating(&self) -> &FloatingAddresses {
+        self.checkup.wiring.floating()
     }
 
     /// Returns the counters of this node.

@@ -23,6 +23,8 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   wiring: what tasks, plugin and data plane tell each other
 //!   ──────────────────────────────────────────────────────────────────────────────
+//!   floating: elects the holders of floating addresses
+//!   ──────────────────────────────────────────────────────────────────────────────
 //!   host_ports     etc_files     endpoint_journal     files     probe     relay     devices
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   managers: addresses, view, task reports     netlink: the kernel's network     replace_file
@@ -41,6 +43,7 @@ mod error;
 pub mod etc_files;
 pub mod figures;
 pub mod files;
+pub mod floating;
 pub mod health;
 pub mod host_ports;
 mod logs;

@@ -29,7 +29,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 23] = [
+const KEYS: [&str; 24] = [
     "socket",
     "engine",
     "state-dir",
@@ -39,6 +39,7 @@ const KEYS: [&str; 23] = [
     "encapsulation",
     "encryption-port",
     "ipv6-egress",
+    "floating-hook",
     "image-cleanup",
     "image-max-age",
     "log",
@@ -219,7 +220,9 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         let port = value.trim_end_matches("/udp").parse().ok().filter(|port| *port != 0);
         port.ok_or(ConfigError::EncryptionPort { value })
     });
+    let hook = given(args.floating_hook.as_ref(), "floating-hook", file).and_then(options::wanted);
     Ok(NodeRules {
+        floating_hook: hook.map(|path| absolute("floating-hook", &path)).transpose()?,
         encryption_port: port.transpose()?,
         ipv6_egress: ipv6_egress(args, file)?,
         kernel_encapsulates: encapsulation == Encapsulation::Kernel,

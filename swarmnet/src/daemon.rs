@@ -12,6 +12,7 @@ use sd_notify::NotifyState;
 use swarmnet_agent::dataplane::{Attach, DataPlane, DataPlaneConfig};
 use swarmnet_agent::dns;
 use swarmnet_engine_api::{EngineConfig, serve, serve_metrics};
+use swarmnet_model::Clock as _;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -20,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::agents::EngineAgents;
 use crate::cli::AttachMode;
+use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::container_ports;
 use crate::control_plane::{NodeControl, NodeDirectories};
@@ -143,6 +145,7 @@ pub(crate) async fn start_plane(
         resolver,
         gateway_pool: config.gateway_pool,
         node_rules: config.node_rules.clone(),
+        clock: || SystemClock.now(),
     };
     DataPlane::start(plane).await.context("the data plane cannot start")
 }

@@ -64,6 +64,7 @@ impl Namespace {
             plugin_listener: UnixListener::bind(socket).unwrap(),
             resolver: Sockets::open().unwrap(),
             gateway_pool: None,
+            clock: Default::default,
             node_rules: Default::default(),
         })
         .await

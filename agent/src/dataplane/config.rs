@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
+use swarmnet_model::Timestamp;
 use tokio::net::UnixListener;
 
 use crate::dataplane::loader::{Attach, Loader};
@@ -29,6 +30,8 @@ pub struct DataPlaneConfig {
     pub gateway_pool: Option<Ipv4Network>,
     /// Rules of this node for published ports.
     pub node_rules: NodeRules,
+    /// Wall clock, for the time at which a floating address moves.
+    pub clock: fn() -> Timestamp,
 }
 
 /// Configuration of the reconcile loop.

@@ -48,7 +48,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::Be32;
 use swarmnet_ebpf::map::{Listeners6, Maps};
 use swarmnet_model::network::encryption::NodeEncryption;
-use swarmnet_model::{Attachment, Findings, NodePort, NodeView, Task, TaskId};
+use swarmnet_model::{Attachment, Findings, NodePort, NodeView, Task, TaskId, Timestamp};
 use tokio::net::UnixListener;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -70,6 +70,7 @@ use crate::etc_files::TaskFiles;
 use crate::etc_files::hosts::names_host_gateway;
 use crate::etc_files::resolv::resolv_conf_here;
 use crate::figures::Figures;
+use crate::floating::{self, FloatingAddresses};
 use crate::host_ports::port_owners::Owner;
 use crate::managers::received_view::ReceivedView;
 use crate::plugin::server;
@@ -103,6 +104,7 @@ struct Inner {
     routes: watch::Receiver<Vec<Ipv4Network>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
     owners: watch::Sender<Vec<Owner>>,
+    floating: FloatingAddresses,
     files: TaskFiles,
     answered: Arc<Counters>,
     admissions: Semaphore,
@@ -148,6 +150,10 @@ impl Wiring for DataPlane {
 
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {
         self.inner.encryption.subscribe()
+    }
+
+    fn floating(&self) -> &FloatingAddresses {
+        &self.inner.floating
     }
 
     fn applied(&self) -> watch::Receiver<u64> {
@@ -286,6 +292,7 @@ impl DataPlane {
             journal: Arc::clone(&journal),
             pool,
             files: TaskFiles::of(&config.state_dir).map_err(DataPlaneError::State)?,
+            floating: FloatingAddresses::default(),
             answered: Arc::default(),
             admissions: Semaphore::new(ADMISSIONS_MAX),
             maps: OnceLock::new(),
@@ -303,6 +310,7 @@ impl DataPlane {
             names: Arc::clone(&names),
             resolver,
             firewall: firewall_tx,
+            floating: plane.inner.floating.clone(),
             mtu: mtu_tx,
             routes: routes_tx,
             owners: plane.inner.owners.clone(),
@@ -319,6 +327,7 @@ impl DataPlane {
             }
         };
         plane.age_flows(&reconciler);
+        plane.elect_holders(&reconciler, config.clock);
         plane.serve_probes(&reconciler, orders_rx, mtu_rx);
         let fed = NameChannels { views: views_rx.clone(), wired: wired_rx, applied: applied_tx };
         plane.serve_names(config.resolver, names, fed);
@@ -333,6 +342,13 @@ impl DataPlane {
         let Inner { journal, views, commands, plugin, .. } = &*self.inner;
         let (journal, views, commands) = (Arc::clone(journal), views.subscribe(), commands.clone());
         plugin.start(listener, Plugin { journal, views, commands, mtu, ipv6_egress });
+    }
+
+    /// Starts the loop of the floating addresses.
+    fn elect_holders(&self, reconciler: &Reconciler, clock: fn() -> Timestamp) {
+        let Inner { stop, tasks, floating, .. } = &*self.inner;
+        let elections = floating::run::run(floating.clone(), reconciler.loaded_maps(), clock);
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(elections));
     }
 
     /// Starts the loop for connectivity tests.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 
 use ipnetwork::IpNetwork;
 use swarmnet_model::Protocol;
@@ -27,6 +28,8 @@ pub struct NodeRules {
     pub encryption_port: Option<u16>,
     /// True if new containers get a way out by IPv6.
     pub ipv6_egress: bool,
+    /// Program that moves a floating address to this node.
+    pub floating_hook: Option<PathBuf>,
 }
 
 /// Range of ports of one protocol, or of all protocols.
@@ -50,14 +53,17 @@ impl NodeRules {
     /// True if this node serves a port at none of its addresses: by its rules, because a program
     /// has the port at all addresses, or because managers and nodes meet at it.
     pub fn closes(&self, id: PortId) -> bool {
-        let (number, port) = id;
-        let is_meant = |range: &PortRange| {
+        id == (Protocol::Tcp.number(), CONTROL_PORT)
+            || self.is_closed(id)
+            || self.is_owned(id, Ipv4Addr::UNSPECIFIED)
+    }
+
+    /// True for a port in the option `closed-ports`.
+    pub fn is_closed(&self, (number, port): PortId) -> bool {
+        self.closed.iter().any(|range| {
             range.ports.contains(&port)
                 && range.protocol.is_none_or(|protocol| protocol.number() == number)
-        };
-        id == (Protocol::Tcp.number(), CONTROL_PORT)
-            || self.closed.iter().any(is_meant)
-            || self.is_owned(id, Ipv4Addr::UNSPECIFIED)
+        })
     }
 
     /// True if a program of the host has a port at an address; 0.0.0.0 stands for all addresses.

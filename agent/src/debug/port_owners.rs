@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
+use swarmnet_ebpf::abi::PORT_FLOATING;
 use swarmnet_ebpf::map::Ports;
 use swarmnet_model::{NodePort, PortOwner};
 
@@ -23,7 +24,8 @@ pub(super) fn of(evidence: &Evidence, ports: &[NodePort]) -> Result<Vec<PortOwne
     // Listeners are read before the map, because a placeholder may be bound at any moment.
     let listeners =
         SockDiag::open().and_then(|diag| diag.listeners()).map_err(DebugError::Sockets)?;
-    let published = evidence.maps.entries::<Ports>()?;
+    let mut published = evidence.maps.entries::<Ports>()?;
+    published.retain(|_, port| port.flags & PORT_FLOATING == 0);
     let published: BTreeSet<PortId> = published.keys().map(|k| (k.proto, k.port.port())).collect();
     let wanted = |id: PortId| ports.iter().find(|port| (port.protocol.number(), port.port) == id);
     let known = evidence.owners.iter().filter_map(|owner| {

@@ -8,6 +8,7 @@ use ipnetwork::Ipv4Network;
 use serde::Deserialize;
 use swarmnet_model::feature::Level;
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::{Extensions, GenericResource, NodeCertificate, NodeDescription, NodeVolumes};
 
 /// Facts about the engine and its machine, for the managers.
@@ -163,6 +164,7 @@ pub struct NodeFacts {
     pub certificate: NodeCertificate,
     pub encryption: Option<NodeEncryption>,
     pub devices: BTreeMap<String, bool>,
+    pub host_network: HostNetwork,
 }
 
 /// Returns the node's description.
@@ -172,7 +174,7 @@ pub struct NodeFacts {
 pub fn describe(
     daemon: &DaemonFacts,
     facts: Option<&EngineFacts>,
-    NodeFacts { routes, certificate, encryption, devices }: NodeFacts,
+    NodeFacts { routes, certificate, encryption, devices, host_network }: NodeFacts,
     previous: &NodeDescription,
 ) -> NodeDescription {
     let certificate = Some(certificate);
@@ -187,6 +189,7 @@ pub fn describe(
             certificate,
             encryption,
             devices,
+            host_network: Some(host_network),
             ..NodeDescription::default()
         }
         .with_engine_facts_of(previous);
@@ -209,6 +212,7 @@ pub fn describe(
         encryption,
         volumes: facts.volumes.clone(),
         devices,
+        host_network: Some(host_network),
         extensions: Extensions::new(),
     }
 }
@@ -256,7 +260,13 @@ mod tests {
     fn own() -> NodeFacts {
         let issued_at = swarmnet_model::Version(7);
         let certificate = NodeCertificate { issued_at, root_digest: "root".to_owned() };
-        NodeFacts { routes: Vec::new(), certificate, encryption: None, devices: BTreeMap::new() }
+        NodeFacts {
+            routes: Vec::new(),
+            certificate,
+            encryption: None,
+            devices: BTreeMap::new(),
+            host_network: HostNetwork::default(),
+        }
     }
 
     fn daemon() -> DaemonFacts {
@@ -343,6 +353,13 @@ mod tests {
                     shared: {},
                 },
                 devices: {},
+                host_network: Some(
+                    HostNetwork {
+                        addresses: [],
+                        has_hook: false,
+                        is_stopping: false,
+                    },
+                ),
                 extensions: {},
             }
         "#]]

@@ -115,6 +115,7 @@ impl Checkup {
             before,
             now,
         });
+        alerts.extend(self.wiring.floating().alerts(&self.hostname));
         // An engine that does not answer at all has an alert of its own.
         alerts.extend(of_daemon.unwrap_or_else(|_| {
             Vec::from_iter(engine_answers.then(|| judge::slow_engine(&self.hostname)))

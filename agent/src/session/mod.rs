@@ -25,6 +25,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_model::diagnostics::connectivity::ProbeOrder;
 use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT};
 use swarmnet_model::network::encryption::NodeEncryption;
+use swarmnet_model::node::host_network::HostNetwork;
 use swarmnet_model::{NodeCertificate, NodeDescription, NodeView};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::view::Incoming;
@@ -257,6 +258,7 @@ impl Sessions {
             certificate: certificate.clone(),
             encryption,
             devices: devices.clone(),
+            host_network: wiring.floating().host(),
         }
     }
 
@@ -271,6 +273,7 @@ struct NodeFactChannels {
     certificate: watch::Receiver<NodeCertificate>,
     encryption: watch::Receiver<Option<NodeEncryption>>,
     devices: watch::Receiver<Devices>,
+    host_network: watch::Receiver<HostNetwork>,
 }
 
 impl NodeFactChannels {
@@ -280,6 +283,7 @@ impl NodeFactChannels {
             certificate: self.certificate.borrow_and_update().clone(),
             encryption: self.encryption.borrow_and_update().clone(),
             devices: self.devices.borrow_and_update().clone(),
+            host_network: self.host_network.borrow_and_update().clone(),
         }
     }
 }
@@ -403,6 +407,7 @@ impl SessionCalls {
                 changed = node_facts.certificate.changed() => changed,
                 changed = node_facts.encryption.changed() => changed,
                 changed = node_facts.devices.changed() => changed,
+                changed = node_facts.host_network.changed() => changed,
             };
             changed.map_err(|_| SessionError::Ended)?;
         }

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::figures::Figures;
 use crate::files::{FileSource, FilesError};
+use crate::floating::FloatingAddresses;
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::plane_state::PlaneState;
 use crate::wiring::{EngineNetworkSpec, PrepareError, TaskNetwork, TaskNetworks, Wiring};
@@ -77,6 +78,7 @@ pub(crate) struct FakeWiring {
     applied: watch::Sender<u64>,
     routes: watch::Sender<Vec<Ipv4Network>>,
     encryption: watch::Sender<Option<NodeEncryption>>,
+    floating: FloatingAddresses,
     released: Mutex<Vec<TaskId>>,
     /// True if no reservation can be stored.
     full_disk: AtomicBool,
@@ -108,6 +110,10 @@ impl Wiring for FakeWiring {
 
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>> {
         self.encryption.subscribe()
+    }
+
+    fn floating(&self) -> &FloatingAddresses {
+        &self.floating
     }
 
     fn take_call(&self) -> Option<SocketAddrV4> {

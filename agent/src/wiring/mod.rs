@@ -28,6 +28,7 @@ use swarmnet_model::{
 use tokio::sync::watch;
 
 use crate::figures::Figures;
+use crate::floating::FloatingAddresses;
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::plane_state::PlaneState;
 
@@ -141,6 +142,9 @@ pub trait Wiring: Send + Sync + 'static {
 
     /// Returns the report on this node's encrypted tunnel.
     fn encryption(&self) -> watch::Receiver<Option<NodeEncryption>>;
+
+    /// Returns the handle of the floating addresses.
+    fn floating(&self) -> &FloatingAddresses;
 
     /// Returns the address of a manager that has called this node; each call is returned once.
     fn take_call(&self) -> Option<SocketAddrV4>;

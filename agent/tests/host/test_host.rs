@@ -61,6 +61,7 @@ pub(crate) async fn start_data_plane(host: &Host, attach: Attach, resolver: &Soc
         plugin_listener: UnixListener::bind(PLUGIN_SOCKET).unwrap(),
         resolver: Sockets { udp, tcp },
         gateway_pool: None,
+        clock: Default::default,
         node_rules: Default::default(),
     })
     .await

@@ -2,6 +2,7 @@
 
 pub mod connectivity;
 pub mod event;
+pub mod floating;
 pub mod flows;
 pub mod health;
 pub mod logs;

@@ -65,6 +65,9 @@ pub(crate) struct DaemonArgs {
     /// Whether new containers reach IPv6 addresses outside; the node then forwards IPv6 [default: false]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_IPV6_EGRESS", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) ipv6_egress: Option<String>,
+    /// Program that moves a floating address to this node by the API of a cloud [default: none]
+    #[arg(long, value_name = "FILE", env = "SWARMNET_FLOATING_HOOK")]
+    pub(crate) floating_hook: Option<String>,
     /// Whether images that swarmnet has pulled are removed when no service needs them [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_IMAGE_CLEANUP")]
     pub(crate) image_cleanup: Option<String>,

@@ -19,6 +19,7 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::ServiceKey;
 use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::Endpoint;
+use crate::floating::desired::address_key;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::link::{Link, LinkKind};
 
@@ -167,6 +168,18 @@ fn add_port(
     state.ports.extend(addresses.published.iter().map(|addr| (key(*addr), value)));
     state.ports.extend(addresses.of_host.iter().map(|addr| (key(*addr), of_host)));
     state.held.extend(addresses.held(id));
+    if port.mode != PublishMode::Ingress || inputs.node_rules.is_closed(id) {
+        return;
+    }
+    // Without a preference, the next holder of the address chooses the same backends.
+    let value = Port { flags: flags & !abi::PORT_LOCAL_PREF | abi::PORT_FLOATING, ..value };
+    for address in rules.floating.iter().filter(|it| inputs.snapshot.holder_of(**it).is_none()) {
+        state.ports.insert(key(address_key(*address)), value);
+        if !addresses.is_published() {
+            // Processes of the host reach the mesh at this address.
+            state.ports.insert(key(Be32::new(abi::MESH_SELF)), value);
+        }
+    }
 }
 
 fn client_key(svc: u32, clients: Ipv4Network) -> AllowKey {

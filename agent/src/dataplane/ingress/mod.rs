@@ -13,6 +13,7 @@ pub mod apply;
 pub mod claim;
 pub mod desired;
 pub mod firewall;
+pub mod floating;
 pub mod ipv6;
 pub mod observe;
 pub mod placeholder;

@@ -20,6 +20,7 @@ use crate::dataplane::config::KernelConfig;
 use crate::dataplane::encryption::observe::own_key;
 use crate::dataplane::error::DataPlaneError;
 use crate::dataplane::gateway_pool;
+use crate::dataplane::ingress;
 use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
@@ -35,6 +36,7 @@ use crate::dataplane::underlay::Underlay;
 use crate::dns::Table;
 use crate::endpoint_journal::{Endpoint, EndpointJournal, JournalFile, device_names};
 use crate::error::chain;
+use crate::floating::FloatingAddresses;
 use crate::host_ports::owners_file;
 use crate::host_ports::port_owners::{Owner, PortOwners};
 use crate::managers::received_view::ReceivedView;
@@ -74,6 +76,7 @@ pub(crate) struct ReconcilerParts {
     /// Network namespace of the resolver's sockets.
     pub(crate) resolver: Arc<Namespace>,
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
+    pub(crate) floating: FloatingAddresses,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
     pub(crate) owners: watch::Sender<Vec<Owner>>,
@@ -115,6 +118,7 @@ pub struct Reconciler {
     pub(crate) sandboxes: watch::Sender<BTreeSet<PathBuf>>,
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
     pub(crate) underlay: Underlay,
+    pub(crate) floating: FloatingAddresses,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
     pub(crate) owners: watch::Sender<Vec<Owner>>,
@@ -149,6 +153,7 @@ impl Reconciler {
             names,
             resolver,
             firewall,
+            floating,
             mtu,
             routes,
             owners,
@@ -162,14 +167,12 @@ impl Reconciler {
         let host = Snapshot::read(&netlink).await?;
         // The first session must name the key of the last daemon, else all peers would drop it.
         encryption.send_replace(own_key(&host).map(NodeEncryption::Ready));
-        let dropped = journal.update(|journal| {
-            // If the engine died with its containers, it may never call Leave.
-            let there = |id: &String, endpoint: &Endpoint| {
-                endpoint.sandbox.is_none() || host.links.contains_key(&device_names(id, endpoint).0)
-            };
-            journal.endpoints.retain(|id, endpoint| there(id, endpoint));
-        });
-        dropped.map_err(DataPlaneError::State)?;
+        // The same holds for the subnets, without which a holder would hand its addresses over.
+        floating.set_host(
+            ingress::floating::host_addresses(&host),
+            kernel_config.node_rules.floating_hook.is_some(),
+        );
+        forget_lost_endpoints(&journal, &host).map_err(DataPlaneError::State)?;
         let plane = kernel_config.loader.load().await?;
         let cgroup = find_cgroup2(kernel_config.cgroup2.as_deref());
         if cgroup.is_none() {
@@ -200,6 +203,7 @@ impl Reconciler {
             cookies: Arc::default(),
             sandboxes,
             firewall,
+            floating,
             underlay: Underlay::default(),
             mtu,
             routes,
@@ -321,9 +325,20 @@ impl Reconciler {
         }
     }
 
+    /// Passes the floating addresses to their elections, once the maps have their ports.
+    pub(crate) fn tell_floating(&self, inputs: &Inputs, is_complete: bool) {
+        self.floating.set_host(
+            ingress::floating::host_addresses(&inputs.snapshot),
+            inputs.node_rules.floating_hook.is_some(),
+        );
+        if let Some(desired) = ingress::floating::desired(inputs, is_complete) {
+            self.floating.set_desired(desired);
+        }
+    }
+
     /// Sends the published ports to the firewall loop.
     pub(crate) fn tell_firewall(&mut self, inputs: &Inputs) {
-        let wanted = crate::dataplane::ingress::desired::desired(inputs);
+        let wanted = ingress::desired::desired(inputs);
         let addresses = |is_meant: fn(&Port) -> bool| {
             let meant = wanted.ports.iter().filter(|(_, port)| is_meant(port));
             let at = |key: &PortKey| PortAddress {
@@ -424,6 +439,7 @@ impl Reconciler {
         self.port_owners = PortOwners::default();
         self.write_port_owners();
         self.firewall.send_replace(None);
+        self.floating.reset();
         self.encryption.send_replace(None);
         self.cookies = Arc::default();
         self.sandboxes.send_replace(BTreeSet::new());
@@ -442,6 +458,14 @@ impl Reconciler {
         self.numbers.clear();
         failures.into_iter().next().map_or(Ok(()), Err)
     }
+}
+
+/// Removes endpoints without a device: if the engine died with its containers, it may never call Leave.
+fn forget_lost_endpoints(journal: &JournalFile, host: &Snapshot) -> std::io::Result<()> {
+    let there = |id: &String, endpoint: &Endpoint| {
+        endpoint.sandbox.is_none() || host.links.contains_key(&device_names(id, endpoint).0)
+    };
+    journal.update(|journal| journal.endpoints.retain(|id, endpoint| there(id, endpoint)))
 }
 
 /// Returns the root of cgroup2: the configured path, else the usual mount point, also that of

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use swarmnet_ebpf::abi::PORT_OF_HOST;
+use swarmnet_ebpf::abi::{PORT_FLOATING, PORT_OF_HOST};
 use swarmnet_ebpf::map::Ports;
 use tokio::task::spawn_blocking;
 
@@ -113,10 +113,10 @@ impl Reconciler {
     }
 }
 
-/// Returns the ports that the BPF programs serve.
+/// Returns the ports that the BPF programs serve at addresses of the host.
 fn served_ports(kernel: &Kernel) -> BTreeSet<PortId> {
     let ports = kernel.maps.entries::<Ports>().unwrap_or_default();
-    let served = ports.iter().filter(|(_, port)| port.flags & PORT_OF_HOST == 0);
+    let served = ports.iter().filter(|(_, port)| port.flags & (PORT_OF_HOST | PORT_FLOATING) == 0);
     served.map(|(key, _)| (key.proto, key.port.port())).collect()
 }
 

@@ -134,6 +134,7 @@ impl Reconciler {
         }
         if round.host {
             self.tell_encryption(&round.inputs, tunnel);
+            self.tell_floating(&round.inputs, received.is_complete());
         }
         let rest = plans.unsettled(lasting).map(|action| format!("still to do: {action}"));
         if received.is_complete() {

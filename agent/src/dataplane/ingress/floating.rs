@@ -1,0 +1,120 @@
+//! Pure: view and host → this node's part in the floating addresses.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnetwork::IpNetwork;
+use swarmnet_model::NodeView;
+use swarmnet_model::limits::ADDRESSES_PER_NODE_MAX;
+use swarmnet_model::node::host_network::is_host_in;
+use swarmnet_model::view::{peer, peers};
+
+use super::uplinks::uplinks;
+use crate::dataplane::inputs::Inputs;
+use crate::dataplane::overlay;
+use crate::floating::desired::{Candidacy, Desired, Interface, NodeKey, Tunnel, node_key};
+use crate::netlink::link::{Framing, Link, LinkKind};
+use crate::netlink::snapshot::Snapshot;
+
+/// Name prefixes of the engine's bridges, whose subnets exist once on every node.
+const ENGINE_BRIDGES: [&str; 2] = ["docker", "br-"];
+
+/// Returns the desired state; `None` until the node has its address and its tunnel.
+pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
+    let own = inputs.underlay_addr()?;
+    let uplink =
+        inputs.snapshot.holder_of(own).or_else(|| inputs.snapshot.holder_of(inputs.host_addr()?));
+    let tunnel = Tunnel {
+        own,
+        port: inputs.data_path_port(),
+        ifindex: inputs.snapshot.links.get(overlay::DEVICE)?.index,
+        uplink: uplink.map_or(0, |link| link.index),
+    };
+    let mut addresses = BTreeMap::new();
+    for service in inputs.services() {
+        for address in &service.publish.floating {
+            let candidacy =
+                addresses.entry(*address).or_insert_with(|| candidacy(inputs, *address));
+            let mut ports =
+                service.ports.iter().map(|it| (it.protocol.number(), it.published_port));
+            candidacy.may_hold &= !ports.any(|port| inputs.node_rules.is_closed(port));
+        }
+    }
+    let nodes = if addresses.is_empty() { BTreeMap::new() } else { nodes(&inputs.view) };
+    Some(Desired {
+        addresses,
+        tunnel,
+        nodes,
+        hook: inputs.node_rules.floating_hook.clone(),
+        is_complete,
+    })
+}
+
+/// Returns address and host name of all nodes.
+pub fn nodes(view: &NodeView) -> BTreeMap<NodeKey, (IpAddr, String)> {
+    peers(view).map(|peer| (node_key(peer.addr), (peer.addr, peer.hostname.clone()))).collect()
+}
+
+fn candidacy(inputs: &Inputs, address: IpAddr) -> Candidacy {
+    let own = peer(&inputs.view, &inputs.node_id).and_then(|own| own.floating.get(&address));
+    let standbys = inputs
+        .peers()
+        .filter(|it| it.node_id != inputs.node_id && it.floating.get(&address) == Some(&true));
+    let link =
+        subnets(&inputs.snapshot).into_iter().rfind(|(subnet, _)| is_host_in(*subnet, address));
+    Candidacy {
+        may_hold: own.is_some(),
+        is_standby: own == Some(&true),
+        standbys: standbys.map(|peer| node_key(peer.addr)).collect(),
+        interface: link.map(|(_, link)| Interface { index: link.index, mac: link.mac }),
+    }
+}
+
+/// Returns the addresses for the node's description.
+pub fn host_addresses(snapshot: &Snapshot) -> Vec<IpNetwork> {
+    subnets(snapshot).into_iter().map(|(subnet, _)| subnet).collect()
+}
+
+/// Returns the addresses of the uplinks, the widest subnets first. An interface without ARP has no subnet.
+fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
+    let outer = snapshot.outer_bridges(None);
+    let is_of_engine = |link: &Link| {
+        link.kind == LinkKind::Bridge
+            && !outer.contains(&link.name)
+            && ENGINE_BRIDGES.iter().any(|prefix| link.name.starts_with(prefix))
+    };
+    let links: BTreeMap<_, _> = uplinks(snapshot)
+        .filter(|(link, _)| !is_of_engine(link))
+        .map(|(link, _)| (link.index, link))
+        .collect();
+    let ipv4 =
+        snapshot.addresses.iter().map(|it| (IpAddr::V4(it.addr), Some(it.prefix), it.ifindex));
+    // An address from DHCPv6 has no prefix of its own, so the narrowest route tells the subnet.
+    let ipv6 =
+        snapshot.ipv6.addresses.iter().take(ADDRESSES_PER_NODE_MAX).map(|(address, ifindex)| {
+            let routes = snapshot
+                .ipv6
+                .routes
+                .iter()
+                .filter(|it| it.ifindex == *ifindex && it.net.contains(*address));
+            (
+                IpAddr::V6(*address),
+                routes.map(|it| it.net.prefix()).filter(|prefix| (1..128).contains(prefix)).max(),
+                *ifindex,
+            )
+        });
+    let subnet = |(address, prefix, ifindex): (IpAddr, Option<u8>, u32)| {
+        let link = *links.get(&ifindex)?;
+        let prefix = prefix.filter(|_| link.framing == Framing::Ethernet);
+        Some((
+            prefix.map_or(Ok(address.into()), |prefix| IpNetwork::new(address, prefix)).ok()?,
+            link,
+        ))
+    };
+    let mut all: Vec<_> = ipv4.chain(ipv6).filter_map(subnet).collect();
+    all.sort_by_key(|(subnet, link)| {
+        (subnet.network() == subnet.broadcast(), subnet.prefix(), std::cmp::Reverse(link.index))
+    });
+    all.truncate(ADDRESSES_PER_NODE_MAX);
+    all
+}

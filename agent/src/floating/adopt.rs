@@ -1,0 +1,127 @@
+//! Makes flows of the connections of the previous holder, and leads the tasks' replies to this node.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddrV4};
+
+use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, PortKey, SlotRange, Visitor};
+use swarmnet_ebpf::conntrack::{is_open, now_s, pair_of};
+use swarmnet_ebpf::map::{Backends, Ct, CtNew, MapError, Maps, Ports, Svc, Visitors};
+
+use super::channel::Sender;
+use super::connection::{Ends, Route};
+use super::copier::node_keys;
+use super::desired::{Desired, NodeKey, node_key};
+use super::frames::empty_ack;
+use crate::netlink::diag_message::TCP;
+use crate::probe::frame::encapsulated;
+
+const ETH_IPV4: u16 = 0x0800;
+
+/// Flow of a connection of the previous holder, with the node of its backend.
+pub(super) type Adopted = (CtKey, NodeKey);
+
+/// Writes the entries for the clients' packets. With `replaces`, flows from an earlier time as holder go.
+pub(super) fn write_flows(
+    maps: &Maps,
+    desired: &Desired,
+    address: IpAddr,
+    connections: Vec<(Ends, Route)>,
+    replaces: bool,
+) -> Result<Vec<Adopted>, MapError> {
+    let interface = desired.addresses.get(&address).and_then(|it| it.interface);
+    let ifindex = interface.map_or(desired.tunnel.uplink, |it| it.index);
+    let (mut by_port, mut adopted) = (BTreeMap::new(), Vec::new());
+    for (ends, route) in connections {
+        let backends = match by_port.entry(ends.port) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(backends(maps, node_key(desired.tunnel.own), ends)?),
+        };
+        let (key, Some(flow)) = (ends.key(), backends.get(&(route.node, route.gateway))) else {
+            continue;
+        };
+        if !replaces && (maps.get::<Ct>(&key)?.is_some() || maps.get::<CtNew>(&key)?.is_some()) {
+            continue;
+        }
+        let mut flow = CtValue {
+            caddr: route.source,
+            cport: route.source_port,
+            mac: route.next_hop,
+            ifindex,
+            ..*flow
+        };
+        if let IpAddr::V6(address) = address {
+            flow.flags |= abi::CT_SAME_HOP;
+            maps.set::<Visitors>(&key, &Visitor { src: route.client6, dst: Be128::new(address) })?;
+        }
+        maps.set::<Ct>(&key, &flow)?;
+        adopted.push((key, route.node));
+    }
+    Ok(adopted)
+}
+
+/// Returns a flow without a client for each backend that a port's connections may have, by node and
+/// gateway address. No copy can lead a client to an active task of another service.
+fn backends(
+    maps: &Maps,
+    own: NodeKey,
+    ends: Ends,
+) -> Result<BTreeMap<(NodeKey, Be32), CtValue>, MapError> {
+    let key = PortKey { addr: ends.floating, port: ends.port, proto: TCP, pad: 0 };
+    let Some(port) = maps.get::<Ports>(&key)? else { return Ok(BTreeMap::new()) };
+    let range = SlotRange::unpack(maps.get::<Svc>(&port.svc)?.unwrap_or_default().mg);
+    let active = BTreeSet::from_iter(maps.slots(range.base, range.count.into())?);
+    let (nodes, now, mut all) = (node_keys(maps, own)?, now_s(), maps.entries::<Backends>()?);
+    all.retain(|id, it| {
+        it.kind == abi::BE_MESH && (active.contains(id) || it.state != abi::BE_ACTIVE)
+    });
+    let flows = all.into_iter().filter_map(|(be, backend)| {
+        let flow = CtValue {
+            be,
+            svc: port.svc,
+            xaddr: backend.addr,
+            xport: port.target_port,
+            node: backend.node,
+            flags: abi::CT_SEEN_REPLY | if backend.node == 0 { abi::CT_LOCAL_ENTRY } else { 0 },
+            // The client's first packet changes this time, and so makes the entry for replies.
+            expires: now + abi::CT_TCP_ESTABLISHED - 1,
+            created: now,
+            ..CtValue::default()
+        };
+        Some(((*nodes.get(&(backend.node & !abi::NODE_ENCRYPTED))?, backend.addr), flow))
+    });
+    Ok(flows.collect())
+}
+
+/// Does what the next packet of each client would do, for clients that only wait for their task:
+/// writes the entry for replies, and shows the backend's node the new entry node.
+pub(super) fn lead_replies(
+    maps: &Maps,
+    desired: &Desired,
+    sender: &Sender,
+    adopted: Vec<Adopted>,
+) -> Result<(), MapError> {
+    let mut encrypted = None;
+    for (key, node) in adopted {
+        let Some(flow) = maps.get::<Ct>(&key)?.filter(|flow| is_open(flow, now_s())) else {
+            continue;
+        };
+        let Some(reply) = pair_of(&key, &flow) else { continue };
+        maps.set::<Ct>(
+            &reply,
+            &CtValue { xaddr: key.dst, xport: key.dport, caddr: key.src, cport: key.sport, ..flow },
+        )?;
+        let [client, task] = [(flow.caddr, flow.cport), (flow.xaddr, flow.xport)]
+            .map(|(addr, port)| SocketAddrV4::new(addr.addr(), port.port()));
+        let datagram =
+            encapsulated(abi::VNI_MESH_FWD, abi::VMAC, ETH_IPV4, &empty_ack(client, task));
+        if flow.node & abi::NODE_ENCRYPTED != 0 {
+            if let Ok(sender) = encrypted.get_or_insert_with(Sender::encrypted) {
+                sender.send_datagram(node.addr().into(), &datagram);
+            }
+        } else if let Some((to, _)) = desired.nodes.get(&node).filter(|_| flow.node != 0) {
+            sender.send_datagram(*to, &datagram);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! Handle by which the rest of the agent steers and watches the floating addresses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ipnetwork::IpNetwork;
+use swarmnet_model::diagnostics::floating::FloatingAddress;
+use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::node::host_network::HostNetwork;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::desired::Desired;
+use super::hook;
+use super::report::{Report, describe, failure_alert, stopping_alert};
+
+/// Longest wait for another node to begin a takeover.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time after a handover in which the announcements reach all neighbours, and short requests end.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// Floating addresses of this node; cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct FloatingAddresses {
+    pub(super) desired: watch::Sender<Option<Arc<Desired>>>,
+    report: watch::Sender<Report>,
+    host: watch::Sender<HostNetwork>,
+}
+
+impl FloatingAddresses {
+    /// Sets the addresses; their ports must be in the maps.
+    pub(crate) fn set_desired(&self, desired: Desired) {
+        self.desired.send_if_modified(|known| known.replace(Arc::new(desired)) != *known);
+    }
+
+    /// Ends all elections, after the node has left its swarm.
+    pub(crate) fn reset(&self) {
+        self.desired.send_replace(None);
+        self.host.send_modify(|host| host.is_stopping = false);
+    }
+
+    pub(crate) fn set_host(&self, addresses: Vec<IpNetwork>, has_hook: bool) {
+        self.host.send_if_modified(|known| {
+            let host = HostNetwork { addresses, has_hook, is_stopping: known.is_stopping };
+            std::mem::replace(known, host) != *known
+        });
+    }
+
+    /// Returns the facts for the node's description.
+    pub(crate) fn host(&self) -> watch::Receiver<HostNetwork> {
+        self.host.subscribe()
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.host.borrow().is_stopping
+    }
+
+    pub(super) fn set_report(&self, report: Report) {
+        let failure = report.failure.clone();
+        if self.report.send_replace(report).failure != failure
+            && let Some(error) = failure
+        {
+            tracing::warn!(error, "floating addresses do not work, trying again");
+        }
+    }
+
+    /// Hands all addresses over, and lets the managers withdraw this node's tasks behind them, until
+    /// the daemon ends. An address that no other node takes stays here.
+    pub async fn hand_over(&self) {
+        let mut reports = self.report.subscribe();
+        if reports.borrow().addresses.is_empty() {
+            return;
+        }
+        self.host.send_modify(|host| host.is_stopping = true);
+        let have_begun = |report: &Report| {
+            report.addresses.values().all(|it| !it.state.role.holds() || it.has_successor)
+        };
+        let have_ended = |report: &Report| {
+            report.addresses.values().all(|it| !it.state.role.holds() || !it.has_successor)
+        };
+        drop(timeout(SUCCESSOR_TIMEOUT, reports.wait_for(have_begun)).await);
+        drop(timeout(hook::TIMEOUT, reports.wait_for(have_ended)).await);
+        sleep(LINGER).await;
+    }
+
+    /// Returns holder and last move of each address.
+    pub fn list(&self) -> Vec<FloatingAddress> {
+        let Some(desired) = self.desired.borrow().clone() else { return Vec::new() };
+        self.report
+            .borrow()
+            .addresses
+            .iter()
+            .map(|(address, it)| describe(*address, it.state, &desired.nodes))
+            .collect()
+    }
+
+    pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
+        let Some(desired) = self.desired.borrow().clone() else { return Vec::new() };
+        let Report { addresses, failure } = self.report.borrow().clone();
+        let alerts = addresses
+            .iter()
+            .filter_map(|(address, it)| it.alert(host, *address, desired.addresses.get(address)?));
+        alerts
+            .chain(self.is_stopping().then(|| stopping_alert(host)))
+            .chain(failure.map(|failure| failure_alert(host, &failure)))
+            .collect()
+    }
+}

@@ -1,0 +1,30 @@
+//! Floating addresses: the nodes choose a holder among themselves, without the managers.
+//!
+//! Owns: the maps `floating` and `floating_seen`, heartbeats, announcements, the hook, and the copies
+//! of a holder's connections. Does not own: the candidates (the view names them), the ports at these
+//! addresses (`dataplane::ingress`; every node serves them, whoever holds the address).
+//!
+//! ```text
+//!   reconciler ──Desired──► run ── every 50 ms ──► election ──Action──► map, channel, link, hook
+//!   holder: copier ──connections──► standbys: copies ── at a takeover ──► map `ct`
+//! ```
+//!
+//! Stays true: no timer and no socket without a floating address. Inspect: `swarmnet debug ingress`.
+
+mod address;
+mod adopt;
+mod channel;
+mod connection;
+mod copier;
+mod copies;
+pub mod desired;
+mod election;
+mod frames;
+mod handle;
+mod hook;
+mod link;
+pub(crate) mod report;
+pub(crate) mod run;
+pub(crate) mod state;
+
+pub use handle::FloatingAddresses;

@@ -1,0 +1,37 @@
+//! Pure: the holder of a floating address, and its last move.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::Timestamp;
+
+/// Floating address as a node sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FloatingAddress {
+    pub address: IpAddr,
+    /// Host name of the holder; `None` while this node hears none.
+    pub holder: Option<String>,
+    pub is_held_here: bool,
+    /// Time of the last move, by the clock of the node that took the address.
+    pub moved_at: Option<Timestamp>,
+    /// Cause of the last move, such as `node01 failed`; empty without a move.
+    pub cause: String,
+}
+
+impl FloatingAddress {
+    /// Columns of [`Self::row`].
+    pub const HEADER: [&str; 4] = ["FLOATING ADDRESS", "HOLDER", "LAST MOVE", "CAUSE"];
+
+    /// Returns the cells for a table.
+    pub fn row(&self) -> Vec<String> {
+        let time = self.moved_at.map(|at| format!("{:.19}Z", at.to_string()));
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        vec![
+            self.address.to_string(),
+            or_dash(self.holder.clone()),
+            or_dash(time),
+            self.cause.clone(),
+        ]
+    }
+}
