@@ -146,6 +146,9 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// Outside a swarm; the program still listens.
     async fn take_port(&self, port: NodePort) -> Result<(), CallError>;
 
+    /// Hands the floating addresses of this node over, before a shutdown.
+    async fn hand_over(&self);
+
     /// Answers a question; the question names the type of the answer. May take as long as any call.
     ///
     /// A new question is a variant of [`Question`], and needs no method here.

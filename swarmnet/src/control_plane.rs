@@ -187,6 +187,12 @@ impl ControlPlane for NodeControl {
         )
     }
 
+    async fn hand_over(&self) {
+        if let Ok(local) = self.agent() {
+            local.agent.floating().hand_over().await;
+        }
+    }
+
     async fn take_port(&self, port: NodePort) -> Result<(), CallError> {
         let taken = self.agent()?.data_plane.take_port(port).await;
         taken.map_err(|error| CallError::api(Code::FailedPrecondition, error.to_string()))

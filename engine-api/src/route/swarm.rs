@@ -174,6 +174,12 @@ pub(crate) async fn take_port(mut x: Exchange) -> Answer {
     reply::ok(&json!({}))
 }
 
+/// Hands floating addresses over for `swarmnet port hand-over`; a route of swarmnet's own.
+pub(crate) async fn hand_over(x: Exchange) -> Answer {
+    x.app.control.hand_over().await;
+    reply::ok(&json!({}))
+}
+
 /// Tests the tunnels between nodes for `swarmnet connectivity test`; a route of swarmnet's own.
 pub(crate) async fn test_connectivity(x: Exchange) -> Answer {
     reply::ok(&bounded(x.app.control.look(Question::Connectivity)).await?)

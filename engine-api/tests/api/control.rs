@@ -252,6 +252,8 @@ impl ControlPlane for FakeControl {
         Ok(())
     }
 
+    async fn hand_over(&self) {}
+
     async fn look(&self, _question: Question) -> Result<Value, CallError> {
         Err(CallError::api(Code::NotFound, "a test has no data plane"))
     }

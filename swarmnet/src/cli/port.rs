@@ -18,4 +18,14 @@ pub(crate) enum PortAction {
         #[command(flatten)]
         daemon: DaemonSocket,
     },
+
+    /// Hand the floating addresses of this node over before it shuts down
+    ///
+    /// The systemd units run this. Until its daemon restarts, the node takes no floating address, and its tasks
+    /// of services with such an address get no new connections. For maintenance, drain the node instead.
+    #[command(after_help = "Example:\n  swarmnet port hand-over")]
+    HandOver {
+        #[command(flatten)]
+        daemon: DaemonSocket,
+    },
 }

@@ -1,13 +1,22 @@
 //! `swarmnet port`.
 
+use anyhow::Context as _;
 use serde_json::Value;
 
 use crate::cli::PortAction;
-use crate::command::api::ask_json;
+use crate::command::api::{ask, ask_json, ping};
 
 pub(super) fn run(action: &PortAction) -> anyhow::Result<()> {
-    let PortAction::Take { port, daemon } = action;
-    let _: Value = ask_json(&daemon.socket, "POST /swarm/port/take", port)?;
-    println!("This node keeps port {port} for no program any more.");
+    match action {
+        PortAction::Take { port, daemon } => {
+            let _: Value = ask_json(&daemon.socket, "POST /swarm/port/take", port)?;
+            println!("This node keeps port {port} for no program any more.");
+        }
+        PortAction::HandOver { daemon } => {
+            // systemd keeps the socket of a stopped daemon open, and a shutdown must not wait for it.
+            ping(&daemon.socket).context("the swarmnet daemon does not answer")?;
+            let _: Value = ask(&daemon.socket, "POST /swarm/port/hand-over", &[])?;
+        }
+    }
     Ok(())
 }

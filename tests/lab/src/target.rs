@@ -5,6 +5,7 @@ use clap::ValueEnum;
 use nix::sys::signal::Signal;
 
 use crate::control::{self, Request, ask};
+use crate::exec;
 use crate::namespace;
 use crate::process::{self, Owner};
 use crate::service::Service;
@@ -74,6 +75,10 @@ fn act_on_host(lab: &Lab, spec: &Spec, host: &Host, action: Action) -> Result<()
     let owner = owner(lab, std::slice::from_ref(name), format!("{}/{name}", lab.cgroup()));
     match action {
         Action::Stop => {
+            if host.role == Role::Node {
+                // As in the systemd units, a failure does not hold the shutdown up.
+                let _refusal = exec::inside(lab, name, &["swarmnet", "port", "hand-over"]).output();
+            }
             // The engine first: while it ends, it calls the daemon's plugin for each container.
             for service in [Service::Engine, Service::Daemon, Service::Registry] {
                 if control::status(lab, name).is_some_and(|all| all.contains_key(&service)) {
