@@ -300,7 +300,8 @@ impl Agent {
     /// answers.
     pub async fn health(&self) -> Health {
         let problem = self.problem.borrow().clone();
-        swarm::health(&self.attacher.managers, &self.checkup, problem).await
+        let health = swarm::health(&self.attacher.managers, &self.checkup, problem).await;
+        Health { floating: self.floating().list(), ..health }
     }
 
     /// Returns the floating addresses of this node.

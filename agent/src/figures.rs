@@ -1,5 +1,7 @@
 //! Pure: counters of this node for metrics.
 
+use swarmnet_model::diagnostics::floating::FloatingAddress;
+
 /// Counters and states of a node. Counters grow from the start of the node (packets) or of the
 /// daemon (names).
 #[derive(Clone, Debug, Default)]
@@ -14,4 +16,5 @@ pub struct Figures {
     pub received: u64,
     pub engine_answers: bool,
     pub has_session: bool,
+    pub floating: Vec<FloatingAddress>,
 }

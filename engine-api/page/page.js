@@ -2,6 +2,7 @@
 
 import { find } from './dom.js';
 import { closeDetails, focusDetails, showDetails } from './details.js';
+import { showFloating } from './floating.js';
 import { showConnection, showFacts } from './header.js';
 import { understand } from './model.js';
 import { showNodes, updateNodes } from './nodes.js';
@@ -62,4 +63,4 @@ addEventListener('keydown', event => {
   }
 });
 
-readEvents('events', { state: showState, faults: showFaults, traffic: addTraffic }, showConnection);
+readEvents('events', { state: showState, faults: showFaults, floating: showFloating, traffic: addTraffic }, showConnection);

@@ -209,6 +209,7 @@ impl ControlPlane for NodeControl {
                 let life = life(&tables, &task).ok_or_else(|| CallError::not_found("task", &task));
                 json(&life?)
             }
+            Question::Floating => json(&self.agent()?.agent.floating().list()),
             Question::Raft => json(&self.manager()?.raft_facts()),
             Question::Connectivity => json(&self.manager()?.test_connectivity().await?),
             Question::Differences => json(&self.agent()?.agent.verify().await),

@@ -13,6 +13,7 @@ use swarmnet_agent::debug::load::{Asked, Load};
 use swarmnet_agent::figures::Figures as NodeFigures;
 use swarmnet_manager::figures::ManagerFigures;
 use swarmnet_manager::starts::{BOUNDS, Starts};
+use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::flows::Verdict;
 
 /// Most flows with series of their own.
@@ -35,6 +36,7 @@ pub(crate) fn render(
     )?;
     if let Some(node) = node {
         metrics.of_node(node)?;
+        metrics.of_floating(&node.floating)?;
         metrics.of_load(load)?;
         metrics.of_flows(load)?;
     }
@@ -88,6 +90,25 @@ impl Metrics {
         self.gauge("swarmnet_told_generation", received, node.received)?;
         let applied = "Last change of the managers that is in the kernel";
         self.gauge("swarmnet_applied_generation", applied, node.applied)
+    }
+
+    fn of_floating(&self, addresses: &[FloatingAddress]) -> prometheus::Result<()> {
+        let family = |name: &str, help: &str| IntGaugeVec::new(Opts::new(name, help), &["address"]);
+        let holder =
+            family("swarmnet_floating_holder", "Whether this node holds the floating address")?;
+        let moved = family(
+            "swarmnet_floating_last_move_timestamp_seconds",
+            "Time of the last takeover of the floating address",
+        )?;
+        for address in addresses {
+            let labels = [address.address.to_string()];
+            holder.with_label_values(&labels).set(address.is_held_here.into());
+            if let Some(at) = address.moved_at {
+                moved.with_label_values(&labels).set(at.0 / 1_000_000_000);
+            }
+        }
+        self.0.register(Box::new(holder))?;
+        self.0.register(Box::new(moved))
     }
 
     fn of_load(&self, load: &Load) -> prometheus::Result<()> {
@@ -239,8 +260,19 @@ mod tests {
 
     #[test]
     fn the_reference_has_every_metric() {
-        let node =
-            NodeFigures { drops: vec![("", 0)], names: vec![("", 0)], ..NodeFigures::default() };
+        let floating = vec![FloatingAddress {
+            address: [0; 4].into(),
+            holder: None,
+            is_held_here: false,
+            moved_at: Some(Default::default()),
+            cause: String::new(),
+        }];
+        let node = NodeFigures {
+            floating,
+            drops: vec![("", 0)],
+            names: vec![("", 0)],
+            ..NodeFigures::default()
+        };
         let manager = ManagerFigures {
             nodes: [("", 0)].into(),
             tasks: [("", 0)].into(),
@@ -270,8 +302,13 @@ mod tests {
             let lines: Vec<&str> = family.lines().collect();
             let (name, help) = lines[0].split_once(' ').unwrap();
             let kind = lines[1].rsplit(' ').next().unwrap();
-            let series =
-                lines[2].split(' ').next().unwrap().replace("=\"\"", "").replace("=\"denied\"", "");
+            let series = lines[2]
+                .split(' ')
+                .next()
+                .unwrap()
+                .replace("0.0.0.0", "")
+                .replace("=\"\"", "")
+                .replace("=\"denied\"", "");
             let labelled = if kind == "histogram" { name } else { &series };
             let on = if of_worker.contains(lines[0]) { "all nodes" } else { "managers" };
             page += &format!("| `{labelled}` | {kind} | {on} | {help} |\n");

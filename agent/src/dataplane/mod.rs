@@ -241,6 +241,7 @@ impl Wiring for DataPlane {
             drops: self.maps().map(|maps| look::drops(&maps)).unwrap_or_default(),
             names: self.inner.answered.outcomes(),
             applied: *self.inner.applied.borrow(),
+            floating: self.inner.floating.list(),
             ..Figures::default()
         }
     }

@@ -39,6 +39,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
         Question::Client(_)
         | Question::Life { .. }
         | Question::Raft
+        | Question::Floating
         | Question::MoveVerdict
         | Question::Replicas
         | Question::AnonymousVolumes

@@ -7,16 +7,19 @@ use std::path::Path;
 use serde::Serialize;
 use swarmnet_ebpf::abi::{Be32, IFACE_UPLINK, PORT_ALLOWLIST, PORT_OF_HOST, SlotRange};
 use swarmnet_ebpf::map::{
-    AllowSrc, AllowSrc6, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Svc,
+    AllowSrc, AllowSrc6, FloatingMap, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Svc,
 };
 use swarmnet_model::PublishedPort;
+use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::view::services;
 
 use super::evidence::Evidence;
 use super::{DebugError, table};
-use crate::dataplane::ingress::ipv6;
 use crate::dataplane::ingress::plan::prefix;
+use crate::dataplane::ingress::{floating, ipv6};
 use crate::dataplane::numbers::ServiceKey;
+use crate::floating::report::describe;
+use crate::floating::state::State;
 use crate::host_ports::port_owners::Owner;
 use crate::netlink::protocol::protocol_name;
 
@@ -32,6 +35,8 @@ pub struct IngressView {
     pub targets: Vec<IngressTarget>,
     /// Ports kept from outgoing connections of this host.
     pub reserved: Vec<u16>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub floating: Vec<FloatingAddress>,
 }
 
 #[derive(Debug, Serialize)]
@@ -81,7 +86,12 @@ pub fn of(evidence: &Evidence) -> Result<IngressView, DebugError> {
     let addresses6 = addresses6.values().map(|addr| addr.addr().to_string());
     let ifaces = evidence.maps.entries::<Ifaces>()?;
     let uplinks = ifaces.iter().filter(|(_, iface)| iface.flags & IFACE_UPLINK != 0);
+    let (states, nodes) =
+        (evidence.maps.entries::<FloatingMap>()?, floating::nodes(&evidence.view));
+    let floating =
+        states.values().map(State::of).map(|(address, state)| describe(address, state, &nodes));
     Ok(IngressView {
+        floating: floating.collect(),
         ports: ports(evidence)?,
         addresses: addresses.keys().map(ToString::to_string).chain(addresses6).collect(),
         uplinks: uplinks.map(|(index, _)| device_name(*index)).collect(),
@@ -103,9 +113,11 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
         let six = allowed6.keys().filter(|key| key.owner == svc).map(ipv6::prefix);
         allowed.keys().filter(|key| key.svc == svc).map(prefix).chain(six).collect()
     };
-    let addresses6 = evidence.maps.entries::<LocalAddrs6>()?;
+    let mut addresses6 = evidence.maps.entries::<LocalAddrs6>()?;
+    addresses6
+        .extend(evidence.maps.entries::<FloatingMap>()?.iter().map(|(key, it)| (*key, it.addr)));
     let address = |addr: Be32| match addresses6.get(&addr) {
-        Some(real) => real.addr().to_string(),
+        Some(real) => real.addr().to_canonical().to_string(),
         None => addr.to_string(),
     };
     let mut found = Vec::new();
@@ -218,6 +230,11 @@ impl fmt::Display for IngressView {
             &rows,
         )?;
         writeln!(f)?;
+        if !self.floating.is_empty() {
+            let rows: Vec<_> = self.floating.iter().map(FloatingAddress::row).collect();
+            table::write(f, &FloatingAddress::HEADER, &rows)?;
+            writeln!(f)?;
+        }
         let row = |t: &IngressTarget| {
             vec![t.task.clone(), t.gateway.clone(), format!("{}/{}", t.port, t.protocol)]
         };

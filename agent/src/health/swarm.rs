@@ -39,13 +39,13 @@ pub(crate) async fn health(
             let (what, effect) = ("a connectivity test goes on", "nobody knows how the others are");
             let waits = Alert::risk("swarm", what, effect, "ask again in some seconds");
             let alerts = own.alerts(None).await.into_iter().chain([waits]).collect();
-            return Health { alerts, servers: Vec::new() };
+            return Health { alerts, ..Health::default() };
         }
         Err(_) => {}
     }
     let (mut alerts, silent) = tokio::join!(own.alerts(None), silent(managers.addresses()));
     alerts.insert(0, without_leader(&own.hostname, &silent, problem));
-    Health { alerts, servers: Vec::new() }
+    Health { alerts, ..Health::default() }
 }
 
 /// Returns the addresses that accept no connection.

@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use serde::Serialize;
 use swarmnet_model::diagnostics::health::Severity;
+use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{Health, Tables, Version};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -47,7 +48,8 @@ pub(super) async fn stream(x: Exchange) -> Answer {
     // Without a leader, or on a worker, this error tells the browser the reason.
     let tables = x.app.tables().await?;
     let states = states(x.app.clone(), tables).map(Some).chain(once(async { None }));
-    let others = select(faults(x.app.clone()), flows(x.app)).map(Some);
+    let others =
+        select(faults(x.app.clone()), select(floating(x.app.clone()), flows(x.app))).map(Some);
     let events = select(states, others).take_while(|event| ready(event.is_some()));
     let frames = events.map(|event| Ok::<_, BoxError>(Frame::data(event.unwrap_or_default())));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
@@ -146,6 +148,20 @@ fn fault_list(health: Health) -> Vec<Fault> {
         remedy: alert.remedy,
     };
     health.alerts.into_iter().map(fault).collect()
+}
+
+/// Sends the floating addresses at first, and then whenever they change.
+fn floating(app: Arc<App>) -> BoxStream<'static, Bytes> {
+    unfold((app, None), |(app, sent)| async move {
+        loop {
+            sleep(STATE_EVERY).await;
+            let addresses = app.control.look(Question::Floating).await.ok();
+            if addresses.is_some() && addresses != sent {
+                return Some((event("floating", &addresses), (app, addresses)));
+            }
+        }
+    })
+    .boxed()
 }
 
 fn flows(app: Arc<App>) -> BoxStream<'static, Bytes> {

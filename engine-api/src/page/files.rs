@@ -12,6 +12,7 @@ const FILES: &[(&str, &[u8])] = &[
     ("", include_bytes!("../../page/index.html")),
     ("details.js", include_bytes!("../../page/details.js")),
     ("dom.js", include_bytes!("../../page/dom.js")),
+    ("floating.js", include_bytes!("../../page/floating.js")),
     ("flows.js", include_bytes!("../../page/flows.js")),
     ("format.js", include_bytes!("../../page/format.js")),
     ("header.js", include_bytes!("../../page/header.js")),

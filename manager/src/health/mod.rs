@@ -54,7 +54,7 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     let mut servers: Vec<_> =
         nodes.map(|node| server(inputs, node, running.get(&node.id).copied())).collect();
     servers.sort_by(|a, b| a.hostname.cmp(&b.hostname));
-    Health { alerts, servers }
+    Health { alerts, servers, floating: Vec::new() }
 }
 
 /// Returns the alerts that follow from the tables alone, as `severity: what`.

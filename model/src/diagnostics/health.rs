@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::floating::FloatingAddress;
+
 /// Host of an alert about the asked node, if its name is unknown. Programs compare the text.
 pub const OWN_HOST: &str = "this server";
 
@@ -87,6 +89,9 @@ pub struct Health {
     pub alerts: Vec<Alert>,
     /// Servers of the swarm; empty if no manager could be asked.
     pub servers: Vec<ServerFacts>,
+    /// Floating addresses, as the asked node sees them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub floating: Vec<FloatingAddress>,
 }
 
 impl Health {

@@ -46,6 +46,8 @@ pub enum Question {
     Replicas,
     /// Anonymous volumes of the node's running tasks, by the name of the task.
     AnonymousVolumes,
+    /// Holders as this node knows them: a list of [`FloatingAddress`](super::floating::FloatingAddress).
+    Floating,
 }
 
 /// States of a task so far, with the reasons for a wait.

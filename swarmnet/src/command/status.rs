@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use swarmnet_agent::debug::table;
 use swarmnet_model::Health;
+use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::health::{Alert, OWN_HOST, ServerFacts, Severity};
 
 use super::api::{ask, ping};
@@ -52,7 +53,7 @@ struct HealthText<'a>(&'a Health);
 
 impl Display for HealthText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Health { alerts, servers } = self.0;
+        let Health { alerts, servers, floating } = self.0;
         for Alert { severity, host, what, effect, remedy } in alerts {
             let [host, what, effect, remedy] = [host, what, effect, remedy].map(|text| plain(text));
             let host = if host == OWN_HOST { "this node" } else { &host };
@@ -63,6 +64,11 @@ impl Display for HealthText<'_> {
             None => writeln!(f, "✓ everything works")?,
             Some(Severity::Risk) => writeln!(f, "✓ everything works; see above what may go wrong")?,
             Some(Severity::Fault) => {}
+        }
+        if !floating.is_empty() {
+            let cells = |it: &FloatingAddress| it.row().iter().map(|cell| plain(cell)).collect();
+            writeln!(f)?;
+            table::write(f, &FloatingAddress::HEADER, &Vec::from_iter(floating.iter().map(cells)))?;
         }
         if servers.is_empty() {
             return Ok(());
@@ -104,7 +110,7 @@ mod tests {
             swarmnet: "0.1.0".into(),
             running: 2,
         };
-        HealthText(&Health { alerts, servers: vec![server] }).to_string()
+        HealthText(&Health { alerts, servers: vec![server], floating: Vec::new() }).to_string()
     }
 
     #[test]
