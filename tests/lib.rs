@@ -4,8 +4,10 @@
 //! `bench/` measures our path and its peer in one run. Both drive the lab through `harness/`.
 
 pub mod harness {
+    pub mod clients;
     pub mod engine;
     pub mod firewall;
+    pub mod floating;
     pub mod history;
     pub mod lab;
     pub mod packages;

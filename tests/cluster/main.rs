@@ -26,6 +26,7 @@ mod fallback;
 mod faults;
 mod faults_client;
 mod files;
+mod floating;
 mod form;
 mod frames;
 mod global;

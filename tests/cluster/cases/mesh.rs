@@ -1,10 +1,10 @@
 //! Cases about published ports and the routing mesh.
 
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
-use crate::runner::case::{Case, full, gate};
+use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
-    client_port, connections, fallback, host_ports, ipv6, mesh, neighbours, publish, statements,
-    uplinks,
+    client_port, connections, fallback, floating, host_ports, ipv6, mesh, neighbours, publish,
+    statements, uplinks,
 };
 
 #[rustfmt::skip]
@@ -38,4 +38,12 @@ pub(super) const CASES: &[Case] = &[
     full("connections_are_served_while_tasks_come_and_go", Shared(connections::are_served_while_tasks_come_and_go)).timed(),
     full("uplinks_nodes_meet_by_addresses_that_no_device_holds", Destructive(uplinks::nodes_meet_by_addresses_that_no_device_holds)),
     full("uplinks_packets_between_containers_take_the_data_path_address", Destructive(uplinks::packets_between_containers_take_the_data_path_address)),
+    gate("floating_serves_only_the_ports_of_its_services", Shared(floating::serving::serves_only_the_ports_of_its_services)),
+    full("floating_is_left_to_a_foreign_host", Shared(floating::serving::is_left_to_a_foreign_host)),
+    full("floating_is_moved_by_a_hook", Destructive(floating::serving::is_moved_by_a_hook)),
+    gate("floating_keeps_connections_without_the_only_manager", Destructive(floating::failover::keeps_connections_without_the_only_manager)),
+    full("floating_moves_within_a_second", Destructive(floating::failover::moves_within_a_second)).timed(),
+    full("floating_leaves_a_node_whose_daemon_stays_away", Shared(floating::failover::leaves_a_node_whose_daemon_stays_away)),
+    full("floating_handover_loses_no_request", Destructive(floating::handover::loses_no_request)),
+    on_request("floating_stays_for_ten_busy_minutes", Shared(floating::failover::stays_for_ten_busy_minutes)),
 ];

@@ -1,0 +1,136 @@
+//! What answers at a floating address, and how an address comes to a node.
+
+use swarmnet_tests::harness::clients::Client;
+use swarmnet_tests::harness::floating::{holder, holders};
+
+use super::{ADDRESS, ADDRESS6, LABEL, PORT, PORT6, create, others, wait_until_healthy};
+use crate::ipv6::{VISITOR, change_addresses, seen};
+use crate::lab::{CLIENT, HOSTS, Lab, address, assert_contains, wait_for};
+use crate::platforms::swarmnet;
+
+fn is_reached(lab: &Lab, address: &str) -> bool {
+    lab.sh("client", &format!("ip neigh flush dev eth0; busybox ping -c 1 -W 2 {address}")).ok()
+}
+
+pub(crate) fn serves_only_the_ports_of_its_services(lab: &Lab) {
+    change_addresses(lab, "add");
+    let programs =
+        HOSTS.map(|host| lab.spawn(host, &["busybox", "httpd", "-f", "-p", "2222", "-h", "/etc"]));
+    lab.create("--detach --name other -p 8081:80 whoami");
+    create(lab, &format!("{ADDRESS},{ADDRESS6}"), "--mode global -p 8080:80/udp");
+    lab.create(&format!(
+        "--name git -p 2222:80 --label {LABEL}={ADDRESS},{ADDRESS6} whoami --ipv6"
+    ));
+    for (floating, in_url, client) in
+        [(ADDRESS, ADDRESS, CLIENT), (ADDRESS6, "[fd20::200]", VISITOR)]
+    {
+        assert!(is_reached(lab, floating));
+        for port in [8080, 2222] {
+            let at = format!("{in_url}:{port}");
+            assert_eq!(seen(lab, "client", &at).as_deref(), Ok(client), "{at}");
+            HOSTS.iter().for_each(|host| assert!(seen(lab, host, &at).is_ok(), "{host} to {at}"));
+        }
+        for port in [8081, 2377] {
+            assert!(
+                !lab.sh("client", &format!("timeout 1 bash -c '</dev/tcp/{floating}/{port}'")).ok(),
+                "{floating} {port}"
+            );
+        }
+        let datagram =
+            format!("exec 3<>/dev/udp/{floating}/8080; echo >&3; timeout 10 head -n 4 <&3");
+        assert_contains(&lab.ok("client", &["bash", "-c", &datagram]), client);
+    }
+    let row =
+        regex::Regex::new(&format!("{ADDRESS} +{} +20.*Z", holder(lab, &HOSTS, ADDRESS))).unwrap();
+    for host in HOSTS {
+        Client::in_task(lab, host, "web", PORT).connect(1);
+        assert_contains(&lab.curl("client", &format!("http://{host}:2222/passwd")), "root:");
+        assert!(!lab.sh(host, "ip address; ip route show table all").stdout.contains(ADDRESS));
+        assert!(row.is_match(&swarmnet(lab, host, "debug ingress")));
+    }
+    assert!(row.is_match(&swarmnet(lab, "node01", "status")));
+    for (wrong, reason) in
+        [(address("node01"), "of node node01"), ("172.17.0.9", "in a subnet of any node")]
+    {
+        assert_contains(
+            &lab.refused("master", &format!("service update --label-add {LABEL}={wrong} web")),
+            reason,
+        );
+    }
+    lab.docker("service rm git");
+    lab.docker(&format!("service update --detach --label-add {LABEL}={ADDRESS6} web"));
+    wait_for("the end of the address", || !is_reached(lab, ADDRESS));
+    assert!(seen(lab, "client", PORT6).is_ok());
+    for mut program in programs {
+        program.kill().and_then(|()| program.wait()).unwrap();
+    }
+    change_addresses(lab, "del");
+}
+
+pub(crate) fn is_left_to_a_foreign_host(lab: &Lab) {
+    let foreign = |verb: &str| {
+        lab.ok("client", &["sh", "-ec", &format!("ip addr {verb} {ADDRESS}/32 dev eth0; ip addr {verb} {ADDRESS6}/128 dev eth0 nodad")])
+    };
+    let link = lab.ok("client", &["ip", "-brief", "link", "show", "eth0"]);
+    let mac = link.split_whitespace().nth(2).unwrap();
+    let is_named = || {
+        let status = swarmnet(lab, "master", "status");
+        [ADDRESS, ADDRESS6]
+            .iter()
+            .all(|it| status.contains(&format!("{mac}, answers for the floating address {it}")))
+    };
+    change_addresses(lab, "add");
+    foreign("add");
+    create(lab, "fd20::201", "--replicas 1");
+    lab.docker(&format!("service update --label-add {LABEL}={ADDRESS},{ADDRESS6} web"));
+    wait_for("the foreign MAC in status", is_named);
+    assert!([ADDRESS, ADDRESS6].iter().all(|it| holders(lab, &HOSTS, it).is_empty()));
+    foreign("del");
+    wait_until_healthy(lab);
+    assert!([PORT, PORT6].iter().all(|port| seen(lab, "client", port).is_ok()));
+    foreign("add");
+    wait_for("a host that comes later in status", is_named);
+    foreign("del");
+    change_addresses(lab, "del");
+}
+
+/// The stand-in for the API of a cloud is the routing table of the client.
+pub(crate) fn is_moved_by_a_hook(lab: &Lab) {
+    const PUBLIC: &str = "203.0.113.7";
+    let folder = tempfile::tempdir().unwrap();
+    let (path, mut router) = (folder.path().display(), lab.spawn("client", &["cat"]));
+    for host in HOSTS {
+        let script = format!(
+            "#!/bin/sh\n[ -e {path}/token ] || {{ echo 401 Unauthorized >&2; exit 1; }}\necho {host} >>{path}/calls; sleep 1\n\
+             nsenter -t {} -n ip route replace $1 via {}\n",
+            router.id(),
+            address(host)
+        );
+        lab.ok(
+            host,
+            &["sh", "-c", "printf %s \"$0\" >$1; chmod +x $1", &script, &format!("{path}/{host}")],
+        );
+        lab.set_options(host, &format!("floating-hook = \"{path}/{host}\""));
+    }
+    create(lab, PUBLIC, "--mode global");
+    wait_for("the failure in status", || {
+        swarmnet(lab, "master", "status").contains("exit status: 1 401 Unauthorized")
+    });
+    std::fs::write(folder.path().join("token"), "").unwrap();
+    wait_until_healthy(lab);
+    let (port, first) = (format!("{PUBLIC}:8080"), holder(lab, &HOSTS, PUBLIC));
+    assert_eq!(seen(lab, "client", &port).as_deref(), Ok(CLIENT));
+    let load = Client::outside(lab, &port).load();
+    lab.restart_daemon(first);
+    wait_until_healthy(lab);
+    lab.lab_ok(&["stop", first, "host"]);
+    load.assert_no_failure("shutdown with a hook");
+    let mut left = others(first);
+    let second = holder(lab, &left, PUBLIC);
+    lab.lab_ok(&["kill", second, "host"]);
+    left.retain(|host| *host != second);
+    wait_for("an answer of the last node", || seen(lab, "client", &port).is_ok());
+    let calls = std::fs::read_to_string(folder.path().join("calls")).unwrap();
+    assert_eq!(Vec::from_iter(calls.lines()), [first, second, left[0]]);
+    router.wait().unwrap();
+}
