@@ -37,6 +37,7 @@ mod ipv6_networks;
 mod ipv6_servers;
 mod jobs;
 mod labels;
+mod locality;
 mod logs;
 mod mesh;
 mod moving;

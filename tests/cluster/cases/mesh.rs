@@ -3,8 +3,8 @@
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
-    client_port, connections, fallback, floating, host_ports, ipv6, mesh, neighbours, publish,
-    statements, uplinks,
+    client_port, connections, fallback, floating, host_ports, ipv6, locality, mesh, neighbours,
+    publish, statements, uplinks,
 };
 
 #[rustfmt::skip]
@@ -46,4 +46,5 @@ pub(super) const CASES: &[Case] = &[
     full("floating_leaves_a_node_whose_daemon_stays_away", Shared(floating::failover::leaves_a_node_whose_daemon_stays_away)),
     full("floating_handover_loses_no_request", Destructive(floating::handover::loses_no_request)),
     on_request("floating_stays_for_ten_busy_minutes", Shared(floating::failover::stays_for_ten_busy_minutes)),
+    gate("locality_prefers_near_tasks_while_there_are_some", Shared(locality::prefers_near_tasks_while_there_are_some)),
 ];
