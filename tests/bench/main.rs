@@ -17,6 +17,7 @@ mod etcd_tls;
 mod failover;
 mod fanout;
 mod figures;
+mod floating;
 mod host;
 mod idle;
 mod lost;
@@ -65,6 +66,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("restart", Measure::Lab(restart::measure)),
     ("bystanders", Measure::Lab(restart::bystanders)),
     ("lost", Measure::Lab(lost::measure)),
+    ("floating", Measure::Lab(floating::measure)),
     ("host", Measure::Lab(host::measure)),
     ("failover", Measure::Lab(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),

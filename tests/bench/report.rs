@@ -19,6 +19,8 @@ pub(crate) enum Unit {
     GigabitPerSecond,
     /// Of one CPU.
     Percent,
+    /// Percent of a whole, of which more is better.
+    Share,
     Mebibytes,
 }
 
@@ -108,7 +110,7 @@ fn page_row(row: &Row) -> PageRow {
         ours: median(&row.ours, row.unit),
         peer: with_peer(median(&row.peer, row.unit)),
         ratio: with_peer(format!("{:.2}", row.ours.ratios(&row.peer).median())),
-        more_is_better: matches!(row.unit, Unit::PerSecond | Unit::GigabitPerSecond),
+        more_is_better: matches!(row.unit, Unit::PerSecond | Unit::GigabitPerSecond | Unit::Share),
     }
 }
 
@@ -127,7 +129,7 @@ fn median(samples: &Samples, unit: Unit) -> String {
         Unit::Microseconds => "us",
         Unit::PerSecond => "/s",
         Unit::GigabitPerSecond => "Gbit/s",
-        Unit::Percent => "%",
+        Unit::Percent | Unit::Share => "%",
         Unit::Mebibytes => "MiB",
     };
     format!("{} {name}", written(samples.median(), unit))
@@ -141,7 +143,9 @@ fn written(value: f64, unit: Unit) -> String {
     match unit {
         Unit::Milliseconds if value < 1.0 => format!("{value:.2}"),
         Unit::Milliseconds if value < 100.0 => format!("{value:.1}"),
-        Unit::GigabitPerSecond | Unit::Microseconds | Unit::Percent => format!("{value:.2}"),
+        Unit::GigabitPerSecond | Unit::Microseconds | Unit::Percent | Unit::Share => {
+            format!("{value:.2}")
+        }
         Unit::Mebibytes => format!("{value:.1}"),
         Unit::Milliseconds | Unit::PerSecond => format!("{value:.0}"),
     }

@@ -65,6 +65,7 @@ need_group() {
             need dnsmasq-base dnsmasq
             need unbound unbound
             need etcd-server etcd
+            need keepalived keepalived
             ;;
         kernels)
             need_emulator "$(dpkg --print-architecture)"

@@ -1,0 +1,106 @@
+//! The holder of a floating address fails: swarmnet beside keepalived in front of the same routing mesh.
+//!
+//! All addresses are on the same node, so each round is one failure for all of them. The node is
+//! frozen with its link down, which the others cannot tell from a power cut, and needs no boot.
+
+use std::process::Child;
+use std::thread::{scope, sleep};
+use std::time::Duration;
+
+use swarmnet_tests::harness::clients::{Client, Connection};
+use swarmnet_tests::harness::floating::holder;
+use swarmnet_tests::harness::lab::{HOSTS, Lab, wait_for};
+
+use crate::figures::Samples;
+use crate::report::{Row, Unit};
+
+const ROUNDS: usize = 20;
+const CONNECTIONS: usize = 60;
+const OURS: &str = "10.20.20.200";
+/// Name, address and options of each VRRP instance. Below 100 ms, a busy host is taken for a failed one.
+const PEERS: [(&str, &str, &str); 2] = [
+    ("keepalived, defaults", "10.20.20.201", ""),
+    ("keepalived, 100 ms", "10.20.20.202", "version 3\nadvert_int 0.1"),
+];
+const VICTIM: &str = "node01";
+/// Time after the failure in which the slowest peer has taken over.
+const WINDOW: Duration = Duration::from_secs(5);
+
+pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
+    lab.create(&format!("--name web --mode global -p 8080:80 --hostname {{{{.Node.Hostname}}}} --label swarmnet.publish.floating={OURS} whoami"));
+    let daemons = HOSTS.map(|host| keepalived(lab, host));
+    let clients =
+        [OURS, PEERS[0].1, PEERS[1].1].map(|it| Client::outside(lab, &format!("{it}:8080")));
+    let (mut gaps, mut kept) = <([Samples; 3], [Samples; 3])>::default();
+    for _ in 0..ROUNDS {
+        bring_addresses_to_victim(lab);
+        let open = clients.each_ref().map(|client| client.connect(CONNECTIONS));
+        let loads = clients.each_ref().map(Client::load);
+        sleep(Duration::from_millis(rand::random_range(500..1500)));
+        lab.lab_ok(&["pause", VICTIM, "host"]);
+        sleep(WINDOW);
+        kept.iter_mut().zip(open).for_each(|(kept, open)| kept.push(surviving_percent(open)));
+        let outcomes = scope(|threads| {
+            let finishing = loads.map(|load| threads.spawn(|| load.finish()));
+            lab.lab_ok(&["resume", VICTIM, "host"]);
+            finishing.map(|thread| thread.join().unwrap())
+        });
+        gaps.iter_mut().zip(outcomes).for_each(|(gaps, it)| gaps.push(it.gap.as_secs_f64() * 1e3));
+    }
+    daemons.into_iter().for_each(|mut daemon| _ = daemon.wait());
+    let worst = gaps.each_ref().map(|gaps| {
+        let mut worst = Samples::new();
+        worst.push(gaps.spread().1);
+        worst
+    });
+    let figures = [
+        ("median gap", Unit::Milliseconds, gaps),
+        ("worst gap", Unit::Milliseconds, worst),
+        ("open connections that survive", Unit::Share, kept),
+    ];
+    let rows = |(name, unit, [ours, peers @ ..]): (&'static str, Unit, [Samples; 3])| {
+        PEERS.iter().zip(peers).map(move |((peer_name, ..), peer)| Row {
+            name: format!("{name} / {peer_name}"),
+            unit,
+            ours: ours.clone(),
+            peer,
+            conditions: Vec::new(),
+        })
+    };
+    figures.into_iter().flat_map(rows).collect()
+}
+
+/// Starts keepalived, which runs until its input is closed.
+fn keepalived(lab: &Lab, host: &str) -> Child {
+    let priority = if host == VICTIM { 150 } else { 100 };
+    let instance = |(id, (_, address, options)): (u8, (&str, &str, &str))| {
+        format!(
+            "vrrp_instance i{id} {{\ninterface eth0\nvirtual_router_id {id}\npriority {priority}\n{options}\nvirtual_ipaddress {{\n{address}/24\n}}\n}}\n"
+        )
+    };
+    let script = "printf %s \"$0\" >/run/keepalived.conf; keepalived --dont-fork --vrrp -f /run/keepalived.conf & cat; kill $!; wait";
+    lab.spawn(host, &["sh", "-c", script, &(1..).zip(PEERS).map(instance).collect::<String>()])
+}
+
+fn bring_addresses_to_victim(lab: &Lab) {
+    const CONSTRAINTS: &str = "swarmnet.publish.floating.constraints";
+    lab.docker(&format!(
+        "service update --detach --label-add {CONSTRAINTS}=node.hostname=={VICTIM} web"
+    ));
+    wait_for("our address on the victim", || holder(lab, &HOSTS, OURS) == VICTIM);
+    lab.docker(&format!("service update --detach --label-rm {CONSTRAINTS} web"));
+    wait_for("keepalived's addresses on the victim", || {
+        HOSTS.iter().all(|host| {
+            let addresses = lab.ok(host, &["ip", "address"]);
+            PEERS.iter().all(|(_, it, _)| addresses.contains(it) == (*host == VICTIM))
+        })
+    });
+    wait_for("three tasks", || lab.docker("service ls").contains("3/3"));
+    lab.ok("master", &["swarmnet", "status", "--wait", "60"]);
+}
+
+/// Returns the share of the connections to tasks on the other nodes that still get an answer.
+fn surviving_percent(mut open: Vec<Connection>) -> f64 {
+    open.retain(|connection| connection.task != VICTIM);
+    100.0 * open.iter_mut().flat_map(Connection::request).count() as f64 / open.len() as f64
+}
