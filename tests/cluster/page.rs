@@ -28,6 +28,10 @@ const SEEN: &[(&str, &str)] = &[
         "document.querySelector('.flow.denied[data-from=intruder][data-to=web]')",
     ),
     ("and explained", "text('#drops').includes('denied by network policy')"),
+    (
+        "the holder is named",
+        "text('#floating:not([hidden])').includes('10.20.20.200 is on node01 since')",
+    ),
     ("the log is open", "text('#log').includes('serving on port 80')"),
 ];
 /// What the reader does then, and what follows on the page by itself.
@@ -38,7 +42,9 @@ pub(crate) fn shows_the_swarm(lab: &Lab) {
     lab.form();
     lab.docker("network create --driver overlay --label swarmnet.policy.isolate=services apart");
     lab.docker(
-        "service create --quiet --name web --network apart --replicas 2 --publish 8090:80 whoami",
+        "service create --quiet --name web --network apart --replicas 2 --publish 8090:80 \
+         --label swarmnet.publish.floating=10.20.20.200 \
+         --label swarmnet.publish.floating.constraints=node.hostname==node01 whoami",
     );
     lab.create(&format!("--name intruder --network apart {}", caller_of(&lab.vip("web"))));
     lab.docker("service create --detach --name broken --constraint node.labels.no==such whoami");

@@ -108,3 +108,42 @@ fn what_is_no_frame_of_the_test_is_dropped() {
     assert_eq!(dropped(&world, "1", &frame(PROBE_REQUEST, NONCE, 64)[..20]), "drop MALFORMED");
     assert_eq!(dropped(&world, "10.20.20.99", &frame(PROBE_REQUEST, NONCE, 24)), "drop VTEP_PEER");
 }
+
+fn floating_frame(kind: u8, nonce: u64, state: Floating) -> Vec<u8> {
+    [&frame(kind, nonce, size_of::<ProbeHeader>()), state.as_bytes()].concat()
+}
+
+#[test]
+fn a_holder_answers_without_its_daemon_and_yields_to_a_later_one() {
+    let (world, key) = (World::new(), Be32::new(u32::try_from(TEST).unwrap().into()));
+    let own = Floating { role: ROLE_HOLDING, term: 5, ..Floating::default() };
+    world.maps.set::<FloatingMap>(&key, &own).unwrap();
+    for (role, term, answer) in [
+        (ROLE_CLAIMING, 9, ROLE_HOLDING),
+        (ROLE_HOLDING, 4, ROLE_HOLDING),
+        (ROLE_TAKING, 6, ROLE_HOLDING),
+        (ROLE_HOLDING, 6, ROLE_YIELDED),
+        (ROLE_HOLDING, 6, ROLE_STANDBY),
+    ] {
+        let outcome =
+            from(&world, "2", &floating_frame(PROBE_QUERY, 0, Floating { role, term, ..own }));
+        assert_eq!(outcome.out.remote.addr().to_string(), "10.20.20.120");
+        assert_eq!(
+            outcome.frame,
+            floating_frame(PROBE_ANSWER, 0, Floating { role: answer, ..own })
+        );
+    }
+    assert_eq!(dropped(&world, "2", &frame(PROBE_QUERY, 0, 40)), "drop MALFORMED");
+}
+
+#[test]
+fn the_agent_learns_the_real_sender_of_a_heartbeat() {
+    let (world, sender) = (World::new(), u32::from_be_bytes([10, 20, 20, 120]));
+    for kind in [PROBE_HEARTBEAT, PROBE_ANSWER, PROBE_FLOWS] {
+        assert_eq!(
+            from(&world, "2", &frame(kind, NONCE, 72)).frame,
+            frame(kind, sender.into(), 72)
+        );
+        assert_eq!(dropped(&world, "10.20.20.99", &frame(kind, NONCE, 72)), "drop VTEP_PEER");
+    }
+}
