@@ -169,6 +169,27 @@ all_three() {
 }
 wait_for "answers of three tasks" all_three
 
+step "a floating address survives its node"
+on master docker service update --detach --label-add swarmnet.publish.floating=10.20.20.200 \
+    --label-add swarmnet.publish.floating.constraints=node.role==worker webserver
+visit client http://10.20.20.200:30000
+capture master swarmnet debug ingress
+holder=$(awk '$1 == "10.20.20.200" { print $2 }' <<<"$shown")
+for request in $(seq 20); do
+    printf '    %s  %2d  %s\n' "$(date +%T.%1N)" "$request" "$(page client http://10.20.20.200:30000 || echo failed)"
+    sleep 0.2
+done &
+printf '\nclient$ curl http://10.20.20.200:30000   # in a loop\n'
+sleep 1
+printf '$ %s kill %s host\n' "$LAB" "$holder"
+"$LAB" kill "$holder" host
+wait $!
+visit client http://10.20.20.200:30000
+capture master swarmnet debug ingress
+expect "$holder failed"
+"$LAB" start "$holder" host
+wait_for "three ready nodes" three_ready
+
 if [ -z "${KEEP:-}" ]; then
     step "removed, and nothing left behind"
     on master docker service rm webserver

@@ -2,7 +2,8 @@
 //!
 //! In its `console` blocks, `master$ docker node ls` is a command on a host, and the lines below are what
 //! it prints. `…` stands for any text within a line, or on a line of its own for any lines. The number of
-//! spaces between words does not count. A block `yaml shop.yml` is a file that the user saves.
+//! spaces between words does not count. A block `yaml shop.yml` is a file that the user saves. A command
+//! without a host is one of the lab itself.
 
 use swarmnet_tests::harness::engine::Engine;
 
@@ -10,7 +11,8 @@ use crate::lab::{HOSTS, Lab, until, wait_for};
 
 const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
 /// What only looks may need a moment until the cluster is as the tutorial shows it.
-const LOOKS: [&str; 6] = [" ls", " ps ", " inspect ", " logs ", "curl ", "mysql "];
+const LOOKS: [&str; 8] =
+    [" debug ", "uniq ", " ls", " ps ", " inspect ", " logs ", "curl ", "mysql "];
 
 struct Step {
     line: usize,
@@ -35,6 +37,10 @@ pub(crate) fn shows_what_its_commands_print(lab: &Lab) {
     let mut token = String::new();
     for step in steps() {
         println!("  {}$ {}", step.host, step.command);
+        if let Some(words) = step.command.strip_prefix("./swarmnet-lab ") {
+            lab.lab_ok(&Vec::from_iter(words.split(' ')));
+            continue;
+        }
         if token.is_empty() && step.command.contains("$TOKEN") {
             // A user copies it from the line before.
             token = lab.docker("swarm join-token --quiet worker").trim().to_owned();
@@ -65,7 +71,7 @@ fn steps() -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     let mut inside = false;
     for (index, line) in TUTORIAL.lines().enumerate() {
-        let prompt = HOSTS.into_iter().chain(["client"]).find_map(|host| {
+        let prompt = HOSTS.into_iter().chain(["client", ""]).find_map(|host| {
             line.strip_prefix(host)?.strip_prefix("$ ").map(|command| (host, command))
         });
         match (prompt, steps.last_mut()) {
