@@ -92,11 +92,13 @@ fn become_command(
 }
 
 /// Makes the directory with the tools that hosts have even where this machine has them not.
-pub(crate) fn prepare_tools(lab: &Lab, whoami: &Path) -> Result<()> {
+pub(crate) fn prepare_tools(lab: &Lab, whoami: &Path, daemon: Option<&Path>) -> Result<()> {
     let dir = lab.tools();
     fs::create_dir_all(&dir).with_context(|| format!("creating {}", dir.display()))?;
     let busybox = BUSYBOX_TOOLS.map(|tool| (tool, Path::new("/bin/busybox")));
-    for (tool, program) in busybox.into_iter().chain([("nc", whoami)]) {
+    for (tool, program) in
+        busybox.into_iter().chain([("nc", whoami)]).chain(daemon.map(|it| ("swarmnet", it)))
+    {
         let link = dir.join(tool);
         symlink(program, &link).with_context(|| format!("making {}", link.display()))?;
     }

@@ -77,7 +77,7 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
     let images = images::ensure(&whoami)?;
     spec.save(lab)?;
     fs::create_dir_all(lab.docker_config())?;
-    prepare_tools(lab, &whoami)?;
+    prepare_tools(lab, &whoami, spec.daemon.as_ref().map(|daemon| daemon.binary.as_path()))?;
     namespace::prepare_pins(lab)?;
     switch::create(lab)?;
     for host in &spec.hosts {
