@@ -112,11 +112,11 @@ static __noinline int vip_flow(struct pkt *p, struct ct_key *k, __u32 index, str
 
 /* Returns 0 if a task's packet may go to the address `dst` at `h`, else the verdict of the policy. */
 static __always_inline int enforce_from_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
-					const struct hop *h, __be32 dst)
+					const struct hop *h, __be32 dst, const struct ep *remote)
 {
 	struct ends e = { .from = ifc->lidx, .to = h->lidx, .dst = dst };
 
-	return dst == ifc->addr ? 0 : enforce(skb, p, &e, ifc->vni, h->has_policy);
+	return dst == ifc->addr ? 0 : enforce(skb, p, &e, ifc->vni, h->has_policy, remote);
 }
 
 /* Sends a task's packet for a VIP to one of the backends. */
@@ -147,7 +147,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
 		return refuse_too_big(skb, p, limit);
-	rc = enforce_from_task(skb, ifc, p, &h, k.dst);
+	rc = enforce_from_task(skb, ifc, p, &h, k.dst, 0);
 	if (rc)
 		return reject(skb, ifc, p, rc);
 	mark_vip_flows(ifc->lidx);

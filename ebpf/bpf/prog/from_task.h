@@ -35,7 +35,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
 		return refuse_too_big(skb, p, limit);
-	denied = enforce_from_task(skb, ifc, p, &h, p->odst);
+	denied = enforce_from_task(skb, ifc, p, &h, p->odst, ep);
 	if (denied)
 		return reject(skb, ifc, p, denied);
 	expect_answer(p, h.node);

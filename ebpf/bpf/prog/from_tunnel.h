@@ -30,15 +30,15 @@ static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
 	struct hop h = {};
 	struct ends e = {};
-	struct ep *ep;
+	struct ep *sender, *ep;
 	int denied;
 
 	if (!net)
 		DROP(DROP_VTEP_VNI);
 	if (!!(net->flags & VNI_ENCRYPTED) != is_encrypted(from))
 		DROP(DROP_ENCRYPT_REQUIRED);
-	ep = bpf_map_lookup_elem(&eps, &k);
-	if (!ep || ep->kind != EP_REMOTE || ep->node != from || is_of_other_task(skb, &ep->identity))
+	sender = bpf_map_lookup_elem(&eps, &k);
+	if (!sender || sender->kind != EP_REMOTE || sender->node != from || is_of_other_task(skb, &sender->identity))
 		DROP(DROP_VTEP_SRC);
 	k.addr = p->odst;
 	ep = bpf_map_lookup_elem(&eps, &k);
@@ -54,7 +54,7 @@ static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	__builtin_memcpy(h.mac, ep->mac, 6);
 	e.to = h.lidx;
 	p->random = sample_random();
-	denied = enforce(skb, p, &e, vni, 0);
+	denied = enforce(skb, p, &e, vni, 0, sender);
 	return denied ? reject_from_net(skb, p, vni, from, denied) : to_overlay(skb, p, &h);
 }
 

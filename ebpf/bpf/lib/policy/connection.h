@@ -58,9 +58,9 @@ static __always_inline int is_ephemeral(const struct policy_ct_key *key)
 }
 
 /* Returns a word that changes with the policy and with the caller's names. */
-static __always_inline __u64 permission(const struct exchange *x, __u64 policy)
+static __always_inline __u64 permission(const struct identity *caller, __u64 policy)
 {
-	return policy ^ x->peer.name ^ x->peer.stack;
+	return policy ^ caller->name ^ caller->stack;
 }
 
 CHECKED_ONCE int allows_caller(const struct exchange *x, __u64 policy)
@@ -92,9 +92,9 @@ static __always_inline int judge_known(struct exchange *x, const struct ep_polic
 
 	x->side = known->side;
 	x->sample.opens = 0;
-	if (x->side == FLOW_CALLEE && known->allowed_by != permission(x, policy)) {
+	if (x->side == FLOW_CALLEE && known->allowed_by != permission(&x->peer, policy)) {
 		if (allows_caller(x, policy))
-			known->allowed_by = permission(x, policy);
+			known->allowed_by = permission(&x->peer, policy);
 		else
 			verdict = verdict_without_rule(own, policy);
 	}
@@ -127,7 +127,7 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 	if (verdict >= FLOW_DENIED)
 		return is_guess && x->inbound ? FLOW_UNKNOWN : verdict;
 	entry.side = side;
-	entry.allowed_by = verdict == FLOW_ALLOWED ? permission(x, policy) : 0;
+	entry.allowed_by = verdict == FLOW_ALLOWED ? permission(&x->peer, policy) : 0;
 	entry.expires = now_s() + CT_OTHER;
 	if (!x->is_error)
 		bpf_map_update_elem(&policy_ct, key, &entry, BPF_ANY);

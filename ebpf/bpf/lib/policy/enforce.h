@@ -18,6 +18,24 @@ struct ends {
 	struct sample sample;
 };
 
+/* Fills a key, without the tasks, for the receiver (`inbound`) or the sender. */
+static __always_inline void fill_key(struct policy_ct_key *key, const struct pkt *p, const struct ends *e, int inbound)
+{
+	key->lidx = inbound ? e->to : e->from;
+	key->peer = inbound ? p->osrc : e->dst;
+	key->port = inbound ? p->dport : p->sport;
+	key->peer_port = inbound ? p->sport : p->dport;
+	key->proto = p->proto;
+	key->is_ipv6 = p->v6;
+}
+
+/* False if an element of `eps` has been recycled since its look-up. */
+static __always_inline int is_still(const struct ep *ep, __u32 vni, __be32 addr)
+{
+	barrier(); /* after all other reads of the element */
+	return ep->addr == addr && ep->identity.vni == vni;
+}
+
 /* Fills the identity of the peer with the index `lidx`, or else with the address in `x`. */
 static __always_inline void identify_peer(struct exchange *x, __u32 lidx, __u32 vni)
 {
@@ -32,8 +50,7 @@ static __always_inline void identify_peer(struct exchange *x, __u32 lidx, __u32 
 	x->peer = local->identity;
 	if (remote)
 		x->peer = remote->identity;
-	/* The element may have been recycled meanwhile. */
-	if (remote && (*(volatile __be32 *)&remote->addr != key.addr || x->peer.vni != vni))
+	if (remote && !is_still(remote, vni, key.addr))
 		x->peer = local->identity;
 	x->key.peer_task = x->peer.task;
 }
@@ -49,12 +66,7 @@ CHECKED_ONCE int judge_end(const struct pkt *p, const struct ends *e, __u32 vni,
 	x.inbound = inbound;
 	x.is_error = p->err;
 	x.sample = e->sample;
-	x.key.lidx = inbound ? e->to : e->from;
-	x.key.peer = inbound ? p->osrc : e->dst;
-	x.key.port = inbound ? p->dport : p->sport;
-	x.key.peer_port = inbound ? p->sport : p->dport;
-	x.key.proto = p->proto;
-	x.key.is_ipv6 = p->v6;
+	fill_key(&x.key, p, e, inbound);
 	identify_peer(&x, inbound ? e->from : e->to, vni);
 	verdict = judge(&x);
 	return verdict == FLOW_DENIED && !x.peer.name ? FLOW_UNKNOWN : verdict;
@@ -75,10 +87,32 @@ CHECKED_ONCE int judge_ends(const struct pkt *p, const struct ends *e, __u32 vni
 }
 
 /*
- * Returns 0 if a unicast packet may pass, else its verdict. Without a policy, only first packets and samples
- * cost more than two array look-ups.
+ * True if `judge_end` would allow a TCP segment to or from another node, and change nothing. Most packets
+ * of a protected task end here, with one look-up.
  */
-static __always_inline int enforce(struct __sk_buff *skb, struct pkt *p, struct ends *e, __u32 vni, int needs_tag)
+static __noinline int is_established(const struct pkt *p, const struct ends *e, const struct ep *remote, __u32 vni)
+{
+	struct ep_policy *own = policy_of(e->from ?: e->to);
+	struct policy_ct_key key = {};
+	struct policy_ct *known;
+
+	if (!own || (e->from && e->to) || p->proto != IPPROTO_TCP || p->err | e->sample.bytes | e->sample.opens)
+		return 0;
+	key.task = own->identity.task;
+	key.peer_task = remote->identity.task;
+	fill_key(&key, p, e, !e->from);
+	known = bpf_map_lookup_elem(&policy_ct, &key);
+	if (!known || (known->side == FLOW_CALLEE && known->allowed_by != permission(&remote->identity, policy_id(own))))
+		return 0;
+	return is_still(remote, vni, key.peer);
+}
+
+/*
+ * Returns 0 if a unicast packet may pass, else its verdict. Without a policy, only first packets and samples
+ * cost more than two array look-ups. `remote` is the entry of the end that may be on another node, or null.
+ */
+static __always_inline int enforce(struct __sk_buff *skb, struct pkt *p, struct ends *e, __u32 vni, int needs_tag,
+				   const struct ep *remote)
 {
 	struct ep_policy *from = policy_of(e->from), *to = policy_of(e->to);
 
@@ -94,6 +128,8 @@ static __always_inline int enforce(struct __sk_buff *skb, struct pkt *p, struct 
 			return 0;
 	} else if (p->frag) {
 		ordered_frag_ports(p, vni); /* without ports, only a rule for all ports allows the fragment */
+	} else if (remote && is_established(p, e, remote, vni)) {
+		return 0;
 	}
 	return judge_ends(p, e, vni);
 }
