@@ -1,17 +1,25 @@
 //! A path between two network namespaces of a lab, and how it is loaded.
 
+use std::fs::File;
 use std::time::Duration;
 
+use nix::sched::{CloneFlags, CpuSet, sched_setaffinity, setns};
+use nix::unistd::Pid;
 use swarmnet_tests::harness::lab::{Lab, address};
 use swarmnet_tests::harness::place::Place;
+use swarmnet_tests::harness::probe::Probe;
 
 use crate::figures::Samples;
 use crate::machine::cpus;
 use crate::report::{Row, Unit};
+use crate::sockets;
 
 const PORT: &str = "7000";
 /// Length of one measurement.
 const LENGTH: Duration = Duration::from_secs(1);
+/// Length of a turn in [`alternate`], and the turns of a path in a round.
+const SLICE: Duration = Duration::from_millis(10);
+const SLICES: usize = 50;
 
 /// What is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +45,17 @@ impl Load {
         match self {
             Self::Requests | Self::Connections => Unit::PerSecond,
             Self::Bulk => Unit::GigabitPerSecond,
+        }
+    }
+
+    /// Returns the rate and the CPU time in the finding of a client.
+    fn figures(self, finding: &str) -> (f64, f64) {
+        let numbers: Vec<f64> = finding.split(' ').map(|word| word.parse().unwrap()).collect();
+        let [count, us, busy_us] = numbers[..] else { panic!("three numbers: {finding}") };
+        match self {
+            Self::Requests | Self::Connections => (count / us * 1e6, busy_us / count),
+            // Bits per microsecond are megabits per second.
+            Self::Bulk => (count * 8.0 / us / 1e3, busy_us / count * 1e6),
         }
     }
 
@@ -94,11 +113,24 @@ impl<'a> Path<'a> {
         }
     }
 
-    fn measure(&self, load: Load) -> (f64, f64) {
-        let [client_cpu, server_cpu] = load.cpus();
+    fn serve(&self, load: Load) -> Probe {
+        let [_, server_cpu] = load.cpus();
         let mut server = self.server.probe_on(&server_cpu, &["serve", PORT]);
         server.go();
         assert_eq!(server.line(), "serving", "{}: the server begins", self.name);
+        server
+    }
+
+    /// Loads the path for a [`SLICE`], from this thread.
+    fn slice(&self, load: Load, netns: &File) -> (f64, f64) {
+        setns(netns, CloneFlags::CLONE_NEWNET).unwrap();
+        load.figures(
+            &sockets::load(load.word(), &format!("{}:{PORT}", self.address), SLICE).unwrap(),
+        )
+    }
+
+    fn measure(&self, load: Load) -> (f64, f64) {
+        let (server, [client_cpu, _]) = (self.serve(load), load.cpus());
         let target = format!("{}:{PORT}", self.address);
         let length = LENGTH.as_millis().to_string();
         let mut client =
@@ -106,13 +138,7 @@ impl<'a> Path<'a> {
         client.go();
         let (finding, _) = client.finding();
         server.end();
-        let numbers: Vec<f64> = finding.split(' ').map(|word| word.parse().unwrap()).collect();
-        let [count, us, busy_us] = numbers[..] else { panic!("three numbers: {finding}") };
-        match load {
-            Load::Requests | Load::Connections => (count / us * 1e6, busy_us / count),
-            // Bits per microsecond are megabits per second.
-            Load::Bulk => (count * 8.0 / us / 1e3, busy_us / count * 1e6),
-        }
+        load.figures(&finding)
     }
 }
 
@@ -134,12 +160,46 @@ pub(crate) fn interleave(paths: &mut [Path<'_>], load: Load, rounds: usize) {
     }
 }
 
+/// Like [`interleave`], for differences of a percent: the machine's speed changes within a second, so the
+/// paths take short turns, and a round has the median of its turns.
+pub(crate) fn alternate(paths: &mut [Path<'_>], load: Load, rounds: usize) {
+    let servers: Vec<_> = paths.iter().map(|path| path.serve(load)).collect();
+    let open = |Place { lab, host, netns }: &Place<'_>| {
+        File::open(format!("/proc/{}/root{netns}", lab.daemon_pid(host))).unwrap()
+    };
+    let clients: Vec<_> = paths.iter().map(|path| open(&path.client)).collect();
+    let on_first_cpu = || {
+        let mut cpus = CpuSet::new();
+        cpus.set(0).and_then(|()| sched_setaffinity(Pid::from_raw(0), &cpus)).unwrap();
+        let turn = |_| {
+            Vec::from_iter(paths.iter().zip(&clients).map(|(path, netns)| path.slice(load, netns)))
+        };
+        Vec::from_iter((0..rounds * SLICES).map(turn))
+    };
+    let turns = std::thread::scope(|threads| threads.spawn(on_first_cpu).join().unwrap());
+    servers.into_iter().for_each(Probe::end);
+    for (at, path) in paths.iter_mut().enumerate() {
+        (path.rates, path.cpu_us) = (Samples::new(), Samples::new());
+        for round in turns.chunks(SLICES) {
+            let mut rates = Samples::new();
+            round.iter().for_each(|turn| rates.push(turn[at].0));
+            path.rates.push(rates.median());
+            path.cpu_us.push(round.iter().map(|turn| turn[at].1).sum::<f64>() / SLICES as f64);
+        }
+    }
+}
+
 /// Compares requests and new connections of the first path with each other path. The names of the
 /// rows end in `condition`.
-pub(crate) fn compare_first(paths: &mut [Path<'_>], rounds: usize, condition: &str) -> Vec<Row> {
+pub(crate) fn compare_first(
+    paths: &mut [Path<'_>],
+    take_turns: fn(&mut [Path<'_>], Load, usize),
+    rounds: usize,
+    condition: &str,
+) -> Vec<Row> {
     let mut rows = Vec::new();
     for load in [Load::Requests, Load::Connections] {
-        interleave(paths, load, rounds);
+        take_turns(paths, load, rounds);
         let named = |row: Row| Row { name: format!("{}, {condition}", row.name), ..row };
         rows.extend(paths[1..].iter().map(|peer| named(paths[0].row(load, peer))));
     }

@@ -6,7 +6,7 @@ use swarmnet_tests::harness::place::Place;
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::overlay::tasks;
-use crate::path::{Path, compare_first};
+use crate::path::{Path, alternate, compare_first};
 use crate::peers::{run_nft, static_overlay};
 use crate::report::Row;
 
@@ -19,10 +19,10 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     (open.name, nft.name) = ("no policy", "nftables");
     let mut paths = [protected(lab), open, nft];
     load_nft(&paths[2], 0);
-    let mut rows = compare_first(&mut paths, ROUNDS, "1 rule");
+    let mut rows = compare_first(&mut paths, alternate, ROUNDS, "1 rule");
     more_rules(lab);
     load_nft(&paths[2], SERVICES * RULES);
-    rows.extend(compare_first(&mut paths, ROUNDS, "10,000 rules"));
+    rows.extend(compare_first(&mut paths, alternate, ROUNDS, "10,000 rules"));
     rows
 }
 

@@ -6,7 +6,7 @@ use swarmnet_tests::harness::lab::{Lab, binaries, wait_for};
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::overlay::tasks;
-use crate::path::{Path, compare_first};
+use crate::path::{Path, compare_first, interleave};
 use crate::peers::{run_nft, static_overlay};
 use crate::report::Row;
 
@@ -17,14 +17,14 @@ const NFT_VIP: &str = "10.98.0.1";
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let mut paths = paths(lab);
-    let mut rows = compare_first(&mut paths, ROUNDS, "1 service");
+    let mut rows = compare_first(&mut paths, interleave, ROUNDS, "1 service");
     rows[0].conditions.extend([
         "client on node01, server on node02, both on one CPU; one task behind the VIP".to_owned(),
         "direct: the task's own address, by the same overlay".to_owned(),
         format!("nftables: output DNAT by a map of {SERVICES} addresses, over bridge+vxlan"),
     ]);
     more_services(lab);
-    rows.extend(compare_first(&mut paths, ROUNDS, "10,000 services"));
+    rows.extend(compare_first(&mut paths, interleave, ROUNDS, "10,000 services"));
     rows
 }
 
