@@ -24,6 +24,8 @@ use crate::netlink::link::Mac;
 
 /// Time for which the answer of a foreign host counts; longer than two probes are apart.
 const IN_USE: Duration = Duration::from_secs(3);
+/// Wait for the managers before a booted node runs its hook: the address or the node may have been removed.
+const VIEW_WAIT: Duration = Duration::from_secs(10);
 /// Age of an unanswered SYN for which the programs call a node silent (`node_health.h`).
 const SILENT_NS: u64 = 600_000_000;
 /// Connections whose replies are led to this node in one tick.
@@ -44,6 +46,7 @@ pub(super) struct Tick<'a> {
     pub(super) sender: &'a Sender,
     pub(super) copies: &'a mut Copies,
     pub(super) is_stopping: bool,
+    pub(super) is_removed: bool,
     pub(super) now: Timestamp,
     /// States to send, by node.
     pub(super) heartbeats: BTreeMap<NodeKey, Vec<Floating>>,
@@ -63,6 +66,7 @@ pub(super) struct Address {
     adopted: Vec<Adopted>,
     /// True if this node held the address at the last tick.
     held: bool,
+    opened: Instant,
 }
 
 impl Address {
@@ -80,6 +84,7 @@ impl Address {
             answered: None,
             adopted: Vec::new(),
             held: state.role.holds(),
+            opened: Instant::now(),
         })
     }
 
@@ -141,20 +146,23 @@ impl Address {
         self.node_macs.retain(|node, _| tick.desired.nodes.contains_key(node));
         let has_hook = tick.desired.hook.is_some();
         // The network of a cloud answers for every address.
-        if let Some(seen) = tick.maps.get::<FloatingSeen>(&self.key)?.filter(|_| !has_hook) {
+        let seen = tick.maps.get::<FloatingSeen>(&self.key)?.filter(|_| !has_hook);
+        if let Some(seen) = seen {
             let [mac @ .., _, _] = seen.to_ne_bytes();
             self.answered = Some((mac, Instant::now()));
             tick.maps.delete::<FloatingSeen>(&self.key)?;
         }
+        // A node that is no candidate needs no interface to follow the holder.
+        let needs_none = has_hook || !(self.held || candidacy.may_hold);
+        let awaits_view =
+            has_hook && !tick.desired.is_complete && self.opened.elapsed() < VIEW_WAIT;
         Ok(Observed {
             candidacy,
-            // A node that is no candidate needs no interface to follow the holder.
-            has_carrier: self
-                .link
-                .as_ref()
-                .map_or(has_hook || !(self.held || candidacy.may_hold), Link::has_carrier),
+            is_connected: !tick.is_removed
+                && self.link.as_ref().map_or(needs_none, Link::has_carrier),
             is_stopping: tick.is_stopping,
-            is_in_use: self.foreign_host().is_some(),
+            is_answered: seen.is_some(),
+            is_in_use: awaits_view || self.foreign_host().is_some(),
             now: tick.now,
         })
     }

@@ -34,9 +34,12 @@ const ANNOUNCE_EVERY: u64 = 10 * SECOND;
 /// Facts of this node at a tick.
 pub(super) struct Observed<'a> {
     pub(super) candidacy: &'a Candidacy,
-    pub(super) has_carrier: bool,
+    /// False without a carrier, and for a node that was removed from the swarm.
+    pub(super) is_connected: bool,
     pub(super) is_stopping: bool,
-    /// True if a foreign host answers for the address.
+    /// True if any host has answered for the address since the last tick.
+    pub(super) is_answered: bool,
+    /// True if a foreign host has the address, or may have it.
     pub(super) is_in_use: bool,
     pub(super) now: Timestamp,
 }
@@ -73,7 +76,9 @@ pub(super) struct Election {
     /// Ticks of the last message from the holder, from its daemon, and from any node.
     holder_heard: u64,
     daemon_heard: u64,
-    any_heard: Option<u64>,
+    any_heard: u64,
+    /// Last tick with an answer in the subnet.
+    answered: u64,
     /// Last tick at which this node was a candidate.
     was_willing: u64,
     /// Tick up to which a better candidate goes first.
@@ -116,7 +121,7 @@ impl Election {
 
     /// Takes the state of another node into account.
     pub(super) fn hear(&mut self, from: NodeKey, theirs: State, speaker: Speaker) {
-        self.any_heard = Some(self.tick);
+        self.any_heard = self.tick;
         self.failed.take_if(|failed| *failed == from);
         let takeover = Takeover { holder: Some(from), ..theirs.takeover };
         match (theirs.role, self.state.role) {
@@ -172,13 +177,24 @@ impl Election {
             // A new standby first asks the holder, of which it has heard little.
             (self.daemon_heard, self.defers_until) = (self.tick, self.tick + FAILED_AFTER);
         }
-        if !observed.has_carrier {
-            return self.lose_carrier();
+        if observed.is_answered {
+            self.answered = self.tick;
+        }
+        // A node that hears a holder in the subnet, but no node in the tunnel, reaches no tasks of other nodes.
+        let is_shut_out = |time| {
+            self.hears_nobody(time)
+                && self.tick - self.answered < FAILED_AFTER
+                && !observed.candidacy.standbys.is_empty()
+        };
+        let stands_back = is_shut_out(FAILED_AFTER);
+        if !observed.is_connected || self.state.role.holds() && is_shut_out(SECOND) {
+            return self.give_up();
         }
         let is_first = self.state.takeover.at.is_none();
         let claims = is_willing
             && observed.candidacy.is_standby
             && self.is_vacant()
+            && !stands_back
             && self.tick > self.defers_until
             && !(is_first && observed.is_in_use);
         match self.state.role {
@@ -202,7 +218,7 @@ impl Election {
     }
 
     /// Gives the address up, and forgets the term as in a reboot, so that the node takes nothing back.
-    fn lose_carrier(&mut self) {
+    fn give_up(&mut self) {
         if self.state.role.holds() || self.has_holder_failed() {
             self.state.takeover = Takeover::default();
         }
@@ -212,8 +228,7 @@ impl Election {
     fn take(&mut self, observed: &Observed<'_>) {
         let Takeover { term, holder: previous, .. } = self.state.takeover;
         // A node that hears none of several standbys is probably the one that is cut off.
-        let is_alone = observed.candidacy.standbys.len() > 1
-            && self.any_heard.is_none_or(|heard| self.tick - heard >= FAILED_AFTER);
+        let is_alone = observed.candidacy.standbys.len() > 1 && self.hears_nobody(FAILED_AFTER);
         let is_handover = !self.has_holder_failed();
         self.failed = previous.filter(|_| !is_handover);
         self.state.takeover = Takeover {
@@ -243,6 +258,8 @@ impl Election {
             let announces = is_due && role != Role::Leaving && !(observed.is_in_use && age > 0);
             actions.extend(announces.then_some(Action::Announce));
             actions.extend((age % (2 * SECOND) == SECOND).then_some(Action::Probe));
+        } else if *is_standby && !standbys.is_empty() && self.hears_nobody(QUERY_AFTER) {
+            actions.extend((self.tick - self.answered > QUERY_AFTER).then_some(Action::Probe));
         } else if *is_standby && takeover.at.is_none() {
             let pause = if observed.is_in_use { SECOND } else { SECOND / 4 };
             actions.extend(self.tick.is_multiple_of(pause).then_some(Action::Probe));
@@ -269,6 +286,10 @@ impl Election {
 
     fn has_holder_failed(&self) -> bool {
         self.tick - self.holder_heard >= FAILED_AFTER
+    }
+
+    fn hears_nobody(&self, time: u64) -> bool {
+        self.tick - self.any_heard >= time
     }
 
     fn is_recent(&self, tick: Option<u64>) -> bool {

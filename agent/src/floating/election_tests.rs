@@ -98,7 +98,8 @@ impl Swarm {
         };
         let observed = Observed {
             candidacy,
-            has_carrier: host.has_carrier,
+            is_connected: host.has_carrier,
+            is_answered: false,
             is_stopping: false,
             is_in_use: self.is_in_use,
             now: Timestamp(self.now),

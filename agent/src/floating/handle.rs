@@ -25,6 +25,7 @@ pub struct FloatingAddresses {
     pub(super) desired: watch::Sender<Option<Arc<Desired>>>,
     report: watch::Sender<Report>,
     host: watch::Sender<HostNetwork>,
+    pub(super) is_removed: watch::Sender<bool>,
 }
 
 impl FloatingAddresses {
@@ -44,6 +45,11 @@ impl FloatingAddresses {
             let host = HostNetwork { addresses, has_hook, is_stopping: known.is_stopping };
             std::mem::replace(known, host) != *known
         });
+    }
+
+    /// Notes whether the managers know this node; if not, it holds no address.
+    pub(crate) fn set_removed(&self, is_removed: bool) {
+        self.is_removed.send_replace(is_removed);
     }
 
     /// Returns the facts for the node's description.

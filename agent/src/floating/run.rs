@@ -50,7 +50,7 @@ pub(crate) async fn run(
             .take_if(|it| active.as_ref().is_none_or(|(desired, _)| desired.tunnel != it.tunnel));
         if let Some((desired, maps)) = active {
             let ticked = match &mut running {
-                Some(elections) => elections.tick(&desired, &maps, handle.is_stopping(), clock()),
+                Some(elections) => elections.tick(&desired, &maps, &handle, clock()),
                 None => Elections::open(desired.tunnel, maps).await.map(|it| running = Some(it)),
             };
             failure = failure.or(ticked.err());
@@ -120,15 +120,24 @@ impl Elections {
         &mut self,
         desired: &Desired,
         maps: &Maps,
-        is_stopping: bool,
+        handle: &FloatingAddresses,
         now: Timestamp,
     ) -> Result<(), FloatingError> {
         self.ticks += 1;
         self.follow(desired, maps)?;
         self.receiver.drain().iter().for_each(|message| self.receive(message));
         let Self { sender, copies, .. } = self;
-        let mut tick =
-            Tick { desired, maps, sender, copies, is_stopping, now, heartbeats: BTreeMap::new() };
+        let (is_stopping, is_removed) = (handle.is_stopping(), *handle.is_removed.borrow());
+        let mut tick = Tick {
+            desired,
+            maps,
+            sender,
+            copies,
+            is_stopping,
+            is_removed,
+            now,
+            heartbeats: BTreeMap::new(),
+        };
         let (mut result, mut held) = (Ok(()), Vec::new());
         for (address, candidacy) in self.addresses.values_mut().zip(desired.addresses.values()) {
             match address.tick(candidacy, &mut tick) {

@@ -39,6 +39,11 @@ fn reason(status: &Status) -> String {
 }
 
 impl SessionError {
+    /// True if a manager refuses a session because it does not know this node.
+    pub(super) fn is_unknown_node(&self) -> bool {
+        matches!(self, Self::Refused { status, .. } if status.code() == tonic::Code::NotFound)
+    }
+
     /// True if the manager did not answer. A status sent by a manager has no source.
     pub(super) fn is_silence(&self) -> bool {
         match self {

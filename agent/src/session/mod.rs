@@ -158,6 +158,9 @@ impl Sessions {
     async fn try_one(&mut self, addr: &str) -> AttemptResult {
         let opened = self.open(addr).await;
         let had_session = opened.is_ok();
+        if opened.as_ref().err().is_none_or(SessionError::is_unknown_node) {
+            self.parts.wiring.floating().set_removed(!had_session);
+        }
         let error = match opened {
             Ok(opened) => self.hold(opened).await,
             Err(error) => error,

@@ -47,4 +47,5 @@ pub(super) const CASES: &[Case] = &[
     full("floating_handover_loses_no_request", Destructive(floating::handover::loses_no_request)),
     on_request("floating_stays_for_ten_busy_minutes", Shared(floating::failover::stays_for_ten_busy_minutes)),
     gate("locality_prefers_near_tasks_while_there_are_some", Shared(locality::prefers_near_tasks_while_there_are_some)),
+    full("floating_stays_off_nodes_outside_the_tunnel", Destructive(floating::failover::stays_off_nodes_outside_the_tunnel)),
 ];

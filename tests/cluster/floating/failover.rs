@@ -8,7 +8,7 @@ use swarmnet_tests::harness::floating::{holder, holders};
 
 use super::{ADDRESS, ADDRESS6, PORT, PORT6, create, move_to, others, wait_until_healthy};
 use crate::ipv6::change_addresses;
-use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
+use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for, within};
 use crate::platforms::swarmnet;
 
 /// Half of the clients are idle, the others wait for an answer. The tasks have changed since they connected.
@@ -128,4 +128,29 @@ pub(crate) fn stays_for_ten_busy_minutes(lab: &Lab) {
     busy.into_iter().for_each(|mut it| assert_eq!(it.wait().unwrap().code(), Some(124)));
     load.assert_no_failure("ten busy minutes");
     assert_eq!(takeovers(), before);
+}
+
+/// A node outside the tunnel hears no holder, and could not serve the clients that it would attract.
+pub(crate) fn stays_off_nodes_outside_the_tunnel(lab: &Lab) {
+    create(lab, ADDRESS, "--constraint node.role==manager");
+    move_to(lab, "node01", &[ADDRESS]);
+    let block = |host: &str| {
+        for way in ["iifname", "oifname"] {
+            lab.switch_nft(&format!(
+                "add rule bridge firewall forward {way} {host} udp dport 4789 drop"
+            ));
+        }
+    };
+    lab.switch_nft("add table bridge firewall; add chain bridge firewall forward { type filter hook forward priority 0; }");
+    block("node02");
+    assert!(!within(Duration::from_secs(3), || holders(lab, &HOSTS, ADDRESS) != ["node01"]));
+    lab.switch_nft("flush table bridge firewall");
+    block("node01");
+    wait_for("another holder", || holder(lab, &HOSTS, ADDRESS) != "node01");
+    lab.switch_nft("delete table bridge firewall");
+    move_to(lab, "node01", &[ADDRESS]);
+    lab.docker("node rm --force node02");
+    lab.docker("node rm --force node01");
+    wait_for("the last node as holder", || holders(lab, &HOSTS, ADDRESS) == ["master"]);
+    Client::outside(lab, PORT).connect(1);
 }
