@@ -16,6 +16,7 @@ use serde_json::Value;
 use swarmnet_model::diagnostics::look::{
     End, Loss, NameAnswer, Question, Start, Trace, TraceRequest, TraceStep, Walk,
 };
+use swarmnet_model::labels::floating;
 use swarmnet_model::{Node, NodeId, PredefinedNetwork, Tables, Task};
 
 use crate::app::{App, Exchange};
@@ -233,7 +234,18 @@ impl Tracer<'_> {
             self.trace.lost = Some(not_served_by(node, &holders));
             return Ok(None);
         }
-        let own = self.app.control.local_node().node_id.filter(|_| published.is_some());
+        let own = self.app.control.local_node().node_id;
+        // Every node treats the clients of a floating address alike.
+        let is_floating = |to: &Ipv4Addr| {
+            tables
+                .services
+                .values()
+                .any(|it| floating::addresses(&it.spec.labels).contains(&(*to).into()))
+        };
+        if let Some((to, node)) = name.parse().ok().filter(is_floating).zip(own.clone()) {
+            return Ok(Some(TraceStart { node, start: Start::Client { client, to, port } }));
+        }
+        let own = own.filter(|_| published.is_some());
         let own = own.and_then(|own| tables.nodes.get(&own)).ok_or_else(|| {
             ApiError::not_found(format!("{name} is no node, and no service that publishes a port"))
         })?;
