@@ -255,8 +255,21 @@ wait_for "every node answers" all_answer
 user node01 'curl --silent http://node02.docker-dca.example:8080/hostname'
 
 printf '\n== node01 starts again, as after "vagrant reload"\n'
+floating=swarmnet.publish.floating
+master_sees() { [[ $(on master swarmnet debug ingress) =~ $1 ]]; }
+# An emulated machine can stall for longer than the holder of a floating address may be silent.
+if [ "${1:-}" != machines ]; then
+    user master "docker service update --detach --label-add $floating=10.20.20.200 \
+        --label-add $floating.constraints=node.hostname==node01 webserver"
+    wait_for "node01 holds the address" master_sees '10.20.20.200 +node01'
+    user master "docker service update --quiet --label-rm $floating.constraints webserver"
+fi
 on node01 systemctl reboot
 wait "${process[node01]}" || true
+if [ "${1:-}" != machines ]; then
+    wait_for "the address was handed over" master_sees 'handed over by node01'
+    user master "docker service update --detach --label-rm $floating webserver"
+fi
 boot node01
 wait_for "three nodes are ready" three_ready
 wait_for "every node answers" all_answer
