@@ -19,6 +19,7 @@ use aya::{Ebpf, EbpfLoader};
 use thiserror::Error;
 
 use crate::abi::{RUN_REAL, RUN_TEST, RUN_TRACE};
+use crate::hook::Hook;
 use crate::kernel::KernelMaps;
 use crate::map::{MapError, MapId, Maps};
 use crate::pin::{PinError, Pins};
@@ -175,7 +176,7 @@ impl Dataplane {
         let other_sizes = pins.check(size)?;
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
         let mut ebpf = load_object(&pins, run_mode, &size)?;
-        let programs = load_programs(&mut ebpf)?;
+        let programs = load_programs(&mut ebpf, |_| true)?;
         let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
         let plane =
             Self { maps, pins, mode: options.mode, programs, ebpf: Mutex::new(ebpf), other_sizes };
@@ -183,18 +184,31 @@ impl Dataplane {
         Ok(plane)
     }
 
-    /// Loads the programs a second time with the maps of the running ones, to find out their
-    /// verdict on a frame ([`Self::runner`]). No program is attached, and no counter changes.
+    /// Opens the object a second time with the maps of the running programs, to find out their verdict
+    /// on a frame ([`Self::load_for_trace`], [`Self::runner`]). No program is attached, and no counter changes.
     ///
     /// # Errors
     /// Same errors as [`Self::load`]; `Maps` if no data plane is pinned.
     pub fn for_traces(bpffs: &Path) -> Result<Self, DataplaneError> {
         let pins = Pins::new(bpffs);
         let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
-        let mut ebpf = load_object(&pins, RUN_TRACE, &|map| map.spec().max_entries)?;
-        let programs = load_programs(&mut ebpf)?;
-        let (mode, other_sizes) = (AttachMode::Auto, Vec::new());
+        let ebpf = load_object(&pins, RUN_TRACE, &|map| map.spec().max_entries)?;
+        let (mode, programs, other_sizes) = (AttachMode::Auto, BTreeMap::new(), Vec::new());
         Ok(Self { maps, pins, mode, programs, ebpf: Mutex::new(ebpf), other_sizes })
+    }
+
+    /// Loads the program of a hook, unless it is loaded. The verifier takes its time for each program,
+    /// and a trace needs only one or two on a node.
+    ///
+    /// # Errors
+    /// `Program` if the kernel refuses it.
+    pub fn load_for_trace(&mut self, hook: Hook) -> Result<(), DataplaneError> {
+        let name = hook.program();
+        let ebpf = self.ebpf.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if !self.programs.contains_key(name) {
+            self.programs.extend(load_programs(ebpf, |other| other == name)?);
+        }
+        Ok(())
     }
 
     /// Returns the maps.
@@ -255,9 +269,12 @@ fn load_object(
     loader.load(OBJECT).map_err(|error| DataplaneError::Load(Box::new(error)))
 }
 
-fn load_programs(ebpf: &mut Ebpf) -> Result<BTreeMap<String, OwnedFd>, DataplaneError> {
+fn load_programs(
+    ebpf: &mut Ebpf,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<String, OwnedFd>, DataplaneError> {
     let mut programs = BTreeMap::new();
-    for (name, program) in ebpf.programs_mut() {
+    for (name, program) in ebpf.programs_mut().filter(|(name, _)| is_wanted(name)) {
         let fd = load_program(program).map_err(|source| DataplaneError::Program {
             program: name.to_owned(),
             source: Box::new(source),

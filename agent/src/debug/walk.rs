@@ -174,6 +174,7 @@ impl PacketTracer<'_> {
 
     /// Runs the program of the packet's device, and follows its verdict.
     fn pass(&mut self, packet: TracePacket) -> Result<WalkStep, DebugError> {
+        self.programs.load_for_trace(packet.hook).map_err(DebugError::Programs)?;
         let runner = self.programs.runner(packet.hook, false).map_err(DebugError::Run)?;
         let arrival = TestFrame { frame: packet.frame, input: packet.input, gso_size: 0 };
         let outcome = runner.run(&arrival).map_err(DebugError::Run)?;
