@@ -27,8 +27,9 @@ serve() {
 
 # The tables about what the kernel's helpers do with a packet: sums, room, length.
 tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ "$@"; }
-packets() { tables mesh::an_; }
-# The same without the test that exhausts the ports, which takes half of the time.
+# More tables, also for branches that the verifier of Linux 6.1 might take for dead.
+packets() { tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_; }
+# The tables of the gate, without the slow ones.
 short_packets() { tables mesh::an_outside; }
 
 encryption() {

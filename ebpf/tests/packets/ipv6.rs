@@ -30,7 +30,7 @@ fn dual_stack() -> World {
 }
 
 /// Builds an IPv6 packet, and computes the checksum of its payload.
-fn packet6(ends: [Ipv6Addr; 2], hops: u8, next: u8, payload: &[u8]) -> Vec<u8> {
+pub(crate) fn packet6(ends: [Ipv6Addr; 2], hops: u8, next: u8, payload: &[u8]) -> Vec<u8> {
     let len = (payload.len() as u16).to_be_bytes();
     let ends = ends.map(|addr| addr.octets()).concat();
     let at = match next {

@@ -8,6 +8,7 @@ mod budget;
 mod checksums;
 mod decap;
 mod encryption;
+mod floating;
 mod fragments;
 mod frame;
 mod guards;
