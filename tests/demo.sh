@@ -173,20 +173,22 @@ step "a floating address survives its node"
 on master docker service update --detach --label-add swarmnet.publish.floating=10.20.20.200 \
     --label-add swarmnet.publish.floating.constraints=node.role==worker webserver
 visit client http://10.20.20.200:30000
-capture master swarmnet debug ingress
-holder=$(awk '$1 == "10.20.20.200" { print $2 }' <<<"$shown")
-for request in $(seq 20); do
-    printf '    %s  %2d  %s\n' "$(date +%T.%1N)" "$request" "$(page client http://10.20.20.200:30000 || echo failed)"
-    sleep 0.2
-done &
+# A node that is no standby learns of the holder up to a second later.
+master_sees() { [[ $(quiet master swarmnet debug ingress) =~ $1 ]]; }
+wait_for "master knows the holder" master_sees '10.20.20.200 +(node0[12])'
+holder=${BASH_REMATCH[1]}
+on master swarmnet debug ingress
 printf '\nclient$ curl http://10.20.20.200:30000   # in a loop\n'
-sleep 1
-printf '$ %s kill %s host\n' "$LAB" "$holder"
-"$LAB" kill "$holder" host
-wait $!
-visit client http://10.20.20.200:30000
-capture master swarmnet debug ingress
-expect "$holder failed"
+for request in $(seq 20); do
+    if [ "$request" = 6 ]; then
+        printf '$ %s kill %s host\n' "$LAB" "$holder"
+        "$LAB" kill "$holder" host
+    fi
+    line=$(page client http://10.20.20.200:30000) || fail "request $request had no answer"
+    printf '    %s  %2d  %s\n' "$(date +%T.%1N)" "$request" "$line"
+done
+wait_for "master knows why the address has moved" master_sees "$holder failed"
+on master swarmnet debug ingress
 "$LAB" start "$holder" host
 wait_for "three ready nodes" three_ready
 
