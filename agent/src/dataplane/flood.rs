@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use crate::dataplane::resolver_namespace::Namespace;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::tunnel_namespace::INNER_PORT;
-use crate::probe::frame::encapsulated;
+use crate::probe::frame::{ETH_IPV4, encapsulated};
 use crate::probe::path;
 
 /// Ethernet header, in whose source address the programs put the network's VNI, and 1 if the
@@ -32,7 +32,6 @@ const ENCRYPTED_AT: usize = 6;
 const VNI_AT: usize = 8;
 /// Beginning of a destination MAC that names the sending task (`ebpf/bpf/lib/policy/tag.h`).
 const TAG_PREFIX: [u8; 2] = [0x06, 0x73];
-const ETH_IPV4: u16 = 0x0800;
 /// Longest packet: that of a network card with large frames.
 const PACKET_MAX: usize = 9_000;
 /// Most datagrams to all servers in a second; more would cost too much of a processor.

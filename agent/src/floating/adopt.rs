@@ -14,9 +14,7 @@ use super::copier::node_keys;
 use super::desired::{Desired, NodeKey, node_key};
 use super::frames::empty_ack;
 use crate::netlink::diag_message::TCP;
-use crate::probe::frame::encapsulated;
-
-const ETH_IPV4: u16 = 0x0800;
+use crate::probe::frame::{ETH_IPV4, encapsulated};
 
 /// Flow of a connection of the previous holder, with the node of its backend.
 pub(super) type Adopted = (CtKey, NodeKey);
