@@ -67,6 +67,9 @@ pub(super) async fn run(maps: Maps, own: NodeKey, sender: Sender, mut held: watc
 }
 
 fn read(maps: &Maps, own: NodeKey, addresses: &BTreeSet<Be32>) -> Result<Connections, MapError> {
+    if addresses.is_empty() {
+        return Ok(Connections::new());
+    }
     let now = now_s();
     let mut flows = maps.entries::<Ct>()?;
     flows.retain(|key, flow| {
