@@ -1,7 +1,8 @@
 //! Pure: view and host → this node's part in the floating addresses.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use ipnetwork::IpNetwork;
 use swarmnet_model::NodeView;
@@ -30,11 +31,12 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
         ifindex: inputs.snapshot.links.get(overlay::DEVICE)?.index,
         uplink: uplink.map_or(0, |link| link.index),
     };
+    let subnets = LazyCell::new(|| subnets(&inputs.snapshot));
     let mut addresses = BTreeMap::new();
     for service in inputs.services() {
         for address in &service.publish.floating {
             let candidacy =
-                addresses.entry(*address).or_insert_with(|| candidacy(inputs, *address));
+                addresses.entry(*address).or_insert_with(|| candidacy(inputs, &subnets, *address));
             let mut ports =
                 service.ports.iter().map(|it| (it.protocol.number(), it.published_port));
             candidacy.may_hold &= !ports.any(|port| inputs.node_rules.is_closed(port));
@@ -55,13 +57,12 @@ pub fn nodes(view: &NodeView) -> BTreeMap<NodeKey, (IpAddr, String)> {
     peers(view).map(|peer| (node_key(peer.addr), (peer.addr, peer.hostname.clone()))).collect()
 }
 
-fn candidacy(inputs: &Inputs, address: IpAddr) -> Candidacy {
+fn candidacy(inputs: &Inputs, subnets: &[(IpNetwork, &Link)], address: IpAddr) -> Candidacy {
     let own = peer(&inputs.view, &inputs.node_id).and_then(|own| own.floating.get(&address));
     let standbys = inputs
         .peers()
         .filter(|it| it.node_id != inputs.node_id && it.floating.get(&address) == Some(&true));
-    let link =
-        subnets(&inputs.snapshot).into_iter().rfind(|(subnet, _)| is_host_in(*subnet, address));
+    let link = subnets.iter().rfind(|(subnet, _)| is_host_in(*subnet, address));
     Candidacy {
         may_hold: own.is_some(),
         is_standby: own == Some(&true),
@@ -89,20 +90,10 @@ fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
         .collect();
     let ipv4 =
         snapshot.addresses.iter().map(|it| (IpAddr::V4(it.addr), Some(it.prefix), it.ifindex));
-    // An address from DHCPv6 has no prefix of its own, so the narrowest route tells the subnet.
-    let ipv6 =
-        snapshot.ipv6.addresses.iter().take(ADDRESSES_PER_NODE_MAX).map(|(address, ifindex)| {
-            let routes = snapshot
-                .ipv6
-                .routes
-                .iter()
-                .filter(|it| it.ifindex == *ifindex && it.net.contains(*address));
-            (
-                IpAddr::V6(*address),
-                routes.map(|it| it.net.prefix()).filter(|prefix| (1..128).contains(prefix)).max(),
-                *ifindex,
-            )
-        });
+    let ipv6 = snapshot.ipv6.addresses.iter().take(ADDRESSES_PER_NODE_MAX);
+    let ipv6 = ipv6.map(|(address, ifindex)| {
+        (IpAddr::V6(*address), ipv6_prefix(snapshot, *address, *ifindex), *ifindex)
+    });
     let subnet = |(address, prefix, ifindex): (IpAddr, Option<u8>, u32)| {
         let link = *links.get(&ifindex)?;
         let prefix = prefix.filter(|_| link.framing == Framing::Ethernet);
@@ -117,4 +108,11 @@ fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
     });
     all.truncate(ADDRESSES_PER_NODE_MAX);
     all
+}
+
+/// Returns the prefix of the narrowest route, since an address from DHCPv6 has none of its own.
+fn ipv6_prefix(snapshot: &Snapshot, address: Ipv6Addr, ifindex: u32) -> Option<u8> {
+    let routes =
+        snapshot.ipv6.routes.iter().filter(|it| it.ifindex == ifindex && it.net.contains(address));
+    routes.map(|it| it.net.prefix()).filter(|prefix| (1..128).contains(prefix)).max()
 }
