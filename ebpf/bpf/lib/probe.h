@@ -5,7 +5,7 @@
  * A node's agent builds a VXLAN datagram in VNI_PROBE and sends it without fragmentation, so its
  * size shows what the underlay carries. The other node sends the frame back through its tunnel
  * device, like frames of tasks, and stores only the number of the test. The frames reach no task
- * and no socket.
+ * and no socket. Messages about floating addresses share the VNI: floating/heartbeat.h.
  */
 #ifndef SWN_PROBE_H
 #define SWN_PROBE_H
