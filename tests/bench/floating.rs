@@ -8,7 +8,7 @@ use std::thread::{scope, sleep};
 use std::time::Duration;
 
 use swarmnet_tests::harness::clients::{Client, Connection};
-use swarmnet_tests::harness::floating::holder;
+use swarmnet_tests::harness::floating::choose_holder;
 use swarmnet_tests::harness::lab::{HOSTS, Lab, wait_for};
 
 use crate::figures::Samples;
@@ -17,7 +17,7 @@ use crate::report::{Row, Unit};
 const ROUNDS: usize = 20;
 const CONNECTIONS: usize = 60;
 const OURS: &str = "10.20.20.200";
-/// Name, address and options of each VRRP instance. Below 100 ms, a busy host is taken for a failed one.
+/// Name, address and options of each VRRP instance.
 const PEERS: [(&str, &str, &str); 2] = [
     ("keepalived, defaults", "10.20.20.201", ""),
     ("keepalived, 100 ms", "10.20.20.202", "version 3\nadvert_int 0.1"),
@@ -83,12 +83,7 @@ fn keepalived(lab: &Lab, host: &str) -> Child {
 }
 
 fn bring_addresses_to_victim(lab: &Lab) {
-    const CONSTRAINTS: &str = "swarmnet.publish.floating.constraints";
-    lab.docker(&format!(
-        "service update --detach --label-add {CONSTRAINTS}=node.hostname=={VICTIM} web"
-    ));
-    wait_for("our address on the victim", || holder(lab, &HOSTS, OURS) == VICTIM);
-    lab.docker(&format!("service update --detach --label-rm {CONSTRAINTS} web"));
+    choose_holder(lab, VICTIM, &[OURS]);
     wait_for("keepalived's addresses on the victim", || {
         HOSTS.iter().all(|host| {
             let addresses = lab.ok(host, &["ip", "address"]);
@@ -102,5 +97,10 @@ fn bring_addresses_to_victim(lab: &Lab) {
 /// Returns the share of the connections to tasks on the other nodes that still get an answer.
 fn surviving_percent(mut open: Vec<Connection>) -> f64 {
     open.retain(|connection| connection.task != VICTIM);
-    100.0 * open.iter_mut().flat_map(Connection::request).count() as f64 / open.len() as f64
+    // A broken connection may stay silent, so all of them wait for their timeout together.
+    let answered = scope(|threads| {
+        let requests: Vec<_> = open.iter_mut().map(|it| threads.spawn(|| it.request())).collect();
+        requests.into_iter().flat_map(|request| request.join().unwrap()).count()
+    });
+    100.0 * answered as f64 / open.len() as f64
 }

@@ -1,6 +1,6 @@
 //! Holders of floating addresses in a lab.
 
-use super::lab::{Lab, wait_for};
+use super::lab::{HOSTS, Lab, wait_for};
 
 /// Returns the hosts that hold an address by their own metrics.
 pub fn holders(lab: &Lab, among: &[&'static str], address: &str) -> Vec<&'static str> {
@@ -21,4 +21,12 @@ pub fn holder(lab: &Lab, among: &[&'static str], address: &str) -> &'static str 
         found.len() == 1
     });
     found[0]
+}
+
+/// Brings addresses of the service `web` to a host, by a constraint that is removed afterwards.
+pub fn choose_holder(lab: &Lab, host: &str, addresses: &[&str]) {
+    const LABEL: &str = "swarmnet.publish.floating.constraints";
+    lab.docker(&format!("service update --detach --label-add {LABEL}=node.hostname=={host} web"));
+    wait_for("the chosen holder", || addresses.iter().all(|it| holder(lab, &HOSTS, it) == host));
+    lab.docker(&format!("service update --detach --label-rm {LABEL} web"));
 }

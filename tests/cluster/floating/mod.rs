@@ -4,7 +4,7 @@ pub(crate) mod failover;
 pub(crate) mod handover;
 pub(crate) mod serving;
 
-use swarmnet_tests::harness::floating::holder;
+use swarmnet_tests::harness::floating::{choose_holder, holder};
 
 use crate::lab::{HOSTS, Lab, wait_for};
 
@@ -25,17 +25,13 @@ fn create(lab: &Lab, addresses: &str, options: &str) {
     addresses.split(',').for_each(|address| _ = holder(lab, &HOSTS, address));
 }
 
-/// Brings addresses to a host, and then lets the others be standbys again.
+/// Brings addresses to a host, and waits until the others are standbys again.
 fn move_to(lab: &Lab, host: &str, addresses: &[&str]) {
-    lab.docker(&format!(
-        "service update --detach --label-add {LABEL}.constraints=node.hostname=={host} web"
-    ));
-    wait_for("the chosen holder", || addresses.iter().all(|it| holder(lab, &HOSTS, it) == host));
-    lab.docker(&format!("service update --detach --label-rm {LABEL}.constraints web"));
+    choose_holder(lab, host, addresses);
     wait_until_healthy(lab);
 }
 
-/// Takes over a second, in which the standbys get the holder's connections, too.
+/// Waits for `swarmnet status`. That lasts more than a second, in which the standbys get the holder's connections, too.
 fn wait_until_healthy(lab: &Lab) {
     lab.ok("master", &["swarmnet", "status", "--wait", "60"]);
 }
