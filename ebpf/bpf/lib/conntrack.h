@@ -14,11 +14,16 @@
 #define SWN_CONNTRACK_H
 
 #include "lib/guard.h"
+#include "lib/hash.h"
 #include "lib/node_health.h"
 
 #define EEXIST 17
 #define CT_ENDS (CT_FIN_A | CT_FIN_B | CT_RST)
 #define CT_STATE (CT_SEEN_REPLY | CT_ENDS)
+/* Substitutes for a client's port that follow from the client, and so can be found again. Further ones are random. */
+#define KNOWN_SUBSTITUTES 4
+/* Seconds after which a closed connection has no more segments in flight. */
+#define CT_IN_FLIGHT 2
 
 enum verdict { USE, RESELECT, RESET };
 enum claim {
@@ -270,6 +275,55 @@ CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 	return 0;
 }
 
+/* Returns the port that a backend sees instead of the client's own, at the n-th try. */
+static __always_inline __be16 substitute_port(__be32 client, __be16 port, __u32 n)
+{
+	__u32 r = n < KNOWN_SUBSTITUTES ? mix(mix(0, client), n << 16 | port) : bpf_get_prandom_u32();
+
+	return bpf_htons(1024 + r % (65536 - 1024));
+}
+
+/*
+ * Finds the established flow of a client with a task of this node, through any entry node. If there
+ * is one, writes the port that the task sees into the reverse key, and returns 1.
+ */
+CHECKED_ONCE int ct_find_client(struct ct_key *rev, __be32 client, __u32 port)
+{
+	struct ct_val *v;
+	struct ct_key key;
+	__u32 n;
+
+	if (!rev || rev->dir != CT_BACK_REV)
+		return 0;
+	key = *rev;
+	for (n = 0; n <= KNOWN_SUBSTITUTES; n++) {
+		key.dport = n ? substitute_port(client, port, n - 1) : port;
+		v = bpf_map_lookup_elem(&ct, &key);
+		if (v && v->caddr == client && v->cport == port) {
+			rev->dport = key.dport;
+			return 1;
+		}
+	}
+	return 0;
+}
+
+/*
+ * True if a segment with the tuple of a closed flow belongs to a later connection of the client, which
+ * began at another entry node. A closed flow stays in `ct_new` until its place is needed.
+ */
+static __always_inline int ct_superseded(const struct ct_key *k, const struct ct_val *v,
+					 const struct pkt *p, struct ct_key *rev)
+{
+	struct ct_val *later;
+
+	if (!ct_closing(v) || p->tcp & (TCP_FIN | TCP_RST) ||
+	    v->expires + CT_IN_FLIGHT >= now_s() + CT_TCP_CLOSING)
+		return 0;
+	ct_pair(k, v, rev);
+	later = ct_find_client(rev, k->src, k->sport) ? bpf_map_lookup_elem(&ct, rev) : 0;
+	return later && later->node != v->node;
+}
+
 /*
  * True if a packet may belong to the flow with the same tuple. For a SYN, this means a repeated
  * SYN: no side has ended the flow, and the entry for the answer exists.
@@ -279,8 +333,10 @@ static __always_inline int ct_goes_on(const struct ct_key *k, const struct ct_va
 {
 	struct ct_key other = {};
 
-	if (p->err || (p->proto == IPPROTO_TCP && !is_syn(p)))
+	if (p->err)
 		return 1;
+	if (p->proto == IPPROTO_TCP && !is_syn(p))
+		return !ct_superseded(k, v, p, &other);
 	if (ct_dead(v))
 		return 0;
 	return p->proto != IPPROTO_TCP || (!(v->flags & CT_ENDS) && ct_other(k, v, &other));
@@ -368,17 +424,18 @@ CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
 /* Claims a reverse tuple; if the client's own port is taken, with another client port. */
 CHECKED_ONCE int ct_claim_client(struct ct_key *k, struct ct_val *v, __u32 how)
 {
-	__u32 port = bpf_get_prandom_u32() % (65536 - 1024);
 	int i, rc;
 
 	if (!k || !v)
 		return DROP_MALFORMED;
+	if (how & CLAIM_STREAM && ct_find_client(k, v->caddr, v->cport) && k->dport != v->cport)
+		v->flags |= CT_CLIENT_RW;
 	rc = ct_claim(k, v, how);
 	if (rc != DROP_CT_COLLISION)
 		return rc;
 	v->flags |= CT_CLIENT_RW;
 	for (i = 0; i < SWN_CLAIM_TRIES; i++) {
-		k->dport = bpf_htons(1024 + (port + i) % (65536 - 1024));
+		k->dport = substitute_port(v->caddr, v->cport, i);
 		rc = ct_claim(k, v, i < SWN_CLAIM_TRIES / 2 ? 0 : CLAIM_CLOSED);
 		if (rc != DROP_CT_COLLISION)
 			return rc;

@@ -118,7 +118,7 @@ static __always_inline int entry_claim(const struct ct_key *k, struct ct_val *v,
 		rev.dst = client_for(&rev, rev.dst);
 	if (rev.dst != k->src) {
 		v->flags |= CT_CLIENT_RW;
-		rev.dport = bpf_htons(1024 + bpf_get_prandom_u32() % (65536 - 1024));
+		rev.dport = substitute_port(k->src, k->sport, 0);
 	}
 	v->xaddr = k->dst;
 	v->xport = k->dport;
@@ -390,7 +390,7 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
 	rev.dst = client_for(&rev, k->src);
 	if (rev.dst != k->src) {
 		v.flags |= CT_CLIENT_RW;
-		rev.dport = bpf_htons(1024 + bpf_get_prandom_u32() % (65536 - 1024));
+		rev.dport = substitute_port(k->src, k->sport, 0);
 	}
 	v.node = k->node;
 	v.caddr = k->src;

@@ -5,7 +5,7 @@ use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
 
 use crate::mesh::port_of;
-use crate::world::World;
+use crate::world::{BG, World, ip};
 
 const OPEN_BY_1: &str = "
     net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S
@@ -395,4 +395,67 @@ fn single_requests_give_their_ports_away_when_there_is_no_other() {
     world.maps.set_many::<Ct>(fill(CT_REQUEST + 5)).unwrap();
     let other = "up: udp 10.20.20.50:4001 > 10.20.20.100:30000";
     assert_eq!(world.step(other), "drop CT_COLLISION");
+}
+
+/// Ways of the client to task `bg`: its packet without flags, and the start of the reply.
+const BY_1: [&str; 2] = ["net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80", "node 1 "];
+const BY_2: [&str; 2] = ["net 2 1: tcp 10.20.20.50:4000 > 172.31.0.4:80", "node 2 "];
+const DIRECT: [&str; 2] = ["up: tcp 10.20.20.50:4000 > 10.20.20.100:30000", "neigh up"];
+
+/// Sends a segment and its reply, which must take the same way; returns the client as the task sees it.
+#[track_caller]
+fn exchange(world: &World, [call, back]: [&str; 2], flags: [&str; 2]) -> String {
+    let seen = world.step(&format!("{call} {}", flags[0]));
+    let client = seen.split_whitespace().nth(3).unwrap();
+    let reply = world.step(&format!("bg: tcp 172.31.0.4:80 > {client} {}", flags[1]));
+    assert!(reply.starts_with(back) && reply.contains("> 10.20.20.50:4000"), "{call}: {reply}");
+    client.to_owned()
+}
+
+fn connect(world: &World, way: [&str; 2]) -> String {
+    exchange(world, way, ["S", "SA"]);
+    exchange(world, way, ["A", "A"])
+}
+
+#[test]
+fn a_connection_moves_to_an_entry_node_where_its_port_was_used_before() {
+    // Within a minute, the second connection gets a substitute port.
+    for (seconds, end) in [(70, "FA"), (5, "FA"), (5, "RA")] {
+        for (from, to) in [(BY_1, BY_2), (BY_1, DIRECT), (DIRECT, BY_1)] {
+            let world = World::new();
+            world.mesh_to(&[51]);
+            let first = connect(&world, to);
+            exchange(&world, to, [end, end]);
+            age(&world, |expires| expires.saturating_sub(seconds));
+            let second = connect(&world, from);
+            assert_eq!(first == second, seconds > 65);
+            assert_eq!(exchange(&world, to, ["A", "A"]), second);
+        }
+    }
+}
+
+#[test]
+fn a_client_keeps_its_stand_in_through_all_entry_nodes() {
+    let world = World::new();
+    world.mesh_target("172.31.0.4", BG, 6, &[Net { addr: ip("10.20.20.0"), mask: Be32::mask(24) }]);
+    world.mesh_to(&[51]);
+    let client = connect(&world, BY_1);
+    assert!(client.starts_with("169.254.87.2:"), "{client}");
+    for way in [DIRECT, BY_2] {
+        assert_eq!(exchange(&world, way, ["A", "A"]), client);
+    }
+}
+
+#[test]
+fn the_last_segments_of_a_closed_connection_leave_another_with_its_port_alone() {
+    let world = World::new();
+    world.mesh_to(&[51]);
+    let [closed, open] = [BY_1, BY_2].map(|way| connect(&world, way));
+    exchange(&world, BY_1, ["FA", "FA"]);
+    assert_eq!(exchange(&world, BY_1, ["A", "A"]), closed);
+    for late in ["FA", "RA"] {
+        age(&world, |expires| expires - 5);
+        assert_eq!(exchange(&world, BY_1, [late, "A"]), closed);
+    }
+    assert!(world.step(&format!("bg: tcp 172.31.0.4:80 > {open} A")).starts_with("node 2 "));
 }
