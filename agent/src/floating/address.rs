@@ -113,6 +113,7 @@ impl Address {
                 tick.desired,
                 self.address,
                 copies,
+                state.takeover.previous,
                 has_moved,
             )?);
             self.adopted.drain(..self.adopted.len().saturating_sub(COPIES_MAX));

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddrV4};
 
 use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, PortKey, SlotRange, Visitor};
 use swarmnet_ebpf::conntrack::{is_open, now_s, pair_of};
-use swarmnet_ebpf::map::{Backends, Ct, CtNew, MapError, Maps, Ports, Svc, Visitors};
+use swarmnet_ebpf::map::{Backends, Ct, CtNew, MapError, Maps, Peers, Ports, Svc, Visitors};
 
 use super::channel::Sender;
 use super::connection::{Ends, Route};
@@ -25,6 +25,7 @@ pub(super) fn write_flows(
     desired: &Desired,
     address: IpAddr,
     connections: Vec<(Ends, Route)>,
+    previous: Option<NodeKey>,
     replaces: bool,
 ) -> Result<Vec<Adopted>, MapError> {
     let interface = desired.addresses.get(&address).and_then(|it| it.interface);
@@ -48,6 +49,9 @@ pub(super) fn write_flows(
             ifindex,
             ..*flow
         };
+        if let Some(served) = served_here(maps, previous, &flow)? {
+            (flow.caddr, flow.cport) = (served.caddr, served.cport);
+        }
         if let IpAddr::V6(address) = address {
             flow.flags |= abi::CT_SAME_HOP;
             maps.set::<Visitors>(&key, &Visitor { src: route.client6, dst: Be128::new(address) })?;
@@ -56,6 +60,22 @@ pub(super) fn write_flows(
         adopted.push((key, route.node));
     }
     Ok(adopted)
+}
+
+/// Returns the flow by which a task of this node has served a connection of the previous holder. It has
+/// the client as the task sees it, which only this node knows.
+fn served_here(
+    maps: &Maps,
+    previous: Option<NodeKey>,
+    flow: &CtValue,
+) -> Result<Option<CtValue>, MapError> {
+    let Some(previous) = previous.filter(|_| flow.node == 0) else { return Ok(None) };
+    let Some(peer) = maps.get::<Peers>(&previous)? else { return Ok(None) };
+    let CtValue { caddr: src, cport: sport, xaddr: dst, xport: dport, .. } = *flow;
+    let key =
+        CtKey { src, dst, sport, dport, proto: TCP, dir: abi::CT_BACK_FWD, ..CtKey::default() };
+    let through = |node| maps.get::<Ct>(&CtKey { node, ..key });
+    Ok(through(peer.node)?.or(through(peer.node | abi::NODE_ENCRYPTED)?))
 }
 
 /// Returns a flow without a client for each backend that a port's connections may have, by node and

@@ -29,7 +29,7 @@ pub(super) struct Ends {
 pub(super) struct Route {
     pub(super) node: NodeKey,
     pub(super) gateway: Be32,
-    /// Address and port of the client towards the backend.
+    /// Address and port of the client towards the backend's node.
     pub(super) source: Be32,
     pub(super) source_port: Be16,
     pub(super) next_hop: Mac,

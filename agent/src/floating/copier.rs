@@ -89,14 +89,11 @@ fn read(maps: &Maps, own: NodeKey, addresses: &BTreeSet<Be32>) -> Result<Connect
             true => maps.get::<Visitors>(&key)?.unwrap_or_default().src,
             false => Be128::default(),
         };
-        let route = Route {
-            node,
-            gateway: flow.xaddr,
-            source: flow.caddr,
-            source_port: flow.cport,
-            next_hop: flow.mac,
-            client6,
-        };
+        // The task's node finds its substitute for a client again by the client's own address and port.
+        let (source, source_port) =
+            if node == own { (key.src, key.sport) } else { (flow.caddr, flow.cport) };
+        let route =
+            Route { node, gateway: flow.xaddr, source, source_port, next_hop: flow.mac, client6 };
         open.insert(Ends::of(&key), route);
     }
     Ok(open)

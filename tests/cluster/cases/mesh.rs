@@ -45,6 +45,7 @@ pub(super) const CASES: &[Case] = &[
     full("floating_moves_within_a_second", Destructive(floating::failover::moves_within_a_second)).timed(),
     full("floating_leaves_a_node_whose_daemon_stays_away", Shared(floating::failover::leaves_a_node_whose_daemon_stays_away)),
     full("floating_handover_loses_no_request", Destructive(floating::handover::loses_no_request)),
+    full("floating_keeps_connections_with_substitute_ports", Destructive(floating::handover::keeps_connections_with_substitute_ports)),
     on_request("floating_stays_for_ten_busy_minutes", Shared(floating::failover::stays_for_ten_busy_minutes)),
     gate("locality_prefers_near_tasks_while_there_are_some", Shared(locality::prefers_near_tasks_while_there_are_some)),
     full("floating_stays_off_nodes_outside_the_tunnel", Destructive(floating::failover::stays_off_nodes_outside_the_tunnel)),

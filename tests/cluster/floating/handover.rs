@@ -1,10 +1,13 @@
 //! Planned work on a holder: no request fails.
 
+use std::thread::sleep;
+use std::time::Duration;
+
 use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::floating::{holder, holders};
 
 use super::{ADDRESS, PORT, create, move_to, others, wait_until_healthy};
-use crate::lab::{HOSTS, Lab, assert_contains};
+use crate::lab::{HOSTS, Lab, address, assert_contains};
 use crate::platforms::swarmnet;
 
 pub(crate) fn loses_no_request(lab: &Lab) {
@@ -47,4 +50,22 @@ pub(crate) fn loses_no_request(lab: &Lab) {
         lab.ok("node01", &["docker", "swarm", "leave"]);
         assert_handed_over();
     });
+}
+
+/// The client has just used all its ports through another node, so the tasks see substitutes.
+pub(crate) fn keeps_connections_with_substitute_ports(lab: &Lab) {
+    create(lab, ADDRESS, "--mode global");
+    move_to(lab, "master", &[ADDRESS]);
+    lab.ok("client", &["sh", "-c", "echo 40000 40059 >/proc/sys/net/ipv4/ip_local_port_range"]);
+    drop(Client::outside(lab, &format!("{}:8080", address("node02"))).connect(60));
+    let mut open = Client::outside(lab, PORT).connect(60);
+    // `CT_IN_FLIGHT`: until then, segments through node02 belong to the closed connections.
+    sleep(Duration::from_secs(3));
+    for host in ["node02", "node01", "master"] {
+        move_to(lab, host, &[ADDRESS]);
+        for connection in &mut open {
+            let answer = connection.request().map_err(|error| error.kind());
+            assert_eq!(answer.as_ref(), Ok(&connection.task), "at {host}");
+        }
+    }
 }
