@@ -27,10 +27,16 @@ const VICTIM: &str = "node01";
 const WINDOW: Duration = Duration::from_secs(5);
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
-    lab.create(&format!("--name web --mode global -p 8080:80 --hostname {{{{.Node.Hostname}}}} --label swarmnet.publish.floating={OURS} whoami"));
+    // Each address has its own tasks, so that the clients' ports do not collide there.
+    let web = format!("web --label swarmnet.publish.floating={OURS}");
+    let services = [(&*web, OURS, 8080), ("slow", PEERS[0].1, 8081), ("fast", PEERS[1].1, 8082)];
+    let clients = services.map(|(name, address, port)| {
+        lab.create(&format!(
+            "--name {name} --mode global -p {port}:80 --hostname {{{{.Node.Hostname}}}} whoami"
+        ));
+        Client::outside(lab, &format!("{address}:{port}"))
+    });
     let daemons = HOSTS.map(|host| keepalived(lab, host));
-    let clients =
-        [OURS, PEERS[0].1, PEERS[1].1].map(|it| Client::outside(lab, &format!("{it}:8080")));
     let (mut gaps, mut kept) = <([Samples; 3], [Samples; 3])>::default();
     for _ in 0..ROUNDS {
         bring_addresses_to_victim(lab);
@@ -39,9 +45,10 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         sleep(Duration::from_millis(rand::random_range(500..1500)));
         lab.lab_ok(&["pause", VICTIM, "host"]);
         sleep(WINDOW);
-        kept.iter_mut().zip(open).for_each(|(kept, open)| kept.push(surviving_percent(open)));
         let outcomes = scope(|threads| {
             let finishing = loads.map(|load| threads.spawn(|| load.finish()));
+            let asking = open.map(|open| threads.spawn(|| surviving_percent(open)));
+            kept.iter_mut().zip(asking).for_each(|(kept, it)| kept.push(it.join().unwrap()));
             lab.lab_ok(&["resume", VICTIM, "host"]);
             finishing.map(|thread| thread.join().unwrap())
         });
@@ -90,7 +97,7 @@ fn bring_addresses_to_victim(lab: &Lab) {
             PEERS.iter().all(|(_, it, _)| addresses.contains(it) == (*host == VICTIM))
         })
     });
-    wait_for("three tasks", || lab.docker("service ls").contains("3/3"));
+    wait_for("all tasks", || lab.docker("service ls").matches("3/3").count() == 3);
     lab.ok("master", &["swarmnet", "status", "--wait", "60"]);
 }
 
