@@ -376,9 +376,9 @@ fn single_requests_give_their_ports_away_when_there_is_no_other() {
         let expires = now + CT_OTHER - asked_before;
         let value = CtValue { expires, xport: Be16::new(1), ..CtValue::default() };
         let keys = (0..=u16::MAX).map(|port| CtKey {
-            src: crate::world::ip("172.31.0.4"),
+            src: ip("172.31.0.4"),
             sport: Be16::new(80),
-            dst: crate::world::ip("10.20.20.50"),
+            dst: ip("10.20.20.50"),
             dport: Be16::new(port),
             proto: 17,
             dir: CT_BACK_REV,
