@@ -63,6 +63,7 @@ network() { # root, device, address, line
     printf '[Match]\nName=%s\n[Network]\nAddress=%s\n%s\n' "$2" "$3" "${4:-}" >"$1/etc/systemd/network/$2.network"
 }
 
+# Starts a machine. Without norandmaps, QEMU translates each program anew at each of its starts.
 boot() { # host
     local number
     number=$(printf '%02x' "${ADDRESS[$1]##*.}")
@@ -71,7 +72,7 @@ boot() { # host
         echo $BASHPID >"$CGROUP/$1/cgroup.procs"
         exec ip netns exec $LAN "${QEMU[@]}" -m 2048 \
             -kernel $MACHINE/vmlinuz -initrd $MACHINE/initrd.img \
-            -append "root=/dev/vda rw net.ifnames=0 console=$CONSOLE mitigations=off panic=-1" \
+            -append "root=/dev/vda rw net.ifnames=0 console=$CONSOLE mitigations=off norandmaps panic=-1" \
             -drive "file=$DISKS/$1.disk,if=virtio,format=raw,cache=unsafe" \
             -netdev user,id=nat,restrict=on -device "virtio-net-pci,netdev=nat,mac=52:54:00:00:00:$number" \
             -netdev "tap,id=lan,ifname=$1,script=no,downscript=no" \
@@ -82,10 +83,11 @@ boot() { # host
     wait_for "$1 has booted" is_up "$1"
 }
 
-on() { # host, command: runs it there as root
+on() { # host, command: runs it there as root; commands share a connection, because a login takes seconds
     local host=$1
     shift
     ip netns exec $LAN ssh -F none -i $KEY -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null \
-        -o LogLevel=ERROR -o ConnectTimeout=10 "root@${ADDRESS[$host]}" \
+        -o LogLevel=ERROR -o ConnectTimeout=60 -o ServerAliveInterval=60 \
+        -o ControlMaster=auto -o ControlPersist=30 -o "ControlPath=$DISKS/ssh-${process[$host]}" "root@${ADDRESS[$host]}" \
         "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin $(printf '%q ' "$@")"
 }
