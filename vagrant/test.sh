@@ -280,9 +280,8 @@ sshd_answers() { # host
 }
 user master 'docker service create --quiet --name git --publish 22:80 page'
 for host in "${HOSTS[@]}"; do sshd_answers "$host"; done
-on node01 systemctl stop ssh
-sleep 15 # longer than swarmnet takes to notice it
-on node01 systemctl start ssh
+# One command, because machines are reached by this sshd. The pause is longer than swarmnet takes to notice it.
+on node01 sh -ec 'systemctl stop ssh; sleep 15; systemctl start ssh'
 wait_for "sshd answers after its restart" sshd_answers node01
 on node01 apt-get install --reinstall --yes --no-download openssh-server
 wait_for "sshd answers after its upgrade" sshd_answers node01
@@ -297,10 +296,13 @@ is_gone() { local host; for host in "${HOSTS[@]}"; do [ -z "$(on "$host" docker 
 wait_for "the container of the service is gone" is_gone git.
 
 printf '\n== swarmnet is installed again, as by "vagrant provision"\n'
+# An emulated machine loads the eBPF programs for longer than the managers wait for a daemon.
+[ "${1:-}" != machines ] || on master docker swarm update --dispatcher-heartbeat 5m
 before=$(containers)
 upgrade() { local host; for host in "${HOSTS[@]}"; do provision "$host" >/dev/null; done; }
 with_visitors upgrade
 [ "$(containers)" = "$before" ] || { echo "a container was started again" >&2; exit 1; }
+on master docker swarm update --dispatcher-heartbeat 5s
 
 printf '\n== a typo in its options keeps swarmnet on node01 from starting: docker commands reach the engine\n'
 on node01 sh -c 'echo "lgo = \"debug\"" >>/etc/swarmnet/swarmnet.toml'
