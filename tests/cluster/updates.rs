@@ -1,5 +1,7 @@
 //! Updates: health checks gate them, failures and deadlines end them, no request is lost.
 
+use std::collections::BTreeSet;
+
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, wait_for};
 use crate::names_client::ask;
 use crate::vip_client::{Client, Line, containers};
@@ -35,6 +37,13 @@ pub(crate) fn with_health_checks_lose_no_request(lab: &Lab) {
         create_checked(lab, "checked", "/usr/local/lib/swarmnet/whoami healthcheck", &options);
         wait_for("two healthy tasks", || {
             lab.docker("service ls --format {{.Replicas}}").trim() == "2/2"
+        });
+        // The manager counts a task before the nodes have it as a backend.
+        let mut answers = BTreeSet::new();
+        wait_for("answers of both tasks", || {
+            let page = lab.curl("client", "http://node01:8094/");
+            answers.extend(page.lines().next().map(str::to_owned));
+            answers.len() == 2
         });
         let client = Client::on_host(lab, "client", order, "--each 10.20.20.110 8094");
         wait_for("an answer", || !client.lines(lab).is_empty());
