@@ -23,7 +23,7 @@ const PEERS: [(&str, &str, &str); 2] = [
     ("keepalived, 100 ms", "10.20.20.202", "version 3\nadvert_int 0.1"),
 ];
 const VICTIM: &str = "node01";
-/// Time after the failure in which the slowest peer has taken over.
+/// Time after the failure until the open connections are used.
 const WINDOW: Duration = Duration::from_secs(5);
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
@@ -45,6 +45,8 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         sleep(Duration::from_millis(rand::random_range(500..1500)));
         lab.lab_ok(&["pause", VICTIM, "host"]);
         sleep(WINDOW);
+        // A gap must end with an answer, not with the window.
+        clients.iter().for_each(|client| _ = client.connect(1));
         let outcomes = scope(|threads| {
             let finishing = loads.map(|load| threads.spawn(|| load.finish()));
             let asking = open.map(|open| threads.spawn(|| surviving_percent(open)));
@@ -79,7 +81,12 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
 
 /// Starts keepalived, which runs until its input is closed.
 fn keepalived(lab: &Lab, host: &str) -> Child {
-    let priority = if host == VICTIM { 150 } else { 100 };
+    // Backups of equal priority take over together, and the one that yields may keep the clients.
+    let priority = match host {
+        VICTIM => 250,
+        "node02" => 200,
+        _ => 100,
+    };
     let instance = |(id, (_, address, options)): (u8, (&str, &str, &str))| {
         format!(
             "vrrp_instance i{id} {{\ninterface eth0\nvirtual_router_id {id}\npriority {priority}\n{options}\nvirtual_ipaddress {{\n{address}/24\n}}\n}}\n"
