@@ -55,8 +55,10 @@ static __noinline int is_of_stack(const struct pkt *p)
 	struct ct_key k;
 
 	ct_key_of(&k, p, VNI_HOST, 0, CT_VIP_FWD);
+	if (p->tcp & TCP_SYN) /* the entry of an earlier connection would hide the new one */
+		bpf_map_delete_elem(&ct, &k);
 	known = ct_find(&k);
-	if (known && known->expires < v.created)
+	if (known && (known->expires < v.created || p->tcp & TCP_SYN))
 		known = 0;
 	if (!known && !(p->tcp & TCP_SYN))
 		return p->tcp & TCP_RST; /* a reset for a closed port: the stack makes no connection of it */

@@ -319,6 +319,24 @@ fn a_server_that_speaks_first_after_an_eviction_waits_for_its_client() {
 }
 
 #[test]
+fn a_connection_of_the_hosts_stack_may_have_the_ports_of_a_closed_one() {
+    let connection = "
+        tg: tcp 172.31.0.3:80 > 10.20.20.100:4000 SA => pass
+        tg: tcp 172.31.0.3:80 > 10.20.20.100:4000 A => pass
+    ";
+    for seconds in [1, CT_TCP_CLOSING + 1] {
+        let world = World::new();
+        world.check(connection);
+        world.check("tg: tcp 172.31.0.3:80 > 10.20.20.100:4000 FA => pass");
+        age(&world, |expires| expires - seconds);
+        world.check(connection);
+        // The new connection may be idle for longer than a closed one is remembered.
+        age(&world, |expires| expires - CT_TCP_CLOSING - 1);
+        world.check("tg: tcp 172.31.0.3:80 > 10.20.20.100:4000 A => pass");
+    }
+}
+
+#[test]
 fn connections_of_the_hosts_stack_may_have_a_published_port() {
     let world = World::new();
     world.check(
