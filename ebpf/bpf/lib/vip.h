@@ -178,6 +178,11 @@ static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	v = ct_find(&k);
 	if (!v)
 		return 0;
+	/* A closed flow gives its ports to a new connection that calls the backend's own address. */
+	if (!p->err && p->tcp & TCP_SYN && ct_closing(v)) {
+		ct_forget(&k, v);
+		return 0;
+	}
 	x.saddr = v->xaddr;
 	x.daddr = p->dst;
 	x.sport = p->sport;

@@ -337,6 +337,24 @@ fn a_connection_of_the_hosts_stack_may_have_the_ports_of_a_closed_one() {
 }
 
 #[test]
+fn a_task_calls_a_backend_from_the_port_of_a_closed_connection_to_its_vip() {
+    let world = World::new();
+    world.vip_to(&[41]);
+    world.check(
+        "
+        t: tcp 10.0.1.3:4000 > 10.0.1.2:80 S => peer b: tcp 10.0.1.3:4000 > 10.0.1.4:80 S
+        b: tcp 10.0.1.4:80 > 10.0.1.3:4000 SA => peer t: tcp 10.0.1.2:80 > 10.0.1.3:4000 SA
+        b: tcp 10.0.1.4:80 > 10.0.1.3:4000 FA => peer t: tcp 10.0.1.2:80 > 10.0.1.3:4000 FA
+        t: tcp 10.0.1.3:4000 > 10.0.1.2:80 FA => peer b: tcp 10.0.1.3:4000 > 10.0.1.4:80 FA
+        b: tcp 10.0.1.4:80 > 10.0.1.3:4000 A => peer t: tcp 10.0.1.2:80 > 10.0.1.3:4000 A
+        t: tcp 10.0.1.3:4000 > 10.0.1.4:80 S => peer b: tcp 10.0.1.3:4000 > 10.0.1.4:80 S
+        b: tcp 10.0.1.4:80 > 10.0.1.3:4000 SA => peer t: tcp 10.0.1.4:80 > 10.0.1.3:4000 SA
+        b: tcp 10.0.1.4:80 > 10.0.1.3:4000 A => peer t: tcp 10.0.1.4:80 > 10.0.1.3:4000 A
+        ",
+    );
+}
+
+#[test]
 fn connections_of_the_hosts_stack_may_have_a_published_port() {
     let world = World::new();
     world.check(

@@ -125,6 +125,10 @@ impl Model {
         let flow = known.flow;
         let key = Key { way: Way::VipBack, vni, node: 0, proto: known.proto, flow };
         let Some(half) = self.flows.0.get(&key).copied() else { return as_it_is };
+        if !known.error && known.has(2) && half.is_over() {
+            self.flows.forget(&key, &half);
+            return as_it_is;
+        }
         self.flows.note(&key, &known, true);
         match rewritten(&known, Tuple { src: half.other.0, ..flow }, known.ttl) {
             Ok(sent) => Verdict::send(Destination::Task(device), sent),
