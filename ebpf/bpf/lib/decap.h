@@ -10,10 +10,13 @@
 #define SWN_DECAP_H
 
 #include "lib/guard.h"
+#include "lib/ipv6/packet6.h"
 #include "lib/policy/tag.h"
 
 #define VXLAN_HAS_VNI 0x08000000u
 #define ECN_MARKED 1 /* the congestion mark must move to the inner packet, which the VXLAN device does */
+/* BPF_F_ADJ_ROOM_DECAP_L3_IPV6 of Linux 6.3. Older kernels refuse it, and leave the frame as it is. */
+#define DECAP_TO_IPV6 (1ull << 8)
 
 /* Headers after the Ethernet header of the outer packet. */
 struct outer {
@@ -24,10 +27,43 @@ struct outer {
 	struct ether eth;
 	/* the needed part of the inner IP header; a struct would be aligned */
 	__u8 inner_version, inner_tos;
-	__be16 inner_len;
-	__be16 inner_id, inner_frag;
-	__u8 inner_ttl, inner_proto;
+	union {
+		struct {
+			__be16 len, id, frag;
+			__u8 ttl, proto;
+		} inner4;
+		struct {
+			__be16 label, len;
+			__u8 next;
+		} inner6;
+	};
 };
+
+static __always_inline int carries_ipv6(const struct outer *o)
+{
+	return o->eth.proto == bpf_htons(ETH_P_IPV6);
+}
+
+static __always_inline int carries_ip(const struct outer *o)
+{
+	return o->eth.proto == bpf_htons(ETH_P_IP) || (carries_ipv6(o) && o->inner_version >> 4 == 6);
+}
+
+static __always_inline int carries_tcp(const struct outer *o)
+{
+	return (carries_ipv6(o) ? o->inner6.next : o->inner4.proto) == IPPROTO_TCP;
+}
+
+static __always_inline int carries_fragment(const struct outer *o)
+{
+	return carries_ipv6(o) ? o->inner6.next == NEXT_FRAGMENT : o->inner4.frag & bpf_htons(0x3fff);
+}
+
+/* Returns the length of the inner packet, as its header states it. */
+static __always_inline __u32 carried_len(const struct outer *o)
+{
+	return carries_ipv6(o) ? sizeof(struct ip6) + bpf_ntohs(o->inner6.len) : bpf_ntohs(o->inner4.len);
+}
 
 /*
  * Length of the removed headers: IP, UDP, VXLAN, inner Ethernet. The outer Ethernet header stays
@@ -42,7 +78,7 @@ static __always_inline int is_vxlan(const struct outer *o, __be16 port)
 	if (o->ip.frag_off & bpf_htons(0x3fff) || o->ip.tos & ECN_MARKED)
 		return 0;
 	return o->dport == port && !o->check && o->flags == bpf_htonl(VXLAN_HAS_VNI) &&
-	       !(o->vni & bpf_htonl(0xff)) && o->eth.proto == bpf_htons(ETH_P_IP);
+	       !(o->vni & bpf_htonl(0xff)) && carries_ip(o);
 }
 
 /*
@@ -54,10 +90,10 @@ static __always_inline int is_vxlan(const struct outer *o, __be16 port)
  */
 static __always_inline int is_one_packet(struct __sk_buff *skb, const struct outer *o)
 {
-	__u32 len = bpf_ntohs(o->ip.tot_len), used = OUTER_LEN + bpf_ntohs(o->inner_len);
+	__u32 len = bpf_ntohs(o->ip.tot_len), used = OUTER_LEN + carried_len(o);
 	__u32 segment = *(volatile __u32 *)&skb->gso_size;
 
-	if (o->inner_frag & bpf_htons(0x3fff) || (segment && o->inner_proto != IPPROTO_TCP))
+	if (carries_fragment(o) || (segment && !carries_tcp(o)))
 		return 0;
 	if (L3 + len != skb->len || sizeof(o->ip) + bpf_ntohs(o->len) != len)
 		return 0;
@@ -122,8 +158,10 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	if ((*holder != in_dev(skb) || o.ip.daddr != c->node_addr) && is_local_bridge(in_dev(skb)))
 		return 0;
 	*from = peer->node;
-	if (bpf_skb_adjust_room(skb, -(int)OUTER_LEN, BPF_ADJ_ROOM_MAC, keep))
+	if (bpf_skb_adjust_room(skb, -(int)OUTER_LEN, BPF_ADJ_ROOM_MAC, carries_ipv6(&o) ? keep | DECAP_TO_IPV6 : keep))
 		return 0;
+	if (carries_ipv6(&o)) /* cannot fail: the helper above has made the header writable */
+		bpf_skb_store_bytes(skb, offsetof(struct ether, proto), &o.eth.proto, sizeof(o.eth.proto), 0);
 	read_tag(skb, &o.eth);
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); /* the first checksum that a NIC has checked was the outer one */
 	return 1;

@@ -34,12 +34,13 @@ static __always_inline __be16 source_port(struct __sk_buff *skb)
  */
 static __always_inline __u32 inner_len(struct __sk_buff *skb, const struct outer *o)
 {
-	__u32 segment = *(volatile __u32 *)&skb->gso_size, head = (o->inner_version & 0xf) * 4;
+	__u32 segment = *(volatile __u32 *)&skb->gso_size;
+	__u32 head = carries_ipv6(o) ? sizeof(struct ip6) : (o->inner_version & 0xf) * 4;
 	__u8 doff = 0;
 
 	if (!segment)
 		return skb->len - L3;
-	if (o->inner_proto != IPPROTO_TCP || skb->len + OUTER_LEN > 0xffff ||
+	if (!carries_tcp(o) || skb->len + OUTER_LEN > 0xffff ||
 	    bpf_skb_load_bytes(skb, L3 + head + 12, &doff, 1))
 		return 0;
 	return head + (doff >> 4) * 4 + segment;
@@ -50,7 +51,7 @@ static __always_inline void fill_outer(struct __sk_buff *skb, struct outer *o, c
 				       __be16 port)
 {
 	__u32 len = skb->len - L3 + OUTER_LEN;
-	__u8 ecn = o->inner_tos & ECN_BITS;
+	__u8 ecn = (carries_ipv6(o) ? o->inner_tos >> 4 : o->inner_tos) & ECN_BITS;
 
 	o->ip.version = 4;
 	o->ip.ihl = 5;
@@ -108,7 +109,7 @@ static __noinline int encap(struct __sk_buff *skb)
 	/* bpf_redirect_neigh would drop a frame with a multicast MAC. */
 	if (bpf_skb_load_bytes(skb, 0, &o.eth, sizeof(o) - offsetof(struct outer, eth)) || o.eth.dst[0] & 1)
 		return TO_NODE;
-	len = o.eth.proto == bpf_htons(ETH_P_IP) ? inner_len(skb, &o) : 0;
+	len = carries_ip(&o) ? inner_len(skb, &o) : 0;
 	if (!len || len > n->mtu)
 		return TO_NODE;
 	fill_outer(skb, &o, n, c->vxlan_port);

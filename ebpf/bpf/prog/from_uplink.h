@@ -148,7 +148,7 @@ int sn_from_uplink(struct __sk_buff *skb)
 	}
 	if (decap(skb, &vni, &from)) {
 		remove_priority(skb);
-		verdict = net_ip(skb, vni, from, 0);
+		verdict = net_ip(skb, vni, from, skb->protocol == bpf_htons(ETH_P_IPV6));
 	} else {
 		verdict = finish(skb, finish_from_visitor(skb, uplink_ip(skb, &eth)));
 	}

@@ -10,6 +10,7 @@
 #define SWN_SOCKET_H
 
 #include "lib/ipv6/alias.h"
+#include "lib/ipv6/overlay6.h"
 #include "lib/conntrack.h"
 #include "lib/count.h"
 #include "lib/floating/address.h"
@@ -17,6 +18,7 @@
 #include "lib/host_sockets.h"
 
 #define MAPPED_PREFIX bpf_htonl(0x0000ffff)
+#define ADDRESS_FAMILY_V6 10
 #define LOCALHOST bpf_htonl(0x7f000001)
 #define LOOPBACK6 { { 0, 0, 0, bpf_htonl(1) } }
 
@@ -81,11 +83,10 @@ static __always_inline int sock_has_flow(struct bpf_sock_addr *ctx, const struct
 	return !!ct_find(&k);
 }
 
-/* Replaces a VIP of one of the task's networks by the address of a backend. */
-static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct netns *ns,
+/* Replaces a VIP on the network of the attachment `own`, if any, by the address of a backend. */
+static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *own,
 			       struct sock_dst *d)
 {
-	const struct subnet *own = sock_subnet(ns, d->addr);
 	struct ep_key k = { .addr = d->addr };
 	struct ep *ep;
 	struct svc *s;
@@ -198,7 +199,7 @@ static __noinline int sock_forward(struct bpf_sock_addr *ctx, struct sock_dst *d
 	else if (d->proto == IPPROTO_UDP && call == SOCK_CONNECT)
 		done = sock_resolver(d);
 	else
-		done = sock_resolver(d) || sock_vip(ctx, ns, d);
+		done = sock_resolver(d) || sock_vip(ctx, sock_subnet(ns, d->addr), d);
 	if (done)
 		sock_remember(ctx, d, &asked);
 	return done;
@@ -299,6 +300,37 @@ static __noinline int sock_host6(struct bpf_sock_addr *ctx)
 	return 1;
 }
 
+/*
+ * Replaces an IPv6 VIP of one of the task's networks by the address of a backend, for TCP. Both addresses
+ * have the network's prefix, so `sock_rev` needs only their last words.
+ */
+static __noinline int sock_vip6(struct bpf_sock_addr *ctx)
+{
+	struct sock_dst to = { .port = ctx->user_port, .proto = ctx->protocol }, asked = to;
+	volatile __u32 *word = ctx->user_ip6;
+	struct addr6 addr = { { word[0], word[1], word[2], word[3] } };
+	__u64 cookie = bpf_get_netns_cookie(ctx);
+	struct netns *ns = bpf_map_lookup_elem(&netns, &cookie);
+	const struct subnet *own = 0;
+	__be32 vip = 0;
+	int i;
+
+	if (!ns || to.proto != IPPROTO_TCP)
+		return 0;
+	for (i = 0; i < SWN_MAX_SUBNETS && i < ns->n && !vip; i++) {
+		own = &ns->subnet[i];
+		vip = twin_of(dual_stack(own->vni), &addr);
+	}
+	to.addr = vip;
+	if (!vip || !sock_vip(ctx, own, &to))
+		return 0;
+	asked.addr = addr.word[3];
+	to.addr ^= vip ^ asked.addr;
+	sock_remember(ctx, &to, &asked);
+	word[3] = to.addr;
+	return 1;
+}
+
 /* Restores the IPv6 address that a host process has called; returns 0 if `alias` stands for none. */
 static __always_inline int sock_restore6(struct bpf_sock_addr *ctx, __be32 alias)
 {
@@ -332,8 +364,10 @@ static __always_inline int sock_call6(struct bpf_sock_addr *ctx, enum sock_call 
 	struct sock_dst d;
 
 	if (!sock_read6(ctx, &d)) {
-		if (call == SOCK_CONNECT)
+		if (call == SOCK_CONNECT) { /* one is for the host's sockets, the other for those of tasks */
 			sock_host6(ctx);
+			sock_vip6(ctx);
+		}
 	} else if (sock_forward(ctx, &d, call)) {
 		ctx->user_ip6[3] = d.addr;
 		ctx->user_port = d.port;
@@ -364,6 +398,21 @@ static __always_inline int sock_seen6(struct bpf_sock_addr *ctx)
 	return 1;
 }
 
+/* Like `sock_seen6`, and restores the address that `sock_vip6` has replaced. */
+static __always_inline int sock_peer6(struct bpf_sock_addr *ctx)
+{
+	struct sock_dst d;
+
+	if (sock_read6(ctx, &d))
+		return sock_seen6(ctx);
+	d.addr = ctx->user_ip6[3];
+	d.port = ctx->user_port;
+	d.proto = ctx->protocol;
+	if (d.proto == IPPROTO_TCP && sock_reverse(ctx, &d))
+		ctx->user_ip6[3] = d.addr;
+	return 1;
+}
+
 #define SOCK_PROGRAM(hook, body, ...)                         \
 	SEC("cgroup/" #hook)                                  \
 	int sn_##hook(struct bpf_sock_addr *ctx)              \
@@ -378,7 +427,7 @@ SOCK_PROGRAM(sendmsg6, sock_call6, SOCK_SENDMSG)
 SOCK_PROGRAM(recvmsg4, sock_seen4)
 SOCK_PROGRAM(recvmsg6, sock_seen6)
 SOCK_PROGRAM(getpeername4, sock_seen4)
-SOCK_PROGRAM(getpeername6, sock_seen6)
+SOCK_PROGRAM(getpeername6, sock_peer6)
 
 /*
  * Removes the entry of a closed socket. Otherwise the LRU map would fill with closed sockets and
@@ -390,6 +439,8 @@ int sn_sock_release(struct bpf_sock *sk)
 	struct sock_key k = { .cookie = bpf_get_socket_cookie(sk), .addr = sk->dst_ip4,
 			      .port = sk->dst_port, .proto = sk->protocol, .pad = 0 };
 
+	if (sk->family == ADDRESS_FAMILY_V6)
+		k.addr = *(volatile __u32 *)&sk->dst_ip6[3];
 	if (k.addr)
 		bpf_map_delete_elem(&sock_rev, &k);
 	return 1;

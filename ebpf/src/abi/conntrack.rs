@@ -97,7 +97,7 @@ abi_structs! {
     SockKey = "sock_key" {
         /// Socket cookie.
         cookie: u64,
-        /// Address of the backend.
+        /// Address of the backend; of an IPv6 address, the last four bytes.
         addr: Be32,
         /// Port of the backend.
         port: Be16,

@@ -11,9 +11,10 @@ use swarmnet_ebpf::map::*;
 
 use crate::BULK;
 use crate::ipv6::{add_address, ask};
-use crate::lab::{Host, Lab, OVERLAY, TASKS, inside};
+use crate::lab::{Host, Lab, OVERLAY, TASKS, inside, must};
 use crate::pitfalls::counted;
 use crate::traffic::DEADLINE;
+use crate::udp_sockets::balance_sockets;
 
 const VIP: &str = "[fd01::2]:80";
 
@@ -72,6 +73,48 @@ fn tasks_reach_each_other_and_vips_by_ipv6() {
         assert_answers(&lab, VIP, client);
     }
     assert_eq!(lab.tcp("t3", "10.0.1.2:80", 1).unwrap().0, "::ffff:10.0.1.5");
+}
+
+#[test]
+fn tcp_to_an_ipv6_vip_is_balanced_at_the_socket() {
+    let lab = dual_stack("6sock");
+    balance_sockets(&lab);
+    let maps = lab.hosts[0].maps();
+    for backend in [1, 2, 3] {
+        lab.serve_by(&[backend]);
+        assert_eq!(lab.tcp("t1", VIP, BULK), Ok(("fd01::3".to_owned(), VIP.to_owned())));
+    }
+    assert!(conntrack::dump(&maps).unwrap().is_empty());
+    assert!(maps.entries::<SockRev>().unwrap().is_empty(), "a closed socket leaves no entry");
+    assert_answers(&lab, VIP, "fd01::3");
+    assert_answers(&lab, "[fd01::4]:80", "fd01::3");
+    assert!(lab.tcp("t1", "[fd02::2]:80", 1).is_err(), "another prefix has no VIP");
+    lab.serve_by(&[]);
+    assert!(lab.tcp("t1", VIP, 1).unwrap_err().contains("refused"));
+    lab.hosts[0].run(|plane| plane.as_ref().expect("loaded").detach_cgroup().unwrap());
+}
+
+#[test]
+fn ipv6_for_another_node_is_encapsulated_by_the_programs() {
+    let lab = dual_stack("6enc");
+    assert!(pings(&lab, "[fd01::5]:80"));
+    let sent = || lab.hosts.iter().map(|host| host.vxlan_count("tx_packets")).sum::<u64>();
+    let before = sent();
+    let maps = lab.hosts[1].maps();
+    let conf = maps.get::<Conf>(&0).unwrap().unwrap();
+    // Without offloads, the kernel cuts the segments and finishes their checksums.
+    let transfers = || {
+        for offloads in ["tx off", "tx on"] {
+            must(&format!("ip netns exec {} ethtool -K wan0 {offloads}", lab.ns("h1")));
+            lab.tcp("t1", "[fd01::5]:80", BULK).unwrap();
+            lab.udp("t1", "[fd01::5]:80", 1_400).unwrap();
+        }
+    };
+    transfers();
+    assert_eq!(sent(), before);
+    // The other node's VXLAN device accepts these outer packets, too.
+    maps.set::<Conf>(&0, &ConfValue { vxlan_port: Be16::new(0), ..conf }).unwrap();
+    transfers();
 }
 
 #[test]

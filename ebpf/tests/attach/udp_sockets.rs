@@ -18,6 +18,11 @@ const VIP: &str = "10.0.1.2:80";
 /// A lab whose first host balances sockets, those of `t1` included.
 fn lab(tag: &str, servers: &[&str]) -> Lab {
     let lab = Lab::new_serving(tag, servers);
+    balance_sockets(&lab);
+    lab
+}
+
+pub(crate) fn balance_sockets(lab: &Lab) {
     let cgroup = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]
         .into_iter()
         .find(|path| Path::new(path).join("cgroup.procs").exists())
@@ -30,7 +35,6 @@ fn lab(tag: &str, servers: &[&str]) -> Lab {
     let addr = Be32::new(TASKS[0].overlay);
     sandbox.subnet[0] = Subnet { addr, mask: Be32::mask(24), vni: OVERLAY };
     lab.hosts[0].maps().set::<Netns>(&cookie, &sandbox).unwrap();
-    lab
 }
 
 /// Takes a task out of the maps, as when its container has ended.

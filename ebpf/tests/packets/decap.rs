@@ -114,7 +114,7 @@ fn an_outer_packet_that_is_unusual_is_left_to_the_vxlan_device() {
         ("reserved bits behind the VNI", with(49..50, &[1])),
         ("the connectivity test", with(46..49, &[0, 0, 3])),
         ("inner ARP", with(62..64, &[8, 6])),
-        ("inner IPv6", with(62..64, &[0x86, 0xdd])),
+        ("inner IPv4 that is called IPv6", with(62..64, &[0x86, 0xdd])),
         ("an inner VLAN", with(62..64, &[0x81, 0])),
         ("an inner length that is long", with(66..68, &[1, 40])),
         ("padding behind the outer packet", [sound(), vec![0; 4]].concat()),

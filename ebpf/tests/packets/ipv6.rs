@@ -9,7 +9,8 @@ use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame::{self, checksum};
-use crate::step::{has_checksum_complete, reasons};
+use crate::outer;
+use crate::step::{has_checksum_complete, is_linux, reasons};
 use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
 const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
@@ -61,6 +62,10 @@ pub(crate) fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, 
     let (hook, input, src, dst) = world.place(place);
     let ethertype = if packet[0] >> 4 == 6 { [0x86, 0xdd] } else { [8, 0] };
     let frame = [&dst[..], &src, &ethertype, packet].concat();
+    let frame = match place.starts_with("vxlan ") {
+        true => outer::wrap(&frame, input.remote.addr().octets(), input.vni),
+        false => frame,
+    };
     let runner = world.plane.runner(hook, has_checksum_complete()).unwrap();
     let arrival = TestFrame { frame, input, gso_size: 0 };
     let outcome = runner.run(&arrival).expect("the run, and the sum of the whole packet");
@@ -343,6 +348,28 @@ fn overlays_carry_ipv6_only_between_their_own_addresses() {
         ("net 1 1", ["fd01::5", "fd01::3"], "IPV6_OFF"),
     ] {
         assert_eq!(arrived(place, ends), Err(format!("drop {reason}")), "{place}: {ends:?}");
+    }
+}
+
+#[test]
+fn ipv6_of_another_node_is_delivered_from_the_uplink_if_the_kernel_can() {
+    let world = with_prefix();
+    let packet = |ends: [&str; 2], text| between(ends.map(|end| end.parse().unwrap()), 64, text);
+    let sound = packet(["fd01::5", "fd01::3"], "tcp 1 > 2 A len=100");
+    let foreign = packet(["fd01::5", "fd01::ff"], "udp 1 > 2");
+    let dropped = |reason| Err(format!("drop {reason}"));
+    for (place, sent, expected) in [
+        ("vxlan 1 4096", &sound, Ok([&[0x86, 0xdd], &sound[..]].concat())),
+        ("vxlan 2 4096", &sound, dropped("VTEP_SRC")),
+        ("vxlan 1 4096", &foreign, dropped("VTEP_DST")),
+        ("vxlan 1 1", &sound, dropped("IPV6_OFF")),
+    ] {
+        let expected = if is_linux(6, 3) { expected } else { Err("pass".to_owned()) };
+        assert_eq!(run(&world, place, sent).map(|frame| frame[12..].to_vec()), expected, "{place}");
+    }
+    let with = |at: usize, byte| [&sound[..at], &[byte], &sound[at + 1..]].concat();
+    for (what, sent) in [("a fragment", with(6, 44)), ("a length that is long", with(4, 1))] {
+        assert_eq!(run(&world, "vxlan 1 4096", &sent), Err("pass".to_owned()), "{what}");
     }
 }
 

@@ -192,7 +192,12 @@ pub(crate) fn reasons(bits: u64) -> Vec<&'static str> {
 
 /// Whether the kernel can check the sum of the whole packet after each run (6.15).
 pub(crate) fn has_checksum_complete() -> bool {
+    is_linux(6, 15)
+}
+
+/// True from this version of the kernel on.
+pub(crate) fn is_linux(major: u32, minor: u32) -> bool {
     let release = nix::sys::utsname::uname().unwrap().release().to_string_lossy().into_owned();
     let mut parts = release.split('.').map(|part| part.parse::<u32>().unwrap_or(0));
-    (parts.next(), parts.next()) >= (Some(6), Some(15))
+    (parts.next(), parts.next()) >= (Some(major), Some(minor))
 }
