@@ -21,6 +21,7 @@ use crate::dataplane::node_rules::NodeRules;
 use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
 use crate::endpoint_journal::{Endpoint, EndpointJournal, device_names};
 use crate::host_ports::port_owners::PortId;
+use crate::netlink::ipv6::Route6;
 use crate::netlink::link::Link;
 use crate::netlink::route::ResolvedRoute;
 use crate::netlink::snapshot::Snapshot;
@@ -45,6 +46,8 @@ pub struct Inputs {
     /// Routes to the other nodes, by their address; also the route to this node's own address if no
     /// device has that address.
     pub ways: Arc<BTreeMap<IpAddr, ResolvedRoute>>,
+    /// IPv6 routes of the host; `None` if they are not needed, or not known.
+    pub routes6: Option<Arc<[Route6]>>,
 }
 
 impl Inputs {
@@ -269,6 +272,7 @@ impl Inputs {
             numbers: Arc::default(),
             has_cgroup2: true,
             ways: Arc::default(),
+            routes6: None,
         }
     }
 }

@@ -7,18 +7,30 @@ use futures::TryStreamExt;
 use ipnetwork::Ipv6Network;
 use netlink_packet_route::AddressFamily;
 use netlink_packet_route::address::{AddressAttribute, AddressMessage, AddressScope};
-use netlink_packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteType};
+use netlink_packet_route::route::{
+    RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteType,
+};
 use rtnetlink::RouteMessageBuilder;
+use swarmnet_ebpf::abi::{GATEWAYS6, MESH_SELF, NEXT_HOP, gateway6};
+use swarmnet_model::limits::ADDRESSES_PER_NODE_MAX;
 
 use super::{Netlink, NetlinkError};
 
-/// IPv6 configuration of the host; empty on a host without an address beyond its links.
+/// Most routes that a listing returns.
+pub const ROUTES6_MAX: usize = 65_536;
+/// Last bits of an address that are changed, one at a time, to find a neighbour on its subnet.
+const NEIGHBOR_BITS: u8 = 8;
+
+/// IPv6 configuration of the host; empty on a host without an address beyond its links. Reading it lists
+/// no routes, because a router has hundreds of thousands.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ipv6Config {
     /// Addresses, each with the index of its device.
     pub addresses: BTreeMap<Ipv6Addr, u32>,
-    /// Routes of all tables: a VPN often has a table of its own.
-    pub routes: Vec<Route6>,
+    /// Prefix lengths of the first addresses' subnets; none for an address without a subnet.
+    pub prefixes: BTreeMap<Ipv6Addr, u8>,
+    /// Device of the route to the tasks' gateway addresses.
+    pub gateways_device: Option<u32>,
 }
 
 /// Route to an IPv6 network through a device.
@@ -29,10 +41,10 @@ pub struct Route6 {
 }
 
 impl Netlink {
-    /// Returns the IPv6 addresses and routes of the namespace.
+    /// Returns the IPv6 configuration of the namespace.
     ///
     /// # Errors
-    /// The kernel refused a dump.
+    /// The kernel refused the dump, or did not answer.
     pub async fn ipv6_config(&self) -> Result<Ipv6Config, NetlinkError> {
         let mut request = self.handle.address().get();
         request.message_mut().header.family = AddressFamily::Inet6;
@@ -40,13 +52,83 @@ impl Netlink {
         let messages = self.call(|| "listing IPv6 addresses".to_owned(), dump).await?;
         let on_device = |it: &AddressMessage| Some((served_address(it)?, it.header.index));
         let addresses: BTreeMap<_, _> = messages.iter().filter_map(on_device).collect();
-        if addresses.is_empty() {
-            return Ok(Ipv6Config::default());
+        let (mut prefixes, mut gateways_device) = (BTreeMap::new(), None);
+        let lengths = messages.iter().filter_map(|it| Some((served_address(it)?, &it.header)));
+        let lengths: BTreeMap<_, _> = lengths.collect();
+        for (address, header) in lengths.into_iter().take(ADDRESSES_PER_NODE_MAX) {
+            let prefix = match header.prefix_len {
+                128 => self.routed_prefix(address, header.index).await?,
+                prefix => Some(prefix),
+            };
+            prefixes.extend(prefix.filter(|prefix| *prefix > 0).map(|prefix| (address, prefix)));
         }
-        let all = RouteMessageBuilder::<Ipv6Addr>::new().build();
-        let dump = self.handle.route().get(all).execute().try_collect::<Vec<_>>();
-        let messages = self.call(|| "listing IPv6 routes".to_owned(), dump).await?;
-        Ok(Ipv6Config { addresses, routes: messages.iter().flat_map(routes).collect() })
+        if let Some(ifindex) = addresses.get(&gateway6(MESH_SELF)) {
+            let route = self.matching_route(gateway6(NEXT_HOP), *ifindex).await?;
+            gateways_device = route.filter(|it| it.net.ip() == GATEWAYS6).map(|it| it.ifindex);
+        }
+        Ok(Ipv6Config { addresses, prefixes, gateways_device })
+    }
+
+    /// Returns the widest routes of all tables, the widest first: a VPN often has a table of its own.
+    ///
+    /// # Errors
+    /// The kernel refused the dump, or did not finish it in time.
+    pub async fn routes6(&self) -> Result<Vec<Route6>, NetlinkError> {
+        let keep_widest = |all: &mut Vec<Route6>| {
+            all.sort_by_key(|route| route.net.prefix());
+            all.truncate(ROUTES6_MAX);
+        };
+        let add = |mut all: Vec<Route6>, message: RouteMessage| {
+            if message.header.kind == RouteType::Unicast {
+                all.extend(entries(&message));
+            }
+            if all.len() >= 2 * ROUTES6_MAX {
+                keep_widest(&mut all);
+            }
+            std::future::ready(Ok(all))
+        };
+        let request = RouteMessageBuilder::<Ipv6Addr>::new().build();
+        let dump = self.handle.route().get(request).execute().try_fold(Vec::new(), add);
+        let mut all = self.call(|| "listing IPv6 routes".to_owned(), dump).await?;
+        keep_widest(&mut all);
+        Ok(all)
+    }
+
+    /// Returns the prefix length of the narrowest route around an address of a device, since an address
+    /// from DHCPv6 has no prefix of its own. The address itself would find only its local route.
+    async fn routed_prefix(&self, own: Ipv6Addr, ifindex: u32) -> Result<Option<u8>, NetlinkError> {
+        for bit in 0..NEIGHBOR_BITS {
+            let neighbor = Ipv6Addr::from_bits(own.to_bits() ^ (1 << bit));
+            let route = self.matching_route(neighbor, ifindex).await?;
+            match route {
+                Some(route) if route.ifindex == ifindex && route.net.contains(own) => {
+                    return Ok(Some(route.net.prefix()));
+                }
+                Some(_) => {}
+                None => break,
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the entry of the routing tables that leads to an address, by the given device if one does.
+    async fn matching_route(
+        &self,
+        to: Ipv6Addr,
+        ifindex: u32,
+    ) -> Result<Option<Route6>, NetlinkError> {
+        let request = RouteMessageBuilder::<Ipv6Addr>::new().destination_prefix(to, 128);
+        let mut request = request.output_interface(ifindex).build();
+        request.header.flags = RouteFlags::FibMatch;
+        let answer = self.handle.route().get(request).execute().try_collect::<Vec<_>>();
+        match self.call(|| format!("looking up the route to {to}"), answer).await {
+            Ok(messages) => {
+                Ok(messages.iter().flat_map(entries).min_by_key(|it| it.ifindex != ifindex))
+            }
+            // Each kind of missing or rejecting route has an error of its own.
+            Err(NetlinkError::Refused { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -67,8 +149,8 @@ pub(super) fn served_address(message: &AddressMessage) -> Option<Ipv6Addr> {
     found
 }
 
-/// Reads a unicast route, once for each of its devices.
-fn routes(message: &RouteMessage) -> Vec<Route6> {
+/// Reads a route, once for each of its devices.
+fn entries(message: &RouteMessage) -> Vec<Route6> {
     let (mut destination, mut devices) = (Ipv6Addr::UNSPECIFIED, Vec::new());
     for attribute in &message.attributes {
         if let RouteAttribute::Destination(RouteAddress::Inet6(addr)) = attribute {
@@ -80,6 +162,5 @@ fn routes(message: &RouteMessage) -> Vec<Route6> {
         }
     }
     let net = Ipv6Network::new(destination, message.header.destination_prefix_length).ok();
-    let net = net.filter(|_| message.header.kind == RouteType::Unicast);
     devices.into_iter().filter_map(|ifindex| Some(Route6 { net: net?, ifindex })).collect()
 }

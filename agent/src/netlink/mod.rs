@@ -5,7 +5,7 @@
 //! the choice of devices (`sandbox`, `overlay`, `ingress`).
 //!
 //! Every call ends within [`CALL_TIMEOUT`]. Reads list all objects and filter, because a list of a
-//! few hundred devices costs less than one look-up per device. Test: `agent/tests/host/netlink.rs`
+//! few hundred devices costs less than one look-up per device; IPv6 routes are looked up. Test: `agent/tests/host/netlink.rs`
 //! (root).
 
 pub mod addr;

@@ -2,14 +2,17 @@
 
 use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
+use std::time::Instant;
 
 use swarmnet_agent::netlink::engine_resolver::untrack;
+use swarmnet_agent::netlink::ipv6::ROUTES6_MAX;
 use swarmnet_agent::netlink::link::{Framing, LinkKind, VethEnd};
 use swarmnet_agent::netlink::masquerade::MasqueradedNetworks;
 use swarmnet_agent::netlink::monitor::{ChangeSignal, HostChange, Monitor, Subject};
 use swarmnet_agent::netlink::neighbor::Neighbor;
 use swarmnet_agent::netlink::nft_rules::{PortAddress, TableSpec};
 use swarmnet_agent::netlink::route::{HostRoute, OnlinkRoute, ResolvedRoute};
+use swarmnet_agent::netlink::snapshot::Snapshot;
 use swarmnet_agent::netlink::sock_diag::SockDiag;
 use swarmnet_agent::netlink::{Netlink, iptables, netns, nft, sysctl, xfrm};
 
@@ -83,6 +86,58 @@ fn routes_and_neighbors_read_back_as_they_were_written() {
         assert!(shown.starts_with("169.254.192.7 via 169.254.1.1 dev swg1"), "{shown}");
         netlink.delete_link(ifindex).await.unwrap();
         assert!(netlink.routes().await.unwrap().hosts.is_empty());
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_full_ipv6_routing_table_does_not_slow_a_reading_of_the_host() {
+    on_a_new_host(|host| async move {
+        let netlink = Netlink::open().unwrap();
+        netlink.add_veth(&end("wan0", 1), &end("wan1", 2), 1500).await.unwrap();
+        // An address from DHCPv6 has no prefix of its own, and its neighbour is the host's, too.
+        let mut lines = "link set wan1 up\nroute add fd20::/64 dev wan0\n".to_owned();
+        for address in ["fd20::100/128", "fd20::101/128", "fd21::1/48", "fd22::1/128"] {
+            lines += &format!("addr add {address} dev wan0 nodad\n");
+        }
+        let route = |n: u32| format!("route add 2001:{:x}:{:x}::/48 dev wan0\n", n >> 8, n & 0xff);
+        lines.extend((0..200_000).map(route).chain(["route add ::/0 dev wan0".to_owned()]));
+        let file = host.bpffs().with_file_name("routes");
+        std::fs::write(&file, lines).unwrap();
+        run("ip", &["-6", "-batch", file.to_str().unwrap()]);
+
+        let began = Instant::now();
+        let prefixes = Snapshot::read(&netlink).await.unwrap().ipv6.prefixes;
+        let reading = began.elapsed();
+        let prefixes: Vec<_> = prefixes.iter().map(|(at, bits)| format!("{at}/{bits}")).collect();
+        assert_eq!(prefixes, ["fd20::100/64", "fd20::101/64", "fd21::1/48"]);
+        let routes = netlink.routes6().await.unwrap();
+        let listing = began.elapsed() - reading;
+        assert_eq!((routes.len(), routes[0].net.prefix()), (ROUTES6_MAX, 0));
+        println!("a reading of the host: {reading:?}; listing the routes: {listing:?}");
+        assert!(reading < listing);
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_vpn_that_takes_all_ipv6_hides_no_subnet_and_no_route_to_tasks() {
+    on_a_new_host(|_host| async {
+        let netlink = Netlink::open().unwrap();
+        netlink.add_veth(&end("wan0", 1), &end("vpn0", 2), 1500).await.unwrap();
+        let ip = |line: &str| run("ip", &Vec::from_iter(line.split(' ')));
+        ip("link set vpn0 up");
+        ip("-6 addr add fd20::100/128 dev wan0 nodad");
+        ip("-6 route add fd20::/64 dev wan0");
+        ip("-6 route add default dev vpn0 table 52");
+        ip("-6 rule add table 52");
+        let index = netlink.link("wan0").await.unwrap().index;
+        netlink.route_gateways6(index).await.unwrap();
+        let config = netlink.ipv6_config().await.unwrap();
+        assert_eq!(config.prefixes.get(&"fd20::100".parse().unwrap()), Some(&64));
+        assert_eq!(config.gateways_device, Some(index));
+        ip("-6 route del fd73:776e::/96");
+        assert_eq!(netlink.ipv6_config().await.unwrap().gateways_device, None);
     });
 }
 

@@ -257,6 +257,7 @@ mod tests {
             resolver: "swd1".to_owned(),
             snapshot: Arc::default(),
             ways: Arc::default(),
+            routes6: None,
             cookies: Arc::default(),
             host_cookie: 1,
             numbers: Arc::new(numbers.clone()),

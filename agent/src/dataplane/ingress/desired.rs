@@ -48,12 +48,18 @@ pub fn desired(inputs: &Inputs) -> State {
     state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
     add_ports(inputs, &mut state);
     if !state.clients6.is_empty() {
-        let routes = inputs.snapshot.ipv6.routes.iter();
+        let routes = inputs.routes6.iter().flat_map(|routes| routes.iter());
         state.routes6 =
             ipv6::routes(routes.filter(|route| state.uplinks.contains_key(&route.ifindex)));
     }
     add_mesh_targets(inputs, &mut state);
     state
+}
+
+/// True if a service or this node allows IPv6 clients by their address: only then do routes count.
+pub fn needs_routes6(inputs: &Inputs) -> bool {
+    let lists = inputs.services().map(|it| &it.publish.allow).chain([&inputs.node_rules.allow]);
+    lists.flatten().any(IpNetwork::is_ipv6)
 }
 
 /// True for a bridge of this host's own containers and machines, which leads to no node.

@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
 use swarmnet_model::NodeView;
@@ -92,7 +92,7 @@ fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
         snapshot.addresses.iter().map(|it| (IpAddr::V4(it.addr), Some(it.prefix), it.ifindex));
     let ipv6 = snapshot.ipv6.addresses.iter().take(ADDRESSES_PER_NODE_MAX);
     let ipv6 = ipv6.map(|(address, ifindex)| {
-        (IpAddr::V6(*address), ipv6_prefix(snapshot, *address, *ifindex), *ifindex)
+        (IpAddr::V6(*address), snapshot.ipv6.prefixes.get(address).copied(), *ifindex)
     });
     let subnet = |(address, prefix, ifindex): (IpAddr, Option<u8>, u32)| {
         let link = *links.get(&ifindex)?;
@@ -108,11 +108,4 @@ fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
     });
     all.truncate(ADDRESSES_PER_NODE_MAX);
     all
-}
-
-/// Returns the prefix of the narrowest route, since an address from DHCPv6 has none of its own.
-fn ipv6_prefix(snapshot: &Snapshot, address: Ipv6Addr, ifindex: u32) -> Option<u8> {
-    let routes =
-        snapshot.ipv6.routes.iter().filter(|it| it.ifindex == ifindex && it.net.contains(address));
-    routes.map(|it| it.net.prefix()).filter(|prefix| (1..128).contains(prefix)).max()
 }

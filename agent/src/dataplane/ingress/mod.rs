@@ -14,6 +14,7 @@ pub mod claim;
 pub mod desired;
 pub mod firewall;
 pub mod floating;
+pub mod host_routes6;
 pub mod ipv6;
 pub mod observe;
 pub mod placeholder;

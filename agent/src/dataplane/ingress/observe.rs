@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_ebpf::abi::{ConfValue, GATEWAYS6, IFACE_UPLINK, MESH_SELF, VMAC};
+use swarmnet_ebpf::abi::{ConfValue, IFACE_UPLINK, MESH_SELF, VMAC};
 use swarmnet_ebpf::alias::HOST_ALIASES;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
@@ -81,11 +81,7 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
             .find(|it| it.ifindex == host.index)
             .map(|it| it.addr)
             .filter(|_| snapshot.routes.networks.iter().any(|net| net.ip() == HOST_ALIASES)),
-        ipv6: snapshot
-            .ipv6
-            .routes
-            .iter()
-            .any(|it| (it.ifindex, it.net.ip()) == (host.index, GATEWAYS6))
+        ipv6: snapshot.ipv6.gateways_device == Some(host.index)
             && sysctl::is_forwarding6().unwrap_or(false)
             && uplinks_without_router(kernel).next().is_none(),
     })

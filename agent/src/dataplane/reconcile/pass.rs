@@ -21,6 +21,7 @@ use crate::dataplane::encryption::observe::own_key;
 use crate::dataplane::error::DataPlaneError;
 use crate::dataplane::gateway_pool;
 use crate::dataplane::ingress;
+use crate::dataplane::ingress::host_routes6::HostRoutes6;
 use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
@@ -118,6 +119,7 @@ pub struct Reconciler {
     pub(crate) sandboxes: watch::Sender<BTreeSet<PathBuf>>,
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
     pub(crate) underlay: Underlay,
+    pub(crate) routes6: HostRoutes6,
     pub(crate) floating: FloatingAddresses,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
@@ -205,6 +207,7 @@ impl Reconciler {
             firewall,
             floating,
             underlay: Underlay::default(),
+            routes6: HostRoutes6::default(),
             mtu,
             routes,
             owners,

@@ -171,7 +171,12 @@ impl Plans {
         if input.host {
             let reserved = &input.inputs.journal.reserved_ports;
             let ports = ingress::observe::observe(kernel, placeholders.held(), reserved)?;
-            let plan = ingress::plan::plan(&ingress::desired::desired(input.inputs), &ports);
+            let mut desired = ingress::desired::desired(input.inputs);
+            // Routes that could not be listed are unknown, not gone.
+            if input.inputs.routes6.is_none() && !desired.clients6.is_empty() {
+                desired.routes6.clone_from(&ports.routes6);
+            }
+            let plan = ingress::plan::plan(&desired, &ports);
             actions.extend(plan.into_iter().map(Action::Ingress));
         }
         Ok(Self { actions, balancer, nodes, contested })

@@ -18,7 +18,7 @@ use crate::dataplane::reconcile::pass::{ROUNDS_MAX, Reconciler};
 use crate::dataplane::reconcile::plans::{Action, ApplyStep, Plans, RoundInput};
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::scope::{PartialInputs, SettledView, ViewChange};
-use crate::dataplane::{encryption, overlay};
+use crate::dataplane::{encryption, ingress, overlay};
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::commands::PendingChange;
@@ -174,6 +174,8 @@ impl Reconciler {
         let mut inputs = self.inputs(received, &kernel);
         self.underlay.follow(&self.netlink, &inputs).await;
         inputs.ways = Arc::clone(self.underlay.ways());
+        self.routes6.follow(&self.netlink, ingress::desired::needs_routes6(&inputs)).await;
+        inputs.routes6 = self.routes6.get();
         self.follow_port_owners(received, &mut inputs, &kernel).await;
         let everything = std::mem::take(&mut self.memory.everything);
         let settled = self.memory.settled.as_ref().filter(|_| !everything);
@@ -381,6 +383,7 @@ impl Reconciler {
             numbers: Arc::default(),
             has_cgroup2: self.cgroup.is_some(),
             ways: Arc::clone(self.underlay.ways()),
+            routes6: self.routes6.get(),
         }
     }
 }

@@ -157,6 +157,7 @@ impl World {
             numbers: Arc::default(),
             has_cgroup2: true,
             ways: Default::default(),
+            routes6: None,
         }
     }
 }
