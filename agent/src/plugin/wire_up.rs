@@ -24,7 +24,7 @@ use super::server::Driver;
 use crate::endpoint_journal::{Endpoint, JournalFile, NetworkKind, device_names};
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::link::Mac;
-use crate::wiring::commands::Command;
+use crate::wiring::commands::{Command, Join};
 use crate::wiring::plugin_error::PluginError;
 use crate::wiring::task_networks::{
     GATEWAY_VALUE, NETWORK_OPTION, TASK_OPTION, UPSTREAMS_OPTION, has_encrypted_ports,
@@ -197,7 +197,7 @@ impl Plugin {
         let EndpointCall { endpoint_id: endpoint, sandbox_key } = call;
         let sandbox = PathBuf::from(sandbox_key);
         let id = endpoint.clone();
-        self.command(|reply| Command::Join { endpoint, sandbox, reply }).await??;
+        self.command(|reply| Command::Join(Join { endpoint, sandbox, reply })).await??;
         let journal = self.journal.read();
         let Some(joined) = journal.endpoints.get(&id) else {
             return Err(PluginError::UnknownEndpoint { endpoint: id });

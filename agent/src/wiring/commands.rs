@@ -17,11 +17,19 @@ pub struct PendingChange {
     pub is_harmless: bool,
 }
 
+/// Request to connect an endpoint to a sandbox.
+#[derive(Debug)]
+pub struct Join {
+    pub endpoint: String,
+    pub sandbox: PathBuf,
+    pub reply: oneshot::Sender<Result<(), PluginError>>,
+}
+
 /// Command to the reconcile loop.
 #[derive(Debug)]
 pub enum Command {
     /// Connects an endpoint; the reply comes when packets can pass.
-    Join { endpoint: String, sandbox: PathBuf, reply: oneshot::Sender<Result<(), PluginError>> },
+    Join(Join),
     /// Disconnects an endpoint; the reply comes when its device is gone.
     Leave { endpoint: String, reply: oneshot::Sender<()> },
     /// Lists the changes that a pass would make now; the list is empty outside a swarm.

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use futures::future::join_all;
+use serde_json::{Value, json};
 use swarmnet_agent::dataplane::{Attach, DataPlane};
 use swarmnet_agent::dns::Sockets;
 use swarmnet_agent::managers::received_view::{ReceivedView, ViewSource};
@@ -13,9 +15,12 @@ use swarmnet_model::{
     EndpointMode, NodeId, NodeView, Protocol, PublishMode, Task, TaskState, TaskStatus, Timestamp,
     Vip, testing,
 };
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
 
 use crate::test_host::{
-    DEADLINE, Host, beside, on_a_new_host, run, start_data_plane, text, try_run, wait_for_state,
+    DEADLINE, Host, PLUGIN_SOCKET, beside, on_a_new_host, run, start_data_plane, text, try_run,
+    wait_for_state,
 };
 
 const NODE: &str = "node1";
@@ -285,4 +290,47 @@ fn containers_wired_by_the_engine_answer_through_overlay_vip_and_mesh() {
 #[ignore = "needs root; run by make test"]
 fn the_same_holds_with_clsact_where_tcx_is_not_used() {
     on_a_new_host(|host| wired_containers_answer(host, Attach::Clsact));
+}
+
+/// Calls the network plugin as the engine does; returns the answer.
+async fn call_plugin(call: &str, body: Value) -> String {
+    let (mut plugin, body) = (UnixStream::connect(PLUGIN_SOCKET).await.unwrap(), body.to_string());
+    let head = format!("POST /NetworkDriver.{call} HTTP/1.0\r\nContent-Length: {}", body.len());
+    plugin.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    plugin.read_to_string(&mut answer).await.unwrap();
+    answer
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn joins_at_the_same_time_succeed_or_fail_each_by_itself() {
+    on_a_new_host(|host| async move {
+        host.add_client();
+        let plane = start_data_plane(&host, Attach::Auto, &Sockets::open().unwrap()).await;
+        let (mut view, numbers) = (base_view(), 10..30);
+        for n in numbers.clone() {
+            add_task(&mut view, &task(&format!("task{n}"), n), BackendState::Placed);
+        }
+        tell(&plane, 1, &view).await;
+        let is_known = |n: &u8| !n.is_multiple_of(7);
+        for n in numbers.clone().filter(is_known) {
+            let options =
+                json!({ "swarmnet.task": format!("task{n}"), "swarmnet.network": NETWORK });
+            let interface = json!({ "Address": format!("10.0.1.{n}/24"), "MacAddress": "" });
+            let id = format!("{n:08}");
+            let body = json!({ "NetworkID": "n", "EndpointID": id, "Interface": interface, "Options": options });
+            assert!(call_plugin("CreateEndpoint", body).await.contains("MacAddress"));
+        }
+        let join = async |n| {
+            let body =
+                json!({ "EndpointID": format!("{n:08}"), "SandboxKey": format!("/run/none/{n}") });
+            let is_joined = call_plugin("Join", body).await.contains("SrcName");
+            (is_joined, devices().contains(&format!("swo{n:08}")))
+        };
+        let joined = join_all(numbers.clone().map(join)).await;
+        assert_eq!(joined, Vec::from_iter(numbers.map(|n| (is_known(&n), is_known(&n)))));
+        assert_eq!(plane.pending().await.unwrap(), Vec::<String>::new());
+        plane.shutdown().await;
+    });
 }

@@ -1,7 +1,6 @@
 //! Join and Leave: connects an endpoint to the kernel's data plane, and removes it.
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use swarmnet_ebpf::map::EpPolicies;
@@ -11,7 +10,7 @@ use swarmnet_model::view::assigned;
 
 use crate::dataplane::identity::task_tag;
 use crate::dataplane::ingress::claim::claim;
-use crate::dataplane::kernel::ApplyError;
+use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::reconcile::pass::Reconciler;
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::teardown;
@@ -19,8 +18,9 @@ use crate::dataplane::{overlay, sandbox};
 use crate::endpoint_journal::{Endpoint, device_names};
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
-use crate::netlink::Netlink;
 use crate::netlink::link::VethEnd;
+use crate::netlink::{Netlink, NetlinkError};
+use crate::wiring::commands::Join;
 use crate::wiring::plugin_error::PluginError;
 
 /// First interface index for gateways: the kernel's own numbering does not come this far.
@@ -28,28 +28,59 @@ const BEHIND_ALL: u32 = 1 << 28;
 /// Bits that differ between addresses of the largest gateway pool.
 const HOST_BITS: u32 = 0xf_ffff;
 
+/// State of the host after the pass of some Joins.
+struct AfterPass {
+    last: RoundResult,
+    kernel: Arc<Kernel>,
+    has_peers: bool,
+    wanted: sandbox::State,
+    there: sandbox::State,
+}
+
 impl Reconciler {
-    /// Makes the veth pair of an endpoint, with all map entries and routes that its packets need.
-    ///
-    /// # Errors
-    /// `PluginError`; in this case the endpoint is not joined, and its device is removed again.
-    pub async fn join(
+    /// Makes the veth pairs of endpoints, and in one pass all map entries and routes that their packets
+    /// need. An endpoint whose reply is an error is not joined, and its device is removed again.
+    pub async fn join(&mut self, received: &mut Option<ReceivedView>, joins: Vec<Join>) {
+        let mut made = Vec::new();
+        for join in joins {
+            match self.make_device(received, &join).await {
+                Ok(endpoint) => made.push((join, endpoint)),
+                Err(error) => drop(join.reply.send(Err(error))),
+            }
+        }
+        let Some(view) = received.as_mut().filter(|_| !made.is_empty()) else { return };
+        let after = self.wire(view).await;
+        for (Join { endpoint: id, reply, .. }, endpoint) in made {
+            let result = match &after {
+                Ok(after) => self.check(after, &id, &endpoint),
+                Err(reason) => Err(PluginError::Wiring { reason: reason.clone() }),
+            };
+            if result.is_err() {
+                self.leave(received, &id).await;
+            }
+            // A caller may have dropped its receiver.
+            drop(reply.send(result));
+        }
+    }
+
+    /// Joins an endpoint in the journal, and makes its veth pair.
+    async fn make_device(
         &mut self,
         received: &mut Option<ReceivedView>,
-        id: &str,
-        sandbox: PathBuf,
-    ) -> Result<(), PluginError> {
+        Join { endpoint: id, sandbox, .. }: &Join,
+    ) -> Result<Endpoint, PluginError> {
         let view = received.as_mut().ok_or(PluginError::NoSwarm)?;
         self.claim_ports(view, id).await?;
-        let wired = self.journal.update(|journal| journal.join(id, sandbox))?;
+        let wired = self.journal.update(|journal| journal.join(id, sandbox.clone()))?;
         self.names.journal_changed(|| self.journal.read());
-        let unknown = || PluginError::UnknownEndpoint { endpoint: id.to_owned() };
-        let endpoint = wired.ok_or_else(unknown)?;
-        let result = self.wire(view, id, &endpoint).await;
-        if result.is_err() {
+        let endpoint =
+            wired.ok_or_else(|| PluginError::UnknownEndpoint { endpoint: id.clone() })?;
+        let pair = ensure_pair(Arc::clone(&self.netlink), id, &endpoint);
+        if let Err(error) = self.beside(view, pair).await {
             self.leave(received, id).await;
+            return Err(PluginError::Wiring { reason: chain(&error) });
         }
-        result
+        Ok(endpoint)
     }
 
     /// Claims the host-mode ports of the task that an endpoint's gateway interface belongs to: its
@@ -81,36 +112,35 @@ impl Reconciler {
         }
     }
 
-    async fn wire(
-        &mut self,
-        received: &mut ReceivedView,
-        id: &str,
-        endpoint: &Endpoint,
-    ) -> Result<(), PluginError> {
-        let wiring = |reason| PluginError::Wiring { reason };
-        let pair = ensure_pair(Arc::clone(&self.netlink), id, endpoint);
-        self.beside(received, pair).await.map_err(|error| wiring(chain(&error)))?;
+    /// Runs a pass, and reads what it has made of the sandboxes.
+    async fn wire(&mut self, received: &mut ReceivedView) -> Result<AfterPass, String> {
         let last = self.pass(received).await.last;
-        let (host, _) = device_names(id, endpoint);
         // The last round of a settled pass has read the host and changed nothing.
         let seen = self.memory.seen.as_ref().filter(|_| last == RoundResult::Settled);
         let kernel = match seen {
             Some((kernel, _)) => Arc::clone(kernel),
-            None => Arc::new(self.read_host(received).await.map_err(wiring)?),
+            None => Arc::new(self.read_host(received).await?),
         };
+        let inputs = self.inputs(received, &kernel);
+        let there = sandbox::observe::observe(&kernel).map_err(|error| chain(&error))?;
+        let has_peers = inputs.peers().nth(1).is_some();
+        Ok(AfterPass { last, kernel, has_peers, wanted: sandbox::desired::desired(&inputs), there })
+    }
+
+    /// Checks that the packets of an endpoint can pass.
+    fn check(&self, after: &AfterPass, id: &str, endpoint: &Endpoint) -> Result<(), PluginError> {
+        let AfterPass { last, kernel, has_peers, wanted, there } = after;
+        let wiring = |reason| PluginError::Wiring { reason };
         if endpoint.encrypted
             && let Some(NodeEncryption::Unable { reason }) = self.encryption.borrow().clone()
         {
             return Err(PluginError::NoEncryption { reason });
         }
-        let inputs = self.inputs(received, &kernel);
-        let wanted = sandbox::desired::desired(&inputs);
-        let there = sandbox::observe::observe(&kernel);
-        let there = there.map_err(|error| wiring(chain(&error)))?;
+        let (host, _) = device_names(id, endpoint);
         let policy =
             kernel.maps.get::<EpPolicies>(&endpoint.lidx).map_err(|error| wiring(chain(&error)))?;
         // Without the tunnel, the container would run and never hear from other nodes.
-        let needs_tunnel = !endpoint.is_gateway() && inputs.peers().nth(1).is_some();
+        let needs_tunnel = !endpoint.is_gateway() && *has_peers;
         let right = (!needs_tunnel || kernel.snapshot.links.contains_key(overlay::DEVICE))
             && policy.is_some_and(|it| {
                 (it.identity.task, it.identity.vni) == (task_tag(&endpoint.task), endpoint.vni)
@@ -162,8 +192,11 @@ async fn ensure_pair(
     endpoint: &Endpoint,
 ) -> Result<(), ApplyError> {
     let (host, peer) = device_names(id, endpoint);
-    let links = netlink.links().await?;
-    match (links.get(&host), links.get(&peer)) {
+    let find = async |name| match netlink.link(name).await {
+        Err(NetlinkError::LinkMissing { .. }) => Ok(None),
+        found => found.map(Some),
+    };
+    match (find(&host).await?, find(&peer).await?) {
         (Some(_), Some(far)) if far.mac == endpoint.mac && far.mtu == endpoint.mtu => {
             return Ok(());
         }

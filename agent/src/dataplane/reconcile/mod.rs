@@ -35,6 +35,8 @@ const RETRY_MAX: Duration = Duration::from_secs(5);
 /// Shortest and longest pause between two checks for a sandbox that the engine is about to make.
 const SANDBOX_POLL_MIN: Duration = Duration::from_millis(20);
 const SANDBOX_POLL_MAX: Duration = Duration::from_millis(500);
+/// Most commands between two passes: the first Join of a batch waits for the devices of all.
+const BATCH_MAX: usize = 8;
 
 /// Runs the reconcile loop until `stop`; the kernel's state stays as it is.
 pub async fn run(
@@ -54,11 +56,15 @@ pub async fn run(
             () = tokio::time::sleep(pause) => Wakeup::Timer,
         };
         let mut received = channels.received.borrow_and_update().clone();
-        let follows = matches!(woken, Wakeup::View(_));
+        let mut follows = matches!(woken, Wakeup::View(_));
         match woken {
             Wakeup::Command(None) | Wakeup::View(false) => return,
             Wakeup::Command(Some(command)) => {
-                handle(&mut reconciler, &mut received, command).await;
+                let waiting = std::iter::from_fn(|| channels.commands.try_recv().ok());
+                let commands = Vec::from_iter([command].into_iter().chain(waiting).take(BATCH_MAX));
+                // Joins end with a pass of their own.
+                follows = commands.iter().all(|command| matches!(command, Command::Join(_)));
+                handle(&mut reconciler, &mut received, commands).await;
             }
             Wakeup::Timer if reconciler.awaits_sandboxes() && last_pass.elapsed() < LOOK_EVERY => {
                 pause = (pause * 5 / 4).min(SANDBOX_POLL_MAX);
@@ -87,32 +93,40 @@ enum Wakeup {
     Timer,
 }
 
+/// Carries out commands in their order. Neighbouring Joins share a pass, which is most of their cost.
 async fn handle(
     reconciler: &mut Reconciler,
     received: &mut Option<ReceivedView>,
-    command: Command,
+    commands: Vec<Command>,
 ) {
-    // A caller may have dropped its receiver; the command is carried out all the same.
-    match command {
-        Command::Join { endpoint, sandbox, reply } => {
-            let _ = reply.send(reconciler.join(received, &endpoint, sandbox).await);
-        }
-        Command::Leave { endpoint, reply } => {
-            reconciler.leave(received, &endpoint).await;
-            let _ = reply.send(());
-        }
-        Command::Pending { reply } => {
-            let pending = match received {
-                Some(received) => reconciler.pending(received).await,
-                None => Ok(Vec::new()),
-            };
-            let _ = reply.send(pending);
-        }
-        Command::TakePort { port, reply } => {
-            let _ = reply.send(reconciler.take_port(port).await);
-        }
-        Command::RemoveAll { reply } => {
-            let _ = reply.send(reconciler.remove_all().await);
+    let mut joins = Vec::new();
+    let mut commands = commands.into_iter().peekable();
+    while let Some(command) = commands.next() {
+        // A caller may have dropped its receiver; the command is carried out all the same.
+        match command {
+            Command::Join(join) => {
+                joins.push(join);
+                if !matches!(commands.peek(), Some(Command::Join(_))) {
+                    reconciler.join(received, std::mem::take(&mut joins)).await;
+                }
+            }
+            Command::Leave { endpoint, reply } => {
+                reconciler.leave(received, &endpoint).await;
+                let _ = reply.send(());
+            }
+            Command::Pending { reply } => {
+                let pending = match received {
+                    Some(received) => reconciler.pending(received).await,
+                    None => Ok(Vec::new()),
+                };
+                let _ = reply.send(pending);
+            }
+            Command::TakePort { port, reply } => {
+                let _ = reply.send(reconciler.take_port(port).await);
+            }
+            Command::RemoveAll { reply } => {
+                let _ = reply.send(reconciler.remove_all().await);
+            }
         }
     }
 }
