@@ -1,5 +1,7 @@
 //! Attaches programs to devices and cgroups, and detaches them.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, OwnedFd};
@@ -105,10 +107,14 @@ impl Dataplane {
     /// `Attach` if pins or filters cannot be read.
     pub fn attached(&self) -> Result<Vec<AttachedProgram>, DataplaneError> {
         let list = || -> io::Result<Vec<AttachedProgram>> {
-            let mut out = Vec::new();
+            let (mut out, mut names) = (Vec::new(), BTreeMap::new());
             for pin in self.all_pinned_links()? {
                 let info = sys::link_info(sys::obj_get(&pin)?.as_fd())?;
-                let program = sys::prog_info(info.prog_id).map(|info| info.name())?;
+                let program = match names.entry(info.prog_id) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => new.insert(sys::prog_info(info.prog_id)?.name()),
+                }
+                .clone();
                 let tcx = info.kind == sys::LINK_TCX;
                 if tcx && is_lost(&pin, info.target) {
                     unpin(&pin)?;

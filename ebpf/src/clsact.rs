@@ -6,6 +6,8 @@ use std::io;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
 
 const TCM_INGRESS: u32 = 0xffff_fff2;
+/// Parent of the qdiscs `clsact` and `ingress`.
+const PARENT_CLSACT: u32 = 0xffff_fff1;
 const TCA_KIND: u16 = 1;
 const TCA_OPTIONS: u16 = 2;
 const TCA_BPF_NAME: u16 = 7;
@@ -57,9 +59,16 @@ pub(crate) fn on_interface(ifname: &str, program: &str) -> io::Result<Option<Cls
     Ok(on_device(ifindex)?.into_iter().find(|filter| filter.program == program))
 }
 
+/// Returns the devices with a qdisc for ingress. One list of qdiscs costs less than asking each device.
 fn devices() -> io::Result<Vec<u32>> {
-    let list = nix::net::if_::if_nameindex().map_err(io::Error::from)?;
-    Ok(list.iter().map(nix::net::if_::Interface::index).collect())
+    let mut out = Vec::new();
+    let flags = libc::NLM_F_REQUEST | libc::NLM_F_DUMP;
+    request(libc::RTM_GETQDISC, flags, &[0; TCMSG], |kind, body| {
+        if kind == libc::RTM_NEWQDISC && word(body, 12) == Some(PARENT_CLSACT) {
+            out.extend(word(body, 4));
+        }
+    })?;
+    Ok(out)
 }
 
 fn on_device(ifindex: u32) -> io::Result<Vec<ClsactFilter>> {
@@ -145,8 +154,8 @@ fn request(
     message.extend([1, 0, 0, 0, 0, 0, 0, 0]);
     message.extend(payload);
     nix::unistd::write(&socket, &message).map_err(io::Error::from)?;
+    let mut buffer = vec![0_u8; 65_536];
     loop {
-        let mut buffer = vec![0_u8; 65_536];
         let read = nix::unistd::read(&socket, &mut buffer).map_err(io::Error::from)?;
         if answers(&buffer[..read], &mut each)? {
             return Ok(());
