@@ -168,6 +168,11 @@ pub fn listener(body: &[u8], protocol: u8) -> Option<Listener> {
     Some(Listener { protocol, address, port, inode })
 }
 
+/// Reads the local port of a socket of either family.
+pub fn local_port(body: &[u8]) -> Option<u16> {
+    array(body, ID_IN_ANSWER).map(u16::from_be_bytes)
+}
+
 /// True if an IPv6 socket also receives IPv4 packets, by the attribute `INET_DIAG_SKV6ONLY`.
 fn takes_ipv4(body: &[u8]) -> bool {
     let mut attributes = body.get(ANSWER..).unwrap_or_default();

@@ -60,6 +60,15 @@ impl SockDiag {
         Ok([of(TCP)?, of(UDP)?].concat())
     }
 
+    /// Returns the ports on which TCP sockets listen, by either IP version.
+    ///
+    /// # Errors
+    /// The kernel refused, for example because it cannot list TCP sockets.
+    pub fn tcp_ports(&self) -> io::Result<Vec<u16>> {
+        let dump = |family| diag_message::dump_listeners(family, TCP);
+        self.of_both_families(dump, diag_message::local_port)
+    }
+
     fn of_both_families<S>(
         &self,
         dump: impl Fn(u8) -> Vec<u8>,

@@ -1,13 +1,17 @@
 //! Reads a container's process in `/proc`: whether it runs, and whether a published port is open.
 
-use std::fs;
+use std::cell::LazyCell;
+use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use swarmnet_ebpf::netns::inside;
 use swarmnet_model::{ContainerStatus, Protocol, PublishedPort};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::host_ports::socket_programs::socket_beside;
+use crate::netlink::sock_diag::SockDiag;
 
 /// Longest wait for an open port: the program may never open the port, or start slowly.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -33,13 +37,26 @@ pub(super) async fn wait(pid: i64, ports: &[PublishedPort]) {
 
 fn is_awaited(pid: i64, ports: &[PublishedPort]) -> bool {
     let process = pid.to_string();
-    let serves = |port: &PublishedPort| {
+    let tcp_ports = LazyCell::new(|| tcp_ports(&process));
+    let serves = |port: &PublishedPort| match port.protocol {
         // `/proc` has no such table for SCTP.
-        port.protocol == Protocol::Sctp
-            || socket_beside(&process, port.protocol, port.target_port).is_some()
+        Protocol::Sctp => true,
+        Protocol::Tcp if tcp_ports.is_ok() => {
+            tcp_ports.iter().flatten().any(|open| *open == port.target_port)
+        }
+        Protocol::Tcp | Protocol::Udp => {
+            socket_beside(&process, port.protocol, port.target_port).is_some()
+        }
     };
     let runs = Path::new("/proc").join(&process).exists();
     runs && !ports.is_empty() && !ports.iter().any(serves)
+}
+
+/// Asks the kernel for the listening TCP ports beside a process. Reading `/proc/PID/net/tcp` instead walks
+/// over the machine's whole table of connections, for milliseconds.
+fn tcp_ports(process: &str) -> io::Result<Vec<u16>> {
+    let namespace = File::open(format!("/proc/{process}/ns/net"))?;
+    inside(&namespace, || SockDiag::open()?.tcp_ports())
 }
 
 /// Returns whether the container's first process runs, without asking the engine.
@@ -98,6 +115,8 @@ mod tests {
         assert!(is_awaited(own, &unserved));
         assert!(!is_awaited(own, &[unserved[0].clone(), served]));
         assert!(!is_awaited(own, &[port(Protocol::Udp, udp.local_addr().unwrap().port())]));
+        let only6 = TcpListener::bind("[::1]:0").unwrap();
+        assert!(!is_awaited(own, &[port(Protocol::Tcp, only6.local_addr().unwrap().port())]));
         assert!(!is_awaited(own, &[port(Protocol::Sctp, 1)]));
         assert!(!is_awaited(own, &[]));
         assert!(!is_awaited(i64::MAX, &unserved));
