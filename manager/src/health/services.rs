@@ -12,7 +12,7 @@ use swarmnet_model::{
 
 use super::labels;
 use super::volumes::{self, Copies};
-use crate::scheduler::StartGate;
+use crate::scheduler::{ServiceTasks, StartGate};
 
 /// Start time after which a container without an error counts as late.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,7 +26,8 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
     }
     let kept = tables.services.values().filter(|service| !service.pending_delete);
     let copies = Copies::of(tables);
-    let mut gate = StartGate::new(tables);
+    let by_service = ServiceTasks::of(tables);
+    let mut gate = StartGate::new(tables, &by_service);
     let of_networks = tables.kept_networks().filter_map(|network| {
         let text = warnings::of_network(network, tables)?;
         Some(Alert::warning(&format!("network {}", network.spec.name), &text))

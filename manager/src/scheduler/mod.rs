@@ -17,12 +17,14 @@ mod nodes;
 mod plan;
 mod ports;
 mod rank;
+mod service_tasks;
 mod start_order;
 mod volume_home;
 
 pub(crate) use balance::Balance;
 pub use plan::{Scheduler, plan};
 pub(crate) use ports::open_ports;
+pub(crate) use service_tasks::ServiceTasks;
 pub(crate) use start_order::StartGate;
 
 #[cfg(test)]

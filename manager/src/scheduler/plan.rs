@@ -16,6 +16,7 @@ use super::filter::{RefusalCounts, TaskNeeds};
 use super::granted::GrantedResources;
 use super::nodes::{NodeLoad, carrier};
 use super::rank::{CandidateNode, NodeRank, PlacementBatch, RankBase, SpreadTree};
+use super::service_tasks::ServiceTasks;
 use super::start_order::StartGate;
 use super::volume_home::VolumeHome;
 use crate::allocator::ports::PortPool;
@@ -39,6 +40,7 @@ pub struct Scheduler {
     loads: BTreeMap<NodeId, NodeLoad>,
     /// Pending tasks that should run.
     waiting: BTreeSet<TaskId>,
+    by_service: ServiceTasks,
     volumes: VolumeUsers,
 }
 
@@ -57,7 +59,7 @@ impl Scheduler {
         let mut waiting: Vec<&Arc<Task>> =
             self.waiting.iter().filter_map(|id| self.tables.tasks.get(id)).collect();
         waiting.sort_by_key(|task| (task.created_at, &task.service_id, task.slot, &task.id));
-        let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables));
+        let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables, &self.by_service));
         waiting.retain(|task| {
             let Some(wait) = gate.wait(task, now) else { return true };
             wait.until.into_iter().for_each(|until| plan.wake_by(until));
@@ -116,6 +118,11 @@ impl Scheduler {
     }
 
     fn recount(&mut self, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>) {
+        match (old, new) {
+            (None, Some(task)) => self.by_service.add(task),
+            (Some(task), None) => self.by_service.remove(task),
+            _ => {}
+        }
         if let Some(task) = old {
             self.waiting.remove(&task.id);
             if let Some(load) = carrier(task).and_then(|node| self.loads.get_mut(node)) {

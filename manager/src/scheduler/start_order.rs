@@ -15,6 +15,8 @@ use swarmnet_model::{
     UpdateState,
 };
 
+use super::service_tasks::ServiceTasks;
+
 /// Time in which a node reports that its containers have ended, and in which `docker stack deploy`
 /// reaches the next service.
 const REPORT_TIME: Duration = Duration::from_secs(3);
@@ -44,14 +46,14 @@ struct Readiness {
 pub(crate) struct StartGate<'t> {
     tables: &'t Tables,
     services: BTreeMap<&'t str, &'t Service>,
-    tasks: BTreeMap<&'t ServiceId, Vec<&'t Task>>,
+    tasks: &'t ServiceTasks,
     known: BTreeMap<&'t ServiceId, Option<Readiness>>,
     has_old_tasks: BTreeMap<&'t ServiceId, bool>,
 }
 
 impl<'t> StartGate<'t> {
-    pub(crate) fn new(tables: &'t Tables) -> Self {
-        let (services, tasks, known, has_old_tasks) = Default::default();
+    pub(crate) fn new(tables: &'t Tables, tasks: &'t ServiceTasks) -> Self {
+        let (services, known, has_old_tasks) = Default::default();
         Self { tables, services, tasks, known, has_old_tasks }
     }
 
@@ -126,28 +128,24 @@ impl<'t> StartGate<'t> {
             };
         let is_old =
             |it: &&Task| self.tables.serves(it) && !is_up_to_date(it, service, self.tables);
-        let mut tasks = self.tasks.get(&service.id).into_iter().flatten();
-        self.has_old_tasks.entry(&service.id).or_insert_with(|| tasks.any(is_old)).then_some(start)
+        let any_old = || self.tasks.get(self.tables, &service.id).iter().any(is_old);
+        self.has_old_tasks.entry(&service.id).or_insert_with(any_old).then_some(start)
     }
 
     /// True for a job that is overdue, or has failed for good since the start of an update. An earlier
     /// failure counts only at the timeout: `docker stack deploy` may be about to correct the job.
     fn fails_update(&self, job: &Service, since: Timestamp, is_overdue: bool) -> bool {
-        let open = || {
-            self.tasks
-                .get(&job.id)
-                .into_iter()
-                .flatten()
-                .filter(|it| it.status.state != TaskState::Complete)
-        };
+        if !job.spec.mode.is_job() && !may_be_one_shot(job) {
+            return false;
+        }
+        let tasks = self.tasks.get(self.tables, &job.id);
+        let open = || tasks.iter().filter(|it| it.status.state != TaskState::Complete);
         let has_failed = |it: &&Task| {
             it.status.ended_by_itself()
                 && it.updated_at >= since
                 && is_up_to_date(it, job, self.tables)
         };
-        (job.spec.mode.is_job() || may_be_one_shot(job))
-            && (is_overdue
-                || open().all(|it| it.desired_state.is_terminal()) && open().any(has_failed))
+        is_overdue || open().all(|it| it.desired_state.is_terminal()) && open().any(has_failed)
     }
 
     fn index(&mut self) {
@@ -156,17 +154,16 @@ impl<'t> StartGate<'t> {
         }
         let kept = self.tables.services.values().filter(|service| !service.pending_delete);
         self.services = kept.map(|service| (service.spec.name.as_str(), &**service)).collect();
-        for task in self.tables.tasks.values() {
-            self.tasks.entry(&task.service_id).or_default().push(task);
-        }
     }
 
     fn readiness(&mut self, service: &'t Service) -> Option<Readiness> {
-        let tasks = self.tasks.get(&service.id).map_or(&[][..], Vec::as_slice);
-        *self.known.entry(&service.id).or_insert_with(|| match service.spec.mode.is_job() {
-            true => completed(self.tables, service, tasks),
-            false => finished(self.tables, service, tasks)
-                .or_else(|| serving(self.tables, service, tasks)),
+        *self.known.entry(&service.id).or_insert_with(|| {
+            let tasks = &self.tasks.get(self.tables, &service.id);
+            match service.spec.mode.is_job() {
+                true => completed(self.tables, service, tasks),
+                false => finished(self.tables, service, tasks)
+                    .or_else(|| serving(self.tables, service, tasks)),
+            }
         })
     }
 }
