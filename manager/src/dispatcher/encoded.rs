@@ -1,5 +1,5 @@
-//! Pure: changes of a view in the wire's form. Changes that many sessions need are encoded and
-//! compressed once.
+//! Pure: changes of a view in the wire's form. Changes that many sessions need are encoded once,
+//! and compressed if they are long.
 
 use std::sync::Arc;
 
@@ -12,6 +12,9 @@ use swarmnet_proto::{document, view};
 /// Cached changes of a pass. Few are enough: most nodes have one of few sets of networks, and nodes
 /// that catch up come from a few older views.
 const CACHED_MAX: usize = 128;
+/// Longest shared changes that are not compressed: they fit into a packet anyway, and setting up zlib costs
+/// the leader and each node more than the change itself.
+const PLAIN_BYTES_MAX: usize = 1_024;
 
 /// Items to put and keys to remove, each as the elements of a JSON array.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,12 +62,19 @@ impl EncodedChanges {
         [head.as_bytes(), put, b"],\"removed\":[", removed, b"]}"].concat()
     }
 
-    fn pack(self) -> PackedChanges {
-        let changes = match self.is_empty() {
-            true => Bytes::new(),
-            false => view::pack(&self.update(0, false)),
-        };
-        PackedChanges { changes, backends: self.backends }
+    fn pack(mut self) -> PackedChanges {
+        let backends = std::mem::take(&mut self.backends);
+        if self.put.len() + self.removed.len() <= PLAIN_BYTES_MAX {
+            return PackedChanges { changes: Bytes::new(), plain: self, backends };
+        }
+        let changes = view::pack(&self.update(0, false));
+        PackedChanges { changes, plain: Self::default(), backends }
+    }
+
+    /// Adds the items and keys of `more`, without its backends.
+    pub(super) fn extend(&mut self, more: &Self) {
+        append(&mut self.put, &more.put);
+        append(&mut self.removed, &more.removed);
     }
 
     fn put(&mut self, key: &ItemKey, item: &Item) {
@@ -83,17 +93,19 @@ impl EncodedChanges {
 }
 
 fn append(list: &mut Vec<u8>, element: &[u8]) {
-    if !list.is_empty() {
+    if !list.is_empty() && !element.is_empty() {
         list.push(b',');
     }
     list.extend_from_slice(element);
 }
 
-/// Compressed changes for many sessions.
+/// Changes for many sessions.
 #[derive(Debug, Default, PartialEq)]
 pub struct PackedChanges {
-    /// Bytes for `SessionMessage.shared_changes`; empty if no item changes.
+    /// Bytes for `SessionMessage.shared_changes`; empty if the changes are short.
     pub changes: Bytes,
+    /// Short changes, which go with the node's own.
+    pub(super) plain: EncodedChanges,
     /// As [`EncodedChanges::backends`].
     pub backends: Vec<(TaskId, bool)>,
 }
@@ -147,18 +159,23 @@ mod tests {
 
     #[test]
     fn the_parts_together_are_the_whole_update() {
-        let (old, new) = (peers(&[("a", "1"), ("b", "2")]), peers(&[("b", "3\"\\"), ("c", "4")]));
-        let other = peers(&[("z", "9")]);
-        let mut expected = difference(&old, &new, 7).unwrap();
-        expected.put.extend(other.iter().map(|(key, item)| (key.clone(), item.clone())));
-        let message = v1::SessionMessage {
-            view_update: EncodedChanges::whole(&other).update(7, false),
-            shared_changes: PackedCache::default().packed(Some(&old), &new).changes.clone(),
-            ..v1::SessionMessage::default()
-        };
-        let mut received = view::Incoming::default().take(&message).unwrap().unwrap();
-        received.put.sort_by(|(one, _), (other, _)| one.cmp(other));
-        assert_eq!(received, expected);
+        for hostname in ["4".to_owned(), "4".repeat(PLAIN_BYTES_MAX)] {
+            let old = peers(&[("a", "1"), ("b", "2")]);
+            let (new, other) = (peers(&[("b", "3\"\\"), ("c", &hostname)]), peers(&[("z", "9")]));
+            let mut expected = difference(&old, &new, 7).unwrap();
+            expected.put.extend(other.iter().map(|(key, item)| (key.clone(), item.clone())));
+            let shared = PackedCache::default().packed(Some(&old), &new);
+            let mut own = EncodedChanges::whole(&other);
+            own.extend(&shared.plain);
+            let message = v1::SessionMessage {
+                view_update: own.update(7, false),
+                shared_changes: shared.changes.clone(),
+                ..v1::SessionMessage::default()
+            };
+            let mut received = view::Incoming::default().take(&message).unwrap().unwrap();
+            received.put.sort_by(|(one, _), (other, _)| one.cmp(other));
+            assert_eq!(received, expected);
+        }
     }
 
     #[test]

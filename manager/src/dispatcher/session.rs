@@ -98,13 +98,14 @@ impl Session {
             return None;
         }
         let full = self.generation == 0;
-        let (shared, own) = if full {
+        let (shared, mut own) = if full {
             (cache.packed(None, &view.shared), EncodedChanges::whole(&view.own))
         } else {
             let own = EncodedChanges::difference(&self.view.own, &view.own, is_echo);
             (cache.packed(Some(&self.view.shared), &view.shared), own)
         };
         self.view = view;
+        own.extend(&shared.plain);
         if !full && shared.changes.is_empty() && own.is_empty() {
             return None;
         }
@@ -204,6 +205,23 @@ mod tests {
         assert_eq!(advance(&mut session, view(4789)), None);
         let third = advance(&mut session, ViewParts::default()).unwrap();
         assert_eq!((third.generation, third.removed), (3, vec![ItemKey::Settings]));
+    }
+
+    #[test]
+    fn only_long_changes_are_compressed_and_all_arrive_with_the_own() {
+        for (devices, is_compressed) in [(1, false), (100, true)] {
+            let settings = |n| Settings {
+                devices: (0..n).map(|n| format!("/dev/device{n}")).collect(),
+                ..testing::settings()
+            };
+            let shared = testing::view([settings(devices).into()]);
+            let own = testing::view([testing::assigned(assigned_task()).into()]);
+            let parts = ViewParts { shared, own };
+            let sent = session().advance(parts.clone(), &mut PackedCache::default()).unwrap();
+            assert_eq!(!sent.shared_changes.is_empty(), is_compressed);
+            let received = NodeView::from_iter(advance(&mut session(), parts.clone()).unwrap().put);
+            assert_eq!(received, parts.own.union(parts.shared));
+        }
     }
 
     #[test]
