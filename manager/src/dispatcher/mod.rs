@@ -26,6 +26,7 @@ mod images;
 pub mod inbox;
 pub mod liveness;
 mod outgoing;
+mod report_pacing;
 mod reported_status;
 pub mod run;
 pub mod service;

@@ -48,8 +48,11 @@ pub enum LoopRequest {
 const BURST_PAUSE: Duration = Duration::from_millis(2);
 /// Estimated cost of sending a message, after the pass.
 const SEND_COST: Duration = Duration::from_micros(20);
+/// The same for a message with tasks, with the reports that follow it. While thousands of nodes get tasks,
+/// the longer pause gives each node several tasks in one message.
+const TASKS_COST: Duration = Duration::from_micros(500);
 /// Longest pause after a long pass.
-const EFFORT_PAUSE_MAX: Duration = Duration::from_millis(250);
+const EFFORT_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Time until the loop checks slow sessions again.
 const SLOW_SESSION_PAUSE: Duration = Duration::from_millis(100);
 
@@ -81,8 +84,8 @@ struct Dispatcher {
     cold_until: Instant,
     /// Latest time of the next pass.
     due: Instant,
-    /// Number of messages sent in this pass.
-    sent: u32,
+    /// Estimated cost of the messages sent in this pass.
+    send_cost: Duration,
     ids: Box<dyn IdSource + Send>,
     /// Write of node statuses; only one runs at a time.
     writes: JoinSet<()>,
@@ -109,7 +112,7 @@ pub async fn run(
         withdrawn: BTreeSet::new(),
         cold_until: Instant::now() + WITHDRAW_BOUND,
         due: Instant::now(),
-        sent: 0,
+        send_cost: Duration::ZERO,
         ids,
         writes: JoinSet::new(),
     };
@@ -119,7 +122,7 @@ pub async fn run(
         let began = Instant::now();
         let mut next = dispatcher.pass(&snapshot, began);
         // Passes take at most half of the time, however many nodes the swarm has.
-        let effort = began.elapsed() + SEND_COST * std::mem::take(&mut dispatcher.sent);
+        let effort = began.elapsed() + std::mem::take(&mut dispatcher.send_cost);
         let rested = Instant::now() + effort.min(EFFORT_PAUSE_MAX);
         next = next.max(rested);
         dispatcher.due = next;
@@ -388,7 +391,7 @@ impl Dispatcher {
         let views = &self.views;
         let managers = managers(tables);
         let interval = self.interval();
-        let sent = &mut self.sent;
+        let send_cost = &mut self.send_cost;
         self.connected.retain(|node_id, connected| {
             if connected.note_backlog(now) {
                 let is_stuck = connected.is_stuck(now);
@@ -410,10 +413,11 @@ impl Dispatcher {
             let certificate = order.map(|order| document::encode(&certificate(order)));
             let mut message = message(session, interval, &managers);
             message.certificate = certificate.unwrap_or_default();
-            if let Some(EncodedUpdate { view_update, shared_changes }) = update {
+            let has_tasks = update.as_ref().is_some_and(|update| update.has_tasks);
+            *send_cost += if has_tasks { TASKS_COST } else { SEND_COST };
+            if let Some(EncodedUpdate { view_update, shared_changes, .. }) = update {
                 (message.view_update, message.shared_changes) = (view_update, shared_changes);
             }
-            *sent += 1;
             match connected.stream.try_send(message) {
                 Ok(()) => true,
                 Err(error) => {

@@ -24,6 +24,7 @@ use super::health_checker::HealthChecker;
 use super::images;
 use super::inbox::{Inbox, not_leading};
 use super::outgoing::{SendBudget, stream_queue};
+use super::report_pacing::ReportPacing;
 use super::reported_status;
 use super::run::LoopRequest;
 use super::share::LogShares;
@@ -43,6 +44,7 @@ pub struct DispatcherService {
     budget: SendBudget,
     health_checker: HealthChecker,
     shares: LogShares,
+    pacing: ReportPacing,
 }
 
 type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -51,8 +53,8 @@ type SessionStream = Messages<v1::SessionMessage>;
 impl DispatcherService {
     pub fn new(health_checker: HealthChecker, tls: TlsContext) -> Self {
         let (store, inbox) = (health_checker.store.clone(), health_checker.inbox.clone());
-        let (budget, shares) = Default::default();
-        Self { store, inbox, tls, budget, health_checker, shares }
+        let (budget, shares, pacing) = Default::default();
+        Self { store, inbox, tls, budget, health_checker, shares, pacing }
     }
 
     /// Returns the calling node, if it is a node of this cluster.
@@ -219,7 +221,10 @@ impl Dispatcher for DispatcherService {
             generation: report.applied_generation,
         };
         self.inbox.ask(ask).await?;
-        self.propose(&node_id, changes).await?;
+        if !changes.is_empty() {
+            self.propose(&node_id, changes).await?;
+            self.pacing.await_turn().await;
+        }
         Ok(Response::new(v1::ReportResponse {}))
     }
 

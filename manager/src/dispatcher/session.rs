@@ -17,6 +17,8 @@ use crate::discovery::views::ViewParts;
 pub struct EncodedUpdate {
     pub view_update: Vec<u8>,
     pub shared_changes: Bytes,
+    /// True if the node's own tasks change, so that it will report their states.
+    pub has_tasks: bool,
 }
 
 /// State of a session. The caller sends the messages.
@@ -105,6 +107,7 @@ impl Session {
             (cache.packed(Some(&self.view.shared), &view.shared), own)
         };
         self.view = view;
+        let has_tasks = !own.is_empty();
         own.extend(&shared.plain);
         if !full && shared.changes.is_empty() && own.is_empty() {
             return None;
@@ -119,6 +122,7 @@ impl Session {
         Some(EncodedUpdate {
             view_update: own.update(self.generation, full),
             shared_changes: shared.changes.clone(),
+            has_tasks,
         })
     }
 }
@@ -167,7 +171,7 @@ mod tests {
     }
 
     fn advance(session: &mut Session, view: ViewParts) -> Option<ViewUpdate> {
-        let EncodedUpdate { view_update, shared_changes } =
+        let EncodedUpdate { view_update, shared_changes, .. } =
             session.advance(view, &mut PackedCache::default())?;
         let message =
             v1::SessionMessage { view_update, shared_changes, ..v1::SessionMessage::default() };
@@ -208,6 +212,11 @@ mod tests {
     }
 
     #[test]
+    fn shared_changes_alone_bring_no_tasks() {
+        assert!(!session().advance(view(4789), &mut PackedCache::default()).unwrap().has_tasks);
+    }
+
+    #[test]
     fn only_long_changes_are_compressed_and_all_arrive_with_the_own() {
         for (devices, is_compressed) in [(1, false), (100, true)] {
             let settings = |n| Settings {
@@ -218,7 +227,7 @@ mod tests {
             let own = testing::view([testing::assigned(assigned_task()).into()]);
             let parts = ViewParts { shared, own };
             let sent = session().advance(parts.clone(), &mut PackedCache::default()).unwrap();
-            assert_eq!(!sent.shared_changes.is_empty(), is_compressed);
+            assert_eq!((!sent.shared_changes.is_empty(), sent.has_tasks), (is_compressed, true));
             let received = NodeView::from_iter(advance(&mut session(), parts.clone()).unwrap().put);
             assert_eq!(received, parts.own.union(parts.shared));
         }
