@@ -89,6 +89,7 @@ test-setup: ## swarmnet setup and install.sh on three hosts with systemd and ssh
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
 	@$(INSTALL) bench
+	@tests/build-previous.sh release
 	$(CARGO) build --profile dist --package swarmnet
 	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench -p swarmnet-tests --bench figures -- $(TABLES)
 

@@ -9,6 +9,7 @@ pub mod harness {
     pub mod firewall;
     pub mod floating;
     pub mod history;
+    pub mod interval;
     pub mod lab;
     pub mod packages;
     pub mod performance_page;

@@ -8,7 +8,8 @@ use crate::figures::Samples;
 use crate::many::{API_SOCKET, MANY, service_start};
 use crate::report::{Row, Unit};
 
-const ROUNDS: usize = 2;
+/// Rounds on the newest engine, and on the others.
+const ROUNDS: [usize; 2] = [6, 2];
 /// Name of a row, with the options of its service.
 const NETWORKS: [(&str, &str); 3] = [
     ("a port", "--publish 8082:80 "),
@@ -34,7 +35,7 @@ fn on_engine(engine: Engine) -> Vec<Row> {
     start_ms(3, NETWORKS[1].1);
     let mut without = Samples::new();
     let mut with = NETWORKS.map(|_| Samples::new());
-    for _ in 0..ROUNDS {
+    for _ in 0..ROUNDS[usize::from(engine != Engine::NEWEST)] {
         without.push(start_ms(MANY, ""));
         for (samples, (_, options)) in with.iter_mut().zip(NETWORKS) {
             samples.push(start_ms(MANY, options));

@@ -4,6 +4,15 @@
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Samples(Vec<f64>);
 
+/// Share of the median rate below which a round is broken.
+const BROKEN: f64 = 0.5;
+
+impl FromIterator<f64> for Samples {
+    fn from_iter<T: IntoIterator<Item = f64>>(samples: T) -> Self {
+        Self(samples.into_iter().collect())
+    }
+}
+
 impl Samples {
     pub(crate) const fn new() -> Self {
         Self(vec![])
@@ -52,6 +61,17 @@ impl Samples {
     /// Returns ours divided by theirs, round by round: what disturbs a round disturbs both.
     pub(crate) fn ratios(&self, peer: &Self) -> Self {
         Self(self.0.iter().zip(&peer.0).map(|(ours, theirs)| ours / theirs).collect())
+    }
+
+    /// Returns the samples, each in the place of the round before it.
+    pub(crate) fn next_rounds(&self) -> Self {
+        self.0.iter().cycle().skip(1).take(self.0.len()).copied().collect()
+    }
+
+    /// Fails if a round of these rates fell far below the others: the median would hide it.
+    pub(crate) fn assert_no_broken_round(&self, what: &str) {
+        let is_whole = self.spread().0 >= self.median() * BROKEN;
+        assert!(is_whole, "{what}: a round is broken: {:.0?}", self.0);
     }
 
     fn sorted(&self) -> Vec<f64> {

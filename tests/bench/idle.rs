@@ -1,6 +1,6 @@
 //! What daemons cost that have nothing to do: CPU and memory of our manager and agent in a swarm of
 //! three nodes without a service, against the engine beside each of them, and against the manager of a
-//! Docker swarm of three nodes, which is its engine.
+//! Docker swarm of three nodes, which is its engine. Two more swarms compare this version with the last release.
 //!
 //! CPU is what the threads of the process have run, by the scheduler's nanoseconds, and what programs
 //! have used that it has started and waited for; memory is without file pages. An engine's
@@ -12,10 +12,11 @@ use std::time::Duration;
 use swarmnet_tests::harness::lab::{HOSTS, Lab, SLEEPER};
 
 use crate::figures::Samples;
+use crate::own_lab::{OwnLab, PREVIOUS, versions};
 use crate::peers::DockerSwarm;
 use crate::report::{Row, Unit};
 
-const ROUNDS: usize = 2;
+const ROUNDS: usize = 3;
 const CONTAINERS: usize = 100;
 /// As long as the pause between two readings of all maps.
 const ROUND: Duration = Duration::from_secs(60);
@@ -34,6 +35,9 @@ struct Process {
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let docker = DockerSwarm::form(&HOSTS);
+    let [ours, previous] = versions();
+    let ours = OwnLab::swarm_of("bench-idle", &ours, &[]);
+    let previous = OwnLab::swarm_of("bench-idle-peer", &previous, &[]);
     let [manager, worker] = ["master", "node01"];
     let pids = [
         lab.daemon_pid(manager),
@@ -41,8 +45,13 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         lab.engine_pid(manager),
         lab.engine_pid(worker),
         docker.lab.engine_pid(manager),
+        ours.daemon_pid(manager),
+        previous.daemon_pid(manager),
+        ours.daemon_pid(worker),
+        previous.daemon_pid(worker),
     ];
-    let [manager, agent, beside_manager, beside_agent, swarm] = &watch(pids, ROUNDS);
+    let [manager, agent, beside_manager, beside_agent, swarm, versions @ ..] = &watch(pids, ROUNDS);
+    let of_versions = ["manager", "agent"].map(|role| format!("{role}, that of {PREVIOUS}"));
     lab.docker("network create --driver overlay idle");
     let place = format!("--network idle --constraint node.hostname=={worker}");
     lab.create(&format!("--name idle --replicas {CONTAINERS} {place} {SLEEPER}"));
@@ -53,6 +62,8 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         ("agent, the engine beside it", agent, beside_agent),
         (&with_containers, full, beside_full),
         ("manager, Docker Swarm's manager", manager, swarm),
+        (&of_versions[0], &versions[0], &versions[1]),
+        (&of_versions[1], &versions[2], &versions[3]),
     ];
     let cpu = pairs.map(|(name, ours, peer)| {
         row("CPU", name, Unit::Percent, &ours.cpu_percent, &peer.cpu_percent)

@@ -76,7 +76,7 @@ fn load() -> f64 {
 }
 
 /// Returns the time all CPUs have been busy since the machine started, in microseconds.
-pub(crate) fn busy_us() -> u64 {
+fn busy_us() -> u64 {
     let stat = read("/proc/stat");
     let ticks: Vec<u64> =
         stat.lines().next().unwrap().split_whitespace().flat_map(str::parse).collect();
@@ -84,6 +84,14 @@ pub(crate) fn busy_us() -> u64 {
     let idle = [3, 4];
     let busy = ticks.iter().take(7).enumerate().filter(|(at, _)| !idle.contains(at));
     busy.map(|(_, ticks)| ticks * TICK_US).sum()
+}
+
+/// Returns the CPU time that a process has used, with its threads that have ended.
+pub(crate) fn cpu_time(pid: u32) -> Duration {
+    let stat = read(&format!("/proc/{pid}/stat"));
+    // utime and stime are the fields 14 and 15; the first two end with the name.
+    let ticks = stat.rsplit(')').next().unwrap().split_whitespace().skip(11).take(2);
+    Duration::from_micros(ticks.map(|ticks| ticks.parse::<u64>().unwrap() * TICK_US).sum())
 }
 
 /// Returns the memory that programs could still have.

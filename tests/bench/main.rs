@@ -1,8 +1,8 @@
 //! Figures of our path beside its peer's, from one run on one lab: `make bench`.
 //!
-//! Every row alternates ours and the peer's round by round, and prints both medians, their spread and
-//! their ratio. Only ratios mean something: absolute figures move by a third from hour to hour on a
-//! shared machine. Nothing is asserted on time; a row fails only if something does not answer.
+//! Every row alternates ours and the peer's round by round, and prints both medians, and their ratio
+//! with its interval. Only ratios mean something: absolute figures move by a third from hour to hour on a
+//! shared machine. Nothing is asserted on time; a table fails only if something does not answer, or a round is broken.
 //!
 //! A word on the command line selects a table of [`ROWS`]. On a quiet machine, the results go into
 //! `docs/performance.md`, which explains each table. `WAIT=0` does not wait for a quiet machine,
@@ -10,6 +10,7 @@
 #![expect(clippy::unwrap_used, reason = "a program for developers: a wrong step ends it")]
 
 mod commits;
+mod dnat;
 mod dns;
 mod engines;
 mod etcd;
@@ -29,11 +30,14 @@ mod mesh;
 mod names;
 mod namespace;
 mod overlay;
+mod own_lab;
+mod packets;
 mod path;
 mod peers;
 mod policy;
 mod probe;
 mod program;
+mod published;
 mod recovery;
 mod report;
 mod restart;
@@ -63,13 +67,16 @@ const ROWS: &[(&str, Measure)] = &[
     ("start", Measure::Lab(start::measure)),
     ("idle", Measure::Lab(idle::measure)),
     ("mesh", Measure::Lab(mesh::measure)),
+    ("published", Measure::Lab(published::measure)),
     ("restart", Measure::Lab(restart::measure)),
     ("bystanders", Measure::Lab(restart::bystanders)),
     ("lost", Measure::Lab(lost::measure)),
     ("floating", Measure::Lab(floating::measure)),
-    ("host", Measure::Lab(host::measure)),
+    ("host", Measure::Alone(host::measure)),
     ("failover", Measure::Lab(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
+    ("ipv6", Measure::Lab(overlay::ipv6)),
+    ("packets", Measure::Alone(packets::measure)),
     ("vip", Measure::Lab(vip::measure)),
     ("policy", Measure::Lab(policy::measure)),
     ("program", Measure::Alone(program::measure)),
@@ -77,6 +84,8 @@ const ROWS: &[(&str, Measure)] = &[
     ("engines", Measure::Alone(engines::measure)),
     ("scale", Measure::Alone(scale::measure)),
     ("fanout", Measure::Alone(fanout::measure)),
+    ("change", Measure::Alone(fanout::cost::cpu)),
+    ("instructions", Measure::Alone(fanout::cost::counted)),
     ("commits", Measure::Alone(commits::measure)),
     ("recovery", Measure::Alone(recovery::measure)),
 ];
@@ -118,7 +127,8 @@ fn main() -> ExitCode {
         };
         match catch_unwind(AssertUnwindSafe(rows)) {
             Ok(rows) => {
-                rows.iter().for_each(|row| report.row(row));
+                let rows = report::with_controls(rows);
+                report.rows(&rows);
                 if warning.is_none() {
                     report.write_page(name, &rows, &format!("`{name}`: {described}"));
                 }

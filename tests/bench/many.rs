@@ -1,7 +1,7 @@
 //! From `docker service create` until all tasks are RUNNING, three and thirty, against Docker Swarm on
 //! three engines of its own, and thirty against as many `docker run` at once on our three engines.
 //!
-//! Both swarms are asked in the same way, by the same program, every ten milliseconds. `docker run` is
+//! Both swarms are asked in the same way, by the same program, with pauses of a fortieth of the time so far. `docker run` is
 //! done when the last of the commands returns; on a network of the user's own the engine sets up its
 //! DNS for the container, as it does for every task of ours, and for those of Docker Swarm that have a
 //! network or a port.

@@ -1,30 +1,24 @@
 //! Task to task on two nodes, against a bridge with VXLAN made by hand, against an overlay of
-//! Docker's own swarm mode, and for bulk also against the bare underlay.
+//! Docker's own swarm mode, and against the bare underlay; and by IPv6 against IPv4.
 
 use swarmnet_tests::harness::lab::Lab;
 use swarmnet_tests::harness::place::Place;
 
-use crate::path::{Load, Path, interleave};
+use crate::path::{Path, compare};
 use crate::peers::{DockerSwarm, static_overlay};
 use crate::report::Row;
+use crate::sockets::Load;
 
-/// More than usual: the margins are small.
-const ROUNDS: usize = 11;
+/// IPv6 subnet of the network `bench`, without its length.
+const PREFIX6: &str = "fd64::";
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
-    let docker = DockerSwarm::overlay();
-    let mut paths =
-        [tasks(lab), static_overlay(lab), docker.path(), Path::between_hosts("underlay", lab)];
-    let mut rows = vec![];
-    for load in [Load::Requests, Load::Connections, Load::Bulk] {
-        // What the bare underlay does says something about throughput only.
-        let used = if load == Load::Bulk { 4 } else { 3 };
-        interleave(&mut paths[..used], load, ROUNDS);
-        rows.extend(paths[1..used].iter().map(|peer| paths[0].row(load, peer)));
-    }
+    let (docker, bridge) = (DockerSwarm::overlay(), static_overlay(lab));
+    let (control, underlay) = (bridge.itself(), Path::between_hosts("underlay", lab));
+    let paths = [tasks(lab), bridge, docker.path(), underlay, control];
+    let mut rows = compare(&paths, &[(0, 1), (0, 2), (0, 3), (1, 4)], &Load::ALL);
     rows[0].conditions.extend([
         "client on node01, server on node02; the same program at both ends of every path;".to_owned(),
-        "both on one CPU for requests and connections, on a CPU each for bulk".to_owned(),
         "bridge+vxlan: bridge, VXLAN device, static forwarding entry and neighbours, MTU 1450".to_owned(),
         "  no firewall rules in its namespaces; its outer packets are tracked by the host as usual".to_owned(),
         "Docker overlay: two engines in a swarm of their own, the container's address as dnsrr gives it".to_owned(),
@@ -33,9 +27,29 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     rows
 }
 
-/// Makes two services of one task each on an overlay network; the path goes from task to task.
+pub(crate) fn ipv6(lab: &Lab) -> Vec<Row> {
+    let direct = Path { name: "IPv4", ..tasks(lab) };
+    let (address, vip) = (direct.address.to_string(), lab.vip("right"));
+    let paths = [
+        direct.to("IPv6", &twin(&address)),
+        direct.clone(),
+        direct.to("IPv6 VIP", &twin(&vip)),
+        direct.to("IPv4 VIP", &vip),
+        direct.itself(),
+    ];
+    compare(&paths, &[(0, 1), (2, 3), (1, 4)], &Load::ALL)
+}
+
+/// Returns the IPv6 address with the host part of an IPv4 address of the network `bench`.
+pub(crate) fn twin(address: &str) -> String {
+    let host_part = address.parse::<std::net::Ipv4Addr>().unwrap().to_bits() & 0xffff;
+    format!("{PREFIX6}{host_part:x}")
+}
+
+/// Makes two services of one task each on a dual-stack overlay; the path goes from task to task by IPv4.
 pub(crate) fn tasks(lab: &Lab) -> Path<'_> {
-    lab.docker("network create --driver overlay --subnet 10.100.0.0/16 bench");
+    let subnets = format!("--subnet 10.100.0.0/16 --ipv6 --subnet {PREFIX6}/64");
+    lab.docker(&format!("network create --driver overlay {subnets} bench"));
     for (name, host) in [("left", "node01"), ("right", "node02")] {
         lab.create(&format!(
             "--name {name} --network bench --constraint node.hostname=={host} whoami"
@@ -44,5 +58,5 @@ pub(crate) fn tasks(lab: &Lab) -> Path<'_> {
     let client = Place::container(lab, "node01", "left");
     let server = Place::container(lab, "node02", "right");
     let address = server.address("eth0");
-    Path::new("swarmnet", client, server, address)
+    Path::new("swarmnet", client, server, &address)
 }

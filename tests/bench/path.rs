@@ -1,81 +1,34 @@
 //! A path between two network namespaces of a lab, and how it is loaded.
+//!
+//! The machine's speed changes within a second, so paths take short turns, and a round has the median of
+//! its turns. Client and server share a CPU: on two, the result depends on how fast the hypervisor wakes
+//! the other one. Each round has new processes, so that no lucky layout of memory decides all rounds.
 
-use std::fs::File;
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 
-use nix::sched::{CloneFlags, CpuSet, sched_setaffinity, setns};
-use nix::unistd::Pid;
 use swarmnet_tests::harness::lab::{Lab, address};
 use swarmnet_tests::harness::place::Place;
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::figures::Samples;
-use crate::machine::cpus;
 use crate::report::{Row, Unit};
-use crate::sockets;
+use crate::sockets::{Load, Turn};
 
-const PORT: &str = "7000";
-/// Length of one measurement.
-const LENGTH: Duration = Duration::from_secs(1);
-/// Length of a turn in [`alternate`], and the turns of a path in a round.
-const SLICE: Duration = Duration::from_millis(10);
-const SLICES: usize = 50;
+/// Port of all servers.
+pub(crate) const PORT: u16 = 7000;
+const CPU: &str = "0";
+const ROUNDS: usize = 12;
 
-/// What is counted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Load {
-    /// Answers on one connection, a byte each.
-    Requests,
-    /// Connections one after the other, a byte each way.
-    Connections,
-    /// Bytes of one stream.
-    Bulk,
-}
-
-impl Load {
-    fn word(self) -> &'static str {
-        match self {
-            Self::Requests => "requests",
-            Self::Connections => "connections",
-            Self::Bulk => "bulk",
-        }
-    }
-
-    fn unit(self) -> Unit {
-        match self {
-            Self::Requests | Self::Connections => Unit::PerSecond,
-            Self::Bulk => Unit::GigabitPerSecond,
-        }
-    }
-
-    /// Returns the rate and the CPU time in the finding of a client.
-    fn figures(self, finding: &str) -> (f64, f64) {
-        let numbers: Vec<f64> = finding.split(' ').map(|word| word.parse().unwrap()).collect();
-        let [count, us, busy_us] = numbers[..] else { panic!("three numbers: {finding}") };
-        match self {
-            Self::Requests | Self::Connections => (count / us * 1e6, busy_us / count),
-            // Bits per microsecond are megabits per second.
-            Self::Bulk => (count * 8.0 / us / 1e3, busy_us / count * 1e6),
-        }
-    }
-
-    /// CPUs of client and server. Latency is measured on one CPU: on two it depends on how fast the
-    /// hypervisor wakes the other one. Bulk gets a CPU for each side.
-    fn cpus(self) -> [String; 2] {
-        let server = if self == Self::Bulk { cpus() - 1 } else { 0 };
-        ["0".to_owned(), server.to_string()]
-    }
-}
-
-/// One way from a client to a server, with what it showed.
+/// One way from a client to a server.
+#[derive(Clone)]
 pub(crate) struct Path<'a> {
     pub(crate) name: &'static str,
     pub(crate) client: Place<'a>,
     pub(crate) server: Place<'a>,
     /// What the client connects to.
-    pub(crate) address: String,
-    rates: Samples,
-    cpu_us: Samples,
+    pub(crate) address: IpAddr,
+    pub(crate) port: u16,
 }
 
 impl<'a> Path<'a> {
@@ -83,125 +36,150 @@ impl<'a> Path<'a> {
         name: &'static str,
         client: Place<'a>,
         server: Place<'a>,
-        address: String,
+        address: &str,
     ) -> Self {
         // Ports of closed connections rest for a minute: there must be enough of them.
         client.sh("sysctl -q -w net.ipv4.ip_local_port_range='1024 65535'");
-        Self { name, client, server, address, rates: Samples::new(), cpu_us: Samples::new() }
+        Self { name, client, server, address: address.parse().unwrap(), port: PORT }
     }
 
     /// Returns the path from the host node01 to the host node02.
     pub(crate) fn between_hosts(name: &'static str, lab: &'a Lab) -> Self {
         let [client, server] = ["node01", "node02"].map(|host| Place::host(lab, host));
-        Self::new(name, client, server, address("node02").to_owned())
+        Self::new(name, client, server, address("node02"))
     }
 
-    /// Returns a row of this path beside a peer.
-    pub(crate) fn row(&self, load: Load, peer: &Self) -> Row {
-        let cpu = format!(
-            "CPU of the whole machine: ours {:.1}, peer {:.1} us per {}",
-            self.cpu_us.median(),
-            peer.cpu_us.median(),
-            if load == Load::Bulk { "megabyte" } else { "transaction" }
-        );
-        Row {
-            name: format!("{}, {} / {}", load.word(), self.name, peer.name),
-            unit: load.unit(),
-            ours: self.rates.clone(),
-            peer: peer.rates.clone(),
-            conditions: vec![cpu],
-        }
+    /// Returns the path between the same ends to another address.
+    pub(crate) fn to(&self, name: &'static str, address: &str) -> Self {
+        Self { name, address: address.parse().unwrap(), ..self.clone() }
     }
 
-    fn serve(&self, load: Load) -> Probe {
-        let [_, server_cpu] = load.cpus();
-        let mut server = self.server.probe_on(&server_cpu, &["serve", PORT]);
+    /// Returns the same path again, for a control row.
+    pub(crate) fn itself(&self) -> Self {
+        Self { name: "itself", ..self.clone() }
+    }
+
+    fn serve(&self) -> Probe {
+        let mut server = self.server.probe_on(CPU, &["serve", &PORT.to_string()]);
         server.go();
         assert_eq!(server.line(), "serving", "{}: the server begins", self.name);
         server
     }
 
-    /// Loads the path for a [`SLICE`], from this thread.
-    fn slice(&self, load: Load, netns: &File) -> (f64, f64) {
-        setns(netns, CloneFlags::CLONE_NEWNET).unwrap();
-        load.figures(
-            &sockets::load(load.word(), &format!("{}:{PORT}", self.address), SLICE).unwrap(),
-        )
-    }
-
-    fn measure(&self, load: Load) -> (f64, f64) {
-        let (server, [client_cpu, _]) = (self.serve(load), load.cpus());
-        let target = format!("{}:{PORT}", self.address);
-        let length = LENGTH.as_millis().to_string();
-        let mut client =
-            self.client.probe_on(&client_cpu, &["load", load.word(), &target, &length]);
+    fn start_client(&self, load: Load) -> Probe {
+        let target = SocketAddr::new(self.address, self.port).to_string();
+        let mut client = self.client.probe_on(CPU, &["load", load.word(), &target]);
         client.go();
-        let (finding, _) = client.finding();
-        server.end();
-        load.figures(&finding)
+        client
     }
 }
 
-/// Loads all paths in turn, another one first in every round. The first round warms up and is not
-/// counted; what an earlier call found is forgotten.
-pub(crate) fn interleave(paths: &mut [Path<'_>], load: Load, rounds: usize) {
-    for path in paths.iter_mut() {
-        (path.rates, path.cpu_us) = (Samples::new(), Samples::new());
-    }
-    for round in 0..=rounds {
-        for step in 0..paths.len() {
-            let at = (round + step) % paths.len();
-            let (rate, cpu) = paths[at].measure(load);
-            if round > 0 {
-                paths[at].rates.push(rate);
-                paths[at].cpu_us.push(cpu);
-            }
+/// Servers and clients of one round.
+pub(crate) struct Round {
+    load: Load,
+    servers: Vec<Probe>,
+    clients: Vec<Probe>,
+}
+
+impl Round {
+    /// Starts a client for each path, and a server in each namespace that needs one.
+    pub(crate) fn start(paths: &[Path<'_>], load: Load) -> Self {
+        let mut servers = BTreeMap::new();
+        for path in paths {
+            let Place { lab, host, netns } = &path.server;
+            servers.entry((lab.name(), host, netns)).or_insert_with(|| path.serve());
         }
+        let clients = paths.iter().map(|path| path.start_client(load)).collect();
+        Self { load, servers: servers.into_values().collect(), clients }
     }
-}
 
-/// Like [`interleave`], for differences of a percent: the machine's speed changes within a second, so the
-/// paths take short turns, and a round has the median of its turns.
-pub(crate) fn alternate(paths: &mut [Path<'_>], load: Load, rounds: usize) {
-    let servers: Vec<_> = paths.iter().map(|path| path.serve(load)).collect();
-    let open = |Place { lab, host, netns }: &Place<'_>| {
-        File::open(format!("/proc/{}/root{netns}", lab.daemon_pid(host))).unwrap()
-    };
-    let clients: Vec<_> = paths.iter().map(|path| open(&path.client)).collect();
-    let on_first_cpu = || {
-        let mut cpus = CpuSet::new();
-        cpus.set(0).and_then(|()| sched_setaffinity(Pid::from_raw(0), &cpus)).unwrap();
-        let turn = |_| {
-            Vec::from_iter(paths.iter().zip(&clients).map(|(path, netns)| path.slice(load, netns)))
+    /// Returns the indexes of the paths in the order of their turns: no path always follows the same one.
+    pub(crate) fn order(&self) -> Vec<usize> {
+        let count = self.clients.len();
+        let of_cycle = |cycle: usize| {
+            let step = move |step| if cycle.is_multiple_of(2) { step } else { count - step };
+            (0..count).map(move |at| (cycle / 2 + step(at)) % count)
         };
-        Vec::from_iter((0..rounds * SLICES).map(turn))
-    };
-    let turns = std::thread::scope(|threads| threads.spawn(on_first_cpu).join().unwrap());
-    servers.into_iter().for_each(Probe::end);
-    for (at, path) in paths.iter_mut().enumerate() {
-        (path.rates, path.cpu_us) = (Samples::new(), Samples::new());
-        for round in turns.chunks(SLICES) {
-            let mut rates = Samples::new();
-            round.iter().for_each(|turn| rates.push(turn[at].0));
-            path.rates.push(rates.median());
-            path.cpu_us.push(round.iter().map(|turn| turn[at].1).sum::<f64>() / SLICES as f64);
-        }
+        (0..self.load.turns()).flat_map(of_cycle).collect()
+    }
+
+    /// Loads one path for a turn.
+    pub(crate) fn turn(&mut self, path: usize) -> Turn {
+        self.clients[path].go();
+        Turn::read(&self.clients[path].line())
+    }
+
+    /// Ends the processes; returns each path's 99th percentile of latency, in microseconds.
+    pub(crate) fn end(self) -> Vec<f64> {
+        let p99 = |mut client: Probe| {
+            client.stop();
+            client.finding().0.parse().unwrap()
+        };
+        let latencies = self.clients.into_iter().map(p99).collect();
+        self.servers.into_iter().for_each(Probe::end);
+        latencies
     }
 }
 
-/// Compares requests and new connections of the first path with each other path. The names of the
-/// rows end in `condition`.
-pub(crate) fn compare_first(
-    paths: &mut [Path<'_>],
-    take_turns: fn(&mut [Path<'_>], Load, usize),
-    rounds: usize,
-    condition: &str,
-) -> Vec<Row> {
+/// What a path showed under one load, a sample for each round.
+#[derive(Default)]
+struct Series {
+    /// Median of the turns.
+    rates: Samples,
+    /// Rate over all turns, which a pause of the path lowers.
+    mean_rates: Samples,
+    p99_us: Samples,
+}
+
+fn measure(paths: &[Path<'_>], load: Load) -> Vec<Series> {
+    let mut all: Vec<_> = paths.iter().map(|_| Series::default()).collect();
+    for _ in 0..ROUNDS {
+        let mut round = Round::start(paths, load);
+        let mut turns = vec![Vec::new(); paths.len()];
+        for path in round.order() {
+            turns[path].push(round.turn(path));
+        }
+        for ((series, turns), p99) in all.iter_mut().zip(turns).zip(round.end()) {
+            series.rates.push(turns.iter().map(|it| load.rate(*it)).collect::<Samples>().median());
+            series.mean_rates.push(load.rate(turns.into_iter().sum()));
+            series.p99_us.push(p99);
+        }
+    }
+    for (path, series) in paths.iter().zip(&all) {
+        series.mean_rates.assert_no_broken_round(&format!("{}, {}", load.word(), path.name));
+    }
+    all
+}
+
+/// Measures the paths under each load, and returns a row for each pair of indexes: ours, peer. The last
+/// pair is the control.
+pub(crate) fn compare(paths: &[Path<'_>], pairs: &[(usize, usize)], loads: &[Load]) -> Vec<Row> {
     let mut rows = Vec::new();
-    for load in [Load::Requests, Load::Connections] {
-        take_turns(paths, load, rounds);
-        let named = |row: Row| Row { name: format!("{}, {condition}", row.name), ..row };
-        rows.extend(paths[1..].iter().map(|peer| named(paths[0].row(load, peer))));
+    for load in loads {
+        let all = measure(paths, *load);
+        let mut add = |what: &str, unit, samples: fn(&Series) -> &Samples| {
+            let mut group: Vec<_> = (pairs.iter().copied())
+                .map(|(ours, peer)| {
+                    let name = format!("{what}, {} / {}", paths[ours].name, paths[peer].name);
+                    Row::new(name, unit, samples(&all[ours]).clone(), samples(&all[peer]).clone())
+                })
+                .collect();
+            let control = group.pop().map(Row::into_control);
+            rows.extend(group.into_iter().chain(control));
+        };
+        let unit = if *load == Load::Bulk { Unit::GigabitPerSecond } else { Unit::PerSecond };
+        add(load.word(), unit, |series| &series.rates);
+        if *load == Load::Requests {
+            add("p99 latency", Unit::Microseconds, |series| &series.p99_us);
+        }
     }
     rows
+}
+
+/// Compares requests and new connections of the first of three paths with the others; the second path
+/// is the control. The names of the rows end in `condition`.
+pub(crate) fn compare_first(paths: &[Path<'_>; 3], condition: &str) -> Vec<Row> {
+    let paths = [&paths[..], &[paths[1].itself()]].concat();
+    let rows = compare(&paths, &[(0, 1), (0, 2), (1, 3)], &[Load::Requests, Load::Connections]);
+    rows.into_iter().map(|row| Row { name: format!("{}, {condition}", row.name), ..row }).collect()
 }

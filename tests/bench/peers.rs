@@ -44,7 +44,7 @@ pub(crate) fn static_overlay(lab: &Lab) -> Path<'_> {
     }
     let [client, server] =
         STATIC.map(|(host, _, _)| Place { lab, host, netns: format!("/run/netns/{STATIC_NETNS}") });
-    Path::new("bridge+vxlan", client, server, STATIC[1].1.to_owned())
+    Path::new("bridge+vxlan", client, server, STATIC[1].1)
 }
 
 /// A Docker swarm on engines of its own; its first host is the manager.
@@ -86,7 +86,7 @@ impl DockerSwarm {
         let client = Place::container(&self.lab, "node01", "left");
         let server = Place::container(&self.lab, "node02", "right");
         let address = server.address("eth0");
-        Path::new("Docker overlay", client, server, address)
+        Path::new("Docker overlay", client, server, &address)
     }
 }
 

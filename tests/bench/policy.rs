@@ -6,23 +6,22 @@ use swarmnet_tests::harness::place::Place;
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::overlay::tasks;
-use crate::path::{Path, alternate, compare_first};
+use crate::path::{Path, compare_first};
 use crate::peers::{run_nft, static_overlay};
 use crate::report::Row;
 
-const ROUNDS: usize = 15;
 const SERVICES: usize = 1_000;
 const RULES: usize = 10;
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let (mut open, mut nft) = (tasks(lab), static_overlay(lab));
     (open.name, nft.name) = ("no policy", "nftables");
-    let mut paths = [protected(lab), open, nft];
+    let paths = [protected(lab), open, nft];
     load_nft(&paths[2], 0);
-    let mut rows = compare_first(&mut paths, alternate, ROUNDS, "1 rule");
+    let mut rows = compare_first(&paths, "1 rule");
     more_rules(lab);
     load_nft(&paths[2], SERVICES * RULES);
-    rows.extend(compare_first(&mut paths, alternate, ROUNDS, "10,000 rules"));
+    rows.extend(compare_first(&paths, "10,000 rules"));
     rows
 }
 
@@ -37,7 +36,7 @@ fn protected(lab: &Lab) -> Path<'_> {
         (Place::container(lab, "node01", "caller"), Place::container(lab, "node02", "callee"));
     let address = server.address("eth0");
     client.sh(&format!("curl -sv -m 5 {address} 2>&1 | grep refused"));
-    Path::new("policy", client, server, address)
+    Path::new("policy", client, server, &address)
 }
 
 /// Creates the services without tasks. A node has only the rules of its own tasks, so ten tasks bring as many

@@ -37,9 +37,7 @@ pub(crate) fn run(words: &[String]) -> ExitCode {
             last_failure(entry, Duration::from_millis(millis.parse().unwrap()))
         }
         ["serve", port] => sockets::serve(port.parse().unwrap()),
-        ["load", kind, target, millis] => {
-            sockets::load(kind, target, Duration::from_millis(millis.parse().unwrap()))
-        }
+        ["load", kind, target] => sockets::load(kind, target),
         ["ask", target, millis, prefix, count] => {
             let length = Duration::from_millis(millis.parse().unwrap());
             names::ask(target, length, prefix, count.parse().unwrap())
@@ -85,8 +83,8 @@ fn names(wanted: usize, entry: &str) -> Result<(), String> {
 /// Waits until so many tasks of a service are running, asking a manager's socket.
 fn running(socket: &str, service: &str, wanted: usize) -> Result<String, String> {
     let path = format!("/v1.41/tasks?filters=%7B%22service%22%3A%7B%22{service}%22%3Atrue%7D%7D");
-    let deadline = Instant::now() + LIMIT;
-    while Instant::now() < deadline {
+    let began = Instant::now();
+    while began.elapsed() < LIMIT {
         let text = UnixStream::connect(socket).and_then(|stream| request(&stream, &path, false));
         let tasks = text.ok().and_then(|text| {
             let body = text.split_once("\r\n\r\n")?.1;
@@ -96,7 +94,8 @@ fn running(socket: &str, service: &str, wanted: usize) -> Result<String, String>
         if tasks.iter().filter(|task| task["Status"]["State"] == "running").count() >= wanted {
             return Ok("running".to_owned());
         }
-        std::thread::sleep(PAUSE);
+        // A long list costs the manager CPU time that the starts then lack.
+        std::thread::sleep(PAUSE.max(began.elapsed() / 40));
     }
     Err(format!("{wanted} tasks of {service} do not run"))
 }

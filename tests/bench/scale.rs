@@ -21,6 +21,7 @@ use swarmnet_model::{Clock, Cluster, IdSource, Tables, TaskState, TaskStatus, Ti
 use swarmnet_proto::document;
 
 use crate::figures::Samples;
+use crate::machine::cpu_time;
 use crate::report::{Row, Unit};
 use crate::sim::{self, MachineClock, Swarm};
 
@@ -65,7 +66,11 @@ fn run(nodes: u32, services: u32) -> Vec<Row> {
         swarm.wait("all nodes are ready", sim::are_ready).await;
         let joined = began.elapsed();
         let before = resident("VmRSS");
+        let processes = [std::process::id(), others.process.id()];
+        let cpu_before = processes.map(cpu_time);
         let filled = swarm.fill(services, REPLICAS, LOOK_EVERY).await;
+        let cpu_ms =
+            [0, 1].map(|at| (cpu_time(processes[at]) - cpu_before[at]).as_secs_f64() * 1e3);
         let tasks = f64::from(services) * 1e3;
         let highest = resident("VmHWM");
         let began = Instant::now();
@@ -90,6 +95,8 @@ fn run(nodes: u32, services: u32) -> Vec<Row> {
                 one(filled.total.as_secs_f64() * 1e3),
                 conditions,
             ),
+            row(name("CPU of the manager"), Unit::Milliseconds, one(cpu_ms[0]), Vec::new()),
+            row(name("CPU of the simulated nodes"), Unit::Milliseconds, one(cpu_ms[1]), Vec::new()),
             row(
                 name("placed and committed"),
                 Unit::PerSecond,
@@ -189,7 +196,7 @@ pub(crate) fn with_tasks() -> Tables {
 /// Planners alone: no Raft, no nodes.
 fn planning() -> Vec<Row> {
     let [mut created, mut allocated, mut placed, mut applied] = [const { Samples::new() }; 4];
-    let mut next = Vec::new();
+    let (mut next, mut waiting) = (Vec::new(), Samples::new());
     for _ in 0..PLANNING_ROUNDS {
         let mut paper = Paper::new();
         let mut leader = Leader::default();
@@ -206,6 +213,7 @@ fn planning() -> Vec<Row> {
         applied.push(tasks / paper.applying.as_secs_f64());
         assert!(paper.tables.tasks.values().all(|t| t.status.state == TaskState::Assigned));
         next.push(leader.after_one_change(&mut paper));
+        waiting.push(leader.while_a_task_waits(&mut paper).as_secs_f64() * 1e3);
     }
     let what = || format!("{} tasks on {} nodes", u64::from(SERVICES) * REPLICAS, SIZES[0]);
     let [orchestrator, allocator, scheduler, enforcer, reaper] = next.pop().unwrap();
@@ -222,6 +230,12 @@ fn planning() -> Vec<Row> {
         row(name("orchestrator"), Unit::PerSecond, created, Vec::new()),
         row(name("allocator"), Unit::PerSecond, allocated, Vec::new()),
         row(name("placements applied"), Unit::PerSecond, applied, Vec::new()),
+        row(
+            name("pass of the scheduler while a task waits"),
+            Unit::Milliseconds,
+            waiting,
+            Vec::new(),
+        ),
     ]
 }
 
@@ -236,6 +250,21 @@ struct Leader {
 }
 
 impl Leader {
+    /// Returns how long the scheduler thinks while a task waits for another service (`swarmnet.after`).
+    fn while_a_task_waits(&mut self, paper: &mut Paper) -> Duration {
+        let mut spec = sim::spec("waits", 1);
+        spec.labels.insert("swarmnet.after".to_owned(), "s0".to_owned());
+        paper.write(vec![Change::CreateService(Box::new(sim::leader::service(spec)))]);
+        paper.step(|t, now, ids| self.orchestrator.plan(t, now, ids));
+        paper.step(|t, now, ids| self.allocator.plan(t, now, ids));
+        while paper.step(|t, now, ids| self.scheduler.plan(t, now, ids)).is_some() {}
+        let began = Instant::now();
+        let plan = self.scheduler.plan(&paper.tables, paper.now, &mut OsIds);
+        let took = began.elapsed();
+        assert!(plan.wake_at.is_some(), "the task waits");
+        took
+    }
+
     /// Returns how long each planner thinks when one task says that it has been accepted.
     fn after_one_change(&mut self, paper: &mut Paper) -> [Duration; 5] {
         let mut took = [Duration::ZERO; 5];

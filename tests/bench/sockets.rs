@@ -4,10 +4,11 @@
 //! The first byte of a connection says what it is for.
 
 use std::io::{ErrorKind, Read, Write};
+use std::iter::Sum;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use crate::machine::busy_us;
+use crate::figures::Samples;
 
 /// One byte goes, one comes back, until the client closes.
 const ECHO: u8 = b'E';
@@ -21,9 +22,72 @@ const CHUNK: usize = 128 << 10;
 /// A path that is silent for so long is broken.
 const LIMIT: Duration = Duration::from_secs(5);
 
+/// What is counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Load {
+    /// Answers on one connection, a byte each.
+    Requests,
+    /// Connections one after the other, a byte each way.
+    Connections,
+    /// Bytes of one stream.
+    Bulk,
+}
+
+impl Load {
+    pub(crate) const ALL: [Self; 3] = [Self::Requests, Self::Connections, Self::Bulk];
+
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self::Requests => "requests",
+            Self::Connections => "connections",
+            Self::Bulk => "bulk",
+        }
+    }
+
+    /// Returns the turns of a path in a round.
+    pub(crate) fn turns(self) -> usize {
+        if self == Self::Bulk { 10 } else { 24 }
+    }
+
+    /// Returns the length of a turn; a stream needs time to open its window.
+    fn turn_length(self) -> Duration {
+        Duration::from_millis(if self == Self::Bulk { 25 } else { 10 })
+    }
+
+    /// Returns transactions per second, or for bulk gigabits.
+    pub(crate) fn rate(self, turn: Turn) -> f64 {
+        turn.count / turn.seconds * if self == Self::Bulk { 8e-9 } else { 1.0 }
+    }
+}
+
+/// Result of a turn.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Turn {
+    /// Answers, or bytes.
+    pub(crate) count: f64,
+    seconds: f64,
+}
+
+impl Turn {
+    /// Reads a line of [`load`].
+    pub(crate) fn read(line: &str) -> Self {
+        let numbers = line.split_once(' ').and_then(|(a, b)| a.parse().ok().zip(b.parse().ok()));
+        let (count, seconds) = numbers.unwrap_or_else(|| panic!("a turn has failed: {line}"));
+        Self { count, seconds }
+    }
+}
+
+impl Sum for Turn {
+    fn sum<I: Iterator<Item = Self>>(turns: I) -> Self {
+        let add =
+            |a: Self, b: Self| Self { count: a.count + b.count, seconds: a.seconds + b.seconds };
+        turns.fold(Self::default(), add)
+    }
+}
+
 /// Answers on a port until standard input ends; prints `serving` when it listens.
 pub(crate) fn serve(port: u16) -> Result<String, String> {
-    let listener = TcpListener::bind(("0.0.0.0", port)).map_err(|error| error.to_string())?;
+    let listener = TcpListener::bind(("::", port)).map_err(|error| error.to_string())?;
     println!("serving");
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -64,20 +128,26 @@ fn sink(mut stream: TcpStream) -> std::io::Result<()> {
     }
 }
 
-/// Loads a server for a while; the finding is `COUNT MICROSECONDS BUSY_MICROSECONDS`, where `COUNT`
-/// is answers, or bytes, and `BUSY` the CPU time of the whole machine.
-pub(crate) fn load(kind: &str, target: &str, length: Duration) -> Result<String, String> {
+/// Loads a server for a turn at each line of standard input, and prints `COUNT SECONDS`, or the error.
+/// The finding is the 99th percentile of the requests' latency, in microseconds.
+pub(crate) fn load(word: &str, target: &str) -> Result<String, String> {
     let target: SocketAddr = target.parse().map_err(|_| format!("{target} is no address"))?;
-    let (began, busy) = (Instant::now(), busy_us());
-    let until = began + length;
-    let count = match kind {
-        "requests" => requests(target, until),
-        "connections" => connections(target, until),
-        "bulk" => bulk(target, until),
-        _ => Err(ErrorKind::InvalidInput.into()),
-    };
-    let count = count.map_err(|error| format!("{kind} to {target}: {error}"))?;
-    Ok(format!("{count} {} {}", began.elapsed().as_micros(), busy_us() - busy))
+    let load = Load::ALL.into_iter().find(|load| load.word() == word).ok_or("no such load")?;
+    let mut latencies_us = Samples::new();
+    for _ in std::io::stdin().lines() {
+        let began = Instant::now();
+        let until = began + load.turn_length();
+        let count = match load {
+            Load::Requests => requests(target, until, &mut latencies_us),
+            Load::Connections => connections(target, until),
+            Load::Bulk => bulk(target, until),
+        };
+        match count {
+            Ok(count) => println!("{count} {}", began.elapsed().as_secs_f64()),
+            Err(error) => println!("{word} to {target}: {error}"),
+        }
+    }
+    Ok(latencies_us.rank(0.99).to_string())
 }
 
 fn connect(target: SocketAddr) -> std::io::Result<TcpStream> {
@@ -88,13 +158,18 @@ fn connect(target: SocketAddr) -> std::io::Result<TcpStream> {
     Ok(stream)
 }
 
-fn requests(target: SocketAddr, until: Instant) -> std::io::Result<usize> {
+fn requests(target: SocketAddr, until: Instant, us: &mut Samples) -> std::io::Result<usize> {
     let mut stream = connect(target)?;
     let mut byte = [ECHO];
-    let mut count = 0;
-    while Instant::now() < until {
+    let (mut count, mut last) = (0, Instant::now());
+    while last < until {
         stream.write_all(&byte)?;
         stream.read_exact(&mut byte)?;
+        let began = std::mem::replace(&mut last, Instant::now());
+        // The first answer waits for the server's `accept`.
+        if count > 0 {
+            us.push((last - began).as_secs_f64() * 1e6);
+        }
         count += 1;
     }
     Ok(count)

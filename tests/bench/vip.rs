@@ -6,36 +6,31 @@ use swarmnet_tests::harness::lab::{Lab, binaries, wait_for};
 use swarmnet_tests::harness::probe::Probe;
 
 use crate::overlay::tasks;
-use crate::path::{Path, compare_first, interleave};
+use crate::path::{Path, compare_first};
 use crate::peers::{run_nft, static_overlay};
 use crate::report::Row;
 
-const ROUNDS: usize = 11;
 const SERVICES: usize = 10_000;
 /// The address in nftables' map that stands for the server.
 const NFT_VIP: &str = "10.98.0.1";
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
-    let mut paths = paths(lab);
-    let mut rows = compare_first(&mut paths, interleave, ROUNDS, "1 service");
+    let paths = paths(lab);
+    let mut rows = compare_first(&paths, "1 service");
     rows[0].conditions.extend([
         "client on node01, server on node02, both on one CPU; one task behind the VIP".to_owned(),
         "direct: the task's own address, by the same overlay".to_owned(),
         format!("nftables: output DNAT by a map of {SERVICES} addresses, over bridge+vxlan"),
     ]);
     more_services(lab);
-    rows.extend(compare_first(&mut paths, interleave, ROUNDS, "10,000 services"));
+    rows.extend(compare_first(&paths, "10,000 services"));
     rows
 }
 
-fn paths(lab: &Lab) -> Vec<Path<'_>> {
-    let direct = tasks(lab);
-    let over_vip = Path::new("VIP", direct.client.clone(), direct.server.clone(), lab.vip("right"));
-    let peer = static_overlay(lab);
+fn paths(lab: &Lab) -> [Path<'_>; 3] {
+    let (direct, peer) = (Path { name: "direct", ..tasks(lab) }, static_overlay(lab));
     load_nft_map(&peer);
-    let nft = Path::new("nftables", peer.client, peer.server, NFT_VIP.to_owned());
-    let direct = Path::new("direct", direct.client, direct.server, direct.address);
-    vec![over_vip, direct, nft]
+    [direct.to("VIP", &lab.vip("right")), direct, peer.to("nftables", NFT_VIP)]
 }
 
 /// One element leads to the server, the others to addresses that nobody asks for.

@@ -246,6 +246,11 @@ impl Lab {
         self.on(from, &["curl", "--silent", "--fail", "--max-time", "5", url]).stdout
     }
 
+    /// Waits until a task of the image `whoami` answers at a URL.
+    pub fn await_page(&self, from: &str, url: &str) {
+        wait_for(url, || self.curl(from, url).contains("Hostname"));
+    }
+
     /// Returns the first VIP of a service.
     pub fn vip(&self, service: &str) -> String {
         let format = "{{(index .Endpoint.VirtualIPs 0).Addr}}";

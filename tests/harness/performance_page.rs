@@ -2,6 +2,8 @@
 //!
 //! A table stands between the lines `<!-- bench NAME -->` and `<!-- end -->`; all other text stays.
 
+use super::interval::NOISE;
+
 /// Share by which a result may be worse without being named.
 const TOLERANCE: f64 = 0.1;
 const HEAD: &str = "| measurement | swarmnet | peer | ratio |\n|---|---|---|---|\n";
@@ -45,7 +47,10 @@ fn regression(row: &PageRow, table: &str) -> Option<String> {
     let mut cells = table.lines().find_map(|line| line.strip_prefix(&name))?.split('|');
     let (column, now) = if row.ratio == NONE { (0, &row.ours) } else { (2, &row.ratio) };
     let before = cells.nth(column)?.trim();
-    let number = |cell: &str| cell.split(' ').next()?.parse::<f64>().ok();
+    let number = |cell: &str| match cell.starts_with(NOISE) {
+        true => Some(1.0),
+        false => cell.split(' ').next()?.parse::<f64>().ok(),
+    };
     let growth = number(now)? / number(before)? - 1.0;
     let loss = if row.more_is_better { -growth } else { growth };
     (loss > TOLERANCE).then(|| format!("{}: {before} before, {now} now", row.name))
@@ -82,5 +87,6 @@ mod tests {
         assert!(worse("1.40", "10.9 ms").is_empty() && worse("3.00", "1 ms").is_empty());
         let expected = ["rate: 1.50 before, 1.30 now", "time: 10 ms before, 12 ms now"];
         assert_eq!(worse("1.30", "12 ms"), expected);
+        assert_eq!(worse("within noise (0.9 to 1.6)", "1 ms").len(), 1);
     }
 }

@@ -61,6 +61,7 @@ need_group() {
             ;;
         bench)
             need wrk wrk
+            need valgrind vgdb
             need util-linux taskset
             need dnsmasq-base dnsmasq
             need unbound unbound

@@ -36,10 +36,10 @@ pub(super) struct Wanted {
 }
 
 pub(super) struct Node {
-    pub(super) name: String,
+    name: String,
     lab: String,
-    vni: u32,
-    maps: Maps,
+    /// Maps and the network's VNI; `None` if the maps are not looked at.
+    maps: Option<(Maps, u32)>,
     /// In the container's network, connected to the resolver.
     names: UdpSocket,
     /// Keeps the container's network.
@@ -48,7 +48,13 @@ pub(super) struct Node {
 
 impl Node {
     /// Gives a node a container on the network, and opens what is looked at.
-    pub(super) fn open(lab: &str, name: &str, network: &str, vni: u32, limit: Duration) -> Self {
+    pub(super) fn open(
+        lab: &str,
+        name: &str,
+        network: &str,
+        vni: Option<u32>,
+        limit: Duration,
+    ) -> Self {
         let id = TaskId::from_text(format!("{:0>25}", format!("base{name}")));
         let (lab, name, network) = (lab.to_owned(), name.to_owned(), network.to_owned());
         let wanted = WantedAttachment {
@@ -67,9 +73,10 @@ impl Node {
         // On a thread of its own, since it goes into other namespaces.
         let opened = std::thread::spawn(move || {
             enter(&lab, &name);
-            let maps = Maps::open_pinned(&Pins::new(Path::new("/sys/fs/bpf"))).unwrap();
+            let open = || Maps::open_pinned(&Pins::new(Path::new("/sys/fs/bpf"))).unwrap();
+            let maps = vni.map(|vni| (open(), vni));
             let (sandbox, names) = wire(&name, &id, &network, &address, limit);
-            Self { name, lab, vni, maps, names, _sandbox: sandbox }
+            Self { name, lab, maps, names, _sandbox: sandbox }
         });
         opened.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
@@ -78,24 +85,31 @@ impl Node {
         let mut query = query(&wanted.name);
         // Tells a late answer to the last change from one to this.
         query[..2].copy_from_slice(&wanted.number.to_be_bytes()[2..]);
-        Watch { node: self, query, asked: None, mapped: is_its_own }
+        Watch { node: self, query, asked: None, mapped: is_its_own || self.maps.is_none() }
     }
 
     /// Returns the resident memory of the daemon.
-    pub(super) fn memory_mb(&self) -> u64 {
-        let pids = in_group(&self.lab, &format!("{}/host/cgroup.procs", self.name));
-        let mut statuses =
-            pids.lines().filter_map(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok());
-        let daemon = statuses.find(|status| status.starts_with("Name:\tswarmnet\n"));
-        let daemon = daemon.unwrap_or_else(|| panic!("no daemon on {}", self.name));
-        let line = daemon.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        line.unwrap().trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
+    pub(super) fn memory_mb(&self) -> f64 {
+        let pid = daemon_pid(&self.lab, &self.name);
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        line.unwrap().trim().trim_end_matches(" kB").parse::<f64>().unwrap() / 1024.0
     }
 }
 
-/// Returns the CPU time that a lab has used so far.
-pub(super) fn cpu_of(lab: &str) -> Duration {
-    let stat = in_group(lab, "cpu.stat");
+/// Returns the process of a host's daemon, also of one under callgrind.
+pub(super) fn daemon_pid(lab: &str, host: &str) -> u32 {
+    let is_daemon = |pid: &&str| {
+        let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        line.split('\0').any(|word| word == "daemon")
+    };
+    let pids = in_group(lab, &format!("{host}/host/cgroup.procs"));
+    pids.lines().find(is_daemon).unwrap_or_else(|| panic!("no daemon on {host}")).parse().unwrap()
+}
+
+/// Returns the CPU time that a host has used so far.
+pub(super) fn cpu_of(lab: &str, host: &str) -> Duration {
+    let stat = in_group(lab, &format!("{host}/cpu.stat"));
     let used = stat.lines().find_map(|line| line.strip_prefix("usage_usec "));
     Duration::from_micros(used.unwrap().parse().unwrap())
 }
@@ -122,9 +136,8 @@ impl Watch<'_> {
 
     /// Looks once, without waiting: the map first, then the name.
     pub(super) fn has_it(&mut self, wanted: &Wanted) -> bool {
-        if !self.mapped {
-            let key = EpKey { vni: self.node.vni, addr: wanted.address.into() };
-            let found = self.node.maps.get::<Eps>(&key).unwrap();
+        if let Some((maps, vni)) = self.node.maps.as_ref().filter(|_| !self.mapped) {
+            let found = maps.get::<Eps>(&EpKey { vni: *vni, addr: wanted.address.into() }).unwrap();
             // What has left is answered for with "unreachable" for a while.
             self.mapped = found.is_some_and(|ep| ep.kind != EP_GONE) == wanted.comes;
         }

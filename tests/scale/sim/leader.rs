@@ -76,7 +76,7 @@ pub(crate) fn given(nodes: u32, services: u32, replicas: u64) -> Vec<Change> {
     changes
 }
 
-fn service(spec: ServiceSpec) -> Service {
+pub(crate) fn service(spec: ServiceSpec) -> Service {
     Service {
         id: ServiceId::generate(&mut OsIds),
         version: Version::default(),
