@@ -28,7 +28,9 @@ serve() {
 # The tables about what the kernel's helpers do with a packet: sums, room, length.
 tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ "$@"; }
 # More tables, also for branches that the verifier of Linux 6.1 might take for dead.
-packets() { tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_; }
+packets() {
+    tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls
+}
 # The tables of the gate, without the slow ones.
 short_packets() { tables mesh::an_outside; }
 
@@ -37,7 +39,9 @@ encryption() {
     run "$SWARMNET_TEST_HOST" with_wireguard::
 }
 
-attach() { run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one "$@"; }
+attach() {
+    run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one ipv6_overlay::tcp_ ipv6_overlay::ipv6_ "$@"
+}
 clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way; }
 tcx() { attach all_walks_work_on_tcx what_is_detached; }
 

@@ -7,7 +7,7 @@ use crate::lab::{Lab, NODES, must};
 use crate::pitfalls::serving;
 
 /// Enough for trains of segments, and quick on an emulated machine.
-const BYTES: usize = 300_000;
+pub(crate) const BYTES: usize = 300_000;
 
 /// Returns a lab whose hosts know each other's MAC, and the first host's count of frames through its
 /// VXLAN device.

@@ -10,6 +10,7 @@ use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::map::*;
 
 use crate::BULK;
+use crate::encap::BYTES;
 use crate::ipv6::{add_address, ask};
 use crate::lab::{Host, Lab, OVERLAY, TASKS, inside, must};
 use crate::pitfalls::counted;
@@ -82,12 +83,12 @@ fn tcp_to_an_ipv6_vip_is_balanced_at_the_socket() {
     let maps = lab.hosts[0].maps();
     for backend in [1, 2, 3] {
         lab.serve_by(&[backend]);
-        assert_eq!(lab.tcp("t1", VIP, BULK), Ok(("fd01::3".to_owned(), VIP.to_owned())));
+        assert_eq!(lab.tcp("t1", VIP, BYTES), Ok(("fd01::3".to_owned(), VIP.to_owned())));
     }
     assert!(conntrack::dump(&maps).unwrap().is_empty());
     assert!(maps.entries::<SockRev>().unwrap().is_empty(), "a closed socket leaves no entry");
-    assert_answers(&lab, VIP, "fd01::3");
-    assert_answers(&lab, "[fd01::4]:80", "fd01::3");
+    assert_eq!(lab.udp("t1", VIP, 100), Ok(("fd01::3".to_owned(), 100)));
+    assert_eq!(lab.tcp("t1", "[fd01::4]:80", 1).unwrap().1, "[fd01::4]:80");
     assert!(lab.tcp("t1", "[fd02::2]:80", 1).is_err(), "another prefix has no VIP");
     lab.serve_by(&[]);
     assert!(lab.tcp("t1", VIP, 1).unwrap_err().contains("refused"));
@@ -106,7 +107,7 @@ fn ipv6_for_another_node_is_encapsulated_by_the_programs() {
     let transfers = || {
         for offloads in ["tx off", "tx on"] {
             must(&format!("ip netns exec {} ethtool -K wan0 {offloads}", lab.ns("h1")));
-            lab.tcp("t1", "[fd01::5]:80", BULK).unwrap();
+            lab.tcp("t1", "[fd01::5]:80", BYTES).unwrap();
             lab.udp("t1", "[fd01::5]:80", 1_400).unwrap();
         }
     };
