@@ -14,6 +14,10 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/performance.md"
 /// Beginning of the name of a control row: the peer against itself, for the rows above it.
 const CONTROL: &str = "control: ";
 
+/// Name of the control in a table that measures no peer twice. It only shows the noise: each row above
+/// it is judged by its own peer.
+const NEXT_ROUND: &str = "the peer that varies most / its next round";
+
 /// How a figure is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unit {
@@ -58,6 +62,11 @@ impl Row {
     fn interval(&self) -> Option<Interval> {
         Interval::of_median(self.ours.ratios(&self.peer).all())
     }
+
+    /// Returns the peer against its own next round.
+    fn next_round(&self) -> Self {
+        Self::new(NEXT_ROUND.to_owned(), self.unit, self.peer.clone(), self.peer.next_rounds())
+    }
 }
 
 /// Adds a control below each run of rows with one unit that has none: the peer that varies most,
@@ -80,19 +89,22 @@ pub(crate) fn with_controls(rows: Vec<Row>) -> Vec<Row> {
 }
 
 fn widest_control(rows: &[Row]) -> Option<Row> {
-    let control = |row: &Row| {
-        let name = "the peer that varies most / its next round".to_owned();
-        let row = Row::new(name, row.unit, row.peer.clone(), row.peer.next_rounds());
-        Some((row.interval()?.width(), row.into_control()))
-    };
-    rows.iter().filter_map(control).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, row)| row)
+    let control = |row: Row| Some((row.interval()?.width(), row.into_control()));
+    rows.iter()
+        .map(Row::next_round)
+        .filter_map(control)
+        .max_by(|a, b| a.0.total_cmp(&b.0))
+        .map(|(_, row)| row)
 }
 
 /// Returns each row with the text of its ratio.
 fn with_ratios(rows: &[Row]) -> impl Iterator<Item = (&Row, String)> {
     rows.iter().enumerate().map(|(at, row)| {
         let median = row.ours.ratios(&row.peer).median();
-        let control = rows[at..].iter().find(|below| below.is_control()).and_then(Row::interval);
+        let control = match rows[at..].iter().find(|below| below.is_control()) {
+            Some(control) if !control.name.ends_with(NEXT_ROUND) => control.interval(),
+            _ => row.next_round().interval(),
+        };
         let ratio = match row {
             _ if row.peer.all().is_empty() => NONE.to_owned(),
             _ if row.is_control() => interval::written(median, row.interval()),
