@@ -2,9 +2,10 @@
 //! the task's node.
 //!
 //! The one task runs on node02. The client asks node01 (the frames cross the tunnel), node02 (the backend
-//! is local), and the peer's port of node02, in which the mesh has no part.
+//! is local), and the peer's port of node02, in which the mesh has no part. Each path has a client address of
+//! its own: together, they open more connections in a minute than one address has ports.
 
-use swarmnet_tests::harness::lab::{Lab, assert_contains};
+use swarmnet_tests::harness::lab::{Lab, address, assert_contains};
 use swarmnet_tests::harness::place::Place;
 
 use crate::dnat::{Dnat, SOURCE};
@@ -15,6 +16,8 @@ use crate::report::{Row, Unit};
 /// The first round warms up and is not counted.
 const ROUNDS: usize = 10;
 const WRK: &str = "wrk -t1 -c8 -d1s";
+/// Address of the client on the path through the task's own node.
+const LOCAL_SOURCE: &str = "10.20.20.52";
 const CREATE: &str = "--name who --constraint node.hostname==node02 --publish 8080:80 whoami";
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
@@ -25,6 +28,18 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     assert_contains(&lab.curl("client", &format!("http://{peer}/")), &format!("Remote: {SOURCE}:"));
     // Ports of closed connections rest for a minute: there must be enough of them.
     lab.ok("client", &["sysctl", "-q", "-w", "net.ipv4.ip_local_port_range=1024 65535"]);
+    let change_source = |verb| {
+        let (source, node) = (LOCAL_SOURCE, address("node02"));
+        let line = format!(
+            "ip addr {verb} {source}/32 dev eth0; ip route {verb} {node} dev eth0 src {source}"
+        );
+        lab.sh("client", &line);
+    };
+    change_source("add");
+    assert_contains(
+        &lab.curl("client", "http://node02:8080/"),
+        &format!("Remote: {LOCAL_SOURCE}:"),
+    );
     pin_task(lab);
     let targets = ["node01:8080", "node02:8080", &peer, &peer];
     let of_kind = |(kind, options)| {
@@ -38,6 +53,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     };
     let kinds = [("kept", ""), ("new", "-H 'Connection: close'")];
     let mut rows: Vec<_> = kinds.into_iter().flat_map(of_kind).collect();
+    change_source("del");
     rows[0].conditions.extend([
         format!("task: docker service create {CREATE}"),
         format!("{WRK}; wrk and the task each have a CPU of their own; no request failed"),
