@@ -101,7 +101,9 @@ fn a_full_ipv6_routing_table_does_not_slow_a_reading_of_the_host() {
             lines += &format!("addr add {address} dev wan0 nodad\n");
         }
         let route = |n: u32| format!("route add 2001:{:x}:{:x}::/48 dev wan0\n", n >> 8, n & 0xff);
-        lines.extend((0..200_000).map(route).chain(["route add ::/0 dev wan0".to_owned()]));
+        // Without optimization, a listing of them all takes nearly as long as a call may.
+        let count = if cfg!(debug_assertions) { 66_000 } else { 200_000 };
+        lines.extend((0..count).map(route).chain(["route add ::/0 dev wan0".to_owned()]));
         let file = host.bpffs().with_file_name("routes");
         std::fs::write(&file, lines).unwrap();
         run("ip", &["-6", "-batch", file.to_str().unwrap()]);
