@@ -59,7 +59,8 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let Sockets { plugin, api, api_at_end, resolver } = Sockets::open(&config)?;
     let docker_socket = DockerSocket::new(&config);
     docker_socket.start();
-    let plane = start_plane(&config, plugin, resolver).await?;
+    // Loading the BPF programs takes far more memory than an idle daemon keeps.
+    let plane = free_memory::at_once(start_plane(&config, plugin, resolver)).await?;
     let stop = CancellationToken::new();
     let mut tasks = JoinSet::new();
     tasks.spawn(docker_socket.keep(api_at_end, stop.clone()));
