@@ -25,6 +25,8 @@ trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$logs"' EXIT
 export SWARMNET_TEST_DAEMON=$PWD/$built/swarmnet
 export WITH="$PWD/tests/kernels/guest.sh $SWARMNET_TEST_DAEMON"
 programs=(packets)
+# All checks of one kernel take more than half an hour on a slow processor.
+[ -n "$short" ] || export SECONDS_MAX=${SECONDS_MAX:-3600}
 [ -n "$short" ] || programs+=(ipsec host attach)
 for name in "${programs[@]}"; do
     path=$("${CARGO:-cargo}" test --profile "$profile" --workspace --all-features "${target[@]}" --test "$name" \
