@@ -28,14 +28,9 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     assert_contains(&lab.curl("client", &format!("http://{peer}/")), &format!("Remote: {SOURCE}:"));
     // Ports of closed connections rest for a minute: there must be enough of them.
     lab.ok("client", &["sysctl", "-q", "-w", "net.ipv4.ip_local_port_range=1024 65535"]);
-    let change_source = |verb| {
-        let (source, node) = (LOCAL_SOURCE, address("node02"));
-        let line = format!(
-            "ip addr {verb} {source}/32 dev eth0; ip route {verb} {node} dev eth0 src {source}"
-        );
-        lab.sh("client", &line);
-    };
-    change_source("add");
+    let (source, node02) = (format!("{LOCAL_SOURCE}/32"), address("node02"));
+    lab.ok("client", &["ip", "addr", "add", &source, "dev", "eth0"]);
+    lab.ok("client", &["ip", "route", "add", node02, "dev", "eth0", "src", LOCAL_SOURCE]);
     assert_contains(
         &lab.curl("client", "http://node02:8080/"),
         &format!("Remote: {LOCAL_SOURCE}:"),
@@ -53,7 +48,8 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     };
     let kinds = [("kept", ""), ("new", "-H 'Connection: close'")];
     let mut rows: Vec<_> = kinds.into_iter().flat_map(of_kind).collect();
-    change_source("del");
+    // The route goes with its source address.
+    lab.ok("client", &["ip", "addr", "del", &source, "dev", "eth0"]);
     rows[0].conditions.extend([
         format!("task: docker service create {CREATE}"),
         format!("{WRK}; wrk and the task each have a CPU of their own; no request failed"),
