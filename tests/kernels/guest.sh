@@ -25,11 +25,12 @@ serve() {
     kill -KILL $!
 }
 
-# The tables about what the kernel's helpers do with a packet: sums, room, length.
-tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ "$@"; }
+# The tables about what the kernel's helpers do with a packet (sums, room, length), and the verifier's work.
+tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ budget::the_verifier "$@"; }
 # More tables, also for branches that the verifier of Linux 6.1 might take for dead.
 packets() {
-    tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls
+    tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls \
+        fragments::a_ fragments::published_ vip::later_fragments overlay::broadcast_
 }
 # The tables of the gate, without the slow ones.
 short_packets() { tables mesh::an_outside; }
@@ -42,7 +43,7 @@ encryption() {
 attach() {
     run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one ipv6_overlay::tcp_ ipv6_overlay::ipv6_ "$@"
 }
-clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way; }
+clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram; }
 tcx() { attach all_walks_work_on_tcx what_is_detached; }
 
 # Uplinks on top of a card.

@@ -118,26 +118,8 @@ static __always_inline void record_ports(const struct frag_key *key, const struc
 
 /*
  * Records the ports of a first fragment, or fills in the ports of a later fragment; returns 0 or a
- * drop reason.
+ * drop reason. It is for fragments that come in order, so none is held.
  */
-static __noinline int ports_of_fragment(struct __sk_buff *skb, struct pkt *p, __u32 vni)
-{
-	struct frag_key key;
-
-	if (p->frag == FRAG_NONE || p->err)
-		return 0;
-	frag_key_of(&key, p, vni);
-	if (p->frag == FRAG_FIRST) {
-		record_ports(&key, p);
-		return vni == VNI_HOST ? release(skb, &key) : 0;
-	}
-	/* While the copy is made, another CPU may meet the first fragment. */
-	if (vni == VNI_HOST && !bpf_map_lookup_elem(&frags, &key) && !hold(skb, p, &key))
-		return DROP_FRAG_NO_FIRST;
-	return recall_ports(&key, &p->sport, &p->dport) ? 0 : DROP_FRAG_NO_FIRST;
-}
-
-/* Does the same for fragments that come in order, so that none is held. */
 CHECKED_ONCE int ordered_frag_ports(struct pkt *p, __u32 vni)
 {
 	struct frag_key key;
@@ -152,7 +134,36 @@ CHECKED_ONCE int ordered_frag_ports(struct pkt *p, __u32 vni)
 	return 0;
 }
 
-/* Like DROP, this macro uses the variable `skb` of the calling function. */
-#define frag_ports(p, vni) ports_of_fragment(skb, p, vni)
+/* Records the ports of a first fragment from outside; returns 0 or a drop reason. */
+static __noinline int first_frag_ports(struct __sk_buff *skb, const struct pkt *p)
+{
+	struct frag_key key;
+
+	if (p->err)
+		return 0;
+	frag_key_of(&key, p, VNI_HOST);
+	record_ports(&key, p);
+	return release(skb, &key);
+}
+
+/* Fills in the ports of a later fragment from outside, or holds it; returns 0 or a drop reason. */
+static __noinline int later_frag_ports(struct __sk_buff *skb, struct pkt *p)
+{
+	struct frag_key key;
+
+	frag_key_of(&key, p, VNI_HOST);
+	/* While the copy is made, another CPU may meet the first fragment. */
+	if (!bpf_map_lookup_elem(&frags, &key) && !hold(skb, p, &key))
+		return DROP_FRAG_NO_FIRST;
+	return recall_ports(&key, &p->sport, &p->dport) ? 0 : DROP_FRAG_NO_FIRST;
+}
+
+/* Does the work of `ordered_frag_ports` for a packet outside the tunnels, where fragments come in any order. */
+static __always_inline int host_frag_ports(struct __sk_buff *skb, struct pkt *p)
+{
+	if (p->frag == FRAG_NONE)
+		return 0;
+	return p->frag == FRAG_FIRST ? first_frag_ports(skb, p) : later_frag_ports(skb, p);
+}
 
 #endif /* SWN_FRAG_H */

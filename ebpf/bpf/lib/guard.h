@@ -67,7 +67,7 @@ static __noinline int probe_allowed(void)
 }
 
 /* True if a broadcast or multicast may go to another task this second. */
-static __noinline int copy_allowed(void)
+CHECKED_ONCE int copy_allowed(void)
 {
 	struct budget *b = this_second();
 

@@ -129,7 +129,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	__u32 limit;
 	int rc;
 
-	rc = p->frag ? frag_ports(p, ifc->vni) : 0;
+	rc = p->frag ? ordered_frag_ports(p, ifc->vni) : 0;
 	if (rc)
 		DROP(rc);
 	ct_key_of(&k, p, ifc->vni, 0, CT_VIP_FWD);
@@ -172,7 +172,7 @@ static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	struct ct_val *v;
 	struct ct_key k;
 
-	if (frag_ports(p, vni)) /* may be a direct flow: delivered unchanged */
+	if (ordered_frag_ports(p, vni)) /* may be a direct flow: delivered unchanged */
 		return 0;
 	ct_key_of(&k, p, vni, 0, CT_VIP_REV);
 	v = ct_find(&k);

@@ -107,7 +107,7 @@ static __noinline int gw_route(struct __sk_buff *skb, const struct iface *ifc, s
 {
 	struct ct_val *v;
 	struct ct_key k;
-	int rc, lacks_ports = p->frag && frag_ports(p, VNI_HOST);
+	int rc, lacks_ports = host_frag_ports(skb, p) != 0;
 
 	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 	v = lacks_ports ? 0 : ct_find(&k);

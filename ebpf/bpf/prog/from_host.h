@@ -48,7 +48,7 @@ static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const
 		DROP(rc);
 	if (is_host_alias(p.odst))
 		return fragment_to_node(skb, c, &p);
-	rc = frag_ports(&p, VNI_HOST);
+	rc = host_frag_ports(skb, &p);
 	if (rc)
 		DROP(rc);
 	if (is_mcast_bcast(p.odst))

@@ -90,7 +90,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 	struct hop h = {};
 	int rc;
 
-	rc = frag_ports(p, VNI_MESH_FWD);
+	rc = ordered_frag_ports(p, VNI_MESH_FWD);
 	if (rc)
 		return net_early_fragment(skb, p, from);
 	k.port = p->dport;
@@ -121,7 +121,7 @@ static __noinline int net_mesh_return(struct __sk_buff *skb, struct pkt *p, __u3
 	struct ct_key k;
 	int rc;
 
-	rc = frag_ports(p, VNI_MESH_RET);
+	rc = ordered_frag_ports(p, VNI_MESH_RET);
 	if (rc)
 		DROP(rc);
 	ct_key_of(&k, p, VNI_HOST, from, CT_ENTRY_REV);

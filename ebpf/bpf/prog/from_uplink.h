@@ -93,7 +93,7 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 	if (p.dport == c->vxlan_port && p.dport && p.proto == IPPROTO_UDP && !p.err &&
 	    poses_as_node(skb, &p))
 		DROP(DROP_VTEP_PEER);
-	if (p.frag == FRAG_LATER && frag_ports(&p, VNI_HOST))
+	if (p.frag == FRAG_LATER && later_frag_ports(skb, &p))
 		return PASS_ON;
 	if (!find_port(&p, &e) || !(e.flags & ENTRY_IPV6 || e.port_flags & PORT_FLOATING || is_for_host(skb, &p)))
 		return PASS_ON;
@@ -110,7 +110,7 @@ static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 	if (p.ihl == INTRODUCTION_IHL && !(e.flags & ENTRY_IPV6) && is_visitor_alias(p.src)) /* a forged introduction */
 		DROP(DROP_MESH_CLIENT);
 	if (p.frag == FRAG_FIRST)
-		frag_ports(&p, VNI_HOST);
+		first_frag_ports(skb, &p);
 	__builtin_memcpy(e.mac, eth->src, 6);
 	remove_priority(skb);
 	return mesh_entry(skb, &p, &e);

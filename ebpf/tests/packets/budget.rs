@@ -77,8 +77,15 @@ fn what_a_run_of_each_program_costs_is_printed() {
             "{:<16} {:>6} instructions checked, {:>6} bytes of BPF",
             program.name, program.checked, program.bytes
         );
-        assert!(program.checked < 1_000_000, "the verifier's limit");
     }
+}
+
+/// The verifier's work is most of the daemon's start. Linux 6.1 has the most: about 380,000 instructions.
+#[test]
+fn the_verifier_has_little_work() {
+    let programs = World::new().plane.costs().unwrap();
+    let checked: u32 = programs.iter().map(|program| program.checked).sum();
+    assert!(checked < 450_000, "{checked} instructions: {programs:#?}");
 }
 
 /// A flow changes its table with the third packet and the last but one.
