@@ -1,11 +1,12 @@
 //! What daemons cost that have nothing to do: CPU and memory of our manager and agent in a swarm of
 //! three nodes without a service, against the engine beside each of them, and against the manager of a
-//! Docker swarm of three nodes, which is its engine. Two more swarms compare this version with the last release.
+//! Docker swarm of three nodes, which is its engine. Further swarms compare this version with the last release.
 //!
 //! CPU is what the threads of the process have run, by the scheduler's nanoseconds, and what programs
 //! have used that it has started and waited for; memory is without file pages. An engine's
 //! containerd is not counted.
 
+use std::array::from_fn;
 use std::fs;
 use std::time::Duration;
 
@@ -16,7 +17,12 @@ use crate::own_lab::{OwnLab, PREVIOUS, versions};
 use crate::peers::DockerSwarm;
 use crate::report::{Row, Unit};
 
+const MANAGER: &str = "master";
+const WORKER: &str = "node01";
 const ROUNDS: usize = 3;
+/// Swarms of each version. A daemon keeps its memory from round to round, but the next daemon needs a tenth
+/// more or less.
+const SWARMS: usize = 6;
 const CONTAINERS: usize = 100;
 /// As long as the pause between two readings of all maps.
 const ROUND: Duration = Duration::from_secs(60);
@@ -26,62 +32,72 @@ const SETTLE: Duration = Duration::from_secs(20);
 /// Length of a tick of `/proc/PID/stat`: the kernel shows 100 per second.
 const TICK_NS: u64 = 10_000_000;
 
-/// A process and what it has used in each round.
+/// What a process has used in each round.
+#[derive(Clone, Default)]
 struct Process {
-    pid: u32,
     cpu_percent: Samples,
     memory_mib: Samples,
 }
 
+/// Name of a row, our process, and its peer.
+type Pair = (String, Process, Process);
+
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
-    let docker = DockerSwarm::form(&HOSTS);
-    let [ours, previous] = versions();
-    let ours = OwnLab::swarm_of("bench-idle", &ours, &[]);
-    let previous = OwnLab::swarm_of("bench-idle-peer", &previous, &[]);
-    let [manager, worker] = ["master", "node01"];
-    let pids = [
-        lab.daemon_pid(manager),
-        lab.daemon_pid(worker),
-        lab.engine_pid(manager),
-        lab.engine_pid(worker),
-        docker.lab.engine_pid(manager),
-        ours.daemon_pid(manager),
-        previous.daemon_pid(manager),
-        ours.daemon_pid(worker),
-        previous.daemon_pid(worker),
-    ];
-    let [manager, agent, beside_manager, beside_agent, swarm, versions @ ..] = &watch(pids, ROUNDS);
-    let of_versions = ["manager", "agent"].map(|role| format!("{role}, that of {PREVIOUS}"));
-    lab.docker("network create --driver overlay idle");
-    let place = format!("--network idle --constraint node.hostname=={worker}");
-    lab.create(&format!("--name idle --replicas {CONTAINERS} {place} {SLEEPER}"));
-    let [full, beside_full] = &watch([lab.daemon_pid(worker), lab.engine_pid(worker)], 1);
-    let with_containers = format!("agent with {CONTAINERS} containers, the engine beside it");
-    let pairs = [
-        ("manager, the engine beside it", manager, beside_manager),
-        ("agent, the engine beside it", agent, beside_agent),
-        (&with_containers, full, beside_full),
-        ("manager, Docker Swarm's manager", manager, swarm),
-        (&of_versions[0], &versions[0], &versions[1]),
-        (&of_versions[1], &versions[2], &versions[3]),
-    ];
-    let cpu = pairs.map(|(name, ours, peer)| {
+    let versions = against_last_release();
+    let pairs: Vec<Pair> = against_engines(lab).into_iter().chain(versions).collect();
+    let cpu = pairs.iter().map(|(name, ours, peer)| {
         row("CPU", name, Unit::Percent, &ours.cpu_percent, &peer.cpu_percent)
     });
-    let memory = pairs.map(|(name, ours, peer)| {
+    let memory = pairs.iter().map(|(name, ours, peer)| {
         row("memory", name, Unit::Mebibytes, &ours.memory_mib, &peer.memory_mib)
     });
-    cpu.into_iter().chain(memory).collect()
+    cpu.chain(memory).collect()
+}
+
+fn against_engines(lab: &Lab) -> [Pair; 4] {
+    let docker = DockerSwarm::form(&HOSTS);
+    let pids = [
+        lab.daemon_pid(MANAGER),
+        lab.daemon_pid(WORKER),
+        lab.engine_pid(MANAGER),
+        lab.engine_pid(WORKER),
+        docker.lab.engine_pid(MANAGER),
+    ];
+    let [manager, agent, beside_manager, beside_agent, swarm] = watch(pids, ROUNDS);
+    lab.docker("network create --driver overlay idle");
+    let place = format!("--network idle --constraint node.hostname=={WORKER}");
+    lab.create(&format!("--name idle --replicas {CONTAINERS} {place} {SLEEPER}"));
+    let [full, beside_full] = watch([lab.daemon_pid(WORKER), lab.engine_pid(WORKER)], 1);
+    [
+        ("manager, the engine beside it".to_owned(), manager.clone(), beside_manager),
+        ("agent, the engine beside it".to_owned(), agent, beside_agent),
+        (format!("agent with {CONTAINERS} containers, the engine beside it"), full, beside_full),
+        ("manager, Docker Swarm's manager".to_owned(), manager, swarm),
+    ]
+}
+
+/// Returns the daemons of both versions, with one sample for each swarm.
+fn against_last_release() -> [Pair; 2] {
+    let programs = versions();
+    let start = |at: usize| OwnLab::swarm_of(&format!("bench-idle{at}"), &programs[at % 2], &[]);
+    let labs: [OwnLab; 2 * SWARMS] = from_fn(start);
+    let pids: [u32; 4 * SWARMS] = from_fn(|at| labs[at / 2].daemon_pid([MANAGER, WORKER][at % 2]));
+    let processes = watch(pids, ROUNDS);
+    let kind = |first| Process::medians(processes.iter().skip(first).step_by(4));
+    [
+        (format!("manager, that of {PREVIOUS}"), kind(0), kind(2)),
+        (format!("agent, that of {PREVIOUS}"), kind(1), kind(3)),
+    ]
 }
 
 fn watch<const N: usize>(pids: [u32; N], rounds: usize) -> [Process; N] {
-    let mut processes = pids.map(Process::new);
+    let mut processes = pids.map(|_| Process::default());
     std::thread::sleep(SETTLE);
     for _ in 0..rounds {
         let before = pids.map(cpu_ns);
         std::thread::sleep(ROUND);
-        for (process, before) in processes.iter_mut().zip(before) {
-            process.note(before);
+        for (at, process) in processes.iter_mut().enumerate() {
+            process.note(pids[at], before[at]);
         }
     }
     processes
@@ -94,15 +110,19 @@ fn row(what: &str, name: &str, unit: Unit, ours: &Samples, peer: &Samples) -> Ro
 }
 
 impl Process {
-    fn new(pid: u32) -> Self {
-        Self { pid, cpu_percent: Samples::new(), memory_mib: Samples::new() }
+    /// Returns the median round of each process as the rounds of one.
+    fn medians<'a>(processes: impl Iterator<Item = &'a Self> + Clone) -> Self {
+        Self {
+            cpu_percent: processes.clone().map(|one| one.cpu_percent.median()).collect(),
+            memory_mib: processes.map(|one| one.memory_mib.median()).collect(),
+        }
     }
 
     /// Notes what has been used since.
-    fn note(&mut self, before: u64) {
-        let used = Duration::from_nanos(cpu_ns(self.pid).saturating_sub(before));
+    fn note(&mut self, pid: u32, before: u64) {
+        let used = Duration::from_nanos(cpu_ns(pid).saturating_sub(before));
         self.cpu_percent.push(used.as_secs_f64() / ROUND.as_secs_f64() * 100.0);
-        self.memory_mib.push(memory_mib(self.pid));
+        self.memory_mib.push(memory_mib(pid));
     }
 }
 
