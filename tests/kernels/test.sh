@@ -25,7 +25,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$logs"' EXIT
 export SWARMNET_TEST_DAEMON=$PWD/$built/swarmnet
 export WITH="$PWD/tests/kernels/guest.sh $SWARMNET_TEST_DAEMON"
 programs=(packets)
-# All checks of one kernel take more than half an hour on a slow processor.
+# All checks of one kernel take over 20 minutes on a slow processor.
 [ -n "$short" ] || export SECONDS_MAX=${SECONDS_MAX:-3600}
 [ -n "$short" ] || programs+=(ipsec host attach)
 for name in "${programs[@]}"; do
