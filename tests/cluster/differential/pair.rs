@@ -14,6 +14,8 @@ use crate::lab::{Lab, until, within};
 
 /// Longest time in which the swarms may differ after a step: both converge in the background.
 const CONVERGENCE: Duration = Duration::from_secs(30);
+/// End of the error of an engine that has given up waiting for an overlay, as it may on a busy machine.
+const ATTACH_TIMEOUT: &str = "check manager logs: context deadline exceeded";
 /// Options of a service that needs no IPVS and no registry, and ends at once.
 pub(super) const CREATE: &str =
     "docker service create --detach --no-resolve-image --endpoint-mode dnsrr --stop-signal KILL";
@@ -102,7 +104,11 @@ impl Pair {
         work: impl Fn(&Swarm) -> Result<(), String> + Sync,
     ) -> bool {
         self.steps.push(what.to_owned());
-        let results = self.both(work);
+        let mut results = self.both(&work);
+        // Only Docker's swarm gets a second try.
+        if results[0].as_ref().is_err_and(|error| error.contains(ATTACH_TIMEOUT)) {
+            results[0] = work(&self.swarms[0]);
+        }
         let accepted = results.iter().filter(|result| result.is_ok()).count();
         if accepted == 1 {
             let fact = |result: Result<(), String>| {
