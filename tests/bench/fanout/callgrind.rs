@@ -8,6 +8,11 @@ use swarmnet_tests::harness::lab::{Lab, binaries};
 
 /// mimalloc's entry for Rust. The daemon grows a block by allocating a new one.
 const ALLOCATORS: [&str; 2] = ["mi_malloc_aligned", "mi_zalloc_aligned"];
+/// Function that an agent calls for each message of its session, in both versions.
+const TAKE_MESSAGE: &str = "swarmnet_proto::view::Incoming::take";
+/// Settings that keep glibc from `rep movsb` and `rep stosb`, of which callgrind counts each byte.
+const TUNABLES: &str =
+    "glibc.cpu.x86_rep_movsb_threshold=0x40000000:glibc.cpu.x86_rep_stosb_threshold=0x40000000";
 
 /// Program that runs a daemon under callgrind; the profiles stay beside it, for `callgrind_annotate`.
 pub(super) struct Callgrind {
@@ -20,6 +25,8 @@ pub(super) struct Counts {
     pub(super) instructions: f64,
     pub(super) system_calls: f64,
     pub(super) allocations: f64,
+    /// Messages from the manager to the daemon's agent.
+    pub(super) messages: f64,
 }
 
 impl Callgrind {
@@ -32,6 +39,7 @@ impl Callgrind {
         let (program, out) = (program.display(), folder.display());
         let script = format!(
             "#!/bin/sh\n[ \"$1\" = daemon ] || exec '{program}' \"$@\"\n\
+             export GLIBC_TUNABLES={TUNABLES}\n\
              exec valgrind -q --tool=callgrind --instr-atstart=no --collect-systime=yes --fair-sched=yes \
              --compress-strings=no --vgdb-prefix='{out}/vgdb' --callgrind-out-file='{out}/%p' '{program}' \"$@\"\n"
         );
@@ -71,6 +79,11 @@ impl Callgrind {
         assert!(allocations > 0.0, "the daemon has no symbols, or another allocator");
         // Reading the clock is a system call only under callgrind.
         let clock = calls_of(&|name| name.starts_with("clock_gettime"));
-        Counts { instructions: total("Ir"), system_calls: total("sysCount") - clock, allocations }
+        Counts {
+            instructions: total("Ir"),
+            system_calls: total("sysCount") - clock,
+            allocations,
+            messages: calls_of(&|name| name == TAKE_MESSAGE),
+        }
     }
 }

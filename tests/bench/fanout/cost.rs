@@ -15,7 +15,7 @@ const CHANGES: u32 = 50;
 /// Time between two changes: each finds the daemons asleep.
 pub(super) const PACE: Duration = Duration::from_millis(20);
 /// The same under callgrind, where a daemon needs twenty times as long.
-const SLOW_PACE: Duration = Duration::from_millis(40);
+const SLOW_PACE: Duration = Duration::from_millis(60);
 const SLOW_ROUNDS: usize = 6;
 /// Name in a row, and host.
 const ROLES: [(&str, &str); 2] = [("leader", LEADER), ("agent", AGENT)];
@@ -86,7 +86,15 @@ fn counts(name: &str, callgrind: &Callgrind) -> Vec<[Counts; 2]> {
     let round = |dump| {
         swarm.paced_changes(CHANGES, SLOW_PACE);
         command(&swarm, "dump");
-        daemons.map(|(_, pid)| callgrind.counts(pid, dump))
+        let counts = daemons.map(|(_, pid)| callgrind.counts(pid, dump));
+        // A manager that falls behind merges changes, and each would then seem cheaper.
+        for Counts { messages, .. } in counts {
+            assert!(
+                messages >= f64::from(CHANGES),
+                "{name}: {CHANGES} changes came in {messages} messages; raise SLOW_PACE"
+            );
+        }
+        counts
     };
     (2..2 + SLOW_ROUNDS).map(round).collect()
 }
