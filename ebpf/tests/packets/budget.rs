@@ -85,6 +85,7 @@ fn what_a_run_of_each_program_costs_is_printed() {
 fn the_verifier_has_little_work() {
     let programs = World::new().plane.costs().unwrap();
     let checked: u32 = programs.iter().map(|program| program.checked).sum();
+    assert!(checked > 0, "the kernel reports no count; this test needs Linux 5.16");
     assert!(checked < 450_000, "{checked} instructions: {programs:#?}");
 }
 
