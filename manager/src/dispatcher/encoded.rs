@@ -12,8 +12,8 @@ use swarmnet_proto::{document, view};
 /// Cached changes of a pass. Few are enough: most nodes have one of few sets of networks, and nodes
 /// that catch up come from a few older views.
 const CACHED_MAX: usize = 128;
-/// Longest shared changes that are not compressed: they fit into a packet anyway, and setting up zlib costs
-/// the leader and each node more than the change itself.
+/// Longest shared changes that are not compressed: they fit into a packet anyway, so setting up zlib on
+/// the leader and on each node would gain nothing.
 const PLAIN_BYTES_MAX: usize = 1_024;
 
 /// Items to put and keys to remove, each as the elements of a JSON array.
