@@ -91,7 +91,7 @@ static __always_inline int is_vxlan(const struct outer *o, __be16 port)
 static __always_inline int is_one_packet(struct __sk_buff *skb, const struct outer *o)
 {
 	__u32 len = bpf_ntohs(o->ip.tot_len), used = OUTER_LEN + carried_len(o);
-	__u32 segment = *(volatile __u32 *)&skb->gso_size;
+	__u32 segment = READ_CTX(skb, gso_size);
 
 	if (carries_fragment(o) || (segment && !carries_tcp(o)))
 		return 0;
@@ -146,7 +146,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	 * A reply goes on to the client's interface. A GSO packet would keep its tunnel marks here,
 	 * and virtio with tunnel offload would refuse the packet.
 	 */
-	if (*vni == VNI_MESH_RET && *(volatile __u32 *)&skb->gso_size)
+	if (*vni == VNI_MESH_RET && READ_CTX(skb, gso_size))
 		return 0;
 	peer = bpf_map_lookup_elem(&peers, &o.ip.saddr);
 	if (!peer || peer->ipv6)

@@ -34,7 +34,7 @@ static __always_inline __be16 source_port(struct __sk_buff *skb)
  */
 static __always_inline __u32 inner_len(struct __sk_buff *skb, const struct outer *o)
 {
-	__u32 segment = *(volatile __u32 *)&skb->gso_size;
+	__u32 segment = READ_CTX(skb, gso_size);
 	__u32 head = carries_ipv6(o) ? sizeof(struct ip6) : (o->inner_version & 0xf) * 4;
 	__u8 doff = 0;
 

@@ -53,7 +53,7 @@ static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc
 	struct ep_policy *own = policy_of(ifc->lidx);
 	struct ether eth, marked;
 
-	if (swn_test || !c || skb->gso_size || load_ether(skb, &eth) || !flood_allowed(ifc->lidx))
+	if (swn_test || !c || READ_CTX(skb, gso_size) || load_ether(skb, &eth) || !flood_allowed(ifc->lidx))
 		return 0;
 	marked = eth;
 	marked.proto = bpf_htons(SWN_ETH_FLOOD);

@@ -20,9 +20,9 @@
 /* Replaces the frame by a kept copy. */
 static __noinline int put_frame(struct __sk_buff *skb, const struct held *h)
 {
-	__u32 len = h->len;
+	__u64 len = h->len;
 
-	if (len < L3 || len > SWN_HELD_LEN || bpf_skb_change_tail(skb, len, 0))
+	if (!is_within(&len, L3, SWN_HELD_LEN) || bpf_skb_change_tail(skb, len, 0))
 		return DROP_HELPER_FAILED;
 	return bpf_skb_store_bytes(skb, 0, h->frame, len, BPF_F_RECOMPUTE_CSUM) ? DROP_HELPER_FAILED : 0;
 }
@@ -30,10 +30,11 @@ static __noinline int put_frame(struct __sk_buff *skb, const struct held *h)
 /* Copies the frame into the per-CPU buffer; returns null if it is too long. */
 static __always_inline struct held *copy_frame(struct __sk_buff *skb)
 {
-	__u32 zero = 0, len = skb->len;
+	__u64 len = skb->len;
+	__u32 zero = 0;
 	struct held *h = bpf_map_lookup_elem(&held_frame, &zero);
 
-	if (!h || len < L3 || len > SWN_HELD_LEN || bpf_skb_load_bytes(skb, 0, h->frame, len))
+	if (!h || !is_within(&len, L3, SWN_HELD_LEN) || bpf_skb_load_bytes(skb, 0, h->frame, len))
 		return 0;
 	h->len = len;
 	h->time = now_s();

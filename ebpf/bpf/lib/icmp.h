@@ -71,7 +71,7 @@ static __always_inline __u64 pseudo_sum(const struct iphdr *ip)
 }
 
 /* Replaces the received packet by a generated one. */
-static __always_inline int replace_packet(struct __sk_buff *skb, const void *packet, __u32 len)
+static __always_inline int replace_packet(struct __sk_buff *skb, const void *packet, __u64 len)
 {
 	if (bpf_skb_change_tail(skb, L3 + len, 0) ||
 	    bpf_skb_store_bytes(skb, L3, packet, len, BPF_F_RECOMPUTE_CSUM))
@@ -132,7 +132,7 @@ static __noinline int cut(struct __sk_buff *skb, __u32 len)
 		more = skb->len - len;
 		if (more > CUT_MAX)
 			more = CUT_MAX;
-		if (skb->gso_size || bpf_skb_adjust_room(skb, -(int)more, BPF_ADJ_ROOM_MAC, 0))
+		if (READ_CTX(skb, gso_size) || bpf_skb_adjust_room(skb, -(int)more, BPF_ADJ_ROOM_MAC, 0))
 			return DROP_HELPER_FAILED;
 	}
 	return skb->len == len ? 0 : DROP_HELPER_FAILED;
@@ -145,11 +145,11 @@ static __noinline int cut(struct __sk_buff *skb, __u32 len)
 static __noinline int make_unreach(struct __sk_buff *skb, struct pkt *p, __u8 code, __u16 mtu,
 				   __u32 from_node)
 {
-	__u32 quote = p->ihl * 4 + 8;
+	__u64 quote = p->ihl * 4 + 8;
 	struct unreach_packet u;
 
 	__builtin_memset(&u, 0, sizeof(u));
-	if (quote < QUOTE_MIN || quote > QUOTE_MAX || bpf_skb_load_bytes(skb, L3, u.quote, quote))
+	if (!is_within(&quote, QUOTE_MIN, QUOTE_MAX) || bpf_skb_load_bytes(skb, L3, u.quote, quote))
 		return DROP_MALFORMED;
 	make_ip(&u.ip, p, IPPROTO_ICMP, sizeof(u) - QUOTE_MAX + quote);
 	u.icmp.type = ICMP_UNREACH;

@@ -3,7 +3,7 @@
 #ifndef SWN_META_H
 #define SWN_META_H
 
-#include "abi/maps.h"
+#include "lib/barrier.h"
 
 /* Slots of `skb->cb`. A frame for another node is not refused, so these two uses share slots. */
 enum meta_slot {
@@ -29,8 +29,7 @@ enum meta_mark {
 
 static __always_inline __u32 load_meta(const struct __sk_buff *skb, enum meta_slot slot)
 {
-	asm volatile("" : "+r"(skb)); /* clang would keep ctx + offset, which the verifier refuses */
-	return skb->cb[slot];
+	return READ_CTX(skb, cb[slot]);
 }
 
 static __always_inline void store_meta(struct __sk_buff *skb, enum meta_slot slot, __u32 value)

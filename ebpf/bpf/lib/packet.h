@@ -265,7 +265,7 @@ static __always_inline int is_whole(struct __sk_buff *skb, struct pkt *p)
 {
 	__u32 need = p->ihl * 4;
 
-	if (!p->len && skb->gso_size)
+	if (!p->len && READ_CTX(skb, gso_size))
 		p->len = 0xffff;
 	else if (L3 + p->len > skb->len)
 		return 0;

@@ -39,7 +39,7 @@ static __always_inline void note(__u32 action, __u32 ifindex, __u32 vni, __be32 
 static __always_inline __u32 packet_len(struct __sk_buff *skb, const struct pkt *p)
 {
 	__u32 head = p->ihl * 4 + l4_head(p->proto);
-	__u32 segment = *(volatile __u32 *)&skb->gso_size; /* read once: clang would keep ctx + offset */
+	__u32 segment = READ_CTX(skb, gso_size);
 	__u8 doff = 0;
 
 	if (!segment)
@@ -98,7 +98,7 @@ static __always_inline int to_node(struct __sk_buff *skb, __u32 node_index, __u3
 /* True if a frame needs outer fragments. Only `tunnel_limit` knows the length of a train's segments. */
 static __always_inline int is_too_long(struct __sk_buff *skb, __u32 mtu)
 {
-	if (*(volatile __u32 *)&skb->gso_size)
+	if (READ_CTX(skb, gso_size))
 		return has_mark(skb, MARK_NEEDS_FRAGMENTS);
 	return skb->len - L3 > mtu;
 }

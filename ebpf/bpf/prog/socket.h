@@ -440,7 +440,7 @@ int sn_sock_release(struct bpf_sock *sk)
 			      .port = sk->dst_port, .proto = sk->protocol, .pad = 0 };
 
 	if (sk->family == ADDRESS_FAMILY_V6)
-		k.addr = *(volatile __u32 *)&sk->dst_ip6[3];
+		k.addr = READ_CTX(sk, dst_ip6[3]);
 	if (k.addr)
 		bpf_map_delete_elem(&sock_rev, &k);
 	return 1;

@@ -119,10 +119,10 @@ static __noinline int make_rst6(struct __sk_buff *skb, const struct pkt *p)
 /* Replaces a packet by the error "too big" or, without `mtu`, "port unreachable"; returns 0 or a drop reason. */
 static __noinline int make_unreach6(struct __sk_buff *skb, const struct pkt *p, __u32 mtu)
 {
-	__u32 quote = p->l4 > L3 + sizeof(struct ip6) ? QUOTE6_MAX : QUOTE6_MIN;
+	__u64 quote = p->l4 > L3 + sizeof(struct ip6) ? QUOTE6_MAX : QUOTE6_MIN;
 	struct unreach6 u = {};
 
-	if (bpf_skb_load_bytes(skb, L3, u.quote, quote))
+	if (!is_within(&quote, QUOTE6_MIN, QUOTE6_MAX) || bpf_skb_load_bytes(skb, L3, u.quote, quote))
 		return DROP_MALFORMED;
 	__builtin_memcpy(&u.ip, u.quote, sizeof(u.ip));
 	turn_around(&u.ip, NEXT_ICMP6, sizeof(u.icmp) + quote);

@@ -17,7 +17,7 @@ static __always_inline int needs_introduction(struct __sk_buff *skb, const struc
 {
 	struct ct_val *flow;
 
-	if (is_later6(p) || *(volatile __u32 *)&skb->gso_size || p->proto == IPPROTO_SCTP)
+	if (is_later6(p) || READ_CTX(skb, gso_size) || p->proto == IPPROTO_SCTP)
 		return 0;
 	flow = ct_find(k);
 	return p->tcp & TCP_SYN || !flow || !(flow->flags & CT_SEEN_REPLY) || flow->expires < now_s();

@@ -23,7 +23,7 @@ static __noinline int turn_into_reset(struct __sk_buff *skb, const struct pkt *p
 	__u32 head = offsetof(struct tcphdr, check);
 	struct tcphdr t, rst;
 
-	if (p->proto != IPPROTO_TCP || p->err || p->frag || p->tcp & TCP_RST || skb->gso_size ||
+	if (p->proto != IPPROTO_TCP || p->err || p->frag || p->tcp & TCP_RST || READ_CTX(skb, gso_size) ||
 	    bpf_skb_load_bytes(skb, p->l4, &t, sizeof(t)))
 		return -1;
 	fill_rst(&rst, &t, p);
