@@ -9,18 +9,18 @@
 #define BARRIER(variable) asm volatile("" : "+r"(variable))
 
 /*
- * True if a length is within the bounds; the verifier then knows them, too. Each variable length for a
- * helper needs this check. Without it, clang may test a copy, or 32 bits, or `len - min`, or nothing.
+ * True if a number is within the bounds; the verifier then knows them, too. A variable length or index
+ * needs this check just before its use. Without it, clang may test a copy, or 32 bits, or `n - min`, or nothing.
  */
-static __always_inline int is_within(__u64 *len, const __u64 min, const __u64 max)
+static __always_inline int is_within(__u64 *n, const __u64 min, const __u64 max)
 {
-	BARRIER(*len);
-	if (*len < min)
+	BARRIER(*n);
+	if (*n < min)
 		return 0;
-	BARRIER(*len);
-	if (*len > max)
+	BARRIER(*n);
+	if (*n > max)
 		return 0;
-	BARRIER(*len);
+	BARRIER(*n);
 	return 1;
 }
 

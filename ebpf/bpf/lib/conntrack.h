@@ -31,6 +31,30 @@ enum claim {
 	CLAIM_CLOSED = 2, /* also takes the tuple of a flow that has just closed, or was a single request */
 };
 
+/* Copies of both entries of a flow, in a scratch buffer. */
+struct ct_flow {
+	struct ct_key key, other;
+	struct ct_val val, mirror;
+};
+
+/* Returns the buffer for a flow with the forward key `k`, with an empty value. */
+static __always_inline struct ct_flow *ct_new_flow(const struct ct_key *k)
+{
+	struct ct_flow *flow = SCRATCH(SCRATCH_NEW_FLOW, struct ct_flow);
+
+	if (flow) {
+		flow->key = *k;
+		flow->val = (struct ct_val){};
+	}
+	return flow;
+}
+
+/* Adds the forward entry of a new flow; returns 0 or a drop reason. */
+static __always_inline int ct_add(const struct ct_flow *flow)
+{
+	return bpf_map_update_elem(&ct_new, &flow->key, &flow->val, BPF_ANY) ? DROP_CT_FULL : 0;
+}
+
 static __always_inline void ct_key_of(struct ct_key *k, const struct pkt *p, __u32 vni, __u32 node,
 				      __u8 dir)
 {
@@ -82,16 +106,14 @@ static __always_inline __u32 ct_timeout(__u8 proto, __u32 flags, __u32 establish
 }
 
 /* Writes the key of the flow's other entry; bpf/abi has the table. */
-CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct ct_key *out)
+static __always_inline void fill_pair(const struct ct_key *k, const struct ct_val *v, struct ct_key *out)
 {
-	if (!k || !v || !out)
-		return 0;
 	*out = *k;
 	out->node = 0;
 	if (v->flags & CT_HAIRPIN) {
 		out->sport = k->dport;
 		out->dport = k->sport;
-		return 0;
+		return;
 	}
 	if (k->dir == CT_VIP_REV || k->dir == CT_ENTRY_REV || k->dir == CT_BACK_REV) {
 		/* client's direction: from the client to the called address */
@@ -104,7 +126,7 @@ CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct 
 		out->dport = remote || vip ? k->sport : v->xport;
 		out->node = remote ? v->node : 0;
 		out->dir = vip ? CT_VIP_FWD : remote ? CT_BACK_FWD : CT_ENTRY_FWD;
-		return 0;
+		return;
 	}
 	/* reply's direction: from the backend to the client, as the backend sees the client */
 	out->src = v->xaddr;
@@ -116,7 +138,24 @@ CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct 
 		out->node = v->node;
 		out->dir = CT_ENTRY_REV;
 	}
+}
+
+CHECKED_ONCE int ct_pair(const struct ct_key *k, const struct ct_val *v, struct ct_key *out)
+{
+	if (k && v && out)
+		fill_pair(k, v, out);
 	return 0;
+}
+
+/* True if an entry names `other` as the other entry of its flow. */
+CHECKED_ONCE int ct_names(const struct ct_key *k, const struct ct_val *v, const struct ct_key *other)
+{
+	struct ct_key named;
+
+	if (!k || !v || !other)
+		return 0;
+	fill_pair(k, v, &named);
+	return same_key(&named, other);
 }
 
 /* Writes the value of the flow's other entry; bpf/abi has the table. */
@@ -149,15 +188,11 @@ static __always_inline void ct_mirror(const struct ct_key *k, const struct ct_va
 static __always_inline struct ct_val *ct_other(const struct ct_key *k, const struct ct_val *v,
 					       struct ct_key *other)
 {
-	struct ct_key back = {};
 	struct ct_val *o;
 
 	ct_pair(k, v, other);
 	o = ct_find(other);
-	if (!o)
-		return 0;
-	ct_pair(other, o, &back);
-	return same_key(&back, k) ? o : 0;
+	return o && ct_names(other, o, k) ? o : 0;
 }
 
 /*
@@ -196,36 +231,41 @@ static __always_inline void ct_leave(const struct ct_key *k, const struct ct_val
  * now established or has ended, both entries move to the right table. `goes_on`: the client has
  * sent after an answer.
  */
-static __noinline int ct_keep(const struct ct_key *k, const struct ct_val *v, __u32 goes_on)
+static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *v, __u32 goes_on)
 {
-	struct ct_val val = *v, mirror;
-	struct ct_key key = *k, other = {};
-	struct ct_val *o = ct_other(&key, &val, &other);
-	int known = !!bpf_map_lookup_elem(&ct, &key);
-	int established = !ct_closing(&val) && (known || goes_on);
+	struct ct_flow *flow = SCRATCH(SCRATCH_LEAF, struct ct_flow);
+	int known, established;
+	struct ct_val *o;
 
+	if (!flow)
+		return 0;
+	flow->key = *k;
+	flow->val = *v;
+	o = ct_other(&flow->key, &flow->val, &flow->other);
+	known = !!bpf_map_lookup_elem(&ct, &flow->key);
+	established = !ct_closing(&flow->val) && (known || goes_on);
 	if (o) {
-		ct_note(o, val.flags, val.expires);
-		if (established ? known && bpf_map_lookup_elem(&ct, &other) : !known)
+		ct_note(o, flow->val.flags, flow->val.expires);
+		if (established ? known && bpf_map_lookup_elem(&ct, &flow->other) : !known)
 			return 0;
 	}
-	ct_mirror(&key, &val, &mirror);
+	ct_mirror(&flow->key, &flow->val, &flow->mirror);
 	if (!o) {
 		/*
 		 * the tuple belongs to another flow, or to the same flow through another entry node
 		 */
-		o = ct_find(&other);
-		if (o && (!goes_on || !ct_moved(o, &mirror)))
+		o = ct_find(&flow->other);
+		if (o && (!goes_on || !ct_moved(o, &flow->mirror)))
 			return 0;
 	}
 	if (established) {
-		bpf_map_update_elem(&ct, &other, &mirror, BPF_ANY);
-		bpf_map_update_elem(&ct, &key, &val, BPF_ANY);
+		bpf_map_update_elem(&ct, &flow->other, &flow->mirror, BPF_ANY);
+		bpf_map_update_elem(&ct, &flow->key, &flow->val, BPF_ANY);
 		return 0;
 	}
-	ct_leave(&other, &mirror);
+	ct_leave(&flow->other, &flow->mirror);
 	if (known)
-		ct_leave(&key, &val);
+		ct_leave(&flow->key, &flow->val);
 	return 0;
 }
 
@@ -261,17 +301,17 @@ CHECKED_ONCE int ct_update(const struct ct_key *k, struct ct_val *v, const struc
  */
 CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 {
-	struct ct_key key, other = {};
+	struct ct_flow *flow = SCRATCH(SCRATCH_LEAF, struct ct_flow);
 
-	if (!k || !v)
+	if (!k || !v || !flow)
 		return 0;
-	key = *k;
-	if ((key.dir == CT_VIP_FWD || !ct_closing(v)) && ct_other(&key, v, &other)) {
-		bpf_map_delete_elem(&ct, &other);
-		bpf_map_delete_elem(&ct_new, &other);
+	flow->key = *k;
+	if ((flow->key.dir == CT_VIP_FWD || !ct_closing(v)) && ct_other(&flow->key, v, &flow->other)) {
+		bpf_map_delete_elem(&ct, &flow->other);
+		bpf_map_delete_elem(&ct_new, &flow->other);
 	}
-	bpf_map_delete_elem(&ct, &key);
-	bpf_map_delete_elem(&ct_new, &key);
+	bpf_map_delete_elem(&ct, &flow->key);
+	bpf_map_delete_elem(&ct_new, &flow->key);
 	return 0;
 }
 
@@ -289,18 +329,19 @@ static __always_inline __be16 substitute_port(__be32 client, __be16 port, __u32 
  */
 CHECKED_ONCE int ct_find_client(struct ct_key *rev, __be32 client, __u32 port)
 {
+	struct ct_key *key = SCRATCH(SCRATCH_LEAF, struct ct_key);
 	struct ct_val *v;
-	struct ct_key key;
 	__u32 n;
 
-	if (!rev || rev->dir != CT_BACK_REV)
+	if (!rev || !key || rev->dir != CT_BACK_REV)
 		return 0;
-	key = *rev;
+	*key = *rev;
 	for (n = 0; n <= KNOWN_SUBSTITUTES; n++) {
-		key.dport = n ? substitute_port(client, port, n - 1) : port;
-		v = bpf_map_lookup_elem(&ct, &key);
+		BARRIER(client); /* clang would compute the hash ahead, and keep its parts on the stack */
+		key->dport = n ? substitute_port(client, port, n - 1) : port;
+		v = bpf_map_lookup_elem(&ct, key);
 		if (v && v->caddr == client && v->cport == port) {
-			rev->dport = key.dport;
+			rev->dport = key->dport;
 			return 1;
 		}
 	}
@@ -394,30 +435,30 @@ static __always_inline int ct_rests(const struct ct_key *k, const struct ct_val 
  */
 CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
 {
-	struct ct_val *old, val;
-	struct ct_key key;
+	struct ct_flow *copy = SCRATCH(SCRATCH_LEAF, struct ct_flow);
+	struct ct_val *old;
 	long rc;
 	int same;
 
-	if (!k || !v)
+	if (!k || !v || !copy)
 		return DROP_MALFORMED;
-	key = *k;
-	val = *v;
-	old = ct_find(&key);
+	copy->key = *k;
+	copy->val = *v;
+	old = ct_find(&copy->key);
 	if (old && old->expires >= now_s()) {
-		same = ct_same_flow(old, &val);
-		if (how & CLAIM_STREAM && (same || ct_moved(old, &val)))
-			val.flags |= old->flags & CT_STATE;
+		same = ct_same_flow(old, &copy->val);
+		if (how & CLAIM_STREAM && (same || ct_moved(old, &copy->val)))
+			copy->val.flags |= old->flags & CT_STATE;
 		else if (!same &&
-			 !(how & CLAIM_CLOSED && (ct_closing(old) || ct_rests(&key, old))))
+			 !(how & CLAIM_CLOSED && (ct_closing(old) || ct_rests(&copy->key, old))))
 			return DROP_CT_COLLISION;
-		v->flags = val.flags;
+		v->flags = copy->val.flags;
 	}
-	rc = bpf_map_update_elem(&ct_new, &key, &val, old ? BPF_ANY : BPF_NOEXIST);
+	rc = bpf_map_update_elem(&ct_new, &copy->key, &copy->val, old ? BPF_ANY : BPF_NOEXIST);
 	if (rc)
 		return rc == -EEXIST ? DROP_CT_COLLISION : DROP_CT_FULL;
 	if (old)
-		bpf_map_delete_elem(&ct, &key);
+		bpf_map_delete_elem(&ct, &copy->key);
 	return 0;
 }
 

@@ -92,8 +92,8 @@ static __noinline int set_flow_port(struct __sk_buff *skb, struct pkt *p, __u32 
 }
 
 /* Sets a port of the packet that an ICMP error quotes; the ICMP checksum covers it. */
-static __noinline int set_quoted_port(struct __sk_buff *skb, struct pkt *p, __u32 field,
-				      __be16 from, __be16 to)
+static __always_inline int set_quoted_port(struct __sk_buff *skb, struct pkt *p, __u32 field,
+					   __be16 from, __be16 to)
 {
 	if (from == to || (p->proto != IPPROTO_TCP && p->proto != IPPROTO_UDP))
 		return 0;

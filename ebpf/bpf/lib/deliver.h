@@ -50,7 +50,7 @@ static __noinline int to_peer(struct __sk_buff *skb, __u32 ifindex, const __u8 *
 }
 
 /* Sends the frame to a local task, or to the task's node. */
-static __noinline int to_hop(struct __sk_buff *skb, const struct hop *h, __u32 vni)
+static __always_inline int to_hop(struct __sk_buff *skb, const struct hop *h, __u32 vni)
 {
 	if (h->node)
 		return to_node(skb, h->node, vni);
@@ -121,7 +121,7 @@ static __always_inline int leads_back(struct __sk_buff *skb, __u32 ifindex, __be
  * Sends a frame to an outside client, through the router or neighbour that the client's packets
  * come from.
  */
-static __noinline int to_same_hop(struct __sk_buff *skb, __u32 ifindex, const __u8 *mac)
+static __always_inline int to_same_hop(struct __sk_buff *skb, __u32 ifindex, const __u8 *mac)
 {
 	struct iface *uplink = bpf_map_lookup_elem(&ifaces, &ifindex);
 

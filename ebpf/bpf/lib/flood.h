@@ -8,37 +8,51 @@
 /* Receivers of a broadcast or multicast on this node. */
 struct ring {
 	__u32 vni;
-	__u32 first, stop; /* interface indexes */
+	__u32 next, stop;  /* interface indexes; `next` is 0 at the end */
 	__u32 sender;      /* lidx; 0: on another node */
 };
 
 /*
- * Sends the frame to the attachments of a network on this node, from `first` along the ring up to
- * `stop`: copies to all but the last one, which gets the frame itself. While the agent changes the
- * ring, an index may belong to another device for a moment.
+ * Judges a packet for the next attachment of a ring, and advances the ring; returns 0 or a drop reason.
+ * While the agent changes the ring, an index may belong to another device for a moment.
  */
-static __noinline int flood_ring(struct __sk_buff *skb, struct pkt *p, const struct ring *ring)
+CHECKED_ONCE int advance_ring(struct pkt *p, struct ring *ring)
 {
-	__u32 vni = ring->vni, index = ring->first, stop = ring->stop;
 	struct iface *ifc;
-	__u32 at;
-	int i, takes;
+	__u32 index;
 
-	/* Not bpf_loop: kernels without JIT refuse it. */
-	for (i = 0; i < SWN_MAX_FLOODED; i++) {
-		at = index;
-		ifc = bpf_map_lookup_elem(&ifaces, &at);
-		if (!ifc || ifc->vni != vni || ifc->flags & (IFACE_GW | IFACE_UPLINK) || !copy_allowed())
-			DROP(DROP_MCAST_BCAST);
-		index = ifc->next;
-		takes = takes_multicast(p, ring->sender, ifc->lidx, vni);
-		if (!index || index == stop || i == SWN_MAX_FLOODED - 1)
+	if (!p || !ring)
+		return DROP_MCAST_BCAST;
+	index = ring->next;
+	ring->next = 0;
+	ifc = bpf_map_lookup_elem(&ifaces, &index);
+	if (!ifc || ifc->vni != ring->vni || ifc->flags & (IFACE_GW | IFACE_UPLINK) || !copy_allowed())
+		return DROP_MCAST_BCAST;
+	index = ifc->next;
+	ring->next = index == ring->stop ? 0 : index;
+	return takes_multicast(p, ring->sender, ifc->lidx, ring->vni) ? 0 : DROP_POLICY;
+}
+
+/*
+ * Sends the frame to the attachments of a network on this node, from `next` along the ring up to
+ * `stop`: copies to all but the last one, which gets the frame itself.
+ */
+static __always_inline int flood_ring(struct __sk_buff *skb, struct pkt *p, struct ring *ring)
+{
+	__u32 at;
+	int i, rc;
+
+	/* Not bpf_loop: kernels without JIT refuse it. The verifier walks each turn, so the body is short. */
+	for (i = 1;; i++) {
+		at = ring->next;
+		rc = advance_ring(p, ring);
+		if (!ring->next || i == SWN_MAX_FLOODED)
 			break;
-		if (!swn_test && takes)
+		if (!swn_test && !rc)
 			bpf_clone_redirect(skb, at, 0);
 	}
-	if (!takes)
-		DROP(DROP_POLICY);
+	if (rc)
+		DROP(rc);
 	note(ACT_EGRESS, at, 0, 0);
 	return bpf_redirect(at, 0);
 }
@@ -69,7 +83,7 @@ static __noinline int flood_agent(struct __sk_buff *skb, const struct iface *ifc
 /* Sends a task's broadcast or multicast to the other tasks of its network. */
 static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
-	struct ring ring = { .vni = ifc->vni, .first = ifc->next, .stop = in_dev(skb), .sender = ifc->lidx };
+	struct ring ring = { .vni = ifc->vni, .next = ifc->next, .stop = in_dev(skb), .sender = ifc->lidx };
 
 	flood_agent(skb, ifc);
 	return flood_ring(skb, p, &ring);
@@ -83,7 +97,7 @@ static __noinline int flood_from_net(struct __sk_buff *skb, struct pkt *p, __u32
 {
 	const __u8 everybody[6] = { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff };
 	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &first);
-	struct ring ring = { .vni = vni, .first = first, .stop = first };
+	struct ring ring = { .vni = vni, .next = first, .stop = first };
 	__be32 dst = p->odst;
 
 	if (!ifc || (!is_mcast_bcast(dst) && dst != (ifc->addr | ~ifc->mask)))

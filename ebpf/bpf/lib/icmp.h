@@ -146,22 +146,24 @@ static __noinline int make_unreach(struct __sk_buff *skb, struct pkt *p, __u8 co
 				   __u32 from_node)
 {
 	__u64 quote = p->ihl * 4 + 8;
-	struct unreach_packet u;
+	struct unreach_packet *u = SCRATCH(SCRATCH_LEAF, struct unreach_packet);
 
-	__builtin_memset(&u, 0, sizeof(u));
-	if (!is_within(&quote, QUOTE_MIN, QUOTE_MAX) || bpf_skb_load_bytes(skb, L3, u.quote, quote))
+	if (!u)
+		return DROP_HELPER_FAILED;
+	__builtin_memset(u, 0, sizeof(*u));
+	if (!is_within(&quote, QUOTE_MIN, QUOTE_MAX) || bpf_skb_load_bytes(skb, L3, u->quote, quote))
 		return DROP_MALFORMED;
-	make_ip(&u.ip, p, IPPROTO_ICMP, sizeof(u) - QUOTE_MAX + quote);
-	u.icmp.type = ICMP_UNREACH;
-	u.icmp.code = code;
-	u.icmp.seq = bpf_htons(mtu);
+	make_ip(&u->ip, p, IPPROTO_ICMP, sizeof(*u) - QUOTE_MAX + quote);
+	u->icmp.type = ICMP_UNREACH;
+	u->icmp.code = code;
+	u->icmp.seq = bpf_htons(mtu);
 	/* the unused end of the quote is zero and does not change the checksum */
-	u.icmp.check = ~fold(
-		bpf_csum_diff(0, 0, (__be32 *)&u.icmp, sizeof(u) - sizeof(u.ip), 0));
-	quote += sizeof(u) - QUOTE_MAX;
+	u->icmp.check = ~fold(
+		bpf_csum_diff(0, 0, (__be32 *)&u->icmp, sizeof(*u) - sizeof(u->ip), 0));
+	quote += sizeof(*u) - QUOTE_MAX;
 	if (!from_node)
-		return replace_packet(skb, &u, quote);
-	if (cut(skb, L3 + quote) || bpf_skb_store_bytes(skb, L3, &u, quote, BPF_F_RECOMPUTE_CSUM))
+		return replace_packet(skb, u, quote);
+	if (cut(skb, L3 + quote) || bpf_skb_store_bytes(skb, L3, u, quote, BPF_F_RECOMPUTE_CSUM))
 		return DROP_HELPER_FAILED;
 	return 0;
 }
@@ -186,12 +188,6 @@ static __noinline int answer(struct __sk_buff *skb, struct pkt *p, __u32 reason,
 
 	if (!may_answer(p) || load_ether(skb, &eth))
 		DROP(reason);
-	if (p->v6) {
-		store_meta(skb, META_MTU, mtu);
-		store_meta(skb, META_RESET, reset);
-		add_mark(skb, MARK_REFUSED6);
-		DROP(reason);
-	}
 	count_drop(skb, reason);
 	if (mtu)
 		rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, 0);

@@ -71,7 +71,7 @@ static __always_inline int client_allowed(const struct pkt *p, const struct entr
  * True if the task cannot answer this client, because it would look for the client's address in its
  * own overlay.
  */
-static __noinline int client_is_inside(const struct mesh_target *t, __be32 client)
+static __always_inline int client_is_inside(const struct mesh_target *t, __be32 client)
 {
 	int i;
 
@@ -99,36 +99,37 @@ static __noinline __be32 client_for(const struct ct_key *rev, __be32 client)
  * Claims the tuple that a backend answers to, and completes the forward entry; returns 0 or a drop
  * reason.
  */
-static __always_inline int entry_claim(const struct ct_key *k, struct ct_val *v, const struct be *b,
-				  const struct entry *e, __u32 how)
+static __always_inline int entry_claim(struct ct_flow *flow, const struct be *b, const struct entry *e, __u32 how)
 {
 	struct conf *c = the_conf();
-	struct ct_key rev = *k;
+	struct ct_key *k = &flow->key, *rev = &flow->other;
+	struct ct_val *v = &flow->val;
 	int rc;
 
 	if (!c)
 		return DROP_HELPER_FAILED;
-	rev.node = v->node;
-	rev.src = b->addr;
-	rev.sport = e->target_port;
-	rev.dport = k->sport;
-	rev.dir = v->node ? CT_ENTRY_REV : CT_BACK_REV;
-	rev.dst = e->flags & CT_TO_TASK ? c->node_addr : k->src;
+	*rev = *k;
+	rev->node = v->node;
+	rev->src = b->addr;
+	rev->sport = e->target_port;
+	rev->dport = k->sport;
+	rev->dir = v->node ? CT_ENTRY_REV : CT_BACK_REV;
+	rev->dst = e->flags & CT_TO_TASK ? c->node_addr : k->src;
 	if (!v->node)
-		rev.dst = client_for(&rev, rev.dst);
-	if (rev.dst != k->src) {
+		rev->dst = client_for(rev, rev->dst);
+	if (rev->dst != k->src) {
 		v->flags |= CT_CLIENT_RW;
-		rev.dport = substitute_port(k->src, k->sport, 0);
+		rev->dport = substitute_port(k->src, k->sport, 0);
 	}
 	v->xaddr = k->dst;
 	v->xport = k->dport;
 	v->caddr = k->src;
 	v->cport = k->sport;
-	rc = ct_claim_client(&rev, v, how);
-	v->xaddr = rev.src;
-	v->xport = rev.sport;
-	v->caddr = rev.dst;
-	v->cport = rev.dport;
+	rc = ct_claim_client(rev, v, how);
+	v->xaddr = rev->src;
+	v->xport = rev->sport;
+	v->caddr = rev->dst;
+	v->cport = rev->dport;
 	return rc;
 }
 
@@ -139,36 +140,38 @@ static __always_inline int entry_claim(const struct ct_key *k, struct ct_val *v,
 static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k,
 				   const struct pkt *p, const struct entry *e)
 {
-	struct ct_val v = {};
-	struct ct_key key;
+	struct ct_flow *flow = ct_new_flow(k);
+	struct ct_val *v;
 	struct svc *s;
 	struct be *b;
 	int rc;
 
-	v.svc = e->svc;
-	s = bpf_map_lookup_elem(&svc, &v.svc);
+	if (!flow)
+		return DROP_HELPER_FAILED;
+	v = &flow->val;
+	v->svc = e->svc;
+	s = bpf_map_lookup_elem(&svc, &v->svc);
 	if (!s)
 		return DROP_PORT_NO_BACKEND;
-	v.be = mesh_pick(s, e->port_flags, k);
-	b = bpf_map_lookup_elem(&backends, &v.be);
+	v->be = mesh_pick(s, e->port_flags, k);
+	b = bpf_map_lookup_elem(&backends, &v->be);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
-	v.node = b->node;
-	v.ifindex = e->ifindex;
-	v.flags = e->flags | (b->node ? 0 : CT_LOCAL_ENTRY);
+	v->node = b->node;
+	v->ifindex = e->ifindex;
+	v->flags = e->flags | (b->node ? 0 : CT_LOCAL_ENTRY);
 	if (is_external_ipv4(e) && !leads_back(skb, e->ifindex, k->dst, k->src)) {
 		if (e->port_flags & PORT_ALLOWLIST)
 			return DROP_NOT_ALLOWED;
-		v.flags |= CT_SAME_HOP;
+		v->flags |= CT_SAME_HOP;
 	}
-	__builtin_memcpy(v.mac, e->mac, 6);
-	ct_start(&v, k->proto);
-	rc = entry_claim(k, &v, b, e, claim_of(p));
+	__builtin_memcpy(v->mac, e->mac, 6);
+	ct_start(v, k->proto);
+	rc = entry_claim(flow, b, e, claim_of(p));
 	if (rc)
 		return rc;
-	count_flow(v.svc, 0);
-	key = *k;
-	return bpf_map_update_elem(&ct_new, &key, &v, BPF_ANY) ? DROP_CT_FULL : 0;
+	count_flow(v->svc, 0);
+	return ct_add(flow);
 }
 
 /*
@@ -377,10 +380,14 @@ static __noinline int mesh_return(struct __sk_buff *skb, struct pkt *p, const st
 /* Creates both entries of a flow that came from an entry node; returns 0 or a drop reason. */
 static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
 {
+	struct ct_flow *flow = ct_new_flow(k);
 	struct ct_key rev = *k;
-	struct ct_val v = {};
+	struct ct_val *v;
 	int rc;
 
+	if (!flow)
+		return DROP_HELPER_FAILED;
+	v = &flow->val;
 	rev.node = 0;
 	rev.src = k->dst;
 	rev.sport = k->dport;
@@ -389,21 +396,21 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
 	rev.dir = CT_BACK_REV;
 	rev.dst = client_for(&rev, k->src);
 	if (rev.dst != k->src) {
-		v.flags |= CT_CLIENT_RW;
+		v->flags |= CT_CLIENT_RW;
 		rev.dport = substitute_port(k->src, k->sport, 0);
 	}
-	v.node = k->node;
-	v.caddr = k->src;
-	v.cport = k->sport;
-	ct_start(&v, k->proto);
-	rc = ct_claim_client(&rev, &v, claim_of(p));
+	v->node = k->node;
+	v->caddr = k->src;
+	v->cport = k->sport;
+	ct_start(v, k->proto);
+	rc = ct_claim_client(&rev, v, claim_of(p));
 	if (rc)
 		return rc;
-	v.xaddr = k->dst;
-	v.xport = k->dport;
-	v.caddr = rev.dst;
-	v.cport = rev.dport;
-	return bpf_map_update_elem(&ct_new, k, &v, BPF_ANY) ? DROP_CT_FULL : 0;
+	v->xaddr = k->dst;
+	v->xport = k->dport;
+	v->caddr = rev.dst;
+	v->cport = rev.dport;
+	return ct_add(flow);
 }
 
 /* Finds or creates the flow of a packet from an entry node, and fills the rewrite of the packet. */

@@ -5,13 +5,11 @@
 
 #include "lib/barrier.h"
 
-/* Slots of `skb->cb`. A frame for another node is not refused, so these two uses share slots. */
+/* Slots of `skb->cb`. A frame belongs to the routing mesh or to an overlay, so these two uses share a slot. */
 enum meta_slot {
 	META_DROP_REASON = 0, /* for `count_traffic` */
 	META_NODE = 1,        /* with the verdict TO_NODE: index of the node */
 	META_VNI = 2,         /* with the verdict TO_NODE */
-	META_MTU = 1,         /* with MARK_REFUSED6: MTU for "packet too big", else 0 */
-	META_RESET = 2,       /* with MARK_REFUSED6: 1 if TCP gets a reset */
 	META_PORTS = 3,       /* with MARKS_TO_IPV6: destination port << 16 | source port */
 	META_SENDER = 3,      /* overlay frame of another node: the task in its tag, or 0 */
 	META_MARKS = 4,       /* enum meta_mark */
@@ -20,9 +18,8 @@ enum meta_slot {
 enum meta_mark {
 	MARK_TO_CLIENT6 = 1,      /* the packet must become IPv6 */
 	MARK_TO_LISTENER = 2,     /* the packet becomes IPv6 if its task listens on IPv6 */
-	MARK_REFUSED6 = 4,        /* the program ends with `refuse6`, where the stack has room for an answer */
-	MARK_NEEDS_FRAGMENTS = 8, /* the packet or its segments are too long for the tunnel */
-	MARK_FROM_CLIENT6 = 16,   /* the packet was IPv6 */
+	MARK_NEEDS_FRAGMENTS = 4, /* the packet or its segments are too long for the tunnel */
+	MARK_FROM_CLIENT6 = 8,    /* the packet was IPv6 */
 };
 
 #define MARKS_TO_IPV6 (MARK_TO_CLIENT6 | MARK_TO_LISTENER)

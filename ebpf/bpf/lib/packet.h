@@ -13,6 +13,7 @@
 #include <linux/tcp.h>
 #include <bpf/bpf_endian.h>
 #include "lib/meta.h"
+#include "lib/scratch.h"
 
 /*
  * CHECKED_ONCE: a global function, which the verifier checks once, and not once per path that leads

@@ -83,7 +83,8 @@ static __noinline __u32 tunnel_limit(struct __sk_buff *skb, const struct pkt *p,
 
 /*
  * Verdict for a frame to another node, with META_NODE and META_VNI. Programs that send such
- * frames end with `finish` (encap.h): there the stack has room for the outer headers.
+ * frames end with `finish` (encap.h). So the traffic counters see the frame without its outer headers,
+ * each program chooses its way into the tunnel, and the verifier walks that way once.
  */
 #define TO_NODE 64
 

@@ -11,7 +11,7 @@
 #include "lib/frag.h"
 #include "lib/icmp.h"
 #include "lib/hash.h"
-#include "lib/ipv6/overlay6.h"
+#include "lib/ipv6/icmp6.h"
 #include "lib/policy/enforce.h"
 
 /* Marks an attachment: from now on, packets to `lidx` need a look-up of VIP_REV. */
@@ -44,55 +44,58 @@ static __noinline int vip_claim_hairpin(const struct ct_key *k, struct ct_val *v
 CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pkt *p)
 {
 	struct svc *s = bpf_map_lookup_elem(&svc, &index);
-	struct ct_val v = {};
-	struct ct_key rev = {}, key;
+	struct ct_flow *flow = k ? ct_new_flow(k) : 0;
+	struct ct_val *v;
 	struct be *b;
 	int rc;
 
-	if (!s || !k || !p)
+	if (!s || !flow || !p)
 		return DROP_VIP_NO_BACKEND;
-	v.be = vip_pick(s, flow_hash(k), k->proto);
-	b = bpf_map_lookup_elem(&backends, &v.be);
+	v = &flow->val;
+	v->be = vip_pick(s, flow_hash(k), k->proto);
+	b = bpf_map_lookup_elem(&backends, &v->be);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
-	v.svc = index;
-	v.xaddr = b->addr;
-	ct_start(&v, k->proto);
+	v->svc = index;
+	v->xaddr = b->addr;
+	ct_start(v, k->proto);
 	if (b->addr == k->src) {
-		rc = vip_claim_hairpin(k, &v);
+		rc = vip_claim_hairpin(k, v);
 	} else {
-		ct_pair(k, &v, &rev);
-		v.xaddr = k->dst;
-		rc = ct_claim(&rev, &v, claim_of(p) | CLAIM_CLOSED); /* a VIP flow cannot get another client port */
-		v.xaddr = rev.src;
+		ct_pair(k, v, &flow->other);
+		v->xaddr = k->dst;
+		rc = ct_claim(&flow->other, v, claim_of(p) | CLAIM_CLOSED); /* a VIP flow cannot get another client port */
+		v->xaddr = flow->other.src;
 	}
 	if (rc)
 		return rc;
 	count_flow(index, 0);
-	key = *k;
-	return bpf_map_update_elem(&ct_new, &key, &v, BPF_ANY) ? DROP_CT_FULL : 0;
+	return ct_add(flow);
 }
 
-/* Finds or creates the flow, and fills the destination; returns 0 or a drop reason. */
-static __noinline int vip_flow(struct pkt *p, struct ct_key *k, __u32 index, struct hop *h)
+/* Finds or creates the flow, and fills the rewrite and the destination; returns 0 or a drop reason. */
+static __noinline int vip_flow(struct pkt *p, __u32 vni, __u32 index, struct xlate *x, struct hop *h)
 {
-	struct ct_val *v = ct_find(k);
-	int rc, use = v ? ct_usable(k, v, p) : RESELECT;
-	__be32 source, backend;
+	struct ct_val *v;
+	struct ct_key k;
 	struct be *b;
+	int rc, use;
 	__u32 id;
 
+	ct_key_of(&k, p, vni, 0, CT_VIP_FWD);
+	v = ct_find(&k);
+	use = v ? ct_usable(&k, v, p) : RESELECT;
 	if (use == RESET)
 		return DROP_ENDPOINT_GONE;
 	if (use == RESELECT) {
 		if (p->err)
 			return DROP_ICMP_BAD_INNER;
 		if (v)
-			ct_forget(k, v);
-		rc = vip_create(k, index, p);
+			ct_forget(&k, v);
+		rc = vip_create(&k, index, p);
 		if (rc)
 			return rc;
-		v = ct_find(k);
+		v = ct_find(&k);
 	}
 	if (!v)
 		return DROP_CT_FULL;
@@ -101,12 +104,11 @@ static __noinline int vip_flow(struct pkt *p, struct ct_key *k, __u32 index, str
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
 	hop_of_be(h, b);
-	source = v->flags & CT_HAIRPIN ? k->dst : k->src;
-	backend = v->xaddr;
-	ct_update(k, v, p, v->flags & CT_HAIRPIN_BACK);
-	/* the rewritten addresses, returned in place of the key */
-	k->src = source;
-	k->dst = backend;
+	x->saddr = v->flags & CT_HAIRPIN ? k.dst : k.src;
+	x->daddr = v->xaddr;
+	x->sport = k.sport;
+	x->dport = k.dport;
+	ct_update(&k, v, p, v->flags & CT_HAIRPIN_BACK);
 	return 0;
 }
 
@@ -119,12 +121,18 @@ static __always_inline int enforce_from_task(struct __sk_buff *skb, const struct
 	return dst == ifc->addr ? 0 : enforce(skb, p, &e, ifc->vni, h->has_policy, remote);
 }
 
+/* Does the work of `enforce_from_task` for the backend of a VIP. */
+static __noinline int enforce_to_backend(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
+					 const struct hop *h, __be32 backend)
+{
+	return enforce_from_task(skb, ifc, p, h, backend, 0);
+}
+
 /* Sends a task's packet for a VIP to one of the backends. */
 static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
 				  __u32 index)
 {
 	struct xlate x = {};
-	struct ct_key k;
 	struct hop h = {};
 	__u32 limit;
 	int rc;
@@ -132,45 +140,36 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 	rc = p->frag ? ordered_frag_ports(p, ifc->vni) : 0;
 	if (rc)
 		DROP(rc);
-	ct_key_of(&k, p, ifc->vni, 0, CT_VIP_FWD);
-	rc = vip_flow(p, &k, index, &h);
-	if (rc == DROP_VIP_NO_BACKEND) {
+	rc = vip_flow(p, ifc->vni, index, &x, &h);
+	if (rc == DROP_VIP_NO_BACKEND)
 		count_flow(index, 1);
-		return refuse(skb, p, rc, 0);
-	}
-	if (rc == DROP_ENDPOINT_GONE)
-		return refuse(skb, p, rc, 1);
+	if (rc == DROP_VIP_NO_BACKEND || rc == DROP_ENDPOINT_GONE)
+		return refuse_on_overlay(skb, ifc, p, rc, 0);
 	if (rc)
 		DROP(rc);
 	if (would_leak(ifc, h.node))
 		DROP(DROP_ENCRYPT_REQUIRED);
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
-		return refuse_too_big(skb, p, limit);
-	rc = enforce_from_task(skb, ifc, p, &h, k.dst, 0);
+		return refuse_on_overlay(skb, ifc, p, DROP_TOO_BIG, limit);
+	rc = enforce_to_backend(skb, ifc, p, &h, x.daddr);
 	if (rc)
 		return reject(skb, ifc, p, rc);
 	mark_vip_flows(ifc->lidx);
 	count_svc(skb, index);
 	expect_answer(p, h.node);
-	x.saddr = k.src;
-	x.daddr = k.dst;
-	x.sport = p->sport;
-	x.dport = p->dport;
 	rc = apply_on_overlay(skb, p, &x);
 	if (rc)
 		DROP(rc);
 	return to_hop(skb, &h, ifc->vni);
 }
 
-/*
- * Handles a packet for a local task that has VIP flows: a reply gets the VIP as its source again.
- */
-static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vni)
+/* Returns the VIP of the flow that a packet replies to, and updates the flow; 0 for other packets. */
+static __noinline __be32 vip_of_reply(struct pkt *p, __u32 vni)
 {
-	struct xlate x = {};
 	struct ct_val *v;
 	struct ct_key k;
+	__be32 vip;
 
 	if (ordered_frag_ports(p, vni)) /* may be a direct flow: delivered unchanged */
 		return 0;
@@ -183,12 +182,18 @@ static __noinline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vn
 		ct_forget(&k, v);
 		return 0;
 	}
-	x.saddr = v->xaddr;
-	x.daddr = p->dst;
-	x.sport = p->sport;
-	x.dport = p->dport;
+	vip = v->xaddr;
 	ct_update(&k, v, p, 1);
-	return apply_on_overlay(skb, p, &x);
+	return vip;
+}
+
+/* Handles a packet for a local task that has VIP flows: a reply gets the VIP as its source again. */
+static __always_inline int vip_reverse(struct __sk_buff *skb, struct pkt *p, __u32 vni)
+{
+	__be32 vip = vip_of_reply(p, vni);
+	struct xlate x = { .saddr = vip, .daddr = p->dst, .sport = p->sport, .dport = p->dport };
+
+	return vip ? apply_on_overlay(skb, p, &x) : 0;
 }
 
 /* Sends a packet to an overlay address of this or another node (paths `local` and `remote`). */

@@ -102,19 +102,21 @@ static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
  * Sends a packet to a client of a published port, to a port of this node, or outside. `pair` gets
  * the destination for the traffic counters.
  */
-static __noinline int gw_route(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
-			       struct traffic_key *pair)
+static __always_inline int gw_route(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
+				    struct traffic_key *pair)
 {
-	struct ct_val *v;
-	struct ct_key k;
 	int rc, lacks_ports = host_frag_ports(skb, p) != 0;
 
-	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
-	v = lacks_ports ? 0 : ct_find(&k);
-	if (v) {
-		pair->dst = bpf_htonl(SWN_MESH_SELF);
-		return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) :
-						   mesh_return(skb, p, &k, v);
+	if (!lacks_ports) {
+		struct ct_val *v;
+		struct ct_key k;
+
+		ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
+		v = ct_find(&k);
+		if (v) {
+			pair->dst = bpf_htonl(SWN_MESH_SELF);
+			return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) : mesh_return(skb, p, &k, v);
+		}
 	}
 	rc = enforce_egress(skb, ifc->lidx, p, 0);
 	if (rc) /* a reset would end a client's connection whose flow was only evicted */
@@ -124,22 +126,25 @@ static __noinline int gw_route(struct __sk_buff *skb, const struct iface *ifc, s
 	return rc == PASS_ON ? gw_egress(skb, ifc, p) : rc;
 }
 
-static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
+static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc)
 {
 	struct traffic_key pair = { .vni = VNI_HOST, .src = ifc->addr };
-	int rc;
+	struct pkt p = {};
+	int rc = parse(skb, &p);
 
-	if (p->osrc != ifc->addr)
+	if (rc)
+		DROP(rc);
+	if (p.osrc != ifc->addr)
 		DROP(DROP_SPOOF_IP);
-	if (quotes_foreign(p, ifc->addr))
+	if (quotes_foreign(&p, ifc->addr))
 		DROP(DROP_ICMP_BAD_INNER);
-	if (is_mcast_bcast(p->odst))
+	if (is_mcast_bcast(p.odst))
 		DROP(DROP_MCAST_BCAST);
-	if (p->odst == bpf_htonl(SWN_RESOLVER))
-		return ask_resolver(skb, ifc, p);
-	p->random = sample_random();
-	rc = gw_route(skb, ifc, p, &pair);
-	count_traffic(skb, &pair, p);
+	if (p.odst == bpf_htonl(SWN_RESOLVER))
+		return ask_resolver(skb, ifc, &p);
+	p.random = sample_random();
+	rc = gw_route(skb, ifc, &p, &pair);
+	count_traffic(skb, &pair, &p);
 	return rc;
 }
 
@@ -149,7 +154,6 @@ int sn_from_gw(struct __sk_buff *skb)
 	__u32 ifindex = in_dev(skb);
 	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
 	struct ether eth;
-	struct pkt p = {};
 	int rc;
 
 	start(skb);
@@ -165,12 +169,11 @@ int sn_from_gw(struct __sk_buff *skb)
 			return advertise_neighbor(skb, ifc);
 		rc = reply_to_ipv4(skb, ifc->addr);
 		if (rc && !has_mark(skb, MARK_TO_LISTENER) && ifc->flags & IFACE_IPV6)
-			return egress6(skb, ifc, &p);
+			return egress6(skb, ifc);
 	}
-	rc = rc ?: parse(skb, &p);
 	if (rc)
 		DROP(rc);
-	return finish(skb, finish_for_visitor(skb, gw_ip(skb, ifc, &p)));
+	return finish(skb, finish_for_visitor(skb, gw_ip(skb, ifc)));
 }
 
 #endif /* SWN_FROM_GW_H */

@@ -21,7 +21,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 	int denied;
 
 	if (ep->kind == EP_GONE)
-		return refuse(skb, p, DROP_ENDPOINT_GONE, 1);
+		return refuse_on_overlay(skb, ifc, p, DROP_ENDPOINT_GONE, 0);
 	if (ep->kind != EP_LOCAL && ep->kind != EP_REMOTE)
 		DROP(DROP_NO_ENDPOINT);
 	h.vni = ifc->vni;
@@ -34,7 +34,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 		DROP(DROP_ENCRYPT_REQUIRED);
 	limit = h.node ? tunnel_limit(skb, p, h.node, 1) : 0;
 	if (limit)
-		return refuse_too_big(skb, p, limit);
+		return refuse_on_overlay(skb, ifc, p, DROP_TOO_BIG, limit);
 	denied = enforce_from_task(skb, ifc, p, &h, p->odst, ep);
 	if (denied)
 		return reject(skb, ifc, p, denied);
@@ -42,7 +42,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 	return to_overlay(skb, p, &h);
 }
 
-/* Sends the packet to its destination address. The stack has no room for both functions in one chain. */
+/* Sends the packet to its destination address. */
 static __always_inline int route_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
 	struct ep_key k = { .vni = ifc->vni, .addr = p->odst };
@@ -73,7 +73,7 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 	p.random = sample_random();
 	rc = route_task(skb, ifc, &p);
 	count_traffic(skb, &pair, &p);
-	return has_mark(skb, MARK_REFUSED6) ? refuse6(skb, ifc, &p) : rc;
+	return rc;
 }
 
 /* Checks the Ethernet header of a task's frame; returns 0 or a drop reason. */

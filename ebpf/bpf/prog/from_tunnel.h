@@ -20,18 +20,28 @@ static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u3
 	return to_vxlan(skb, from, vni);
 }
 
+/* Delivers an overlay packet to the task at `h`, if its policy allows the sender. */
+static __noinline int net_to_task(struct __sk_buff *skb, struct pkt *p, const struct hop *h, const struct ep *sender,
+				  __u32 from)
+{
+	struct ends e = { .to = h->lidx };
+	int denied;
+
+	p->random = sample_random();
+	denied = enforce(skb, p, &e, h->vni, 0, sender);
+	return denied ? reject_from_net(skb, p, h->vni, from, denied) : to_overlay(skb, p, h);
+}
+
 /*
  * Delivers an overlay packet. The sender must be the node of the source address, and the
  * destination must be on this node.
  */
-static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from)
+static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from)
 {
 	struct ep_key k = { .vni = vni, .addr = p->osrc };
 	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
-	struct hop h = {};
-	struct ends e = {};
 	struct ep *sender, *ep;
-	int denied;
+	struct hop h = {};
 
 	if (!net)
 		DROP(DROP_VTEP_VNI);
@@ -52,10 +62,7 @@ static __noinline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vn
 	h.ifindex = ep->ifindex;
 	h.lidx = ep->lidx;
 	__builtin_memcpy(h.mac, ep->mac, 6);
-	e.to = h.lidx;
-	p->random = sample_random();
-	denied = enforce(skb, p, &e, vni, 0, sender);
-	return denied ? reject_from_net(skb, p, vni, from, denied) : to_overlay(skb, p, &h);
+	return net_to_task(skb, p, &h, sender, from);
 }
 
 /*
@@ -90,7 +97,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 	struct hop h = {};
 	int rc;
 
-	rc = ordered_frag_ports(p, VNI_MESH_FWD);
+	rc = p->frag ? ordered_frag_ports(p, VNI_MESH_FWD) : 0;
 	if (rc)
 		return net_early_fragment(skb, p, from);
 	k.port = p->dport;
@@ -115,13 +122,13 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 }
 
 /* Delivers a packet from a backend's node to a client of this entry node. */
-static __noinline int net_mesh_return(struct __sk_buff *skb, struct pkt *p, __u32 from)
+static __always_inline int net_mesh_return(struct __sk_buff *skb, struct pkt *p, __u32 from)
 {
 	struct ct_val *v;
 	struct ct_key k;
 	int rc;
 
-	rc = ordered_frag_ports(p, VNI_MESH_RET);
+	rc = p->frag ? ordered_frag_ports(p, VNI_MESH_RET) : 0;
 	if (rc)
 		DROP(rc);
 	ct_key_of(&k, p, VNI_HOST, from, CT_ENTRY_REV);

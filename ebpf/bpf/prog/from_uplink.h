@@ -81,7 +81,7 @@ static __noinline int is_plainly_of_host(struct __sk_buff *skb)
 	return !published_port(h->ip.daddr, h->dport, h->ip.protocol);
 }
 
-static __noinline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
+static __always_inline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 {
 	struct entry e = { .ifindex = in_dev(skb), .flags = has_mark(skb, MARK_FROM_CLIENT6) ? ENTRY_IPV6 : 0 };
 	struct conf *c = the_conf();

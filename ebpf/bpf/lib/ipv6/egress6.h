@@ -31,12 +31,13 @@ CHECKED_ONCE int describe_egress6(const struct pkt6 *h, struct pkt *p)
 	return ordered_frag_ports(p, VNI_HOST);
 }
 
-/* Sends a task's packet to the host's stack. `flow` is only room on the stack. */
-static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc, struct pkt *flow)
+/* Sends a task's packet to the host's stack. */
+static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 {
 	struct traffic_key pair = { .vni = VNI_HOST, .src = ifc->addr };
 	struct mesh_key port = { .gw_addr = ifc->addr, .proto = IPPROTO_TCP };
 	struct conf *c = the_conf();
+	struct pkt flow = {};
 	struct pkt6 p;
 	int rc;
 
@@ -52,10 +53,10 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc, st
 	port.port = p.sport;
 	if (p.proto == IPPROTO_TCP && bpf_map_lookup_elem(&mesh_local, &port))
 		DROP(DROP_CT_INVALID);
-	describe_egress6(&p, flow);
-	rc = enforce_egress(skb, ifc->lidx, flow, &p.ip.dst);
-	rc = rc ? reject(skb, ifc, flow, rc) : to_host(skb, c->host_mac);
-	count_traffic(skb, &pair, flow);
+	describe_egress6(&p, &flow);
+	rc = enforce_egress(skb, ifc->lidx, &flow, &p.ip.dst);
+	rc = rc ? reject(skb, ifc, &flow, rc) : to_host(skb, c->host_mac);
+	count_traffic(skb, &pair, &flow);
 	return rc;
 }
 

@@ -102,44 +102,58 @@ static __noinline int advertise_neighbor(struct __sk_buff *skb, const struct ifa
 /* Replaces a TCP segment by its reset; returns 0 or a drop reason. */
 static __noinline int make_rst6(struct __sk_buff *skb, const struct pkt *p)
 {
+	struct rst6 *r = SCRATCH(SCRATCH_LEAF, struct rst6);
 	struct tcphdr t;
-	struct rst6 r;
 
-	if (bpf_skb_load_bytes(skb, L3, &r.ip, sizeof(r.ip)) || bpf_skb_load_bytes(skb, p->l4, &t, sizeof(t)))
+	if (!r)
+		return DROP_HELPER_FAILED;
+	if (bpf_skb_load_bytes(skb, L3, &r->ip, sizeof(r->ip)) || bpf_skb_load_bytes(skb, p->l4, &t, sizeof(t)))
 		return DROP_MALFORMED;
-	turn_around(&r.ip, IPPROTO_TCP, sizeof(r.tcp));
-	fill_rst(&r.tcp, &t, p);
+	turn_around(&r->ip, IPPROTO_TCP, sizeof(r->tcp));
+	fill_rst(&r->tcp, &t, p);
 	if (is_partial(skb, p->l4 + 16))
-		r.tcp.check = fold(pseudo_sum6(&r.ip));
+		r->tcp.check = fold(pseudo_sum6(&r->ip));
 	else
-		r.tcp.check = ~fold(pseudo_sum6(&r.ip) + sum_of(&r.tcp, sizeof(r.tcp)));
-	return replace_packet(skb, &r, sizeof(r));
+		r->tcp.check = ~fold(pseudo_sum6(&r->ip) + sum_of(&r->tcp, sizeof(r->tcp)));
+	return replace_packet(skb, r, sizeof(*r));
 }
 
 /* Replaces a packet by the error "too big" or, without `mtu`, "port unreachable"; returns 0 or a drop reason. */
 static __noinline int make_unreach6(struct __sk_buff *skb, const struct pkt *p, __u32 mtu)
 {
 	__u64 quote = p->l4 > L3 + sizeof(struct ip6) ? QUOTE6_MAX : QUOTE6_MIN;
-	struct unreach6 u = {};
+	struct unreach6 *u = SCRATCH(SCRATCH_LEAF, struct unreach6);
 
-	if (!is_within(&quote, QUOTE6_MIN, QUOTE6_MAX) || bpf_skb_load_bytes(skb, L3, u.quote, quote))
+	if (!u)
+		return DROP_HELPER_FAILED;
+	__builtin_memset(u, 0, sizeof(*u));
+	if (!is_within(&quote, QUOTE6_MIN, QUOTE6_MAX) || bpf_skb_load_bytes(skb, L3, u->quote, quote))
 		return DROP_MALFORMED;
-	__builtin_memcpy(&u.ip, u.quote, sizeof(u.ip));
-	turn_around(&u.ip, NEXT_ICMP6, sizeof(u.icmp) + quote);
+	__builtin_memcpy(&u->ip, u->quote, sizeof(u->ip));
+	turn_around(&u->ip, NEXT_ICMP6, sizeof(u->icmp) + quote);
 	if (mtu)
-		fill_too_big(&u.icmp, mtu);
+		fill_too_big(&u->icmp, mtu);
 	else
-		fill_unreach6(&u.icmp, UNREACH6_PORT);
-	u.icmp.check = ~fold(pseudo_sum6(&u.ip) + sum_of(&u.icmp, sizeof(u) - sizeof(u.ip)));
-	return replace_packet(skb, &u, offsetof(struct unreach6, quote) + quote);
+		fill_unreach6(&u->icmp, UNREACH6_PORT);
+	u->icmp.check = ~fold(pseudo_sum6(&u->ip) + sum_of(&u->icmp, sizeof(*u) - sizeof(u->ip)));
+	return replace_packet(skb, u, offsetof(struct unreach6, quote) + quote);
 }
 
-/* Answers a packet with the mark MARK_REFUSED6. */
-static __always_inline int refuse6(struct __sk_buff *skb, const struct iface *ifc, const struct pkt *p)
+/*
+ * Refuses a task's packet of either IP version, as `answer` does. TCP gets a reset if its endpoint is
+ * gone; `mtu` goes with the reason TOO_BIG.
+ */
+static __always_inline int refuse_on_overlay(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p,
+					     __u32 reason, __u32 mtu)
 {
-	int resets = load_meta(skb, META_RESET) && p->proto == IPPROTO_TCP;
-	int rc = resets ? make_rst6(skb, p) : make_unreach6(skb, p, load_meta(skb, META_MTU));
+	int rc, resets = reason == DROP_ENDPOINT_GONE;
 
+	if (!p->v6)
+		return answer(skb, p, reason, resets, mtu);
+	if (!may_answer(p))
+		DROP(reason);
+	count_drop(skb, reason);
+	rc = resets && p->proto == IPPROTO_TCP ? make_rst6(skb, p) : make_unreach6(skb, p, mtu);
 	if (rc)
 		DROP(rc);
 	return send_back(skb, ifc->mac, vmac);

@@ -122,27 +122,31 @@ struct error6 {
 static __noinline int error_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p, const struct pkt6 *quoted,
 				    const struct ct_key *k)
 {
-	struct error4 e = { .ip = { .saddr = k->src, .daddr = k->dst },
-			    .quoted = { .saddr = k->dst, .daddr = k->src } };
-	__u32 cut = quoted->head - sizeof(e.quoted), mtu, old;
+	struct error4 *e = SCRATCH(SCRATCH_LEAF, struct error4);
+	__u32 cut = quoted->head - sizeof(e->quoted), mtu, old;
 	struct icmp was;
 
 	if (bpf_skb_load_bytes(skb, L3 + sizeof(p->ip), &was, sizeof(was)))
 		return DROP_MALFORMED;
-	fill_ip4(&e.ip, p, IPPROTO_ICMP, sizeof(p->ip) - sizeof(e.ip) + cut);
-	fill_ip4(&e.quoted, quoted, quoted->proto, cut);
-	e.icmp.type = ICMP_UNREACH;
-	e.icmp.code = was.code == UNREACH6_PORT ? UNREACH_PORT : UNREACH_HOST;
+	if (!e)
+		return DROP_HELPER_FAILED;
+	__builtin_memset(e, 0, sizeof(*e));
+	e->ip.saddr = e->quoted.daddr = k->src;
+	e->ip.daddr = e->quoted.saddr = k->dst;
+	fill_ip4(&e->ip, p, IPPROTO_ICMP, sizeof(p->ip) - sizeof(e->ip) + cut);
+	fill_ip4(&e->quoted, quoted, quoted->proto, cut);
+	e->icmp.type = ICMP_UNREACH;
+	e->icmp.code = was.code == UNREACH6_PORT ? UNREACH_PORT : UNREACH_HOST;
 	if (was.type == ICMP6_TOO_BIG) {
 		mtu = was.id ? 0xffff : bpf_ntohs(was.seq);
-		e.icmp.code = UNREACH_FRAG_NEEDED;
-		e.icmp.seq = bpf_htons((mtu < IPV6_MTU_MIN ? IPV6_MTU_MIN : mtu) - ipv6_growth(quoted->proto));
+		e->icmp.code = UNREACH_FRAG_NEEDED;
+		e->icmp.seq = bpf_htons((mtu < IPV6_MTU_MIN ? IPV6_MTU_MIN : mtu) - ipv6_growth(quoted->proto));
 	}
 	/* The rest of the packet balances the old headers, so the new ones need the same sum. */
 	old = pseudo_sum6(&p->ip) + sum_of(&was, sizeof(was)) + sum_of(quoted, offsetof(struct pkt6, sport));
-	e.icmp.check = fold(old + (__u16)~sum_of(&e.icmp, sizeof(e) - sizeof(e.ip)));
+	e->icmp.check = fold(old + (__u16)~sum_of(&e->icmp, sizeof(*e) - sizeof(e->ip)));
 	if (change_version(skb, bpf_htons(ETH_P_IP), -(int)cut) ||
-	    bpf_skb_store_bytes(skb, L3, &e, sizeof(e), BPF_F_RECOMPUTE_CSUM))
+	    bpf_skb_store_bytes(skb, L3, e, sizeof(*e), BPF_F_RECOMPUTE_CSUM))
 		return DROP_HELPER_FAILED;
 	return 0;
 }
@@ -159,23 +163,28 @@ static __noinline __u32 quoted_option_sum(struct __sk_buff *skb)
 /* Turns the ICMP error `was` into ICMPv6, in reply to the addresses `to`; returns 0 or a drop reason. */
 static __noinline int error_to_ipv6(struct __sk_buff *skb, const struct error4 *was, const struct visitor *to)
 {
-	struct error6 e = { .ip = { .src = to->dst, .dst = to->src }, .quoted = { .src = to->src, .dst = to->dst } };
+	struct error6 *e = SCRATCH(SCRATCH_LEAF, struct error6);
 	__u32 option = was->quoted.ihl == INTRODUCTION_IHL ? INTRODUCTION_BYTES : 0;
 	__u32 mtu = bpf_ntohs(was->icmp.seq) + IPV6_GROWTH, old;
 
 	if (was->icmp.type != ICMP_UNREACH || (was->quoted.ihl != 5 && !option) ||
 	    was->ip.frag_off & bpf_htons(IP_MF | IP_OFFSET))
 		return DROP_NOT_FOR_IPV6;
-	fill_ip6(&e.ip, &was->ip, NEXT_ICMP6, IPV6_GROWTH - option);
-	fill_ip6(&e.quoted, &was->quoted, was->quoted.protocol, -option);
+	if (!e)
+		return DROP_HELPER_FAILED;
+	__builtin_memset(e, 0, sizeof(*e));
+	e->ip.src = e->quoted.dst = to->dst;
+	e->ip.dst = e->quoted.src = to->src;
+	fill_ip6(&e->ip, &was->ip, NEXT_ICMP6, IPV6_GROWTH - option);
+	fill_ip6(&e->quoted, &was->quoted, was->quoted.protocol, -option);
 	if (was->icmp.code == UNREACH_FRAG_NEEDED)
-		fill_too_big(&e.icmp, mtu);
+		fill_too_big(&e->icmp, mtu);
 	else
-		fill_unreach6(&e.icmp, was->icmp.code == UNREACH_PORT ? UNREACH6_PORT : UNREACH6_ADDRESS);
+		fill_unreach6(&e->icmp, was->icmp.code == UNREACH_PORT ? UNREACH6_PORT : UNREACH6_ADDRESS);
 	old = sum_of(&was->icmp, sizeof(*was) - sizeof(was->ip)) + (option ? quoted_option_sum(skb) : 0);
-	e.icmp.check = fold(old + (__u16)~fold(pseudo_sum6(&e.ip) + sum_of(&e.icmp, sizeof(e) - sizeof(e.ip))));
+	e->icmp.check = fold(old + (__u16)~fold(pseudo_sum6(&e->ip) + sum_of(&e->icmp, sizeof(*e) - sizeof(e->ip))));
 	if (change_version(skb, bpf_htons(ETH_P_IPV6), IPV6_GROWTH - option) ||
-	    bpf_skb_store_bytes(skb, L3, &e, sizeof(e), BPF_F_RECOMPUTE_CSUM))
+	    bpf_skb_store_bytes(skb, L3, e, sizeof(*e), BPF_F_RECOMPUTE_CSUM))
 		return DROP_HELPER_FAILED;
 	return 0;
 }

@@ -25,6 +25,7 @@ static __always_inline void flow_key_of(struct flow_key *key, __u64 own, const s
 {
 	int is_callee = side == FLOW_CALLEE;
 
+	*key = (struct flow_key){};
 	key->caller = is_callee ? x->peer.name : own;
 	key->callee = is_callee ? own : x->peer.name;
 	key->proto = x->key.proto;
@@ -38,15 +39,15 @@ static __always_inline void flow_key_of(struct flow_key *key, __u64 own, const s
  */
 CHECKED_ONCE int recall_side(const struct exchange *x, __u64 own)
 {
-	struct flow_key key = {};
+	struct flow_key *key = SCRATCH(SCRATCH_LEAF, struct flow_key);
 
-	if (!x)
+	if (!x || !key)
 		return -1;
-	flow_key_of(&key, own, x, FLOW_CALLEE);
-	if (bpf_map_lookup_elem(&flow_stats, &key))
+	flow_key_of(key, own, x, FLOW_CALLEE);
+	if (bpf_map_lookup_elem(&flow_stats, key))
 		return FLOW_CALLEE;
-	flow_key_of(&key, own, x, FLOW_CALLER);
-	return bpf_map_lookup_elem(&flow_stats, &key) ? FLOW_CALLER : -1;
+	flow_key_of(key, own, x, FLOW_CALLER);
+	return bpf_map_lookup_elem(&flow_stats, key) ? FLOW_CALLER : -1;
 }
 
 /* True if the own port looks like that of a caller. */
@@ -76,12 +77,12 @@ CHECKED_ONCE int allows_caller(const struct exchange *x, __u64 policy)
 
 CHECKED_ONCE int count_exchange(const struct exchange *x, __u64 own, __u64 verdict)
 {
-	struct flow_key key = {};
+	struct flow_key *key = SCRATCH(SCRATCH_LEAF, struct flow_key);
 
-	if (!x)
+	if (!x || !key)
 		return 0;
-	flow_key_of(&key, own, x, x->side);
-	return count_sample(&key, verdict, &x->sample);
+	flow_key_of(key, own, x, x->side);
+	return count_sample(key, verdict, &x->sample);
 }
 
 /* Judges a packet of a connection in the table. */
@@ -105,9 +106,9 @@ static __always_inline int judge_known(struct exchange *x, const struct ep_polic
 
 /* Judges a packet without an entry, and adds one unless the packet is denied. A denied scan adds no
  * entry for the callee, but can add entries for the caller. */
-static __always_inline int judge_unknown(struct exchange *x, const struct ep_policy *own, __u64 policy,
-					 const struct policy_ct_key *key)
+static __always_inline int judge_unknown(struct exchange *x, const struct ep_policy *own, __u64 policy)
 {
+	const struct policy_ct_key *key = &x->key;
 	struct policy_ct entry = {};
 	int side, is_guess, verdict = FLOW_ALLOWED;
 
@@ -139,7 +140,6 @@ static __always_inline int judge(struct exchange *x)
 {
 	struct ep_policy *own = policy_of(x->key.lidx);
 	struct policy_ct *known = 0;
-	struct policy_ct_key key;
 	__u64 policy;
 	int verdict;
 
@@ -148,15 +148,14 @@ static __always_inline int judge(struct exchange *x)
 	policy = policy_id(own);
 	if (!policy && !(own->identity.name && x->sample.bytes | x->sample.opens))
 		return FLOW_ALLOWED;
-	key = x->key;
-	key.task = own->identity.task;
-	if (key.proto != IPPROTO_TCP || !x->sample.opens)
-		known = bpf_map_lookup_elem(&policy_ct, &key);
+	x->key.task = own->identity.task;
+	if (x->key.proto != IPPROTO_TCP || !x->sample.opens)
+		known = bpf_map_lookup_elem(&policy_ct, &x->key);
 	/* Without a policy, too few datagrams come here to keep an entry alive. */
-	if (known && (key.proto == IPPROTO_TCP || !policy || known->expires >= now_s()))
+	if (known && (x->key.proto == IPPROTO_TCP || !policy || known->expires >= now_s()))
 		verdict = judge_known(x, own, policy, known);
 	else
-		verdict = judge_unknown(x, own, policy, &key);
+		verdict = judge_unknown(x, own, policy);
 	if (x->sample.bytes | x->sample.opens | verdict)
 		count_exchange(x, own->identity.name, verdict);
 	return verdict;

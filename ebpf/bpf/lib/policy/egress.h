@@ -15,17 +15,13 @@ struct egress {
 };
 
 /* True for a public address that no node is known to have. */
-CHECKED_ONCE int is_internet(const struct egress_key *key)
+static __always_inline int is_internet(const struct egress_key *key)
 {
-	struct addr6 addr6;
-	__be32 addr;
+	const struct addr6 *addr6 = &key->addr;
+	__be32 addr = addr6->word[3];
 
-	if (!key)
-		return 0;
-	addr6 = key->addr;
 	if (key->is_ipv6)
-		return bpf_ntohl(addr6.word[0]) >> 29 == 1 && !own_alias(&addr6) && !alias_of_peer(&addr6);
-	addr = addr6.word[3];
+		return bpf_ntohl(addr6->word[0]) >> 29 == 1 && !own_alias(addr6) && !alias_of_peer(addr6);
 	if (IN_RANGE(addr, 0, 0, 8) || IN_RANGE(addr, 10, 0, 8) || IN_RANGE(addr, 100, 64, 10) ||
 	    IN_RANGE(addr, 127, 0, 8) || IN_RANGE(addr, 169, 254, 16) || IN_RANGE(addr, 172, 16, 12) ||
 	    IN_RANGE(addr, 192, 168, 16) || IN_RANGE(addr, 198, 18, 15) || IN_RANGE(addr, 224, 0, 3))

@@ -73,12 +73,10 @@ CHECKED_ONCE int judge_end(const struct pkt *p, const struct ends *e, __u32 vni,
 }
 
 /* Returns 0 if both ends let a packet pass, else the verdict. */
-CHECKED_ONCE int judge_ends(const struct pkt *p, const struct ends *e, __u32 vni)
+static __always_inline int judge_ends(const struct pkt *p, const struct ends *e, __u32 vni)
 {
 	int verdict = FLOW_ALLOWED;
 
-	if (!p || !e)
-		return FLOW_UNKNOWN;
 	if (e->from && !p->err)
 		verdict = judge_end(p, e, vni, 0);
 	if (e->to && verdict < FLOW_DENIED)
@@ -90,9 +88,9 @@ CHECKED_ONCE int judge_ends(const struct pkt *p, const struct ends *e, __u32 vni
  * True if `judge_end` would allow a TCP segment to or from another node, and change nothing. Most packets
  * of a protected task end here, with one look-up.
  */
-static __noinline int is_established(const struct pkt *p, const struct ends *e, const struct ep *remote, __u32 vni)
+CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const struct ep *remote, __u32 vni)
 {
-	struct ep_policy *own = policy_of(e->from ?: e->to);
+	struct ep_policy *own = p && e && remote ? policy_of(e->from ?: e->to) : 0;
 	struct policy_ct_key key = {};
 	struct policy_ct *known;
 
@@ -135,12 +133,12 @@ static __always_inline int enforce(struct __sk_buff *skb, struct pkt *p, struct 
 }
 
 /* True if the endpoint `to` takes a broadcast or multicast. */
-CHECKED_ONCE int takes_multicast(struct pkt *p, __u32 from, __u32 to, __u32 vni)
+static __always_inline int takes_multicast(struct pkt *p, __u32 from, __u32 to, __u32 vni)
 {
 	struct ends e = { .from = from, .to = to };
 	struct ep_policy *own = policy_of(to);
 
-	if (!p || !own)
+	if (!own)
 		return 0;
 	if (own->policy)
 		ordered_frag_ports(p, vni);

@@ -101,6 +101,8 @@ static __always_inline int count_sample(const struct flow_key *key, __u64 verdic
 			add_total(TOTAL_UNCOUNTED);
 		return 0;
 	}
+	if (!is_within(&verdict, FLOW_ALLOWED, FLOW_DENIED))
+		return 0;
 	count = &stat->of[verdict];
 	count->seen = now_s();
 	if (s->opens)

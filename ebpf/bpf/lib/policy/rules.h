@@ -17,7 +17,7 @@ static __always_inline __u64 policy_id(const struct ep_policy *own)
 	return *(volatile const __u64 *)&own->policy;
 }
 
-static __noinline int has_rule(__u64 policy, __u64 peer, __u8 proto, __be16 port)
+static __always_inline int has_rule(__u64 policy, __u64 peer, __u8 proto, __be16 port)
 {
 	struct rule_key key = { .policy = policy, .peer = peer };
 
