@@ -53,8 +53,6 @@ static __noinline int set_flow_addr(struct __sk_buff *skb, struct pkt *p, __u32 
 	__be32 from = field == IP_SADDR ? p->src : p->dst;
 	__u32 check = l4_check(p);
 
-	if (from == to)
-		return 0;
 	if (check &&
 	    bpf_l4_csum_replace(skb, check, from, to, BPF_F_PSEUDO_HDR | 4 | udp_flag(p)))
 		return DROP_HELPER_FAILED;
@@ -80,7 +78,7 @@ static __noinline int set_flow_port(struct __sk_buff *skb, struct pkt *p, __u32 
 	__be16 from = field ? p->dport : p->sport;
 	__u32 check = l4_check(p);
 
-	if (from == to || p->frag == FRAG_LATER)
+	if (p->frag == FRAG_LATER)
 		return 0;
 	if (!check) /* SCTP: its checksum covers the ports */
 		return DROP_CT_INVALID;
@@ -135,12 +133,12 @@ static __noinline int apply(struct __sk_buff *skb, struct pkt *p, const struct x
 
 	if (p->err)
 		return apply_quoted(skb, p, x);
-	rc = set_flow_addr(skb, p, IP_SADDR, x->saddr);
-	if (!rc)
+	rc = p->src != x->saddr ? set_flow_addr(skb, p, IP_SADDR, x->saddr) : 0;
+	if (!rc && p->dst != x->daddr)
 		rc = set_flow_addr(skb, p, IP_DADDR, x->daddr);
-	if (!rc)
+	if (!rc && p->sport != x->sport)
 		rc = set_flow_port(skb, p, 0, x->sport);
-	if (!rc)
+	if (!rc && p->dport != x->dport)
 		rc = set_flow_port(skb, p, 2, x->dport);
 	return rc;
 }
@@ -148,13 +146,11 @@ static __noinline int apply(struct __sk_buff *skb, struct pkt *p, const struct x
 /* Decrements the TTL, which shares a 16-bit word of the header with the protocol. */
 static __noinline int dec_ttl(struct __sk_buff *skb, struct pkt *p)
 {
-	__u8 proto = 0, ttl;
+	__u8 proto = p->err ? IPPROTO_ICMP : p->proto, ttl;
 
 	if (p->ttl <= 1)
 		return DROP_TTL_EXPIRED;
 	ttl = p->ttl - 1;
-	if (bpf_skb_load_bytes(skb, L3 + 9, &proto, 1))
-		return DROP_MALFORMED;
 	if (bpf_l3_csum_replace(skb, L3 + IP_CHECK, bpf_htons(p->ttl << 8 | proto),
 				bpf_htons(ttl << 8 | proto), 2))
 		return DROP_HELPER_FAILED;

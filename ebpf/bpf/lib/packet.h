@@ -189,6 +189,13 @@ static __always_inline int parse_ip(struct __sk_buff *skb, __u32 off, struct pkt
 	return 0;
 }
 
+/* Start of an L4 header: its ports, and for TCP all up to the flags. */
+struct l4_start {
+	__be16 sport, dport;
+	__u8 unused[9];
+	__u8 tcp;
+};
+
 enum { NO_ICMP = -1, CUT_OFF = -2 };
 
 /*
@@ -197,7 +204,7 @@ enum { NO_ICMP = -1, CUT_OFF = -2 };
 static __always_inline int parse_ports(struct __sk_buff *skb, struct pkt *p)
 {
 	struct icmp icmp;
-	__be16 ports[2];
+	struct l4_start head;
 
 	if (p->frag == FRAG_LATER)
 		return NO_ICMP;
@@ -212,12 +219,13 @@ static __always_inline int parse_ports(struct __sk_buff *skb, struct pkt *p)
 	}
 	if (p->proto != IPPROTO_TCP && p->proto != IPPROTO_UDP && p->proto != IPPROTO_SCTP)
 		return NO_ICMP;
-	if (bpf_skb_load_bytes(skb, p->l4, ports, sizeof(ports)))
+	/* The quote in an ICMP error may end before the flags. */
+	if (p->proto == IPPROTO_TCP && !bpf_skb_load_bytes(skb, p->l4, &head, sizeof(head)))
+		p->tcp = head.tcp;
+	else if (bpf_skb_load_bytes(skb, p->l4, &head, offsetof(struct l4_start, unused)))
 		return CUT_OFF;
-	p->sport = ports[0];
-	p->dport = ports[1];
-	if (p->proto == IPPROTO_TCP)
-		bpf_skb_load_bytes(skb, p->l4 + 13, &p->tcp, 1);
+	p->sport = head.sport;
+	p->dport = head.dport;
 	return NO_ICMP;
 }
 
