@@ -102,10 +102,10 @@ fn protect(lab: &Lab, client: &str, mode: &str) {
     let nft = format!("ip netns exec {} nft add", lab.ns("h1"));
     must(&format!("{nft} table ip swarmnet"));
     must(&format!(
-        "{nft} chain ip swarmnet gateway {{ type nat hook prerouting priority dstnat ; }}"
+        "{nft} chain ip swarmnet nat_prerouting {{ type nat hook prerouting priority dstnat ; }}"
     ));
     must(&format!(
-        "{nft} rule ip swarmnet gateway meta ipsec exists fib daddr type local tcp dport 30000 \
+        "{nft} rule ip swarmnet nat_prerouting meta ipsec exists fib daddr type local tcp dport 30000 \
          dnat to 169.254.87.1"
     ));
 }

@@ -98,7 +98,8 @@ impl TableSpec {
         let to_host = |host| format!("iifname \"swg*\" ip daddr {NEXT_HOP} dnat to {host}");
         let mut chains = vec![
             Chain {
-                name: "gateway",
+                // nft has no quoted names, and each version reserves other words, such as `gateway`.
+                name: "nat_prerouting",
                 hook: "type nat hook prerouting priority dstnat",
                 rules: host.iter().map(to_host).chain(self.ipsec_clients()).collect(),
             },
@@ -333,7 +334,7 @@ mod tests {
             add table ip swarmnet
             delete table ip swarmnet
             table ip swarmnet {
-              chain gateway {
+              chain nat_prerouting {
                 type nat hook prerouting priority dstnat; policy accept;
                 iifname "swg*" ip daddr 169.254.1.1 dnat to 10.20.20.100 comment "swarmnet fdae83d39a3faa06"
               }
