@@ -36,6 +36,7 @@ pub mod pin;
 mod plain;
 pub mod probe;
 pub mod program;
+pub mod refusal;
 pub mod run_time;
 pub mod sizes;
 mod sys;

@@ -13,7 +13,9 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use aya::programs::{CgroupSock, CgroupSockAddr, Program, ProgramType, SchedClassifier};
+use aya::programs::{
+    CgroupSock, CgroupSockAddr, Program, ProgramError, ProgramType, SchedClassifier,
+};
 use aya::sys::{BpfHelper, is_helper_supported};
 use aya::{Ebpf, EbpfLoader};
 use thiserror::Error;
@@ -23,6 +25,7 @@ use crate::hook::Hook;
 use crate::kernel::KernelMaps;
 use crate::map::{MapError, MapId, Maps};
 use crate::pin::{PinError, Pins};
+use crate::refusal::Refusal;
 
 /// The compiled object.
 pub static OBJECT: &[u8] = aya::include_bytes_aligned!(concat!(env!("OUT_DIR"), "/swarmnet.bpf.o"));
@@ -80,13 +83,16 @@ pub enum DataplaneError {
     /// The kernel refused the object; the source contains the verifier's log.
     #[error("loading the eBPF object")]
     Load(#[source] Box<aya::EbpfError>),
-    /// The kernel refused a program; the source contains the verifier's log.
-    #[error("loading program {program}; swarmnet runs on Linux 5.15 or newer")]
+    /// The verifier refused a program.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// A program could not be loaded for another reason, such as missing rights.
+    #[error("loading program {program}")]
     Program {
         /// Name of the program.
         program: String,
         /// Error of the kernel.
-        source: Box<aya::programs::ProgramError>,
+        source: Box<ProgramError>,
     },
     /// The object lacks a program.
     #[error("the object has no program {program}")]
@@ -115,7 +121,7 @@ pub enum DataplaneError {
         /// Device.
         target: String,
         /// Error of the kernel.
-        source: Box<aya::programs::ProgramError>,
+        source: Box<ProgramError>,
     },
 }
 
@@ -166,17 +172,25 @@ impl Dataplane {
     /// half way, the earlier programs keep running.
     ///
     /// # Errors
-    /// `Pins` if `bpffs` is not a bpffs or contains a foreign map; `Load` or `Program` if the
-    /// kernel refuses the object (the source contains the verifier's log).
+    /// `Pins` if `bpffs` is not a bpffs or contains a foreign map; `Load`, `Refused` or `Program`
+    /// if the kernel refuses the object.
     pub fn load(options: &Options) -> Result<Self, DataplaneError> {
+        Self::load_from(OBJECT, options)
+    }
+
+    /// Does the work of [`Self::load`] with another build of [`OBJECT`].
+    ///
+    /// # Errors
+    /// Same errors as [`Self::load`].
+    pub fn load_from(object: &[u8], options: &Options) -> Result<Self, DataplaneError> {
         let pins = Pins::new(&options.bpffs);
         pins.create()?;
         pins.adopt_flows()?;
         let size = |map: MapId| options.sizes.get(&map).copied().unwrap_or(map.spec().max_entries);
         let other_sizes = pins.check(size)?;
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
-        let mut ebpf = load_object(&pins, run_mode, &size)?;
-        let programs = load_programs(&mut ebpf, |_| true)?;
+        let mut ebpf = load_object(object, &pins, run_mode, &size)?;
+        let programs = load_programs(object, &mut ebpf, |_| true)?;
         let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
         let plane =
             Self { maps, pins, mode: options.mode, programs, ebpf: Mutex::new(ebpf), other_sizes };
@@ -192,7 +206,7 @@ impl Dataplane {
     pub fn for_traces(bpffs: &Path) -> Result<Self, DataplaneError> {
         let pins = Pins::new(bpffs);
         let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
-        let ebpf = load_object(&pins, RUN_TRACE, &|map| map.spec().max_entries)?;
+        let ebpf = load_object(OBJECT, &pins, RUN_TRACE, &|map| map.spec().max_entries)?;
         let (mode, programs, other_sizes) = (AttachMode::Auto, BTreeMap::new(), Vec::new());
         Ok(Self { maps, pins, mode, programs, ebpf: Mutex::new(ebpf), other_sizes })
     }
@@ -201,12 +215,12 @@ impl Dataplane {
     /// and a trace needs only one or two on a node.
     ///
     /// # Errors
-    /// `Program` if the kernel refuses it.
+    /// `Refused` or `Program` if the kernel refuses it.
     pub fn load_for_trace(&mut self, hook: Hook) -> Result<(), DataplaneError> {
         let name = hook.program();
         let ebpf = self.ebpf.get_mut().unwrap_or_else(std::sync::PoisonError::into_inner);
         if !self.programs.contains_key(name) {
-            self.programs.extend(load_programs(ebpf, |other| other == name)?);
+            self.programs.extend(load_programs(OBJECT, ebpf, |other| other == name)?);
         }
         Ok(())
     }
@@ -248,6 +262,7 @@ impl Dataplane {
 const SHORT_TUNNEL_KEY: &str = "SWARMNET_TEST_SHORT_TUNNEL_KEY";
 
 fn load_object(
+    object: &[u8],
     pins: &Pins,
     run_mode: u32,
     size: &dyn Fn(MapId) -> u32,
@@ -266,25 +281,32 @@ fn load_object(
     for map in MapId::ALL {
         loader.map_max_entries(map.name(), size(*map));
     }
-    loader.load(OBJECT).map_err(|error| DataplaneError::Load(Box::new(error)))
+    loader.load(object).map_err(|error| DataplaneError::Load(Box::new(error)))
 }
 
 fn load_programs(
+    object: &[u8],
     ebpf: &mut Ebpf,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, OwnedFd>, DataplaneError> {
     let mut programs = BTreeMap::new();
     for (name, program) in ebpf.programs_mut().filter(|(name, _)| is_wanted(name)) {
-        let fd = load_program(program).map_err(|source| DataplaneError::Program {
-            program: name.to_owned(),
-            source: Box::new(source),
-        })?;
+        let fd = load_program(program).map_err(|error| load_error(name, object, error))?;
         programs.insert(name.to_owned(), fd);
     }
     Ok(programs)
 }
 
-fn load_program(program: &mut Program) -> Result<OwnedFd, aya::programs::ProgramError> {
+fn load_error(program: &str, object: &[u8], error: ProgramError) -> DataplaneError {
+    if let ProgramError::LoadError { verifier_log, .. } = &error
+        && let Some(refusal) = Refusal::read(program, object, &verifier_log.to_string())
+    {
+        return refusal.into();
+    }
+    DataplaneError::Program { program: program.to_owned(), source: Box::new(error) }
+}
+
+fn load_program(program: &mut Program) -> Result<OwnedFd, ProgramError> {
     if let Ok(tc) = <&mut SchedClassifier>::try_from(&mut *program) {
         tc.load()?;
     } else if let Ok(addr) = <&mut CgroupSockAddr>::try_from(&mut *program) {

@@ -47,6 +47,13 @@ pub enum TrialError {
     Packets(String),
 }
 
+impl TrialError {
+    /// True if the kernel's verifier has refused a program.
+    pub fn is_from_verifier(&self) -> bool {
+        matches!(self, Self::Programs(DataplaneError::Refused(_)))
+    }
+}
+
 /// Chooser of the source address of packets from the VXLAN device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TunnelSource {

@@ -28,6 +28,8 @@ pub(super) struct MachineFacts {
     pub(super) linux: String,
     /// Error of the kernel when loading the data plane, if any.
     pub(super) kernel: Result<TunnelSource, String>,
+    /// True if the error in `kernel` is the verifier's refusal of a program.
+    pub(super) is_refused_by_verifier: bool,
     pub(super) is_in_user_namespace: bool,
     /// Reason why swarmnet's nft table cannot be written.
     pub(super) nft_error: Option<String>,
@@ -191,6 +193,10 @@ fn kernel(facts: &MachineFacts) -> Finding {
         Ok(TunnelSource::Route) => {
             Finding::good(format!("{works}, from the source address of the route"))
         }
+        Err(error) if facts.is_refused_by_verifier => Finding::bad(
+            format!("on Linux {linux}, {error}"),
+            "report this line; a build with another compiler may load: CLANG=clang-19 cargo build --release",
+        ),
         Err(error) => Finding::bad(
             format!("Linux {linux} lacks something: {error}"),
             "swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights",

@@ -6,6 +6,7 @@ fn facts() -> MachineFacts {
     MachineFacts {
         linux: "6.1.0".to_owned(),
         kernel: Ok(TunnelSource::Programs),
+        is_refused_by_verifier: false,
         is_in_user_namespace: false,
         nft_error: None,
         lacks_nft: false,
@@ -160,6 +161,14 @@ fn faults_of_other_distributions_are_named() {
         let text = told(&facts);
         assert!(text.starts_with('✗') && text.contains(wanted) && text.len() < 500, "{text}");
     }
+}
+
+#[test]
+fn a_refusal_of_the_verifier_does_not_blame_the_kernels_version() {
+    let kernel = Err("built with clang version 99: R4 unbounded memory access".to_owned());
+    let text = told(&MachineFacts { kernel, is_refused_by_verifier: true, ..facts() });
+    assert!(text.contains("clang version 99: R4 unbounded") && text.contains("CLANG="), "{text}");
+    assert!(!text.contains("lacks") && !text.contains("5.15"), "{text}");
 }
 
 #[test]

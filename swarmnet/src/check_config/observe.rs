@@ -6,7 +6,7 @@ use std::path::Path;
 
 use ipnetwork::Ipv4Network;
 use nix::sys::utsname::uname;
-use swarmnet_agent::dataplane::trial::{try_firewall, try_kernel};
+use swarmnet_agent::dataplane::trial::{TrialError, try_firewall, try_kernel};
 use swarmnet_agent::dataplane::{encryption, overlay};
 use swarmnet_agent::debug::tunnels::{self, Tunnel};
 use swarmnet_agent::host_ports::socket_programs;
@@ -68,6 +68,9 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
             .then(try_firewall)
             .and_then(Result::err)
             .map(|error| error.to_string()),
+        is_refused_by_verifier: kernel
+            .as_ref()
+            .is_err_and(|error| error.downcast_ref().is_some_and(TrialError::is_from_verifier)),
         kernel: kernel.map_err(|error| format!("{error:#}")),
         network_error,
         lacks_nft: !has_program("nft"),
