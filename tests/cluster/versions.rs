@@ -1,11 +1,9 @@
 //! A docker CLI that is newer than the engine gets what its version promises, or is told that it cannot.
 
 use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::packages;
 
 use crate::lab::{Lab, SLEEPER, assert_contains};
-
-/// The CLI of the engine's age, for which a prune removes every unused volume.
-const OLD_CLI: &str = "/usr/bin/docker";
 
 pub(crate) fn a_prune_spares_named_volumes(lab: &Lab) {
     let on = |line: &str| lab.ok("node02", &line.split(' ').collect::<Vec<_>>());
@@ -28,7 +26,9 @@ pub(crate) fn a_prune_spares_named_volumes(lab: &Lab) {
     let pruned = on("docker volume prune --all --force --filter label!=kept");
     assert!(pruned.contains(&spared) && pruned.contains("precious"), "{pruned}");
     assert!(!pruned.contains(kept.trim()), "{pruned}");
-    assert_contains(&on(&format!("{OLD_CLI} volume prune --force")), "labelled");
+    // For CLI 20.10, a prune removes every unused volume.
+    let old_cli = packages::unpacked("bookworm", "docker.io").join("usr/bin/docker");
+    assert_contains(&on(&format!("{} volume prune --force", old_cli.display())), "labelled");
 }
 
 pub(crate) fn newer_wishes_reach_the_engine(lab: &Lab) {
@@ -53,7 +53,7 @@ pub(crate) fn newer_wishes_reach_the_engine(lab: &Lab) {
     let script = "trap exit\\ 7 USR1; while :; do sleep 0.1; done";
     let run = ["docker", "run", "-d", "--name", "c2", "--restart", "always", "busybox", "sh", "-c"];
     lab.ok("node02", &[&run[..], &[script]].concat());
-    on("docker stop --signal USR1 --timeout 30 c2");
+    on("docker stop --signal USR1 -t 30 c2");
     let ended = "docker inspect --format {{.State.Status}}{{.State.ExitCode}} c2";
     assert_eq!(on(ended), "exited7\n");
 

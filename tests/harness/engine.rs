@@ -1,4 +1,4 @@
-//! Docker Engines that tests and benchmarks run on. `lab/src/release.rs` pins their versions.
+//! Docker Engines that tests and benchmarks run on. If Debian's archive has other versions, the lab takes those.
 
 /// Docker Engine of a Debian release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

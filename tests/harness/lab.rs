@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::engine::Engine;
-use super::report;
+use super::{packages, report};
 
 /// Longest wait for any state. Generous: the machine may be busy, and nothing is timed here.
 pub const DEADLINE: Duration = Duration::from_secs(90);
@@ -126,6 +126,10 @@ impl Lab {
         STARTED.lock().unwrap().insert(lab.name.clone());
         let up = lab.lab(&[&["up", "--engine", engine.release()], options].concat());
         assert!(up.ok(), "the lab {} does not start: {}", lab.name, up.stderr);
+        up.stderr
+            .lines()
+            .filter(|line| line.starts_with("note: "))
+            .for_each(|note| println!("{note}"));
         lab
     }
 
@@ -148,9 +152,14 @@ impl Lab {
 
     fn command(&self, args: &[&str]) -> Command {
         let binary = binaries().join("swarmnet-lab");
-        assert!(binary.exists(), "{} is missing; run: make build", binary.display());
+        assert!(
+            binary.exists(),
+            "{} is missing; make case and make bench build it",
+            binary.display()
+        );
         let mut command = Command::new(binary);
         command.args(["--name", &self.name]).args(args).stdin(Stdio::null());
+        command.env("PATH", packages::path_with_docker_cli());
         if matches!(args, ["up" | "start", ..]) {
             // Variables reach the daemons: all of them serve the page, also after a reboot.
             command.env("SWARMNET_PAGE_ADDR", "0.0.0.0:8443");

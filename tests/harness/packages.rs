@@ -2,7 +2,8 @@
 #![expect(clippy::disallowed_methods, reason = "runs a script for tests")]
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 /// Returns the folder with the files of a package, which is fetched at its first use.
 pub fn unpacked(release: &str, package: &str) -> PathBuf {
@@ -12,4 +13,17 @@ pub fn unpacked(release: &str, package: &str) -> PathBuf {
     let status = fetch.arg(release).arg(&folder).arg(package).status();
     assert!(status.is_ok_and(|it| it.success()), "{package} of Debian {release} cannot be fetched");
     folder
+}
+
+/// Returns `PATH` with the docker CLI of the tests in front: the machine's own may be too old or too new.
+pub fn path_with_docker_cli() -> &'static str {
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        let mut fetch = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/lab/fetch-tool.sh"));
+        let output =
+            fetch.arg("docker").stderr(Stdio::inherit()).output().expect("the script starts");
+        let program = String::from_utf8_lossy(&output.stdout);
+        let folder = program.strip_suffix("/docker\n").expect("the docker CLI can be fetched");
+        format!("{folder}:{}", std::env::var("PATH").unwrap_or_default())
+    });
+    &PATH
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, bench, fuzz, kernels, machines, release, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, bench, fuzz, kernels, bare, machines, release, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -30,6 +30,8 @@ need_static_busybox() {
     if ldd "$(command -v busybox)" 2>/dev/null | grep -q '=>'; then missing+=(busybox-static); fi
 }
 
+need_keyring() { need debian-archive-keyring /usr/share/keyrings/debian-archive-keyring.gpg; }
+
 need_group() {
     case $1 in
         build)
@@ -49,9 +51,13 @@ need_group() {
             need procps ps
             need curl curl
             need docker.io dockerd
+            need docker-cli docker
+            # With AppArmor in the kernel, an engine starts no container without this program.
+            ! grep -qs Y /sys/module/apparmor/parameters/enabled || need apparmor apparmor_parser
             need docker-registry docker-registry
             need libfaketime "/usr/lib/$(uname -m)-linux-gnu/faketime/libfaketimeMT.so.1"
             need nginx-light nginx
+            need_keyring
             need_static_busybox
             ;;
         test)
@@ -72,6 +78,17 @@ need_group() {
             need_emulator "$(dpkg --print-architecture)"
             need cpio cpio
             need xz-utils unxz
+            need iproute2 ip
+            need nftables nft
+            need ethtool ethtool
+            need_keyring
+            need_static_busybox
+            ;;
+        bare)
+            need debootstrap debootstrap
+            need docker.io dockerd
+            need docker-cli docker
+            need_keyring
             ;;
         machines)
             need_emulator "$(dpkg --print-architecture)"
@@ -115,9 +132,15 @@ if [ ${#missing[@]} -eq 0 ]; then
     exit 0
 fi
 
-echo "Debian packages to install: ${missing[*]}"
+mapfile -t missing < <(printf '%s\n' "${missing[@]}" | sort -u)
+refuse() { echo "missing packages, by Debian's names: ${missing[*]}. $1" >&2; exit 1; }
+command -v apt-get >/dev/null || refuse "This system has no apt: install them by hand, or use make in-container."
 as_root=()
-[ "$(id -u)" -eq 0 ] || as_root=(sudo)
+if [ "$(id -u)" -ne 0 ]; then
+    as_root=(sudo)
+    sudo true 2>/dev/null || refuse "Let root run: $0 $*"
+fi
+echo "Debian packages to install: ${missing[*]}"
 
 installed() {
     dpkg-query --show --showformat '${db:Status-Status} ${binary:Package}\n' |
@@ -149,9 +172,8 @@ if [ ! -e $policy ]; then
     trap '"${as_root[@]}" rm -f $policy; disable_new_units' EXIT
 fi
 
-"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-    "${missing[@]}" || {
-    "${as_root[@]}" apt-get update
-    "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-        "${missing[@]}"
-}
+# Another source of the machine may be broken; the installation tells whether that matters.
+"${as_root[@]}" apt-get update -qq || true
+# Before Debian 13, and in Ubuntu, the CLI is a part of the engine's package.
+[[ $(apt-cache show docker-cli 2>/dev/null) = *Version:* ]] || missing=("${missing[@]/#docker-cli/docker.io}")
+"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${missing[@]}"

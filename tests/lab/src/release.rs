@@ -5,6 +5,7 @@
 //! containerd, runc, iptables and libraries. All else is the host's, and what is mounted on one side
 //! appears on the other, so the daemon finds sandboxes and volumes where an installed engine has them.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -18,7 +19,7 @@ use crate::spec::lock_file;
 const FETCH_PACKAGES: &str = include_str!("../fetch-packages.sh");
 /// The engine runs `ps` for `docker top`, and reads the name of its system in `base-files`.
 const TOOLS: [&str; 2] = ["procps", "base-files"];
-/// Variable that names another version of the engine than the pinned one.
+/// Variable that demands a version of the engine.
 const VERSION_VARIABLE: &str = "SWARMNET_LAB_ENGINE_VERSION";
 /// Arguments: the release's `/usr`, then the command.
 const BECOME_WITH_USR: &str =
@@ -44,7 +45,12 @@ impl Release {
         }
     }
 
-    /// Returns the pinned version of the engine. Debian's revision of this version may change.
+    /// Returns the suites that may give the release's packages, for `fetch-packages.sh`.
+    fn suites(self) -> &'static str {
+        if self == Self::Sid { "sid,testing,trixie" } else { self.code_name() }
+    }
+
+    /// Returns the version of the engine that the cluster cases were written for.
     fn engine_version(self) -> &'static str {
         match self {
             Self::Bookworm => "20.10.24",
@@ -60,19 +66,30 @@ pub(crate) fn usr(release: Release) -> Result<PathBuf> {
     let _guard = lock_file(&engines.join("lock"), "another lab that fetches an engine")?;
     let root = engines.join(release.code_name());
     let chosen = std::env::var(VERSION_VARIABLE).ok();
-    unpack_engine(release, chosen.as_deref().unwrap_or(release.engine_version()), &root)?;
+    unpack_engine(release, chosen.as_deref(), &root)?;
+    let versions =
+        fs::read_to_string(root.join(".versions")).context("reading the engine's version")?;
+    if let Some(note) = other_version(release, &versions) {
+        eprintln!("{note}");
+    }
     Ok(root.join("usr"))
 }
 
-fn unpack_engine(release: Release, version: &str, root: &Path) -> Result<()> {
-    let engine = format!("docker.io={version}+*");
+/// Unpacks the engine with this version, or with the version that the archive has.
+fn unpack_engine(release: Release, version: Option<&str>, root: &Path) -> Result<()> {
+    let engine = version.map_or("docker.io".to_owned(), |version| format!("docker.io={version}+*"));
+    let demand =
+        version.map(|version| format!(" for {VERSION_VARIABLE}={version}")).unwrap_or_default();
     unpack(release, &[&[engine.as_str()], &TOOLS[..]].concat(), root).with_context(|| {
-        format!(
-            "getting Docker Engine {version} of Debian {}; if Debian has another version now, try that \
-             with {VERSION_VARIABLE}, then pin it in tests/lab/src/release.rs",
-            release.code_name()
-        )
+        format!("getting the Docker Engine of Debian {}{demand}", release.code_name())
     })
+}
+
+/// Returns a note if a list of packages has another engine than the usual one.
+fn other_version(release: Release, versions: &str) -> Option<String> {
+    let package = versions.lines().find_map(|line| line.strip_prefix("docker.io\t"))?;
+    let (found, usual) = (package.split(['+', '-']).next()?, release.engine_version());
+    (found != usual).then(|| format!("note: Docker Engine {found} runs in place of {usual}"))
 }
 
 /// Unpacks packages of a release, and all they need, into a folder; does nothing if they are there.
@@ -81,7 +98,7 @@ pub(crate) fn unpack(release: Release, packages: &[&str], root: &Path) -> Result
     // The script is in a variable, because an error shows the whole command line.
     fetch.env("SCRIPT", FETCH_PACKAGES);
     fetch.args(["-c", r#"eval "$SCRIPT""#, "fetch-packages.sh", "--with-dependencies"]);
-    fetch.arg(release.code_name()).arg(root).args(packages);
+    fetch.arg(release.suites()).arg(root).args(packages);
     eprint!("{}", output_of(&mut fetch)?);
     Ok(())
 }
@@ -99,11 +116,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn another_engine_is_named_but_not_another_revision() {
+        let note =
+            |version| other_version(Release::Sid, &format!("runc\t1.3\ndocker.io\t{version}\n"));
+        assert_eq!(note("28.5.2+dfsg9-1"), None);
+        assert_eq!(
+            note("29.1.0+dfsg1-2").unwrap(),
+            "note: Docker Engine 29.1.0 runs in place of 28.5.2"
+        );
+    }
+
+    #[test]
     #[ignore = "needs Debian's archive; run by make test"]
-    fn another_version_in_the_archive_is_refused() {
+    fn a_demanded_version_that_the_archive_lacks_is_refused() {
         let folder = tempfile::tempdir().unwrap();
-        let error =
-            unpack_engine(Release::Bookworm, "20.10.2", &folder.path().join("root")).unwrap_err();
+        let error = unpack_engine(Release::Bookworm, Some("20.10.2"), &folder.path().join("root"))
+            .unwrap_err();
         let text = format!("{error:#}");
         assert!(text.contains("'20.10.2+*'") && text.contains(VERSION_VARIABLE), "{text}");
         assert!(!folder.path().join("root").exists());
