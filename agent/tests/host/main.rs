@@ -5,6 +5,7 @@
 mod dataplane;
 mod dns;
 mod netlink;
+mod nft_versions;
 mod tasks;
 mod test_host;
 mod with_wireguard;

@@ -183,7 +183,7 @@ fn published_at(port: u16) -> PortAddress {
     PortAddress { protocol: 6, address: Ipv4Addr::UNSPECIFIED, port }
 }
 
-fn table() -> TableSpec {
+pub(crate) fn table() -> TableSpec {
     let host = [192, 0, 2, 1].into();
     TableSpec {
         host: Some(host),
