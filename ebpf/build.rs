@@ -18,7 +18,8 @@ fn compile(object: &Path) {
     #[expect(clippy::disallowed_methods, reason = "build scripts may run the compiler")]
     let mut command = Command::new(&clang);
     command
-        .args(["-target", "bpf", "-mcpu=v3", "-O2", "-g", "-Wall", "-Werror", "-Ibpf"])
+        // Without -Werror: a warning of a newer clang must not stop a user's build.
+        .args(["@bpf/compile_flags.txt", "-Ibpf"])
         .args(system_includes())
         .args(["-c", "bpf/swarmnet.bpf.c", "-o"])
         .arg(object);

@@ -370,7 +370,6 @@ pub(crate) fn link_update(link: BorrowedFd<'_>, prog: BorrowedFd<'_>) -> io::Res
 pub(crate) struct TestRun {
     pub(crate) retval: u32,
     pub(crate) data: Vec<u8>,
-    pub(crate) duration_ns: u32,
 }
 
 /// Size of `__sk_buff`, and offset of its field `gso_size`.
@@ -380,7 +379,6 @@ const SKB_GSO_SIZE: usize = 176;
 /// Options of a test run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct TestMode {
-    pub(crate) repeat: u32,
     /// Segment length, if the frame consists of several segments; 0 for a single packet.
     pub(crate) gso_size: u32,
     /// True if the frame comes with the checksum of the whole packet, as from a NIC that computes
@@ -402,13 +400,13 @@ pub(crate) fn test_run(prog: BorrowedFd<'_>, frame: &[u8], mode: TestMode) -> io
         data_out: addr_mut(&mut data),
         ctx_in: addr(&skb),
         ctx_size_in: size(SKB_SIZE)?,
-        repeat: mode.repeat,
+        repeat: 1,
         flags: if mode.checksum_complete { TEST_RUN_CHECKSUM_COMPLETE } else { 0 },
         ..Default::default()
     };
     bpf(PROG_TEST_RUN, &mut attr)?;
     data.truncate(attr.size_out as usize);
-    Ok(TestRun { retval: attr.retval, data, duration_ns: attr.duration })
+    Ok(TestRun { retval: attr.retval, data })
 }
 
 /// A shared mapping of an MMAPABLE array.

@@ -142,26 +142,12 @@ impl TestRunner<'_> {
         let key = 0_u32.as_bytes();
         sys::map_update(self.test_in.as_fd(), key, arrival.input.as_bytes())?;
         sys::map_update(self.test_out.as_fd(), key, TestOut::default().as_bytes())?;
-        let mode = TestMode {
-            repeat: 1,
-            gso_size: arrival.gso_size,
-            checksum_complete: self.checksum_complete,
-        };
+        let mode =
+            TestMode { gso_size: arrival.gso_size, checksum_complete: self.checksum_complete };
         let run = sys::test_run(self.program, &arrival.frame, mode)?;
         let mut out = vec![0; size_of::<TestOut>()];
         sys::map_lookup(self.test_out.as_fd(), key, &mut out)?;
         let out = TestOut::from_bytes(&out).unwrap_or_default();
         Ok(RunOutcome { verdict: run.retval, frame: run.data, out })
-    }
-
-    /// Returns the mean duration of a run in nanoseconds. Each run gets the frame that the run
-    /// before has left, so the program should change nothing in `arrival` but the MACs.
-    ///
-    /// # Errors
-    /// The kernel refused the run.
-    pub fn duration_ns(&self, arrival: &TestFrame, repeat: u32) -> io::Result<u32> {
-        sys::map_update(self.test_in.as_fd(), 0_u32.as_bytes(), arrival.input.as_bytes())?;
-        let mode = TestMode { repeat, ..TestMode::default() };
-        Ok(sys::test_run(self.program, &arrival.frame, mode)?.duration_ns)
     }
 }

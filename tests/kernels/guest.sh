@@ -27,13 +27,27 @@ serve() {
 
 # The tables about what the kernel's helpers do with a packet (sums, room, length), and the verifier's work.
 tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ budget::the_verifier "$@"; }
-# More tables, also for branches that the verifier of Linux 6.1 might take for dead.
+# More tables.
 packets() {
     tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls \
         fragments::a_ fragments::published_ vip::later_fragments overlay::broadcast_
 }
 # The tables of the gate, without the slow ones.
 short_packets() { tables mesh::an_outside; }
+# All packet tests: the verifier of Linux 6.1 may take a live branch for dead. Emulation is too slow for all
+# random frames.
+all_packets() (
+    export SWARMNET_MODEL_FRAMES=10000
+    run "$SWARMNET_TEST_PACKETS"
+)
+
+# The objects of other compilers.
+compilers() {
+    for object in $SWARMNET_TEST_OTHER_OBJECTS; do
+        echo "== $object"
+        (export SWARMNET_TEST_OBJECT="$object" && run "$SWARMNET_TEST_PACKETS" verifier::takes_)
+    done
+}
 
 encryption() {
     run "$SWARMNET_TEST_IPSEC" answers_

@@ -87,7 +87,8 @@ fill_root() { # folder
         wanted=
     fi
     for tool in $wanted ${WITH:-}; do
-        found=$(command -v "$tool") || { echo "$tool is missing: make build" >&2; exit 1; }
+        found=$tool
+        [[ $tool = /* && -f $tool ]] || found=$(command -v "$tool") || { echo "$tool is missing: make build" >&2; exit 1; }
         copy "$root" "$(realpath -s "$found")"
     done
     # A shell, for example, is among the tools for the other processor.

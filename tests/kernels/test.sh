@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Runs the eBPF tests on the kernels that README promises, each in an emulated machine.
-# usage: tests/kernels/test.sh [--short] [SUITE…]        SUITE as for run-on.sh; without one: all
-# One boot per kernel runs the checks of guest.sh; with --short only the packet tables and the daemon's start.
+# usage: tests/kernels/test.sh [--short | --packets] [SUITE…]        SUITE as for run-on.sh; without one: all
+# One boot per kernel runs the checks of guest.sh; with --short only some packet tables and the daemon's start,
+# with --packets only the packet tests. Root is not needed.
 # Needs what `make build` builds; PROFILE=dev takes the gate's build.
 # ARCH=arm64: on a kernel for this processor, with what `ARCH=arm64 packaging/build.sh release` builds.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-short=
-if [ "${1:-}" = --short ]; then short=yes; shift; fi
+part=
+case ${1:-} in --short | --packets) part=${1#--}; shift ;; esac
 [ $# -gt 0 ] || set -- no-btf bookworm trixie sid
 tests/lab/install-packages.sh kernels
 
@@ -23,11 +24,16 @@ logs=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$logs"' EXIT
 
 export SWARMNET_TEST_DAEMON=$PWD/$built/swarmnet
-export WITH="$PWD/tests/kernels/guest.sh $SWARMNET_TEST_DAEMON"
+export WITH=$PWD/tests/kernels/guest.sh
+if [ "$part" != packets ]; then
+    SWARMNET_TEST_OTHER_OBJECTS=$(tests/compilers.sh "$([ -n "$part" ] && echo one || echo all)" | xargs)
+    export SWARMNET_TEST_OTHER_OBJECTS
+    WITH+=" $SWARMNET_TEST_DAEMON $SWARMNET_TEST_OTHER_OBJECTS"
+fi
 programs=(packets)
 # All checks of one kernel take over 20 minutes on a slow processor.
-[ -n "$short" ] || export SECONDS_MAX=${SECONDS_MAX:-3600}
-[ -n "$short" ] || programs+=(ipsec host attach)
+[ -n "$part" ] || export SECONDS_MAX=${SECONDS_MAX:-3600}
+[ -n "$part" ] || programs+=(ipsec host attach)
 for name in "${programs[@]}"; do
     path=$("${CARGO:-cargo}" test --profile "$profile" --workspace --all-features "${target[@]}" --test "$name" \
         --no-run --message-format=json-render-diagnostics | sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' |
@@ -38,12 +44,13 @@ done
 
 on_kernel() { # suite
     local checks
-    case $1,$short in
+    case $1,$part in
+        *,packets) checks=(all_packets) ;;
         no-btf,*) checks=(serve) ;; # BTF decides only whether the programs load
-        *,yes) checks=(short_packets serve) ;;
-        bookworm,) checks=(packets encryption clsact short_key serve without_modules) ;;
-        trixie,) checks=(packets encryption tcx stacked serve) ;;
-        *) checks=(packets encryption tcx serve) ;;
+        *,short) checks=(short_packets compilers serve) ;;
+        bookworm,) checks=(all_packets compilers encryption clsact short_key serve without_modules) ;;
+        trixie,) checks=(packets compilers encryption tcx stacked serve) ;;
+        *) checks=(packets compilers encryption tcx serve) ;;
     esac
     tests/kernels/run-on.sh "$1" /usr/bin/sh "$PWD/tests/kernels/guest.sh" "${checks[@]}"
 }

@@ -55,6 +55,7 @@ fn asks(client: &UdpSocket) -> bool {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_allowed_address_counts_only_where_the_routes_lead_back_to_it() {
     let lab = Lab::new_serving("al", &["t1", "t3"]);
     container(&lab);
@@ -88,6 +89,7 @@ fn an_allowed_address_counts_only_where_the_routes_lead_back_to_it() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn policy_routing_decides_by_which_device_an_allowed_client_may_come() {
     let lab = Lab::new_serving("pr", &["t1"]);
     container(&lab);

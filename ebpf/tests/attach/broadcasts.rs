@@ -45,6 +45,7 @@ fn listen(lab: &Lab, task: &str, addr: Ipv4Addr) -> mpsc::Receiver<String> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn reach_each_other_task_of_the_network_on_this_node_once() {
     let mut lab = Lab::new("bc", swarmnet_ebpf::program::AttachMode::Auto);
     lab.add_task(&task_on(OVERLAY, 0, "t5", 7, 7, 5));

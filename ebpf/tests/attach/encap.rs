@@ -24,6 +24,7 @@ fn sent_by_vxlan(lab: &Lab) -> u64 {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_kernel_of_another_node_accepts_outer_packets_of_the_programs() {
     let (lab, before) = acquainted("encap");
     let maps = lab.hosts[1].maps();
@@ -45,6 +46,7 @@ fn the_kernel_of_another_node_accepts_outer_packets_of_the_programs() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn outer_packets_follow_routes_and_rules_without_an_agent() {
     let (lab, _) = acquainted("rules");
     let ip = |line: &str| must(&format!("ip -n {} {line}", lab.ns("h1")));

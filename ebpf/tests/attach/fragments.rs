@@ -44,6 +44,7 @@ fn fragments(id: u16, to: [u8; 4], port: u16) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_datagram_arrives_whatever_the_order_of_its_fragments() {
     let lab = Lab::new_serving("fo", &["t1", "t3"]);
     let (hearing, raw) = inside(&lab.ns("c"), || {
@@ -71,6 +72,7 @@ fn a_datagram_arrives_whatever_the_order_of_its_fragments() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_fragment_may_overtake_the_first_one_between_the_nodes() {
     let lab = Lab::new("fn", swarmnet_ebpf::program::AttachMode::Auto);
     let task = inside(&lab.ns("t1"), || UdpSocket::bind("0.0.0.0:80").unwrap());

@@ -84,6 +84,7 @@ fn address_seen(lab: &Lab, from: &str, to: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn tasks_see_one_alias_or_the_real_address_whatever_the_devices_offload() {
     let lab = with_listeners(dual_stack("6"));
     assert_eq!(address_seen(&lab, "c", PORT), "fd20::50");
@@ -102,6 +103,7 @@ fn tasks_see_one_alias_or_the_real_address_whatever_the_devices_offload() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn visitors_come_by_devices_without_ethernet_headers() {
     let lab = with_listeners(Lab::new_serving("6tun", &["t1", "t3"]));
     connect_by_tun(&lab);
@@ -126,6 +128,7 @@ fn behind_a_narrow_link(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn tasks_learn_the_mtu_of_the_way_to_a_visitor() {
     let lab = with_listeners(dual_stack("6mtu"));
     behind_a_narrow_link(&lab);
@@ -153,6 +156,7 @@ pub(crate) fn ask(lab: &Lab, from: &str, to: &str) -> Result<SocketAddr, ErrorKi
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn visitors_are_refused_at_once_if_nobody_listens() {
     let lab = dual_stack("6no");
     for backends in [&[][..], &[2], &[4]] {
@@ -163,6 +167,7 @@ fn visitors_are_refused_at_once_if_nobody_listens() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_host_calls_its_own_addresses_and_its_programs_keep_their_visitors() {
     let lab = dual_stack("6own");
     attach_sockets(&lab.hosts[0]);
@@ -180,6 +185,7 @@ fn the_host_calls_its_own_addresses_and_its_programs_keep_their_visitors() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_flood_of_new_addresses_takes_nothing_from_an_idle_visitor() {
     let lab = dual_stack("6fl");
     lab.serve_by(&[4]);

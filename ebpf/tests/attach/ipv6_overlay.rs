@@ -63,6 +63,7 @@ fn pings(lab: &Lab, to: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn tasks_reach_each_other_and_vips_by_ipv6() {
     let lab = dual_stack("6ov");
     assert_answers(&lab, "[fd01::4]:80", "fd01::3");
@@ -77,6 +78,7 @@ fn tasks_reach_each_other_and_vips_by_ipv6() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn tcp_to_an_ipv6_vip_is_balanced_at_the_socket() {
     let lab = dual_stack("6sock");
     balance_sockets(&lab);
@@ -96,6 +98,7 @@ fn tcp_to_an_ipv6_vip_is_balanced_at_the_socket() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn ipv6_for_another_node_is_encapsulated_by_the_programs() {
     let lab = dual_stack("6enc");
     assert!(pings(&lab, "[fd01::5]:80"));
@@ -119,6 +122,7 @@ fn ipv6_for_another_node_is_encapsulated_by_the_programs() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_is_refused_at_once_by_ipv6() {
     let lab = dual_stack("6ono");
     let addr = Be32::new(Ipv4Addr::new(10, 0, 1, 9));
@@ -134,6 +138,7 @@ fn a_task_is_refused_at_once_by_ipv6() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn tasks_learn_a_narrow_tunnel_but_keep_the_least_mtu_of_ipv6() {
     let lab = dual_stack("6omtu");
     lab.serve_by(&[3]);
@@ -149,6 +154,7 @@ fn tasks_learn_a_narrow_tunnel_but_keep_the_least_mtu_of_ipv6() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_sends_only_from_its_own_ipv6_address() {
     let lab = dual_stack("6osp");
     for (sent, foreign) in (1..).zip(["fd01::6", "fd01::103", "fd02::3"]) {

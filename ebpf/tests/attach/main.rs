@@ -92,11 +92,13 @@ fn all_walks(tag: &str, mode: AttachMode) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn all_walks_work_on_tcx() {
     all_walks("x", AttachMode::Tcx);
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn all_walks_work_on_clsact() {
     all_walks("c", AttachMode::Clsact);
 }
@@ -116,6 +118,7 @@ fn expected(via: AttachKind) -> Vec<(String, AttachKind)> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_restart_keeps_flows_and_the_other_mode_takes_over_without_doubles() {
     let lab = Lab::new("r", AttachMode::Auto);
     for task in &lab::TASKS {
@@ -164,6 +167,7 @@ fn attach_all(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn what_is_detached_is_off_the_device_and_a_lost_device_is_forgotten() {
     for (tag, mode) in [("dx", AttachMode::Tcx), ("dc", AttachMode::Clsact)] {
         let lab = Lab::new(tag, mode);
@@ -200,6 +204,7 @@ fn attach_sockets(host: &lab::Host) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn sockets_are_balanced_without_touching_packets_and_others_are_left_alone() {
     let lab = Lab::new("s", AttachMode::Auto);
     for task in &lab::TASKS {
@@ -251,6 +256,7 @@ fn sockets_are_balanced_without_touching_packets_and_others_are_left_alone() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_pinned_map_of_another_size_is_kept_and_a_foreign_one_is_refused() {
     let lab = Lab::new("p", AttachMode::Auto);
     let (asked, error) = lab.hosts[0].run(|plane| {
@@ -271,6 +277,7 @@ fn a_pinned_map_of_another_size_is_kept_and_a_foreign_one_is_refused() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn another_tools_filter_still_sees_what_is_not_ours() {
     let lab = Lab::new("o", AttachMode::Tcx);
     let host = &lab.hosts[0];
@@ -295,6 +302,7 @@ fn another_tools_filter_still_sees_what_is_not_ours() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_clsact_filter_of_another_tool_stays() {
     let lab = Lab::new("of", AttachMode::Clsact);
     let host = &lab.hosts[0];

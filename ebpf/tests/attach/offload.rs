@@ -17,6 +17,7 @@ use crate::lab::{Host, NODES, TASKS, inside, must};
 use crate::pitfalls::{BULK, serving};
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn bulk_arrives_whatever_the_devices_offload() {
     let lab = serving("bulk");
     lab.serve_by(&[3]);
@@ -62,6 +63,7 @@ fn by_device(host: &Host) -> u64 {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn frames_of_other_nodes_do_not_take_the_way_by_the_vxlan_device() {
     let lab = serving("decap");
     lab.serve_by(&[3]);
@@ -101,6 +103,7 @@ fn answered_train(to: SocketAddrV4, len: u16, count: usize) -> usize {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_train_of_datagrams_arrives_as_datagrams() {
     let lab = serving("train");
     lab.serve_by(&[3]);
@@ -147,6 +150,7 @@ fn sums_in_tunnel(host: &Host, work: impl FnOnce()) -> Vec<u32> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_tunnel_without_offload_finishes_checksums_before_the_network_card() {
     let lab = serving("sums");
     let [sender, receiver] = &lab.hosts[..] else { panic!("two hosts") };
@@ -164,6 +168,7 @@ fn a_tunnel_without_offload_finishes_checksums_before_the_network_card() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_may_pass_on_what_came_from_another_node() {
     let lab = serving("router");
     // Behind t3 there is a network of its own, as of containers inside a container.

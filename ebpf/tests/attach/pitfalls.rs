@@ -38,6 +38,7 @@ pub(crate) fn serving(tag: &str) -> Lab {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn datagrams_of_every_size_arrive_on_every_walk() {
     let lab = serving("size");
     lab.serve_by(&[3]);
@@ -52,6 +53,7 @@ fn datagrams_of_every_size_arrive_on_every_walk() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_tunnel_narrower_than_the_tasks_tells_them() {
     let lab = serving("tell");
     lab.serve_by(&[3]);
@@ -69,6 +71,7 @@ fn a_tunnel_narrower_than_the_tasks_tells_them() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_outside_clients_long_datagram_arrives_whole_and_is_counted() {
     let lab = serving("long");
     lab.serve_by(&[3]);
@@ -81,6 +84,7 @@ fn an_outside_clients_long_datagram_arrives_whole_and_is_counted() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn two_networks_may_have_the_same_addresses() {
     let mut lab = Lab::new_serving("o2", &["t1"]);
     for task in [task_on(OTHER, 0, "t5", 3, 5, 5), task_on(OTHER, 1, "t6", 5, 6, 7)] {
@@ -118,6 +122,7 @@ fn answered_lengths(to: SocketAddrV4) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_wrong_sum_is_discarded_by_the_receiver_and_no_sum_is_accepted() {
     let lab = serving("sum");
     for backend in [2, 3] {
@@ -153,6 +158,7 @@ fn send_cut_off(len: usize) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_frame_without_a_whole_ip_header_is_malformed() {
     let lab = Lab::new_serving("cut", &[]);
     for len in [15, 20, 33] {

@@ -21,6 +21,7 @@ fn all_are_accepted(lab: &Lab, from: &str, to: &str) -> bool {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn connections_avoid_a_host_that_is_cut_off_until_it_answers_again() {
     let lab = Lab::new_serving("si", &["t2", "t3"]);
     lab.serve_by(&[2, 3]);

@@ -89,6 +89,7 @@ fn take_over(lab: &Lab) -> (bool, usize) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_upgrade_with_other_layouts_leaves_one_set_of_programs_and_cuts_no_connection() {
     for (tag, mode, via, other) in [
         ("ux", AttachMode::Tcx, AttachKind::Tcx, Other::Tables),
@@ -124,6 +125,7 @@ fn an_upgrade_with_other_layouts_leaves_one_set_of_programs_and_cuts_no_connecti
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_answer_that_is_under_way_arrives_after_an_upgrade_with_other_tables() {
     let lab = Lab::new("ua", AttachMode::Auto);
     TASKS.iter().for_each(|task| lab.server(task.name));
@@ -149,6 +151,7 @@ fn an_answer_that_is_under_way_arrives_after_an_upgrade_with_other_tables() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_upgrade_to_larger_flow_tables_keeps_the_flows_and_their_table() {
     let lab = Lab::new("ul", AttachMode::Auto);
     TASKS.iter().for_each(|task| lab.server(task.name));

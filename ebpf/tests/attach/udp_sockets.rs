@@ -93,6 +93,7 @@ impl Client {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_connected_socket_outlives_its_backends() {
     let lab = lab("uo", &["t1", "t2", "t3", "t4"]);
     lab.serve_by(&[3]);
@@ -123,6 +124,7 @@ fn a_connected_socket_outlives_its_backends() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_draining_backend_keeps_its_sockets_until_it_ends() {
     let lab = lab("ud", &["t3"]);
     lab.serve_by(&[3]);
@@ -145,6 +147,7 @@ fn publish_53(maps: &Maps) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_published_port_is_at_localhost_and_leaves_other_loopback_addresses_to_programs() {
     let lab = lab("ul", &["t1"]);
     lab.serve_by(&[1]);

@@ -34,6 +34,7 @@ fn visitors_are_served(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_host_itself_may_call_from_a_published_port() {
     let lab = Lab::new_serving("own", &["t1"]);
     lab.serve("c", "10.20.20.50:9000");
@@ -55,6 +56,7 @@ fn the_host_itself_may_call_from_a_published_port() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn open_connections_outlive_that_their_port_is_published() {
     const LATE: u16 = 31_000;
     let lab = Lab::new_serving("late", &["t1"]);

@@ -46,6 +46,7 @@ fn answers(lab: &Lab, from: &str, to: &str, client: &str) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_second_card_answers_also_those_whom_no_route_leads_back_to() {
     let lab = Lab::new_serving("2c", &["t1", "t3"]);
     let (host, client) = (lab.ns("h1"), lab.ns("c"));
@@ -62,6 +63,7 @@ fn a_second_card_answers_also_those_whom_no_route_leads_back_to() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn answers_longer_than_a_clients_card_carries_arrive_in_pieces() {
     let lab = Lab::new_serving("mtu", &["t1", "t3"]);
     let (host, client) = (lab.ns("h1"), lab.ns("c"));
@@ -103,6 +105,7 @@ fn answer_to_priority_frame(card: [u8; 6]) -> usize {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_frame_with_a_priority_but_no_vlan_is_like_any_other() {
     let lab = Lab::new_serving("prio", &["t1", "t3"]);
     let address = format!("ip netns exec {} cat /sys/class/net/wan0/address", lab.ns("h1"));
@@ -117,6 +120,7 @@ fn a_frame_with_a_priority_but_no_vlan_is_like_any_other() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn two_cards_on_one_wire_answer_for_each_other() {
     let lab = Lab::new_serving("arp", &["t1", "t3"]);
     let (host, client) = (lab.ns("h1"), lab.ns("c"));
@@ -135,6 +139,7 @@ fn two_cards_on_one_wire_answer_for_each_other() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_card_that_moves_into_a_container_leaves_the_program_behind() {
     let lab = Lab::new_serving("mv", &[]);
     let (host, container) = (lab.ns("h1"), lab.ns("t4"));
@@ -150,6 +155,7 @@ fn a_card_that_moves_into_a_container_leaves_the_program_behind() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_address_is_served_as_soon_as_the_kernel_has_it() {
     let lab = Lab::new_serving("new", &["t1", "t3"]);
     must(&format!("ip -n {} addr add 10.20.20.200/24 dev wan0", lab.ns("h1")));
@@ -172,6 +178,7 @@ pub(crate) fn container_behind_bridge(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn containers_behind_a_bridge_reach_published_ports_of_their_host() {
     let lab = Lab::new_serving("br", &["t1", "t3"]);
     container_behind_bridge(&lab);
@@ -223,6 +230,7 @@ pub(crate) fn connect_by_tun(lab: &Lab) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn clients_come_by_devices_without_ethernet_headers() {
     let lab = Lab::new_serving("tun", &["t1", "t3"]);
     connect_by_tun(&lab);

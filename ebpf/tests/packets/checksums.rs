@@ -5,6 +5,7 @@ use crate::frame;
 use crate::world::World;
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_datagram_without_a_sum_stays_without_one() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -21,6 +22,7 @@ fn a_datagram_without_a_sum_stays_without_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_wrong_sum_is_not_made_right() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -39,6 +41,7 @@ fn a_wrong_sum_is_not_made_right() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn sums_hold_for_every_length_and_with_options() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -69,6 +72,7 @@ fn sum_of(text: &str) -> [u8; 2] {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_sum_that_becomes_zero_is_sent_as_all_ones() {
     let world = World::new();
     world.vip_to(&[41]);

@@ -15,6 +15,7 @@ const TASK: [u8; 4] = [10, 20, 20, 110];
 const PACKET: &str = "tcp 10.0.1.5:80 > 10.0.1.3:4000 A len=100";
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_frame_of_another_node_is_delivered_from_the_uplink() {
     World::new().check(
         "
@@ -32,6 +33,7 @@ fn a_frame_of_another_node_is_delivered_from_the_uplink() {
 /// The long first fragment comes in outer fragments, which the host's stack puts together. A short last
 /// one that took the shorter way would be there before it.
 #[test]
+#[ignore = "needs root; run by make test"]
 fn all_fragments_of_a_datagram_take_the_way_of_the_first() {
     World::new().check(
         "
@@ -43,6 +45,7 @@ fn all_fragments_of_a_datagram_take_the_way_of_the_first() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_guard_stands_on_the_uplink_as_behind_the_tunnel() {
     World::new().check(
         "
@@ -59,6 +62,7 @@ fn the_guard_stands_on_the_uplink_as_behind_the_tunnel() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_published_port_is_reached_and_answers_across_nodes() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -94,6 +98,7 @@ fn with(at: Range<usize>, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_outer_packet_that_is_unusual_is_left_to_the_vxlan_device() {
     let world = World::new();
     assert!(!is_left(&world, sound(), 0));
@@ -132,6 +137,7 @@ fn an_outer_packet_that_is_unusual_is_left_to_the_vxlan_device() {
 
 /// The card of a client pads a segment without data to 60 bytes.
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_padded_packet_takes_the_short_way_too() {
     let world = World::new();
     let ack = frame::frame("tcp 10.0.1.5:80 > 10.0.1.3:4000 A", VMAC, [2; 6]);
@@ -140,6 +146,7 @@ fn a_padded_packet_takes_the_short_way_too() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn without_a_port_everything_is_left_to_the_vxlan_device() {
     let world = World::new();
     let conf = world.maps.get::<Conf>(&0).unwrap().unwrap();

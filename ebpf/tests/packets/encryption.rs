@@ -38,6 +38,7 @@ fn set_device(world: &World, wx_if: u32) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn each_network_takes_its_own_tunnel_in_both_directions() {
     encrypted().check(
         "
@@ -57,6 +58,7 @@ fn each_network_takes_its_own_tunnel_in_both_directions() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn without_the_encrypted_tunnel_nothing_leaves_or_arrives() {
     let world = encrypted();
     set_device(&world, 0);
@@ -71,6 +73,7 @@ fn without_the_encrypted_tunnel_nothing_leaves_or_arrives() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn entries_that_name_the_clear_tunnel_lead_nowhere() {
     let world = encrypted();
     world.ep(OVERLAY, "10.0.1.5", EP_REMOTE, 1, 0);
@@ -84,6 +87,7 @@ fn entries_that_name_the_clear_tunnel_lead_nowhere() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_entry_node_encrypts_its_clients_and_takes_no_clear_answer() {
     let world = encrypted();
     let sent = world.step("up: tcp 10.20.20.50:4000 > 10.20.20.100:30000 S");
@@ -101,6 +105,7 @@ fn an_entry_node_encrypts_its_clients_and_takes_no_clear_answer() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_published_task_is_reached_and_answers_only_through_the_encrypted_tunnel() {
     encrypted().check(
         "
@@ -108,6 +113,29 @@ fn a_published_task_is_reached_and_answers_only_through_the_encrypted_tunnel() {
         vxlan 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => drop ENCRYPT_REQUIRED
         encrypted 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S
         bg: tcp 172.31.0.4:80 > 10.20.20.50:4000 SA => encrypted node 1 vni 2: tcp 172.31.0.4:80 > 10.20.20.50:4000 SA
+        ",
+    );
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+#[expect(clippy::disallowed_methods, reason = "tests may run programs")]
+fn a_fragment_before_its_first_needs_the_encrypted_tunnel_too() {
+    let world = encrypted();
+    world.iface(BG, 0, "172.31.0.4", 4, IFACE_GW | IFACE_PUBLISHES | IFACE_ENCRYPTED);
+    // The routes of this thread's network tell the task of such a fragment.
+    let routes = format!(
+        "ip link add vx index {VX} type veth peer name wx index {WX}
+         ip link add bg index {BG} up type veth peer name task index 99
+         ip link set task up
+         ip route add 172.31.0.4 dev bg
+         echo 1 >/proc/sys/net/ipv4/ip_forward"
+    );
+    assert!(std::process::Command::new("sh").args(["-ec", &routes]).status().unwrap().success());
+    world.check(
+        "
+        net 1 1: udp 10.20.20.60:1 > 172.31.0.4:80 frag=later => drop ENCRYPT_REQUIRED
+        encrypted 1 1: udp 10.20.20.60:1 > 172.31.0.4:80 frag=later => peer bg: later 10.20.20.60 > 172.31.0.4
         ",
     );
 }

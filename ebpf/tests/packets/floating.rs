@@ -44,6 +44,7 @@ fn solicit(world: &World, hops: u8) -> Result<Vec<u8>, String> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_holder_answers_its_neighbours() {
     let world = node(ROLE_HOLDING, UP);
     world.check("
@@ -63,6 +64,7 @@ fn the_holder_answers_its_neighbours() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn other_nodes_and_interfaces_serve_the_ports_but_answer_no_neighbour() {
     for (role, ifindex) in [(ROLE_STANDBY, UP), (ROLE_HOLDING, UP + 100)] {
         let world = node(role, ifindex);

@@ -5,6 +5,7 @@ use swarmnet_ebpf::map::*;
 use crate::world::World;
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn overlay_traffic_needs_no_ports_and_so_no_first_fragment() {
     World::new().check(
         "
@@ -18,6 +19,7 @@ fn overlay_traffic_needs_no_ports_and_so_no_first_fragment() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_later_fragment_before_its_first_waits_for_nobody() {
     let world = World::new();
     world.vip_to(&[42]);
@@ -39,6 +41,7 @@ fn a_later_fragment_before_its_first_waits_for_nobody() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn equal_datagrams_on_two_networks_are_two() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -52,6 +55,7 @@ fn equal_datagrams_on_two_networks_are_two() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_hairpin_datagram_in_pieces_comes_from_the_vip() {
     let world = World::new();
     world.vip_to(&[43]);
@@ -64,6 +68,7 @@ fn a_hairpin_datagram_in_pieces_comes_from_the_vip() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn published_datagrams_keep_their_pieces_together_on_every_way() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -89,6 +94,7 @@ fn published_datagrams_keep_their_pieces_together_on_every_way() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn remembered_fragments_are_bounded_and_the_newest_are_kept() {
     let world = World::new();
     world.vip_to(&[41]);

@@ -2,9 +2,10 @@
 
 use swarmnet_ebpf::abi::*;
 
-use crate::world::{OTHER, TG, World};
+use crate::world::{B, OTHER, TG, World};
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_can_only_speak_for_itself() {
     World::new().check(
         "
@@ -20,6 +21,7 @@ fn a_task_can_only_speak_for_itself() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn what_an_overlay_does_not_carry_is_dropped() {
     World::new().check(
         "
@@ -45,6 +47,7 @@ fn what_an_overlay_does_not_carry_is_dropped() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_that_is_gone_answers_at_once() {
     World::new().check(
         "
@@ -59,6 +62,7 @@ fn a_task_that_is_gone_answers_at_once() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_tunnel_accepts_only_what_placement_says() {
     let world = World::new();
     world.check(
@@ -86,6 +90,7 @@ fn the_tunnel_accepts_only_what_placement_says() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_cannot_end_the_flow_of_another_one() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -99,6 +104,7 @@ fn a_task_cannot_end_the_flow_of_another_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_outside_client_cannot_have_an_address_that_no_reply_would_reach() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -114,6 +120,7 @@ fn an_outside_client_cannot_have_an_address_that_no_reply_would_reach() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_gateway_leads_outside_but_not_to_other_gateways() {
     let world = World::new();
     world.check(
@@ -140,8 +147,17 @@ fn a_gateway_leads_outside_but_not_to_other_gateways() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_address_without_a_reachable_node_is_counted() {
     let world = World::new();
     world.ep(OTHER, "10.0.1.6", EP_REMOTE, 9, 0);
     world.check("t2: udp 10.0.1.3:1 > 10.0.1.6:2 => drop NO_ENDPOINT");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_broadcast_stays_in_its_network_when_an_interface_index_is_reused() {
+    let world = World::new();
+    world.iface(B, OTHER, "10.0.1.4", 2, 0);
+    world.check("t: udp 10.0.1.3:1 > 10.0.1.255:2 => drop MCAST_BCAST");
 }

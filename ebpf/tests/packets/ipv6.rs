@@ -109,6 +109,7 @@ fn establish(world: &World) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
     let world = dual_stack();
     establish(&world);
@@ -127,6 +128,7 @@ fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_visitor_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
     let world = dual_stack();
     establish(&world);
@@ -138,6 +140,7 @@ fn a_visitor_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn errors_are_translated_with_their_quotes() {
     let world = dual_stack();
     assert_arrives(&world, &request("udp 4000 > 30000"), "udp ALIAS:4000 > 172.31.0.4:80");
@@ -159,6 +162,7 @@ fn errors_are_translated_with_their_quotes() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn replies_that_ipv6_cannot_carry_are_counted() {
     let world = dual_stack();
     visit(&world, &request("udp 4000 > 30000"));
@@ -169,6 +173,7 @@ fn replies_that_ipv6_cannot_carry_are_counted() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn other_packets_stay_the_hosts() {
     let world = dual_stack();
     let syn =
@@ -192,6 +197,7 @@ fn other_packets_stay_the_hosts() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_allowed_visitor_must_come_by_the_device_of_its_route() {
     let world = dual_stack();
     world.publish(30000, TCP, 80, PORT_ALLOWLIST);
@@ -239,6 +245,7 @@ fn refusal_of_older_node(packet: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_first_packets_introduce_a_visitor_to_the_node_of_its_task() {
     let world = dual_stack();
     world.mesh_to(&[52]);
@@ -264,6 +271,7 @@ fn the_first_packets_introduce_a_visitor_to_the_node_of_its_task() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_answers_by_ipv6_only_its_visitors() {
     let (world, _socket) = with_listener();
     let answer = |ends, port| between(ends, 64, &format!("tcp 80 > {port} SA"));
@@ -282,6 +290,7 @@ fn a_task_answers_by_ipv6_only_its_visitors() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_connection_keeps_its_ip_version_while_listeners_come_and_go() {
     let (world, socket) = with_listener();
     let version = |text: &str| run(&world, "up", &request(text)).unwrap()[14] >> 4;
@@ -303,6 +312,7 @@ fn with_prefix() -> World {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn ipv6_of_an_encrypted_network_takes_no_clear_tunnel() {
     let world = with_prefix();
     let net = world.maps.get::<Vnis>(&OVERLAY).unwrap().unwrap();
@@ -316,6 +326,7 @@ fn ipv6_of_an_encrypted_network_takes_no_clear_tunnel() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn errors_for_tasks_quote_their_packet() {
     let world = with_prefix();
     let [task, vip] = ["fd01::3", "fd01::2"].map(|addr| addr.parse().unwrap());
@@ -325,6 +336,7 @@ fn errors_for_tasks_quote_their_packet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn overlays_carry_ipv6_only_between_their_own_addresses() {
     let world = with_prefix();
     world.vip_to(&[41]);
@@ -352,6 +364,7 @@ fn overlays_carry_ipv6_only_between_their_own_addresses() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn ipv6_of_another_node_is_delivered_from_the_uplink_if_the_kernel_can() {
     let world = with_prefix();
     let packet = |ends: [&str; 2], text| between(ends.map(|end| end.parse().unwrap()), 64, text);
@@ -374,6 +387,7 @@ fn ipv6_of_another_node_is_delivered_from_the_uplink_if_the_kernel_can() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_way_out_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() {
     let (world, _socket) = with_listener();
     let call = |ends, port| between(ends, 64, &format!("tcp {port} > 443 S"));
@@ -394,6 +408,7 @@ fn the_way_out_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() 
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() {
     let world = World::new();
     let (alias, addr6) = (Be32::new(node_alias(VISITOR.into())), Be128::new(VISITOR));
@@ -413,4 +428,13 @@ fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() 
 
     world.maps.set::<Peers>(&ip("10.20.20.110"), &Peer { node: 1, ipv6: 1 }).unwrap();
     world.check("net 1 4096: udp 10.0.1.5:1 > 10.0.1.3:2 => drop VTEP_PEER");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn an_internal_network_has_no_egress_by_ipv6() {
+    let world = World::new();
+    world.iface(BG, 0, "172.31.0.4", 4, IFACE_GW | IFACE_IPV6 | IFACE_INTERNAL);
+    let call = between([TASK6, VISITOR], 64, "tcp 5000 > 443 S");
+    assert_eq!(run(&world, "bg", &call).unwrap_err(), "drop GW_ISOLATION");
 }

@@ -36,6 +36,7 @@ fn plain(packet: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_container_cannot_speak_as_another_node() {
     let world = world();
     for vni in [OVERLAY, VNI_MESH_FWD, VNI_MESH_RET, VNI_PROBE, 5000] {
@@ -45,6 +46,7 @@ fn a_container_cannot_speak_as_another_node() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn no_form_of_an_outer_packet_reaches_the_vxlan_device() {
     let world = world();
     for form in ["", "zerosum", "opts", "opts=10", "frag=first", "frag=first len=0", "len=1400"] {
@@ -57,6 +59,7 @@ fn no_form_of_an_outer_packet_reaches_the_vxlan_device() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_container_speaks_as_a_node_to_no_other_host() {
     let world = world();
     let to_node = "udp 10.20.20.120:4000 > 10.20.20.110:4789";
@@ -66,6 +69,7 @@ fn a_container_speaks_as_a_node_to_no_other_host() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn everything_else_comes_by_a_local_bridge_as_before() {
     let world = world();
     world.mesh_to(&[51]);
@@ -78,6 +82,7 @@ fn everything_else_comes_by_a_local_bridge_as_before() {
 
 /// With IPsec policies the programs know no data port: the host's firewall keeps it.
 #[test]
+#[ignore = "needs root; run by make test"]
 fn without_a_port_nothing_is_dropped_here() {
     let world = world();
     let conf = world.maps.get::<Conf>(&0).unwrap().unwrap();
@@ -85,17 +90,4 @@ fn without_a_port_nothing_is_dropped_here() {
     assert_eq!(arrives(&world, tunnelled(NODE, OVERLAY)), "pass");
     let later = "udp 10.20.20.110:4000 > 10.20.20.100:4789 frag=later";
     assert_eq!(arrives(&world, plain(later)), "pass");
-}
-
-/// The outer packet goes with the first run, so each run has a frame of its own.
-#[test]
-fn what_taking_off_an_outer_packet_costs_is_printed() {
-    const RUNS: usize = 4_000;
-    let world = world();
-    let runner = world.plane.runner(Hook::Uplink, false).unwrap();
-    let input = TestIn { ifindex: UP, ..TestIn::default() };
-    let arrival = TestFrame { frame: tunnelled(NODE, OVERLAY), input, gso_size: 0 };
-    let mut costs: Vec<_> = (0..RUNS).map(|_| runner.duration_ns(&arrival, 1).unwrap()).collect();
-    costs.sort_unstable();
-    println!("B, out of its outer packet {:>5} ns", costs[RUNS / 2]);
 }

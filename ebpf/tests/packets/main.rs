@@ -6,12 +6,15 @@
 
 mod budget;
 mod checksums;
+#[path = "../common/mod.rs"]
+mod common;
 mod decap;
 mod encryption;
 mod floating;
 mod fragments;
 mod frame;
 mod guards;
+mod internet;
 mod ipv6;
 mod local_bridge;
 mod malformed;
@@ -27,5 +30,6 @@ mod resolver;
 mod reuse;
 mod silence;
 mod step;
+mod verifier;
 mod vip;
 mod world;

@@ -3,6 +3,7 @@
 use crate::world::World;
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_cut_off_header_is_malformed_wherever_a_task_sends_it() {
     World::new().check(
         "
@@ -30,6 +31,7 @@ fn a_cut_off_header_is_malformed_wherever_a_task_sends_it() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_total_length_must_fit_the_frame_and_the_headers() {
     World::new().check(
         "
@@ -50,6 +52,7 @@ fn a_total_length_must_fit_the_frame_and_the_headers() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn what_the_uplink_cannot_read_is_the_stacks_matter() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -67,6 +70,7 @@ fn what_the_uplink_cannot_read_is_the_stacks_matter() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_icmp_error_must_quote_a_packet_that_can_be_told() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -90,6 +94,7 @@ fn an_icmp_error_must_quote_a_packet_that_can_be_told() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn tags_and_strangers_do_not_enter() {
     World::new().check(
         "

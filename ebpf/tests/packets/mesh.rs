@@ -7,6 +7,7 @@ use swarmnet_ebpf::map::*;
 use crate::world::{BG, MESH_SVC, UP, World, ip};
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_outside_client_reaches_a_local_backend_with_its_own_address() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -24,6 +25,7 @@ fn an_outside_client_reaches_a_local_backend_with_its_own_address() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn what_is_not_published_passes_the_uplink_untouched() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -46,6 +48,7 @@ fn what_is_not_published_passes_the_uplink_untouched() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_port_of_the_hosts_own_program_at_one_address_is_not_published_there() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -64,6 +67,7 @@ fn a_port_of_the_hosts_own_program_at_one_address_is_not_published_there() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_outside_client_reaches_a_remote_backend_through_the_tunnel() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -79,6 +83,7 @@ fn an_outside_client_reaches_a_remote_backend_through_the_tunnel() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_backends_node_sends_replies_to_the_entry_node() {
     let world = World::new();
     world.check(
@@ -92,6 +97,7 @@ fn the_backends_node_sends_replies_to_the_entry_node() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_flow_that_moves_to_another_entry_node_is_answered_there() {
     let world = World::new();
     world.check(
@@ -120,6 +126,7 @@ pub(crate) fn port_of(text: &str, side: usize) -> u16 {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn one_client_port_to_two_entry_nodes_becomes_two_flows() {
     let world = World::new();
     world.check("net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 S");
@@ -132,6 +139,7 @@ fn one_client_port_to_two_entry_nodes_becomes_two_flows() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn one_client_port_to_two_published_ports_becomes_two_flows() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -145,6 +153,7 @@ fn one_client_port_to_two_published_ports_becomes_two_flows() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_client_inside_the_tasks_own_overlay_gets_a_stand_in() {
     let world = World::new();
     let net = Net { addr: ip("10.20.20.0"), mask: Be32::mask(24) };
@@ -163,6 +172,7 @@ fn a_client_inside_the_tasks_own_overlay_gets_a_stand_in() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_host_process_reaches_the_mesh_and_is_answered_in_the_hosts_stack() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -188,6 +198,7 @@ fn a_host_process_reaches_the_mesh_and_is_answered_in_the_hosts_stack() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_reaches_a_published_port_of_its_own_node() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -207,6 +218,7 @@ fn a_task_reaches_a_published_port_of_its_own_node() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_port_that_is_taken_away_under_a_flow_is_the_stacks_again() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -233,6 +245,7 @@ fn a_port_that_is_taken_away_under_a_flow_is_the_stacks_again() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_port_without_backends_refuses_at_once() {
     let world = World::new();
     world.check(
@@ -245,6 +258,7 @@ fn a_port_without_backends_refuses_at_once() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_removed_backend_resets_its_flows_and_a_lost_one_keeps_them() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -262,6 +276,7 @@ fn a_removed_backend_resets_its_flows_and_a_lost_one_keeps_them() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn udp_leaves_a_dead_backend_with_its_next_packet() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -272,6 +287,7 @@ fn udp_leaves_a_dead_backend_with_its_next_packet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_packet_without_hops_left_ends_at_the_entry() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -279,6 +295,7 @@ fn a_packet_without_hops_left_ends_at_the_entry() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_allow_list_admits_only_its_clients() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -301,6 +318,7 @@ fn an_allow_list_admits_only_its_clients() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn local_preference_passes_over_other_nodes() {
     let world = World::new();
     world.mesh_to(&[51, 52]);
@@ -317,6 +335,7 @@ fn local_preference_passes_over_other_nodes() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_sticky_port_chooses_by_the_address_of_the_client_alone() {
     let world = World::new();
     world.mesh_to(&[51, 52]);
@@ -333,6 +352,7 @@ fn a_sticky_port_chooses_by_the_address_of_the_client_alone() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn icmp_errors_follow_the_mesh_in_both_directions() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -364,6 +384,7 @@ fn icmp_errors_follow_the_mesh_in_both_directions() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn fragments_of_published_datagrams_stay_together() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -382,6 +403,7 @@ fn fragments_of_published_datagrams_stay_together() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_moved_router_is_learned_for_the_way_back() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -391,6 +413,7 @@ fn a_moved_router_is_learned_for_the_way_back() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_way_back_needs_the_uplinks_own_address() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -400,6 +423,7 @@ fn the_way_back_needs_the_uplinks_own_address() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn sctp_needs_equal_ports() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -415,6 +439,7 @@ fn sctp_needs_equal_ports() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_exhausted_range_of_client_ports_is_a_collision() {
     let world = World::with_flows(262_144);
     world.mesh_to(&[51]);
@@ -435,6 +460,7 @@ fn an_exhausted_range_of_client_ports_is_a_collision() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_flow_table_is_collected_by_pairs() {
     let world = World::new();
     world.mesh_to(&[51]);

@@ -15,6 +15,7 @@ fn narrow() -> World {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_is_told_how_long_a_packet_to_another_node_may_be() {
     narrow().check(
         "
@@ -37,6 +38,7 @@ fn a_task_is_told_how_long_a_packet_to_another_node_may_be() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn what_may_be_fragmented_travels_in_outer_fragments_and_is_counted() {
     narrow().check(
         "
@@ -49,6 +51,7 @@ fn what_may_be_fragmented_travels_in_outer_fragments_and_is_counted() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_train_of_segments_is_judged_by_one_segment() {
     narrow().check(
         "
@@ -62,6 +65,7 @@ fn a_train_of_segments_is_judged_by_one_segment() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_packet_too_long_for_a_vips_backend_is_refused_in_the_vips_name() {
     let world = narrow();
     world.vip_to(&[42]);
@@ -80,6 +84,7 @@ fn a_packet_too_long_for_a_vips_backend_is_refused_in_the_vips_name() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_outside_client_is_served_in_pieces_and_a_replying_task_is_told() {
     let world = narrow();
     world.mesh_to(&[52]);

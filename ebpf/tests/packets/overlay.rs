@@ -3,6 +3,7 @@
 use crate::world::World;
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_reaches_a_task_of_its_node_directly() {
     World::new().check(
         "
@@ -20,6 +21,7 @@ fn a_task_reaches_a_task_of_its_node_directly() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn broadcast_and_multicast_reach_the_tasks_of_the_same_network() {
     World::new().check(
         "
@@ -34,6 +36,7 @@ fn broadcast_and_multicast_reach_the_tasks_of_the_same_network() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_reaches_a_task_of_another_node_through_the_tunnel() {
     World::new().check(
         "
@@ -45,6 +48,7 @@ fn a_task_reaches_a_task_of_another_node_through_the_tunnel() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn equal_addresses_on_two_networks_do_not_meet() {
     World::new().check(
         "
@@ -56,6 +60,7 @@ fn equal_addresses_on_two_networks_do_not_meet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn arp_is_answered_for_every_address_of_the_network() {
     World::new().check(
         "

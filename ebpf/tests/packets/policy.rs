@@ -113,6 +113,7 @@ impl World {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_denied_connect_is_reset_on_every_path() {
     let world = World::identified();
     world.protect(OF_B.0, 2, &[(OF_T.1, 6, 5432)]);
@@ -135,6 +136,7 @@ fn a_denied_connect_is_reset_on_every_path() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn fragments_multicast_and_icmp_errors_follow_the_rules() {
     let world = World::identified();
     world.protect(OF_B.0, 2, &[(OF_T.1, 17, 53)]);
@@ -155,6 +157,7 @@ fn fragments_multicast_and_icmp_errors_follow_the_rules() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn connections_older_than_the_policy_keep_their_direction_also_after_eviction() {
     for is_evicted in [false, true] {
         let world = World::identified();
@@ -175,6 +178,7 @@ fn connections_older_than_the_policy_keep_their_direction_also_after_eviction() 
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_next_holder_of_an_address_is_not_judged_as_the_former_one() {
     let world = World::identified();
     world.protect(OF_B.0, 2, &[(FAR, 0, 0)]);
@@ -203,6 +207,7 @@ fn the_next_holder_of_an_address_is_not_judged_as_the_former_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn egress_needs_a_rule_but_dns_and_replies_to_clients_need_none() {
     let world = World::identified();
     world.protect(OF_TG.0, 2, &[(PEER_INTERNET, 6, 443)]);
@@ -236,6 +241,7 @@ fn egress_needs_a_rule_but_dns_and_replies_to_clients_need_none() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn ipv6_is_judged_on_overlays_and_gateways() {
     let world = World::identified();
     let on_overlay = |last| Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, last);
@@ -270,6 +276,7 @@ fn ipv6_is_judged_on_overlays_and_gateways() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn single_datagrams_are_counted_without_a_policy_and_replies_are_no_calls() {
     let world = World::identified();
     for _ in 0..3 {
@@ -282,6 +289,7 @@ fn single_datagrams_are_counted_without_a_policy_and_replies_are_no_calls() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_port_scan_uses_only_its_share_of_the_counters_and_the_loss_is_counted() {
     let world = World::identified();
     world.protect(OF_B.0, 2, &[]);
@@ -299,6 +307,7 @@ fn a_port_scan_uses_only_its_share_of_the_counters_and_the_loss_is_counted() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_reset_on_an_encrypted_network_is_encrypted() {
     let world = World::identified();
     let (maps, node, addr) = (&world.maps, 1 | NODE_ENCRYPTED, ip("10.0.1.5"));
@@ -316,4 +325,47 @@ fn the_reset_on_an_encrypted_network_is_encrypted() {
         encrypted 1 4096: tcp 10.0.1.5:1 > 10.0.1.4:80 S => peer b: tcp 10.0.1.5:1 > 10.0.1.4:80 S
         encrypted 1 4096: tcp 10.0.1.5:1 > 10.0.1.4:22 S => encrypted node 1 vni 4096 [POLICY]: tcp 10.0.1.4:22 > 10.0.1.5:1 RA
         ");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_caller_that_loses_its_name_or_stack_loses_its_connections() {
+    let caller = Identity { stack: 7, ..identity(FAR) };
+    for (allowed, changed) in
+        [(FAR, Identity { name: 51, ..caller }), (7, Identity { stack: 8, ..caller })]
+    {
+        let world = World::identified();
+        world.protect(OF_B.0, 2, &[(allowed, 6, 80)]);
+        world.remote("10.0.1.5", caller);
+        let send =
+            |flags| world.step(&format!("net 1 4096: tcp 10.0.1.5:4000 > 10.0.1.4:80 {flags}"));
+        assert!(send("S").starts_with("peer b") && send("A").starts_with("peer b"));
+        world.remote("10.0.1.5", changed);
+        assert!(send("A").contains("[POLICY]"));
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_datagram_allows_replies_only_until_it_expires() {
+    let world = World::identified();
+    world.protect(OF_B.0, 2, &[]);
+    world.step("b: udp 10.0.1.4:4000 > 10.0.1.5:53");
+    let reply = "net 1 4096: udp 10.0.1.5:53 > 10.0.1.4:4000";
+    assert!(world.step(reply).starts_with("peer b"));
+    for (key, mut connection) in world.maps.entries::<PolicyCt>().unwrap() {
+        connection.expires = 0;
+        world.maps.set::<PolicyCt>(&key, &connection).unwrap();
+    }
+    assert_eq!(world.step(reply), "drop POLICY");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn an_icmp_error_opens_no_connection() {
+    let world = World::identified();
+    world.protect(OF_B.0, 2, &[]);
+    world.step("b: udp 10.0.1.4:4000 > 10.0.1.5:53");
+    world.step("net 1 4096: unreach 10.0.1.5 > 10.0.1.4 about (udp 10.0.1.4:161 > 10.0.1.5:53)");
+    world.check("net 1 4096: udp 10.0.1.5:53 > 10.0.1.4:161 => drop POLICY");
 }

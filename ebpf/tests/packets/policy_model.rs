@@ -146,6 +146,7 @@ impl Model {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn random_policies_and_packets_get_the_verdicts_of_the_model() {
     for seed in 1..=3 {
         println!("seed {seed}");

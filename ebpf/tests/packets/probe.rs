@@ -29,6 +29,7 @@ fn dropped(world: &World, node: &str, frame: &[u8]) -> String {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_frame_goes_back_to_the_node_it_came_from() {
     let world = World::new();
     for (kind, len) in [(PROBE_REQUEST, 24), (PROBE_WHOLE, 1450)] {
@@ -42,6 +43,7 @@ fn a_frame_goes_back_to_the_node_it_came_from() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_answer_counts_once_and_from_the_node_that_was_asked() {
     let world = World::new();
     let asked = Probe { node: 1, pad: 0, answered_ns: 0 };
@@ -58,6 +60,7 @@ fn an_answer_counts_once_and_from_the_node_that_was_asked() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_call_is_heard_from_an_unknown_address() {
     let world = World::new();
     assert_eq!(dropped(&world, "10.20.20.99", &call([10, 20, 20, 99], 2377)), "pass");
@@ -76,6 +79,7 @@ fn call(addr: [u8; 4], port: u16) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_call_that_no_manager_makes_is_dropped() {
     let world = World::new();
     let sound = call([10, 20, 20, 99], 2377);
@@ -102,6 +106,7 @@ fn a_call_that_no_manager_makes_is_dropped() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn what_is_no_frame_of_the_test_is_dropped() {
     let world = World::new();
     assert_eq!(dropped(&world, "1", &frame(0, NONCE, 24)), "drop MALFORMED");
@@ -114,6 +119,7 @@ fn floating_frame(kind: u8, nonce: u64, state: Floating) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_holder_answers_without_its_daemon_and_yields_to_a_later_one() {
     let (world, key) = (World::new(), Be32::new(u32::try_from(TEST).unwrap().into()));
     let own = Floating { role: ROLE_HOLDING, term: 5, ..Floating::default() };
@@ -137,6 +143,7 @@ fn a_holder_answers_without_its_daemon_and_yields_to_a_later_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_agent_learns_the_real_sender_of_a_heartbeat() {
     let (world, sender) = (World::new(), u32::from_be_bytes([10, 20, 20, 120]));
     for kind in [PROBE_HEARTBEAT, PROBE_ANSWER, PROBE_FLOWS] {

@@ -7,6 +7,7 @@ use swarmnet_ebpf::map::AskedMap;
 use crate::world::{T, World};
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_query_names_the_attachment_it_comes_from() {
     World::new().check(
         "
@@ -23,6 +24,7 @@ fn a_query_names_the_attachment_it_comes_from() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_answer_goes_to_the_attachment_that_asked() {
     World::new().check(
         "
@@ -36,6 +38,7 @@ fn an_answer_goes_to_the_attachment_that_asked() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_that_waits_for_no_answer_leaves_room_for_the_others() {
     const WAITING_MAX: u32 = 512;
     let world = World::new();
@@ -55,6 +58,7 @@ fn a_task_that_waits_for_no_answer_leaves_room_for_the_others() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn every_index_has_its_address() {
     let world = World::new();
     for (lidx, text) in [(255, "169.254.192.255"), (8191, "169.254.223.255")] {
@@ -71,6 +75,7 @@ fn every_index_has_its_address() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn only_dns_reaches_the_resolver() {
     World::new().check(
         "
@@ -90,6 +95,7 @@ fn only_dns_reaches_the_resolver() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn nobody_asks_in_the_name_of_another() {
     World::new().check(
         "
@@ -105,6 +111,7 @@ fn nobody_asks_in_the_name_of_another() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn only_the_resolver_speaks_to_askers() {
     World::new().check(
         "
@@ -122,6 +129,7 @@ fn only_the_resolver_speaks_to_askers() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_resolver_is_not_in_the_hosts_namespace() {
     World::new().check(
         "
@@ -133,6 +141,7 @@ fn the_resolver_is_not_in_the_hosts_namespace() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_attachment_without_an_index_cannot_ask() {
     let world = World::new();
     world.iface(T, crate::world::OVERLAY, "10.0.1.3", 0, 0);
@@ -142,6 +151,7 @@ fn an_attachment_without_an_index_cannot_ask() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn arp_finds_the_resolver() {
     World::new().check(
         "

@@ -51,6 +51,7 @@ fn each_half_comes_back(world: &World, open: &str, call: &str, reply: &str) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_evicted_half_of_a_vip_flow_comes_back_with_the_next_packet() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -61,6 +62,7 @@ fn an_evicted_half_of_a_vip_flow_comes_back_with_the_next_packet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_evicted_half_of_a_hairpin_comes_back_with_the_next_packet() {
     let world = World::new();
     world.vip_to(&[43]);
@@ -71,6 +73,7 @@ fn an_evicted_half_of_a_hairpin_comes_back_with_the_next_packet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_evicted_half_at_the_entry_node_comes_back_with_the_next_packet() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -81,6 +84,7 @@ fn an_evicted_half_at_the_entry_node_comes_back_with_the_next_packet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_evicted_half_comes_back_where_entry_and_backend_are_on_one_node() {
     let world = World::new();
     world.mesh_to(&[51]);
@@ -91,6 +95,7 @@ fn an_evicted_half_comes_back_where_entry_and_backend_are_on_one_node() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn an_evicted_half_at_the_backends_node_comes_back_with_the_next_packet() {
     let world = World::new();
     let call = "net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 A => peer bg: tcp 10.20.20.50:4000 > 172.31.0.4:80 A";
@@ -99,6 +104,7 @@ fn an_evicted_half_at_the_backends_node_comes_back_with_the_next_packet() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_repeated_syn_finds_the_way_back_that_was_lost() {
     for (backend, open, answer) in [
         (
@@ -129,6 +135,7 @@ fn a_repeated_syn_finds_the_way_back_that_was_lost() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_port_that_was_just_closed_is_not_given_to_the_next_entry_node() {
     let world = World::new();
     world.check(OPEN_BY_1);
@@ -145,6 +152,7 @@ fn a_port_that_was_just_closed_is_not_given_to_the_next_entry_node() {
 /// As seen: the task had the port in TIME_WAIT and refused the first SYN. The client repeats it after
 /// 10 ms; meanwhile it has used the port for another entry node.
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_refused_syn_that_is_repeated_does_not_end_up_in_another_connection() {
     let world = World::new();
     world.check(
@@ -165,6 +173,7 @@ fn a_refused_syn_that_is_repeated_does_not_end_up_in_another_connection() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_port_of_our_choice_stays_taken_while_the_task_remembers_it() {
     let world = World::new();
     world.check(OPEN_BY_1);
@@ -179,6 +188,7 @@ fn a_port_of_our_choice_stays_taken_while_the_task_remembers_it() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_late_packet_of_an_old_flow_does_not_close_the_next_one() {
     let world = World::new();
     world.check(OPEN_BY_1);
@@ -192,6 +202,7 @@ fn a_late_packet_of_an_old_flow_does_not_close_the_next_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_new_flow_through_one_node_leaves_that_of_another_alone() {
     // This node was the entry, then node 1 is, then this one again while the flow by node 1 lives.
     let world = World::new();
@@ -216,6 +227,7 @@ fn a_new_flow_through_one_node_leaves_that_of_another_alone() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_syn_does_not_follow_a_flow_whose_way_back_belongs_to_another() {
     let world = World::new();
     world.check(OPEN_BY_1);
@@ -232,6 +244,7 @@ fn a_syn_does_not_follow_a_flow_whose_way_back_belongs_to_another() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_syn_inherits_nothing_of_the_flow_before() {
     let world = World::new();
     world.check(OPEN_BY_1);
@@ -241,6 +254,7 @@ fn a_syn_inherits_nothing_of_the_flow_before() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_flow_that_moves_back_is_answered_by_the_first_entry_node_again() {
     let world = World::new();
     world.check(OPEN_BY_1);
@@ -257,6 +271,7 @@ fn a_flow_that_moves_back_is_answered_by_the_first_entry_node_again() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn connections_that_idle_survive_floods_and_whoever_connects_often() {
     const IDLE: u16 = 1_000;
     let world = World::with_flows(4_096);
@@ -293,6 +308,7 @@ fn connections_that_idle_survive_floods_and_whoever_connects_often() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_server_that_speaks_first_after_an_eviction_waits_for_its_client() {
     let (call, there) = ("tcp 10.20.20.50:4000 > 172.31.0.4:80", "bg: tcp 172.31.0.4:80");
     let by_this_node = "up: tcp 10.20.20.50:4000 > 10.20.20.100:30000";
@@ -319,6 +335,7 @@ fn a_server_that_speaks_first_after_an_eviction_waits_for_its_client() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_connection_of_the_hosts_stack_may_have_the_ports_of_a_closed_one() {
     let connection = "
         tg: tcp 172.31.0.3:80 > 10.20.20.100:4000 SA => pass
@@ -337,6 +354,7 @@ fn a_connection_of_the_hosts_stack_may_have_the_ports_of_a_closed_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_calls_a_backend_from_the_port_of_a_closed_connection_to_its_vip() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -355,6 +373,7 @@ fn a_task_calls_a_backend_from_the_port_of_a_closed_connection_to_its_vip() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn connections_of_the_hosts_stack_may_have_a_published_port() {
     let world = World::new();
     world.check(
@@ -388,6 +407,7 @@ fn connections_of_the_hosts_stack_may_have_a_published_port() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn datagrams_keep_their_backend_for_two_minutes() {
     let world = World::new();
     let call = "up: udp 10.20.20.50:4000 > 10.20.20.100:30000";
@@ -404,6 +424,7 @@ fn datagrams_keep_their_backend_for_two_minutes() {
 
 /// All ports of a client are taken, as by 500 questions a second to a DNS server.
 #[test]
+#[ignore = "needs root; run by make test"]
 fn single_requests_give_their_ports_away_when_there_is_no_other() {
     let world = World::with_flows(262_144);
     world.mesh_to(&[51]);
@@ -454,6 +475,7 @@ fn connect(world: &World, way: [&str; 2]) -> String {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_connection_moves_to_an_entry_node_where_its_port_was_used_before() {
     // Within a minute, the second connection gets a substitute port.
     for (seconds, end) in [(70, "FA"), (5, "FA"), (5, "RA")] {
@@ -471,6 +493,7 @@ fn a_connection_moves_to_an_entry_node_where_its_port_was_used_before() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_client_keeps_its_stand_in_through_all_entry_nodes() {
     let world = World::new();
     world.mesh_target("172.31.0.4", BG, 6, &[Net { addr: ip("10.20.20.0"), mask: Be32::mask(24) }]);
@@ -483,6 +506,7 @@ fn a_client_keeps_its_stand_in_through_all_entry_nodes() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_last_segments_of_a_closed_connection_leave_another_with_its_port_alone() {
     let world = World::new();
     world.mesh_to(&[51]);

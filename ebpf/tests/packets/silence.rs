@@ -36,6 +36,7 @@ fn with_two_backends() -> World {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_silent_node_gets_neither_new_nor_repeated_syns() {
     let world = with_two_backends();
     for syn in [TO_PORT, TO_VIP] {
@@ -47,6 +48,7 @@ fn a_silent_node_gets_neither_new_nor_repeated_syns() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn running_connections_and_datagrams_stay_with_a_silent_node() {
     let world = with_two_backends();
     let running = sent_to_node_1(&world, 0, TO_PORT);
@@ -55,6 +57,7 @@ fn running_connections_and_datagrams_stay_with_a_silent_node() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_silent_node_with_the_only_backend_gets_the_connections() {
     let world = World::new();
     world.mesh_to(&[52]);
@@ -62,6 +65,7 @@ fn a_silent_node_with_the_only_backend_gets_the_connections() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn only_a_packet_of_the_node_itself_ends_its_silence() {
     let world = World::new();
     unanswered_for(&world, 500);

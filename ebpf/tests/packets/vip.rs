@@ -6,6 +6,7 @@ use swarmnet_ebpf::map::*;
 use crate::world::{B, VIP_SVC, World, ip};
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_vip_leads_to_a_local_backend_and_the_reply_comes_from_the_vip() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -31,6 +32,7 @@ fn a_vip_leads_to_a_local_backend_and_the_reply_comes_from_the_vip() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_vip_leads_to_a_remote_backend_and_the_reply_comes_from_the_vip() {
     let world = World::new();
     world.vip_to(&[42]);
@@ -45,6 +47,7 @@ fn a_vip_leads_to_a_remote_backend_and_the_reply_comes_from_the_vip() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_vip_without_backends_refuses_at_once() {
     let world = World::new();
     world.check(
@@ -59,6 +62,7 @@ fn a_vip_without_backends_refuses_at_once() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn flows_spread_over_the_slots_and_stay() {
     let world = World::new();
     world.vip_to(&[41, 42]);
@@ -77,6 +81,7 @@ fn syn(port: u16) -> String {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_that_chooses_itself_talks_to_the_vip() {
     let world = World::new();
     world.vip_to(&[43]);
@@ -95,6 +100,7 @@ fn a_task_that_chooses_itself_talks_to_the_vip() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn icmp_errors_about_vip_flows_speak_of_the_vip() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -116,6 +122,7 @@ fn icmp_errors_about_vip_flows_speak_of_the_vip() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn later_fragments_follow_the_first_one() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -132,6 +139,7 @@ fn later_fragments_follow_the_first_one() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_draining_backend_keeps_its_flows_and_gets_no_new_ones() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -153,6 +161,7 @@ fn a_draining_backend_keeps_its_flows_and_gets_no_new_ones() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn flows_to_a_lost_node_are_chosen_again_except_running_tcp() {
     let world = World::new();
     world.vip_to(&[42]);
@@ -174,6 +183,7 @@ fn flows_to_a_lost_node_are_chosen_again_except_running_tcp() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_removed_backend_resets_its_tcp_flows() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -195,6 +205,7 @@ fn a_removed_backend_resets_its_tcp_flows() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_closed_flow_is_chosen_again_by_the_next_syn() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -215,6 +226,7 @@ fn a_closed_flow_is_chosen_again_by_the_next_syn() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn timeouts_follow_the_state_of_both_halves() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -233,6 +245,7 @@ fn timeouts_follow_the_state_of_both_halves() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn a_hairpin_lives_as_long_as_any_other_connection() {
     let world = World::new();
     world.vip_to(&[43]);
@@ -257,6 +270,7 @@ fn a_hairpin_lives_as_long_as_any_other_connection() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn one_evicted_half_is_made_again_for_the_same_backend() {
     let world = World::new();
     world.vip_to(&[41]);
@@ -273,6 +287,7 @@ fn one_evicted_half_is_made_again_for_the_same_backend() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn two_vips_with_one_backend_cannot_share_a_tuple() {
     let world = World::new();
     world.vip_to(&[41]);

@@ -10,7 +10,9 @@ use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
-use swarmnet_ebpf::program::{Dataplane, Options};
+use swarmnet_ebpf::program::{Dataplane, DataplaneError, Options};
+
+use crate::common::tested_object;
 
 pub(crate) const T: u32 = 11;
 pub(crate) const B: u32 = 12;
@@ -84,18 +86,19 @@ pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
     .into()
 }
 
-fn load(flows: u32) -> Arc<Dataplane> {
+/// Loads an object with maps of its own; `test` as in `Options`.
+pub(crate) fn try_load(object: &[u8], flows: u32, test: bool) -> Result<Dataplane, DataplaneError> {
     let dir = tempfile::tempdir().unwrap();
     private_bpffs(dir.path());
     let options = Options {
         bpffs: dir.path().to_owned(),
         sizes: small_sizes(flows),
-        test: true,
+        test,
         ..Options::default()
     };
-    let plane = Dataplane::load(&options).unwrap_or_else(|error| panic!("{error:?}"));
+    let plane = Dataplane::load_from(object, &options);
     umount(dir.path()).unwrap();
-    Arc::new(plane)
+    plane
 }
 
 impl World {
@@ -113,7 +116,7 @@ impl World {
 
     /// A node with a data plane of its own, whose flow table has room for `flows` entries.
     pub(crate) fn with_flows(flows: u32) -> Self {
-        Self::filled(load(flows))
+        Self::filled(Arc::new(try_load(&tested_object(), flows, true).unwrap()))
     }
 
     fn filled(plane: Arc<Dataplane>) -> Self {

@@ -312,6 +312,7 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn the_programs_and_the_model_agree_on_every_random_frame() {
     let frames = setting("SWARMNET_MODEL_FRAMES", 200_000);
     let first = setting("SWARMNET_MODEL_SEED", 1);
