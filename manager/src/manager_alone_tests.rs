@@ -109,6 +109,7 @@ async fn nodes_whose_certificate_has_ended_come_back_to_a_manager_that_went_on_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 async fn a_new_manager_leads_what_is_in_a_backup() {
     const NODES: usize = 10_000;
     let cluster = cluster();

@@ -75,6 +75,7 @@ async fn managers(cluster: &Cluster, links: &mut JoinSet<()>, far: &[&str]) -> V
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 async fn managers_behind_slow_links_make_a_thousand_tasks_under_one_leader() {
     let (cluster, mut links) = (cluster(), JoinSet::new());
     let hosts = managers(&cluster, &mut links, &["m1", "m2", "m3"]).await;
@@ -97,6 +98,7 @@ async fn managers_behind_slow_links_make_a_thousand_tasks_under_one_leader() {
 
 /// The near managers confirm entries before the far manager has answered, so heartbeats are sent between its requests.
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 async fn a_distant_manager_keeps_up_while_the_others_write() {
     let (cluster, mut links) = (cluster(), JoinSet::new());
     let hosts = managers(&cluster, &mut links, &["m3"]).await;

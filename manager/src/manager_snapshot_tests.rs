@@ -121,6 +121,7 @@ async fn a_manager_does_not_go_on_alone_without_a_part_of_its_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 async fn a_few_large_entries_make_a_snapshot_and_do_not_stay_in_the_log() {
     let mut host = Host::found(&cluster()).await;
     let snapshot = host.directory.path().join("raft/snapshot");

@@ -265,6 +265,7 @@ fn leader_of<'a>(hosts: impl IntoIterator<Item = &'a Host>) -> Option<&'a Host> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an idle machine; run by make test"]
 async fn a_single_manager_keeps_its_state_over_a_restart_and_leads_at_once() {
     let cluster = cluster();
     let started = Instant::now();
@@ -409,6 +410,7 @@ async fn managers_join_and_what_one_writes_all_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an idle machine; run by make test"]
 async fn another_manager_leads_soon_and_nothing_acknowledged_is_lost() {
     let cluster = cluster();
     let mut hosts = three(&cluster).await;

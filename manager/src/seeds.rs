@@ -18,11 +18,12 @@ impl Seeds {
     }
 
     /// Returns the seeds up to `usual`, or as the user has set: a part of these (`SEEDS_PERCENT`), a single seed
-    /// (`SEED`), or as many as fit into a time (`HOURS`).
+    /// (`SEED`), or as many as fit into a time (`HOURS`). An unoptimized build tries 5 % by default.
     pub(crate) fn asked(usual: u64) -> Self {
         let said = |name| std::env::var(name).ok();
+        let default = if cfg!(debug_assertions) { 5 } else { 100 };
         let percent: u64 = said("SEEDS_PERCENT")
-            .map_or(100, |text| text.parse().expect("SEEDS_PERCENT is a number"));
+            .map_or(default, |text| text.parse().expect("SEEDS_PERCENT is a number"));
         let one: Option<u64> = said("SEED").and_then(|text| text.parse().ok());
         let hours = said("HOURS").and_then(|text| text.parse().ok()).unwrap_or_default();
         let seeds = one.map_or(0..(usual * percent).div_ceil(100), |seed| seed..seed + 1);

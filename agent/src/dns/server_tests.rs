@@ -266,6 +266,7 @@ async fn know_one_name(socket: UdpSocket, asked: tokio::sync::watch::Sender<BTre
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine; run by make test"]
 async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
     allow_many_sockets();
     for greedy in [4, 40] {

@@ -178,6 +178,7 @@ fn outage(seed: u64, fault: Fault) -> Duration {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 fn a_leader_that_is_lost_is_replaced_soon() {
     let faults: [(&str, Fault); 5] = [
         ("killed", |world, leader| world.hosts[leader].kill()),
@@ -227,6 +228,7 @@ fn managers_follow_a_leader_whose_disk_is_the_slowest() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 fn the_same_seed_gives_the_same_run() {
     let first = run(1, None);
     assert_eq!(first, run(1, None));
@@ -234,6 +236,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 fn every_bug_that_is_put_in_on_purpose_is_found() {
     for bug in Bug::ALL {
         let found = Seeds::first(10 * SEEDS).first_broken(|seed| run(seed, Some(bug)), |_| {});

@@ -280,6 +280,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 fn every_bug_that_is_put_in_on_purpose_is_found() {
     for bug in Bug::ALL {
         let found = (0..SEEDS).find_map(|seed| run(seed, Some(bug)).err().map(|law| (seed, law)));

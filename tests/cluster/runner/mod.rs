@@ -28,7 +28,7 @@ pub(crate) fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     println!("\nrunning {} tests", runs.len() * options.repeat.get());
-    ignored.iter().for_each(|case| println!("test {} ... ignored, runs on request", case.name));
+    ignored.iter().for_each(|(case, why)| println!("test {} ... ignored, {why}", case.name));
     lab::stop_on_signal();
     let (alone, together): (Vec<Run>, Vec<Run>) =
         runs.iter().partition(|run| run.case.is_timed || !options.names.is_empty());

@@ -9,7 +9,7 @@ use swarmnet_tests::harness::engine::Engine;
 use super::case::{Body, Case, Tier};
 use crate::cases::AREAS;
 
-/// Cluster cases. Without arguments: the full tier.
+/// Cluster cases. With only `--include-ignored`: the full tier.
 #[derive(Parser)]
 pub(super) struct Options {
     /// Parts of names: these cases run in this order, in one lab, each on one engine
@@ -32,8 +32,14 @@ pub(super) struct Options {
     /// Print the names of the cases, and run none
     #[arg(long)]
     pub(super) list: bool,
+    /// Run the cases; without this flag, as in a plain `cargo test`, all are ignored
+    #[arg(long, alias = "ignored")]
+    include_ignored: bool,
+    /// Options that `cargo test` passes to every test program.
+    #[arg(long = "test-threads", aliases = ["skip", "color", "format"], hide = true)]
+    _libtest_options: Vec<String>,
     /// Flags that `cargo test` passes to every test program.
-    #[arg(long = "include-ignored", aliases = ["ignored", "nocapture", "exact", "quiet"], hide = true)]
+    #[arg(long = "nocapture", short = 'q', aliases = ["show-output", "exact", "quiet"], hide = true)]
     #[arg(action = clap::ArgAction::Count)]
     _libtest_flags: u8,
 }
@@ -54,7 +60,7 @@ impl Run {
 impl Options {
     /// Returns the runs in the order of their start.
     pub(super) fn runs(&self) -> Vec<Run> {
-        let cases = self.cases().into_iter().filter(|case| !self.ignores(case));
+        let cases = self.cases().into_iter().filter(|case| self.why_ignored(case).is_none());
         let on_engines =
             |case| self.engines(case).into_iter().map(move |engine| Run { case, engine });
         let mut runs: Vec<Run> = cases.flat_map(on_engines).collect();
@@ -66,13 +72,17 @@ impl Options {
         runs
     }
 
-    /// Returns the selected cases that run only by their whole name.
-    pub(super) fn ignored(&self) -> Vec<&'static Case> {
-        self.cases().into_iter().filter(|case| self.ignores(case)).collect()
+    /// Returns the selected cases that do not run, each with the reason.
+    pub(super) fn ignored(&self) -> Vec<(&'static Case, &'static str)> {
+        self.cases().into_iter().filter_map(|case| Some((case, self.why_ignored(case)?))).collect()
     }
 
-    fn ignores(&self, case: &Case) -> bool {
-        case.tier == Tier::OnRequest && !self.names.iter().any(|name| name == case.name)
+    fn why_ignored(&self, case: &Case) -> Option<&'static str> {
+        if !self.include_ignored && !self.list {
+            return Some("needs root and the lab; run by make case");
+        }
+        let is_named = self.names.iter().any(|name| name == case.name);
+        (case.tier == Tier::OnRequest && !is_named).then_some("runs on request")
     }
 
     fn cases(&self) -> Vec<&'static Case> {

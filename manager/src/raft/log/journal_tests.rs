@@ -72,6 +72,7 @@ async fn a_killed_manager_finds_every_entry_again() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
 async fn entries_last_when_the_journal_is_full_and_when_they_do_not_fit() {
     let directory = tempfile::tempdir().unwrap();
     let (mut log, _closed) = open(directory.path()).unwrap();
