@@ -1,19 +1,20 @@
 #!/usr/bin/env bash
 # Builds target/previous/swarmnet, the version from which the case `mixed_versions` upgrades. Builds only once.
-# usage: tests/build-previous.sh [release]      `release`: target/previous-release/swarmnet, the peer of `make bench`
+# usage: tests/build-previous.sh [release | 0.2]
+#        release: target/previous-release/swarmnet, the peer of `make bench`; 0.2: target/version-0.2/swarmnet
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Newest commit that users run.
-COMMIT=14861731134ea9fc97447ac24ea31c0b81f23960
-if [ "${1:-}" = release ]; then
-    folder=$PWD/target/previous-release profile=release built=target/release
-else
-    folder=$PWD/target/previous profile=dev built=target/debug
-fi
+COMMIT=e6861bede7c972b8feec21e565819ae5e69b9e3e
+folder=$PWD/target/previous profile=dev built=target/debug
+case ${1:-} in
+    release) folder+=-release profile=release built=target/release ;;
+    0.2) folder=$PWD/target/version-0.2 COMMIT=14861731134ea9fc97447ac24ea31c0b81f23960 ;;
+esac
 [ "$(cat "$folder/commit" 2>/dev/null)" != $COMMIT ] || exit 0
 git cat-file -e $COMMIT || {
-    echo "this copy lacks the commit $COMMIT: fetch the history, or name an earlier swarmnet with PREVIOUS=PATH" >&2
+    echo "this copy lacks the commit $COMMIT: git fetch --unshallow" >&2
     exit 1
 }
 rm -rf "$folder"
@@ -28,7 +29,7 @@ sed -n '/^\[profile\.release\]/,$p' Cargo.toml >"$folder/profile.toml"
 (
     cd "$folder/source"
     rm -rf $built/.fingerprint/swarmnet*
-    CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --workspace --bin swarmnet --target-dir target \
+    RUSTC_WORKSPACE_WRAPPER='' CARGO_INCREMENTAL=0 "${CARGO:-cargo}" build --locked --workspace --bin swarmnet --target-dir target \
         --profile $profile --config ../profile.toml
 )
 mv "$folder/source/$built/swarmnet" "$folder"

@@ -34,6 +34,7 @@ pub(super) const CASES: &[Case] = &[
     full("leaving_removes_everything", Shared(form::leaving_removes_everything)),
     on_request("silence_after_a_cut", Shared(statements::recovery::silence_after_a_cut)),
     full("mixed_versions", OwnLab(statements::recovery::mixed_versions)),
+    full("mixed_versions_from_0_2", OwnLab(statements::recovery::mixed_versions_from_0_2)),
     full("a_quorum_is_more_than_half_of_the_managers", OwnLab(quorum::is_more_than_half_of_the_managers)),
     full("faults_of_managers_lose_no_write", OwnLab(faults::lose_no_write)).timed(),
     full("mixed_versions_and_policy", OwnLab(policy::versions::keeps_off_older_nodes)),

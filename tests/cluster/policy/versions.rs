@@ -1,4 +1,4 @@
-//! Network policy beside a worker with the previous version.
+//! Network policy beside a worker with version 0.2, which has no policies.
 
 use swarmnet_tests::harness::engine::Engine;
 
@@ -7,7 +7,8 @@ use crate::lab::{Lab, assert_contains, binaries, wait_for};
 use crate::vip_client::{call, containers};
 
 pub(crate) fn keeps_off_older_nodes(engine: Engine) {
-    let previous = std::env::var_os("PREVIOUS").expect("PREVIOUS names an earlier swarmnet");
+    let previous =
+        std::env::var_os("VERSION_0_2").expect("tests/run.sh names the earlier swarmnet");
     let folder = tempfile::tempdir_in(binaries()).unwrap();
     let program = folder.path().join("swarmnet");
     std::fs::copy(binaries().join("swarmnet"), &program).unwrap();

@@ -76,16 +76,26 @@ pub(crate) fn silence_after_a_cut(lab: &Lab) {
     assert!(answers("node01") && answers("master"), "the first packets after the silence");
 }
 
-/// Upgrades one server after the other from the program that `PREVIOUS` names, under load, and takes
-/// a manager back.
+/// Upgrades from the last release, or from the program that `PREVIOUS` names.
 pub(crate) fn mixed_versions(engine: Engine) {
-    let previous = std::env::var_os("PREVIOUS").expect("PREVIOUS names an earlier swarmnet");
+    upgrade_from("PREVIOUS", engine);
+}
+
+/// Upgrades from a version with other layouts of the maps.
+pub(crate) fn mixed_versions_from_0_2(engine: Engine) {
+    upgrade_from("VERSION_0_2", engine);
+}
+
+/// Upgrades one node after the other from the program that a variable names, under load, and takes
+/// a manager back.
+fn upgrade_from(variable: &str, engine: Engine) {
+    let previous = std::env::var_os(variable).expect("tests/run.sh names the earlier swarmnet");
     let folder = tempfile::tempdir_in(binaries()).unwrap();
     let program = folder.path().join("swarmnet");
     std::fs::copy(&previous, &program).unwrap();
     let lab = Lab::on_engine(
         engine,
-        "mixed",
+        &variable.to_lowercase().replace('_', ""),
         &["--swarm", "--managers", "3", "--swarmnet", program.to_str().unwrap()],
     );
     create_on_every_server(&lab);
