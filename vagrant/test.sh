@@ -1,20 +1,22 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers [setup] | machines [encryption | move]]
+# usage, as root, after `make package`: vagrant/test.sh [containers [setup] | machines [encryption | move | publish]]
 # containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
 # Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
 # With the word `move`, the hosts begin as a Docker swarm, which moves to swarmnet and back (move.sh).
+# With the word `publish`, the test ends when every node answers for a published service.
 # With the word `setup`, `swarmnet setup` and install.sh do the installing (setup.sh).
 #
-# Each host is a Debian 12 of its own, whose systemd starts the rest.
+# Each host is a Debian 12 of its own (SUITE=trixie: Debian 13), whose systemd starts the rest.
 # Packages come from Debian's archive before the hosts start; the hosts themselves reach only each other. So
 # the scripts have to warn that they do not reach Docker's registry.
 # The disks of the hosts are in memory and need 3 GB. At the end everything is removed but
-# target/vagrant/debian, which saves the next run some minutes.
+# target/vagrant/SUITE, which saves the next run some minutes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-DEBIAN=target/vagrant/debian
+SUITE=${SUITE:-bookworm}
+DEBIAN=target/vagrant/$SUITE
 DISKS=target/vagrant/disks
 LAN=swarmnet-vagrant
 CGROUP=$(findmnt --noheadings --first-only --output TARGET --types cgroup2)/$LAN
@@ -44,7 +46,7 @@ prepare_debian() {
         mkdir -p $DEBIAN.new
         # The image of the test's service is made of busybox; the rest is what every Debian host has.
         debootstrap --variant=minbase --include=systemd-sysv,dbus,iproute2,procps,ca-certificates,busybox-static \
-            bookworm $DEBIAN.new http://deb.debian.org/debian
+            "$SUITE" $DEBIAN.new http://deb.debian.org/debian
         chroot $DEBIAN.new apt-get clean
         chroot $DEBIAN.new useradd --create-home --shell /bin/bash vagrant
         # In a container, systemd leaves this one to others.
@@ -243,7 +245,7 @@ wait_for "three nodes are ready" three_ready
 user master 'docker node ls'
 
 for host in "${HOSTS[@]}"; do import_page "$host"; done
-if [ "${1:-}" = machines ]; then
+if [ "${1:-}" = machines ] && [ "$PART" != publish ]; then
     # shellcheck source=encryption.sh
     source vagrant/encryption.sh
     test_encryption
@@ -253,6 +255,10 @@ user master 'docker service create --quiet --name webserver --publish 8080:80 pa
 user master 'docker service ps webserver'
 wait_for "every node answers" all_answer
 user node01 'curl --silent http://node02.docker-dca.example:8080/hostname'
+if [ "$PART" = publish ]; then
+    for host in "${HOSTS[@]}"; do user "$host" 'uname -r && curl --silent --fail http://localhost:8080/hostname'; done
+    exit 0
+fi
 
 printf '\n== node01 starts again, as after "vagrant reload"\n'
 floating=swarmnet.publish.floating

@@ -18,7 +18,7 @@ esac
 TOOLS+=(mke2fs:e2fsprogs ssh:openssh-client tcpdump:tcpdump)
 # What is on every machine beside the common Debian. The packages that the scripts install are there already:
 # emulated machines would need minutes to unpack them.
-MACHINE=target/vagrant/machine
+MACHINE=$DEBIAN-machine
 KEY=$DISKS/key
 
 prepare_hosts() {
