@@ -9,32 +9,39 @@ export CARGO ?= cargo
 INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
 KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,UPDATE_EXPECT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
-SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
-ifneq ($(SUDO),)
+KEPT := $(KEPT),VERSION_0_2,SWARMNET_TEST_OBJECT,SWARMNET_MODEL_FRAMES,DEBIAN_MIRROR,DEBIAN_KEYRING
+export SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
 # Tests that need root are started by sudo as well; cargo itself is not.
-HOST := $(shell rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
-export CARGO_TARGET_$(HOST)_RUNNER := $(SUDO)
+HOST := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_' || true)
+export RUNNER_VARIABLE := CARGO_TARGET_$(HOST)_RUNNER
+ifneq ($(SUDO),)
+export $(RUNNER_VARIABLE) := $(SUDO)
 endif
+# Unoptimized builds compile with clippy, so that the lints need no build of their own.
+LINTING_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
+demo test test-full unit packets case reference lint check: export RUSTC_WORKSPACE_WRAPPER := $(LINTING_COMPILER)
 # All features: the lab's static server is behind one.
 TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 # Scripts that shellcheck reads; add each new script.
-SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
+export SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
 	tests/cluster/differential/inside.sh packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
 	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
-	vagrant/setup.sh vagrant/two-releases.sh
+	vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
+	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
-	release test-setup fuzz reference screenshot lint check fix clean-lab
+	release test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
 
 help: ## list the commands
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
-		printf '  make %-10s %s\n' "$$n" "$$t"; done
+	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
+		printf '  make %-14s %s\n' "$$n" "$$t"; done
 
 deps: ## install the Debian packages that the build and the lab lack (it names them first)
 	@$(INSTALL) build lab
 
 test-deps:
+	@tests/check-machine.sh build test lab
 	@$(INSTALL) build lint lab test kernels
 
 programs:
@@ -46,15 +53,26 @@ programs:
 build: deps ## build everything in release mode, the lab included
 	@$(MAKE) programs PROFILE=release
 
-demo: deps ## a cluster of three hosts on this machine, step by step (KEEP=1 leaves it up)
+demo: ## a cluster of three hosts on this machine, step by step (KEEP=1 leaves it up)
+	@tests/check-machine.sh build lab
+	@$(INSTALL) build lab
 	@$(MAKE) programs PROFILE=dev
 	@$(SUDO) tests/demo.sh target/debug/swarmnet-lab
 
-test: test-deps ## the gate: lints, unit and packet tests, Linux 6.1, cluster cases for every subject
+test: ## the gate: lints, unit and packet tests, Linux 6.1, cluster cases for every subject
+	@tests/check-machine.sh build test
 	@tests/run.sh gate
 
 test-full: test-deps ## every test, seed, engine and kernel, in release mode (AREA=raft runs a part)
 	@tests/run.sh full $(AREA)
+
+in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)
+	@tests/container.sh $(or $(DO),demo)
+
+test-bare: ## demo and test in a bare Debian 12 and a bare Debian 13 (SUITE=trixie; DO=demo)
+	@$(INSTALL) bare
+	@for suite in $(or $(SUITE),bookworm trixie); do \
+		$(SUDO) tests/bare.sh "$$suite" "$$(rustc --print sysroot)" $(or $(DO),demo test); done
 
 unit: ## unit and API tests by a part of their name (T=scheduler; P=manager builds only this crate)
 	@$(INSTALL) build
@@ -82,6 +100,11 @@ test-vm: deps ## install, upgrade and remove the package on emulated machines wi
 	@packaging/build.sh release
 	@$(SUDO) vagrant/test.sh machines
 
+test-debian-13: deps ## a published service on three emulated machines with Debian 13, built with its clang
+	@$(INSTALL) machines
+	@CLANG=$$(tests/lab/fetch-tool.sh clang-19) packaging/build.sh $(or $(PROFILE),release)
+	@$(SUDO) env SUITE=trixie vagrant/test.sh machines publish
+
 test-setup: ## swarmnet setup and install.sh on three hosts with systemd and sshd
 	@$(INSTALL) build release machines
 	@vagrant/two-releases.sh $(or $(PROFILE),release)
@@ -103,17 +126,16 @@ fuzz: ## every fuzz target for five minutes (T=dns runs some; FUZZ_SECONDS=60)
 
 screenshot: build ## the picture of the web UI in README.md, from a lab with a stack
 	@$(INSTALL) screenshot
-	$(TEST) --test cluster -- screenshot
+	$(TEST) --test cluster -- --include-ignored screenshot
 
 reference: ## write docs/reference anew from the code
 	@UPDATE_EXPECT=1 tests/run.sh unit "" the_reference_has
 
 lint:
-	shellcheck $(SCRIPTS)
-	$(CLIPPY) -- -D warnings
+	@tests/run.sh lint
 
 check: ## what needs no root: formatting, lints, unit tests; changes no source
-	@$(INSTALL) build lint
+	@$(INSTALL) build
 	@tests/run.sh check
 	@if command -v cargo-deny >/dev/null; then $(CARGO) deny check; \
 		else echo "skipped: cargo deny (install it with: cargo install cargo-deny)"; fi

@@ -24,13 +24,24 @@ stage() { # name, command: the run goes on if the command fails
     printf '%d\t%s\t%s\n' $((SECONDS - began)) $result "$name" >>"$TEST_REPORT/stages.tsv"
 }
 
+# Notes stages that cannot run on this machine. With STRICT=1, as in CI, each of them is a failure.
+leave_out() { # reason, names of stages
+    local name result='left out'
+    [ -z "${STRICT:-}" ] || result=FAILED
+    for name in "${@:2}"; do
+        echo "left out: $name: $1" | tee "$(log_of "$name")"
+        printf '0\t%s\t%s\n' "$result" "$name" >>"$TEST_REPORT/stages.tsv"
+    done
+    ! has_failed || end_report
+}
+
 must() { # name, command: the run ends if the command fails
     stage "$@"
     ! has_failed || end_report
 }
 
-# Runs two stages at the same time. Unlike a background job, a pipeline ends with Ctrl-C.
-beside() { # function with a stage that prints only into its log, command
+# Runs two functions at the same time. Unlike a background job, a pipeline ends with Ctrl-C.
+beside() { # function whose stages print only into their logs, command
     # shellcheck disable=SC2260
     "$1" >/dev/null | "${@:2}"
 }
@@ -50,7 +61,7 @@ summary() {
     printf '\nThe slowest tests:\n'
     slowest
     printf '\nThe stages:\n'
-    awk -F '\t' '{ printf "%5d s  %-6s  %s\n", $1, $2, $3 }' "$TEST_REPORT/stages.tsv"
+    awk -F '\t' '{ printf "%5d s  %-8s  %s\n", $1, $2, $3 }' "$TEST_REPORT/stages.tsv"
     while IFS=$'\t' read -r _ result name; do
         [ "$result" = FAILED ] || continue
         failed=1
@@ -60,7 +71,9 @@ summary() {
     printf '\nThe report: %s\n' "$TEST_REPORT"
     awk -v failed=$failed -v seconds=$SECONDS '
         /^test result:/ { passed += $4; wrong += $6; ignored += $8 }
-        /^test .* \.\.\. (ignored|FAILED)/ || /^reason of / { print }
+        /^test .* ignored, .*; run by make/ { next }
+        /^test .* \.\.\. (ignored|FAILED)/ || /^(reason of |left out: )/ { print }
+        /^note: (Docker|Debian|the docker CLI|lints)/ && !noted[$0]++ { print }
         END { if (!failed && !passed) print "no test has run: is the name right?"
               printf "\n%d passed, %d failed, %d ignored (%d s)\n", passed, wrong, ignored, seconds
               exit failed || wrong || !passed }' "$TEST_REPORT"/*.log

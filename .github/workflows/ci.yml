@@ -38,9 +38,9 @@ jobs:
               git config --global --add safe.directory /source
               rustup component add clippy rustfmt
               cargo fetch --locked
-              make $TIER"
+              STRICT=1 make $TIER"
       - uses: actions/upload-artifact@v4
-        if: failure()
+        if: always()
         with:
           name: test-report
           path: target/test-report

@@ -4,6 +4,7 @@
 
 mod circles;
 mod differences;
+mod machines;
 mod manual;
 mod packages;
 mod statements;

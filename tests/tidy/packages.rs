@@ -9,7 +9,8 @@ use std::process::Command;
 const INSTALLER: &str = "tests/lab/install-packages.sh";
 const REAL_TOOLS: [&str; 7] = ["bash", "cat", "comm", "grep", "sed", "sort", "uname"];
 /// Scripts in place of programs. The package `old` is there before; `dependency` comes with any installation.
-const FAKE_TOOLS: [(&str, &str); 4] = [
+const FAKE_TOOLS: [(&str, &str); 5] = [
+    ("apt-get", "exit 1"),
     ("id", "echo 1000"),
     ("sudo", r#"echo "$*" >>"$NOTES"; case $1 in tee) cat ;; env) exit "$APT_STATUS" ;; esac"#),
     ("systemctl", "echo enabled"),
@@ -54,7 +55,7 @@ fn the_package_needs_only_a_compiler() {
     let lists = commands.lines().filter_map(|line| line.split_once("--no-install-recommends "));
     let packages = lists.flat_map(|(_, list)| list.split(' '));
     let programs: Vec<&str> = packages.filter(|package| !package.ends_with("-dev")).collect();
-    assert_eq!(programs, ["gcc", "clang"]);
+    assert_eq!(programs, ["clang", "gcc"]);
 }
 
 #[test]
