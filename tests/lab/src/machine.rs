@@ -57,7 +57,9 @@ pub(crate) fn enter_new(lab: &Lab, host: &str) -> Result<()> {
     mount(NOTHING, "/", NOTHING, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NOTHING)
         .context("making the host's mounts private")?;
     // The copies of names and pins would keep other hosts and other labs alive.
-    mounts::detach(|mount| mount.fstype == "nsfs" || mount.path.starts_with(ROOT))?;
+    // The folder of all labs may be a mount itself, such as a volume of a container.
+    let is_of_lab = |path: &Path| path.starts_with(ROOT) && path != Path::new(ROOT);
+    mounts::detach(|mount| mount.fstype == "nsfs" || is_of_lab(&mount.path))?;
     sethostname(host).context("setting the host's name")?;
     mount_run()?;
     mount_sys()?;
