@@ -127,16 +127,17 @@ impl KernelMaps {
         let spec = id.spec();
         let (key_size, value_size) = (spec.key_size as usize, spec.value_size as usize);
         let (mut chunk, mut cursor, mut out) = (chunk, Vec::new(), Elements::default());
-        let (mut keys, mut values) = (Vec::new(), Vec::new());
+        let buffers =
+            |count: u32| [key_size, value_size].map(|size| vec![0; size * count as usize]);
+        let [mut keys, mut values] = buffers(chunk);
         loop {
-            keys.resize(key_size * chunk as usize, 0);
-            values.resize(value_size * chunk as usize, 0);
             let read =
                 sys::map_lookup_batch(self.fd(id), &mut cursor, &mut keys, &mut values, chunk);
             let (count, end) = match read {
                 // The buffers are too small for one bucket of the hash map.
                 Err(error) if error.raw_os_error() == Some(libc::ENOSPC) => {
                     chunk = chunk.saturating_mul(2);
+                    [keys, values] = buffers(chunk);
                     continue;
                 }
                 other => other?,
