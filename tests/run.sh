@@ -126,6 +126,24 @@ gate_without_root() { # reason
     fi
 }
 
+build_for_cases() {
+    check_sources
+    build_daemon
+    build_cases
+}
+
+fetch_tools() {
+    local tool
+    for tool in docker nft-oldest nft-newest; do tests/lab/fetch-tool.sh "$tool" || return 1; done
+    tests/compilers.sh one && tests/kernels/run-on.sh bookworm /usr/bin/true
+}
+
+install_and_fetch() {
+    $INSTALL lab test kernels >&2
+    renice -n 19 "$BASHPID"
+    stage "downloads" fetch_tools
+}
+
 # Stages that judge no time use the processor while the cluster cases wait.
 in_idle_time() {
     renice -n 19 "$BASHPID"
@@ -135,6 +153,8 @@ in_idle_time() {
 oldest_kernel() { stage "Linux 6.1" nice -n 19 tests/kernels/test.sh --short bookworm; }
 
 tests_on_this_kernel() {
+    # Many of these tests wait for the kernel or for a timer.
+    export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) + 2))}
     unit_tests "${NOT_IN_GATE[@]}"
     SWARMNET_MODEL_FRAMES=20000 compilers one
 }
@@ -142,10 +162,9 @@ tests_on_this_kernel() {
 gate() {
     local reason
     reason=$(tests/check-machine.sh lab 2>&1) || { gate_without_root "${reason//$'\n'/ }"; return; }
-    $INSTALL build lint lab test kernels
-    check_sources
-    build_daemon
-    build_cases
+    $INSTALL build lint
+    beside install_and_fetch build_for_cases
+    cases_program=$(program_of cluster)
     beside in_idle_time stage "cluster cases" cluster --gate
     beside oldest_kernel tests_on_this_kernel
     timed_unit_tests
