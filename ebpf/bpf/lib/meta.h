@@ -5,7 +5,7 @@
 
 #include "lib/barrier.h"
 
-/* Slots of `skb->cb`. A frame belongs to the routing mesh or to an overlay, so these two uses share a slot. */
+/* Slots of `skb->cb`. A frame belongs to the routing mesh or to an overlay, so these uses share a slot. */
 enum meta_slot {
 	META_DROP_REASON = 0, /* for `count_traffic` */
 	META_NODE = 1,        /* with the verdict TO_NODE: index of the node */
