@@ -17,8 +17,9 @@ use crate::command::output_of;
 use crate::spec::lock_file;
 
 const FETCH_PACKAGES: &str = include_str!("../fetch-packages.sh");
-/// The engine runs `ps` for `docker top`, and reads the name of its system in `base-files`.
-const TOOLS: [&str; 2] = ["procps", "base-files"];
+/// The engine runs `ps` for `docker top`, and reads the name of its system in `base-files`. Cases run
+/// `mount` in the engine's namespace, where that of a newer machine would not find its libraries.
+const TOOLS: [&str; 3] = ["procps", "base-files", "mount"];
 /// Variable that demands a version of the engine.
 const VERSION_VARIABLE: &str = "SWARMNET_LAB_ENGINE_VERSION";
 /// Arguments: the release's `/usr`, then the command.
