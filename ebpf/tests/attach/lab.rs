@@ -11,6 +11,7 @@ use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock, RwLockWriteGuard, mpsc};
 use std::time::{Duration, Instant};
 
@@ -194,7 +195,9 @@ fn sizes() -> std::collections::BTreeMap<MapId, u32> {
 
 impl Lab {
     pub(crate) fn new(tag: &str, mode: AttachMode) -> Self {
-        let prefix = format!("snt-{tag}-{}-", std::process::id());
+        static LABS: AtomicUsize = AtomicUsize::new(0);
+        let number = LABS.fetch_add(1, Ordering::Relaxed);
+        let prefix = format!("snt-{tag}-{}-{number}-", std::process::id());
         let mut lab = Self { prefix, hosts: Vec::new(), held: Arc::default() };
         for name in ["sw", "c", "h1", "h2", "t1", "t2", "t3", "t4"] {
             must(&format!("ip netns add {}", lab.ns(name)));
