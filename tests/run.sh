@@ -86,13 +86,13 @@ unit_tests() { # names of tests to leave out
 kernels() { stage "other kernels" tests/kernels/test.sh bookworm trixie no-btf; }
 compilers() { stage "other compilers" test_objects "$@"; }
 
-test_objects() { # one or all, options of the tests
+test_objects() { # one or all
     local objects object failed=0
     objects=$(tests/compilers.sh "$1") || return 1
     while read -r object; do
         echo "== $object"
         SWARMNET_TEST_OBJECT=$object cargo_test --no-fail-fast --test stack --test packets -- \
-            --include-ignored "${@:2}" </dev/null || failed=1
+            --include-ignored </dev/null || failed=1
     done <<<"$objects"
     return "$failed"
 }
