@@ -82,6 +82,7 @@ impl Stage {
 }
 
 #[tokio::test]
+#[ignore = "needs root; run by make test"]
 async fn a_task_reads_its_data_with_placeholders_replaced_until_it_is_gone() {
     let stage = stage();
     let files = stage.files(Arc::new(Two));
@@ -110,6 +111,7 @@ impl FileSource for Away {
 }
 
 #[tokio::test]
+#[ignore = "needs root; run by make test"]
 async fn without_a_manager_a_task_keeps_what_it_has_and_a_new_one_waits() {
     let mut stage = stage();
     stage.deliver(&stage.files(Arc::new(Two))).await.unwrap();

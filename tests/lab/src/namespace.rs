@@ -164,6 +164,7 @@ mod tests {
     use crate::command::run;
 
     #[test]
+    #[ignore = "needs root; run by make test"]
     fn names_go_although_somebody_else_made_the_first_one_meanwhile() {
         // A mount namespace for this thread, where nobody has used `ip netns` yet.
         unshare(CloneFlags::CLONE_NEWNS).unwrap();
