@@ -26,8 +26,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let _rules = Dnat::to_task(lab, &Place::container(lab, "node02", "who").address("gw0"), 80);
     let peer = format!("node02:{}", Dnat::LOCAL_PORT);
     assert_contains(&lab.curl("client", &format!("http://{peer}/")), &format!("Remote: {SOURCE}:"));
-    // Ports of closed connections rest for a minute: there must be enough of them. None is a published
-    // port, which would take the replies for a client that `Dnat::through_entry_node` masquerades.
+    // Ports of closed connections rest for a minute: there must be enough of them.
     lab.ok("client", &["sysctl", "-q", "-w", "net.ipv4.ip_local_port_range=9000 65535"]);
     let (source, node02) = (format!("{LOCAL_SOURCE}/32"), address("node02"));
     lab.ok("client", &["ip", "addr", "add", &source, "dev", "eth0"]);
