@@ -114,7 +114,7 @@ bench: build ## our path and its peer in one run, interleaved (writes docs/perfo
 	@$(INSTALL) bench
 	@tests/build-previous.sh release
 	$(CARGO) build --profile dist --package swarmnet
-	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench -p swarmnet-tests --bench figures -- $(TABLES)
+	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench --workspace --all-features --bench figures -- $(TABLES)
 
 soak: ## both simulations of the control plane for hours, with seeds that `make test-full` does not try (HOURS=8)
 	@$(INSTALL) build
@@ -126,7 +126,7 @@ fuzz: ## every fuzz target for five minutes (T=dns runs some; FUZZ_SECONDS=60)
 
 screenshot: build ## the picture of the web UI in README.md, from a lab with a stack
 	@$(INSTALL) screenshot
-	$(TEST) --test cluster -- --include-ignored screenshot
+	$(TEST) --test cluster -- screenshot
 
 reference: ## write docs/reference anew from the code
 	@UPDATE_EXPECT=1 tests/run.sh unit "" the_reference_has
