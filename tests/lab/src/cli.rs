@@ -102,7 +102,7 @@ pub(crate) enum Command {
     /// List the images of every engine
     #[command(after_help = "Example:\n  swarmnet-lab images")]
     Images,
-    /// Give every engine the image mysql:5.7 (Debian's MariaDB), and the hosts its client
+    /// Give every engine the images mysql:5.7 and mariadb:10.11 (Debian's MariaDB), and the hosts its client
     #[command(after_help = "Example:\n  swarmnet-lab mysql\n  swarmnet-lab exec master -- docker \
                             service create --name db --publish 3306:3306 -e \
                             MYSQL_ROOT_PASSWORD=secret mysql:5.7\n  swarmnet-lab exec client -- \

@@ -153,5 +153,7 @@ fn add_mysql(lab: &Lab) -> Result<()> {
     let whoami = up::beside_this_program("whoami")?;
     images::add_mysql(&service::registry_storage(lab), &lab.tools(), &whoami)?;
     let nodes: Vec<_> = spec.nodes().filter(|_| spec.engines).collect();
-    parallel::for_each(&nodes, |node| up::pull(lab, node, "mysql:5.7"))
+    parallel::for_each(&nodes, |node| {
+        ["mysql:5.7", "mariadb:10.11"].iter().try_for_each(|image| up::pull(lab, node, image))
+    })
 }

@@ -1,4 +1,4 @@
-//! The image `mysql:5.7`: Debian's MariaDB behind an entry point that behaves as the official image's.
+//! The images `mysql:5.7` and `mariadb:10.11`: Debian's MariaDB behind an entry point like the official one.
 //!
 //! Made only when asked for: its packages are fetched (20 MB) and few have a use for it.
 
@@ -38,8 +38,9 @@ pub(crate) fn add(storage: &Path, tools: &Path, whoami: &Path) -> Result<()> {
     release::unpack(RELEASE, &PACKAGES, &packages).context("getting MariaDB")?;
     let _left_by_a_failure = fs::remove_dir_all(cache.join("layers"));
     let layer = layer::pack(&cache, "mysql", |root| stage(root, &packages, whoami))?;
-    let image = Image { name: "mysql", tag: "5.7", layers: vec![&layer], settings: settings() };
-    registry::store(storage, &image)?;
+    for (name, tag) in [("mysql", "5.7"), ("mariadb", "10.11")] {
+        registry::store(storage, &Image { name, tag, layers: vec![&layer], settings: settings() })?;
+    }
     fs::remove_dir_all(cache.join("layers")).context("removing the unpacked layer")?;
     let client = CLIENT.replace("ROOT", &packages.display().to_string());
     for name in ["mysql", "mariadb"] {
