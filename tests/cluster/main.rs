@@ -14,6 +14,7 @@ mod client_port;
 mod compose;
 mod connections;
 mod connectivity;
+mod console;
 mod datagrams;
 mod differential;
 mod docker_socket;

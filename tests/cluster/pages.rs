@@ -25,13 +25,13 @@ const ON_WHOLE_MACHINES: &str =
 const ELSEWHERE: &[(&str, &str)] = &[
     ("make demo", "CI runs its `make test`; the rest runs by hand"),
     ("docker service create --detach --name backup", "labels_run_jobs_by_the_clock"),
-    ("swarmnet move", "the cases that begin with a_move_"),
+    ("make release", "`make test-setup` builds two releases"),
     ("docker swarm init --force-new-cluster", "nodes_that_manage_may_be_lost"),
 ];
 /// What a reader writes in another way, and the lab's way.
 const OWN_WORDS: &[(&str, &str)] = &[
     ("10.0.0.1", "10.20.20.100"),
-    ("10.0.0.2", "10.20.20.110"),
+    ("host2", "node01"),
     ("192.168.1.", "10.20.20."),
     ("docker run ", "docker run --detach "),
     ("pihole/pihole", "nginx"),
@@ -115,7 +115,6 @@ pub(crate) fn commands_work(lab: &Lab) {
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
     let served = reader.types("master", "README.md", "docker node ls");
     assert_contains(&served, "Welcome to nginx!");
-    reader.types("master", "README.md", "swarmnet status");
     reader.types("master", "docs/operations.md", "swarmnet status");
     reader.types("node01", "docs/status.md", "swarmnet debug verify");
     types_about_connections(&reader);

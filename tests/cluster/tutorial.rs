@@ -1,25 +1,9 @@
-//! `docs/tutorial.md`, command for command: each must print what the tutorial shows.
-//!
-//! In its `console` blocks, `master$ docker node ls` is a command on a host, and the lines below are what
-//! it prints. `…` stands for any text within a line, or on a line of its own for any lines. The number of
-//! spaces between words does not count. A block `yaml shop.yml` is a file that the user saves. A command
-//! without a host is one of the lab itself.
+//! Pages that lead a reader step by step: the tutorial, floating addresses and the examples.
 
 use swarmnet_tests::harness::engine::Engine;
 
-use crate::lab::{HOSTS, Lab, until, wait_for};
-
-const TUTORIAL: &str = include_str!("../../docs/tutorial.md");
-/// What only looks may need a moment until the cluster is as the tutorial shows it.
-const LOOKS: [&str; 8] =
-    [" debug ", "uniq ", " ls", " ps ", " inspect ", " logs ", "curl ", "mysql "];
-
-struct Step {
-    line: usize,
-    host: &'static str,
-    command: String,
-    shown: Vec<&'static str>,
-}
+use crate::console;
+use crate::lab::{HOSTS, Lab, wait_for};
 
 /// Runs the whole tutorial in a lab without a swarm, and leaves one with three nodes.
 pub(crate) fn shows_what_its_commands_print(lab: &Lab) {
@@ -28,95 +12,20 @@ pub(crate) fn shows_what_its_commands_print(lab: &Lab) {
     }
     lab.lab_ok(&["mysql"]);
     lab.lab_ok(&[&["volume-plugin"], &HOSTS[..]].concat());
-    // The oldest engine is asked by Debian's command line, the others by the newest installed one.
-    let path = if lab.engine() == Engine::V20 { "/usr/bin:$PATH" } else { "$PATH" };
-    let folder = tempfile::tempdir().unwrap();
-    for (name, text) in files() {
-        std::fs::write(folder.path().join(name), text).unwrap();
-    }
-    let mut token = String::new();
-    for step in steps() {
-        println!("  {}$ {}", step.host, step.command);
-        if let Some(words) = step.command.strip_prefix("./swarmnet-lab ") {
-            lab.lab_ok(&Vec::from_iter(words.split(' ')));
-            continue;
-        }
-        if token.is_empty() && step.command.contains("$TOKEN") {
-            // A user copies it from the line before.
-            token = lab.docker("swarm join-token --quiet worker").trim().to_owned();
-        }
-        let place = format!("cd {}; PATH={path} TOKEN={token}", folder.path().display());
-        let line = format!("{place}; {}", step.command);
-        let mut printed = String::new();
-        let mut run = || {
-            printed = lab.sh(step.host, &line).text();
-            are_shown(&step.shown, &printed.lines().collect::<Vec<_>>())
-        };
-        let only_looks = LOOKS.iter().any(|word| step.command.contains(word));
-        let fits = if only_looks { until(run) } else { run() };
-        assert!(fits, "docs/tutorial.md:{}: {} prints\n{printed}", step.line, step.command);
-    }
+    console::follow(lab, "docs/tutorial.md");
     wait_for("no container of a task", || {
         HOSTS.iter().all(|host| lab.task_containers(host).is_empty())
     });
 }
 
-/// Returns the files that the user saves, by name.
-fn files() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let blocks = TUTORIAL.split("```yaml ").skip(1);
-    blocks.filter_map(|rest| rest.split_once("\n```")?.0.split_once('\n'))
+pub(crate) fn floating_page_works(lab: &Lab) {
+    console::follow(lab, "docs/floating.md");
+    lab.docker("node update --label-rm edge node02");
 }
 
-fn steps() -> Vec<Step> {
-    let mut steps: Vec<Step> = Vec::new();
-    let mut inside = false;
-    for (index, line) in TUTORIAL.lines().enumerate() {
-        let prompt = HOSTS.into_iter().chain(["client", ""]).find_map(|host| {
-            line.strip_prefix(host)?.strip_prefix("$ ").map(|command| (host, command))
-        });
-        match (prompt, steps.last_mut()) {
-            _ if line.starts_with("```") => inside = line == "```console",
-            _ if !inside => {}
-            (Some((host, command)), _) => {
-                let command = command.to_owned();
-                steps.push(Step { line: index + 1, host, command, shown: Vec::new() });
-            }
-            (None, Some(step)) if step.command.ends_with('\\') => {
-                step.command.truncate(step.command.len() - 1);
-                step.command.push_str(line.trim_start());
-            }
-            (None, Some(step)) => step.shown.push(line),
-            (None, None) => panic!("docs/tutorial.md:{}: output without a command", index + 1),
-        }
-    }
-    steps
-}
-
-/// Compares lines; blank ones do not count.
-fn are_shown(shown: &[&str], printed: &[&str]) -> bool {
-    let blank = |line: &&&str| line.trim().is_empty();
-    if let Some(at) = printed.iter().position(|line| blank(&line)) {
-        return are_shown(shown, &[&printed[..at], &printed[at + 1..]].concat());
-    }
-    match shown.split_first() {
-        None => printed.is_empty(),
-        Some((line, rest)) if blank(&line) => are_shown(rest, printed),
-        Some((&"…", rest)) => (0..=printed.len()).any(|skip| are_shown(rest, &printed[skip..])),
-        Some((line, rest)) => printed
-            .split_first()
-            .is_some_and(|(first, others)| is_shown(line, first) && are_shown(rest, others)),
-    }
-}
-
-fn is_shown(shown: &str, printed: &str) -> bool {
-    let one_space = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let (shown, printed) = (one_space(shown), one_space(printed));
-    let parts: Vec<&str> = shown.split('…').map(str::trim).collect();
-    let [first, between @ .., last] = &*parts else { return shown == printed };
-    let inner = printed.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-    let after = |rest: &'_ str, part: &&str| rest.find(*part).map(|at| at + part.len());
-    inner.is_some_and(|inner| {
-        let mut rest = inner;
-        between.iter().all(|part| after(rest, part).map(|end| rest = &rest[end..]).is_some())
-    })
+pub(crate) fn examples_work(engine: Engine) {
+    let lab = Lab::on_engine(engine, "examples", &["--swarm"]);
+    lab.lab_ok(&["mysql"]);
+    console::follow_in_place(&lab, "examples/README.md");
+    lab.stop();
 }

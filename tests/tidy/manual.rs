@@ -38,7 +38,9 @@ fn has_heading(page: &str, anchor: &str) -> bool {
 #[test]
 fn links_lead_to_files_and_headings() {
     let mut offences = BTreeSet::new();
-    for (path, text) in pages(&["", "docs", "docs/reference", "ebpf/bpf", "tests/lab", "vagrant"]) {
+    for (path, text) in
+        pages(&["", "docs", "docs/reference", "examples", "ebpf/bpf", "tests/lab", "vagrant"])
+    {
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -56,7 +58,7 @@ fn links_lead_to_files_and_headings() {
 #[test]
 fn the_manual_uses_dockers_words() {
     let mut offences = BTreeSet::new();
-    for (path, text) in pages(&["", "docs", "docs/reference"]) {
+    for (path, text) in pages(&["", "docs", "docs/reference", "examples"]) {
         let text = OTHER_SERVERS
             .iter()
             .fold(text.to_lowercase(), |text, it| text.replace(it, ""))

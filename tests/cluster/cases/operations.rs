@@ -8,6 +8,8 @@ use crate::{connectivity, events, logs, observe, page, pages, runner, status, tr
 pub(super) const CASES: &[Case] = &[
     gate("the_tutorial_shows_what_its_commands_print", Destructive(tutorial::shows_what_its_commands_print)).matrix(),
     full("status_names_faults_of_services", Shared(status::names_faults_of_services)).timed(),
+    full("pages_have_examples_that_work", OwnLab(tutorial::examples_work)),
+    full("pages_show_a_floating_address", Shared(tutorial::floating_page_works)),
     full("pages_have_commands_that_work", Destructive(pages::commands_work)),
     full("the_connectivity_test_names_the_hop", Shared(connectivity::names_the_hop)),
     gate("logs_come_from_all_nodes", Shared(logs::come_from_all_nodes)),

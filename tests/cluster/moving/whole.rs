@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use swarmnet_tests::harness::engine::Engine;
 
 use super::docker_swarm::{DockerSwarm, QUICK};
+use crate::console;
 use crate::lab::{HOSTS, SLEEPER, address, assert_contains, wait_for};
 
 const DEPLOY: &str = concat!(
@@ -66,6 +67,16 @@ pub(crate) fn move_and_return(engine: Engine) {
     let fetch = "timeout 5 wget -qO - http://10.77.0.200/";
     wait_for("plain is back", || swarm.inside("node02", "shop_client", fetch).is_some());
     assert_eq!(swarm.line("master", "docker swarm join-token -q worker"), token);
+    swarm.0.stop();
+}
+
+/// Types `docs/moving.md` in the Docker swarm that the page describes.
+pub(crate) fn follows_the_page(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-page", &[]);
+    swarm.create_database("node01");
+    swarm.line("master", &format!("docker service create {QUICK} --name web nginx"));
+    swarm.await_services(&["web 1/1"]);
+    console::follow(&swarm.0, "docs/moving.md");
     swarm.0.stop();
 }
 
