@@ -17,10 +17,10 @@ pub(crate) fn is_written_from_observed_traffic(engine: Engine) {
     for call in ["proxy.1 nc -z blog 80", "proxy.1 nc -z store 80", "store.1 nc -z db 5432"] {
         lab.docker(&format!("exec shop_{call}"));
     }
-    assert_eq!(
-        flows(lab, "--denied --from shop_blog"),
-        ["shop_blog shop_db 5432/tcp audited", "shop_blog shop_db 5432/tcp denied"]
-    );
+    let mut denied = flows(lab, "--denied");
+    // The page's last call is repeated until the node knows that the proxy is trusted.
+    denied.retain(|flow| !flow.starts_with("shop_proxy shop_db "));
+    assert_eq!(denied, ["shop_blog shop_db 5432/tcp audited", "shop_blog shop_db 5432/tcp denied"]);
     let metrics = HOSTS.map(|host| lab.api(host, "GET /metrics", "").1).concat();
     assert_contains(
         &metrics,
