@@ -128,7 +128,7 @@ screenshot: build ## the picture of the web UI in README.md, from a lab with a s
 	@$(INSTALL) screenshot
 	$(TEST) --test cluster -- screenshot
 
-reference: ## write docs/reference anew from the code
+reference: ## write docs/reference from the code, and the figures of docs/performance.md from their data
 	@UPDATE_EXPECT=1 tests/run.sh unit "" the_reference_has
 
 lint:

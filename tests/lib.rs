@@ -9,10 +9,9 @@ pub mod harness {
     pub mod firewall;
     pub mod floating;
     pub mod history;
-    pub mod interval;
     pub mod lab;
     pub mod packages;
-    pub mod performance_page;
+    pub mod performance;
     pub mod place;
     pub mod probe;
     pub mod report;

@@ -23,7 +23,7 @@ use crate::sim::host::{Host, Place};
 use crate::sim::{self, node_addr};
 
 const CLIENTS: [usize; 3] = [1, 64, 256];
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 6;
 const ROUND: Duration = Duration::from_secs(2);
 /// Connections that the clients share.
 const CONNECTIONS: usize = 16;
@@ -45,7 +45,7 @@ pub(crate) fn measure() -> Vec<Row> {
         let mut rows = Vec::new();
         for clients in CLIENTS {
             let mut row = Row {
-                name: format!("writes of three managers, {clients} clients / {}", etcd.version),
+                name: format!("writes of three managers, {clients} clients / etcd"),
                 unit: Unit::PerSecond,
                 ours: Samples::new(),
                 peer: Samples::new(),

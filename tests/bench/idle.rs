@@ -1,12 +1,13 @@
-//! What daemons cost that have nothing to do: CPU and memory of our manager and agent in a swarm of
-//! three nodes without a service, against the engine beside each of them, and against the manager of a
-//! Docker swarm of three nodes, which is its engine. Further swarms compare this version with the last release.
+//! CPU and memory of idle nodes in a swarm of three. A node of ours is the daemon, its BPF maps and the
+//! engine beside it; a node of Docker Swarm is its engine. Further swarms compare this version's daemon with
+//! that of the last release.
 //!
-//! CPU is what the threads of the process have run, by the scheduler's nanoseconds, and what programs
+//! CPU is what the threads of a process have run, by the scheduler's nanoseconds, and what programs
 //! have used that it has started and waited for; memory is without file pages. An engine's
 //! containerd is not counted.
 
 use std::array::from_fn;
+use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
@@ -36,6 +37,7 @@ const TICK_NS: u64 = 10_000_000;
 #[derive(Clone, Default)]
 struct Process {
     cpu_percent: Samples,
+    /// Includes the BPF maps.
     memory_mib: Samples,
 }
 
@@ -43,8 +45,30 @@ struct Process {
 type Pair = (String, Process, Process);
 
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
-    let versions = against_last_release();
-    let pairs: Vec<Pair> = against_engines(lab).into_iter().chain(versions).collect();
+    let docker = DockerSwarm::form(&HOSTS);
+    let pids = |host| [lab.daemon_pid(host), lab.engine_pid(host), docker.lab.engine_pid(host)];
+    let both = [pids(MANAGER), pids(WORKER)];
+    let processes: [Process; 6] = watch(from_fn(|at| both[at / 3][at % 3]), ROUNDS);
+    let maps = Samples::of(maps_mib(lab.daemon_pid(WORKER)));
+    lab.docker("network create --driver overlay idle");
+    let place = format!("--network idle --constraint node.hostname=={WORKER}");
+    lab.create(&format!("--name idle --replicas {CONTAINERS} {place} {SLEEPER}"));
+    let [full] = watch([lab.daemon_pid(WORKER)], 1);
+    let of_role = |(role, node): (&str, &[Process])| {
+        [
+            (format!("{role} / Docker Swarm"), node[0].plus(&node[1]), node[2].clone()),
+            (format!("daemon of a {role}"), node[0].clone(), Process::default()),
+        ]
+    };
+    let roles = ["manager", "worker"].into_iter().zip(processes.chunks(3));
+    let mut pairs: Vec<Pair> = roles.flat_map(of_role).collect();
+    pairs.push((format!("daemon with {CONTAINERS} containers"), full, Process::default()));
+    let mut rows = rows(&pairs);
+    rows.push(row("memory", "BPF maps of a worker", Unit::Mebibytes, &maps, &Samples::new()));
+    rows
+}
+
+fn rows(pairs: &[Pair]) -> Vec<Row> {
     let cpu = pairs.iter().map(|(name, ours, peer)| {
         row("CPU", name, Unit::Percent, &ours.cpu_percent, &peer.cpu_percent)
     });
@@ -54,40 +78,18 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     cpu.chain(memory).collect()
 }
 
-fn against_engines(lab: &Lab) -> [Pair; 4] {
-    let docker = DockerSwarm::form(&HOSTS);
-    let pids = [
-        lab.daemon_pid(MANAGER),
-        lab.daemon_pid(WORKER),
-        lab.engine_pid(MANAGER),
-        lab.engine_pid(WORKER),
-        docker.lab.engine_pid(MANAGER),
-    ];
-    let [manager, agent, beside_manager, beside_agent, swarm] = watch(pids, ROUNDS);
-    lab.docker("network create --driver overlay idle");
-    let place = format!("--network idle --constraint node.hostname=={WORKER}");
-    lab.create(&format!("--name idle --replicas {CONTAINERS} {place} {SLEEPER}"));
-    let [full, beside_full] = watch([lab.daemon_pid(WORKER), lab.engine_pid(WORKER)], 1);
-    [
-        ("manager, the engine beside it".to_owned(), manager.clone(), beside_manager),
-        ("agent, the engine beside it".to_owned(), agent, beside_agent),
-        (format!("agent with {CONTAINERS} containers, the engine beside it"), full, beside_full),
-        ("manager, Docker Swarm's manager".to_owned(), manager, swarm),
-    ]
-}
-
-/// Returns the daemons of both versions, with one sample for each swarm.
-fn against_last_release() -> [Pair; 2] {
+/// Compares the daemons of both versions, with one sample for each swarm.
+pub(crate) fn against_last_release() -> Vec<Row> {
     let programs = versions();
     let start = |at: usize| OwnLab::swarm_of(&format!("bench-idle{at}"), &programs[at % 2], &[]);
     let labs: [OwnLab; 2 * SWARMS] = from_fn(start);
     let pids: [u32; 4 * SWARMS] = from_fn(|at| labs[at / 2].daemon_pid([MANAGER, WORKER][at % 2]));
     let processes = watch(pids, ROUNDS);
     let kind = |first| Process::medians(processes.iter().skip(first).step_by(4));
-    [
+    rows(&[
         (format!("manager, that of {PREVIOUS}"), kind(0), kind(2)),
         (format!("agent, that of {PREVIOUS}"), kind(1), kind(3)),
-    ]
+    ])
 }
 
 fn watch<const N: usize>(pids: [u32; N], rounds: usize) -> [Process; N] {
@@ -118,11 +120,21 @@ impl Process {
         }
     }
 
+    /// Returns the sum of two processes, round by round.
+    fn plus(&self, other: &Self) -> Self {
+        let sum =
+            |a: &Samples, b: &Samples| a.all().iter().zip(b.all()).map(|(a, b)| a + b).collect();
+        Self {
+            cpu_percent: sum(&self.cpu_percent, &other.cpu_percent),
+            memory_mib: sum(&self.memory_mib, &other.memory_mib),
+        }
+    }
+
     /// Notes what has been used since.
     fn note(&mut self, pid: u32, before: u64) {
         let used = Duration::from_nanos(cpu_ns(pid).saturating_sub(before));
         self.cpu_percent.push(used.as_secs_f64() / ROUND.as_secs_f64() * 100.0);
-        self.memory_mib.push(memory_mib(pid));
+        self.memory_mib.push(memory_mib(pid) + maps_mib(pid));
     }
 }
 
@@ -150,4 +162,16 @@ fn memory_mib(pid: u32) -> f64 {
     let line = text.lines().find_map(|line| line.strip_prefix("Anonymous:")).unwrap();
     let kib: u32 = line.trim().trim_end_matches(" kB").parse().unwrap();
     f64::from(kib) / 1024.0
+}
+
+/// Returns the kernel's memory for the BPF maps that a process has open.
+fn maps_mib(pid: u32) -> f64 {
+    let map = |file: std::io::Result<fs::DirEntry>| {
+        let text = fs::read_to_string(file.ok()?.path()).ok()?;
+        let field = |key| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
+        Some((field("map_id:")?.to_owned(), field("memlock:")?.parse::<f64>().ok()?))
+    };
+    let bytes_by_id: BTreeMap<_, _> =
+        fs::read_dir(format!("/proc/{pid}/fdinfo")).unwrap().filter_map(map).collect();
+    bytes_by_id.values().sum::<f64>() / f64::from(1 << 20)
 }

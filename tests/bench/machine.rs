@@ -14,7 +14,7 @@ const QUIET_WAIT_S: u64 = 300;
 /// Length of a tick of `/proc/stat` in microseconds: the kernel shows 100 per second.
 const TICK_US: u64 = 10_000;
 
-/// Returns one line with the date, the machine and, in a lab, the engine.
+/// Returns one line with the machine and, in a lab, the engine.
 pub(crate) fn describe(lab: Option<&Lab>) -> String {
     let kernel = read("/proc/sys/kernel/osrelease");
     let kernel = kernel.trim().split('-').next().unwrap();
@@ -22,7 +22,8 @@ pub(crate) fn describe(lab: Option<&Lab>) -> String {
     let model = cpu.lines().find_map(|line| line.strip_prefix("model name\t: ")).unwrap_or("?");
     let version = ["engine", "master", "--", "version", "--format", "{{.Server.Version}}"];
     let engine = lab.map(|lab| format!(", Docker Engine {}", lab.lab_ok(&version).trim()));
-    format!("{}, {} × {model}, Linux {kernel}{}", today(), cpus(), engine.unwrap_or_default())
+    let (cpus, gib) = (cpus(), meminfo_mb("MemTotal:").div_ceil(1024));
+    format!("{cpus} × {model}, {gib} GiB, Linux {kernel}{}", engine.unwrap_or_default())
 }
 
 /// Returns the versions of the clock and of the load generator.
@@ -33,7 +34,7 @@ pub(crate) fn tools(lab: Option<&Lab>) -> String {
     format!("clock {}, {}", clock.trim(), wrk.trim())
 }
 
-fn today() -> String {
+pub(crate) fn today() -> String {
     let now = Timestamp(UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap());
     now.to_string().split('T').next().unwrap().to_owned()
 }
@@ -96,8 +97,12 @@ pub(crate) fn cpu_time(pid: u32) -> Duration {
 
 /// Returns the memory that programs could still have.
 pub(crate) fn memory_available_mb() -> u64 {
+    meminfo_mb("MemAvailable:")
+}
+
+fn meminfo_mb(key: &str) -> u64 {
     let info = read("/proc/meminfo");
-    let line = info.lines().find_map(|line| line.strip_prefix("MemAvailable:"));
+    let line = info.lines().find_map(|line| line.strip_prefix(key));
     line.unwrap().trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
 }
 

@@ -5,7 +5,7 @@
 //! shared machine. Nothing is asserted on time; a table fails only if something does not answer, or a round is broken.
 //!
 //! A word on the command line selects a table of [`ROWS`]. On a quiet machine, the results go into
-//! `docs/performance.md`, which explains each table. `WAIT=0` does not wait for a quiet machine,
+//! `docs/performance.tsv`, from which the page and the chart are made. `WAIT=0` does not wait for a quiet machine,
 //! `KEEP=1` leaves the lab up. Needs root.
 #![expect(clippy::unwrap_used, reason = "a program for developers: a wrong step ends it")]
 
@@ -17,7 +17,6 @@ mod etcd;
 mod etcd_tls;
 mod failover;
 mod fanout;
-mod figures;
 mod floating;
 mod host;
 mod idle;
@@ -53,6 +52,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
 use swarmnet_tests::harness::lab::Lab;
+use swarmnet_tests::harness::performance::data::Run;
+use swarmnet_tests::harness::performance::figures;
 
 use report::{Report, Row};
 
@@ -61,6 +62,8 @@ enum Measure {
     Lab(fn(&Lab) -> Vec<Row>),
     /// In networks of its own.
     Alone(fn() -> Vec<Row>),
+    /// Like `Alone`, against the last release. The results stay in `target`.
+    Versions(fn() -> Vec<Row>),
 }
 
 const ROWS: &[(&str, Measure)] = &[
@@ -73,10 +76,10 @@ const ROWS: &[(&str, Measure)] = &[
     ("lost", Measure::Lab(lost::measure)),
     ("floating", Measure::Lab(floating::measure)),
     ("host", Measure::Alone(host::measure)),
-    ("failover", Measure::Lab(failover::measure)),
+    ("failover", Measure::Alone(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
     ("ipv6", Measure::Lab(overlay::ipv6)),
-    ("packets", Measure::Alone(packets::measure)),
+    ("packets", Measure::Versions(packets::measure)),
     ("vip", Measure::Lab(vip::measure)),
     ("policy", Measure::Lab(policy::measure)),
     ("program", Measure::Alone(program::measure)),
@@ -84,8 +87,9 @@ const ROWS: &[(&str, Measure)] = &[
     ("engines", Measure::Alone(engines::measure)),
     ("scale", Measure::Alone(scale::measure)),
     ("fanout", Measure::Alone(fanout::measure)),
-    ("change", Measure::Alone(fanout::cost::cpu)),
-    ("instructions", Measure::Alone(fanout::cost::counted)),
+    ("change", Measure::Versions(fanout::cost::cpu)),
+    ("instructions", Measure::Versions(fanout::cost::counted)),
+    ("idle-versions", Measure::Versions(idle::against_last_release)),
     ("commits", Measure::Alone(commits::measure)),
     ("recovery", Measure::Alone(recovery::measure)),
 ];
@@ -111,8 +115,9 @@ fn main() -> ExitCode {
     }
     let on_a_lab = selected.iter().any(|(_, measure)| matches!(measure, Measure::Lab(_)));
     let lab = on_a_lab.then(|| Lab::start("bench", &["--swarm"]));
-    let described = machine::describe(lab.as_ref());
-    let mut report = Report::begin(&format!("{described}, {}", machine::tools(lab.as_ref())));
+    let (date, described) = (machine::today(), machine::describe(lab.as_ref()));
+    let mut report =
+        Report::begin(&format!("{date}, {described}, {}", machine::tools(lab.as_ref())));
     let warning = machine::wait_until_quiet();
     if let Some(warning) = warning {
         report.line(warning);
@@ -122,15 +127,17 @@ fn main() -> ExitCode {
         report.line(&format!("\n{name} ({})", machine::activity()));
         let rows = || match (measure, &lab) {
             (Measure::Lab(measure), Some(lab)) => measure(lab),
-            (Measure::Alone(measure), _) => measure(),
+            (Measure::Alone(measure) | Measure::Versions(measure), _) => measure(),
             (Measure::Lab(_), None) => unreachable!("a row on a lab has started one"),
         };
         match catch_unwind(AssertUnwindSafe(rows)) {
             Ok(rows) => {
-                let rows = report::with_controls(rows);
                 report.rows(&rows);
-                if warning.is_none() {
-                    report.write_page(name, &rows, &format!("`{name}`: {described}"));
+                let run = Run { table: name, date: &date, machine: &described };
+                match measure {
+                    _ if warning.is_some() => {}
+                    Measure::Versions(_) => report.keep_in_target(run, &rows),
+                    Measure::Lab(_) | Measure::Alone(_) => report.publish(run, &rows),
                 }
             }
             Err(_panic) => {

@@ -16,7 +16,7 @@ use crate::peers::DockerSwarm;
 use crate::report::{Row, Unit};
 
 /// The first round warms up and is not counted.
-const ROUNDS: usize = 4;
+const ROUNDS: usize = 7;
 pub(crate) const MANY: usize = 30;
 const PUBLISHED: &str = "--publish 8082:80 ";
 const ON_OVERLAY: &str = "--network bench-overlay ";
@@ -28,7 +28,7 @@ const RUNS: [&str; 2] = ["", "--network bench-own "];
 const SERVICE: &str = "bench-many";
 const CREATE: &str = "service create --detach --quiet --no-resolve-image --name bench-many";
 pub(crate) const API_SOCKET: &str = "/run/swarmnet/docker.sock";
-const ENGINE_SOCKET: &str = "/run/docker.sock";
+pub(crate) const ENGINE_SOCKET: &str = "/run/docker.sock";
 
 /// Measures on a lab whose engines have a network `bench-own`.
 pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
@@ -67,7 +67,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
             format!("peer: {MANY} docker run --detach {options}whoami at once, on our engines"),
             format!("Docker Swarm / peer: {:.2}", swarm[plain].ratios(samples).median()),
         ];
-        let name = format!("{MANY} tasks / docker run {options}");
+        let name = format!("{MANY} tasks / docker run {options}").trim().to_owned();
         rows.push(row(name, &ours[plain], samples, conditions));
     }
     rows

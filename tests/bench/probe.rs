@@ -45,6 +45,7 @@ pub(crate) fn run(words: &[String]) -> ExitCode {
         ["create", count, network, ref labels @ ..] => {
             services::create(count.parse().unwrap(), network, labels)
         }
+        ["configs", socket, prefix] => services::create_configs(socket, prefix),
         _ => Err("no such probe".to_owned()),
     })
 }

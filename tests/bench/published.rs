@@ -1,11 +1,12 @@
 //! One connection at a time to a published port: against iptables on the task's node and on the entry
-//! node, and by IPv6 against IPv4.
+//! node, against a port of Docker Swarm in host mode, and by IPv6 against IPv4.
 
 use swarmnet_tests::harness::lab::{Lab, address};
 use swarmnet_tests::harness::place::Place;
 
 use crate::dnat::Dnat;
 use crate::path::{PORT, Path, compare};
+use crate::peers::DockerSwarm;
 use crate::report::Row;
 use crate::sockets::Load;
 
@@ -28,11 +29,22 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     change_ipv6("add");
     let ipv6 = remote.to("remote task by IPv6", IPV6[1].1);
     lab.await_page("client", &format!("http://[{}]:8080/", IPV6[1].1));
-    let paths = [remote, local, ipv6, routed, dnat.itself(), dnat];
-    let pairs = [(0, 5), (0, 3), (1, 5), (2, 0), (5, 4)];
+    let docker = DockerSwarm::form(&["node01", "node02"]);
+    let paths = [remote, local, ipv6, routed, dnat.itself(), dnat, in_host_mode(&docker)];
+    let pairs = [(0, 5), (0, 3), (1, 5), (0, 6), (1, 6), (2, 0), (5, 4)];
     let rows = compare(&paths, &pairs, &[Load::Requests, Load::Connections]);
     change_ipv6("del");
     rows
+}
+
+/// Returns the path to a task of Docker Swarm at its own node. The routing mesh would need IPVS.
+fn in_host_mode(docker: &DockerSwarm) -> Path<'_> {
+    let create = "service create --quiet --no-resolve-image --constraint node.hostname==node02";
+    let port = format!("--publish mode=host,published={PUBLISHED},target={PORT}");
+    docker.engine("node01", &format!("{create} --name who {port} whoami"));
+    let lab = &docker.lab;
+    let (client, server) = (Place::host(lab, "client"), Place::container(lab, "node02", "who"));
+    Path { port: PUBLISHED, ..Path::new("Docker host mode", client, server, address("node02")) }
 }
 
 /// Publishes the port of a task on node02; returns the paths through node01 and through node02.

@@ -10,7 +10,7 @@ use swarmnet_tests::harness::probe::Probe;
 use crate::figures::Samples;
 use crate::report::{Row, Unit};
 
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 6;
 /// How long a client asks. A daemon that is killed is back in less.
 const WINDOW: Duration = Duration::from_secs(6);
 /// The daemon is killed this long after the client began.

@@ -1,9 +1,10 @@
-//! Ten thousand services, made as fast as the API takes them.
+//! Services and configs, made as fast as the API takes them.
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
+use std::time::Instant;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::probe::exchange;
 
@@ -21,18 +22,30 @@ pub(crate) fn create(count: usize, network: &str, labels: &[&str]) -> Result<Str
                 "Networks": [{ "Target": network }],
             },
             "Mode": { "Replicated": { "Replicas": 0 } },
-        })
-        .to_string();
-        let head = format!(
-            "POST /v1.41/services/create HTTP/1.0\r\nContent-Type: application/json\r\n\
-             Content-Length: {}\r\n\r\n",
-            body.len()
-        );
-        let answer = UnixStream::connect(socket).and_then(|s| exchange(&s, &(head + &body)));
-        let answer = answer.map_err(|error| format!("service {number}: {error}"))?;
-        if !answer.contains(" 201 ") {
-            return Err(format!("service {number}: {answer}"));
-        }
+        });
+        post(socket, "services", &body).map_err(|error| format!("service {number}: {error}"))?;
     }
     Ok(count.to_string())
+}
+
+/// Creates configs for a second, one after the other; the finding is their rate.
+pub(crate) fn create_configs(socket: &str, prefix: &str) -> Result<String, String> {
+    let (began, mut count) = (Instant::now(), 0);
+    while began.elapsed().as_secs() < 1 {
+        post(socket, "configs", &json!({"Name": format!("{prefix}-{count}"), "Data": "ZGF0YQ=="}))?;
+        count += 1;
+    }
+    Ok((f64::from(count) / began.elapsed().as_secs_f64()).to_string())
+}
+
+fn post(socket: &str, kind: &str, body: &Value) -> Result<(), String> {
+    let body = body.to_string();
+    let request = format!(
+        "POST /v1.41/{kind}/create HTTP/1.0\r\nContent-Type: application/json\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let answer = UnixStream::connect(socket).and_then(|stream| exchange(&stream, &request));
+    let answer = answer.map_err(|error| error.to_string())?;
+    if answer.contains(" 201 ") { Ok(()) } else { Err(answer) }
 }

@@ -21,7 +21,7 @@ use crate::many;
 use crate::report::{Row, Unit};
 
 /// The first round warms up and is not counted.
-const ROUNDS: usize = 6;
+const ROUNDS: usize = 10;
 const SERVICE: &str = "bench-start";
 const CREATE: &str = "docker service create --detach --quiet --name bench-start --replicas 3 --publish 8080:80 whoami";
 const RUN: &str = "run --detach --name bench-peer --publish 8081:80 whoami";
@@ -46,7 +46,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         }
     }
     let row = |name: &str, peer, conditions| Row {
-        name: format!("start of 3 tasks, peer on {name}"),
+        name: format!("3 tasks with a port, until they answer / docker run on {name}"),
         unit: Unit::Milliseconds,
         ours: ours.clone(),
         peer,

@@ -6,7 +6,7 @@ use super::callgrind::{Callgrind, Counts};
 use super::swarm::{AGENT, LEADER, Swarm};
 use crate::figures::Samples;
 use crate::own_lab::versions;
-use crate::report::{Row, Unit, with_controls};
+use crate::report::{Row, Unit};
 
 const NODES: usize = 3;
 const ROUNDS: usize = 12;
@@ -55,12 +55,11 @@ pub(crate) fn counted() -> Vec<Row> {
     let found = [("counted", ours), ("counted-peer", previous)]
         .map(|(name, program)| counts(name, &Callgrind::around(&program, name)));
     let rows = |what: &str, count: fn(&Counts) -> f64| {
-        let of_roles = [0, 1].map(|role| {
+        [0, 1].map(|role| {
             let of_round = |counts: &[Counts; 2]| count(&counts[role]) / f64::from(CHANGES);
             let [ours, peer] = found.each_ref().map(|all| all.iter().map(of_round).collect());
             Row::new(format!("{what} of the {}", ROLES[role].0), Unit::Count, ours, peer)
-        });
-        with_controls(of_roles.into())
+        })
     };
     let all = [
         rows("instructions", |it| it.instructions),

@@ -2,7 +2,7 @@
 
 /// The samples of one path, one per round, in the order of the rounds.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Samples(Vec<f64>);
+pub struct Samples(Vec<f64>);
 
 /// Share of the median rate below which a round is broken.
 const BROKEN: f64 = 0.5;
@@ -14,25 +14,25 @@ impl FromIterator<f64> for Samples {
 }
 
 impl Samples {
-    pub(crate) const fn new() -> Self {
+    pub const fn new() -> Self {
         Self(vec![])
     }
 
     /// A single one.
-    pub(crate) fn of(sample: f64) -> Self {
+    pub fn of(sample: f64) -> Self {
         Self(vec![sample])
     }
 
-    pub(crate) fn push(&mut self, sample: f64) {
+    pub fn push(&mut self, sample: f64) {
         self.0.push(sample);
     }
 
-    pub(crate) fn all(&self) -> &[f64] {
+    pub fn all(&self) -> &[f64] {
         &self.0
     }
 
     /// Returns the middle sample, or the mean of the two in the middle; zero if there is none.
-    pub(crate) fn median(&self) -> f64 {
+    pub fn median(&self) -> f64 {
         let sorted = self.sorted();
         let half = sorted.len() / 2;
         match sorted.get(half) {
@@ -43,13 +43,13 @@ impl Samples {
     }
 
     /// Returns the smallest and the largest sample; zeros if there is none.
-    pub(crate) fn spread(&self) -> (f64, f64) {
+    pub fn spread(&self) -> (f64, f64) {
         let sorted = self.sorted();
         (sorted.first().copied().unwrap_or(0.0), sorted.last().copied().unwrap_or(0.0))
     }
 
     /// Returns the smallest sample that so large a share of them does not exceed; zero if there is none.
-    pub(crate) fn rank(&self, share: f64) -> f64 {
+    pub fn rank(&self, share: f64) -> f64 {
         let sorted = self.sorted();
         let below = sorted.iter().enumerate().find(|(at, _)| {
             let count = |n: usize| f64::from(u32::try_from(n).expect("few samples"));
@@ -59,22 +59,17 @@ impl Samples {
     }
 
     /// Returns ours divided by theirs, round by round: what disturbs a round disturbs both.
-    pub(crate) fn ratios(&self, peer: &Self) -> Self {
+    pub fn ratios(&self, peer: &Self) -> Self {
         Self(self.0.iter().zip(&peer.0).map(|(ours, theirs)| ours / theirs).collect())
     }
 
-    /// Returns the samples, each in the place of the round before it.
-    pub(crate) fn next_rounds(&self) -> Self {
-        self.0.iter().cycle().skip(1).take(self.0.len()).copied().collect()
-    }
-
     /// Fails if a round of these rates fell far below the others: the median would hide it.
-    pub(crate) fn assert_no_broken_round(&self, what: &str) {
+    pub fn assert_no_broken_round(&self, what: &str) {
         let is_whole = self.spread().0 >= self.median() * BROKEN;
         assert!(is_whole, "{what}: a round is broken: {:.0?}", self.0);
     }
 
-    fn sorted(&self) -> Vec<f64> {
+    pub(super) fn sorted(&self) -> Vec<f64> {
         let mut sorted = self.0.clone();
         sorted.sort_by(f64::total_cmp);
         sorted

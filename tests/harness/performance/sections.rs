@@ -1,0 +1,66 @@
+//! Rows of the data file that `docs/performance.md` shows.
+
+/// Table of the page.
+pub(super) struct Section {
+    pub(super) name: &'static str,
+    /// Heading of the peer's column; `None` for a table without peers.
+    pub(super) peer: Option<&'static str>,
+    /// Label on the page, then table and measurement in the data file.
+    pub(super) rows: &'static [(&'static str, &'static str, &'static str)],
+}
+
+/// First table, which is also the chart.
+#[rustfmt::skip]
+pub(super) const SUMMARY: Section = Section { name: "summary", peer: Some("Docker Swarm"), rows: &[
+    ("requests on an overlay network", "overlay", "requests, swarmnet / Docker overlay"),
+    ("connections on an overlay network", "overlay", "connections, swarmnet / Docker overlay"),
+    ("throughput on an overlay network", "overlay", "bulk, swarmnet / Docker overlay"),
+    ("requests to a published port at the task's node", "published", "requests, local task / Docker host mode"),
+    ("connections between the hosts themselves", "host", "connections, hosts with swarmnet / with Docker Swarm"),
+    ("DNS queries", "dns", "queries per core, swarmnet / Docker 127.0.0.11"),
+    ("start of 3 tasks with a published port", "start", "start of 3 tasks --publish 8082:80 / Docker Swarm"),
+    ("start of 30 tasks on an overlay network", "start", "start of 30 tasks --network bench-overlay / Docker Swarm"),
+    ("writes by one client of the Docker API", "failover", "writes by the API / Docker Swarm"),
+    ("leader failover", "failover", "leader killed / Docker Swarm"),
+    ("CPU of an idle manager", "idle", "idle CPU: manager / Docker Swarm"),
+    ("CPU of an idle worker", "idle", "idle CPU: worker / Docker Swarm"),
+    ("memory of an idle worker", "idle", "idle memory: worker / Docker Swarm"),
+]};
+
+#[rustfmt::skip]
+pub(super) const OTHERS: [Section; 4] = [
+    Section { name: "network", peer: Some("peer"), rows: &[
+        ("p99 latency on an overlay network / Docker Swarm", "overlay", "p99 latency, swarmnet / Docker overlay"),
+        ("requests on an overlay network / between the hosts", "overlay", "requests, swarmnet / underlay"),
+        ("requests on an overlay network by IPv6 / by IPv4", "ipv6", "requests, IPv6 / IPv4"),
+        ("requests through the routing mesh to another node / DNAT on both nodes", "published", "requests, remote task / remote DNAT"),
+        ("the same / DNAT on the task's node, one hop less", "published", "requests, remote task / local DNAT"),
+        ("connections to a VIP among 10,000 services / to the task's address", "vip", "connections, VIP / direct, 10,000 services"),
+        ("connections with 10,000 policy rules / without a policy", "policy", "connections, policy / no policy, 10,000 rules"),
+        ("DNS queries / unbound", "dns", "queries per core, swarmnet / unbound"),
+    ]},
+    Section { name: "availability", peer: Some("peer"), rows: &[
+        ("gap when the entry node's daemon crashes / no crash", "restart", "longest gap at a daemon restart, new"),
+        ("time until new TCP connections avoid a dead node", "lost", "dead node, until no client is sent there"),
+        ("gap at a floating address / keepalived's defaults", "floating", "median gap / keepalived, defaults"),
+        ("the same / keepalived with VRRP 3 at 100 ms", "floating", "median gap / keepalived, 100 ms"),
+        ("surviving connections at a floating address / keepalived", "floating", "open connections that survive / keepalived, 100 ms"),
+    ]},
+    Section { name: "control", peer: Some("peer"), rows: &[
+        ("start of 30 tasks without a network / Docker Swarm", "start", "start of 30 tasks / Docker Swarm"),
+        ("time until 3 new tasks answer at their port / `docker run`", "start", "3 tasks with a port, until they answer / docker run on an own network"),
+        ("writes by 64 gRPC clients / three members of etcd", "commits", "writes of three managers, 64 clients / etcd"),
+        ("time to load 10,000 services of ten tasks into the kernel / `nft`, with one task each", "program", "program 10,000 services x 10"),
+        ("time to change one of them / `nft`", "program", "one change among 10,000 services"),
+        ("time until 50 nodes know a new endpoint", "fanout", "endpoint change on 50 nodes, median"),
+        ("start of 100,000 tasks on 1,000 simulated nodes", "scale", "created to all running, 100000 tasks on 1000 nodes"),
+        ("time until a restarted manager with 100,000 tasks leads", "recovery", "manager with 100000 tasks, from its start until it leads"),
+    ]},
+    Section { name: "node", peer: None, rows: &[
+        ("memory of the BPF maps alone", "idle", "idle memory: BPF maps of a worker"),
+        ("memory of a worker's daemon, with its maps", "idle", "idle memory: daemon of a worker"),
+        ("the same with 100 containers", "idle", "idle memory: daemon with 100 containers"),
+        ("memory of a manager's daemon, with its maps", "idle", "idle memory: daemon of a manager"),
+        ("peak memory of a manager that loads 100,000 tasks, without maps", "recovery", "manager with 100000 tasks, memory at most"),
+    ]},
+];
