@@ -43,7 +43,7 @@ impl EngineSetup {
     }
 
     pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
-        let mut alerts = Vec::new();
+        let mut alerts = Vec::from_iter(authorization(&self.info, host));
         if text(&self.info["DockerRootDir"]).starts_with("/var/snap/") {
             let effect = "it cannot see swarmnet's files, so no task with a network, a port or a secret starts";
             let remedy = "save its volumes, remove the snap, and install docker.io or docker-ce";
@@ -86,6 +86,15 @@ impl EngineSetup {
         }));
         alerts
     }
+}
+
+/// Returns the alert for authorization plugins in the answer to `GET /info`.
+pub(crate) fn authorization(info: &Value, host: &str) -> Option<Alert> {
+    let names: Vec<&str> = elements(&info["Plugins"]["Authorization"]).map(text).collect();
+    let what = format!("the Docker Engine has the authorization plugin {}", names.join(", "));
+    let effect = "swarmnet does not ask it, so every user of swarmnet's socket can run any service";
+    let remedy = "stay with Docker Swarm, or take the plugin out of the engine's options";
+    (!names.is_empty()).then(|| Alert::fault(host, what, effect, remedy))
 }
 
 fn tcp_hosts() -> BTreeSet<String> {
@@ -176,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snap_and_enforced_selinux_are_named() {
+    fn a_snap_an_authorization_plugin_and_enforced_selinux_are_named() {
         let told = |info, is_selinux_enforced| {
             let alerts =
                 EngineSetup { info, is_selinux_enforced, ..EngineSetup::default() }.alerts("a");
@@ -185,6 +194,9 @@ mod tests {
         let selinux = json!({"SecurityOptions": ["name=seccomp,profile=builtin", "name=selinux"]});
         assert_eq!(told(json!({"DockerRootDir": "/var/lib/docker"}), true), "");
         assert_eq!(told(selinux.clone(), false), "");
+        assert!(
+            told(json!({"Plugins": {"Authorization": ["opa"]}}), false).ends_with("plugin opa")
+        );
         assert!(told(selinux, true).contains("SELinux"));
         assert!(
             told(json!({"DockerRootDir": "/var/snap/docker/common/var-lib-docker"}), false)

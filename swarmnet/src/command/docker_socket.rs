@@ -7,6 +7,8 @@ use crate::cli::{DaemonArgs, DockerSocketAction, DockerSocketArgs};
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine::{self, EngineState};
+use crate::engine_setup;
+use crate::migrate::api::Api;
 
 pub(super) fn run(action: &DockerSocketAction) -> anyhow::Result<()> {
     let (chosen, args) = match action {
@@ -20,7 +22,7 @@ pub(super) fn run(action: &DockerSocketAction) -> anyhow::Result<()> {
     if chosen == Some(SocketHolder::Swarmnet) {
         // Needed first: only then the engine answers at the path used by the check.
         settle(&socket)?;
-        refuse_another_swarm(&config)?;
+        refuse_obstacles(&config)?;
     }
     if let Some(holder) = chosen {
         socket.choose(holder)?;
@@ -42,9 +44,13 @@ fn settle(socket: &DockerSocket) -> anyhow::Result<SocketHolder> {
 }
 
 /// Refuses if the engine is in its own swarm, because docker commands for that swarm would no
-/// longer reach it.
-fn refuse_another_swarm(config: &Config) -> anyhow::Result<()> {
+/// longer reach it; or if it has an authorization plugin, which commands about the swarm would pass by.
+fn refuse_obstacles(config: &Config) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).get("/info"));
+    if let Some(alert) = info.ok().and_then(|info| engine_setup::authorization(&info, "")) {
+        bail!("{}, and keeps its socket: {}. To go on, {}", alert.what, alert.effect, alert.remedy);
+    }
     match runtime.block_on(engine::ask(&config.engine)) {
         EngineState::InSwarm => bail!(
             "the Docker Engine is in a swarm of its own, and keeps its socket. Bring that swarm along \
