@@ -2,7 +2,7 @@
 //! host has the port.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnetwork::IpNetwork;
 use swarmnet_ebpf::abi::{Be32, MESH_SELF, NEXT_HOP};
@@ -15,6 +15,7 @@ use crate::netlink::nft_rules::PortAddress;
 /// Highest number of placeholder sockets per port: a port that is not served at all addresses has
 /// one per address, and some systems keep thousands of addresses.
 const HELD_MAX: usize = 64;
+const LOOPBACK_INDEX: u32 = 1;
 
 /// Addresses of one published port; zero stands for every address that is not named, and an
 /// alias for an IPv6 address.
@@ -45,7 +46,14 @@ impl PortAddresses {
         let on_device = |(address, device): (&Be32, &u32)| (*device != 0).then(|| address.addr());
         if !wanted.is_empty() {
             let is_wanted = |address| wanted.iter().any(|prefix| prefix.contains(address));
-            let served = free.filter(|(address, _)| is_wanted(address.addr().into()));
+            // The socket programs look ::1 up as 127.0.0.1.
+            let at_loopback = (is_wanted(Ipv4Addr::LOCALHOST.into())
+                || is_wanted(Ipv6Addr::LOCALHOST.into()))
+                && !owned(Ipv4Addr::LOCALHOST);
+            let loopback = (&Be32::new(Ipv4Addr::LOCALHOST), &LOOPBACK_INDEX);
+            let served = free
+                .filter(|(address, _)| is_wanted(address.addr().into()))
+                .chain(at_loopback.then_some(loopback));
             let bound = served.clone().filter_map(on_device).collect();
             let mut published: Vec<_> = served.map(|(address, _)| *address).collect();
             let mut aliases = ipv6::local_addrs(&inputs.snapshot.ipv6);
@@ -130,6 +138,8 @@ mod tests {
         assert_eq!(served(&[], "203.0.113.0/24"), format!("203.0.113.5 {own} |  | "));
         assert_eq!(served(&[[10, 0, 0, 1]], "10.0.0.0/31"), " |  | ");
         assert_eq!(served(&[], "192.0.2.0/24 2001:db8::/32"), " |  | ");
+        assert_eq!(served(&[], "127.0.0.1"), format!("127.0.0.1 {own} |  | 127.0.0.1:443/tcp"));
+        assert_eq!(served(&[[127, 0, 0, 1]], "127.0.0.1"), " |  | ");
         let alias = swarmnet_ebpf::alias::host_alias("fd00::1".parse().unwrap());
         assert_eq!(served(&[], "fd00::/8"), format!("{alias} {own} |  | "));
     }
