@@ -24,6 +24,7 @@ fn request(id: &str) -> AttachRequest {
         name: "c1".to_owned(),
         networks: vec![wanted],
         gateway: false,
+        has_net_admin: false,
         dns: DnsConfig::default(),
     }
 }

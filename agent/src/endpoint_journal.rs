@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::ArcSwap;
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
+use swarmnet_ebpf::abi::DNAT_ADDR;
 use swarmnet_model::defaults::GATEWAY_POOL;
 use swarmnet_model::{NetworkId, TaskId};
 
@@ -63,6 +64,9 @@ pub struct Endpoint {
     /// Name servers that the user of a plain container has set; those of a task are in its spec.
     #[serde(default)]
     pub upstreams: Vec<IpAddr>,
+    /// True for a standalone container with NET_ADMIN; for a task, its spec tells.
+    #[serde(default)]
+    pub has_net_admin: bool,
     /// True on an encrypted network, and for the gateway of a task whose ports are encrypted.
     #[serde(default)]
     pub encrypted: bool,
@@ -169,7 +173,7 @@ impl EndpointJournal {
         let addr = (start..=last)
             .chain(first..start)
             .map(Ipv4Addr::from)
-            .find(|addr| !in_use.contains(addr))?;
+            .find(|addr| !in_use.contains(addr) && *addr != DNAT_ADDR)?;
         self.gateways.insert(task.clone(), addr);
         self.gateway_pool = Some(pool);
         self.last_gateway = Some(addr);
@@ -322,6 +326,7 @@ mod tests {
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),
+            has_net_admin: false,
             encrypted: false,
             ipv6_egress: false,
         }

@@ -25,7 +25,7 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   floating: elects the holders of floating addresses
 //!   ──────────────────────────────────────────────────────────────────────────────
-//!   host_ports     etc_files     endpoint_journal     files     probe     relay     devices
+//!   host_ports     etc_files     endpoint_journal     files     probe     relay     devices     firewall
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   managers: addresses, view, task reports     netlink: the kernel's network     replace_file
 //! ```
@@ -43,6 +43,7 @@ mod error;
 pub mod etc_files;
 pub mod figures;
 pub mod files;
+pub mod firewall;
 pub mod floating;
 pub mod health;
 pub mod host_ports;

@@ -5,6 +5,7 @@
 #include "prog/from_gw.h"
 #include "prog/from_tunnel.h"
 #include "prog/from_uplink.h"
+#include "prog/to_uplink.h"
 #include "prog/from_host.h"
 #include "prog/from_dns.h"
 #include "prog/socket.h"
@@ -23,6 +24,8 @@ struct abi_enums {
 	enum lflag lflag;
 	enum ct_dir ct_dir;
 	enum ct_flag ct_flag;
+	enum ct_path ct_path;
+	enum netfilter_family netfilter_family;
 	enum ct_timeout ct_timeout;
 	enum policy_bit policy_bit;
 	enum policy_peer policy_peer;

@@ -190,9 +190,10 @@ impl Dataplane {
             }
             unpin(&pin)?;
         }
-        let is_uplink = matches!(hook, Hook::Uplink | Hook::Layer3);
+        let is_uplink = matches!(hook, Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress);
         let flags = if is_uplink { sys::LINK_FIRST } else { 0 };
-        let link = sys::link_create(program, ifindex, sys::TCX_INGRESS, flags)?;
+        let side = if hook == Hook::UplinkEgress { sys::TCX_EGRESS } else { sys::TCX_INGRESS };
+        let link = sys::link_create(program, ifindex, side, flags)?;
         sys::obj_pin(link.as_fd(), &pin)
     }
 
@@ -209,7 +210,7 @@ impl Dataplane {
         let name = hook.program();
         let program = ebpf.program_mut(name).ok_or(DataplaneError::NoProgram { program: name })?;
         <&mut SchedClassifier>::try_from(program)
-            .and_then(|program| filter(program, name, ifname))
+            .and_then(|program| filter(program, hook, ifname))
             .map_err(|source| DataplaneError::Filter {
                 program: name,
                 target: ifname.to_owned(),
@@ -240,21 +241,22 @@ impl Dataplane {
 }
 
 /// Replaces the program of our filter in place, or adds a filter; a missing qdisc is created.
-fn filter(program: &mut SchedClassifier, name: &str, ifname: &str) -> Result<(), ProgramError> {
+fn filter(program: &mut SchedClassifier, hook: Hook, ifname: &str) -> Result<(), ProgramError> {
     match tc::qdisc_add_clsact(ifname) {
         Ok(()) | Err(tc::TcError::AlreadyAttached) => {}
         Err(tc::TcError::NetlinkError(error)) if error.raw_os_error() == Some(libc::EEXIST) => {}
         Err(error) => return Err(error.into()),
     }
-    let own = clsact::on_interface(ifname, name).map_err(tc::TcError::IoError)?;
+    let side =
+        if hook == Hook::UplinkEgress { TcAttachType::Egress } else { TcAttachType::Ingress };
+    let own = clsact::on_interface(ifname, hook.program()).map_err(tc::TcError::IoError)?;
     let id = match own {
         Some(own) => {
             let (preference, handle) = (own.preference(), own.handle.into());
-            let ingress = TcAttachType::Ingress;
-            let link = SchedClassifierLink::attached(ifname, ingress, preference, handle, None)?;
+            let link = SchedClassifierLink::attached(ifname, side, preference, handle, None)?;
             program.attach_to_link(link)?
         }
-        None => add_filter(program, ifname)?,
+        None => add_filter(program, ifname, side)?,
     };
     // Dropping the link would remove the filter, which must outlive this process.
     std::mem::forget(program.take_link(id)?);
@@ -265,12 +267,13 @@ fn filter(program: &mut SchedClassifier, name: &str, ifname: &str) -> Result<(),
 fn add_filter(
     program: &mut SchedClassifier,
     ifname: &str,
+    side: TcAttachType,
 ) -> Result<SchedClassifierLinkId, ProgramError> {
     let mut priority = 1;
     loop {
         let options =
             TcAttachOptions::Netlink(NlOptions { priority, handle: HANDLE, classid: None });
-        match program.attach_with_options(ifname, TcAttachType::Ingress, options) {
+        match program.attach_with_options(ifname, side, options) {
             Err(_) if priority < PREFERENCE_MAX => priority += 1,
             attached => return attached,
         }

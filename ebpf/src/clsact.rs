@@ -6,6 +6,7 @@ use std::io;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
 
 const TCM_INGRESS: u32 = 0xffff_fff2;
+const TCM_EGRESS: u32 = 0xffff_fff3;
 /// Parent of the qdiscs `clsact` and `ingress`.
 const PARENT_CLSACT: u32 = 0xffff_fff1;
 const TCA_KIND: u16 = 1;
@@ -17,13 +18,15 @@ const HEADER: usize = 16;
 /// Length of `struct tcmsg`.
 const TCMSG: usize = 20;
 
-/// Clsact ingress filter that runs a BPF program.
+/// Clsact filter that runs a BPF program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ClsactFilter {
     pub(crate) ifindex: u32,
     pub(crate) program: String,
     pub(crate) program_id: u32,
     pub(crate) handle: u32,
+    /// `TCM_INGRESS` or `TCM_EGRESS`.
+    parent: u32,
     /// Preference and protocol, as the kernel packs them.
     info: u32,
 }
@@ -34,7 +37,7 @@ impl ClsactFilter {
     }
 }
 
-/// Lists the BPF filters on the ingress side of every device of this namespace.
+/// Lists the BPF filters of every device of this namespace.
 pub(crate) fn list() -> io::Result<Vec<ClsactFilter>> {
     let mut out = Vec::new();
     for ifindex in devices()? {
@@ -47,7 +50,7 @@ pub(crate) fn list() -> io::Result<Vec<ClsactFilter>> {
 pub(crate) fn remove(ifindex: u32, program: &str) -> io::Result<()> {
     for filter in on_device(ifindex)?.into_iter().filter(|filter| filter.program == program) {
         let flags = libc::NLM_F_REQUEST | libc::NLM_F_ACK;
-        let tcmsg = tcmsg(ifindex, filter.handle, filter.info);
+        let tcmsg = tcmsg(ifindex, filter.handle, filter.parent, filter.info);
         request(libc::RTM_DELTFILTER, flags, &tcmsg, |_, _| {})?;
     }
     Ok(())
@@ -72,13 +75,21 @@ fn devices() -> io::Result<Vec<u32>> {
 }
 
 fn on_device(ifindex: u32) -> io::Result<Vec<ClsactFilter>> {
+    let (ingress, mut egress) = (on_side(ifindex, TCM_INGRESS)?, on_side(ifindex, TCM_EGRESS)?);
+    // The qdisc `ingress` of another tool has one side, and lists it under both names.
+    egress.retain(|filter| ingress.iter().all(|it| it.program_id != filter.program_id));
+    Ok([ingress, egress].concat())
+}
+
+fn on_side(ifindex: u32, parent: u32) -> io::Result<Vec<ClsactFilter>> {
     let mut out = Vec::new();
     let flags = libc::NLM_F_REQUEST | libc::NLM_F_DUMP;
-    let listed = request(libc::RTM_GETTFILTER, flags, &tcmsg(ifindex, 0, 0), |kind, body| {
-        if kind == libc::RTM_NEWTFILTER {
-            out.extend(parse(body));
-        }
-    });
+    let listed =
+        request(libc::RTM_GETTFILTER, flags, &tcmsg(ifindex, 0, parent, 0), |kind, body| {
+            if kind == libc::RTM_NEWTFILTER {
+                out.extend(parse(body));
+            }
+        });
     match listed {
         // The device does not exist or has no clsact qdisc.
         Err(error) if matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EINVAL)) => {
@@ -88,11 +99,8 @@ fn on_device(ifindex: u32) -> io::Result<Vec<ClsactFilter>> {
     }
 }
 
-fn tcmsg(ifindex: u32, handle: u32, info: u32) -> Vec<u8> {
-    [0, ifindex, handle, TCM_INGRESS, info]
-        .iter()
-        .flat_map(|word: &u32| word.to_ne_bytes())
-        .collect()
+fn tcmsg(ifindex: u32, handle: u32, parent: u32, info: u32) -> Vec<u8> {
+    [0, ifindex, handle, parent, info].iter().flat_map(|word: &u32| word.to_ne_bytes()).collect()
 }
 
 fn word(bytes: &[u8], at: usize) -> Option<u32> {
@@ -133,6 +141,7 @@ fn parse(body: &[u8]) -> Option<ClsactFilter> {
         program: text(attribute(options, TCA_BPF_NAME)?),
         program_id: word(attribute(options, TCA_BPF_ID)?, 0)?,
         handle: word(body, 8)?,
+        parent: word(body, 12)?,
         info: word(body, 16)?,
     })
 }

@@ -254,6 +254,12 @@ pub const REASONS: &[Reason] = &[
         "denied by network policy",
         "`swarmnet flows --denied` names caller, callee and port",
     ),
+    reason(
+        42,
+        "NO_ROUTER",
+        "a route leads through a container that may not forward packets",
+        "give that container the capability NET_ADMIN",
+    ),
 ];
 
 const fn reason(number: u32, name: &'static str, cause: &'static str, fix: &'static str) -> Reason {

@@ -18,6 +18,8 @@ pub const ASKERS: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 0);
 pub const ASKERS_PREFIX: u8 = 19;
 /// Address of the mesh for processes of the host.
 pub const MESH_SELF: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 1);
+/// Destination of clients in netfilter's forward hook; private, like the address of a container.
+pub const DNAT_ADDR: Ipv4Addr = Ipv4Addr::new(172, 31, 240, 0);
 /// Client address for a task that could not answer the client's real address.
 pub const STAND_IN: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 2);
 /// Network of the IPv6 addresses on gateway devices, see [`gateway6`].

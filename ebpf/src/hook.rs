@@ -1,6 +1,6 @@
 //! Hooks: the kinds of devices that carry a program.
 
-/// Hook of a tc ingress program, named after the kind of device.
+/// Hook of a tc program, named after the kind of device. All but one are at the ingress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hook {
     /// Host side of an overlay attachment (`swo…`).
@@ -18,6 +18,8 @@ pub enum Hook {
     HostPair,
     /// Host end of the pair that leads to the resolver's namespace (`swd…`).
     Resolver,
+    /// Egress of a device with `Uplink` or `Layer3`.
+    UplinkEgress,
 }
 
 impl Hook {
@@ -30,6 +32,7 @@ impl Hook {
         Self::Layer3,
         Self::HostPair,
         Self::Resolver,
+        Self::UplinkEgress,
     ];
 
     /// Returns the program's name in the object and in the kernel.
@@ -43,6 +46,7 @@ impl Hook {
             Self::Layer3 => "sn_from_l3",
             Self::HostPair => "sn_from_host",
             Self::Resolver => "sn_from_dns",
+            Self::UplinkEgress => "sn_to_uplink",
         }
     }
 

@@ -368,7 +368,7 @@ maps! {
     /// Backends by id.
     Backends = "backends" Hash (NO_PREALLOC) 262_144, u32 => Backend;
     /// Published ports.
-    Ports = "ports" Hash (0) 16_384, PortKey => Port;
+    Ports = "ports" Hash (0) 32_768, PortKey => Port;
     /// Addresses of this host and their interface index.
     LocalAddrs = "local_addrs" Hash (0) 1_024, Be32 => u32;
     /// Published tasks of this node, which entry nodes may send clients to.

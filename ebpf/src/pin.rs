@@ -4,7 +4,7 @@
 //! ```text
 //! <bpffs>/swarmnet/<abi>/maps/<name>
 //!                       /links/vx   /links/wx   /links/hostp   /links/uplink-<if>
-//!                       /links/veth/<if>   /links/cgroup/<program>
+//!                       /links/veth/<if>   /links/cgroup/<program>   /links/egress/uplink-<if>
 //!                       /flows-<layouts of the flow maps>
 //! ```
 //! `<abi>` is a hash of all layouts and map types ([`abi_hash`]). A daemon with other layouts
@@ -116,6 +116,8 @@ impl Pins {
             Hook::Tunnel => self.links().join(ifname.strip_prefix("swn-").unwrap_or("vx")),
             Hook::HostPair => self.links().join("hostp"),
             Hook::Uplink | Hook::Layer3 => self.links().join(format!("{UPLINK}{ifname}")),
+            // Earlier versions do not know this directory, so a downgrade removes its links.
+            Hook::UplinkEgress => self.links().join("egress").join(format!("{UPLINK}{ifname}")),
             Hook::Task | Hook::Gateway | Hook::Resolver => self.links().join("veth").join(ifname),
         }
     }
@@ -162,7 +164,7 @@ impl Pins {
     pub(crate) fn all_links(&self) -> io::Result<Vec<PathBuf>> {
         let links = self.links();
         let mut out = Vec::new();
-        for dir in [links.clone(), links.join("veth"), links.join("cgroup")] {
+        for dir in [links.clone(), links.join("veth"), links.join("cgroup"), links.join("egress")] {
             let entries = match std::fs::read_dir(&dir) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 entries => entries?,
@@ -188,7 +190,7 @@ impl Pins {
     /// # Errors
     /// `Directory` if the path is not on a bpffs.
     pub fn create(&self) -> Result<(), PinError> {
-        let links = ["veth", "cgroup"].map(|kind| self.links().join(kind));
+        let links = ["veth", "cgroup", "egress"].map(|kind| self.links().join(kind));
         for path in [self.maps(), self.flows()].into_iter().chain(links) {
             std::fs::create_dir_all(&path)
                 .map_err(|source| PinError::Directory { path, source })?;

@@ -33,6 +33,8 @@ pub(crate) const LINK_FIRST: u32 = 1 << 3;
 pub(crate) const LINK_TCX: u32 = 11;
 /// BPF_TCX_INGRESS.
 pub(crate) const TCX_INGRESS: u32 = 46;
+/// BPF_TCX_EGRESS.
+pub(crate) const TCX_EGRESS: u32 = 47;
 
 #[repr(C)]
 #[derive(Default)]

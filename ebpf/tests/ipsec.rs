@@ -98,16 +98,18 @@ fn protect(lab: &Lab, client: &str, mode: &str) {
             ));
         }
     }
-    // Firewall table of the agent.
-    let nft = format!("ip netns exec {} nft add", lab.ns("h1"));
-    must(&format!("{nft} table ip swarmnet"));
-    must(&format!(
-        "{nft} chain ip swarmnet nat_prerouting {{ type nat hook prerouting priority dstnat ; }}"
-    ));
-    must(&format!(
-        "{nft} rule ip swarmnet nat_prerouting meta ipsec exists fib daddr type local tcp dport 30000 \
-         dnat to 169.254.87.1"
-    ));
+    // Route and rules of the agent.
+    let node = lab.ns("h1");
+    must(&format!("ip -n {node} route add 172.31.240.0 via 169.254.87.1 dev swn-host onlink"));
+    for line in [
+        "table ip swarmnet",
+        "chain ip swarmnet published { type nat hook prerouting priority dstnat ; }",
+        "rule ip swarmnet published fib daddr type local tcp dport 30000 dnat to 172.31.240.0",
+        "chain ip swarmnet restore { type filter hook postrouting priority 1000 ; }",
+        "rule ip swarmnet restore ip daddr 172.31.240.0 meta l4proto tcp ip daddr set ct original ip daddr",
+    ] {
+        must(&format!("ip netns exec {node} nft add {line}"));
+    }
 }
 
 /// Records all packets on the switch between the hosts.

@@ -11,10 +11,11 @@ use std::time::Duration;
 use clap::ValueEnum;
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::node_rules::{BadPort, NodeRules};
+use swarmnet_agent::firewall::foreign::FirewallMode;
 use swarmnet_model::moment;
 use swarmnet_model::network::publish::{BadRule, prefixes};
 
-use crate::cli::{AttachMode, DaemonArgs, Encapsulation, LogFormat};
+use crate::cli::{AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat};
 use crate::options;
 use crate::tcp_api::TcpApi;
 
@@ -29,7 +30,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 24] = [
+const KEYS: [&str; 25] = [
     "socket",
     "engine",
     "state-dir",
@@ -37,6 +38,7 @@ const KEYS: [&str; 24] = [
     "bpffs",
     "attach-mode",
     "encapsulation",
+    "firewall",
     "encryption-port",
     "ipv6-egress",
     "floating-hook",
@@ -77,6 +79,8 @@ pub(crate) struct Config {
     pub(crate) log: String,
     pub(crate) log_format: LogFormat,
     pub(crate) node_rules: NodeRules,
+    /// `None` for the default of `firewall_mode`.
+    pub(crate) firewall: Option<FirewallMode>,
     /// `None` to serve the API only on the socket.
     pub(crate) tcp_api: Option<TcpApi>,
     pub(crate) remote_containers: bool,
@@ -186,6 +190,7 @@ impl Config {
             log: options::log_filter(&text(&args.log, "log", DEFAULT_LOG)),
             log_format: choice("log-format", args.log_format, file, LogFormat::Text)?,
             node_rules: node_rules(args, file)?,
+            firewall: firewall(args, file)?,
             tcp_api: tcp_api(args, file)?,
             remote_containers: switch("remote-containers", args.remote_containers.as_ref(), file)?
                 .unwrap_or(true),
@@ -230,6 +235,15 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         allow: prefixes.unwrap_or_default(),
         ..NodeRules::default()
     })
+}
+
+fn firewall(args: &DaemonArgs, file: &FileOptions) -> Result<Option<FirewallMode>, ConfigError> {
+    let is_given = args.firewall.is_some() || given(None, "firewall", file).is_some();
+    Ok(is_given.then_some(match choice("firewall", args.firewall, file, Firewall::Auto)? {
+        Firewall::Auto => FirewallMode::Auto,
+        Firewall::Always => FirewallMode::Always,
+        Firewall::Bypass => FirewallMode::Bypass,
+    }))
 }
 
 fn tcp_api(args: &DaemonArgs, file: &FileOptions) -> Result<Option<TcpApi>, ConfigError> {

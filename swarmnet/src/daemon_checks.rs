@@ -1,11 +1,11 @@
-//! Alerts of `swarmnet status` about the options of the daemon and of its engine.
+//! Alerts of `swarmnet status` about the options of the daemon and of its engine, and about the firewall.
 
 use std::sync::Arc;
 
-use swarmnet_agent::debug::tunnels;
+use swarmnet_agent::debug::evidence::Evidence;
+use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::health::DaemonChecks;
 use swarmnet_model::diagnostics::health::Alert;
-use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 use tokio::sync::watch;
 
 use crate::config::Config;
@@ -23,19 +23,23 @@ async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) 
     let closed = tcp_problem
         .map(|what| Alert::fault(&host, what, "clients by TCP do not reach the swarm", remedy));
     // The agent names an engine that does not answer.
-    let setup = EngineSetup::observe(&Api::new(&config.engine), &config.socket).await;
-    setup
-        .iter()
-        .flat_map(|it| it.alerts(&host))
-        .chain(closed)
-        .chain(ipv6_egress(&config, &host))
-        .collect()
+    let engine = Api::new(&config.engine);
+    let (setup, firewall) = tokio::join!(
+        EngineSetup::observe(&engine, &config.socket),
+        firewall(Arc::clone(&config), host.clone())
+    );
+    let firewall = firewall.unwrap_or_else(|error| {
+        let what = format!("the firewall is not checked: {error:#}");
+        vec![Alert::risk(&host, what, "it may drop packets of services", "try again")]
+    });
+    setup.iter().flat_map(|it| it.alerts(&host)).chain(closed).chain(firewall).collect()
 }
 
-fn ipv6_egress(config: &Config, host: &str) -> Option<Alert> {
-    let tunnels = config.node_rules.ipv6_egress.then(|| tunnels::pinned(&config.bpffs))?.ok()?;
-    let mtu = tunnels.iter().map(|tunnel| tunnel.mtu).min().filter(|mtu| *mtu < IPV6_MTU_MIN)?;
-    let what = format!("containers get an MTU of {mtu}, and ipv6-egress needs {IPV6_MTU_MIN}");
-    let remedy = "raise the MTU of the routes to the other nodes, or switch ipv6-egress off";
-    Some(Alert::fault(host, what, "containers reach no IPv6 address outside", remedy))
+async fn firewall(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Alert>> {
+    let firewall = HostFirewall::observe().await?;
+    let judge = move || {
+        let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
+        firewall.alerts(&evidence, config.node_rules.firewall, &host)
+    };
+    Ok(tokio::task::spawn_blocking(judge).await??)
 }

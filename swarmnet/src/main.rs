@@ -26,6 +26,7 @@ mod docker_socket;
 mod engine;
 mod engine_setup;
 mod files;
+mod firewall_mode;
 mod free_memory;
 mod malloc;
 mod metrics;

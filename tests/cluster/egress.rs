@@ -58,8 +58,8 @@ pub(crate) fn tasks_reach_the_outside_by_their_node(lab: &Lab) {
     let policy = lab.ok("node01", &["iptables", "-S", "FORWARD"]);
     assert_contains(&policy, "-P FORWARD DROP");
     let has_a_way_out = || seen_by(lab, "node01", "out", &url).contains(&masqueraded);
-    lab.ok("node01", &["iptables", "-F", "DOCKER-USER"]);
-    wait_for("the way out after a flush of Docker's chain", has_a_way_out);
+    lab.ok("node01", &["iptables", "-F", "SWARMNET-FORWARD"]);
+    wait_for("the way out after a flush of our chain", has_a_way_out);
     let _flushed = Flushed::new(lab, "node01");
     wait_for("the way out after a flush of all", has_a_way_out);
     assert!(!reaches(lab, "node01", "out", "169.254.87.1:8080"), "the mesh is for host processes");

@@ -117,8 +117,8 @@ pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
     assert!(call("who", "").ok(), "a running container keeps its way out");
     lab.remove_all_services();
     wait_for("IPv6 is off again", || setting("swn-host.disable_ipv6").trim() == "1");
-    let restore = "sysctl -qw net.ipv6.conf.all.forwarding=0 net.ipv6.conf.eth0.accept_ra=1; \
-                   nft delete table ip6 swarmnet";
+    wait_for("the end of the table", || !lab.sh("node02", "nft list table ip6 swarmnet").ok());
+    let restore = "sysctl -qw net.ipv6.conf.all.forwarding=0 net.ipv6.conf.eth0.accept_ra=1";
     assert!(lab.sh("node02", restore).ok());
     outside.wait_with_output().unwrap();
     change_addresses(lab, "del");

@@ -66,7 +66,7 @@ pub(crate) fn flushed_firewalls_disturb_nothing(lab: &Lab) {
     for host in HOSTS {
         wait_for("masquerading and both walls are back", || {
             let table = lab.sh(host, "nft list table ip swarmnet").stdout;
-            let walls = ["oifname \"swg*\" ct state", "iifname \"swg*\" meta oifkind \"bridge\""];
+            let walls = ["oifname \"swg*\" drop", "iifname \"swg*\" meta oifkind \"bridge\""];
             table.contains(" masquerade") && walls.iter().all(|wall| table.contains(wall))
         });
     }

@@ -149,8 +149,9 @@ pub(crate) fn a_task_is_connected_by_hand(lab: &Lab) {
 }
 
 /// Programs of the host listen at that address alone, to be closed to the outside.
-pub(crate) fn host_gateway_is_the_engines_without_an_overlay(lab: &Lab) {
-    let options = "-p 8080:80 --host host:host-gateway --constraint node.role==manager";
+pub(crate) fn host_gateway_is_the_engines(lab: &Lab) {
+    lab.docker("network create -d overlay apps");
+    let options = "--network apps --host host:host-gateway --constraint node.role==manager";
     lab.create(&format!("--name app {options} whoami"));
     let task = lab.docker("ps -q --filter name=app");
     let line = "grep -w host /etc/hosts";

@@ -51,12 +51,4 @@ pub(crate) fn is_named(lab: &Lab) {
     names("docker restart proxy");
     run("node01", "docker restart proxy");
     assert!(!swarmnet(lab, "master", "status").contains("docker restart proxy"));
-
-    run("node02", "ip route add 10.20.20.110 dev eth0 mtu 1280");
-    lab.set_options("node02", "ipv6-egress = true");
-    names("✗ node02: containers get an MTU of 1230, and ipv6-egress needs 1280");
-    assert_contains(
-        &swarmnet(lab, "node02", "check-config"),
-        "containers get 1230; ipv6-egress needs 1280",
-    );
 }

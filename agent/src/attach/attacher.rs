@@ -23,7 +23,7 @@ use crate::managers::received_view::ReceivedView;
 use crate::managers::{Client, KnownManagers};
 use crate::task::engine_networks::EngineNetworks;
 use crate::task::leases::{Lease, Leases};
-use crate::wiring::task_networks::UPSTREAMS_OPTION;
+use crate::wiring::task_networks::{NET_ADMIN_OPTION, UPSTREAMS_OPTION};
 use crate::wiring::{TaskNetworks, Wiring};
 
 /// Requests addresses from the managers and creates the engine networks.
@@ -113,6 +113,9 @@ impl NetworkAttacher {
         let wired = self.wiring.attach(&request.id, given, &view, request.gateway).await;
         let mut networks = wired.map_err(|error| internal(&error))?;
         name_upstreams(&mut networks, &request.dns);
+        for network in networks.networks.iter_mut().filter(|_| request.has_net_admin) {
+            network.driver_options.insert(NET_ADMIN_OPTION.to_owned(), "true".to_owned());
+        }
         let names = networks.networks.iter().map(|network| network.engine_name.clone());
         lease.hold(names.collect());
         let made = self.engine_networks.ensure(&networks).await;

@@ -56,7 +56,7 @@ pub(crate) fn reported_networks(
 
 /// Chooses the pool: the one that tasks have addresses from, else the configured one, else the
 /// first candidate that is far from all routes of the host.
-fn choose(
+pub fn choose(
     in_use: Option<Ipv4Network>,
     configured: Option<Ipv4Network>,
     routes: &BTreeSet<Ipv4Network>,

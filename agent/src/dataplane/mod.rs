@@ -11,7 +11,7 @@ pub mod edit;
 pub mod encryption;
 pub mod error;
 mod flood;
-mod gateway_pool;
+pub mod gateway_pool;
 pub mod identity;
 pub mod ingress;
 pub mod inputs;
@@ -67,12 +67,12 @@ use crate::dns::{self, Table};
 use crate::endpoint_journal::{EndpointJournal, JOURNAL, JournalFile};
 use crate::error::chain;
 use crate::etc_files::TaskFiles;
-use crate::etc_files::hosts::names_host_gateway;
 use crate::etc_files::resolv::resolv_conf_here;
 use crate::figures::Figures;
 use crate::floating::{self, FloatingAddresses};
 use crate::host_ports::port_owners::Owner;
 use crate::managers::received_view::ReceivedView;
+use crate::netlink::nft_table::Family;
 use crate::plugin::server;
 use crate::plugin::wire_up::Plugin;
 use crate::probe::{self, ProbeInputs, TestRequest, call};
@@ -135,7 +135,9 @@ impl PluginServer {
 }
 
 pub(crate) fn open_journal(directory: &Path) -> std::io::Result<Arc<JournalFile>> {
-    JournalFile::open(directory.join(JOURNAL), &boot_id()?).map(Arc::new)
+    // Devices and pins do not survive a reboot.
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
+    JournalFile::open(directory.join(JOURNAL), boot_id.trim()).map(Arc::new)
 }
 
 #[async_trait]
@@ -173,10 +175,7 @@ impl Wiring for DataPlane {
         let (id, text) = (task.id.as_str(), || resolv_conf_here(&task.spec.container.dns));
         let resolv_conf =
             self.inner.files.resolv.write_once(id, text).map_err(PrepareError::EtcFile)?;
-        // The engine's file has its own `host-gateway`, the only address of some programs of the host.
-        let is_left_to_engine =
-            task.attachments.is_empty() && names_host_gateway(&task.spec.container);
-        let hosts = (!is_left_to_engine).then(|| self.inner.files.hosts.path(id));
+        let hosts = Some(self.inner.files.hosts.path(id));
         Ok(TaskNetworks { resolv_conf: Some(resolv_conf), hosts, ..wired })
     }
 
@@ -270,7 +269,7 @@ impl DataPlane {
         let (pool, led) = gateway_pool::open(&journal.read(), config.gateway_pool).await?;
         let kernel_config = config.kernel_config(pool);
         let (views_tx, views_rx) = watch::channel(None);
-        let (commands_tx, commands_rx) = mpsc::channel(COMMANDS_MAX);
+        let (commands_tx, commands) = mpsc::channel(COMMANDS_MAX);
         let (orders_tx, orders_rx) = mpsc::channel(1);
         let (wired_tx, wired_rx) = watch::channel(0);
         let (applied_tx, applied_rx) = watch::channel(0);
@@ -280,8 +279,6 @@ impl DataPlane {
         // The routes must be known before the first session, because managers choose subnets by
         // them.
         let (routes_tx, routes_rx) = watch::channel(led);
-        let (firewall_tx, firewall_rx) = watch::channel(None);
-        let (sandboxes_tx, sandboxes_rx) = watch::channel(BTreeSet::new());
         let inner = Arc::new(Inner {
             views: views_tx,
             commands: commands_tx,
@@ -305,24 +302,26 @@ impl DataPlane {
         plane.serve_plugin(config.plugin_listener, mtu_rx.clone(), config.node_rules.ipv6_egress);
         let Inner { stop, tasks, .. } = &*plane.inner;
         tasks.spawn(flood::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
+        let host_changed = Arc::new(Notify::new());
         let parts = ReconcilerParts {
             channels: ViewChannels { views: views_rx.clone(), wired: wired_tx },
             journal: Arc::clone(&journal),
             names: Arc::clone(&names),
             resolver,
-            firewall: firewall_tx,
+            firewall: watch::Sender::default(),
+            foreign_rules: plane.watch_host(&host_changed).await,
             floating: plane.inner.floating.clone(),
             mtu: mtu_tx,
             routes: routes_tx,
             owners: plane.inner.owners.clone(),
             encryption: plane.inner.encryption.clone(),
-            sandboxes: sandboxes_tx,
+            sandboxes: watch::Sender::default(),
         };
         let reconciler = match Reconciler::start(journal.directory(), kernel_config, parts).await {
             Ok(reconciler) => reconciler,
             Err(error) => {
                 // Dropping the receiver ends the plugin calls that wait for the loop.
-                drop(commands_rx);
+                drop(commands);
                 plane.shutdown().await;
                 return Err(error);
             }
@@ -332,9 +331,8 @@ impl DataPlane {
         plane.serve_probes(&reconciler, orders_rx, mtu_rx);
         let fed = NameChannels { views: views_rx.clone(), wired: wired_rx, applied: applied_tx };
         plane.serve_names(config.resolver, names, fed);
-        plane.reconcile(reconciler, views_rx, commands_rx);
-        tasks.spawn(firewall::run(firewall_rx, stop.child_token()));
-        tasks.spawn(tracking::run(sandboxes_rx, stop.child_token()));
+        let channels = ReconcileChannels { received: views_rx, commands, host_changed };
+        plane.reconcile(reconciler, channels);
         Ok(plane)
     }
 
@@ -378,17 +376,21 @@ impl DataPlane {
         tasks.spawn(feed::run(names, Arc::clone(journal), fed, stop.child_token()));
     }
 
-    /// Starts the reconcile loop, and the monitor that wakes it when the host changes.
-    fn reconcile(
-        &self,
-        reconciler: Reconciler,
-        received: watch::Receiver<Option<ReceivedView>>,
-        commands: mpsc::Receiver<Command>,
-    ) {
+    /// Starts the monitors that wake the reconcile loop; returns the IP versions with foreign rules.
+    async fn watch_host(&self, changed: &Arc<Notify>) -> watch::Receiver<Vec<Family>> {
         let Inner { stop, tasks, .. } = &*self.inner;
-        let host_changed = Arc::new(Notify::new());
-        tasks.spawn(reconcile::host_changes::run(Arc::clone(&host_changed), stop.child_token()));
-        let channels = ReconcileChannels { received, commands, host_changed };
+        tasks.spawn(reconcile::host_changes::run(Arc::clone(changed), stop.child_token()));
+        let (families, follow) = firewall::watch_foreign(Arc::clone(changed)).await;
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(follow));
+        families
+    }
+
+    /// Starts the reconcile loop, and the loops that write its rules on the host and in sandboxes.
+    fn reconcile(&self, reconciler: Reconciler, channels: ReconcileChannels) {
+        let Inner { stop, tasks, .. } = &*self.inner;
+        tasks.spawn(tracking::run(reconciler.sandboxes.subscribe(), stop.child_token()));
+        let rules = firewall::keep_own(reconciler.firewall.subscribe(), reconciler.loaded_maps());
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(rules));
         tasks.spawn(reconcile::run(reconciler, channels, stop.child_token()));
     }
 
@@ -483,9 +485,4 @@ fn note(removed: std::io::Result<()>) {
     if let Err(error) = removed {
         tracing::warn!(%error, "removing a file of a container that is gone");
     }
-}
-
-/// Returns the id of this boot. Devices and pins do not survive a reboot.
-fn boot_id() -> std::io::Result<String> {
-    Ok(std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }

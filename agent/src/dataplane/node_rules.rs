@@ -10,7 +10,9 @@ use swarmnet_model::Protocol;
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::network::encryption::ENCRYPTION_PORT;
 
+use crate::firewall::foreign::FirewallMode;
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
+use crate::netlink::nft_table::Family;
 
 /// Rules of this node for published ports and the tunnel: from its configuration file, and from the
 /// programs of its host.
@@ -22,6 +24,9 @@ pub struct NodeRules {
     pub allow: Vec<IpNetwork>,
     /// Ports on which the host's own programs listen.
     pub owned: OwnedPorts,
+    pub firewall: FirewallMode,
+    /// IP versions for which the host has firewall rules of the operator.
+    pub foreign_rules: Vec<Family>,
     /// True if all packets to other nodes take the VXLAN device, and so the host's output rules.
     pub kernel_encapsulates: bool,
     /// UDP port of the encrypted tunnel; `None`: the default.
@@ -45,6 +50,11 @@ pub struct PortRange {
 pub struct BadPort(String);
 
 impl NodeRules {
+    /// True if the clients of published ports pass netfilter.
+    pub fn filters(&self, family: Family) -> bool {
+        self.firewall.filters(self.foreign_rules.contains(&family))
+    }
+
     /// Returns the UDP port of the encrypted tunnel.
     pub fn encryption_port(&self) -> u16 {
         self.encryption_port.unwrap_or(ENCRYPTION_PORT)

@@ -91,14 +91,14 @@ pub fn try_firewall() -> Result<(), TrialError> {
         host: Some(PEER),
         vxlan_port: DATA_PATH_PORT,
         published: Default::default(),
-        of_host: Default::default(),
+        filtered: Default::default(),
         outer_bridges: Default::default(),
         node_bridges: Default::default(),
         protected: false,
-        ipv6_egress: false,
+        forwards_ipv6: false,
         ipv6_underlay: false,
         has_endpoints: true,
-        masqueraded: Default::default(),
+        guest_bridges: Default::default(),
     };
     in_new_namespace(async || Ok(nft::ensure_table(&spec).await.map(drop)?))
 }

@@ -14,6 +14,7 @@ pub mod answer;
 mod connect;
 pub mod drops;
 pub mod evidence;
+pub mod firewall;
 mod flows;
 mod frame;
 pub mod ingress;
@@ -47,6 +48,8 @@ pub enum DebugError {
     NoPins { bpffs: String },
     #[error("reading the maps")]
     Maps(#[from] MapError),
+    #[error("listing the interfaces of this node")]
+    Interfaces(#[from] crate::netlink::NetlinkError),
     #[error("listing the sockets of this node")]
     Sockets(#[source] std::io::Error),
     #[error("reading the agent's files")]

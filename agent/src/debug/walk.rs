@@ -8,7 +8,7 @@
 //! The trace sends no packet and changes no counter. Flows that the programs create meanwhile are
 //! removed.
 
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::Path;
 
 use swarmnet_ebpf::abi::{
@@ -24,13 +24,16 @@ use swarmnet_ebpf::program::Dataplane;
 use swarmnet_ebpf::testing::{RunOutcome, TestFrame};
 use swarmnet_model::diagnostics::look::{End, Party, Start, Walk};
 use swarmnet_model::view::peers;
+use tokio::runtime::Handle;
 
 use super::DebugError;
 use super::evidence::Evidence;
+use super::firewall::{EGRESS_REMEDY, HostFirewall, PORT_REMEDY};
 use super::parties::Parties;
 use super::program::{PortAccess, served};
 use super::{frame, policy};
 use crate::endpoint_journal::Endpoint;
+use crate::firewall::evaluate::Verdict;
 
 /// Highest number of devices on the way of a packet: the caller's device, the callee's, and back.
 const DEVICES_MAX: usize = 4;
@@ -44,6 +47,7 @@ struct PacketTracer<'a> {
     parties: Parties,
     programs: Dataplane,
     steps: Vec<String>,
+    is_uncertain: bool,
 }
 
 /// Frame that arrives at a device.
@@ -61,14 +65,15 @@ enum WalkStep {
     End(End),
 }
 
-/// Follows a packet from `start` to where it leaves this node or ends.
+/// Follows a packet from `start` to where it leaves this node or ends. Needs a blocking thread of the runtime.
 ///
 /// # Errors
 /// `DebugError` if there is no data plane, or if the calling task is not on this node.
 pub(super) fn walk(evidence: &Evidence, bpffs: &Path, start: &Start) -> Result<Walk, DebugError> {
     let programs = Dataplane::for_traces(bpffs).map_err(DebugError::Programs)?;
     let parties = Parties::of(evidence);
-    let mut walker = PacketTracer { evidence, parties, programs, steps: Vec::new() };
+    let mut walker =
+        PacketTracer { evidence, parties, programs, steps: Vec::new(), is_uncertain: false };
     // An earlier trace that ended on another node may have left a flow here.
     let is_begun = matches!(start, Start::Tunnel { .. });
     if !is_begun {
@@ -84,7 +89,7 @@ pub(super) fn walk(evidence: &Evidence, bpffs: &Path, start: &Start) -> Result<W
     if is_begun || !matches!(end, End::Tunnel { .. }) {
         conntrack::forget_port(&evidence.maps, frame::TRACE_PORT)?;
     }
-    Ok(Walk { steps: walker.steps, end })
+    Ok(Walk { steps: walker.steps, uncertain: walker.is_uncertain, end })
 }
 
 impl PacketTracer<'_> {
@@ -165,6 +170,16 @@ impl PacketTracer<'_> {
             }));
         };
         self.say(format!("{client} calls {to}, port {port}"));
+        let (host, to_port) =
+            (Handle::current().block_on(HostFirewall::observe())?, SocketAddrV4::new(to, port));
+        if let Some(verdict) =
+            Handle::current().block_on(host.judge_client(&self.evidence.maps, client, to_port))
+        {
+            self.say("goes through the firewall of the node");
+            if let Some(lost) = self.lost_by(verdict, PORT_REMEDY) {
+                return Ok(WalkStep::End(lost));
+            }
+        }
         // Frames of a test run arrive on `lo`, whose MAC is all zeros; with any other destination
         // MAC, the frame would not count as addressed to this host.
         let frame = frame::call([[0; 6], VMAC], client, to, port);
@@ -195,7 +210,7 @@ impl PacketTracer<'_> {
         let is_answer = packet.is_answer;
         if outcome.verdict != REDIRECTED {
             if packet.hook != Hook::Uplink {
-                return Ok(WalkStep::End(End::Host));
+                return self.leave(&outcome.frame).map(WalkStep::End);
             }
             let why = format!("no service publishes port {}", frame::port(&outcome.frame));
             let remedy = "docker service ls; docker service update --publish-add".to_owned();
@@ -218,6 +233,33 @@ impl PacketTracer<'_> {
             }
             _ => WalkStep::End(End::Host),
         })
+    }
+
+    /// Follows a task's packet through the host's firewall.
+    fn leave(&mut self, packet: &[u8]) -> Result<End, DebugError> {
+        let (host, (task, to)) =
+            (Handle::current().block_on(HostFirewall::observe())?, frame::addresses(packet));
+        let to = SocketAddrV4::new(to, frame::port(packet));
+        let verdict = Handle::current().block_on(host.judge_task(&self.evidence.maps, task, to));
+        Ok(self.lost_by(verdict, EGRESS_REMEDY).unwrap_or(End::Host))
+    }
+
+    /// Returns the end of a packet that the firewall drops.
+    fn lost_by(&mut self, verdict: Verdict, remedy: &str) -> Option<End> {
+        match verdict {
+            Verdict::Accept => {}
+            Verdict::Unknown(chain) => {
+                self.is_uncertain = true;
+                self.say(format!("it is unknown whether it passes {chain}"));
+            }
+            Verdict::Drop(chain) => {
+                return Some(End::Lost {
+                    why: format!("{chain} drops it"),
+                    remedy: remedy.to_owned(),
+                });
+            }
+        }
+        None
     }
 
     /// Explains the verdict of a network policy on this node, if one has judged the packet.

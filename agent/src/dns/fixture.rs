@@ -155,6 +155,7 @@ impl World {
             sandbox: Some(PathBuf::from("/run/sandbox")),
             resolver_prefix: None,
             upstreams: Vec::new(),
+            has_net_admin: false,
             encrypted: false,
             ipv6_egress: false,
         }

@@ -1,13 +1,16 @@
 //! DNS settings of the Docker Engine, which count for each container without settings of its own:
 //! `dns`, `dns-search` and `dns-opts` in `daemon.json`, or the same options of `dockerd`.
 //!
-//! The engine's API does not show them, so command line and file are read. The same holds for `hosts`.
+//! The engine's API does not show them, so command line and file are read. The same holds for `hosts`
+//! and `host-gateway-ip`.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::path::PathBuf;
 
+use nix::ifaddrs::getifaddrs;
 use serde::Deserialize;
+use swarmnet_ebpf::abi::NEXT_HOP;
 use swarmnet_model::task::container::DnsConfig;
 
 /// File with the process id of the engine.
@@ -31,6 +34,9 @@ struct DaemonJson {
     dns_search: Option<Vec<String>>,
     dns_opts: Option<Vec<String>>,
     hosts: Option<Vec<String>>,
+    host_gateway_ip: Option<String>,
+    host_gateway_ips: Option<Vec<String>>,
+    bridge: Option<String>,
 }
 
 impl Default for EngineDns {
@@ -55,6 +61,31 @@ impl EngineDns {
             self.file(&words).hosts.unwrap_or_default(),
         ]
         .concat()
+    }
+
+    /// Returns the addresses for which `host-gateway` stands: those of the engine's option, else that of its
+    /// bridge, else the default gateway of tasks.
+    pub fn host_gateway(&self) -> Vec<String> {
+        let command_line = self.command_line();
+        let words: Vec<&str> = command_line.split('\0').collect();
+        let DaemonJson { host_gateway_ip, host_gateway_ips, bridge, .. } = self.file(&words);
+        let mut given = values(&words, "--host-gateway-ip");
+        given.extend(
+            host_gateway_ips
+                .into_iter()
+                .flatten()
+                .chain(host_gateway_ip)
+                .filter(|it| !it.is_empty()),
+        );
+        if !given.is_empty() {
+            return given;
+        }
+        let bridge = [values(&words, "--bridge"), values(&words, "-b")].concat().pop().or(bridge);
+        let bridge = bridge.as_deref().filter(|name| !name.is_empty()).unwrap_or("docker0");
+        let mut of_bridge =
+            getifaddrs().into_iter().flatten().filter(|it| it.interface_name == bridge);
+        let address = of_bridge.find_map(|it| Some(it.address?.as_sockaddr_in()?.ip()));
+        vec![address.unwrap_or(NEXT_HOP).to_string()]
     }
 
     fn file(&self, words: &[&str]) -> DaemonJson {
@@ -134,6 +165,21 @@ mod tests {
         assert_eq!(of_engine.settings(&words.join("\0")), settings);
         let elsewhere = of_engine.settings("dockerd\0--config-file\0/nowhere/daemon.json");
         assert_eq!(elsewhere, DnsConfig::default());
+    }
+
+    #[test]
+    fn the_host_gateway_is_the_option_or_the_address_of_the_bridge() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let of_engine = EngineDns { pid_file: "/nowhere".into(), config_file: file.path().into() };
+        for (text, address) in [
+            (r#"{"host-gateway-ip": "192.0.2.1"}"#, "192.0.2.1"),
+            (r#"{"host-gateway-ips": ["192.0.2.2"]}"#, "192.0.2.2"),
+            (r#"{"bridge": "lo"}"#, "127.0.0.1"),
+            (r#"{"bridge": "none"}"#, "169.254.1.1"),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(of_engine.host_gateway(), [address]);
+        }
     }
 
     #[test]

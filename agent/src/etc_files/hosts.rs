@@ -7,7 +7,6 @@
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
-use swarmnet_ebpf::abi::NEXT_HOP;
 use swarmnet_model::ContainerSpec;
 
 /// Path of the file in containers.
@@ -25,11 +24,6 @@ ff02::1\tip6-allnodes
 ff02::2\tip6-allrouters
 ";
 
-/// True if a spec asks for the host's address.
-pub(crate) fn names_host_gateway(spec: &ContainerSpec) -> bool {
-    spec.hosts.iter().any(|line| line.split_whitespace().next() == Some(HOST_GATEWAY))
-}
-
 /// Returns the text of the file. `addresses` are the task's addresses on swarm networks, else its
 /// gateway address; `has_ipv6` is true if the host has IPv6.
 pub(crate) fn hosts(
@@ -37,6 +31,7 @@ pub(crate) fn hosts(
     addresses: &[IpAddr],
     spec: &ContainerSpec,
     has_ipv6: bool,
+    host_gateway: impl Fn() -> Vec<String>,
 ) -> String {
     let mut text = LOCAL.to_owned();
     let has_ipv6 = has_ipv6 && !spec.disables_ipv6();
@@ -46,9 +41,11 @@ pub(crate) fn hosts(
     // Each line is `IP name [alias…]`.
     for line in &spec.hosts {
         let Some((address, names)) = line.split_once(char::is_whitespace) else { continue };
-        let host = NEXT_HOP.to_string();
-        let address = if address == HOST_GATEWAY { &host } else { address };
-        _ = writeln!(text, "{address}\t{}", names.trim());
+        for address in
+            if address == HOST_GATEWAY { host_gateway() } else { vec![address.to_owned()] }
+        {
+            _ = writeln!(text, "{address}\t{}", names.trim());
+        }
     }
     // Docker adds the part before the first dot as an alias.
     let short = hostname.split_once('.').map(|(short, _)| format!(" {short}")).unwrap_or_default();
@@ -68,12 +65,14 @@ mod tests {
         let mut spec =
             ContainerSpec { hosts: lines.map(str::to_owned).into(), ..ContainerSpec::default() };
         let file = |hostname, spec: &ContainerSpec, has_ipv6| {
-            hosts(hostname, &[[10, 0, 1, 5].into(), [10, 0, 2, 7].into()], spec, has_ipv6)
+            hosts(hostname, &[[10, 0, 1, 5].into(), [10, 0, 2, 7].into()], spec, has_ipv6, || {
+                vec!["172.17.0.1".to_owned()]
+            })
         };
         assert_eq!(
             file("peer-1", &spec, false),
             "127.0.0.1\tlocalhost\n\
-             10.9.0.1\tdb db.example\n169.254.1.1\thost.docker.internal\n\
+             10.9.0.1\tdb db.example\n172.17.0.1\thost.docker.internal\n\
              10.0.1.5\tpeer-1\n10.0.2.7\tpeer-1\n"
         );
         let with_domain = file("a.example.org", &spec, true);

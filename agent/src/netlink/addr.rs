@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use futures::TryStreamExt;
 use netlink_packet_route::AddressFamily;
-use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use netlink_packet_route::address::{AddressAttribute, AddressMessage, AddressScope};
 use rtnetlink::AddressMessageBuilder;
 
 use super::{Netlink, NetlinkError};
@@ -38,7 +38,11 @@ impl Netlink {
     /// The kernel refused.
     pub async fn add_address(&self, address: Address) -> Result<(), NetlinkError> {
         let Address { ifindex, addr, prefix } = address;
-        let request = self.handle.address().add(ifindex, IpAddr::V4(addr), prefix).replace();
+        let mut request = self.handle.address().add(ifindex, IpAddr::V4(addr), prefix).replace();
+        if addr == swarmnet_ebpf::abi::NEXT_HOP {
+            // With this scope, the address never becomes the source of packets on other devices.
+            request.message_mut().header.scope = AddressScope::Link;
+        }
         let what = || format!("adding {addr}/{prefix} to device {ifindex}");
         self.call(what, request.execute()).await
     }

@@ -15,6 +15,7 @@ use netlink_packet_route::rule::{RuleAction, RuleAttribute, RulePortRange};
 use rtnetlink::{RouteMessageBuilder, RuleAddRequest};
 use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, MESH_SELF, VMAC, gateway6};
 
+use super::protocol::port_ranges;
 use super::{Netlink, NetlinkError};
 
 /// Next hop on both kinds of device; a permanent neighbour, so a device needs no link-local address.
@@ -47,11 +48,12 @@ impl Netlink {
         }
         let replies = self.rule(RULE_FIRST).source_prefix(own, 128);
         self.add_once("the rule for replies", replies.execute()).await?;
-        for port in udp_ports {
+        // The kernel takes no rule for port 65535.
+        for (start, end) in port_ranges(&(udp_ports - &BTreeSet::from([u16::MAX]))) {
             let mut rule = self.rule(RULE_LAST);
             rule.message_mut().attributes.extend([
                 RuleAttribute::IpProtocol(IpProtocol::Udp),
-                RuleAttribute::SourcePortRange(RulePortRange { start: *port, end: *port }),
+                RuleAttribute::SourcePortRange(RulePortRange { start, end }),
             ]);
             self.add_once("a rule for replies by UDP", rule.execute()).await?;
         }

@@ -1,46 +1,54 @@
-//! Accept rules in the engine's chain `DOCKER-USER`, if the host has this chain.
+//! swarmnet's chain of accept rules in iptables, and listings of all iptables rules.
 //!
 //! The engine sets the policy of FORWARD to DROP, and an accept in our own table cannot undo a drop
-//! in another table. `DOCKER-USER` is Docker's chain for such rules; the operator's rules come
-//! first in it. The rules are written by the iptables program, because it refuses to list a chain
-//! with rules written by nft.
+//! in another table. As the engine's accepts do, ours come after `DOCKER-USER` has returned. They are
+//! written by the iptables program, because it refuses to list a chain with rules written by nft.
 
 use super::nft::{FirewallError, run};
-use super::nft_rules::TableSpec;
+use super::nft_table::Family;
 
-const CHAIN: &str = "DOCKER-USER";
+/// The engine's chain for the rules of the operator.
+pub const USER_CHAIN: &str = "DOCKER-USER";
+pub const OWN_CHAIN: &str = "SWARMNET-FORWARD";
 
-/// Our rules, as `iptables -S` prints them: out of a task and back to the task; into the mesh for
-/// clients whose packets came out of IPsec, and back to these clients.
+/// Rules of our chain, as `iptables -S` prints them. The clients of published ports, and IPv6 packets
+/// of tasks, pass `swn-host`.
 const RULES: [&str; 4] = [
+    "-i swn-host -j ACCEPT",
+    "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT",
+    "-i swg+ -j ACCEPT",
+    "-o swg+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+];
+
+/// Rules that earlier versions have written into [`USER_CHAIN`].
+pub const FORMER_RULES: [&str; 6] = [
     "-i swg+ -j ACCEPT",
     "-o swg+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
     "-o swn-host -m conntrack --ctstate DNAT -j ACCEPT",
     "-i swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+    "-i swn-host -j ACCEPT",
+    "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
 ];
-/// Number of rules that a host without IPsec needs: the first ones.
-const USUAL: usize = 2;
 
-/// Our rules for IPv6, where all tasks are behind a single device.
-const RULES6: [&str; 2] =
-    ["-i swn-host -j ACCEPT", "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT"];
+pub fn program(family: Family) -> &'static str {
+    family.pick("iptables", "ip6tables")
+}
 
-/// Adds our missing rules and returns their number. Without the chain, no rule is needed.
+/// Writes what is missing of our chain; returns true after a change. Where the engine does not use
+/// iptables, the rules there are the operator's alone.
 ///
 /// # Errors
 /// `FirewallError`.
-pub async fn ensure_accepts(spec: &TableSpec) -> Result<usize, FirewallError> {
-    let added = add("iptables", if spec.protected { &RULES } else { &RULES[..USUAL] }).await?;
-    Ok(added + if spec.ipv6_egress { add("ip6tables", &RULES6).await? } else { 0 })
-}
-
-async fn add(program: &'static str, wanted: &[&'static str]) -> Result<usize, FirewallError> {
-    let Some(listing) = listing(program).await? else { return Ok(0) };
-    let (missing, place) = (missing(wanted, &listing), place(&listing).to_string());
-    for rule in &missing {
-        change(program, &["-I", CHAIN, &place], rule).await?;
+pub async fn ensure_accepts(forwards_ipv6: bool) -> Result<bool, FirewallError> {
+    let rules = listing(Family::Ipv4).await?;
+    if !has_chain(&rules, USER_CHAIN) {
+        return Ok(false);
     }
-    Ok(missing.len())
+    let mut is_changed = change(Family::Ipv4, &additions(&rules)).await?;
+    if forwards_ipv6 {
+        is_changed |= change(Family::Ipv6, &additions(&listing(Family::Ipv6).await?)).await?;
+    }
+    Ok(is_changed)
 }
 
 /// Removes our rules.
@@ -48,69 +56,102 @@ async fn add(program: &'static str, wanted: &[&'static str]) -> Result<usize, Fi
 /// # Errors
 /// `FirewallError`.
 pub async fn remove_accepts() -> Result<(), FirewallError> {
-    for (program, rules) in [("iptables", &RULES[..]), ("ip6tables", &RULES6)] {
-        let Some(listing) = listing(program).await? else { continue };
-        let gone = missing(rules, &listing);
-        for rule in rules.iter().filter(|rule| !gone.contains(rule)) {
-            change(program, &["-D", CHAIN], rule).await?;
-        }
+    for family in Family::BOTH {
+        change(family, &removals(&listing(family).await?)).await?;
     }
     Ok(())
 }
 
-/// True if the iptables program is the older variant, whose rules are not those of nftables.
-pub async fn is_legacy() -> bool {
-    run("iptables", &["-V"], "").await.is_ok_and(|version| version.contains("legacy"))
+/// True if the kernel has tables of iptables-legacy, which nft does not see, and whose changes it
+/// does not report.
+pub fn has_legacy_tables(family: Family) -> bool {
+    let names = format!("/proc/thread-self/net/{}_tables_names", family.name());
+    std::fs::read(names).is_ok_and(|names| !names.is_empty())
 }
 
-/// Returns the listing of the chain; `None` without the chain, or without iptables, because the
-/// engine makes the chain with iptables.
-async fn listing(program: &'static str) -> Result<Option<String>, FirewallError> {
-    match run(program, &["-w", "2", "-S", CHAIN], "").await {
-        Ok(text) => Ok(Some(text)),
-        Err(FirewallError::Refused { .. } | FirewallError::Start { .. }) => Ok(None),
-        Err(error) => Err(error),
+/// Returns the rules that iptables keeps in nftables.
+///
+/// # Errors
+/// `FirewallError`.
+pub async fn save_nft(family: Family) -> Result<String, FirewallError> {
+    run(family.pick("iptables-nft-save", "ip6tables-nft-save"), &[], "").await
+}
+
+/// Returns the rules of iptables-legacy.
+///
+/// # Errors
+/// `FirewallError`.
+pub async fn save_legacy(family: Family) -> Result<String, FirewallError> {
+    run(family.pick("iptables-legacy-save", "ip6tables-legacy-save"), &[], "").await
+}
+
+/// Returns the rules of the table `filter`; none if iptables cannot list them, because the engine
+/// cannot use it either then.
+async fn listing(family: Family) -> Result<String, FirewallError> {
+    match run(program(family), &["-w", "2", "-S"], "").await {
+        Err(FirewallError::Refused { .. } | FirewallError::Start { .. }) => Ok(String::new()),
+        listed => listed,
     }
 }
 
-async fn change(program: &'static str, verb: &[&str], rule: &str) -> Result<(), FirewallError> {
-    let arguments: Vec<_> =
-        ["-w", "2"].iter().chain(verb).copied().chain(rule.split(' ')).collect();
-    run(program, &arguments, "").await?;
-    Ok(())
-}
-
-/// Returns the position for our rules: after the operator's rules, before the engine's final
-/// `RETURN`.
-fn place(listing: &str) -> usize {
-    let mut rules = listing.lines().filter(|line| line.starts_with("-A"));
-    let last = rules.clone().count() + 1;
-    let go_on = format!("-A {CHAIN} -j RETURN");
-    rules.position(|rule| rule == go_on).map_or(last, |index| index + 1)
-}
-
-fn missing(rules: &[&'static str], listing: &str) -> Vec<&'static str> {
-    let there = |rule: &str| listing.lines().any(|line| line == format!("-A {CHAIN} {rule}"));
-    rules.iter().copied().filter(|rule| !there(rule)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_operators_rules_come_first() {
-        let drop = "-A DOCKER-USER -d 10.0.0.0/8 -j DROP\n";
-        assert_eq!(place("-N DOCKER-USER\n"), 1);
-        assert_eq!(place("-N DOCKER-USER\n-A DOCKER-USER -j RETURN\n"), 1);
-        assert_eq!(place(&format!("-N DOCKER-USER\n{drop}-A DOCKER-USER -j RETURN\n")), 2);
-        assert_eq!(place(&format!("-N DOCKER-USER\n{drop}")), 2);
+/// Runs commands of iptables in one transaction; returns false if there are none.
+async fn change(family: Family, commands: &[String]) -> Result<bool, FirewallError> {
+    if !commands.is_empty() {
+        let script = format!("*filter\n{}\nCOMMIT\n", commands.join("\n"));
+        let restore = family.pick("iptables-restore", "ip6tables-restore");
+        run(restore, &["-w", "2", "--noflush"], &script).await?;
     }
+    Ok(!commands.is_empty())
+}
 
-    #[test]
-    fn only_missing_rules_are_added() {
-        assert_eq!(missing(&RULES, "-N DOCKER-USER\n-A DOCKER-USER -j RETURN\n"), RULES);
-        let with_one = "-N DOCKER-USER\n-A DOCKER-USER -i swg+ -j ACCEPT\n";
-        assert_eq!(missing(&RULES, with_one), &RULES[1..]);
+fn additions(listing: &str) -> Vec<String> {
+    let mut commands = Vec::new();
+    if !rules_of(listing, OWN_CHAIN).eq(RULES) {
+        commands.push(format!(":{OWN_CHAIN} - [0:0]"));
+        commands.extend(RULES.map(|rule| format!("-A {OWN_CHAIN} {rule}")));
     }
+    let (own, user) = (jumps_to(listing, OWN_CHAIN), jumps_to(listing, USER_CHAIN));
+    if own.len() != 1 || own.first() < user.first() {
+        commands.extend(own.iter().map(|_| format!("-D FORWARD -j {OWN_CHAIN}")));
+        commands.push(match user.first() {
+            Some(user) => {
+                let removed = own.iter().filter(|own| *own < user).count();
+                format!("-I FORWARD {} -j {OWN_CHAIN}", user + 1 - removed)
+            }
+            None => format!("-A FORWARD -j {OWN_CHAIN}"),
+        });
+    }
+    commands.extend(former_removals(listing));
+    commands
+}
+
+fn removals(listing: &str) -> Vec<String> {
+    let mut commands: Vec<String> = former_removals(listing).collect();
+    if has_chain(listing, OWN_CHAIN) {
+        let jumps = jumps_to(listing, OWN_CHAIN);
+        commands.extend(jumps.iter().map(|_| format!("-D FORWARD -j {OWN_CHAIN}")));
+        commands.extend([format!("-F {OWN_CHAIN}"), format!("-X {OWN_CHAIN}")]);
+    }
+    commands
+}
+
+fn former_removals(listing: &str) -> impl Iterator<Item = String> {
+    let former = rules_of(listing, USER_CHAIN).filter(|rule| FORMER_RULES.contains(rule));
+    former.map(|rule| format!("-D {USER_CHAIN} {rule}"))
+}
+
+/// Returns the numbers of the rules of FORWARD that call a chain for all packets.
+fn jumps_to(listing: &str, chain: &str) -> Vec<usize> {
+    let rules = rules_of(listing, "FORWARD").zip(1..);
+    rules.filter(|(rule, _)| rule.strip_prefix("-j ") == Some(chain)).map(|(_, at)| at).collect()
+}
+
+fn rules_of<'a>(listing: &'a str, chain: &'a str) -> impl Iterator<Item = &'a str> {
+    listing
+        .lines()
+        .filter_map(move |it| it.strip_prefix("-A ")?.strip_prefix(chain)?.strip_prefix(' '))
+}
+
+fn has_chain(listing: &str, chain: &str) -> bool {
+    listing.lines().any(|line| line.strip_prefix("-N ") == Some(chain))
 }

@@ -59,6 +59,21 @@ pub struct VethEnd {
     pub index: Option<u32>,
 }
 
+/// True for the name that the engine gives to a bridge, unless the user chooses one.
+pub fn is_engine_bridge(name: &str) -> bool {
+    matches!(name, "docker0" | "docker_gwbridge") || has_id(name, "br-", 12)
+}
+
+/// True for the name that the engine gives to the host side of a container's veth pair.
+pub(super) fn is_engine_veth(name: &str) -> bool {
+    has_id(name, "veth", 7)
+}
+
+fn has_id(name: &str, prefix: &str, digits: usize) -> bool {
+    name.strip_prefix(prefix)
+        .is_some_and(|id| id.len() == digits && id.bytes().all(|it| it.is_ascii_hexdigit()))
+}
+
 impl Netlink {
     /// Returns every device of the namespace by name.
     ///

@@ -9,18 +9,21 @@
 //! (root).
 
 pub mod addr;
+pub mod blackholes;
+pub mod conntrack;
 pub mod diag_message;
 pub mod engine_resolver;
+mod exchange;
 pub mod forwarding;
 mod gateway_routes6;
 pub mod iptables;
 pub mod ipv6;
 pub mod link;
-pub mod masquerade;
 pub mod monitor;
 pub mod neighbor;
 pub mod netns;
 pub mod nft;
+pub mod nft_ports;
 pub mod nft_rules;
 pub mod nft_table;
 pub mod protocol;

@@ -11,7 +11,7 @@ use rtnetlink::sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE, NETLINK_XFRM};
 use rtnetlink::sys::{AsyncSocket as _, AsyncSocketExt as _, SocketAddr, TokioSocket};
 
 use super::link::{self, Link};
-use super::{NetlinkError, ipv6};
+use super::{NetlinkError, blackholes, exchange, ipv6};
 
 /// Group of messages about nftables (linux/netfilter/nfnetlink.h).
 const NFNLGRP_NFTABLES: u32 = 7;
@@ -79,10 +79,13 @@ pub enum Subject {
     /// Devices, addresses, routes, routing rules, forwarding and tc filters.
     Network,
     Ipv4Addresses,
+    /// Routes and routing rules that discard packets.
+    Blackholes,
 }
 
 /// Netlink socket that tells that its subject has changed, without reading the change.
 pub struct ChangeSignal {
+    subject: Subject,
     socket: TokioSocket,
 }
 
@@ -92,19 +95,25 @@ impl ChangeSignal {
     /// # Errors
     /// `Socket` if the kernel refuses a socket.
     pub fn open(subject: Subject) -> Result<Self, NetlinkError> {
-        use MulticastGroup::{Ipv4Ifaddr, Ipv4Netconf, Ipv4Route, Ipv4Rule, Ipv6Route, Link, Tc};
+        use MulticastGroup::{
+            Ipv4Ifaddr, Ipv4Netconf, Ipv4Route, Ipv4Rule, Ipv6Route, Ipv6Rule, Link, Tc,
+        };
         let socket = match subject {
             Subject::Firewall => subscribe(NETLINK_NETFILTER, &[NFNLGRP_NFTABLES]),
             Subject::IpsecPolicies => {
                 subscribe(NETLINK_XFRM, &[XFRMNLGRP_EXPIRE, XFRMNLGRP_POLICY])
             }
             Subject::Ipv4Addresses => subscribe(NETLINK_ROUTE, &[Ipv4Ifaddr as u32]),
+            Subject::Blackholes => subscribe(
+                NETLINK_ROUTE,
+                &[Ipv4Route, Ipv4Rule, Ipv6Route, Ipv6Rule].map(|group| group as u32),
+            ),
             Subject::Network => {
                 let groups = [Link, Ipv4Ifaddr, Ipv4Route, Ipv4Rule, Ipv4Netconf, Ipv6Route, Tc];
                 subscribe(NETLINK_ROUTE, &groups.map(|group| group as u32))
             }
         };
-        Ok(Self { socket: socket.map_err(NetlinkError::Socket)? })
+        Ok(Self { subject, socket: socket.map_err(NetlinkError::Socket)? })
     }
 
     /// True if there was a change since the last call, or if the socket can no longer tell.
@@ -118,20 +127,27 @@ impl ChangeSignal {
     /// `Socket` if the socket can no longer be read.
     pub async fn next(&self) -> Result<(), NetlinkError> {
         let mut message = Vec::with_capacity(MESSAGE_BYTES_MAX);
-        let mut received = self.socket.recv(&mut message).await;
+        let mut has_changed = false;
         loop {
-            match received {
-                Ok(()) => {}
-                // Messages were lost: there was a change, too.
-                Err(error) if error.raw_os_error() == Some(nix::errno::Errno::ENOBUFS as i32) => {}
-                Err(error) => return Err(NetlinkError::Socket(error)),
-            }
             message.clear();
-            match self.socket.recv(&mut message).now_or_never() {
-                Some(next) => received = next,
+            let next = self.socket.recv(&mut message);
+            match if has_changed { next.now_or_never() } else { Some(next.await) } {
                 None => return Ok(()),
+                Some(Ok(())) => has_changed |= self.concerns(&message),
+                // Messages were lost: there was a change, too.
+                Some(Err(error))
+                    if error.raw_os_error() == Some(nix::errno::Errno::ENOBUFS as i32) =>
+                {
+                    has_changed = true
+                }
+                Some(Err(error)) => return Err(NetlinkError::Socket(error)),
             }
         }
+    }
+
+    fn concerns(&self, message: &[u8]) -> bool {
+        !matches!(self.subject, Subject::Blackholes)
+            || message.get(exchange::HEADER..).is_some_and(blackholes::discards)
     }
 }
 

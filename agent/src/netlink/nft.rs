@@ -7,13 +7,14 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 
-use super::masquerade::{self, MasqueradedNetworks};
 use super::netns;
 use super::nft_rules::{TABLE, TableSpec};
 use super::nft_table::{Family, Fingerprint, Table, fingerprint_of};
 
 /// Longest run of a child process; nft waits for the lock of concurrent transactions.
 const RUN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest listing of all rules that is read: some ten thousand rules. Its tree takes twenty times as much.
+const LISTING_BYTES_MAX: usize = 4 << 20;
 
 /// Failed run of a firewall program.
 #[derive(Debug, thiserror::Error)]
@@ -28,6 +29,8 @@ pub enum FirewallError {
     Timeout { program: &'static str },
     #[error("{program} refused: {message}")]
     Refused { program: &'static str, message: String },
+    #[error("the rules have more than {} MiB", LISTING_BYTES_MAX >> 20)]
+    TooLong,
     #[error("{program} printed something that is no listing")]
     Listing {
         program: &'static str,
@@ -62,6 +65,14 @@ pub(super) async fn ensure(table: &Table) -> Result<bool, FirewallError> {
 /// `FirewallError`.
 pub async fn remove_table() -> Result<(), FirewallError> {
     run("nft", &["-f", "-"], &Family::Ipv4.removal(TABLE)).await?;
+    remove_table6().await
+}
+
+/// Removes only the table for IPv6.
+///
+/// # Errors
+/// `FirewallError`.
+pub async fn remove_table6() -> Result<(), FirewallError> {
     // A kernel without IPv6 refuses both commands.
     if observed(Family::Ipv6, TABLE).await.is_ok_and(|table| table.is_some()) {
         run("nft", &["-f", "-"], &Family::Ipv6.removal(TABLE)).await?;
@@ -69,25 +80,17 @@ pub async fn remove_table() -> Result<(), FirewallError> {
     Ok(())
 }
 
-/// Returns the rules of this host as `nft` and `iptables` print them; a program that is not
-/// installed adds nothing.
-pub async fn rules() -> String {
-    let nft = run("nft", &["list", "ruleset"], "").await.unwrap_or_default();
-    // The older variant of iptables (legacy) keeps rules that nft does not see.
-    let iptables = run("iptables", &["-S"], "").await.unwrap_or_default();
-    nft + &iptables
-}
-
-/// Returns the networks that the rules of other programs masquerade.
+/// Returns all rules of nftables, without the elements of named sets.
 ///
 /// # Errors
 /// `FirewallError`.
-pub async fn masqueraded() -> Result<MasqueradedNetworks, FirewallError> {
-    let nft = run("nft", &["--stateless", "--terse", "list", "ruleset"], "").await?;
-    // A failure means that iptables is not installed, or that the kernel lacks the older variant;
-    // in both cases, no engine uses iptables.
-    let iptables = run("iptables", &["-w", "2", "-t", "nat", "-S"], "").await.unwrap_or_default();
-    Ok(masquerade::masqueraded(&iptables, &nft, TABLE))
+pub async fn ruleset() -> Result<serde_json::Value, FirewallError> {
+    let listing = run("nft", &["--json", "--terse", "--stateless", "list", "ruleset"], "").await?;
+    if listing.len() > LISTING_BYTES_MAX {
+        return Err(FirewallError::TooLong);
+    }
+    serde_json::from_str(&listing)
+        .map_err(|source| FirewallError::Listing { program: "nft", source })
 }
 
 /// Returns the fingerprint of the kernel's table; `None` without a table.

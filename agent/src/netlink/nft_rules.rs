@@ -3,20 +3,16 @@
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::Ipv4Addr;
-use std::ops::RangeInclusive;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, MESH_SELF, NEXT_HOP};
+use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, NEXT_HOP};
 
-use super::masquerade::MasqueradedNetworks;
-use super::nft_table::{Chain, Family, Table};
+use super::nft_ports::{PortRules, ServedPort, dnat_address};
+use super::nft_table::{Chain, Family, Table, set_of};
 use super::protocol::protocol_name;
 
 /// Name of our table; rules in other tables are never touched.
 pub const TABLE: &str = "swarmnet";
-
-/// Source ports for masqueraded connections of tasks: Linux's default range.
-const MASQUERADE_PORTS: RangeInclusive<u16> = 32_768..=60_999;
 
 /// Inputs of the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,25 +23,25 @@ pub struct TableSpec {
     pub host: Option<Ipv4Addr>,
     pub vxlan_port: u16,
     /// Published ports, with the addresses at which this node serves them.
-    pub published: BTreeSet<PortAddress>,
-    /// Published ports that a program of this host has, with its addresses.
-    pub of_host: BTreeSet<PortAddress>,
+    pub published: BTreeSet<ServedPort>,
+    /// IP versions whose new clients all pass netfilter.
+    pub filtered: Vec<Family>,
     /// Bridges that lead to other machines; the remaining bridges connect only containers of this
     /// host.
     pub outer_bridges: BTreeSet<String>,
+    /// Bridges of guests that are no containers of the engine.
+    pub guest_bridges: BTreeSet<String>,
     /// Bridges by which this node reaches other nodes.
     pub node_bridges: BTreeSet<String>,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
-    /// True if tasks have a way out by IPv6.
-    pub ipv6_egress: bool,
+    /// True if the host forwards IPv6 for tasks or for clients.
+    pub forwards_ipv6: bool,
     /// True if the node has containers on swarm networks. The first one brings a check at once: after a
     /// boot, the engine has made its chains only a moment before.
     pub has_endpoints: bool,
     /// True if the nodes reach each other by IPv6.
     pub ipv6_underlay: bool,
-    /// Networks that other programs masquerade; read from the kernel when the table is written.
-    pub masqueraded: MasqueradedNetworks,
 }
 
 /// Port of this host: protocol number, address and port number; 0.0.0.0 stands for all addresses
@@ -53,8 +49,8 @@ pub struct TableSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PortAddress {
     pub protocol: u8,
-    pub address: Ipv4Addr,
     pub port: u16,
+    pub address: Ipv4Addr,
 }
 
 impl Display for PortAddress {
@@ -69,51 +65,48 @@ impl Display for PortAddress {
 impl TableSpec {
     /// Returns the families that need a table.
     pub fn families(&self) -> impl Iterator<Item = Family> + use<> {
-        let has_ipv6 = self.ipv6_egress || self.ipv6_underlay;
+        let has_ipv6 = self.forwards_ipv6 || self.ipv6_underlay;
         std::iter::once(Family::Ipv4).chain(has_ipv6.then_some(Family::Ipv6))
     }
 
-    fn chains(&self, family: Family) -> Vec<Chain> {
-        if family == Family::Ipv4 {
-            return self.chains4();
-        }
-        let outside = format!("ip6 saddr {GATEWAYS6}/{GATEWAYS6_PREFIX} iifname \"swn-host\"");
-        let egress =
-            [masquerading(&outside, &self.free_source_ports()), self.isolation("swn-host")];
-        // No BPF program knows VXLAN frames of IPv6 on bridges.
-        let tunnel = self.tunnel_chains(Vec::new(), true);
-        let egress = egress.into_iter().filter(|_| self.ipv6_egress);
-        egress.chain(tunnel.into_iter().filter(|_| self.ipv6_underlay)).collect()
+    fn port_rules(&self, family: Family) -> PortRules<'_> {
+        let is_filtered = self.filtered.contains(&family);
+        PortRules { family, ports: &self.published, is_filtered, has_ipsec: self.protected }
     }
 
-    /// Returns source ports for masqueraded connections that are not published: otherwise their
-    /// replies would be taken for requests to the mesh.
-    fn free_source_ports(&self) -> RangeInclusive<u16> {
-        largest_gap(&self.published.iter().map(|at| at.port).collect())
+    fn chains6(&self) -> Vec<Chain> {
+        let mut chains = Vec::new();
+        if self.forwards_ipv6 {
+            let outside = format!("ip6 saddr {GATEWAYS6}/{GATEWAYS6_PREFIX} iifname \"swn-host\"");
+            chains.extend([masquerading(&[outside]), self.isolation(Family::Ipv6)]);
+            chains.extend(self.port_rules(Family::Ipv6).chains(&self.engine_bridges("iif")));
+        }
+        if self.ipv6_underlay {
+            // No BPF program knows VXLAN frames of IPv6 on bridges.
+            chains.extend(self.tunnel_chains(Vec::new(), true));
+        }
+        chains
     }
 
     fn chains4(&self) -> Vec<Chain> {
         let Self { pool, host, .. } = self;
-        let gap = self.free_source_ports();
+        let ports = self.port_rules(Family::Ipv4);
         let to_host = |host| format!("iifname \"swg*\" ip daddr {NEXT_HOP} dnat to {host}");
         let mut chains = vec![
             Chain {
                 // nft has no quoted names, and each version reserves other words, such as `gateway`.
                 name: "nat_prerouting",
-                hook: "type nat hook prerouting priority dstnat",
-                rules: host.iter().map(to_host).chain(self.ipsec_clients()).collect(),
+                hook: "type nat hook prerouting priority dstnat + 10",
+                rules: host.iter().map(to_host).collect(),
             },
-            Chain {
-                name: "neighbours",
-                // This chain runs before those of Docker and libvirt, which would keep the source
-                // port.
-                hook: "type nat hook postrouting priority srcnat - 1",
-                rules: self.neighbour_source_ports(&gap),
-            },
-            masquerading(&format!("ip saddr {pool} oifname != \"swg*\""), &gap),
-            self.isolation("swg*"),
+            masquerading(&[
+                format!("ip saddr {pool} oifname != \"swg*\""),
+                format!("ip saddr {}", dnat_address(Family::Ipv4)),
+            ]),
+            self.isolation(Family::Ipv4),
         ];
-        chains.extend(self.tunnel_chains(self.drop_before_attach(), self.protected));
+        chains.extend(ports.chains(&self.engine_bridges("iif")));
+        chains.extend(self.tunnel_chains(ports.input(), self.protected));
         chains
     }
 
@@ -138,40 +131,6 @@ impl TableSpec {
         ]
     }
 
-    /// Returns rules for clients whose packets came out of IPsec. The BPF programs leave these
-    /// packets to the host's stack, because it must encrypt the answers. A kernel without IPsec has
-    /// no policies, and refuses the match.
-    fn ipsec_clients(&self) -> Vec<String> {
-        let rule = |(number, name): (u8, &str)| {
-            let served = self.published.iter().filter(|at| at.protocol == number);
-            let all = served.filter(|at| at.address.is_unspecified()).map(|at| at.port);
-            let ports: Vec<_> = all.collect();
-            let to = format!("{name} dport {} dnat to {MESH_SELF}", set_of(&ports));
-            let is_wanted = self.protected && !ports.is_empty();
-            is_wanted.then(|| format!("meta ipsec exists fib daddr type local {to}"))
-        };
-        PROTOCOLS.into_iter().filter_map(rule).collect()
-    }
-
-    /// Returns rules for connections of plain containers and virtual machines to the outside whose
-    /// source port is published. Such connections get another source port. Otherwise the replies
-    /// would be taken for requests to the mesh, as for tasks.
-    fn neighbour_source_ports(&self, free: &RangeInclusive<u16>) -> Vec<String> {
-        let MasqueradedNetworks { sources, spared } = &self.masqueraded;
-        if sources.is_empty() {
-            return Vec::new();
-        }
-        let (from, but) = (set_of(sources), set_of(sources.union(spared)));
-        let rule = |(number, name): (u8, &str)| {
-            let ports = self.published.iter().filter(|at| at.protocol == number).map(|at| at.port);
-            let ports = ports.collect::<BTreeSet<_>>();
-            let to = format!("masquerade to :{}-{}", free.start(), free.end());
-            let addresses = format!("ip saddr {from} ip daddr != {but}");
-            (!ports.is_empty()).then(|| format!("{addresses} {name} sport {} {to}", set_of(&ports)))
-        };
-        PROTOCOLS.into_iter().filter_map(rule).collect()
-    }
-
     /// Returns the rule against VXLAN frames from containers and machines of this host, which are
     /// no nodes. The BPF programs on the bridges drop and count these frames, except for those with
     /// a broadcast MAC address. While a bridge is new, or if the host has IPsec policies, the
@@ -186,37 +145,33 @@ impl TableSpec {
         format!("meta iifkind \"bridge\"{but} udp dport {}", self.vxlan_port)
     }
 
-    /// Returns the rules for packets to published ports that reach the host's stack. This happens
-    /// only for a moment, when a device exists and has no BPF program yet. The host's stack would
-    /// reset connections that have moved to this device, and refuse new ones. If the packets are
-    /// dropped, the clients try again.
-    fn drop_before_attach(&self) -> Vec<String> {
-        // Replies to the host's own connections are accepted, also for connections that are older
-        // than the published port.
-        let own = (!self.published.is_empty()).then(|| "ct state established accept".to_owned());
-        let of_host = PROTOCOLS.map(|protocol| at_addresses(&self.of_host, protocol, "accept"));
-        let some = PROTOCOLS.map(|protocol| at_addresses(&self.published, protocol, "drop"));
-        let all = PROTOCOLS.map(|protocol| at_all(&self.published, protocol));
-        [own].into_iter().chain(of_host).chain(some).chain(all).flatten().collect()
-    }
-
-    /// Returns the rules that isolate tasks from local containers, as Docker isolates its networks
-    /// from each other, even if another table accepts the packets. No task reaches a container
-    /// behind a local bridge. Packets that are routed through this host reach a task only by an
-    /// address translation of the operator; published ports do not pass here.
-    fn isolation(&self, tasks: &str) -> Chain {
-        let but = all_but("oifname", &self.outer_bridges);
+    /// Returns the rules that isolate tasks from the engine's containers, as Docker isolates its networks
+    /// from each other, even if another table accepts the packets. Only DNAT leads through: to a
+    /// published port, or by a rule of the operator.
+    fn isolation(&self, family: Family) -> Chain {
+        let tasks = family.pick("swg*", "swn-host");
         let rules = vec![
-            format!(
-                "oifname \"{tasks}\" ct state != {{ established, related }} ct status & dnat == 0 drop"
-            ),
-            format!("iifname \"{tasks}\" meta oifkind \"bridge\"{but} drop"),
+            self.port_rules(family).reset_of_removed(),
+            "ct state { established, related } accept".to_owned(),
+            "ct status dnat accept".to_owned(),
+            "oifname \"swg*\" drop".to_owned(),
+            "oifname \"swn-host\" drop".to_owned(),
+            // A client would reset a segment that conntrack does not translate back.
+            format!("{} saddr {} meta l4proto != udp drop", family.name(), dnat_address(family)),
+            format!("iifname \"{tasks}\" {} drop", self.engine_bridges("oif")),
         ];
         Chain { name: "forward", hook: "type filter hook forward priority filter", rules }
     }
 
+    /// Returns the match for the engine's bridges as `iif` or `oif`. A new bridge counts as the engine's.
+    fn engine_bridges(&self, side: &str) -> String {
+        let but = all_but(&format!("{side}name"), &(&self.outer_bridges | &self.guest_bridges));
+        format!("meta {side}kind \"bridge\"{but}")
+    }
+
     pub(super) fn table(&self, family: Family) -> Table {
-        Table { family, name: TABLE, chains: self.chains(family) }
+        let chains = if family == Family::Ipv4 { self.chains4() } else { self.chains6() };
+        Table { family, name: TABLE, chains }
     }
 }
 
@@ -240,22 +195,11 @@ pub(super) fn no_routing_table(family: Family, outer_bridges: &BTreeSet<String>)
     Table { family, name: "swarmnet-no-routing", chains: vec![chain] }
 }
 
-/// Returns the chain that masquerades the packets with the match `outside`.
-fn masquerading(outside: &str, ports: &RangeInclusive<u16>) -> Chain {
-    let (first, last) = (ports.start(), ports.end());
-    let rules = vec![
-        format!("{outside} meta l4proto {{ tcp, udp }} masquerade to :{first}-{last}"),
-        format!("{outside} masquerade"),
-    ];
-    Chain { name: "postrouting", hook: "type nat hook postrouting priority srcnat", rules }
-}
-
-/// Protocols with published ports: number and name.
-const PROTOCOLS: [(u8, &str); 2] = [(6, "tcp"), (17, "udp")];
-
-fn set_of<T: Display>(elements: impl IntoIterator<Item = T>) -> String {
-    let elements: Vec<_> = elements.into_iter().map(|element| element.to_string()).collect();
-    format!("{{ {} }}", elements.join(", "))
+/// Returns the chain that masquerades the packets with these matches, unless the operator's SNAT has
+/// translated them.
+fn masquerading(matches: &[String]) -> Chain {
+    let rules = matches.iter().map(|it| format!("{it} masquerade")).collect();
+    Chain { name: "postrouting", hook: "type nat hook postrouting priority srcnat + 10", rules }
 }
 
 /// Returns a match for all devices except the named ones.
@@ -264,51 +208,22 @@ fn all_but(device: &str, names: &BTreeSet<String>) -> String {
     if names.is_empty() { String::new() } else { format!(" {device} != {}", set_of(quoted)) }
 }
 
-/// Match for packets from outside to this host.
-const FROM_OUTSIDE: &str = "iifname != \"lo\" meta pkttype host";
-
-fn at_addresses(
-    served: &BTreeSet<PortAddress>,
-    (number, name): (u8, &str),
-    verdict: &str,
-) -> Option<String> {
-    let one = served.iter().filter(|at| at.protocol == number && !at.address.is_unspecified());
-    let set: Vec<_> = one.map(|at| format!("{} . {}", at.address, at.port)).collect();
-    let set = (!set.is_empty()).then(|| set.join(", "))?;
-    Some(format!("{FROM_OUTSIDE} ip daddr . {name} dport {{ {set} }} {verdict}"))
-}
-
-fn at_all(served: &BTreeSet<PortAddress>, (number, name): (u8, &str)) -> Option<String> {
-    let all = served.iter().filter(|at| at.protocol == number && at.address.is_unspecified());
-    let ports: Vec<_> = all.map(|at| at.port.to_string()).collect();
-    let ports = (!ports.is_empty()).then(|| ports.join(", "))?;
-    Some(format!("{FROM_OUTSIDE} {name} dport {{ {ports} }} drop"))
-}
-
-/// Returns the longest range of source ports without a published port.
-fn largest_gap(published: &BTreeSet<u16>) -> RangeInclusive<u16> {
-    let mut best = MASQUERADE_PORTS;
-    let (mut first, mut found) = (*MASQUERADE_PORTS.start(), false);
-    let inside = published.range(MASQUERADE_PORTS).copied();
-    for port in inside.map(Some).chain([None]) {
-        let last = port.map_or(*MASQUERADE_PORTS.end(), |port| port.saturating_sub(1));
-        let longer = !found || last.saturating_sub(first) > best.end() - best.start();
-        if first <= last && longer {
-            (best, found) = (first..=last, true);
-        }
-        first = port.map_or(first, |port| port.saturating_add(1));
-    }
-    best
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::netlink::nft_table::{Fingerprint, fingerprint_of};
     use expect_test::expect;
 
-    fn at(protocol: u8, address: impl Into<Ipv4Addr>, port: u16) -> PortAddress {
-        PortAddress { protocol, address: address.into(), port }
+    fn tcp(port: u16) -> ServedPort {
+        let protocol = swarmnet_model::Protocol::Tcp;
+        ServedPort {
+            protocol,
+            port,
+            address: None,
+            translated: port,
+            has_allow_list: false,
+            is_of_host: false,
+        }
     }
 
     fn spec(published: &[u16]) -> TableSpec {
@@ -316,13 +231,13 @@ mod tests {
             pool: "172.31.240.0/20".parse().unwrap(),
             host: Some([10, 20, 20, 100].into()),
             vxlan_port: 4789,
-            published: published.iter().map(|port| at(6, Ipv4Addr::UNSPECIFIED, *port)).collect(),
-            of_host: BTreeSet::new(),
+            published: published.iter().map(|port| tcp(*port)).collect(),
+            filtered: Vec::new(),
             outer_bridges: BTreeSet::new(),
             node_bridges: BTreeSet::new(),
             protected: false,
-            masqueraded: MasqueradedNetworks::default(),
-            ipv6_egress: false,
+            guest_bridges: BTreeSet::new(),
+            forwards_ipv6: false,
             ipv6_underlay: false,
             has_endpoints: true,
         }
@@ -335,21 +250,47 @@ mod tests {
             delete table ip swarmnet
             table ip swarmnet {
               chain nat_prerouting {
-                type nat hook prerouting priority dstnat; policy accept;
+                type nat hook prerouting priority dstnat + 10; policy accept;
                 iifname "swg*" ip daddr 169.254.1.1 dnat to 10.20.20.100 comment "swarmnet fdae83d39a3faa06"
               }
-              chain neighbours {
-                type nat hook postrouting priority srcnat - 1; policy accept;
-              }
               chain postrouting {
-                type nat hook postrouting priority srcnat; policy accept;
-                ip saddr 172.31.240.0/20 oifname != "swg*" meta l4proto { tcp, udp } masquerade to :32768-60999 comment "swarmnet 5b4d41b07967a09f"
+                type nat hook postrouting priority srcnat + 10; policy accept;
                 ip saddr 172.31.240.0/20 oifname != "swg*" masquerade comment "swarmnet dc1619a03e3d51b1"
+                ip saddr 172.31.240.0 masquerade comment "swarmnet 4c1d873e20c4d896"
               }
               chain forward {
                 type filter hook forward priority filter; policy accept;
-                oifname "swg*" ct state != { established, related } ct status & dnat == 0 drop comment "swarmnet 7b7932cea7e2c90b"
+                ip daddr 172.31.240.0 meta l4proto tcp reject with tcp reset comment "swarmnet f5342e7ad48c805c"
+                ct state { established, related } accept comment "swarmnet 1b1c58bf6a7ed188"
+                ct status dnat accept comment "swarmnet 2f8203e34bf0c625"
+                oifname "swg*" drop comment "swarmnet a7e28ed1837c7bb0"
+                oifname "swn-host" drop comment "swarmnet 77b9024f2316f6c2"
+                ip saddr 172.31.240.0 meta l4proto != udp drop comment "swarmnet 43b5adbb0baa12f1"
                 iifname "swg*" meta oifkind "bridge" drop comment "swarmnet 8a7cdcb85fcd3a92"
+              }
+              chain published {
+                type nat hook prerouting priority dstnat + 10; policy accept;
+                iifname "swg*" return comment "swarmnet cd7ca9a235ac1115"
+                iifname "swn-host" return comment "swarmnet 7ab432548630f37f"
+                ip daddr 127.0.0.0/8 return comment "swarmnet 077617087f1cabb8"
+                meta iifkind "bridge" return comment "swarmnet 20a787f806b0c789"
+              }
+              chain clients {
+                dnat to 172.31.240.0 comment "swarmnet 8be0e0b81ccd7703"
+              }
+              chain client_addresses {
+                type nat hook postrouting priority srcnat - 10; policy accept;
+                ip daddr 172.31.240.0 meta iifkind "bridge" masquerade comment "swarmnet 836e1f3c70a4cf49"
+                ip daddr 172.31.240.0 snat to ip saddr comment "swarmnet 42e4bd88ee7c0ed1"
+              }
+              chain original_destination {
+                type filter hook postrouting priority 1000; policy accept;
+                ip daddr != 172.31.240.0 accept comment "swarmnet cf974c375a2f2709"
+                meta l4proto tcp tcp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet d832317cbc1e5fb7"
+                meta l4proto udp ct direction reply ip daddr set ct reply ip daddr accept comment "swarmnet 05c4cb6a1c889972"
+                udp checksum 0 udp dport set ct original proto-dst udp checksum set 0 ip daddr set ct original ip daddr accept comment "swarmnet 1b01adf1d76f644d"
+                meta l4proto udp udp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet a8f851da2397eb77"
+                meta l4proto sctp ip daddr set ct original ip daddr accept comment "swarmnet c44f7cf744e25fe6"
               }
               chain input {
                 type filter hook input priority filter; policy accept;
@@ -386,14 +327,15 @@ mod tests {
 
     #[test]
     fn the_host_does_not_answer_for_published_ports() {
-        let all = Ipv4Addr::UNSPECIFIED;
-        let published = [at(6, all, 80), at(6, all, 443), at(17, [10, 0, 0, 1], 53)].into();
-        let of_host = [at(6, [10, 0, 0, 2], 443)].into();
-        let script = TableSpec { published, of_host, ..spec(&[]) }.table(Family::Ipv4).script();
+        let at = |last, port| ServedPort { address: Some([10, 0, 0, last].into()), ..tcp(port) };
+        let published =
+            [tcp(80), tcp(443), at(1, 53), ServedPort { is_of_host: true, ..at(2, 443) }].into();
+        let script = TableSpec { published, ..spec(&[]) }.table(Family::Ipv4).script();
+        let script = script.split_once("chain input").unwrap().1;
         let rules = [
-            "ip daddr . tcp dport { 10.0.0.2 . 443 } accept",
-            "ip daddr . udp dport { 10.0.0.1 . 53 } drop",
-            "tcp dport { 80, 443 } drop",
+            "ip daddr . tcp dport { 10.0.0.2 . 443 } return",
+            "ip daddr . tcp dport { 10.0.0.1 . 53 } drop",
+            "tcp dport { 80, 443 } fib daddr type local drop",
         ];
         let places = rules.map(|rule| script.find(rule).unwrap_or_else(|| panic!("{script}")));
         assert!(places.is_sorted(), "the host's own ports come first: {script}");
@@ -402,39 +344,13 @@ mod tests {
     #[test]
     fn clients_out_of_ipsec_reach_the_mesh_by_the_hosts_stack() {
         let script = TableSpec { protected: true, ..spec(&[80]) }.table(Family::Ipv4).script();
-        let rule = "meta ipsec exists fib daddr type local tcp dport { 80 } dnat to 169.254.87.1";
+        let rule = r#"meta iifkind "bridge" meta ipsec missing return"#;
         assert!(script.contains(rule), "{script}");
         assert!(script.contains("udp dport 4789 fib saddr . iif oif missing drop"), "{script}");
         assert!(
             !spec(&[80]).table(Family::Ipv4).script().contains("ipsec"),
             "kernels without it refuse the match"
         );
-    }
-
-    #[test]
-    fn masqueraded_neighbours_avoid_published_ports_and_others_keep_theirs() {
-        let network = |name: &str| [name.parse().unwrap()].into();
-        let masqueraded = MasqueradedNetworks {
-            sources: network("172.17.0.0/16"),
-            spared: network("10.0.0.0/8"),
-        };
-        let script = TableSpec { masqueraded, ..spec(&[40_000]) }.table(Family::Ipv4).script();
-        let rule = "ip saddr { 172.17.0.0/16 } ip daddr != { 10.0.0.0/8, 172.17.0.0/16 } \
-                    tcp sport { 40000 } masquerade to :40001-60999";
-        assert!(script.contains(rule), "{script}");
-        assert!(!script.contains("udp sport"), "{script}");
-        assert!(
-            !spec(&[40_000]).table(Family::Ipv4).script().contains("sport"),
-            "nobody else is masqueraded"
-        );
-    }
-
-    #[test]
-    fn outgoing_connections_avoid_published_ports() {
-        assert_eq!(largest_gap(&[30_000].into()), 32_768..=60_999);
-        assert_eq!(largest_gap(&[40_000, 32_768].into()), 40_001..=60_999);
-        assert_eq!(largest_gap(&[60_999].into()), 32_768..=60_998);
-        assert_eq!(largest_gap(&[33_000, 60_000].into()), 33_001..=59_999);
     }
 
     #[test]

@@ -3,7 +3,10 @@
 //! Each rule carries a comment made of its own text, so a listing is compared by comments: nft
 //! prints rules in another form than the written text.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Display, Write as _};
+use std::net::IpAddr;
+
+use super::diag_message::{AF_INET, AF_INET6};
 
 /// Chain name and comment of each rule, in order.
 pub type Fingerprint = Vec<(String, String)>;
@@ -15,13 +18,32 @@ pub enum Family {
     Ipv6,
 }
 
+impl Display for Family {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.pick("IPv4", "IPv6"))
+    }
+}
+
 impl Family {
+    pub const BOTH: [Self; 2] = [Self::Ipv4, Self::Ipv6];
+
+    pub fn of(address: IpAddr) -> Self {
+        if address.is_ipv4() { Self::Ipv4 } else { Self::Ipv6 }
+    }
+
+    /// Returns the value for this version.
+    pub fn pick<T>(self, ipv4: T, ipv6: T) -> T {
+        if self == Self::Ipv4 { ipv4 } else { ipv6 }
+    }
+
     /// Returns the name for nft.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Ipv4 => "ip",
-            Self::Ipv6 => "ip6",
-        }
+        self.pick("ip", "ip6")
+    }
+
+    /// Returns the address family of the kernel.
+    pub(super) fn number(self) -> u8 {
+        self.pick(AF_INET, AF_INET6)
     }
 
     /// Returns the script that removes a table, whether it exists or not.
@@ -32,6 +54,7 @@ impl Family {
 
 pub(super) struct Chain {
     pub(super) name: &'static str,
+    /// Empty for a chain that only other chains call.
     pub(super) hook: &'static str,
     pub(super) rules: Vec<String>,
 }
@@ -53,7 +76,10 @@ impl Table {
         let mut text = self.family.removal(self.name);
         let _ = writeln!(text, "{} {{", self.title());
         for chain in &self.chains {
-            let _ = writeln!(text, "  chain {} {{\n    {}; policy accept;", chain.name, chain.hook);
+            let _ = writeln!(text, "  chain {} {{", chain.name);
+            if !chain.hook.is_empty() {
+                let _ = writeln!(text, "    {}; policy accept;", chain.hook);
+            }
             for rule in &chain.rules {
                 let _ = writeln!(text, "    {rule} comment \"{}\"", comment(rule));
             }
@@ -85,6 +111,12 @@ pub fn fingerprint_of(listing: &serde_json::Value) -> Fingerprint {
         .filter_map(|item| item.get("rule"))
         .map(|rule| (text(rule, "chain"), text(rule, "comment")))
         .collect()
+}
+
+/// Returns an anonymous set or map.
+pub(super) fn set_of<T: Display>(elements: impl IntoIterator<Item = T>) -> String {
+    let elements: Vec<_> = elements.into_iter().map(|element| element.to_string()).collect();
+    format!("{{ {} }}", elements.join(", "))
 }
 
 /// Returns the comment of a rule: the FNV-1a hash of its text, which is stable over restarts and

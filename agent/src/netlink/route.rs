@@ -6,9 +6,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use futures::TryStreamExt;
 use ipnetwork::Ipv4Network;
 use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteMetric, RouteProtocol, RouteScope,
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteMetric, RouteProtocol,
+    RouteScope, RouteType,
 };
 use rtnetlink::RouteMessageBuilder;
+use swarmnet_ebpf::abi::{DNAT_ADDR, MESH_SELF};
 
 use super::{Netlink, NetlinkError};
 
@@ -21,12 +23,15 @@ pub struct HostRoute {
     pub source: Option<Ipv4Addr>,
 }
 
-/// Destinations of the main table, without the default route.
+/// Destinations of the routes, without default routes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Routes {
-    /// Single addresses that are reached directly through a device.
+    /// Single addresses that the main table reaches directly through a device.
     pub hosts: Vec<HostRoute>,
+    /// Networks of all tables: a VPN often has a table of its own.
     pub networks: BTreeSet<Ipv4Network>,
+    /// Device of the route to [`DNAT_ADDR`].
+    pub dnat_device: Option<u32>,
 }
 
 /// Route of the main table to a network, through a neighbour that counts as reachable on the device
@@ -51,7 +56,7 @@ pub struct ResolvedRoute {
 }
 
 impl Netlink {
-    /// Returns the routes of the main table, also those of other programs.
+    /// Returns the routes, also those of other programs.
     ///
     /// # Errors
     /// The kernel refused the dump.
@@ -61,7 +66,15 @@ impl Netlink {
         let messages = self.call(|| "listing routes".to_owned(), dump).await?;
         let mut hosts: Vec<_> = messages.iter().filter_map(read_host).collect();
         hosts.sort_unstable();
-        Ok(Routes { hosts, networks: messages.iter().filter_map(read_network).collect() })
+        let to_mesh = |it: &&RouteMessage| {
+            (destination(it), gateway(it)) == (Some(DNAT_ADDR), Some(MESH_SELF))
+        };
+        let dnat_device = messages.iter().find(to_mesh).and_then(output);
+        Ok(Routes {
+            hosts,
+            dnat_device,
+            networks: messages.iter().filter_map(read_network).collect(),
+        })
     }
 
     /// Writes a route through a neighbour, and replaces any other route to the same network.
@@ -209,7 +222,7 @@ fn read_host(message: &RouteMessage) -> Option<HostRoute> {
 fn read_network(message: &RouteMessage) -> Option<Ipv4Network> {
     let header = &message.header;
     let is_network = (1..32).contains(&header.destination_prefix_length);
-    if !is_network || header.table != RouteHeader::RT_TABLE_MAIN {
+    if !is_network || matches!(header.kind, RouteType::Local | RouteType::Throw) {
         return None;
     }
     Ipv4Network::new(destination(message)?, header.destination_prefix_length).ok()

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
+use swarmnet_ebpf::abi::NEXT_HOP;
+
 use super::addr::Address;
 use super::ipv6::Ipv6Config;
-use super::link::{Link, LinkKind};
+use super::link::{Link, LinkKind, is_engine_bridge, is_engine_veth};
 use super::neighbor::Neighbor;
 use super::route::{HostRoute, Routes};
 use super::tunnel_namespace::TunnelContents;
@@ -17,6 +19,8 @@ pub struct Snapshot {
     /// Devices by name.
     pub links: BTreeMap<String, Link>,
     pub addresses: Vec<Address>,
+    /// Devices with the address [`NEXT_HOP`], which is not among `addresses`.
+    pub next_hops: BTreeSet<u32>,
     pub routes: Routes,
     pub ipv6: Ipv6Config,
     pub neighbors: Vec<Neighbor>,
@@ -49,11 +53,14 @@ impl Snapshot {
     pub async fn read(netlink: &Netlink) -> Result<Self, NetlinkError> {
         let links = netlink.links().await?;
         let policies = xfrm::policies().map_err(NetlinkError::Policies)?;
+        let (next_hops, addresses): (Vec<_>, _) =
+            netlink.addresses().await?.into_iter().partition(|it| it.addr == NEXT_HOP);
         Ok(Self {
             tunnel: TunnelContents::read().await,
             spoils_checksums: has_driver(&links, VMWARE_DRIVER),
             links,
-            addresses: netlink.addresses().await?,
+            addresses,
+            next_hops: next_hops.iter().map(|it| it.ifindex).collect(),
             routes: netlink.routes().await?,
             ipv6: netlink.ipv6_config().await?,
             neighbors: netlink.permanent_neighbors().await?,
@@ -81,6 +88,20 @@ impl Snapshot {
         };
         let bridges = self.links.values().filter(|link| link.kind == LinkKind::Bridge);
         bridges.filter(|bridge| outer(bridge)).map(|bridge| bridge.name.clone()).collect()
+    }
+
+    /// Returns the bridges with ports of which none leads to a container of the engine, as LXD has them.
+    pub fn guest_bridges(&self) -> BTreeSet<String> {
+        let of_guests = |bridge: &&Link| {
+            let mut ports =
+                self.links.values().filter(|it| it.master == Some(bridge.index)).peekable();
+            ports.peek().is_some() && !ports.any(|port| is_engine_veth(&port.name))
+        };
+        let bridges = self
+            .links
+            .values()
+            .filter(|it| it.kind == LinkKind::Bridge && !is_engine_bridge(&it.name));
+        bridges.filter(of_guests).map(|bridge| bridge.name.clone()).collect()
     }
 
     /// Returns the routes through a device.

@@ -61,6 +61,15 @@ pub fn accept_router_advertisements(interface: &str) -> io::Result<()> {
     write(&format!("net/ipv6/conf/{interface}/accept_ra"), "2")
 }
 
+/// Lets conntrack accept TCP segments outside the window that it knows. A connection comes back with such
+/// segments after its address has been on another node.
+///
+/// # Errors
+/// `/proc/sys` cannot be written.
+pub fn accept_unknown_tcp_windows() -> io::Result<()> {
+    ensure("net/netfilter/nf_conntrack_tcp_be_liberal", "1").map(drop)
+}
+
 /// True if the host forwards IPv6 packets.
 ///
 /// # Errors
@@ -156,8 +165,7 @@ fn parse_ports(text: &str) -> BTreeSet<u16> {
 }
 
 fn render_ports(ports: &BTreeSet<u16>) -> String {
-    let texts: Vec<_> = ports.iter().map(ToString::to_string).collect();
-    texts.join(",")
+    super::protocol::port_texts(ports).join(",")
 }
 
 #[cfg(test)]
@@ -167,7 +175,7 @@ mod tests {
     #[test]
     fn port_lists_survive_reading_and_writing() {
         let ports = parse_ports("80,30000-30002,32767\n");
-        assert_eq!(render_ports(&ports), "80,30000,30001,30002,32767");
+        assert_eq!(render_ports(&ports), "80,30000-30002,32767");
         assert_eq!(parse_ports(&render_ports(&ports)), ports);
         assert!(parse_ports("").is_empty());
     }

@@ -27,7 +27,8 @@ use crate::netlink::link::Mac;
 use crate::wiring::commands::{Command, Join};
 use crate::wiring::plugin_error::PluginError;
 use crate::wiring::task_networks::{
-    GATEWAY_VALUE, NETWORK_OPTION, TASK_OPTION, UPSTREAMS_OPTION, has_encrypted_ports,
+    GATEWAY_VALUE, NET_ADMIN_OPTION, NETWORK_OPTION, TASK_OPTION, UPSTREAMS_OPTION,
+    has_encrypted_ports,
 };
 
 /// Prefix length of gateway addresses: there is no other address directly on that interface.
@@ -145,7 +146,7 @@ impl Plugin {
             text => parse_mac(text).ok_or_else(|| PluginError::BadAddress { text: text.into() })?,
         };
         let NetworkProperties { vni, internal, encrypted, mtu } = self.properties(&kind, &task)?;
-        let ipv6_egress = self.ipv6_egress && kind == NetworkKind::Gateway && mtu >= IPV6_MTU_MIN;
+        let ipv6_egress = self.ipv6_egress && kind == NetworkKind::Gateway;
         Ok(Endpoint {
             network: kind,
             task,
@@ -157,6 +158,7 @@ impl Plugin {
             lidx: 0,
             sandbox: None,
             resolver_prefix: None,
+            has_net_admin: option(NET_ADMIN_OPTION).is_some(),
             upstreams: upstreams(option(UPSTREAMS_OPTION)),
             encrypted,
             ipv6_egress,
@@ -175,7 +177,8 @@ impl Plugin {
             let encrypted = views.as_ref().is_some_and(|ReceivedView { view, .. }| {
                 assigned(view, task).is_some_and(|it| has_encrypted_ports(&it.task, view))
             });
-            let mtu = default_mtu(encrypted);
+            // IPv6 needs this MTU. On a narrower path, the task learns the path's MTU by ICMP.
+            let mtu = default_mtu(encrypted).max(IPV6_MTU_MIN);
             return Ok(NetworkProperties { vni: 0, internal: false, encrypted, mtu });
         };
         let view = &views.as_ref().ok_or(PluginError::NoSwarm)?.view;
@@ -407,6 +410,7 @@ mod tests {
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),
+            has_net_admin: false,
             ipv6_egress: false,
         }
     }

@@ -20,7 +20,7 @@ use super::predefined::predefined;
 use crate::engine::container::{ContainerRequest, container_request};
 use crate::engine::facts::EngineFacts;
 use crate::engine::{ContainerFacts, ContainerState, Engine, EngineError, volumes};
-use crate::etc_files::{self, hosts::hosts};
+use crate::etc_files::{self, engine_dns::EngineDns, hosts::hosts};
 use crate::files::FileStore;
 use crate::task::step_input::PreparedTask;
 use crate::wiring::{PrepareError, TaskNetworks, Wiring};
@@ -180,7 +180,9 @@ fn write_hosts(
     let own = overlays.values().map(|it| it.address).chain(gateway);
     let addresses: Vec<_> = own.map(IpAddr::V4).chain(twins).collect();
     let has_ipv6 = Path::new("/proc/sys/net/ipv6").exists();
-    let text = hosts(hostname, &addresses, &task.spec.container, has_ipv6);
+    let text = hosts(hostname, &addresses, &task.spec.container, has_ipv6, || {
+        EngineDns::default().host_gateway()
+    });
     Ok(etc_files::write(path, &text).map_err(PrepareError::EtcFile)?)
 }
 

@@ -21,6 +21,8 @@ pub const TASK_OPTION: &str = "swarmnet.task";
 /// Endpoint option with the name servers that a plain container's user has set, separated by
 /// commas.
 pub const UPSTREAMS_OPTION: &str = "swarmnet.upstreams";
+/// Endpoint option of a standalone container with NET_ADMIN.
+pub const NET_ADMIN_OPTION: &str = "swarmnet.net-admin";
 /// Value of [`NETWORK_OPTION`] for the gateway network.
 pub const GATEWAY_VALUE: &str = "gateway";
 

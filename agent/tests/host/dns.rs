@@ -35,6 +35,7 @@ fn endpoint(task: &str, lidx: u32) -> Endpoint {
         sandbox: Some(PathBuf::from(SANDBOX)),
         resolver_prefix: None,
         upstreams: Vec::new(),
+        has_net_admin: false,
         encrypted: false,
         ipv6_egress: false,
     }

@@ -7,14 +7,16 @@ use std::time::Instant;
 use swarmnet_agent::netlink::engine_resolver::untrack;
 use swarmnet_agent::netlink::ipv6::ROUTES6_MAX;
 use swarmnet_agent::netlink::link::{Framing, LinkKind, VethEnd};
-use swarmnet_agent::netlink::masquerade::MasqueradedNetworks;
 use swarmnet_agent::netlink::monitor::{ChangeSignal, HostChange, Monitor, Subject};
 use swarmnet_agent::netlink::neighbor::Neighbor;
-use swarmnet_agent::netlink::nft_rules::{PortAddress, TableSpec};
+use swarmnet_agent::netlink::nft_ports::ServedPort;
+use swarmnet_agent::netlink::nft_rules::TableSpec;
+use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_agent::netlink::route::{HostRoute, OnlinkRoute, ResolvedRoute};
 use swarmnet_agent::netlink::snapshot::Snapshot;
 use swarmnet_agent::netlink::sock_diag::SockDiag;
-use swarmnet_agent::netlink::{Netlink, iptables, netns, nft, sysctl, xfrm};
+use swarmnet_agent::netlink::{Netlink, blackholes, iptables, netns, nft, sysctl, xfrm};
+use swarmnet_model::Protocol;
 
 use crate::test_host::{on_a_new_host, run, try_run};
 
@@ -179,8 +181,15 @@ fn the_way_to_a_node_tells_its_device_and_the_mtu_of_the_route() {
     });
 }
 
-fn published_at(port: u16) -> PortAddress {
-    PortAddress { protocol: 6, address: Ipv4Addr::UNSPECIFIED, port }
+pub(crate) fn published_at(port: u16) -> ServedPort {
+    ServedPort {
+        protocol: Protocol::Tcp,
+        port,
+        address: None,
+        translated: port,
+        has_allow_list: false,
+        is_of_host: false,
+    }
 }
 
 pub(crate) fn table() -> TableSpec {
@@ -190,37 +199,15 @@ pub(crate) fn table() -> TableSpec {
         pool: "172.31.240.0/20".parse().unwrap(),
         vxlan_port: 4789,
         published: [published_at(40_000)].into(),
-        of_host: [PortAddress { address: host, ..published_at(40_000) }].into(),
+        filtered: Vec::new(),
         outer_bridges: ["br0".to_owned()].into(),
         node_bridges: ["br0".to_owned()].into(),
         protected: true,
-        masqueraded: MasqueradedNetworks::default(),
-        ipv6_egress: false,
+        guest_bridges: ["lxdbr0".to_owned()].into(),
+        forwards_ipv6: false,
         ipv6_underlay: false,
         has_endpoints: true,
     }
-}
-
-#[test]
-#[ignore = "needs root; run by make test"]
-fn masqueraded_networks_are_read_from_the_rules_of_others() {
-    on_a_new_host(|_host| async {
-        let rule = || run("nft", &["list", "chain", "ip", "swarmnet", "neighbours"]);
-        let as_read = async || {
-            let masqueraded = nft::masqueraded().await.unwrap();
-            nft::ensure_table(&TableSpec { masqueraded, ..table() }).await.unwrap()
-        };
-        as_read().await;
-        assert!(!rule().contains("masquerade"));
-        nat("-A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE");
-        nat("-A POSTROUTING -s 172.18.0.0/16 -o eth0 -j SNAT --to-source 192.0.2.1");
-        assert!(as_read().await, "a network that has come");
-        assert!(!as_read().await, "our own rules are not counted");
-        let found = "ip saddr 172.17.0.0/16 ip daddr != 172.17.0.0/16 tcp sport 40000 masquerade";
-        assert!(rule().replace(['{', '}'], "").replace("  ", " ").contains(found), "{}", rule());
-        nat("-F POSTROUTING");
-        assert!(as_read().await, "a network that has gone");
-    });
 }
 
 #[test]
@@ -233,7 +220,7 @@ fn the_nft_table_is_written_once_and_again_after_a_flush() {
         run("nft", &["flush", "chain", "ip", "swarmnet", "output"]);
         assert!(nft::ensure_table(&spec).await.unwrap(), "a missing rule is noticed");
         spec.published.insert(published_at(50_000));
-        assert!(nft::ensure_table(&spec).await.unwrap(), "another port range is noticed");
+        assert!(nft::ensure_table(&spec).await.unwrap(), "another port is noticed");
         run("nft", &["flush", "ruleset"]);
         assert!(nft::ensure_table(&spec).await.unwrap(), "a flush is noticed");
         nft::remove_table().await.unwrap();
@@ -244,27 +231,48 @@ fn the_nft_table_is_written_once_and_again_after_a_flush() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn the_engines_chain_gets_two_accepts_and_only_if_it_exists() {
+fn our_accepts_follow_the_operators_chain_if_the_engine_has_made_it() {
     on_a_new_host(|_host| async {
-        let protected = table();
-        let usual = TableSpec { protected: false, ..table() };
-        assert_eq!(iptables::ensure_accepts(&usual).await.unwrap(), 0);
-        run("iptables", &["-N", "DOCKER-USER"]);
-        assert_eq!(iptables::ensure_accepts(&usual).await.unwrap(), 2);
-        assert_eq!(iptables::ensure_accepts(&usual).await.unwrap(), 0);
-        run("iptables", &["-F", "DOCKER-USER"]);
-        run("iptables", &["-A", "DOCKER-USER", "-d", "10.9.0.0/16", "-j", "DROP"]);
-        run("iptables", &["-A", "DOCKER-USER", "-j", "RETURN"]);
-        assert_eq!(iptables::ensure_accepts(&usual).await.unwrap(), 2);
-        let rules = run("iptables", &["-S", "DOCKER-USER"]);
-        let targets = rules.lines().skip(1).map(|rule| rule.split(' ').next_back().unwrap());
-        assert_eq!(targets.collect::<Vec<_>>(), ["DROP", "ACCEPT", "ACCEPT", "RETURN"]);
-        assert_eq!(iptables::ensure_accepts(&protected).await.unwrap(), 2, "with IPsec");
-        assert_eq!(iptables::ensure_accepts(&protected).await.unwrap(), 0);
-        run("iptables", &["-D", "DOCKER-USER", "-d", "10.9.0.0/16", "-j", "DROP"]);
-        run("iptables", &["-D", "DOCKER-USER", "-j", "RETURN"]);
+        let change = |line: &str| run("iptables", &Vec::from_iter(line.split(' ')));
+        assert!(!iptables::ensure_accepts(false).await.unwrap());
+        _ = ["-N DOCKER-USER", "-A FORWARD -j DOCKER-USER", "-A FORWARD -j REJECT"].map(change);
+        let before = change("-S");
+        for lines in [
+            &["-A DOCKER-USER -i swg+ -j ACCEPT"][..],
+            &["-F SWARMNET-FORWARD"],
+            &["-D FORWARD 1", "-I FORWARD 2 -j DOCKER-USER"],
+        ] {
+            lines.iter().for_each(|line| _ = change(line));
+            assert!(iptables::ensure_accepts(false).await.unwrap());
+            assert!(!iptables::ensure_accepts(false).await.unwrap());
+            let forward = change("-S FORWARD");
+            let targets = Vec::from_iter(forward.lines().filter_map(|it| it.split(' ').nth(3)));
+            assert_eq!(targets, ["DOCKER-USER", "SWARMNET-FORWARD", "REJECT"]);
+            assert_eq!(change("-S DOCKER-USER").trim(), "-N DOCKER-USER");
+        }
         iptables::remove_accepts().await.unwrap();
-        assert_eq!(run("iptables", &["-S", "DOCKER-USER"]).trim(), "-N DOCKER-USER");
+        assert_eq!(change("-S"), before);
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn routes_of_all_tables_count() {
+    on_a_new_host(|_host| async {
+        let ip = |line: &str| run("ip", &Vec::from_iter(line.split(' ')));
+        ip("route add 10.0.1.0/24 dev lo table 52");
+        let routes = Netlink::open().unwrap().routes().await.unwrap();
+        assert!(routes.networks.contains(&"10.0.1.0/24".parse().unwrap()));
+        for (line, family) in [
+            ("route add blackhole 192.0.2.7 table 52", Family::Ipv4),
+            ("rule add from 192.0.2.7 prohibit", Family::Ipv4),
+            ("route add unreachable 2001:db8::/32", Family::Ipv6),
+        ] {
+            assert_eq!(blackholes::families().await.unwrap(), []);
+            ip(line);
+            assert_eq!(blackholes::families().await.unwrap(), [family], "{line}");
+            ip(&line.replace("add", "del"));
+        }
     });
 }
 

@@ -2,13 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use swarmnet_agent::firewall::evaluate::Verdict;
+use swarmnet_agent::firewall::paths::Incoming;
+use swarmnet_agent::firewall::read::read;
 use swarmnet_agent::netlink::forwarding::{self, NoRoutingTables};
-use swarmnet_agent::netlink::masquerade::MasqueradedNetworks;
 use swarmnet_agent::netlink::nft;
+use swarmnet_agent::netlink::nft_ports::ServedPort;
 use swarmnet_agent::netlink::nft_rules::TableSpec;
 use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_model::Protocol;
 
-use crate::netlink::table;
+use crate::netlink::{published_at, table};
 use crate::test_host::{Host, on_a_new_host, run};
 
 /// Lets the name `nft` start another program, only on this host.
@@ -21,10 +25,52 @@ fn replace_nft(host: &Host, program: &str) {
 }
 
 fn with_every_rule() -> TableSpec {
-    let sources = ["172.17.0.0/16".parse().unwrap()].into();
-    let masqueraded =
-        MasqueradedNetworks { sources, spared: ["10.0.0.0/8".parse().unwrap()].into() };
-    TableSpec { masqueraded, ipv6_egress: true, ipv6_underlay: true, ..table() }
+    let mut published = BTreeSet::new();
+    for protocol in [Protocol::Tcp, Protocol::Udp, Protocol::Sctp] {
+        let port = |number| ServedPort { protocol, ..published_at(number) };
+        published
+            .extend([port(80), ServedPort { translated: 8, has_allow_list: true, ..port(81) }]);
+        for address in ["192.0.2.1", "2001:db8::1"].map(|it| it.parse().ok()) {
+            published.extend([
+                ServedPort { address, ..port(82) },
+                ServedPort { address, is_of_host: true, ..port(80) },
+            ]);
+        }
+    }
+    let filtered = vec![Family::Ipv6];
+    TableSpec { published, filtered, forwards_ipv6: true, ipv6_underlay: true, ..table() }
+}
+
+/// Checks the verdicts of rules in a chain with the policy drop, as this nft lists them.
+async fn reads_foreign_rules() {
+    let (client, to) = (Some([192, 0, 2, 7].into()), ([10, 0, 0, 1], 8080).into());
+    let call = Incoming { interface: "eth0", client, protocol: Protocol::Tcp, to };
+    let chain = || "chain f of nft table inet own".to_owned();
+    for (rules, verdict) in [
+        ("ct status dnat counter accept", Verdict::Accept),
+        (
+            "ct state established,related accept; ip saddr 192.0.2.0/24 tcp dport { 22, 79-81 } accept",
+            Verdict::Accept,
+        ),
+        (
+            "ct state vmap { established : accept, invalid : drop }; iifname \"eth*\" accept",
+            Verdict::Accept,
+        ),
+        ("udp dport 80 accept; ip6 saddr != ::1 accept", Verdict::Drop(chain())),
+        ("meta l4proto tcp ct original proto-dst 8080 reject; accept", Verdict::Drop(chain())),
+        ("ip saddr @bans drop; accept", Verdict::Unknown(chain())),
+    ] {
+        let chain =
+            format!("chain f {{ type filter hook forward priority 0; policy drop; {rules}; }}");
+        run("nft", &[&format!("table inet own {{ set bans {{ type ipv4_addr; }}; {chain}; }}")]);
+        let read = read().await;
+        assert_eq!(
+            (read.foreign_families(), call.at_service(&read, 80)),
+            (Family::BOTH.into(), verdict),
+            "{rules}"
+        );
+        run("nft", &["delete table inet own"]);
+    }
 }
 
 fn takes_all_tables(tool: &str) {
@@ -33,7 +79,8 @@ fn takes_all_tables(tool: &str) {
         replace_nft(&host, program.trim());
         assert!(nft::ensure_table(&with_every_rule()).await.unwrap());
         assert!(!nft::ensure_table(&with_every_rule()).await.unwrap(), "the tables are read back");
-        assert_eq!(nft::masqueraded().await.unwrap(), MasqueradedNetworks::default());
+        assert_eq!(read().await.foreign(Family::Ipv4), [""; 0]);
+        reads_foreign_rules().await;
         run("sysctl", &["net.ipv4.ip_forward=0", "net.ipv6.conf.all.forwarding=0"]);
         for family in [Family::Ipv4, Family::Ipv6] {
             forwarding::enable(family, &BTreeSet::new()).await.unwrap();

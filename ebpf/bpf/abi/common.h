@@ -33,6 +33,9 @@
 #define SWN_ASKERS 0xa9fec000u      /* 169.254.192.0/19, + lidx: tasks as seen by the resolver */
 #define SWN_ASKERS_MASK 0xffffe000u
 
+/* 172.31.240.0: destination of clients in the forward hook. Rules for Docker expect a private address. */
+#define SWN_DNAT_ADDR 0xac1ff000u
+
 #define SWN_ETH_PROBE 0x88b5 /* IEEE 802, for local experiments */
 #define SWN_ETH_FLOOD 0x88b6 /* for local experiments, too */
 

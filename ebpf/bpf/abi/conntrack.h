@@ -32,6 +32,12 @@ enum ct_flag {
 	CT_SAME_HOP = 1024,    /* the routes lead elsewhere: replies go to the hop that the client uses */
 };
 
+/* Further flags of a flow. Earlier versions ignore them, so they are no part of the flow tables' hash. */
+enum ct_path {
+	CT_NETFILTER = 2048,   /* the flow passes the host's firewall */
+	CT_TARGET_PORT = 4096, /* conntrack has translated the published port to the target port */
+};
+
 enum ct_timeout { /* seconds */
 	CT_TCP_ESTABLISHED = 21600,
 	CT_TCP_NEW = 60,
@@ -75,7 +81,7 @@ struct ct_val {
 	__u32 node;
 	__u32 ifindex; /* device towards the client */
 	__u8 mac[6];   /* next hop towards the client */
-	__u16 flags;   /* enum ct_flag */
+	__u16 flags;   /* enum ct_flag, enum ct_path */
 	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE */
 	__u32 created;
 };

@@ -47,6 +47,7 @@ enum drop_reason {
 	DROP_ASKER_FLOOD = 39,
 	DROP_NOT_FOR_IPV6 = 40,
 	DROP_POLICY = 41,
+	DROP_NO_ROUTER = 42,
 };
 
 struct counter {

@@ -26,6 +26,7 @@ enum port_flag {
 	PORT_OF_HOST = 4, /* not published: a program of this host has the port at this address */
 	PORT_STICKY = 8, /* the address of the client alone chooses the backend */
 	PORT_FLOATING = 16, /* the address is a floating one, which no interface has */
+	PORT_HOST_MODE = 32,
 };
 
 struct svc { /* sel, mg, mgl: base(32) | count(16) | tag(16), one aligned word each */

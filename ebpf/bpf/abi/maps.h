@@ -43,6 +43,16 @@ struct held { /* a frame */
 	__u32 len;
 	__u8 frame[SWN_HELD_LEN + 1];
 };
+struct origin_key { /* a client's connection after the DNAT */
+	__be32 client;
+	__be16 sport, dport;
+	__u32 proto;
+};
+struct origin { /* its destination before the DNAT */
+	__be32 addr;
+	__be16 port;
+	__u16 pad;
+};
 
 /* maps that the agent writes */
 PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
@@ -54,7 +64,7 @@ PINNED_MAP(vnis, HASH, 16384, 0, __u32, struct vni);
 PINNED_MAP(svc, ARRAY, 16384, MMAP, __u32, struct svc);
 PINNED_MAP(slots, ARRAY, 1048576, MMAP, __u32, __u32);
 PINNED_MAP(backends, HASH, 262144, LAZY, __u32, struct be);
-PINNED_MAP(ports, HASH, 16384, 0, struct port_key, struct port);
+PINNED_MAP(ports, HASH, 32768, 0, struct port_key, struct port);
 PINNED_MAP(local_addrs, HASH, 1024, 0, __be32, __u32);
 PINNED_MAP(mesh_local, HASH, 65536, 0, struct mesh_key, struct mesh_target);
 PINNED_MAP(askers, HASH, SWN_MAX_ASKERS, LAZY, __u32, struct asker);
@@ -110,6 +120,14 @@ struct {
 	__type(key, __u32);
 	__type(value, struct held);
 } held_frame SEC(".maps"); /* too large for the stack */
+
+/* connections with recent long replies through netfilter; not pinned, because each such reply writes its entry */
+struct {
+	__uint(type, LRU);
+	__uint(max_entries, 16384);
+	__type(key, struct origin_key);
+	__type(value, struct origin);
+} origins SEC(".maps");
 
 /* tests only, never pinned */
 struct {

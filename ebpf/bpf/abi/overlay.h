@@ -29,6 +29,7 @@ enum iface_flag {
 	IFACE_ENCRYPTED = 16, /* attachment of an encrypted network, or gateway of a task on one */
 	IFACE_LOCAL = 32,     /* uplink: a bridge of this host by which no other node is reached */
 	IFACE_IPV6 = 64,      /* gateway with a way out by IPv6 */
+	IFACE_ROUTER = 128,   /* attachment of a container with NET_ADMIN */
 };
 
 enum ep_kind {
@@ -44,6 +45,11 @@ enum vni_flag {
 	VNI_INTERNAL = 2,
 };
 
+enum netfilter_family {
+	NETFILTER_IPV4 = 1,
+	NETFILTER_IPV6 = 2,
+};
+
 struct conf {
 	__u64 host_netns_cookie;
 	__be32 node_addr;
@@ -55,7 +61,8 @@ struct conf {
 	__u8 host_mac[6];  /* of swn-host */
 	__be16 vxlan_port; /* VXLAN port for decapsulation on the uplink; 0 = on the VXLAN device */
 	__u32 wx_if;       /* VXLAN device of the encrypted tunnel; 0: none */
-	__u32 has_floating; /* 1 if the swarm has a floating address */
+	__u16 has_floating; /* 1 if the swarm has a floating address */
+	__u16 netfilter;    /* enum netfilter_family: new clients of published ports pass the firewall */
 	__u64 alias_key[2]; /* for the aliases of IPv6 visitors; the same on all nodes */
 };
 SWN_SIZE(conf, 64);

@@ -12,6 +12,7 @@
 #include "lib/guard.h"
 #include "lib/ipv6/packet6.h"
 #include "lib/policy/tag.h"
+#include "lib/router.h"
 
 #define VXLAN_HAS_VNI 0x08000000u
 #define ECN_MARKED 1 /* the congestion mark must move to the inner packet, which the VXLAN device does */
@@ -163,6 +164,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	if (carries_ipv6(&o)) /* cannot fail: the helper above has made the header writable */
 		bpf_skb_store_bytes(skb, offsetof(struct ether, proto), &o.eth.proto, sizeof(o.eth.proto), 0);
 	read_tag(skb, &o.eth);
+	read_hops(skb, &o.eth);
 	bpf_csum_level(skb, BPF_CSUM_LEVEL_DEC); /* the first checksum that a NIC has checked was the outer one */
 	return 1;
 }

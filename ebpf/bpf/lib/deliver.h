@@ -58,11 +58,11 @@ static __always_inline int to_hop(struct __sk_buff *skb, const struct hop *h, __
 }
 
 /* Sends the frame into the host's own stack, as if it was received on swn-host. */
-static __noinline int to_host(struct __sk_buff *skb, const __u8 *mac)
+static __noinline int to_host(struct __sk_buff *skb)
 {
 	struct conf *c = the_conf();
 
-	if (!c || set_macs(skb, mac, vmac))
+	if (!c || set_macs(skb, c->host_mac, vmac))
 		DROP(DROP_HELPER_FAILED);
 	note(ACT_INGRESS, c->host_if, 0, 0);
 	return bpf_redirect(c->host_if, BPF_F_INGRESS);

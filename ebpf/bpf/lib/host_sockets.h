@@ -3,14 +3,49 @@
  * host_sockets.h: connections of the host itself that use a published port.
  *
  * Programs of the host, and clients behind its masquerading, may have a published port as source
- * port: since before the port was published, or because they have asked for it. Only the kernel
- * knows these connections. The programs ask the kernel about packets without a known flow, but
- * never about a client's SYN.
+ * port: since before the port was published, or because they have asked for it. For a packet without a
+ * known flow, but never for a client's SYN, the programs look for a socket, and for an entry that
+ * to_uplink.h has made. The host's stack gets such a packet. If conntrack does not know it after all, it
+ * comes back as a client's, by the path `netfilter`.
  */
 #ifndef SWN_HOST_SOCKETS_H
 #define SWN_HOST_SOCKETS_H
 
-#include "lib/packet.h"
+#include "lib/conntrack.h"
+
+/*
+ * Updates the entry of a connection of the host's stack for one of its packets; returns 0 if there is
+ * none. `inbound` is the tuple towards the published port. Only a packet that `opens` makes an entry.
+ */
+CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 opens)
+{
+	struct ct_flow *flow = SCRATCH(SCRATCH_LEAF, struct ct_flow);
+	struct ct_val *v, *known;
+
+	if (!inbound || !flow)
+		return 0;
+	flow->key = (struct ct_key){
+		.src = inbound->dst, .dst = inbound->src, .sport = inbound->dport, .dport = inbound->sport,
+		.proto = inbound->proto, .dir = CT_VIP_FWD,
+	};
+	known = tcp & TCP_SYN ? 0 : ct_find(&flow->key);
+	if (known && known->expires < now_s())
+		known = 0;
+	if (!known && !opens)
+		return 0;
+	v = &flow->val;
+	*v = (struct ct_val){};
+	v->created = now_s();
+	v->flags = (known ? known->flags : 0) | (tcp & (TCP_FIN | TCP_RST) ? CT_RST : 0);
+	v->expires = v->created + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
+	if (!known) {
+		bpf_map_update_elem(&ct_new, &flow->key, v, BPF_ANY);
+		bpf_map_delete_elem(&ct, &flow->key); /* the entry of an earlier connection would hide the new one */
+	} else if (known->expires != v->expires) {
+		bpf_map_update_elem(&ct, &flow->key, v, BPF_ANY);
+	}
+	return 1;
+}
 
 /*
  * True if the host has the packet's TCP connection. A SYN+ACK answers a connection that began here;
@@ -67,8 +102,7 @@ volatile const __u32 swn_ipsec = 1;
 
 /*
  * True if the packet came out of IPsec. The answer must be encrypted again, and only the host's
- * stack does that: a redirect would send it in clear text. The firewall sends such clients into the
- * mesh through swn-host.
+ * stack does that: a redirect would send it in clear text. Such clients take the path `netfilter`.
  */
 static __noinline int is_from_ipsec(struct __sk_buff *skb)
 {
@@ -80,17 +114,21 @@ static __noinline int is_from_ipsec(struct __sk_buff *skb)
 /* True if a packet from outside without a known flow is for the host's stack. */
 static __noinline int is_of_host(struct __sk_buff *skb, const struct pkt *p)
 {
-	struct bpf_sock_tuple t = {};
+	union {
+		struct ct_key key;
+		struct bpf_sock_tuple tuple;
+	} ends;
 
-	if (is_from_ipsec(skb))
+	ct_key_of(&ends.key, p, VNI_HOST, 0, CT_ENTRY_FWD);
+	if (is_from_ipsec(skb) || track_of_stack(&ends.key, p->tcp, 0))
 		return 1;
-	t.ipv4.saddr = p->src;
-	t.ipv4.daddr = p->dst;
-	t.ipv4.sport = p->sport;
-	t.ipv4.dport = p->dport;
+	ends.tuple.ipv4.saddr = p->src;
+	ends.tuple.ipv4.daddr = p->dst;
+	ends.tuple.ipv4.sport = p->sport;
+	ends.tuple.ipv4.dport = p->dport;
 	if (p->proto == IPPROTO_TCP)
-		return has_tcp(skb, p, &t);
-	return p->proto == IPPROTO_UDP && has_udp(skb, &t);
+		return has_tcp(skb, p, &ends.tuple);
+	return p->proto == IPPROTO_UDP && has_udp(skb, &ends.tuple);
 }
 
 #endif /* SWN_HOST_SOCKETS_H */

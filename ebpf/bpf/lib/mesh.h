@@ -10,6 +10,7 @@
 #include "lib/ipv6/alias.h"
 #include "lib/ipv6/client_ip_option.h"
 #include "lib/host_sockets.h"
+#include "lib/netfilter.h"
 #include "lib/vip.h"
 
 /* Bytes that every device towards clients carries: the least MTU that IPv6 allows. */
@@ -24,14 +25,14 @@ struct entry {
 	__u32 ifindex;      /* device towards the client */
 	__be16 target_port;
 	__u16 port_flags;
-	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, ENTRY_IPV6 */
+	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, ENTRY_IPV6, enum ct_path */
 	__u8 mac[6];        /* next hop towards the client */
 };
 
-/* True if the client is outside this host, and uses IPv4. */
+/* True if the client is outside this host, uses IPv4, and has not passed netfilter. */
 static __always_inline int is_external_ipv4(const struct entry *e)
 {
-	return !(e->flags & (CT_TO_HOST | CT_TO_TASK | ENTRY_IPV6));
+	return !(e->flags & (CT_TO_HOST | CT_TO_TASK | ENTRY_IPV6 | CT_NETFILTER));
 }
 
 /* Finds the published port of a packet; returns 0 if the port is not published. */
@@ -184,6 +185,8 @@ static __noinline int entry_learn(struct __sk_buff *skb, const struct ct_key *k,
 	struct ct_key other = {};
 	struct ct_val *o;
 
+	if (e->flags & CT_NETFILTER)
+		return v->flags & CT_NETFILTER ? 0 : ct_add_path(k, v, e->flags & (CT_NETFILTER | CT_TARGET_PORT));
 	if (same_mac(v->mac, e->mac) && v->ifindex == e->ifindex)
 		return 0;
 	if (v->ifindex != e->ifindex && e->port_flags & PORT_ALLOWLIST && is_external_ipv4(e) &&
@@ -199,7 +202,10 @@ static __noinline int entry_learn(struct __sk_buff *skb, const struct ct_key *k,
 	return 0;
 }
 
-/* Finds or creates the flow; fills the rewrite and the destination of the packet. */
+/*
+ * Finds or creates the flow; fills the rewrite and the destination of the packet. Returns 0, a drop
+ * reason, or PASS_ON for a packet of the host's stack.
+ */
 static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p,
 				      const struct entry *e, struct xlate *x, struct hop *h)
 {
@@ -211,12 +217,16 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 
 	ct_key_of(&k, p, VNI_HOST, 0, CT_ENTRY_FWD);
 	v = ct_find(&k);
+	if (v && v->flags & CT_NETFILTER && is_external_ipv4(e) && !p->err && stays_with_flow(v, p->proto, p->tcp)) {
+		__builtin_memcpy(v->mac, e->mac, 6); /* for the next holder of a floating address */
+		return PASS_ON;
+	}
 	use = v ? ct_usable(&k, v, p) : RESELECT;
 	if (use == RESET)
 		return DROP_ENDPOINT_GONE;
 	if (use == RESELECT) {
-		if (p->err || (!v && is_external_ipv4(e) && is_of_host(skb, p)))
-			return DROP_ICMP_BAD_INNER;
+		if (p->err || (is_external_ipv4(e) && (is_filtered(NETFILTER_IPV4) || (!v && is_of_host(skb, p)))))
+			return PASS_ON;
 		if (v)
 			ct_forget(&k, v);
 		rc = entry_create(skb, &k, p, e);
@@ -242,6 +252,13 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	return 0;
 }
 
+/* Repeats netfilter's DNAT, so that conntrack knows the refusal of the packet; returns 0 or a drop reason. */
+static __always_inline int repeat_dnat(struct __sk_buff *skb, struct pkt *p, const struct entry *e)
+{
+	return set_destination(skb, p, e->flags & ENTRY_IPV6 ? p->dst : bpf_htonl(SWN_DNAT_ADDR),
+			       e->flags & CT_TARGET_PORT ? e->target_port : p->dport);
+}
+
 /* Handles a client's packet to a published port. */
 static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const struct entry *e)
 {
@@ -257,8 +274,8 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (p->ttl <= 1)
 		DROP(DROP_TTL_EXPIRED);
 	rc = entry_flow(skb, p, e, &x, &h);
-	if (rc == DROP_ICMP_BAD_INNER)
-		return PASS_ON; /* belongs to a connection of this host itself */
+	if (rc == PASS_ON)
+		return PASS_ON;
 	if (rc == DROP_PORT_NO_BACKEND)
 		count_flow(e->svc, 1);
 	if (rc == DROP_PORT_NO_BACKEND || rc == DROP_ENDPOINT_GONE) {
@@ -267,6 +284,8 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 			if (withdraw_introduction(skb, p))
 				DROP(DROP_HELPER_FAILED);
 		}
+		if (e->flags & CT_NETFILTER && repeat_dnat(skb, p, e))
+			DROP(DROP_HELPER_FAILED);
 		return refuse(skb, p, rc, 1);
 	}
 	if (rc)
@@ -275,7 +294,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	expect_answer(p, h.node);
 	if (h.node) /* clients outside get no ICMP error: their packet is delivered whole */
 		tunnel_limit(skb, p, h.node, 0);
-	rc = dec_ttl(skb, p);
+	rc = e->flags & CT_NETFILTER ? 0 : dec_ttl(skb, p);
 	if (!rc)
 		rc = apply(skb, p, &x);
 	if (rc)
@@ -325,7 +344,7 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	client.ifindex = v->ifindex;
 	__builtin_memcpy(client.mac, v->mac, 6);
 	growth = flags & CT_SAME_HOP && is_for_visitor(&x.saddr) ? ipv6_growth(p->proto) : 0;
-	if (p->len + growth > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST))) {
+	if (p->len + growth > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST | CT_NETFILTER))) {
 		/* A whole datagram needs no fragment header, but the limit leaves room for one. */
 		spare = growth && !p->frag ? growth - IPV6_GROWTH : 0;
 		limit = device_limit(skb, p, client.ifindex, growth - spare);
@@ -333,17 +352,19 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 			return refuse_reply(skb, p, k->node, limit - spare);
 	}
 	ct_update(k, v, p, 1);
-	rc = dec_ttl(skb, p);
+	if (growth)
+		mark_for_ipv6(skb, MARK_TO_CLIENT6, x.sport, x.dport);
+	if (flags & CT_NETFILTER)
+		reply_from_dnat(skb, p, &x, flags);
+	rc = flags & CT_NETFILTER ? 0 : dec_ttl(skb, p);
 	if (!rc)
 		rc = apply(skb, p, &x);
 	if (rc)
 		DROP(rc);
-	if (growth)
-		mark_for_ipv6(skb, MARK_TO_CLIENT6, x.sport, x.dport);
 	if (flags & CT_TO_TASK)
 		return to_peer(skb, client.ifindex, client.mac);
-	if (flags & CT_TO_HOST)
-		return to_host(skb, client.mac);
+	if (flags & (CT_TO_HOST | CT_NETFILTER))
+		return to_host(skb);
 	if (flags & CT_SAME_HOP)
 		return to_same_hop(skb, client.ifindex, client.mac);
 	if (k->dir == CT_BACK_REV)
@@ -368,6 +389,9 @@ static __noinline int mesh_return(struct __sk_buff *skb, struct pkt *p, const st
 	x.dport = v->cport;
 	entry_node = v->node;
 	limit = tunnel_limit(skb, p, entry_node, 1);
+	/* A task cannot make its IPv6 packets shorter than ANY_DEVICE. */
+	if (limit && has_mark(skb, MARK_TO_LISTENER) && packet_len(skb, p) + IPV6_GROWTH <= ANY_DEVICE)
+		limit = tunnel_limit(skb, p, entry_node, 0);
 	if (limit)
 		return refuse_too_big(skb, p, limit);
 	ct_update(k, v, p, 1);

@@ -10,6 +10,8 @@ enum meta_slot {
 	META_DROP_REASON = 0, /* for `count_traffic` */
 	META_NODE = 1,        /* with the verdict TO_NODE: index of the node */
 	META_VNI = 2,         /* with the verdict TO_NODE */
+	META_LAST_HOP = 1,    /* with MARK_ROUTED */
+	META_NEXT_HOP = 2,    /* with MARK_ROUTED */
 	META_PORTS = 3,       /* with MARKS_TO_IPV6: destination port << 16 | source port */
 	META_SENDER = 3,      /* overlay frame of another node: the task in its tag, or 0 */
 	META_MARKS = 4,       /* enum meta_mark */
@@ -20,6 +22,8 @@ enum meta_mark {
 	MARK_TO_LISTENER = 2,     /* the packet becomes IPv6 if its task listens on IPv6 */
 	MARK_NEEDS_FRAGMENTS = 4, /* the packet or its segments are too long for the tunnel */
 	MARK_FROM_CLIENT6 = 8,    /* the packet was IPv6 */
+	MARK_NETFILTER = 16,      /* the packet comes from netfilter, or goes there */
+	MARK_ROUTED = 32,         /* the frame of another node names its hops */
 };
 
 #define MARKS_TO_IPV6 (MARK_TO_CLIENT6 | MARK_TO_LISTENER)

@@ -51,28 +51,10 @@ static __always_inline int is_served(const struct iface *ifc, const struct pkt *
  */
 static __noinline int is_of_stack(const struct pkt *p)
 {
-	struct ct_val v = { .created = now_s() }, *known;
-	struct ct_key k;
+	struct ct_key inbound = { .src = p->dst, .dst = p->src, .sport = p->dport, .dport = p->sport, .proto = p->proto };
 
-	ct_key_of(&k, p, VNI_HOST, 0, CT_VIP_FWD);
-	if (p->tcp & TCP_SYN) /* the entry of an earlier connection would hide the new one */
-		bpf_map_delete_elem(&ct, &k);
-	known = ct_find(&k);
-	if (known && (known->expires < v.created || p->tcp & TCP_SYN))
-		known = 0;
-	if (!known && !(p->tcp & TCP_SYN))
-		return p->tcp & TCP_RST; /* a reset for a closed port: the stack makes no connection of it */
-	v.flags = known ? known->flags : 0;
-	if (p->tcp & (TCP_FIN | TCP_RST))
-		v.flags |= CT_RST;
-	v.expires = v.created + ct_timeout(p->proto, v.flags, !(p->tcp & TCP_SYN));
-	if (known && known->expires == v.expires)
-		return 1;
-	if (p->tcp & TCP_SYN)
-		bpf_map_update_elem(&ct_new, &k, &v, BPF_ANY);
-	else
-		bpf_map_update_elem(&ct, &k, &v, BPF_ANY);
-	return 1;
+	/* A reset for a closed port passes: the stack makes no connection of it. */
+	return track_of_stack(&inbound, p->tcp, p->tcp & TCP_SYN) || p->tcp & TCP_RST;
 }
 
 /*

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * from_host.h: program for frames of the host's stack through swn-host (paths `host-client`, `egress6`
- * and `underlay6`).
+ * from_host.h: program for frames of the host's stack through swn-host (paths `host-client`, `netfilter`,
+ * `egress6` and `underlay6`).
  */
 #ifndef SWN_FROM_HOST_H
 #define SWN_FROM_HOST_H
@@ -10,6 +10,7 @@
 #include "lib/encap.h"
 #include "lib/mesh.h"
 #include "lib/ipv6/nat46x64.h"
+#include "prog/from_uplink.h"
 
 /*
  * Sends a fragment of an outer packet to a node with an IPv6 address. The VXLAN device has sent the
@@ -38,7 +39,22 @@ static __noinline int fragment_to_node(struct __sk_buff *skb, const struct conf 
 	return to_client_neigh(uplink);
 }
 
-static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const struct ether *eth)
+/* Fills the entry of a client's packet that has passed netfilter; returns 0 or a drop reason. */
+static __noinline int admit_from_netfilter(struct __sk_buff *skb, const struct conf *c, struct pkt *p, struct entry *e)
+{
+	int rc = p->err && p->dst == bpf_htonl(SWN_DNAT_ADDR) ? restore_origin(skb, p) : 0;
+
+	if (rc)
+		return rc;
+	e->flags = CT_NETFILTER | (has_mark(skb, MARK_FROM_CLIENT6) ? ENTRY_IPV6 : 0);
+	if (!find_served_port(skb, p, e))
+		return DROP_NO_ENDPOINT;
+	if (e->port_flags & PORT_HOST_MODE)
+		e->flags |= CT_TARGET_PORT;
+	return is_forged(c, p, e) ? DROP_MESH_CLIENT : 0;
+}
+
+static __always_inline int host_ip(struct __sk_buff *skb, const struct conf *c, const struct ether *eth)
 {
 	struct entry e = { .ifindex = c->host_if, .flags = CT_TO_HOST };
 	struct pkt p = {};
@@ -46,7 +62,7 @@ static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const
 
 	if (rc)
 		DROP(rc);
-	if (is_host_alias(p.odst))
+	if (is_for_visitor(&p.odst) && !has_mark(skb, MARK_FROM_CLIENT6))
 		return fragment_to_node(skb, c, &p);
 	rc = host_frag_ports(skb, &p);
 	if (rc)
@@ -54,11 +70,13 @@ static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const
 	if (is_mcast_bcast(p.odst))
 		DROP(DROP_MCAST_BCAST);
 	if (p.odst != bpf_htonl(SWN_MESH_SELF))
-		DROP(DROP_NO_ENDPOINT);
-	if (is_loopback(p.osrc))
-		DROP(DROP_LOOPBACK_SRC);
-	if (!find_port(&p, &e))
+		rc = admit_from_netfilter(skb, c, &p, &e);
+	else if (is_loopback(p.osrc))
+		rc = DROP_LOOPBACK_SRC;
+	else if (!find_port(&p, &e))
 		return refuse(skb, &p, DROP_PORT_NO_BACKEND, 1);
+	if (rc)
+		DROP(rc);
 	__builtin_memcpy(e.mac, eth->src, 6);
 	rc = mesh_entry(skb, &p, &e);
 	if (rc == PASS_ON) /* an ICMP error without a flow; there is no stack behind this device */
@@ -66,11 +84,26 @@ static __noinline int host_ip(struct __sk_buff *skb, const struct conf *c, const
 	return rc;
 }
 
+/* Handles an IPv6 packet for a task, or of a client; returns TRANSLATED or the final verdict. */
+static __always_inline int host_ip6(struct __sk_buff *skb)
+{
+	int verdict = ingress6(skb);
+
+	if (verdict != PASS_ON)
+		return verdict;
+	add_mark(skb, MARK_NETFILTER);
+	verdict = admit_visitor(skb, L3);
+	if (verdict == PASS_ON)
+		DROP(DROP_IPV6_OFF);
+	return verdict;
+}
+
 SEC("classifier")
 int sn_from_host(struct __sk_buff *skb)
 {
 	struct conf *c = the_conf();
 	struct ether eth;
+	int verdict;
 
 	start(skb);
 	if (!c)
@@ -79,11 +112,14 @@ int sn_from_host(struct __sk_buff *skb)
 		DROP(DROP_MALFORMED);
 	if (is_tagged(skb, &eth))
 		DROP(DROP_VLAN);
-	if (eth.proto == bpf_htons(ETH_P_IPV6))
-		return ingress6(skb);
-	if (eth.proto != bpf_htons(ETH_P_IP))
+	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
+		verdict = host_ip6(skb);
+		if (verdict != TRANSLATED)
+			return verdict;
+	} else if (eth.proto != bpf_htons(ETH_P_IP)) {
 		DROP(DROP_ETHERTYPE);
-	return finish(skb, host_ip(skb, c, &eth));
+	}
+	return finish(skb, finish_for_visitor(skb, host_ip(skb, c, &eth)));
 }
 
 #endif /* SWN_FROM_HOST_H */

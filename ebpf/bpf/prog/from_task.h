@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
  * from_task.h: program for frames that a task sends into an overlay (paths `local`, `remote`, `vip`,
- * `arp`, `hairpin`, `dns`, `overlay6`).
+ * `arp`, `hairpin`, `dns`, `overlay6`, `router`).
  */
 #ifndef SWN_FROM_TASK_H
 #define SWN_FROM_TASK_H
@@ -11,6 +11,7 @@
 #include "lib/encap.h"
 #include "lib/flood.h"
 #include "lib/resolver.h"
+#include "lib/router.h"
 #include "lib/vip.h"
 
 /* Sends the packet to the node or device of its destination, which is no VIP. */
@@ -61,17 +62,19 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 
 	if (rc)
 		DROP(rc);
-	if (p.osrc != ifc->addr)
+	if (p.osrc != ifc->addr && !may_forward(ifc, &p, p.osrc))
 		DROP(DROP_SPOOF_IP);
-	if (quotes_foreign(&p, ifc->addr))
+	if (quotes_foreign(&p, ifc->addr) && !may_forward(ifc, &p, p.src))
 		DROP(DROP_ICMP_BAD_INNER);
-	if (is_mcast_bcast(p.odst) || p.odst == (ifc->addr | ~ifc->mask))
+	if (is_for_all(ifc, p.odst))
 		return flood_from_task(skb, ifc, &p);
 	if (p.odst == bpf_htonl(SWN_RESOLVER))
 		return ask_resolver(skb, ifc, &p);
+	rc = p.osrc != ifc->addr || is_off_link(ifc, p.odst) ? route_from_task(skb, ifc, &p) : PASS_ON;
 	pair.dst = p.odst;
 	p.random = sample_random();
-	rc = route_task(skb, ifc, &p);
+	if (rc == PASS_ON)
+		rc = route_task(skb, ifc, &p);
 	count_traffic(skb, &pair, &p);
 	return rc;
 }

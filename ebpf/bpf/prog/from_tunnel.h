@@ -7,6 +7,7 @@
 #include "lib/ipv6/listeners.h"
 #include "lib/mesh.h"
 #include "lib/probe.h"
+#include "lib/router.h"
 
 /* Rejects a packet from another node. That node does not know the verdict, so the drop is counted here. */
 static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from, int verdict)
@@ -16,6 +17,8 @@ static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u3
 
 	count_traffic(skb, &pair, p);
 	if (verdict != FLOW_DENIED || turn_into_reset(skb, p) || set_macs(skb, vmac, vmac))
+		return dropped;
+	if (has_mark(skb, MARK_ROUTED) && write_hops(skb, p->odst, p->osrc))
 		return dropped;
 	return to_vxlan(skb, from, vni);
 }
@@ -38,7 +41,7 @@ static __noinline int net_to_task(struct __sk_buff *skb, struct pkt *p, const st
  */
 static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from)
 {
-	struct ep_key k = { .vni = vni, .addr = p->osrc };
+	struct ep_key k = { .vni = vni };
 	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
 	struct ep *sender, *ep;
 	struct hop h = {};
@@ -47,6 +50,9 @@ static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u
 		DROP(DROP_VTEP_VNI);
 	if (!!(net->flags & VNI_ENCRYPTED) != is_encrypted(from))
 		DROP(DROP_ENCRYPT_REQUIRED);
+	if (has_mark(skb, MARK_ROUTED) && route_from_net(skb, p, net->first))
+		DROP(DROP_NO_ROUTER);
+	k.addr = p->osrc;
 	sender = bpf_map_lookup_elem(&eps, &k);
 	if (!sender || sender->kind != EP_REMOTE || sender->node != from || is_of_other_task(skb, &sender->identity))
 		DROP(DROP_VTEP_SRC);
@@ -191,6 +197,7 @@ int sn_from_net(struct __sk_buff *skb)
 	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_IPV6))
 		DROP(DROP_ETHERTYPE);
 	read_tag(skb, &eth);
+	read_hops(skb, &eth);
 	return finish_for_visitor(skb, net_ip(skb, outer.vni, from, eth.proto == bpf_htons(ETH_P_IPV6)));
 }
 

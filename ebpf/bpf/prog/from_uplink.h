@@ -81,6 +81,23 @@ static __noinline int is_plainly_of_host(struct __sk_buff *skb)
 	return !published_port(h->ip.daddr, h->dport, h->ip.protocol);
 }
 
+/* Finds the published port of a client's packet; returns 0 if this node does not serve it at that address. */
+static __always_inline int find_served_port(struct __sk_buff *skb, const struct pkt *p, struct entry *e)
+{
+	if (!find_port(p, e))
+		return 0;
+	if (e->flags & ENTRY_IPV6) /* `admit_packet` has checked the real address */
+		e->port_flags &= ~PORT_ALLOWLIST;
+	return e->flags & ENTRY_IPV6 || e->port_flags & PORT_FLOATING || is_for_host(skb, p);
+}
+
+/* True if a client's packet has an address or an introduction that only nodes may write. */
+static __always_inline int is_forged(const struct conf *c, const struct pkt *p, const struct entry *e)
+{
+	return !is_client(c, p->osrc) || !is_client(c, p->src) ||
+	       (p->ihl == INTRODUCTION_IHL && !(e->flags & ENTRY_IPV6) && is_visitor_alias(p->src));
+}
+
 static __always_inline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
 {
 	struct entry e = { .ifindex = in_dev(skb), .flags = has_mark(skb, MARK_FROM_CLIENT6) ? ENTRY_IPV6 : 0 };
@@ -95,19 +112,15 @@ static __always_inline int uplink_ip(struct __sk_buff *skb, const struct ether *
 		DROP(DROP_VTEP_PEER);
 	if (p.frag == FRAG_LATER && later_frag_ports(skb, &p))
 		return PASS_ON;
-	if (!find_port(&p, &e) || !(e.flags & ENTRY_IPV6 || e.port_flags & PORT_FLOATING || is_for_host(skb, &p)))
+	if (!find_served_port(skb, &p, &e))
 		return PASS_ON;
-	if (e.flags & ENTRY_IPV6) /* `admit_packet` has checked the real address */
-		e.port_flags &= ~PORT_ALLOWLIST;
 	/*
 	 * If the agent has found IPsec policies, `vxlan_port` is 0, and packets out of IPsec go to
 	 * the host's stack. Until then, only the first packet of a flow is checked (`is_of_host`).
 	 */
 	if (!c->vxlan_port && is_from_ipsec(skb))
 		return PASS_ON;
-	if (!is_client(c, p.osrc) || !is_client(c, p.src))
-		DROP(DROP_MESH_CLIENT);
-	if (p.ihl == INTRODUCTION_IHL && !(e.flags & ENTRY_IPV6) && is_visitor_alias(p.src)) /* a forged introduction */
+	if (is_forged(c, &p, &e))
 		DROP(DROP_MESH_CLIENT);
 	if (p.frag == FRAG_FIRST)
 		first_frag_ports(skb, &p);

@@ -9,7 +9,7 @@ abi_enums! {
     "svc_flag" as u32 { SVC_USED = 1, }
     "port_flag" as u16 {
         PORT_LOCAL_PREF = 1, PORT_ALLOWLIST = 2, PORT_OF_HOST = 4, PORT_STICKY = 8,
-        PORT_FLOATING = 16,
+        PORT_FLOATING = 16, PORT_HOST_MODE = 32,
     }
 }
 

@@ -10,9 +10,10 @@ abi_enums! {
     "node_flag" as u32 { NODE_ENCRYPTED = 4096, }
     "iface_flag" as u16 {
         IFACE_GW = 1, IFACE_INTERNAL = 2, IFACE_PUBLISHES = 4, IFACE_UPLINK = 8,
-        IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32, IFACE_IPV6 = 64,
+        IFACE_ENCRYPTED = 16, IFACE_LOCAL = 32, IFACE_IPV6 = 64, IFACE_ROUTER = 128,
     }
     "ep_kind" as u8 { EP_LOCAL = 1, EP_REMOTE = 2, EP_VIP = 3, EP_GATEWAY = 4, EP_GONE = 5, }
+    "netfilter_family" as u16 { NETFILTER_IPV4 = 1, NETFILTER_IPV6 = 2, }
     "vni_flag" as u32 { VNI_ENCRYPTED = 1, VNI_INTERNAL = 2, }
 }
 
@@ -41,7 +42,9 @@ abi_structs! {
         /// Index of `swn-wx`, the VXLAN device of the encrypted tunnel; 0: none.
         wx_if: u32,
         /// 1 if the swarm has a floating address.
-        has_floating: u32,
+        has_floating: u16,
+        /// `NETFILTER_IPV4`, `NETFILTER_IPV6`: new clients of published ports pass the firewall.
+        netfilter: u16,
         /// Key for the aliases of IPv6 visitors; the same on all nodes.
         alias_key: [u64; 2],
     }

@@ -40,7 +40,7 @@ fn another_second_has_a_budget_of_its_own() {
     );
 }
 
-/// The verifier's work is most of the daemon's start. Linux 6.1 has the most: about 380,000 instructions.
+/// The verifier's work is most of the daemon's start. Linux 6.1 has the most: about 420,000 instructions.
 #[test]
 #[ignore = "needs root; run by make test"]
 fn the_verifier_has_little_work() {
@@ -72,6 +72,7 @@ fn every_drop_reason_has_a_case() {
         include_str!("probe.rs"),
         include_str!("resolver.rs"),
         include_str!("reuse.rs"),
+        include_str!("router.rs"),
         include_str!("vip.rs"),
     ]
     .concat();

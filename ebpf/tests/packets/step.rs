@@ -2,7 +2,7 @@
 //!
 //! Where: `t b t2` (tasks), `tg bg` (their gateways), `up` (uplink), `host` (swn-hostp), `dns` (the
 //! resolver), `net NODE VNI` (the tunnel), `vxlan NODE VNI` (the same on the uplink, inside its outer
-//! packet), `encrypted NODE VNI` (the encrypted tunnel).
+//! packet), `encrypted NODE VNI` (the encrypted tunnel), `egress` (of the uplink), `t via ADDRESS` (a next hop).
 //! Result: `pass`, `drop REASON`, `peer t: …`, `[encrypted] node 1 vni 4096: …`, `out up: …`,
 //! `neigh up: …`, `host: …`, `dns: …`; `[REASON]` follows the place if the original counts under a
 //! reason (a refusal). `gso=N` at the end of a frame makes it a train of N byte segments.
@@ -83,6 +83,11 @@ impl World {
             ["tg"] => (Hook::Gateway, on(TG), task([172, 31, 0, 3]), VMAC),
             ["bg"] => (Hook::Gateway, on(BG), task([172, 31, 0, 4]), VMAC),
             ["up"] => (Hook::Uplink, on(UP), CLIENT_MAC, me),
+            ["egress"] => (Hook::UplinkEgress, on(UP), UP_MAC, CLIENT_MAC),
+            [sender, "via", hop] => {
+                let (hook, input, src, _) = self.place(sender);
+                (hook, input, src, task_mac(ip(hop).addr()))
+            }
             ["up-other"] => (Hook::Uplink, on(UP), CLIENT_MAC, [8; 6]),
             ["up-router"] => (Hook::Uplink, on(UP), [9; 6], me),
             ["host"] => (Hook::HostPair, on(HOSTP), HOST_MAC, VMAC),

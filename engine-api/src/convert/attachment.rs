@@ -81,6 +81,15 @@ impl HostBody {
     }
 }
 
+/// True if a container with this `HostConfig` has NET_ADMIN. The engine takes a text for a list of one.
+pub(crate) fn has_net_admin(host: &Value) -> bool {
+    let [added, dropped] = ["CapAdd", "CapDrop"].map(|key| -> Vec<String> {
+        let names = host[key].as_array().map_or(std::slice::from_ref(&host[key]), Vec::as_slice);
+        names.iter().filter_map(Value::as_str).map(str::to_owned).collect()
+    });
+    host["Privileged"] == true || swarmnet_model::task::container::has_net_admin(&added, &dropped)
+}
+
 impl CreateBody {
     /// Returns the user-defined networks for the container, the network of `NetworkMode` first.
     pub(crate) fn networks(&self) -> Vec<String> {
@@ -298,6 +307,7 @@ pub(crate) struct ContainerNetworks {
     is_way_out_of_task: bool,
     /// True if the container is on a network of the engine's own.
     pub(crate) on_engine_network: bool,
+    pub(crate) has_net_admin: bool,
     /// Name servers set by the user.
     pub(crate) nameservers: Vec<String>,
 }
@@ -320,6 +330,7 @@ impl ContainerNetworks {
             way_out: None,
             is_way_out_of_task: false,
             on_engine_network: false,
+            has_net_admin: has_net_admin(&container["HostConfig"]),
             nameservers: Vec::new(),
         };
         let named = container["HostConfig"]["Dns"].as_array().into_iter().flatten();

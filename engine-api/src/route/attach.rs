@@ -100,6 +100,7 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
         name: x.query.get("name").trim_start_matches('/').to_owned(),
         networks: wanted?,
         gateway: needs_way_out && !body.publishes(),
+        has_net_admin: convert::has_net_admin(&document["HostConfig"]),
         dns: body.dns(),
     };
     let attached = match ask(&x.app, request).await {
@@ -296,6 +297,7 @@ pub(crate) async fn connect(mut x: Exchange, reference: &str) -> Answer {
             name: container.name.clone(),
             networks: vec![convert::wanted(reference, Some(&body.endpoint))?],
             gateway: needs_way_out && !container.publishes,
+            has_net_admin: container.has_net_admin,
             dns: DnsConfig { nameservers: container.nameservers.clone(), ..DnsConfig::default() },
         },
     )
@@ -427,7 +429,14 @@ async fn restore_egress(
     let name = container.name.clone();
     let attached = ask(
         &x.app,
-        AttachRequest { id, name, networks: Vec::new(), gateway: !container.publishes, dns },
+        AttachRequest {
+            id,
+            name,
+            networks: Vec::new(),
+            gateway: !container.publishes,
+            has_net_admin: false,
+            dns,
+        },
     )
     .await?;
     match way_out(&x.app, &attached, container.publishes) {

@@ -31,7 +31,7 @@ impl Tracer<'_> {
             Connected::Yes { micros } => {
                 let what = format!("connected in {}.{:03} ms", micros / 1000, micros % 1000);
                 self.add_step(&host, what);
-                self.trace.lost = None;
+                (self.trace.lost, self.trace.uncertain) = (None, false);
             }
             Connected::Refused { why } => {
                 let (why, remedy) = (format!("a real connection fails: {why}"), String::new());

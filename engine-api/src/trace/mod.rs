@@ -261,7 +261,9 @@ impl Tracer<'_> {
 
     async fn walk(&mut self, mut node: NodeId, mut start: Start) -> Result<(), ApiError> {
         for _ in 0..NODES_MAX {
-            let Walk { steps, end } = ask(self.app, &node, &Question::Walk(start)).await?;
+            let Walk { steps, uncertain, end } =
+                ask(self.app, &node, &Question::Walk(start)).await?;
+            self.trace.uncertain |= uncertain;
             self.visited.insert(node.clone());
             let host = self.host(&node);
             steps.into_iter().for_each(|what| self.add_step(&host, what));

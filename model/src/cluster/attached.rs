@@ -69,6 +69,8 @@ pub struct AttachRequest {
     pub networks: Vec<WantedAttachment>,
     /// False if the container has another way out of the node.
     pub gateway: bool,
+    /// True if the container may be the router of others.
+    pub has_net_admin: bool,
     /// Resolver settings that the user wants in the container.
     pub dns: DnsConfig,
 }

@@ -132,6 +132,9 @@ pub struct Trace {
     /// True if the packet leaves the swarm; the path outside is not known.
     #[serde(default)]
     pub leaves: bool,
+    /// True if a firewall on the way may or may not drop the packet.
+    #[serde(default)]
+    pub uncertain: bool,
     /// Early end of the connection; `None`: the connection would be made.
     pub lost: Option<Loss>,
 }
@@ -230,6 +233,9 @@ pub enum Start {
 pub struct Walk {
     /// Decisions about the packet, in order.
     pub steps: Vec<String>,
+    /// As in [`Trace`].
+    #[serde(default)]
+    pub uncertain: bool,
     pub end: End,
 }
 

@@ -45,6 +45,14 @@ pub struct ContainerSpec {
     pub security_options: Vec<String>,
 }
 
+/// True if a container with these added and dropped capabilities has NET_ADMIN, as the engine decides it.
+pub fn has_net_admin(added: &[String], dropped: &[String]) -> bool {
+    let has = |list: &[String], name: &str| {
+        list.iter().any(|it| it.to_ascii_uppercase().trim_start_matches("CAP_") == name)
+    };
+    if has(added, "ALL") { !has(dropped, "NET_ADMIN") } else { has(added, "NET_ADMIN") }
+}
+
 impl ContainerSpec {
     /// True if the user has switched IPv6 off in the container.
     pub fn disables_ipv6(&self) -> bool {

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::trial::TunnelSource;
+use swarmnet_agent::firewall::evaluate::Verdict;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{ADDRESS_POOL, CONTROL_PORT, DATA_PATH_PORT};
 use swarmnet_model::diagnostics::health::{Alert, Severity};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 
-use super::firewall::{Firewall, lacks_zone, lets_in};
+use super::firewall::Firewall;
 use crate::docker_socket::SocketHolder;
 use crate::engine::{self, EngineState};
 use crate::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
@@ -41,7 +42,6 @@ pub(super) struct MachineFacts {
     pub(super) tunnel_mtu: Option<u32>,
     /// Address of this node, and of a node to which the route has another source address.
     pub(super) other_source: Option<(Ipv4Addr, Ipv4Addr)>,
-    pub(super) ipv6_egress: bool,
     pub(super) lacks_gpu_toolkit: bool,
     /// Needed options that the kernel is built without, as far as its configuration is known.
     pub(super) missing_options: Vec<&'static str>,
@@ -56,11 +56,10 @@ pub(super) struct MachineFacts {
     pub(super) tls_error: Option<String>,
     /// True if the engine will not start, because its nftables backend finds forwarding switched off.
     pub(super) lacks_forwarding: bool,
-    /// True if the option `ipv6-egress` will switch IPv6 forwarding on.
+    /// True if the option `ipv6-egress` or the firewall will switch IPv6 forwarding on.
     pub(super) will_forward_ipv6: bool,
     pub(super) taken: Vec<UsedPort>,
-    /// Firewall rules as printed by `nft` and `iptables`.
-    pub(super) rules: String,
+    pub(super) firewall: Firewall,
     /// Device of the default route.
     pub(super) uplink: Option<Uplink>,
     pub(super) keeps_time: bool,
@@ -155,7 +154,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     if facts.encrypts {
         findings.extend(port_is_open(facts, (Protocol::Udp, facts.encryption_port)));
     }
-    findings.extend(lacks_zone(&facts.rules).then(way_out));
+    findings.extend(facts.firewall.lacks_zone().then(way_out));
     findings.extend(mtu(facts));
     findings.extend(facts.lacks_gpu_toolkit.then(gpu_toolkit));
     findings.push(clock(facts));
@@ -274,7 +273,7 @@ fn engine(facts: &MachineFacts) -> Vec<Finding> {
 
 fn forwarding6() -> Finding {
     Finding::look(
-        "ipv6-egress makes this machine forward IPv6; systemd-networkd then ignores its router",
+        "this machine will forward IPv6, for ipv6-egress or for its firewall rules; systemd-networkd then ignores its router",
         "if the router announces your addresses or routes, set IPv6AcceptRA=yes (netplan: accept-ra: true)",
     )
 }
@@ -309,14 +308,21 @@ fn port_is_free(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
 }
 
 fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Option<Finding> {
-    let firewall = Firewall::of(&facts.rules)?;
-    Some(match lets_in(&facts.rules, protocol, port) {
-        true => Finding::good(format!("the firewall has a rule that accepts {port}/{protocol}")),
-        false => Finding::look(
+    let (verdict, from) = facts.firewall.verdict(protocol, port)?;
+    let remedy = facts.firewall.remedy(protocol, port);
+    Some(match verdict {
+        Verdict::Accept => {
+            Finding::good(format!("the firewall accepts {port}/{protocol} from {from}"))
+        }
+        Verdict::Unknown(chain) => Finding::look(
             format!(
-                "no rule of the firewall names {port}/{protocol}, which the other nodes must reach"
+                "it is unknown whether the firewall accepts {port}/{protocol} from {from}: see {chain}"
             ),
-            firewall.remedy(protocol, port),
+            remedy,
+        ),
+        Verdict::Drop(chain) => Finding::look(
+            format!("the firewall drops {port}/{protocol} from {from}, in {chain}"),
+            remedy,
         ),
     })
 }
@@ -351,9 +357,6 @@ fn mtu(facts: &MachineFacts) -> Option<Finding> {
     let remedy = format!("raise it, if your network carries more: ip link set {name} mtu BYTES");
     Some(match inside {
         MTU_MIN.. => Finding::good(what),
-        _ if facts.ipv6_egress => {
-            Finding::bad(format!("{what}; ipv6-egress needs {MTU_MIN}"), remedy)
-        }
         _ => Finding::look(what, remedy),
     })
 }

@@ -1,6 +1,22 @@
 //! Tests of the findings of `check-config`.
 
+use serde_json::json;
+use swarmnet_agent::firewall::{from_iptables, from_nft};
+use swarmnet_agent::netlink::nft_table::Family;
+
 use super::*;
+use crate::check_config::firewall::Peer;
+
+/// A host at 10.0.0.1 with these lines in the table `filter` of iptables.
+fn iptables(lines: &str) -> Firewall {
+    let mut firewall = Firewall {
+        addresses: vec![([10, 0, 0, 1].into(), "eth0".to_owned())],
+        ..Firewall::default()
+    };
+    firewall.rules.tables =
+        from_iptables::tables("iptables", Family::Ipv4, &format!("*filter\n{lines}"));
+    firewall
+}
 
 fn facts() -> MachineFacts {
     MachineFacts {
@@ -16,7 +32,6 @@ fn facts() -> MachineFacts {
         network_error: None,
         tunnel_mtu: None,
         other_source: None,
-        ipv6_egress: false,
         missing_options: Vec::new(),
         has_wireguard: true,
         encryption_port: 7946,
@@ -26,7 +41,7 @@ fn facts() -> MachineFacts {
         lacks_forwarding: false,
         will_forward_ipv6: false,
         taken: Vec::new(),
-        rules: String::new(),
+        firewall: iptables(""),
         uplink: Some(Uplink { name: "eth0".to_owned(), mtu: 1500 }),
         keeps_time: true,
         holder: Some(SocketHolder::Swarmnet),
@@ -59,7 +74,7 @@ fn everything_in_the_way_is_told_with_its_remedy() {
             taken(2377, Protocol::Tcp, Some("nginx (pid 7)")),
             taken(4789, Protocol::Udp, Some("the VXLAN device flannel.1")),
         ],
-        rules: "-P INPUT DROP\n-N ufw-user-input\n".to_owned(),
+        firewall: iptables(":INPUT DROP [0:0]\n:ufw-user-input - [0:0]"),
         uplink: Some(Uplink { name: "wg0".to_owned(), mtu: 1300 }),
         keeps_time: false,
         networks: ["10.0.0.0/8".parse().unwrap()].into(),
@@ -68,9 +83,9 @@ fn everything_in_the_way_is_told_with_its_remedy() {
     expect_test::expect![[r#"
             ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights
             ✗ port 2377/tcp is in use by nginx (pid 7) | give this program another port, or stop it
-            ! no rule of the firewall names 2377/tcp, which the other nodes must reach | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your nodes
+            ! the firewall drops 2377/tcp from the subnet of eth0, in chain INPUT of iptables | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your nodes
             ✗ port 4789/udp is in use by the VXLAN device flannel.1 | docker swarm init --data-path-port 4790   # another port for the swarm
-            ! no rule of the firewall names 4789/udp, which the other nodes must reach | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your nodes
+            ! the firewall drops 4789/udp from the subnet of eth0, in chain INPUT of iptables | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your nodes
             ! wg0 carries packets of 1300 bytes, so containers get 1250 | raise it, if your network carries more: ip link set wg0 mtu BYTES
             ! no program is known to keep the clock right, and certificates depend on it | apt install systemd-timesyncd, if nothing else sets the clock
             ! this machine has a route to 10.0.0.0/8, from which networks of containers get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14
@@ -86,8 +101,8 @@ fn obstacles_to_encryption_are_worth_a_look() {
     let taken = vec![UsedPort { protocol: Protocol::Udp, port: 7946, holder }];
     let used = told(&MachineFacts { taken, ..facts() });
     assert!(used.contains("in use by consul (pid 7) | set encryption-port"), "{used}");
-    let rules = "-P INPUT DROP\n".to_owned();
-    assert!(told(&MachineFacts { encrypts: true, rules, ..facts() }).contains("names 7946/udp"));
+    let firewall = iptables(":INPUT DROP [0:0]");
+    assert!(told(&MachineFacts { encrypts: true, firewall, ..facts() }).contains("drops 7946/udp"));
 }
 
 #[test]
@@ -107,14 +122,50 @@ fn the_nftables_backend_of_the_engine_needs_forwarding() {
 
 #[test]
 fn firewalld_needs_the_zone_of_the_package() {
-    let told = |rules: &str| {
-        let open = "tcp dport 2377 accept\nudp dport 4789 accept\n";
-        told(&MachineFacts { rules: format!("table inet firewalld {{\n{open}{rules}"), ..facts() })
+    let told = |table: &str| {
+        let tasks =
+            json!({"match": {"op": "==", "left": {"meta": {"key": "iifname"}}, "right": "swg*"}});
+        let mut firewall = iptables("");
+        firewall.rules.tables = from_nft::tables(&json!({"nftables": [
+            {"chain": {"family": "inet", "table": "firewalld", "name": "zones"}},
+            {"rule": {"family": "inet", "table": table, "chain": "zones", "expr": [tasks]}},
+        ]}));
+        told(&MachineFacts { firewall, ..facts() })
     };
-    assert!(told("").starts_with("! firewalld may refuse"), "{}", told(""));
-    let own = "\t\tiifname \"swg*\" ip daddr 169.254.1.1 dnat to 10.0.0.1\n";
-    assert!(told(own).starts_with("! firewalld may refuse"), "{}", told(own));
-    assert_eq!(told("\t\tiifname \"swg*\" goto filter_FWD_swarmnet\n"), "");
+    assert!(told("swarmnet").starts_with("! firewalld may refuse"), "{}", told("swarmnet"));
+    assert_eq!(told("firewalld"), "");
+}
+
+#[test]
+fn a_port_gets_its_check_mark_only_if_the_rules_accept_it_for_certain() {
+    let said = |rules: &str, nodes: &[[u8; 4]]| {
+        let rules = rules.replace("OPEN", "-p tcp -m tcp --dport 2377 -j ACCEPT");
+        let peer = |it: &[u8; 4]| Peer {
+            address: (*it).into(),
+            own: [10, 0, 0, 1].into(),
+            interface: "eth0".to_owned(),
+        };
+        let nodes = nodes.iter().map(peer).collect();
+        let firewall = Firewall {
+            nodes,
+            ..iptables(&format!(":INPUT DROP [0:0]\n:OUTPUT ACCEPT [0:0]\n{rules}"))
+        };
+        let found =
+            port_is_open(&MachineFacts { firewall, ..facts() }, (Protocol::Tcp, 2377)).unwrap();
+        format!("{} {}", found.mark, found.what)
+    };
+    for (rules, start) in [
+        ("-A INPUT -s 10.0.0.0/24 OPEN", "✓"),
+        ("-A INPUT -j REJECT\n-A INPUT OPEN", "! the firewall drops"),
+        ("-A OUTPUT OPEN", "! the firewall drops"),
+        ("-A INPUT -i eth1 OPEN", "! the firewall drops"),
+        ("-A INPUT -s 192.0.2.7/32 OPEN", "! it is unknown"),
+        ("-A INPUT -m set --match-set nodes src OPEN", "! it is unknown"),
+    ] {
+        assert!(said(rules, &[]).starts_with(start), "{rules}: {}", said(rules, &[]));
+    }
+    let one_of_two = said("-A INPUT -s 10.0.0.0/24 OPEN", &[[10, 0, 0, 2], [10, 0, 1, 2]]);
+    assert!(one_of_two.contains("drops 2377/tcp from node 10.0.1.2"), "{one_of_two}");
 }
 
 #[test]
@@ -151,10 +202,6 @@ fn faults_of_other_distributions_are_named() {
         (
             MachineFacts { other_source: ends, kernel: Ok(TunnelSource::Route), ..facts() },
             "src 10.0.0.1",
-        ),
-        (
-            MachineFacts { tunnel_mtu: Some(1230), ipv6_egress: true, ..facts() },
-            "get 1230; ipv6-egress needs 1280",
         ),
         (MachineFacts { kernel: Err(log), ..facts() }, "R1 invalid access"),
     ] {

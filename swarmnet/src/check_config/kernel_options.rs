@@ -1,7 +1,7 @@
 //! Pure: options that swarmnet needs in a Linux kernel. Kernels of distributions have them all;
 //! those of small boards, or built at home, often lack some.
 
-const NEEDED: [&str; 11] = [
+const NEEDED: [&str; 14] = [
     "BPF_SYSCALL",
     "CGROUP_BPF",
     "NET_NS",
@@ -10,9 +10,12 @@ const NEEDED: [&str; 11] = [
     "VETH",
     "NF_TABLES",
     "NF_TABLES_IPV4",
+    "NF_CT_NETLINK",
     "NFT_CT",
+    "NFT_FIB_IPV4",
     "NFT_MASQ",
     "NFT_NAT",
+    "NFT_REJECT",
 ];
 /// Also needed before Linux 6.6, which has a newer way to put programs on a device
 /// (`NET_XGRESS`).

@@ -8,19 +8,22 @@ use ipnetwork::Ipv4Network;
 use nix::sys::utsname::uname;
 use swarmnet_agent::dataplane::trial::{TrialError, try_firewall, try_kernel};
 use swarmnet_agent::dataplane::{encryption, overlay};
+use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::debug::tunnels::{self, Tunnel};
 use swarmnet_agent::host_ports::socket_programs;
-use swarmnet_agent::netlink::{Netlink, nft, sysctl};
+use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_agent::netlink::{Netlink, sysctl};
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 
+use super::firewall::{Firewall, Peer};
 use super::judge::{MachineFacts, Uplink, UsedPort};
 use super::kernel_options;
 use crate::config::Config;
 use crate::docker_socket::DockerSocket;
 use crate::engine_setup::EngineSetup;
 use crate::migrate::api::Api;
-use crate::{engine, preflight};
+use crate::{engine, firewall_mode, preflight};
 
 /// Files that exist while a time synchronisation program runs.
 const TIME_KEEPERS: [&str; 5] = [
@@ -77,7 +80,6 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         lacks_gpu_toolkit: swarmnet_agent::devices::lacks_gpu_toolkit(Path::new("/")),
         tunnel_mtu: network.tunnel_mtu,
         other_source: network.other_source,
-        ipv6_egress: config.node_rules.ipv6_egress,
         engine: engine::ask(&engine_path).await,
         engine_alerts: EngineSetup::observe(
             &Api::new(&engine_path).within(engine::TIMEOUT),
@@ -94,15 +96,30 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
             .map(|it| format!("{it:#}")),
         engine_path,
         lacks_forwarding: has_nftables_backend() && !sysctl::is_forwarding().unwrap_or(true),
-        will_forward_ipv6: config.node_rules.ipv6_egress
-            && !sysctl::is_forwarding6().unwrap_or(true),
+        will_forward_ipv6: will_forward_ipv6(config, &network.firewall),
         taken,
-        rules: nft::rules().await,
+        firewall: network.firewall,
         uplink: network.uplink,
         keeps_time: TIME_KEEPERS.iter().any(|path| Path::new(path).exists()),
         holder: DockerSocket::new(config).holder().ok().flatten(),
         networks: network.routes,
     }
+}
+
+fn will_forward_ipv6(config: &Config, firewall: &Firewall) -> bool {
+    let filters = firewall_mode::of(config)
+        .filters(!firewall.rules.foreign(Family::Ipv6).is_empty())
+        && firewall.addresses.iter().any(|(address, _)| address.is_ipv6());
+    (config.node_rules.ipv6_egress || filters) && !sysctl::is_forwarding6().unwrap_or(true)
+}
+
+async fn firewall(tunnels: &[Tunnel]) -> anyhow::Result<Firewall> {
+    let (host, mut nodes) = (HostFirewall::observe().await?, Vec::new());
+    for (own, peer) in tunnels.iter().filter_map(|tunnel| tunnel.ends) {
+        let interface = host.interface_to(peer.into()).await.unwrap_or_default().to_owned();
+        nodes.push(Peer { address: peer.into(), own: own.into(), interface });
+    }
+    Ok(Firewall { rules: host.rules, nodes, addresses: host.addresses })
 }
 
 fn has_program(name: &str) -> bool {
@@ -125,6 +142,7 @@ struct NetworkFacts {
     tunnel_mtu: Option<u32>,
     other_source: Option<(Ipv4Addr, Ipv4Addr)>,
     routes: BTreeSet<Ipv4Network>,
+    firewall: Firewall,
 }
 
 impl NetworkFacts {
@@ -142,6 +160,7 @@ impl NetworkFacts {
             uplink: device.map(|link| Uplink { name: link.name.clone(), mtu: link.mtu }),
             tunnel_mtu: tunnels.iter().map(|tunnel| tunnel.mtu).min(),
             other_source: other_source(&netlink, &tunnels).await,
+            firewall: firewall(&tunnels).await?,
             routes: netlink.routes().await?.networks,
         })
     }

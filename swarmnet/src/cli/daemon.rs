@@ -15,6 +15,17 @@ pub(crate) enum Encapsulation {
     Kernel,
 }
 
+/// Way of the clients of published ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Firewall {
+    /// Through the firewall if the node has rules that may concern them
+    Auto,
+    /// Always through the firewall
+    Always,
+    /// Past the firewall
+    Bypass,
+}
+
 /// How programs are put on devices.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum AttachMode {
@@ -59,6 +70,9 @@ pub(crate) struct DaemonArgs {
     /// Maker of the VXLAN packets to other nodes [default: auto]
     #[arg(long, value_name = "MODE", env = "SWARMNET_ENCAPSULATION", ignore_case = true)]
     pub(crate) encapsulation: Option<Encapsulation>,
+    /// Whether the node's firewall filters published ports [default: auto; bypass on an upgraded node]
+    #[arg(long, value_name = "MODE", env = "SWARMNET_FIREWALL", ignore_case = true)]
+    pub(crate) firewall: Option<Firewall>,
     /// UDP port at which other nodes reach this one on encrypted networks [default: 7946]
     #[arg(long, value_name = "PORT", env = "SWARMNET_ENCRYPTION_PORT")]
     pub(crate) encryption_port: Option<String>,

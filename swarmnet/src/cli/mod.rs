@@ -22,7 +22,9 @@ use clap_complete::Shell;
 pub(crate) use backup::{BackupArgs, RestoreArgs};
 pub(crate) use checks::{CheckConfigArgs, ConnectivityAction, ConnectivityArgs, StatusArgs};
 pub(crate) use common::{DaemonQuery, DaemonSocket, Output};
-pub(crate) use daemon::{AttachMode, DaemonArgs, Encapsulation, LogFormat, PluginStandbyArgs};
+pub(crate) use daemon::{
+    AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat, PluginStandbyArgs,
+};
 pub(crate) use debug::{
     BundleArgs, ClientArgs, DebugArgs, DebugView, DnsArgs, FlowsArgs, TaskArgs, TraceArgs, ViewArgs,
 };

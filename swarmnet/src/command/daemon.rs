@@ -8,7 +8,7 @@ use crate::cli::DaemonArgs;
 use crate::config::{self, Config};
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::plugin_standby::{self, StandbyStart};
-use crate::{cleanup, daemon, files, preflight, sockets, telemetry};
+use crate::{cleanup, daemon, files, firewall_mode, preflight, sockets, telemetry};
 
 /// Smallest number of runtime threads: a few may block in the kernel at the same time (on the lock
 /// of all network devices, on a disk) while answers and sessions continue.
@@ -41,7 +41,7 @@ fn leave_to_the_engine(args: &DaemonArgs, plugin: Option<&OwnedFd>) {
 }
 
 fn run_whole(args: &DaemonArgs) -> anyhow::Result<()> {
-    let config = Config::load(args)?;
+    let mut config = Config::load(args)?;
     // Each open connection is a file, and shells often allow only 1,024. If raising the limit is
     // forbidden, the supervisor has set one.
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
@@ -57,6 +57,8 @@ fn run_whole(args: &DaemonArgs) -> anyhow::Result<()> {
     preflight::check_attach_mode(config.attach_mode)?;
     files::ensure_directory(&config.state_dir)?;
     let _lock = files::lock(&config.state_dir)?;
+    firewall_mode::mark_new_node(&config)?;
+    config.node_rules.firewall = firewall_mode::of(&config);
     let threads = std::thread::available_parallelism().map_or(1, usize::from).max(THREADS_MIN);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(threads).enable_all().build()?;

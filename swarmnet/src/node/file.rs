@@ -44,6 +44,11 @@ pub(crate) struct DeviceAddress {
     pub(crate) beside: Vec<Ipv4Addr>,
 }
 
+/// True if the state directory is that of a node in a swarm.
+pub(crate) fn has_membership(state_dir: &Path) -> bool {
+    NodeFile::path(state_dir).exists()
+}
+
 impl NodeFile {
     pub(crate) fn new(
         addresses: &NodeAddresses,

@@ -49,6 +49,7 @@ pub(crate) mod texts;
 pub(crate) use advertise::UserAddresses;
 pub(crate) use advertise::lacks_advertise_addr;
 pub(crate) use agent_role::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
+pub(crate) use file::has_membership;
 pub(crate) use identity::IdentityFiles;
 pub(crate) use new_cluster::identity as manager_identity;
 pub(crate) use renewal::has_ended;

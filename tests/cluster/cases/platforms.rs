@@ -13,5 +13,5 @@ pub(super) const CASES: &[Case] = &[
     gate("a_forced_update_runs_a_short_job_everywhere", Shared(platforms::a_forced_update_runs_a_short_job_everywhere)),
     full("check_config_names_unfit_hosts", Shared(platforms::check_config_names_unfit_hosts)),
     full("a_task_is_connected_by_hand", Shared(platforms::a_task_is_connected_by_hand)).matrix(),
-    gate("host_gateway_is_the_engines_without_an_overlay", Shared(platforms::host_gateway_is_the_engines_without_an_overlay)),
+    gate("host_gateway_is_the_engines", Shared(platforms::host_gateway_is_the_engines)),
 ];

@@ -117,11 +117,13 @@ fn has_way_out(lab: &Lab) -> bool {
     lab.beside("node02", "every", &["ping", "-c", "1", "-W", "2", CLIENT]).ok()
 }
 
-/// The operator's policy closes the way out, and nothing else.
+/// The operator's policy closes egress and published ports, until it has rules for them.
 fn a_forward_policy_counts(lab: &Lab) {
     let nft = |line: &str| lab.ok("node02", &["nft", line]);
     nft("table ip own { chain forward { type filter hook forward priority 0; policy drop; }; }");
     assert!(!has_way_out(lab));
+    wait_for("the closed port", || lab.curl("client", "http://node02:8110/").is_empty());
+    nft("add rule ip own forward ct status dnat accept");
     all_paths_work(lab);
     nft(r#"add rule ip own forward iifname "swg*" accept"#);
     nft(r#"add rule ip own forward oifname "swg*" ct state established,related accept"#);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{MESH_SELF, VMAC};
+use swarmnet_ebpf::abi::{DNAT_ADDR, MESH_SELF, VMAC};
 use swarmnet_ebpf::alias::{ALIAS_PREFIX, HOST_ALIASES};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
@@ -13,10 +13,14 @@ use swarmnet_ebpf::map::{
 
 use super::placeholder::Placeholders;
 use super::plan::Action;
-use super::{ALIAS_MTU, HOST_DEVICE, HOST_MAC, HOST_MTU, HOST_PEER, Pair, Uplink, observe};
+use super::{
+    ALIAS_MTU, HOST_DEVICE, HOST_MAC, HOST_MTU, HOST_PEER, Pair, Uplink, connections, observe,
+};
 use crate::dataplane::edit::Edit;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::endpoint_journal::JournalFile;
+use crate::error::chain;
+use crate::host_ports::port_owners::PortId;
 use crate::netlink::addr::Address;
 use crate::netlink::link::VethEnd;
 use crate::netlink::neighbor::Neighbor;
@@ -48,6 +52,10 @@ pub async fn apply(
         Action::Client(edit) => kernel.write::<AllowSrc>(edit),
         Action::Client6(edit) => kernel.write::<AllowSrc6>(edit),
         Action::Route6(edit) => kernel.write::<Routes6>(edit),
+        Action::KeepOutgoing(ports) => {
+            keep_outgoing(kernel, ports.clone()).await;
+            Ok(())
+        }
         Action::Port(edit) => kernel.write::<Ports>(edit),
         Action::Hold(at) => hold(placeholders, *at),
         Action::LetGo(at) => {
@@ -85,6 +93,10 @@ async fn shape_pair(kernel: &Kernel, pair: Pair) -> Result<(), ApplyError> {
     set_alias(kernel, ifindex, pair.alias).await?;
     netlink.set_host_route(HostRoute { addr, ifindex, source: pair.source }).await?;
     netlink.set_neighbor(Neighbor { ifindex, addr, mac: VMAC }).await?;
+    // The route has a next hop, because its packets get their original destination back.
+    netlink
+        .set_onlink_route(OnlinkRoute { net: DNAT_ADDR.into(), via: addr, ifindex, mtu: None })
+        .await?;
     if pair.ipv6 {
         sysctl::enable_bare_ipv6(HOST_DEVICE).map_err(ApplyError::Sysctl)?;
         forward(kernel, Family::Ipv6).await?;
@@ -122,8 +134,8 @@ async fn set_alias(
 /// device is no error.
 fn watch_uplink(kernel: &Kernel, index: u32, uplink: &Uplink) -> Result<(), ApplyError> {
     let name = uplink.name.as_str();
-    match kernel.plane.attach(uplink.hook, name, index) {
-        Ok(_) => Ok(()),
+    match uplink.hooks().iter().try_for_each(|it| kernel.plane.attach(*it, name, index).map(drop)) {
+        Ok(()) => Ok(()),
         Err(_) if nix::net::if_::if_nametoindex(name) != Ok(index) => Ok(()),
         Err(source) => Err(ApplyError::Uplink { name: name.to_owned(), source }),
     }
@@ -131,8 +143,20 @@ fn watch_uplink(kernel: &Kernel, index: u32, uplink: &Uplink) -> Result<(), Appl
 
 fn drop_uplink(kernel: &Kernel, index: u32) -> Result<(), ApplyError> {
     match observe::uplinks(kernel).get(&index) {
-        Some(uplink) => Ok(kernel.plane.detach(uplink.hook, &uplink.name, index)?),
+        Some(uplink) => Ok(uplink
+            .hooks()
+            .iter()
+            .try_for_each(|it| kernel.plane.detach(*it, &uplink.name, index))?),
         None => Ok(()),
+    }
+}
+
+/// Records the outgoing connections with these source ports; a failure does not keep the ports closed.
+async fn keep_outgoing(kernel: &Kernel, ports: BTreeSet<PortId>) {
+    let maps = kernel.maps.clone();
+    let kept = tokio::task::spawn_blocking(move || connections::keep_outgoing(&maps, &ports));
+    if let Ok(Err(error)) = kept.await {
+        tracing::warn!(error = chain(&error), "outgoing connections from new published ports end");
     }
 }
 

@@ -13,7 +13,7 @@ use swarmnet_model::network::publish::{PublishRules, in_both};
 use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
 use super::port_addresses::PortAddresses;
-use super::uplinks::uplinks;
+use super::uplinks::{outer_addresses, uplinks};
 use super::{HOST_DEVICE, Pair, State, Uplink, ipv6};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::ServiceKey;
@@ -22,6 +22,12 @@ use crate::endpoint_journal::Endpoint;
 use crate::floating::desired::address_key;
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::link::{Link, LinkKind};
+use crate::netlink::nft_ports::ServedPort;
+use crate::netlink::nft_rules::TableSpec;
+use crate::netlink::nft_table::Family;
+
+/// Most reserved ports: long ranges must leave ephemeral ports to the host's own connections.
+const RESERVED_MAX: usize = 8_192;
 
 /// Returns the desired state of ingress; empty until the node knows its own address.
 pub fn desired(inputs: &Inputs) -> State {
@@ -32,14 +38,15 @@ pub fn desired(inputs: &Inputs) -> State {
     state.conf = conf(inputs);
     let source = inputs.host_addr();
     let alias = inputs.node_addr().filter(|_| inputs.has_ipv6_underlay());
-    state.pair =
-        Some(Pair { up: true, program: true, source, ipv6: inputs.has_ipv6_egress(), alias });
+    state.pair = Some(Pair { up: true, program: true, source, ipv6: forwards_ipv6(inputs), alias });
     // The engine sets the forward policy to drop only if it finds forwarding switched off. A container
     // shows that the engine has had its turn.
     state.forwarding = inputs.local_endpoints().next().is_some();
     let outer = inputs.snapshot.outer_bridges(source);
     for (link, hook) in uplinks(&inputs.snapshot) {
-        state.uplinks.insert(link.index, Uplink { name: link.name.clone(), hook });
+        state
+            .uplinks
+            .insert(link.index, Uplink { name: link.name.clone(), hook, has_egress: true });
         let local = if is_local(inputs, link, &outer) { abi::IFACE_LOCAL } else { 0 };
         let (mac, flags) = (link.mac, abi::IFACE_UPLINK | local);
         state.uplink_ifaces.insert(link.index, Iface { mac, flags, ..Iface::default() });
@@ -47,6 +54,7 @@ pub fn desired(inputs: &Inputs) -> State {
     state.local_addrs = local_addrs(inputs);
     state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
     add_ports(inputs, &mut state);
+    state.reserved = state.reserved.into_iter().take(RESERVED_MAX).collect();
     if !state.clients6.is_empty() {
         let routes = inputs.routes6.iter().flat_map(|routes| routes.iter());
         state.routes6 =
@@ -54,6 +62,52 @@ pub fn desired(inputs: &Inputs) -> State {
     }
     add_mesh_targets(inputs, &mut state);
     state
+}
+
+/// Returns the inputs of swarmnet's firewall rules.
+pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
+    let outer_bridges = inputs.snapshot.outer_bridges(inputs.host_addr());
+    let bridges =
+        uplinks(&inputs.snapshot).map(|(link, _)| link).filter(|it| it.kind == LinkKind::Bridge);
+    let node_bridges = bridges.filter(|bridge| !is_local(inputs, bridge, &outer_bridges));
+    TableSpec {
+        pool: inputs.pool,
+        host: inputs.host_addr(),
+        vxlan_port: inputs.data_path_port(),
+        published,
+        filtered: filtered(inputs).collect(),
+        guest_bridges: inputs.snapshot.guest_bridges(),
+        node_bridges: node_bridges.map(|bridge| bridge.name.clone()).collect(),
+        outer_bridges,
+        protected: inputs.snapshot.protected,
+        forwards_ipv6: forwards_ipv6(inputs),
+        has_endpoints: inputs.local_endpoints().next().is_some(),
+        ipv6_underlay: inputs.has_ipv6_underlay(),
+    }
+}
+
+fn filtered(inputs: &Inputs) -> impl Iterator<Item = Family> {
+    Family::BOTH.into_iter().filter(|family| inputs.node_rules.filters(*family))
+}
+
+/// True if IPv6 packets of tasks or clients pass the host's stack. Open connections need this way also
+/// after the last foreign rule has gone, and for their resets after the last port has gone.
+fn forwards_ipv6(inputs: &Inputs) -> bool {
+    let is_filtered = inputs.node_rules.filters(Family::Ipv6);
+    let has_ports = || !published(inputs).is_empty();
+    let is_needed = match inputs.snapshot.ipv6.gateways_device {
+        Some(_) => is_filtered || has_ports(),
+        None => is_filtered && has_ports(),
+    };
+    let has_address = || {
+        let floating = inputs.services().flat_map(|it| it.publish.floating.iter().copied());
+        outer_addresses(&inputs.snapshot)
+            .iter()
+            .map(|it| it.0)
+            .chain(floating)
+            .any(|it| it.is_ipv6())
+    };
+    inputs.has_ipv6_egress() || is_needed && has_address()
 }
 
 /// True if a service or this node allows IPv6 clients by their address: only then do routes count.
@@ -101,6 +155,9 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
         vxlan_port: decap_port(inputs),
         wx_if: encrypted.filter(|_| inputs.encrypts()).map_or(0, |link| link.index),
         has_floating: inputs.services().any(|it| !it.publish.floating.is_empty()).into(),
+        netfilter: filtered(inputs)
+            .map(|it| it.pick(abi::NETFILTER_IPV4, abi::NETFILTER_IPV6))
+            .sum(),
         alias_key: ipv6::alias_key(&inputs.view),
     })
 }
@@ -151,6 +208,9 @@ fn add_port(
     rules: &PublishRules,
 ) {
     let mut flags = if rules.prefer.is_some() { abi::PORT_LOCAL_PREF } else { 0 };
+    if port.mode == PublishMode::Host {
+        flags |= abi::PORT_HOST_MODE;
+    }
     if rules.sticky {
         flags |= abi::PORT_STICKY;
     }

@@ -1,114 +1,171 @@
-//! Keeps the firewall rules in place that tasks need for their way out.
+//! Keeps swarmnet's firewall rules in place, and watches for rules of the operator.
 //!
-//! Published ports and overlay packets need no rule of ours, except for clients that come out of
-//! IPsec. After `nft flush ruleset`, tasks lack their way to the outside and their isolation from
-//! containers behind local bridges, until the next check. The rules are checked when the wanted
-//! rules change, and when the kernel reports a change of any rule.
+//! ```text
+//!   change of a rule ─► watch_foreign ─► reconcile loop ─► maps ─► TableSpec ─► keep_own ─► nft, iptables, conntrack
+//! ```
 
+use std::future::pending;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::watch;
+use swarmnet_ebpf::map::Maps;
+use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
+use super::connections::{self, ConnectionError};
+use crate::error::chain;
+use crate::firewall::read::read;
 use crate::netlink::forwarding::NoRoutingTables;
-use crate::netlink::masquerade::MasqueradedNetworks;
 use crate::netlink::monitor::{ChangeSignal, Subject};
+use crate::netlink::nft::{self, FirewallError};
 use crate::netlink::nft_rules::TableSpec;
-use crate::netlink::{iptables, nft};
+use crate::netlink::nft_table::Family;
+use crate::netlink::{iptables, sysctl};
 
-/// Shortest pause between two checks of unchanged wishes; a check costs a few short-lived processes.
-const PAUSE_MIN: Duration = Duration::from_secs(5);
+/// Shortest pause between two checks; a check costs a few short-lived processes.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+/// Pause between two checks after a failure, and where rules can change without a report.
+const POLL_PERIOD: Duration = Duration::from_secs(3);
 /// Longest pause between two checks while the kernel reports no change.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
-/// Shortest pause between two readings of other programs' rules; a reading costs two more processes.
-const READ_OTHERS_EVERY: Duration = Duration::from_secs(60);
+/// Pause after a check, as a multiple of its duration: a ban list may be long, and change all the time.
+const REST_FACTOR: u32 = 4;
 
-/// Keeps the wanted rules in place until `stop`; `None` leaves the firewall alone.
-pub async fn run(mut wanted: watch::Receiver<Option<TableSpec>>, stop: CancellationToken) {
-    let monitor = open_monitor().await;
-    let mut no_routing = NoRoutingTables::default();
-    let (mut failing, mut may_differ) = (false, true);
-    let (mut last, mut masqueraded, mut read_at) =
-        (None, MasqueradedNetworks::default(), Instant::now());
-    loop {
-        let spec = wanted.borrow_and_update().clone();
-        if last != spec || may_differ && read_at.elapsed() >= READ_OTHERS_EVERY {
-            masqueraded = read_others(spec.as_ref()).await;
-            (read_at, may_differ) = (Instant::now(), false);
-            last.clone_from(&spec);
-        }
-        if let Some(spec) = spec {
-            let spec = TableSpec { masqueraded: masqueraded.clone(), ..spec };
-            failing = assert_rules(&spec, &mut no_routing, failing).await;
-        }
-        let until_reading = READ_OTHERS_EVERY.saturating_sub(read_at.elapsed());
-        let longest = if may_differ { until_reading } else { PAUSE_MAX };
-        let rules = rules_may_differ(monitor.as_ref().filter(|_| !failing), longest);
-        let changed = async {
-            tokio::select! {
-                changed = wanted.changed() => changed.map(|()| false),
-                changed = rules => Ok(changed),
+/// Reports of the kernel about rules and blackhole routes; `None` if it has refused a socket.
+struct RuleChanges(Option<[ChangeSignal; 2]>);
+
+impl RuleChanges {
+    fn open() -> Self {
+        let [rules, routes] = [Subject::Firewall, Subject::Blackholes].map(ChangeSignal::open);
+        Self(rules.ok().zip(routes.ok()).map(Into::into))
+    }
+
+    /// Waits until the rules may have changed.
+    async fn next(&self) {
+        let Some([rules, routes]) = &self.0 else { return sleep(POLL_PERIOD).await };
+        let legacy = async {
+            sleep(POLL_PERIOD).await;
+            while !Family::BOTH.into_iter().any(iptables::has_legacy_tables) {
+                sleep(POLL_PERIOD).await;
             }
         };
-        match stop.run_until_cancelled(changed).await {
-            None | Some(Err(_)) => return,
-            Some(Ok(changed)) => may_differ |= changed,
+        tokio::select! {
+            _ = rules.next() => {}
+            _ = routes.next() => {}
+            _ = timeout(PAUSE_MAX, legacy) => {}
         }
     }
 }
 
-/// Opens a monitor of the rules. Returns `None` if rules can change without a report: the older
-/// variant of iptables (legacy) does not use nftables.
-async fn open_monitor() -> Option<ChangeSignal> {
-    if iptables::is_legacy().await {
-        return None;
+/// Reads the IP versions with foreign rules. Returns them, and the loop that keeps them up to date and
+/// notifies `changed`.
+pub async fn watch_foreign(
+    changed: Arc<Notify>,
+) -> (watch::Receiver<Vec<Family>>, impl Future<Output = ()>) {
+    let changes = RuleChanges::open();
+    let rules = read().await;
+    let mut is_unread = rules.unread.is_some();
+    let (families_tx, families_rx) = watch::channel(rules.foreign_families());
+    let follow = async move {
+        loop {
+            if is_unread {
+                sleep(POLL_PERIOD).await
+            } else {
+                changes.next().await
+            }
+            let (began, rules) = (Instant::now(), read().await);
+            let families = rules.foreign_families();
+            is_unread = rules.unread.is_some();
+            if families_tx.send_replace(families.clone()) != families {
+                let [ipv4, ipv6] = Family::BOTH.map(|it| rules.foreign(it));
+                tracing::info!(?ipv4, ?ipv6, "foreign firewall rules");
+                changed.notify_one();
+            }
+            drop(rules);
+            // A first rule must not wait.
+            let rest = if families.is_empty() { PAUSE_MIN } else { began.elapsed() * REST_FACTOR };
+            sleep(rest.max(PAUSE_MIN)).await;
+        }
+    };
+    (families_rx, follow)
+}
+
+/// Keeps the wanted rules in place; `None` leaves the firewall alone.
+pub async fn keep_own(
+    mut wanted: watch::Receiver<Option<TableSpec>>,
+    maps: watch::Receiver<Option<Maps>>,
+) {
+    let (changes, mut no_routing) = (RuleChanges::open(), NoRoutingTables::default());
+    let (mut last_failure, mut has_table6) = (None, true);
+    loop {
+        let (spec, began) = (wanted.borrow_and_update().clone(), Instant::now());
+        let maps = maps.borrow().clone();
+        let mut failure = None;
+        if let Some((spec, maps)) = spec.as_ref().zip(maps) {
+            let needs_table6 = spec.families().any(|it| it == Family::Ipv6);
+            has_table6 = needs_table6 || has_table6 && nft::remove_table6().await.is_err();
+            failure = ensure(spec, maps, &mut no_routing).await.err();
+        }
+        if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
+            tracing::warn!(error, "firewall rules for egress and published ports are not complete");
+        }
+        last_failure = failure;
+        let due = async {
+            sleep((began.elapsed() * REST_FACTOR).clamp(PAUSE_MIN, POLL_PERIOD)).await;
+            match (&spec, &last_failure) {
+                (None, _) => pending().await,
+                (_, Some(_)) => sleep(POLL_PERIOD).await,
+                (_, None) => changes.next().await,
+            }
+        };
+        tokio::select! {
+            changed = wanted.changed() => if changed.is_err() { return },
+            () = due => {}
+        }
     }
-    let opened = ChangeSignal::open(Subject::Firewall);
-    opened.inspect_err(|error| tracing::debug!(%error, "looking at the firewall by the clock")).ok()
 }
 
-/// Waits for the next check; returns false if the kernel has reported no change until then.
-async fn rules_may_differ(monitor: Option<&ChangeSignal>, longest: Duration) -> bool {
-    sleep(PAUSE_MIN).await;
-    let Some(monitor) = monitor else { return true };
-    timeout(longest.saturating_sub(PAUSE_MIN), monitor.next()).await.is_ok()
+async fn ensure(
+    spec: &TableSpec,
+    maps: Maps,
+    no_routing: &mut NoRoutingTables,
+) -> Result<(), String> {
+    let is_written = write_rules(spec, no_routing).await.map_err(|error| chain(&error))?;
+    let spec = spec.clone();
+    let adjust = move || -> Result<(), ConnectionError> {
+        if !spec.filtered.is_empty() {
+            sysctl::accept_unknown_tcp_windows()?;
+            if let connections @ 1.. = connections::move_to_netfilter(&maps, &spec)? {
+                tracing::info!(connections, "open connections pass the firewall from now on");
+            }
+        }
+        if is_written { connections::delete_stale(&maps) } else { Ok(()) }
+    };
+    spawn_blocking(adjust).await.map_err(|error| chain(&error))?.map_err(|error| chain(&error))
 }
 
-/// Returns the networks that other programs masquerade. They matter only for published ports.
-async fn read_others(spec: Option<&TableSpec>) -> MasqueradedNetworks {
-    if spec.is_none_or(|spec| spec.published.is_empty()) {
-        return MasqueradedNetworks::default();
-    }
-    nft::masqueraded().await.unwrap_or_else(|error| {
-        tracing::debug!(%error, "reading the firewall rules of other programs");
-        MasqueradedNetworks::default()
-    })
-}
-
-/// Writes the rules and returns true on failure; only the first of several failures in a row is
-/// logged as a warning.
-async fn assert_rules(spec: &TableSpec, no_routing: &mut NoRoutingTables, failing: bool) -> bool {
+/// Writes the rules that differ, also after a failure of others; returns true if the nft table has differed.
+async fn write_rules(
+    spec: &TableSpec,
+    no_routing: &mut NoRoutingTables,
+) -> Result<bool, FirewallError> {
     let table = nft::ensure_table(spec).await;
-    let accepts = iptables::ensure_accepts(spec).await;
+    let accepts = iptables::ensure_accepts(spec.forwards_ipv6).await;
     if matches!(table, Ok(true)) {
         tracing::info!(action = "table swarmnet written", "firewall");
     }
-    if let Ok(added @ 1..) = accepts {
-        tracing::info!(added, action = "accepts added to DOCKER-USER", "firewall");
+    if matches!(accepts, Ok(true)) {
+        tracing::info!(action = "chain SWARMNET-FORWARD written", "firewall");
     }
-    let error = table.err().or(accepts.err()).or(no_routing.keep(&spec.outer_bridges).await.err());
-    if let Some(error) = error.as_ref().filter(|_| !failing) {
-        tracing::warn!(%error, "tasks may not reach the outside: firewall rules not written");
-    }
-    error.is_some()
+    accepts.and(no_routing.keep(&spec.outer_bridges).await).and(table)
 }
 
 /// Removes our firewall rules.
 ///
 /// # Errors
 /// Error of the first program (`iptables`, `nft`) that refused.
-pub async fn remove() -> Result<(), nft::FirewallError> {
+pub async fn remove() -> Result<(), FirewallError> {
     iptables::remove_accepts().await?;
     nft::remove_table().await
 }

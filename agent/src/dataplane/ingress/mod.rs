@@ -3,7 +3,7 @@
 //!
 //! Owns: the programs on uplinks, the pair `swn-host`/`swn-hostp` with its routes and neighbour, the
 //! maps `ports`, `allow_src`, `mesh_local`, `local_addrs`, those for IPv6, `conf` and the uplinks in `ifaces`; placeholder
-//! sockets and reserved local ports; the firewall rules for the way out. Does not own: backends.
+//! sockets and reserved local ports; the firewall rules for egress and for clients. Does not own: backends.
 //!
 //! A published port needs no listener: a placeholder socket, bound and not listening, keeps other
 //! programs from taking the port. If a program of the host has a port already, the mesh leaves the
@@ -11,6 +11,7 @@
 
 pub mod apply;
 pub mod claim;
+pub mod connections;
 pub mod desired;
 pub mod firewall;
 pub mod floating;
@@ -20,6 +21,7 @@ pub mod observe;
 pub mod placeholder;
 pub mod plan;
 pub mod port_addresses;
+pub mod served_ports;
 pub mod uplinks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +82,14 @@ pub struct Uplink {
     pub name: String,
     /// Program to attach: it depends on the header in front of the IP header.
     pub hook: Hook,
+    /// True if the device also has the program at its egress.
+    pub has_egress: bool,
+}
+
+impl Uplink {
+    pub fn hooks(&self) -> [Hook; 2] {
+        [self.hook, Hook::UplinkEgress]
+    }
 }
 
 impl Brief for Uplink {
@@ -101,7 +111,7 @@ pub struct Pair {
     pub program: bool,
     /// Source of the host's own packets into the mesh.
     pub source: Option<Ipv4Addr>,
-    /// True if the host forwards IPv6 packets of tasks through the pair.
+    /// True if the host forwards IPv6 packets of tasks or clients through the pair.
     pub ipv6: bool,
     /// Alias of a node with an IPv6 address: the pair has this address, and the route to all aliases.
     pub alias: Option<Ipv4Addr>,

@@ -55,7 +55,8 @@ pub fn uplinks(kernel: &Kernel) -> BTreeMap<u32, Uplink> {
     let links = kernel.snapshot.links.values();
     links
         .filter_map(|link| {
-            let uplink = Uplink { name: link.name.clone(), hook: hook_on(link.index)? };
+            let has_egress = kernel.has_program(Hook::UplinkEgress, link.index);
+            let uplink = Uplink { name: link.name.clone(), hook: hook_on(link.index)?, has_egress };
             Some((link.index, uplink))
         })
         .collect()
@@ -71,6 +72,7 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
     snapshot
         .neighbors_of(host.index)
         .find(|neighbor| neighbor.addr == MESH_SELF && neighbor.mac == VMAC)?;
+    snapshot.routes.dnat_device.filter(|index| *index == host.index)?;
     Some(Pair {
         up: host.up && peer.up,
         program: kernel.has_program(Hook::HostPair, peer.index),
@@ -87,7 +89,7 @@ fn pair(kernel: &Kernel) -> Option<Pair> {
     })
 }
 
-/// Returns the uplinks that ignore their router because of `ipv6-egress`.
+/// Returns the uplinks that ignore their router because the host forwards IPv6.
 pub fn uplinks_without_router(kernel: &Kernel) -> impl Iterator<Item = &str> {
     let names = super::uplinks::uplinks(&kernel.snapshot).map(|(link, _)| link.name.as_str());
     names.filter(|name| sysctl::has_lost_router_advertisements(name))

@@ -33,11 +33,11 @@ impl Placeholders {
     /// # Errors
     /// Another program has the port.
     pub fn hold(&mut self, at: PortAddress) -> io::Result<()> {
-        let in_the_way = |held: &PortAddress| {
-            (held.protocol, held.port) == (at.protocol, at.port)
-                && held.address.is_unspecified() != at.address.is_unspecified()
-        };
-        self.held.retain(|held, _| !in_the_way(held));
+        let is_other_kind =
+            |held: &PortAddress| held.address.is_unspecified() != at.address.is_unspecified();
+        for in_the_way in Vec::from_iter(self.of_port(at).filter(is_other_kind)) {
+            self.let_go(in_the_way);
+        }
         if let Entry::Vacant(place) = self.held.entry(at) {
             let socket = place.insert(bind(at)?).as_ref().filter(|_| at.protocol == TCP);
             if let Some(Err(error)) = socket.map(show_as_listener) {
@@ -50,8 +50,14 @@ impl Placeholders {
     /// True if we hold the port or could bind it at all addresses.
     pub fn is_free(&self, protocol: u8, port: u16) -> bool {
         let at = PortAddress { protocol, address: Ipv4Addr::UNSPECIFIED, port };
-        let mut held = self.held.keys().map(|held| (held.protocol, held.port));
-        held.any(|held| held == (protocol, port)) || bind(at).is_ok()
+        self.of_port(at).next().is_some() || bind(at).is_ok()
+    }
+
+    /// Returns the placeholders of a port, at all addresses.
+    fn of_port(&self, at: PortAddress) -> impl Iterator<Item = PortAddress> {
+        let [first, last] = [Ipv4Addr::UNSPECIFIED, Ipv4Addr::BROADCAST]
+            .map(|address| PortAddress { address, ..at });
+        self.held.range(first..=last).map(|(held, _)| *held)
     }
 
     /// Closes the placeholder of a port.

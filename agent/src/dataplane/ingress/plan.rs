@@ -1,5 +1,6 @@
 //! Pure: (desired, observed) → actions for published ports.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use swarmnet_ebpf::abi::{
@@ -8,6 +9,7 @@ use swarmnet_ebpf::abi::{
 
 use super::{Pair, State, Uplink};
 use crate::dataplane::edit::Edit;
+use crate::host_ports::port_owners::PortId;
 use crate::netlink::nft_rules::PortAddress;
 
 /// Change of the ingress state in the kernel.
@@ -25,19 +27,24 @@ pub enum Action {
     Client(Edit<AllowKey, u32>),
     Client6(Edit<Prefix6Key, u32>),
     Route6(Edit<Prefix6Key, u32>),
+    /// Ports that are about to be published: outgoing connections may have them as source ports.
+    KeepOutgoing(BTreeSet<PortId>),
     Port(Edit<PortKey, Port>),
     Hold(PortAddress),
     LetGo(PortAddress),
     /// All reserved ports: the kernel replaces the list as a whole.
-    Reserve(std::collections::BTreeSet<u16>),
+    Reserve(BTreeSet<u16>),
 }
 
 impl Action {
     pub fn is_removal(&self) -> bool {
         match self {
-            Self::Pair(_) | Self::Conf(_) | Self::Forwarding | Self::Hold(_) | Self::Reserve(_) => {
-                false
-            }
+            Self::Pair(_)
+            | Self::Conf(_)
+            | Self::Forwarding
+            | Self::KeepOutgoing(_)
+            | Self::Hold(_)
+            | Self::Reserve(_) => false,
             Self::LetGo(_) => true,
             Self::LocalAddr(edit) => edit.is_removal(),
             Self::LocalAddr6(edit) => edit.is_removal(),
@@ -79,6 +86,9 @@ impl fmt::Display for Action {
                 key.port, key.proto, port.svc, port.target_port
             ),
             Self::Port(Edit::Remove(key)) => write!(f, "port remove {}/{}", key.port, key.proto),
+            Self::KeepOutgoing(ports) => {
+                write!(f, "outgoing connections kept, ports={}", ports.len())
+            }
             Self::Hold(at) => write!(f, "placeholder set {at}"),
             Self::LetGo(at) => write!(f, "placeholder remove {at}"),
             Self::Reserve(ports) => write!(f, "reserved ports set {ports:?}"),
@@ -119,6 +129,9 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     actions.extend(edits.map(Action::Client));
     actions.extend(Edit::between(&desired.routes6, &observed.routes6).map(Action::Route6));
     actions.extend(Edit::between(&desired.clients6, &observed.clients6).map(Action::Client6));
+    let new = desired.ports.keys().filter(|key| !observed.ports.contains_key(key));
+    let new: BTreeSet<PortId> = new.map(|key| (key.proto, key.port.port())).collect();
+    actions.extend((!new.is_empty()).then_some(Action::KeepOutgoing(new)));
     let edits = Edit::between(&desired.ports, &observed.ports);
     actions.extend(edits.map(Action::Port));
     actions.extend(desired.held.difference(&observed.held).copied().map(Action::Hold));
@@ -158,7 +171,7 @@ mod tests {
             }
             if bit(3) == 1 {
                 let (name, hook) = ("eth0".to_owned(), Hook::Uplink);
-                state.uplinks.insert(2, Uplink { name, hook });
+                state.uplinks.insert(2, Uplink { name, hook, has_egress: true });
                 state.uplink_ifaces.insert(2, Iface::default());
                 state.local_addrs.insert(Be32::ZERO, 2);
             }
@@ -187,6 +200,7 @@ mod tests {
             Action::MeshTarget(edit) => edit.fold(&mut state.mesh_local),
             Action::Client(edit) => edit.fold(&mut state.clients),
             Action::Port(edit) => edit.fold(&mut state.ports),
+            Action::KeepOutgoing(_) => {}
             Action::Hold(port) => {
                 state.held.insert(port);
             }
@@ -217,6 +231,7 @@ mod tests {
         let text: Vec<_> = plan(&states[4], &states[0]).iter().map(ToString::to_string).collect();
         expect![[r#"
             client set 0.0.0.0/0 service=1
+            outgoing connections kept, ports=1
             port set 30000/6 service=1 target=0
             placeholder set 30000/tcp
             reserved ports set {30000}"#]]

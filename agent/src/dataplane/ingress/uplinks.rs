@@ -3,15 +3,19 @@
 //! A published port answers on every address of the node, for every client: machines behind any
 //! network card, VPN or VLAN, and containers and virtual machines behind the host's own bridges.
 
+use std::net::IpAddr;
+
 use swarmnet_ebpf::hook::Hook;
 
-use crate::netlink::link::{Framing, Link, LinkKind};
+use crate::netlink::link::{Framing, Link, LinkKind, is_engine_bridge};
 use crate::netlink::monitor::HostChange;
 use crate::netlink::snapshot::Snapshot;
 
 /// Name prefixes of our own devices. The last two belong to far ends of veth pairs that the engine
 /// has not moved yet.
 const OWN: [&str; 6] = ["swn-", "swd", "swo", "swg", "swpo", "swpg"];
+/// Most addresses of a device and an IP version that [`outer_addresses`] returns.
+const ADDRESSES_MAX: usize = 4;
 
 /// Returns the uplinks among the host's devices, with the program that reads their frames.
 pub fn uplinks(snapshot: &Snapshot) -> impl Iterator<Item = (&Link, Hook)> {
@@ -23,6 +27,19 @@ pub fn uplinks(snapshot: &Snapshot) -> impl Iterator<Item = (&Link, Hook)> {
     let ends_here = move |link: &Link| link.master.is_none_or(is_vrf);
     let links = snapshot.links.values().filter(move |link| link.up && ends_here(link));
     links.filter_map(|link| Some((link, hook(link)?)))
+}
+
+/// Returns some addresses of each device by which other machines reach the host, with its name.
+pub fn outer_addresses(snapshot: &Snapshot) -> Vec<(IpAddr, String)> {
+    let links = uplinks(snapshot).filter(|(link, _)| !is_engine_bridge(&link.name));
+    let of_link = |(link, _): (&Link, Hook)| -> Vec<(IpAddr, String)> {
+        let ipv4 = snapshot.addresses.iter().filter(|it| it.ifindex == link.index);
+        let ipv6 = snapshot.ipv6.addresses.iter().filter(|(_, index)| **index == link.index);
+        let ipv4 = ipv4.map(|it| IpAddr::V4(it.addr)).take(ADDRESSES_MAX);
+        let ipv6 = ipv6.map(|(address, _)| IpAddr::V6(*address)).take(ADDRESSES_MAX);
+        ipv4.chain(ipv6).map(|address| (address, link.name.clone())).collect()
+    };
+    links.flat_map(of_link).collect()
 }
 
 /// True if the change may affect uplinks or addresses. Veths of starting and ending containers do

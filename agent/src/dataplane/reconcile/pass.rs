@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{IFACE_LOCAL, PORT_OF_HOST, Port, PortKey};
-use swarmnet_ebpf::map::{Maps, Netns};
+use swarmnet_ebpf::map::{MapError, Maps, Netns};
 use swarmnet_ebpf::program::Dataplane;
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::view::assigned;
@@ -41,11 +40,10 @@ use crate::floating::FloatingAddresses;
 use crate::host_ports::owners_file;
 use crate::host_ports::port_owners::{Owner, PortOwners};
 use crate::managers::received_view::ReceivedView;
-use crate::netlink::link::{Link, LinkKind};
-use crate::netlink::masquerade::MasqueradedNetworks;
-use crate::netlink::nft_rules::{PortAddress, TableSpec};
+use crate::netlink::nft_rules::TableSpec;
+use crate::netlink::nft_table::Family;
 use crate::netlink::snapshot::Snapshot;
-use crate::netlink::{Netlink, netns};
+use crate::netlink::{Netlink, netns, nft};
 
 /// Highest number of rounds per pass. A pass needs three: for devices, for the map entries with
 /// their indexes, and to see that no change is left.
@@ -77,6 +75,8 @@ pub(crate) struct ReconcilerParts {
     /// Network namespace of the resolver's sockets.
     pub(crate) resolver: Arc<Namespace>,
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
+    /// IP versions for which the host has firewall rules of the operator.
+    pub(crate) foreign_rules: watch::Receiver<Vec<Family>>,
     pub(crate) floating: FloatingAddresses,
     pub(crate) mtu: watch::Sender<u32>,
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
@@ -118,6 +118,8 @@ pub struct Reconciler {
     /// Network namespaces of running tasks; `tracking` removes Docker's DNS rules there.
     pub(crate) sandboxes: watch::Sender<BTreeSet<PathBuf>>,
     pub(crate) firewall: watch::Sender<Option<TableSpec>>,
+    /// IP versions for which the host has firewall rules of the operator.
+    pub(crate) foreign_rules: watch::Receiver<Vec<Family>>,
     pub(crate) underlay: Underlay,
     pub(crate) routes6: HostRoutes6,
     pub(crate) floating: FloatingAddresses,
@@ -155,6 +157,7 @@ impl Reconciler {
             names,
             resolver,
             firewall,
+            foreign_rules,
             floating,
             mtu,
             routes,
@@ -205,6 +208,7 @@ impl Reconciler {
             cookies: Arc::default(),
             sandboxes,
             firewall,
+            foreign_rules,
             floating,
             underlay: Underlay::default(),
             routes6: HostRoutes6::default(),
@@ -339,42 +343,26 @@ impl Reconciler {
         }
     }
 
-    /// Sends the published ports to the firewall loop.
-    pub(crate) fn tell_firewall(&mut self, inputs: &Inputs) {
-        let wanted = ingress::desired::desired(inputs);
-        let addresses = |is_meant: fn(&Port) -> bool| {
-            let meant = wanted.ports.iter().filter(|(_, port)| is_meant(port));
-            let at = |key: &PortKey| PortAddress {
-                protocol: key.proto,
-                address: key.addr.addr(),
-                port: key.port.port(),
-            };
-            meant.map(|(key, _)| at(key)).collect()
-        };
-        let leads_to_nodes = |link: &&Link| {
-            let device = wanted.uplink_ifaces.get(&link.index);
-            link.kind == LinkKind::Bridge && device.is_some_and(|d| d.flags & IFACE_LOCAL == 0)
-        };
-        let node_bridges = inputs.snapshot.links.values().filter(leads_to_nodes);
-        let spec = TableSpec {
-            pool: self.pool,
-            host: inputs.host_addr(),
-            vxlan_port: inputs.data_path_port(),
-            published: addresses(|port| port.flags & PORT_OF_HOST == 0),
-            of_host: addresses(|port| port.flags & PORT_OF_HOST != 0),
-            outer_bridges: inputs.snapshot.outer_bridges(inputs.host_addr()),
-            node_bridges: node_bridges.map(|link| link.name.clone()).collect(),
-            protected: inputs.snapshot.protected,
-            ipv6_egress: inputs.has_ipv6_egress(),
-            has_endpoints: wanted.forwarding,
-            ipv6_underlay: inputs.has_ipv6_underlay(),
-            masqueraded: MasqueradedNetworks::default(),
-        };
+    /// Writes the table for IPv6 before the programs leave its first clients to the host's stack, which
+    /// would refuse them. The firewall loop repeats and reports a failure.
+    pub(crate) async fn prepare_firewall(&self, inputs: &Inputs) {
+        let told = self.firewall.borrow().clone().filter(|it| !it.forwards_ipv6);
+        let spec = told.map(|it| ingress::desired::table(inputs, it.published));
+        if let Some(spec) = spec.filter(|it| it.forwards_ipv6) {
+            _ = nft::ensure_table(&spec).await;
+        }
+    }
+
+    /// Sends the ports that the maps have now to the firewall loop.
+    pub(crate) fn tell_firewall(&self, inputs: &Inputs, maps: &Maps) -> Result<(), MapError> {
+        let spec =
+            ingress::desired::table(inputs, ingress::served_ports::read(maps, &inputs.view)?);
         self.firewall.send_if_modified(|current| {
             let changed = current.as_ref() != Some(&spec);
             *current = Some(spec);
             changed
         });
+        Ok(())
     }
 
     pub(crate) async fn loaded(&mut self) -> Result<Arc<Dataplane>, String> {

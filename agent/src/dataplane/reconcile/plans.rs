@@ -243,7 +243,12 @@ impl Plans {
     pub fn unsettled(&self, refused: usize) -> Option<&Action> {
         use ingress::plan::Action as Ingress;
         let tried = |action: &Action| {
-            matches!(action, Action::Ingress(Ingress::Hold(_) | Ingress::Uplink(Edit::Set(..))))
+            matches!(
+                action,
+                Action::Ingress(
+                    Ingress::Hold(_) | Ingress::KeepOutgoing(_) | Ingress::Uplink(Edit::Set(..))
+                )
+            )
         };
         self.actions.iter().filter(|action| !tried(action)).nth(refused)
     }

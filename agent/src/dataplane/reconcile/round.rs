@@ -114,7 +114,7 @@ impl Reconciler {
             return Ok(Some("an address is claimed twice".to_owned()));
         }
         if round.host {
-            self.tell_firewall(&round.inputs);
+            self.prepare_firewall(&round.inputs).await;
             self.mtu.send_replace(round.inputs.attachment_mtu());
             self.tell_routes(kernel);
         }
@@ -123,10 +123,14 @@ impl Reconciler {
         if round.part.is_none() {
             self.earlier_obstacles = std::mem::take(&mut self.obstacles);
         }
-        let Refusals { entries: refused, tunnel } = match plans.is_empty() {
-            true => Refusals::default(),
-            false => self.apply(kernel, &plans, round.part.is_none()).await?,
+        let applied = match plans.is_empty() {
+            true => Ok(Refusals::default()),
+            false => self.apply(kernel, &plans, round.part.is_none()).await,
         };
+        if round.host {
+            self.tell_firewall(&round.inputs, &kernel.maps).map_err(|e| chain(&e))?;
+        }
+        let Refusals { entries: refused, tunnel } = applied?;
         let lasting = refused + usize::from(tunnel.is_some());
         if tunnel.is_none() && plans.in_order().any(Action::changes_tunnel) {
             // The next round must read the host, for the key and the index of the device.
@@ -171,6 +175,7 @@ impl Reconciler {
             *received = newest;
         }
         self.memory.seen = Some((Arc::clone(&kernel), Instant::now()));
+        Arc::make_mut(&mut self.node_rules).foreign_rules.clone_from(&self.foreign_rules.borrow());
         let mut inputs = self.inputs(received, &kernel);
         self.underlay.follow(&self.netlink, &inputs).await;
         inputs.ways = Arc::clone(self.underlay.ways());

@@ -134,6 +134,7 @@ impl World {
                     sandbox: Some(PathBuf::from("/s")),
                     resolver_prefix: None,
                     upstreams: Vec::new(),
+                    has_net_admin: false,
                     encrypted: false,
                     ipv6_egress: false,
                 };

@@ -1,5 +1,6 @@
 //! Applies planned changes to host sides and their map entries.
 
+use swarmnet_ebpf::abi::NEXT_HOP;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Askers, Ifaces, Netns};
 
@@ -8,6 +9,7 @@ use super::resolver::lead_there;
 use super::{HostSide, hook_of};
 use crate::dataplane::edit::Edit;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::netlink::addr::Address;
 use crate::netlink::neighbor::Neighbor;
 use crate::netlink::route::HostRoute;
 use crate::netlink::sysctl;
@@ -45,6 +47,9 @@ async fn shape(kernel: &Kernel, name: &str, side: &HostSide) -> Result<(), Apply
     let others = kernel.snapshot.routes_of(ifindex).filter(|route| route.addr != reach.addr);
     for route in others {
         netlink.delete_host_route(*route).await?;
+    }
+    if reach.has_address {
+        netlink.add_address(Address { ifindex, addr: NEXT_HOP, prefix: 32 }).await?;
     }
     let route = HostRoute { addr: reach.addr, ifindex, source: reach.source };
     netlink.set_host_route(route).await?;

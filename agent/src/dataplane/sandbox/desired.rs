@@ -5,11 +5,14 @@ use std::path::PathBuf;
 
 use swarmnet_ebpf::abi::{self, Asker, Be32, Iface, NetnsValue, Subnet};
 use swarmnet_model::PublishMode;
+use swarmnet_model::labels::container::ContainerOptions;
+use swarmnet_model::task::container::has_net_admin;
 
 use super::{GatewayRoute, HostSide, State};
 use crate::dataplane::inputs::Inputs;
 use crate::endpoint_journal::Endpoint;
 use crate::netlink::link::Link;
+use crate::netlink::nft_table::Family;
 
 /// Returns the desired state for the joined endpoints. Endpoints without a device are left out,
 /// because only a new Join can give a running container a new device.
@@ -65,6 +68,10 @@ fn host_side(inputs: &Inputs, endpoint: &Endpoint, link: &Link) -> HostSide {
         addr: endpoint.address.ip(),
         source: inputs.host_addr(),
         mac: endpoint.mac,
+        // Programs list the addresses of their host, so it gets these only with foreign rules. They stay,
+        // because a device loses its routes with its last address.
+        has_address: inputs.node_rules.foreign_rules.contains(&Family::Ipv4)
+            || inputs.snapshot.next_hops.contains(&link.index),
     });
     HostSide {
         ifindex: link.index,
@@ -80,6 +87,9 @@ fn iface(inputs: &Inputs, endpoint: &Endpoint) -> Iface {
     let mut flags = 0;
     if endpoint.is_gateway() {
         flags |= abi::IFACE_GW;
+    }
+    if !endpoint.is_gateway() && is_router(inputs, endpoint) {
+        flags |= abi::IFACE_ROUTER;
     }
     if endpoint.internal {
         flags |= abi::IFACE_INTERNAL;
@@ -107,6 +117,14 @@ fn iface(inputs: &Inputs, endpoint: &Endpoint) -> Iface {
 fn asker(endpoint: &Endpoint, link: &Link) -> Asker {
     let addr = Be32::new(endpoint.address.ip());
     Asker { ifindex: link.index, addr, mac: endpoint.mac, ..Asker::default() }
+}
+
+/// True if the container has NET_ADMIN, and so may be the next hop of others.
+fn is_router(inputs: &Inputs, endpoint: &Endpoint) -> bool {
+    let Some(assigned) = inputs.task(&endpoint.task) else { return endpoint.has_net_admin };
+    let container = &assigned.task.spec.container;
+    has_net_admin(&container.capability_add, &container.capability_drop)
+        || ContainerOptions::read(&assigned.task.service_labels).is_ok_and(|it| it.privileged)
 }
 
 fn publishes(inputs: &Inputs, endpoint: &Endpoint) -> bool {
@@ -179,6 +197,7 @@ mod tests {
             sandbox: None,
             resolver_prefix: None,
             upstreams: Vec::new(),
+            has_net_admin: false,
             encrypted: false,
             ipv6_egress: false,
         };

@@ -86,4 +86,6 @@ pub struct GatewayRoute {
     /// Source of the host's own packets; `None` until the node knows its address.
     pub source: Option<Ipv4Addr>,
     pub mac: Mac,
+    /// True if the host side has the address of the task's default gateway, which REDIRECT needs.
+    pub has_address: bool,
 }

@@ -44,5 +44,6 @@ fn reach(kernel: &Kernel, ifindex: u32) -> Option<GatewayRoute> {
     let mut routes = kernel.snapshot.routes_of(ifindex);
     let route = routes.next().filter(|_| routes.next().is_none())?;
     let neighbor = kernel.snapshot.neighbors_of(ifindex).find(|n| n.addr == route.addr)?;
-    Some(GatewayRoute { addr: route.addr, source: route.source, mac: neighbor.mac })
+    let has_address = kernel.snapshot.next_hops.contains(&ifindex);
+    Some(GatewayRoute { addr: route.addr, source: route.source, mac: neighbor.mac, has_address })
 }

@@ -61,7 +61,8 @@ mod tests {
 
     fn side(variant: u8) -> HostSide {
         let addr = Ipv4Addr::new(172, 31, 240, 1);
-        let reach = GatewayRoute { addr, source: None, mac: [2, 66, 172, 31, 240, 1] };
+        let reach =
+            GatewayRoute { addr, source: None, mac: [2, 66, 172, 31, 240, 1], has_address: false };
         HostSide {
             ifindex: 7,
             gateway: true,

@@ -36,12 +36,11 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 {
 	struct traffic_key pair = { .vni = VNI_HOST, .src = ifc->addr };
 	struct mesh_key port = { .gw_addr = ifc->addr, .proto = IPPROTO_TCP };
-	struct conf *c = the_conf();
 	struct pkt flow = {};
 	struct pkt6 p;
 	int rc;
 
-	if (!c || !parse6(skb, L3, &p))
+	if (!parse6(skb, L3, &p))
 		DROP(DROP_MALFORMED);
 	if (is_multicast6(&p.ip.dst))
 		DROP(DROP_MCAST_BCAST);
@@ -55,12 +54,12 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 		DROP(DROP_CT_INVALID);
 	describe_egress6(&p, &flow);
 	rc = enforce_egress(skb, ifc->lidx, &flow, &p.ip.dst);
-	rc = rc ? reject(skb, ifc, &flow, rc) : to_host(skb, c->host_mac);
+	rc = rc ? reject(skb, ifc, &flow, rc) : to_host(skb);
 	count_traffic(skb, &pair, &flow);
 	return rc;
 }
 
-/* Sends a packet of the host's stack to the task with its destination address. */
+/* Sends a packet of the host's stack to the task with its destination address; PASS_ON for other addresses. */
 static __noinline int ingress6(struct __sk_buff *skb)
 {
 	struct addr6 dst = {};
@@ -70,8 +69,8 @@ static __noinline int ingress6(struct __sk_buff *skb)
 
 	bpf_skb_load_bytes(skb, L3 + offsetof(struct ip6, dst), &dst, sizeof(dst));
 	task = gateway_twin(&dst);
-	if (!task)
-		DROP(DROP_IPV6_OFF);
+	if (!task || task == bpf_htonl(SWN_DNAT_ADDR))
+		return PASS_ON;
 	ifindex = route_to(skb, in_dev(skb), bpf_htonl(SWN_MESH_SELF), task);
 	ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
 	if (!ifc || !(ifc->flags & IFACE_IPV6) || ifc->addr != task)

@@ -8,6 +8,7 @@
 
 #include "lib/floating/address.h"
 #include "lib/ipv6/listeners.h"
+#include "lib/netfilter.h"
 
 #define TRANSLATED 65 /* verdict: the packet is IPv4 now */
 #define WHOLE_PREFIX (32 + 128)
@@ -21,7 +22,7 @@ static __always_inline int is_client6(const struct addr6 *addr)
 /*
  * True if the client is in the service's allow list, and the best route to the client leads through
  * the device of the packet: an address may be forged. The kernel answers no questions about routes on
- * a host that does not forward IPv6, so the agent keeps a copy of them.
+ * a host that does not forward IPv6, so the agent keeps a copy of them. `ifindex` 0 stands for any device.
  */
 static __noinline int visitor_allowed(__u32 svc, __u32 ifindex, const struct addr6 *client)
 {
@@ -38,7 +39,7 @@ static __noinline int visitor_allowed(__u32 svc, __u32 ifindex, const struct add
 }
 
 /* True if a program of the host has a connection for the packet, or listens at its destination. */
-static __noinline int has_socket6(struct __sk_buff *skb, const struct pkt6 *p)
+static __always_inline int has_socket6(struct __sk_buff *skb, const struct pkt6 *p)
 {
 	struct bpf_sock_tuple t;
 
@@ -72,7 +73,9 @@ static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct 
 	k.dport = quoted.sport;
 	k.proto = quoted.proto;
 	known = find_visitor(&k);
-	if (!known || !same_addr6(&known->src, &quoted.ip.dst) || !same_addr6(&known->dst, &p->ip.dst))
+	if (has_mark(skb, MARK_NETFILTER))
+		k.dst = gateway_twin(&p->ip.dst);
+	else if (!known || !same_addr6(&known->src, &quoted.ip.dst) || !same_addr6(&known->dst, &p->ip.dst))
 		return PASS_ON;
 	rc = add_ether(skb, l3) ?: error_to_ipv4(skb, p, &quoted, &k);
 	if (rc)
@@ -85,6 +88,24 @@ static __always_inline __u32 step_of(const struct pkt6 *p)
 	if (p->tcp & TCP_RST)
 		return VISITOR_RESETS;
 	return p->proto != IPPROTO_TCP || p->tcp & TCP_ACK ? VISITOR_GOES_ON : VISITOR_WAITS;
+}
+
+/* True if a packet from an uplink, with the flow key `k`, is for the host's stack or for netfilter. */
+static __noinline int is_for_stack6(struct __sk_buff *skb, const struct pkt6 *p, const struct ct_key *k)
+{
+	struct ct_val *flow = ct_find(k);
+
+	if (flow && stays_with_flow(flow, p->proto, p->tcp)) {
+		if (flow->flags & CT_NETFILTER) {
+			/* for the next holder of a floating address */
+			bpf_skb_load_bytes(skb, offsetof(struct ether, src), flow->mac, sizeof(flow->mac));
+			return 1;
+		}
+		if (!(p->tcp & TCP_SYN))
+			return 0;
+	}
+	return is_filtered(NETFILTER_IPV6) || is_from_ipsec(skb) || track_of_stack(k, p->tcp, 0) ||
+	       (!is_floating(&k->dst) && has_socket6(skb, p));
 }
 
 /* Translates a packet for a published port. */
@@ -105,10 +126,11 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 	port = published_port(k.dst, k.dport, k.proto);
 	if (!port || !(own || port->flags & PORT_FLOATING))
 		return PASS_ON;
-	if ((p->tcp & TCP_SYN || !find_visitor(&k)) && (is_from_ipsec(skb) || (own && has_socket6(skb, p))))
+	if (!has_mark(skb, MARK_NETFILTER) && is_for_stack6(skb, p, &k))
 		return PASS_ON;
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
-	if (port->flags & PORT_ALLOWLIST && !visitor_allowed(port->svc, in_dev(skb), &p->ip.src)) {
+	if (port->flags & PORT_ALLOWLIST &&
+	    !visitor_allowed(port->svc, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
 		count_drop(skb, DROP_NOT_ALLOWED);
 		return PASS_ON;
 	}

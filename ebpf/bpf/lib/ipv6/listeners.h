@@ -86,10 +86,13 @@ static __noinline int flow_to_ipv6(struct __sk_buff *skb, const struct ct_key *k
 	to = *known;
 	if (bpf_skb_load_bytes(skb, L3, &head.ip, sizeof(head.ip)) || head.ip.ihl != 5 || !head.ip.tot_len)
 		return DROP_NOT_FOR_IPV6;
+	if (head.ip.protocol != IPPROTO_ICMP)
+		keep_visitor(k, &to, for_task && bpf_map_lookup_elem(&ct, k) ? VISITOR_GOES_ON : VISITOR_WAITS);
+	if (!for_task && has_mark(skb, MARK_NETFILTER))
+		to.dst = (struct addr6)GATEWAY6(bpf_htonl(SWN_DNAT_ADDR));
 	if (head.ip.protocol == IPPROTO_ICMP)
 		return bpf_skb_load_bytes(skb, L3, &head, sizeof(head)) ? DROP_NOT_FOR_IPV6 :
 									  error_to_ipv6(skb, &head, &to);
-	keep_visitor(k, &to, for_task && bpf_map_lookup_elem(&ct, k) ? VISITOR_GOES_ON : VISITOR_WAITS);
 	return packet_to_ipv6(skb, &head.ip, &to);
 }
 

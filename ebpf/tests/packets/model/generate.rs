@@ -95,7 +95,7 @@ fn place(random: &mut Random) -> At {
     match hook {
         Hook::Task => on(hook, random.one(&[T, T, T, B, B, T2, TG, 99])),
         Hook::Gateway => on(hook, random.one(&[TG, BG, TG, BG, TG, BG, TG, BG, T, 99])),
-        Hook::Uplink | Hook::Layer3 => on(hook, UP),
+        Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => on(hook, UP),
         Hook::HostPair => on(hook, HOSTP),
         Hook::Resolver => on(hook, RESOLVER_IF),
         Hook::Tunnel => At {
@@ -122,7 +122,7 @@ fn tuple(random: &mut Random, at: &At) -> Tuple {
             random.one(&GATEWAYS),
             random.one(&[NODE_AT, NEXT_HOP_AT, CLIENTS[0], CLIENTS[2], STAND_IN_AT]),
         ),
-        Hook::Uplink | Hook::Layer3 => (random.one(&CLIENTS), NODE_AT),
+        Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => (random.one(&CLIENTS), NODE_AT),
         Hook::HostPair => (NODE_AT, MESH_SELF_AT),
         Hook::Resolver => (RESOLVER_AT, ASKERS_AT + random.one(&[1, 3, 5, 2])),
         Hook::Tunnel if at.vni == VNI_MESH_FWD => (random.one(&CLIENTS), random.one(&GATEWAYS)),
@@ -145,6 +145,7 @@ fn tuple(random: &mut Random, at: &At) -> Tuple {
         Hook::Uplink | Hook::HostPair if random.percent(80) => 30000,
         Hook::Uplink
         | Hook::Layer3
+        | Hook::UplinkEgress
         | Hook::HostPair
         | Hook::Task
         | Hook::Gateway
@@ -322,7 +323,9 @@ pub(crate) fn next(random: &mut Random, flows: &Flows) -> (At, TestFrame) {
             let [a, b, c, d] = own.to_be_bytes();
             ([2, 0x42, a, b, c, d], VMAC)
         }
-        Hook::Uplink | Hook::Layer3 => (CLIENT_MAC, if random.percent(98) { [0; 6] } else { VMAC }),
+        Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => {
+            (CLIENT_MAC, if random.percent(98) { [0; 6] } else { VMAC })
+        }
         Hook::HostPair => (HOST_MAC, VMAC),
         Hook::Resolver => (task_mac(RESOLVER), VMAC),
         Hook::Tunnel => (VMAC, [2; 6]),

@@ -113,6 +113,7 @@ fn expected(model: &mut Model, at: &At, arrival: &TestFrame) -> Verdict {
         Hook::Task => model.task_sends(&frame, false),
         Hook::Gateway => model.task_sends(&frame, true),
         Hook::Uplink | Hook::Layer3 => model.uplink(&frame),
+        Hook::UplinkEgress => Verdict::pass(),
         Hook::HostPair => model.host(&frame),
         Hook::Resolver => Model::resolver(&frame),
         Hook::Tunnel => model.tunnel(&frame, at.vni, (at.node < 9).then_some(at.node)),

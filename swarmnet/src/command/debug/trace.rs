@@ -31,6 +31,9 @@ fn text(trace: &Trace) -> String {
         before = &step.host;
     }
     match &trace.lost {
+        None if trace.uncertain => {
+            text += "? swarmnet passes it, but the firewall's verdict is unknown\n"
+        }
         None if trace.leaves => text += "✓ it leaves the swarm; what happens there is not known\n",
         None => text += "✓ the connection would be made, and its answer would arrive\n",
         Some(Loss { host, why, remedy }) => {
@@ -62,6 +65,6 @@ mod tests {
             ✗ node01: nobody listens
                 to do: x
         "]]
-        .assert_eq(&text(&Trace { steps, leaves: false, lost: Some(lost) }));
+        .assert_eq(&text(&Trace { steps, lost: Some(lost), ..Trace::default() }));
     }
 }

@@ -1,0 +1,273 @@
+//! Verdicts of the host's firewall on this node's egress and published ports, for `swarmnet status` and traces.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
+
+use swarmnet_ebpf::abi::{self, Be16, Be32, PortKey};
+use swarmnet_ebpf::map::{Conf, Maps};
+use swarmnet_model::Protocol;
+use swarmnet_model::diagnostics::health::Alert;
+
+use super::DebugError;
+use super::evidence::Evidence;
+use crate::dataplane::ingress::served_ports;
+use crate::dataplane::ingress::uplinks::outer_addresses;
+use crate::firewall::evaluate::{End, Verdict};
+use crate::firewall::foreign::FirewallMode;
+use crate::firewall::paths::{self, Incoming, public_address};
+use crate::firewall::read::read;
+use crate::firewall::ruleset::Ruleset;
+use crate::netlink::diag_message::TCP;
+use crate::netlink::nft_ports::ServedPort;
+use crate::netlink::nft_rules::TABLE;
+use crate::netlink::nft_table::Family;
+use crate::netlink::snapshot::Snapshot;
+use crate::netlink::{Netlink, NetlinkError, sysctl};
+
+/// Most ports whose way through the rules is followed, and most that an alert names.
+const PORTS_MAX: usize = 256;
+const NAMED_MAX: usize = 8;
+const HTTPS: u16 = 443;
+pub(super) const EGRESS_REMEDY: &str = "unless that is intended, accept packets from the interfaces swg*, and their replies, in that chain";
+pub(super) const PORT_REMEDY: &str =
+    "unless that is intended, accept them in that chain; with nft: ct status dnat accept";
+
+/// Rules and interfaces of this host.
+pub struct HostFirewall {
+    pub rules: Ruleset,
+    /// Addresses at which other machines reach the host, each with its interface.
+    pub addresses: Vec<(IpAddr, String)>,
+    netlink: Netlink,
+    pub snapshot: Snapshot,
+}
+
+impl HostFirewall {
+    /// Reads rules and interfaces.
+    ///
+    /// # Errors
+    /// The interfaces could not be listed.
+    pub async fn observe() -> Result<Self, NetlinkError> {
+        let netlink = Netlink::open()?;
+        let snapshot = Snapshot::read(&netlink).await?;
+        Ok(Self { rules: read().await, addresses: outer_addresses(&snapshot), netlink, snapshot })
+    }
+
+    /// Returns the interface of the route to an address; `None` without a route.
+    pub async fn interface_to(&self, address: IpAddr) -> Option<&str> {
+        let route = self.netlink.way_to(address).await.ok()??;
+        self.snapshot.links.values().find(|it| it.index == route.ifindex).map(|it| it.name.as_str())
+    }
+
+    /// Returns the verdict on a task's TCP connection that leaves by its gateway.
+    pub(super) async fn judge_task(
+        &self,
+        maps: &Maps,
+        task: Ipv4Addr,
+        to: SocketAddrV4,
+    ) -> Verdict {
+        let node = maps.get::<Conf>(&0).ok().flatten().unwrap_or_default().node_addr.addr();
+        let address = IpAddr::V4(if *to.ip() == abi::NEXT_HOP { node } else { *to.ip() });
+        if self.snapshot.holder_of(address).is_some() {
+            let (client, to) = (Some(task.into()), (address, to.port()).into());
+            return Incoming { interface: "swg0", client, protocol: Protocol::Tcp, to }
+                .at_host(&self.rules);
+        }
+        let interface = self.interface_to(address).await;
+        paths::egress(
+            &self.rules,
+            task,
+            End { interface, address: Some(address), port: Some(to.port()) },
+        )
+    }
+
+    /// Returns the verdict on a client's TCP connection; `None` if it does not pass netfilter.
+    pub(super) async fn judge_client(
+        &self,
+        maps: &Maps,
+        client: Ipv4Addr,
+        to: SocketAddrV4,
+    ) -> Option<Verdict> {
+        maps.get::<Conf>(&0).ok()?.filter(|conf| conf.netfilter & abi::NETFILTER_IPV4 != 0)?;
+        let key =
+            PortKey { addr: Be32::new(*to.ip()), port: Be16::new(to.port()), proto: TCP, pad: 0 };
+        let port = served_ports::translated(to.port(), &served_ports::find(maps, key)?);
+        let route = self.interface_to(client.into()).await;
+        let interface = route.or(self.snapshot.holder_of(*to.ip()).map(|it| it.name.as_str()));
+        let (interface, client) = (interface.unwrap_or_default(), Some(client.into()));
+        let call = Incoming { interface, client, protocol: Protocol::Tcp, to: to.into() };
+        Some(match call.at_service(&self.rules, port) {
+            Verdict::Accept if route.is_none() => {
+                Verdict::Drop("the routing table, which has no way back to the client,".to_owned())
+            }
+            verdict @ (Verdict::Accept | Verdict::Unknown(_) | Verdict::Drop(_)) => verdict,
+        })
+    }
+
+    /// Returns the alerts of this node.
+    ///
+    /// # Errors
+    /// A map could not be read.
+    pub fn alerts(
+        &self,
+        evidence: &Evidence,
+        mode: FirewallMode,
+        host: &str,
+    ) -> Result<Vec<Alert>, DebugError> {
+        let ports = served_ports::read(&evidence.maps, &evidence.view)?;
+        let ports: Vec<_> = ports.into_iter().filter(|it| !it.is_of_host).take(PORTS_MAX).collect();
+        let task = evidence.journal.joined().map(|(_, it)| it).find(|it| it.is_gateway());
+        let mut alerts =
+            Vec::from_iter(task.and_then(|it| self.egress_alert(it.address.ip(), host)));
+        alerts.extend(self.rules.unread.iter().map(|why| {
+            let what = format!("the rules of the firewall cannot be read: {why}");
+            Alert::risk(
+                host,
+                what,
+                "it is unknown whether they drop packets of services",
+                "nft list ruleset",
+            )
+        }));
+        let filters = |family| mode.filters(!self.rules.foreign(family).is_empty());
+        if ports.is_empty() {
+            return Ok(alerts);
+        }
+        if mode == FirewallMode::Bypass {
+            alerts.extend(self.bypass_alert(host));
+        }
+        for family in self.families().filter(|it| filters(*it)) {
+            alerts.extend(self.broken_path(family, host));
+            alerts.extend(self.closed_ports(&ports, family, host));
+        }
+        if filters(Family::Ipv4) {
+            alerts.extend(self.open_by_ipv6(&ports, filters(Family::Ipv6), host));
+        }
+        Ok(alerts)
+    }
+
+    /// Returns the IP versions by which other machines reach the host.
+    pub fn families(&self) -> impl Iterator<Item = Family> {
+        Family::BOTH
+            .into_iter()
+            .filter(|family| self.addresses.iter().any(|it| Family::of(it.0) == *family))
+    }
+
+    fn egress_alert(&self, task: Ipv4Addr, host: &str) -> Option<Alert> {
+        let dropping = |address, port| {
+            let by = |name| {
+                paths::egress(&self.rules, task, End { interface: Some(name), address, port })
+            };
+            let best = self.addresses.iter().map(|(_, name)| by(name)).min();
+            if let Some(Verdict::Drop(chain)) = best { Some(chain) } else { None }
+        };
+        let chain = dropping(Some(public_address(Family::Ipv4)), Some(HTTPS))?;
+        let what = format!("{chain} drops the egress of tasks");
+        Some(match dropping(None, None) {
+            Some(_) => Alert::fault(host, what, "they reach nothing outside", EGRESS_REMEDY),
+            None => {
+                Alert::risk(host, what, "they do not reach the internet by HTTPS", EGRESS_REMEDY)
+            }
+        })
+    }
+
+    fn bypass_alert(&self, host: &str) -> Option<Alert> {
+        let places = listed(self.families().flat_map(|family| self.rules.foreign(family)))?;
+        Some(Alert::risk(
+            host,
+            format!("firewall rules have no effect on published ports: {places}"),
+            "with firewall = \"bypass\", clients reach these ports whatever the rules say",
+            "set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, then: systemctl restart swarmnet",
+        ))
+    }
+
+    /// Names what the way through netfilter lacks on swarmnet's side.
+    fn broken_path(&self, family: Family, host: &str) -> Option<Alert> {
+        let forwards = family.pick(sysctl::is_forwarding(), sysctl::is_forwarding6());
+        let has_table = self.rules.tables.iter().any(|it| it.name == TABLE && it.sees(family));
+        let (what, remedy) = if forwards.is_ok_and(|is_on| !is_on) {
+            (
+                format!("the node forwards no {family} packets"),
+                "start the Docker Engine, or: swarmnet enable-forwarding",
+            )
+        } else if !has_table && self.rules.unread.is_none() {
+            (
+                format!("swarmnet's nft table for {family} is missing"),
+                "journalctl -u swarmnet says why",
+            )
+        } else {
+            return None;
+        };
+        Some(Alert::fault(host, what, "clients do not reach the published ports there", remedy))
+    }
+
+    /// Returns the best verdict on a client of a port, over the addresses of the host.
+    fn best(&self, port: &ServedPort, family: Family, client: Option<IpAddr>) -> Option<Verdict> {
+        let calls = self.addresses.iter().filter_map(|(own, interface)| {
+            let address = port.address.unwrap_or(*own);
+            let call = Incoming {
+                interface,
+                client,
+                protocol: port.protocol,
+                to: (address, port.port).into(),
+            };
+            [*own, address].iter().all(|it| Family::of(*it) == family).then_some(call)
+        });
+        calls.map(|call| call.at_service(&self.rules, port.translated)).min()
+    }
+
+    fn closed_ports(&self, ports: &[ServedPort], family: Family, host: &str) -> Vec<Alert> {
+        let mut by_chain: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for port in ports {
+            if let Some(Verdict::Drop(chain)) = self.best(port, family, None) {
+                by_chain.entry(chain).or_default().push(name(port));
+            }
+        }
+        // Single ports may be closed on purpose.
+        let any = ServedPort { port: 1, translated: 1, ..ports[0] };
+        let is_total = by_chain.values().flatten().count() == ports.len()
+            && matches!(self.best(&any, family, None), Some(Verdict::Drop(_)));
+        let new = if is_total && family == Family::Ipv4 { Alert::fault } else { Alert::risk };
+        let alert = |(chain, ports)| {
+            let what = format!("{chain} drops all {family} clients of {}", listed(ports)?);
+            Some(new(
+                host,
+                what,
+                "no other machine reaches these published ports there",
+                PORT_REMEDY,
+            ))
+        };
+        by_chain.into_iter().filter_map(alert).collect()
+    }
+
+    fn open_by_ipv6(&self, ports: &[ServedPort], filters_ipv6: bool, host: &str) -> Option<Alert> {
+        let is_public =
+            |address: &IpAddr| matches!(address, IpAddr::V6(it) if !it.is_unique_local());
+        self.addresses.iter().find(|(address, _)| is_public(address))?;
+        let open = ports.iter().filter(|port| {
+            let [ipv4, ipv6] = Family::BOTH.map(|it| self.best(port, it, Some(public_address(it))));
+            let is_open = ipv6.is_some_and(|it| it == Verdict::Accept || !filters_ipv6);
+            matches!(ipv4, Some(Verdict::Drop(_))) && is_open && !port.has_allow_list
+        });
+        let what = format!(
+            "the firewall closes {} to the internet only for IPv4",
+            listed(open.map(name))?
+        );
+        Some(Alert::risk(
+            host,
+            what,
+            "IPv6 clients reach these published ports",
+            "add the same rules with ip6tables",
+        ))
+    }
+}
+
+fn name(port: &ServedPort) -> String {
+    format!("{}/{}", port.port, port.protocol)
+}
+
+/// Returns the first names as a text; `None` without names.
+fn listed(names: impl IntoIterator<Item = String>) -> Option<String> {
+    let names = BTreeSet::from_iter(names);
+    let more = if names.len() > NAMED_MAX { ", …" } else { "" };
+    let first: Vec<String> = names.into_iter().take(NAMED_MAX).collect();
+    (!first.is_empty()).then(|| first.join(", ") + more)
+}

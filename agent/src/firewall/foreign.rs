@@ -1,0 +1,128 @@
+//! Pure: finds the rules of the operator that may concern published ports. What they do is left to
+//! the kernel: every rule on a client's way counts, except for those of the engine and of swarmnet.
+
+use super::ruleset::NameField::{InInterface, OutInterface};
+use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table};
+use crate::netlink::iptables::{FORMER_RULES, OWN_CHAIN, USER_CHAIN};
+use crate::netlink::link::is_engine_bridge;
+use crate::netlink::nft_table::Family;
+
+/// Chains that the engine fills.
+const ENGINE_CHAINS: [&str; 8] = [
+    "DOCKER",
+    "DOCKER-BRIDGE",
+    "DOCKER-CT",
+    "DOCKER-FORWARD",
+    "DOCKER-INGRESS",
+    "DOCKER-INTERNAL",
+    "DOCKER-ISOLATION-STAGE-1",
+    "DOCKER-ISOLATION-STAGE-2",
+];
+
+/// Way of the clients of published ports: the option `firewall`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FirewallMode {
+    /// Through netfilter if the host has foreign rules.
+    #[default]
+    Auto,
+    Always,
+    Bypass,
+}
+
+impl FirewallMode {
+    /// True if clients pass netfilter.
+    pub fn filters(self, has_foreign_rules: bool) -> bool {
+        self == Self::Always || self == Self::Auto && has_foreign_rules
+    }
+}
+
+impl Ruleset {
+    /// Returns the IP versions with foreign rules.
+    pub fn foreign_families(&self) -> Vec<Family> {
+        Family::BOTH.into_iter().filter(|it| !self.foreign(*it).is_empty()).collect()
+    }
+
+    /// Names the places with foreign rules. Rules that cannot be read count.
+    pub fn foreign(&self, family: Family) -> Vec<String> {
+        let mut places = Vec::new();
+        for table in self.tables.iter().filter(|it| it.sees(family) && !it.is_managed()) {
+            let chains = table.chains.iter().filter(|(name, it)| is_foreign(table, name, it));
+            places.extend(chains.map(|(name, _)| table.describe(name)));
+        }
+        places.extend(self.blackholes.contains(&family).then(|| "a blackhole route".to_owned()));
+        places.extend(self.unread.iter().map(|why| format!("rules that cannot be read ({why})")));
+        places
+    }
+
+    /// Returns the rules that the engine and swarmnet leave to the operator: the engine's own chains
+    /// are empty, and a packet that returns from `DOCKER-USER` is accepted.
+    #[must_use]
+    pub fn of_operator(mut self) -> Self {
+        self.tables.retain(|table| !table.is_managed());
+        for table in self.tables.iter_mut().filter(|table| table.is_of_iptables) {
+            for (name, chain) in &mut table.chains {
+                if (table.name.as_str(), name.as_str()) == ("filter", "FORWARD") {
+                    chain.rules.truncate(before_accepts(chain).len());
+                    chain.drops = false;
+                }
+                chain
+                    .rules
+                    .retain(|it| it.jumps_to(USER_CHAIN) || !is_managed(&table.name, name, it));
+            }
+        }
+        self
+    }
+}
+
+fn is_foreign(table: &Table, name: &str, chain: &Chain) -> bool {
+    let is_on_the_way = match chain.hook {
+        Some(Hook::Prerouting | Hook::Forward) => true,
+        Some(Hook::Postrouting) => !chain.is_nat,
+        Some(Hook::Input | Hook::Output) => false,
+        None => name == USER_CHAIN,
+    };
+    let (rules, drops) = match (table.is_of_iptables, table.name.as_str(), name) {
+        (true, "filter", "FORWARD") => {
+            let has_accepts =
+                [USER_CHAIN, OWN_CHAIN].iter().any(|it| table.chains.contains_key(*it));
+            (before_accepts(chain), chain.drops && !has_accepts)
+        }
+        _ => (chain.rules.as_slice(), chain.drops),
+    };
+    let is_foreign = |rule: &Rule| {
+        !(table.is_of_iptables && (is_managed(&table.name, name, rule) || rule.text == "-j RETURN"))
+    };
+    is_on_the_way && (drops || rules.iter().any(is_foreign))
+}
+
+/// Returns the rules of `FORWARD` that come, or will come, before swarmnet's accepts.
+fn before_accepts(forward: &Chain) -> &[Rule] {
+    let is_mark = |rule: &Rule| rule.jumps_to(USER_CHAIN) || rule.jumps_to(OWN_CHAIN);
+    forward.rules.iter().rposition(is_mark).map_or(&forward.rules, |last| &forward.rules[..=last])
+}
+
+/// True for an iptables rule that the engine or swarmnet writes.
+fn is_managed(table: &str, chain: &str, rule: &Rule) -> bool {
+    let is_managed_chain = |name: &str| name == OWN_CHAIN || ENGINE_CHAINS.contains(&name);
+    let has_bridge = |field, is_negated| {
+        rule.names(field).any(|(name, negated)| negated == is_negated && is_engine_bridge(name))
+    };
+    match (table, chain, &rule.action) {
+        (_, USER_CHAIN, _) => FORMER_RULES.contains(&rule.text.as_str()),
+        (_, _, Action::Jump(target)) if target == USER_CHAIN || is_managed_chain(target) => true,
+        ("filter", "FORWARD", Action::Accept) => {
+            has_bridge(InInterface, false) || has_bridge(OutInterface, false)
+        }
+        ("filter", "FORWARD", Action::Drop) => {
+            has_bridge(InInterface, false) && has_bridge(OutInterface, false)
+        }
+        // Engine 28 shields the addresses of containers, and ports that are published on loopback.
+        ("raw", "PREROUTING", Action::Drop) => {
+            let is_loopback = rule.text.starts_with("-d 127.");
+            let mut to = rule.ranges(NumberField::Destination);
+            is_loopback || has_bridge(InInterface, true) && to.any(|it| it.start() == it.end())
+        }
+        ("nat", "POSTROUTING", _) => rule.text.ends_with("-j MASQUERADE"),
+        _ => is_managed_chain(chain),
+    }
+}

@@ -1,0 +1,92 @@
+//! Pure: the ways of connections through netfilter, and the verdict of the rules on each.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use swarmnet_model::Protocol;
+
+use super::evaluate::{End, Packet, Verdict};
+use super::ruleset::Hook::{Forward, Input, Postrouting, Prerouting};
+use super::ruleset::Ruleset;
+use crate::netlink::nft_ports::dnat_address;
+use crate::netlink::nft_table::Family;
+
+/// Source port of a caller, from Linux's ephemeral range.
+const CALLER_PORT: u16 = 45_678;
+
+/// Returns an address that stands for the internet in a prediction; no packet goes there. The ranges for
+/// documentation would not do, because many firewalls drop them.
+pub fn public_address(family: Family) -> IpAddr {
+    match family {
+        Family::Ipv4 => Ipv4Addr::new(93, 184, 216, 34).into(),
+        Family::Ipv6 => Ipv6Addr::new(0x2606, 0x2800, 0x220, 1, 0, 0, 0, 1).into(),
+    }
+}
+
+/// Connection to an address of this host.
+#[derive(Clone, Copy, Debug)]
+pub struct Incoming<'a> {
+    pub interface: &'a str,
+    /// `None` for any client.
+    pub client: Option<IpAddr>,
+    pub protocol: Protocol,
+    pub to: SocketAddr,
+}
+
+impl<'a> Incoming<'a> {
+    fn packet(&self) -> Packet<'a> {
+        Packet {
+            family: Family::of(self.to.ip()),
+            protocol: self.protocol,
+            from: End {
+                interface: Some(self.interface),
+                address: self.client,
+                port: Some(CALLER_PORT),
+            },
+            to: End { interface: None, address: Some(self.to.ip()), port: Some(self.to.port()) },
+            is_reply: false,
+            is_local: true,
+            nat: None,
+            original_port: Some(self.to.port()),
+        }
+    }
+
+    /// Returns the verdict if a program of the host has the port.
+    pub fn at_host(&self, rules: &Ruleset) -> Verdict {
+        rules.verdict(&[Prerouting, Input], &self.packet())
+    }
+
+    /// Returns the verdict if swarmnet publishes the port; `port` is its number after the DNAT.
+    pub fn at_service(&self, rules: &Ruleset, port: u16) -> Verdict {
+        let address = Some(dnat_address(Family::of(self.to.ip())));
+        self.translated(rules, End { interface: Some("swn-host"), address, port: Some(port) })
+    }
+
+    /// Returns the verdict if DNAT leads the connection to `to`.
+    pub fn translated(&self, rules: &Ruleset, to: End<'_>) -> Verdict {
+        let arriving = Packet { nat: Some("dnat"), ..self.packet() };
+        let before = rules.verdict(&[Prerouting], &arriving);
+        before.max(forwarded(rules, Packet { to, is_local: false, ..arriving }))
+    }
+}
+
+/// Returns the verdict on a TCP connection from a task's gateway address to another machine.
+pub fn egress(rules: &Ruleset, task: Ipv4Addr, to: End<'_>) -> Verdict {
+    let packet = Packet {
+        family: Family::Ipv4,
+        protocol: Protocol::Tcp,
+        from: End { interface: Some("swg0"), address: Some(task.into()), port: Some(CALLER_PORT) },
+        to,
+        is_reply: false,
+        is_local: false,
+        nat: Some("snat"),
+        original_port: to.port,
+    };
+    rules.verdict(&[Prerouting], &packet).max(forwarded(rules, packet))
+}
+
+/// Returns the verdict on a routed packet and its reply.
+fn forwarded(rules: &Ruleset, packet: Packet<'_>) -> Verdict {
+    let reply = Packet { from: packet.to, to: packet.from, is_reply: true, ..packet };
+    let of = |packet| rules.verdict(&[Forward, Postrouting], &packet);
+    of(packet).max(of(reply))
+}

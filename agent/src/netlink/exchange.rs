@@ -1,0 +1,61 @@
+//! Blocking netlink requests, for messages that rtnetlink does not know.
+
+use std::io;
+
+use nix::sys::socket::{setsockopt, sockopt};
+use nix::sys::time::{TimeVal, TimeValLike as _};
+use rtnetlink::packet_core::{NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR};
+use rtnetlink::sys::Socket;
+
+use super::CALL_TIMEOUT;
+
+/// Length of `struct nlmsghdr`.
+pub(super) const HEADER: usize = 16;
+
+/// Netlink socket in the namespace of the thread that has opened it.
+pub(super) struct Exchange(Socket);
+
+impl Exchange {
+    pub(super) fn open(protocol: isize) -> io::Result<Self> {
+        let socket = Socket::new(protocol)?;
+        // Only with strict checks does the kernel filter a dump by the request's header.
+        socket.set_netlink_get_strict_chk(true)?;
+        let timeout = TimeVal::seconds(CALL_TIMEOUT.as_secs().cast_signed());
+        setsockopt(&socket, sockopt::ReceiveTimeout, &timeout)?;
+        Ok(Self(socket))
+    }
+
+    /// Sends a request with `NLM_F_DUMP` or `NLM_F_ACK`, and calls `each` with the body of every answer.
+    pub(super) fn request(
+        &self,
+        (kind, flags): (u16, u16),
+        body: &[u8],
+        mut each: impl FnMut(&[u8]),
+    ) -> io::Result<()> {
+        let length = u32::try_from(HEADER + body.len()).map_err(io::Error::other)?.to_ne_bytes();
+        let (kind, flags) = (kind.to_ne_bytes(), (flags | NLM_F_REQUEST).to_ne_bytes());
+        self.0.send(&[&length[..], &kind, &flags, &[0; 8], body].concat(), 0)?;
+        loop {
+            let (datagram, _) = self.0.recv_from_full()?;
+            let mut rest = datagram.as_slice();
+            while let Some((kind, body)) = take_message(&mut rest) {
+                match (kind, body.first_chunk().map_or(0, |code| i32::from_ne_bytes(*code))) {
+                    (NLMSG_DONE | NLMSG_ERROR, 0..) => return Ok(()),
+                    (NLMSG_DONE | NLMSG_ERROR, code) => {
+                        return Err(io::Error::from_raw_os_error(-code));
+                    }
+                    _ => each(body),
+                }
+            }
+        }
+    }
+}
+
+/// Removes the first message of a datagram; returns its type and its body.
+fn take_message<'a>(datagram: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
+    let (length, rest) = datagram.split_first_chunk()?;
+    let length = usize::try_from(u32::from_ne_bytes(*length)).ok()?;
+    let message = (u16::from_ne_bytes(*rest.first_chunk()?), datagram.get(HEADER..length)?);
+    *datagram = datagram.get(length.next_multiple_of(4)..).unwrap_or_default();
+    Some(message)
+}

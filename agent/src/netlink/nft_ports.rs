@@ -1,0 +1,196 @@
+//! Pure: the nft rules that lead the clients of published ports through netfilter into the routing mesh.
+//!
+//! They apply to every client that the BPF programs leave to the host's stack: all clients on a host with
+//! foreign rules, and elsewhere those out of IPsec. `ebpf/bpf/lib/netfilter.h` has the other half.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use swarmnet_ebpf::abi::{DNAT_ADDR, gateway6};
+use swarmnet_model::Protocol;
+
+use super::nft_table::{Chain, Family, set_of};
+use super::protocol::port_texts;
+
+const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
+
+/// Published port at an address of this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServedPort {
+    pub protocol: Protocol,
+    pub port: u16,
+    /// `None` for all addresses of the host that have no entry of their own.
+    pub address: Option<IpAddr>,
+    /// Port after the DNAT. As in Docker, it is the target port only in host mode.
+    pub translated: u16,
+    pub has_allow_list: bool,
+    /// True if a program of the host has the port at this address.
+    pub is_of_host: bool,
+}
+
+/// Inputs of the rules for one IP version.
+#[derive(Clone, Copy)]
+pub(super) struct PortRules<'a> {
+    pub(super) family: Family,
+    pub(super) ports: &'a BTreeSet<ServedPort>,
+    /// True if all new clients pass netfilter.
+    pub(super) is_filtered: bool,
+    /// True if the host has IPsec policies; a kernel without IPsec refuses the match.
+    pub(super) has_ipsec: bool,
+}
+
+/// Returns the destination of clients in the forward hook.
+pub fn dnat_address(family: Family) -> IpAddr {
+    family.pick(DNAT_ADDR.into(), gateway6(DNAT_ADDR).into())
+}
+
+impl PortRules<'_> {
+    /// Returns the chains; `of_containers` matches the packets from bridges of the engine.
+    pub(super) fn chains(self, of_containers: &str) -> [Chain; 4] {
+        let (ip, address) = (self.family.name(), dnat_address(self.family));
+        [
+            Chain {
+                name: "published",
+                // The operator's DNAT and REDIRECT come first.
+                hook: "type nat hook prerouting priority dstnat + 10",
+                rules: self.selection(),
+            },
+            Chain { name: "clients", hook: "", rules: self.translation() },
+            Chain {
+                // The first SNAT decides, so no rule that masquerades a VPN or a bridge hides a client.
+                name: "client_addresses",
+                hook: "type nat hook postrouting priority srcnat - 10",
+                rules: vec![
+                    // Engine 28 drops packets to a container's address from other interfaces, even replies.
+                    format!("{ip} daddr {address} {of_containers} masquerade"),
+                    format!("{ip} daddr {address} snat to {ip} saddr"),
+                ],
+            },
+            Chain {
+                name: "original_destination",
+                hook: "type filter hook postrouting priority 1000",
+                rules: self.restoration(),
+            },
+        ]
+    }
+
+    /// Returns the rules for packets to published ports that have got no DNAT, such as invalid ones.
+    /// The host's stack would reset their connections.
+    pub(super) fn input(self) -> Vec<String> {
+        let drops = self.for_clients("iifname != \"lo\" meta pkttype host", "drop");
+        // Connections of the host itself may be older than the published port.
+        let own = (!drops.is_empty()).then(|| "ct state established accept".to_owned());
+        own.into_iter().chain(drops).collect()
+    }
+
+    /// Returns the rule that resets the connections of ports that are no longer published.
+    pub(super) fn reset_of_removed(self) -> String {
+        let (ip, address) = (self.family.name(), dnat_address(self.family));
+        let ports = port_texts(&self.of(Protocol::Tcp).map(|it| it.port).collect());
+        let but =
+            (!ports.is_empty()).then(|| format!(" ct original proto-dst != {}", set_of(ports)));
+        format!(
+            "{ip} daddr {address} meta l4proto tcp{} reject with tcp reset",
+            but.unwrap_or_default()
+        )
+    }
+
+    fn selection(self) -> Vec<String> {
+        let mut rules = vec![
+            "iifname \"swg*\" return".to_owned(),
+            "iifname \"swn-host\" return".to_owned(),
+            self.family
+                .pick("ip daddr 127.0.0.0/8 return", "ip6 daddr fe80::/10 return")
+                .to_owned(),
+        ];
+        if !self.is_filtered {
+            // With br_netfilter, this hook runs before the program on the bridge.
+            rules.push(format!("meta iifkind \"bridge\"{} return", self.without_ipsec()));
+        }
+        rules.extend(self.for_clients("meta pkttype host", "goto clients"));
+        rules
+    }
+
+    /// Returns rules with a verdict for the packets to served ports that match `condition`.
+    fn for_clients(self, condition: &str, verdict: &str) -> Vec<String> {
+        let mut rules = Vec::new();
+        for protocol in PROTOCOLS {
+            rules.extend(self.at_addresses(protocol, true).map(|it| format!("{it} return")));
+            let everywhere = self.at_ports(protocol, |it| it.address.is_none());
+            let everywhere = everywhere.map(|it| format!("{it} fib daddr type local"));
+            let served = self.at_addresses(protocol, false).into_iter().chain(everywhere);
+            rules.extend(served.map(|it| format!("{condition} {it} {verdict}")));
+        }
+        rules
+    }
+
+    fn translation(self) -> Vec<String> {
+        let (is_ipv6, address) = (self.family == Family::Ipv6, dnat_address(self.family));
+        // No placeholder holds a port for IPv6: a program that listens there keeps its clients.
+        let listener =
+            is_ipv6.then(|| "fib daddr type local socket transparent 0 return".to_owned());
+        let mut rules = Vec::from_iter(listener);
+        for ports in PROTOCOLS.map(|it| self.at_ports(it, |it| it.has_allow_list)).iter().flatten()
+        {
+            // On the fast path, the host's stack refuses IPv6 clients that are not allowed.
+            let is_refused = is_ipv6 && !self.is_filtered;
+            let check = if is_refused { "return" } else { "fib saddr . iif oif missing drop" };
+            rules.push(format!("{ports}{} {check}", self.without_ipsec()));
+        }
+        let bracketed = if is_ipv6 { format!("[{address}]") } else { address.to_string() };
+        for protocol in [Protocol::Tcp, Protocol::Udp] {
+            let changed = self.of(protocol).filter(|it| it.translated != it.port);
+            let map: BTreeSet<_> =
+                changed.map(|it| format!("{} : {}", it.port, it.translated)).collect();
+            rules.extend((!map.is_empty()).then(|| {
+                let map = set_of(map);
+                format!("meta l4proto {protocol} dnat to {bracketed} : {protocol} dport map {map}")
+            }));
+        }
+        rules.push(format!("dnat to {address}"));
+        rules
+    }
+
+    fn restoration(self) -> Vec<String> {
+        let (ip, address) = (self.family.name(), dnat_address(self.family));
+        let restore = format!("{ip} daddr set ct original {ip} daddr accept");
+        let port = "dport set ct original proto-dst";
+        vec![
+            format!("{ip} daddr != {address} accept"),
+            format!("meta l4proto tcp tcp {port} {restore}"),
+            // A task's datagram after conntrack's timeout has made a new entry, by masquerading.
+            format!(
+                "meta l4proto udp ct direction reply {ip} daddr set ct reply {ip} daddr accept"
+            ),
+            // Older versions of nft would adjust a missing checksum.
+            format!("udp checksum 0 udp {port} udp checksum set 0 {restore}"),
+            format!("meta l4proto udp udp {port} {restore}"),
+            format!("meta l4proto sctp {restore}"),
+        ]
+    }
+
+    fn without_ipsec(self) -> &'static str {
+        if self.has_ipsec { " meta ipsec missing" } else { "" }
+    }
+
+    fn of(&self, protocol: Protocol) -> impl Iterator<Item = &ServedPort> {
+        self.ports.iter().filter(move |it| it.protocol == protocol)
+    }
+
+    /// Returns the match for the ports that have an entry for one address.
+    fn at_addresses(self, protocol: Protocol, is_of_host: bool) -> Option<String> {
+        let element = |it: &ServedPort| {
+            let address = it.address.filter(|address| Family::of(*address) == self.family)?;
+            (it.is_of_host == is_of_host).then(|| format!("{address} . {}", it.port))
+        };
+        let (ip, set) = (self.family.name(), Vec::from_iter(self.of(protocol).filter_map(element)));
+        (!set.is_empty()).then(|| format!("{ip} daddr . {protocol} dport {}", set_of(set)))
+    }
+
+    /// Returns the match for some port numbers.
+    fn at_ports(self, protocol: Protocol, is_meant: fn(&ServedPort) -> bool) -> Option<String> {
+        let ports: BTreeSet<u16> =
+            self.of(protocol).filter(|it| is_meant(it)).map(|it| it.port).collect();
+        (!ports.is_empty()).then(|| format!("{protocol} dport {}", set_of(port_texts(&ports))))
+    }
+}
