@@ -21,6 +21,7 @@ pub(crate) mod api;
 mod containers;
 pub(crate) mod docker_node;
 mod empty_network;
+pub(crate) mod firewall;
 mod folder_copy;
 pub(crate) mod inspector;
 pub(crate) mod inventory;

@@ -3,6 +3,7 @@
 pub(crate) mod data;
 mod docker_swarm;
 pub(crate) mod faults;
+pub(crate) mod firewall;
 pub(crate) mod keys;
 pub(crate) mod obstacles;
 pub(crate) mod outage;

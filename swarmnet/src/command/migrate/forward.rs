@@ -5,6 +5,9 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use serde_json::{Value, json};
 use swarmnet_agent::dataplane::encryption::apply::has_wireguard;
+use swarmnet_agent::dataplane::gateway_pool;
+use swarmnet_agent::debug::firewall::HostFirewall;
+use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::diagnostics::health::Severity;
 use swarmnet_model::diagnostics::look::Question;
@@ -23,8 +26,10 @@ use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine;
 use crate::engine_setup::EngineSetup;
+use crate::firewall_mode;
 use crate::migrate::api::{Api, text};
 use crate::migrate::docker_node::DockerNode;
+use crate::migrate::firewall::{BRIDGE, NodeFirewall, docker_ports};
 use crate::migrate::inspector::Inspector;
 use crate::migrate::liveness::LiveDaemons;
 use crate::migrate::membership;
@@ -160,6 +165,9 @@ async fn local_obstacles(
         obstacles
             .push(Obstacle::new(problem, "install the kernel's modules, then: modprobe wireguard"));
     }
+    let firewall = observe_firewall(config, engine).await?;
+    print_notes(&firewall.notes());
+    obstacles.extend(firewall.obstacles());
     node.grace_periods()?;
     let socket = DockerSocket::new(config);
     if socket.has_choice() && socket.chosen()? == SocketHolder::Engine {
@@ -170,6 +178,22 @@ async fn local_obstacles(
         );
     }
     Ok(obstacles)
+}
+
+async fn observe_firewall(config: &Config, engine: &Api) -> anyhow::Result<NodeFirewall> {
+    let host = HostFirewall::observe().await?;
+    let bridge = engine.find(&format!("/networks/{BRIDGE}")).await?.unwrap_or_default();
+    let mut tasks = engine.list("/containers/json").await?;
+    tasks.retain(|container| container["Labels"][TASK_ID_LABEL].is_string());
+    Ok(NodeFirewall {
+        ports: docker_ports(&host.rules, &bridge, &tasks),
+        mode: firewall_mode::of(config),
+        subnet: text(&bridge["IPAM"]["Config"][0]["Subnet"]).parse().ok(),
+        pool: gateway_pool::choose(None, config.gateway_pool, &host.snapshot.routes.networks)
+            .into(),
+        rules: host.rules.of_operator(),
+        addresses: host.addresses,
+    })
 }
 
 async fn become_ready(folder: &MoveFolder) -> anyhow::Result<()> {

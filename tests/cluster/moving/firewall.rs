@@ -1,0 +1,44 @@
+//! A move opens no port that the node's firewall has closed.
+
+use swarmnet_tests::harness::engine::Engine;
+
+use super::docker_swarm::{DockerSwarm, QUICK};
+use crate::lab::{CLIENT, assert_contains, wait_for};
+
+const STRANGER: &str = "10.20.20.51";
+
+pub(crate) fn opens_no_closed_port(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-rules", &[]);
+    let options = "--endpoint-mode dnsrr --network back --constraint node.hostname==node01 \
+                   -p mode=host,published=5432,target=80";
+    swarm.line("master", "docker network create -d overlay back");
+    swarm.line("master", &format!("docker service create {QUICK} --name db {options} whoami"));
+    swarm.line("client", &format!("ip addr add {STRANGER}/24 dev eth0"));
+    let reaches =
+        |from| swarm.0.sh("client", &format!("curl -sfm 2 --interface {from} node01:5432")).ok();
+    wait_for("the open port", || reaches(STRANGER));
+    let close = |to| {
+        swarm.line(
+            "node01",
+            &format!("iptables -I DOCKER-USER -o {to} -p tcp --dport 80 ! -s {CLIENT} -j DROP"),
+        )
+    };
+    close("docker_gwbridge");
+    assert!(reaches(CLIENT) && !reaches(STRANGER));
+
+    let refusal = swarm.try_line("node01", "swarmnet move");
+    assert!(!refusal.ok(), "{}", refusal.text());
+    assert_contains(&refusal.stdout, "the move would open port 5432/tcp");
+    assert_contains(&refusal.stdout, "Add it with the interface swn-host for clients");
+    close("swn-host");
+    swarm.get_ready(&["node01", "node02"]);
+    std::thread::scope(|scope| {
+        let moving = scope.spawn(|| swarm.line("master", "swarmnet move --yes"));
+        while !moving.is_finished() {
+            assert!(!reaches(STRANGER), "during the move");
+        }
+    });
+    swarm.await_moved();
+    assert!(reaches(CLIENT) && !reaches(STRANGER));
+    swarm.0.stop();
+}
