@@ -74,6 +74,7 @@ features! {
     NetworkPolicy:    10, "0.3", TaskNode, true,  "network policies";
     Locality:         11, "0.3", AllNodes, false, "preferences for near tasks";
     Floating:         12, "0.3", AllNodes, false, "floating addresses";
+    LongPortRanges:   13, "0.3", AllNodes, false, "services with more than 2,768 published ports";
 }
 
 #[cfg(test)]

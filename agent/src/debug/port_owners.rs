@@ -1,6 +1,6 @@
 //! Programs of the host that have ports, for users who are about to publish a port.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::PORT_FLOATING;
@@ -27,7 +27,8 @@ pub(super) fn of(evidence: &Evidence, ports: &[NodePort]) -> Result<Vec<PortOwne
     let mut published = evidence.maps.entries::<Ports>()?;
     published.retain(|_, port| port.flags & PORT_FLOATING == 0);
     let published: BTreeSet<PortId> = published.keys().map(|k| (k.proto, k.port.port())).collect();
-    let wanted = |id: PortId| ports.iter().find(|port| (port.protocol.number(), port.port) == id);
+    let ports = BTreeMap::from_iter(ports.iter().map(|it| ((it.protocol.number(), it.port), *it)));
+    let wanted = |id: PortId| ports.get(&id);
     let known = evidence.owners.iter().filter_map(|owner| {
         let port = *wanted((owner.protocol, owner.port))?;
         Some((port, owner.address, owner.program.name.clone()))

@@ -16,7 +16,8 @@ const PASSING_GROUPS: [&str; 5] = ["user.slice", "docker-", "docker/", "libpod",
 
 /// Returns name and process id of the program that serves a port of this host, if `/proc` shows it.
 pub fn find(protocol: Protocol, port: u16) -> Option<String> {
-    let socket = socket_beside("self", protocol, port)?;
+    let socket =
+        tables_beside("self", protocol).iter().find_map(|it| socket(it, protocol, port))?;
     let inode = socket.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()?;
     programs(&[inode].into()).remove(&inode).map(|program| program.name)
 }
@@ -50,36 +51,46 @@ fn sockets(process: &Path) -> impl Iterator<Item = u32> {
     })
 }
 
-/// Returns the socket that serves a port in the network namespace of a process, as links below
-/// `/proc/<pid>/fd` name it.
-pub fn socket_beside(process: &str, protocol: Protocol, port: u16) -> Option<String> {
+/// Returns the served ports in the network namespace of a process.
+pub fn ports_beside(process: &str, protocol: Protocol) -> BTreeSet<u16> {
+    let tables = tables_beside(process, protocol);
+    tables.iter().flat_map(|table| serving(table, protocol)).map(|(port, _)| port).collect()
+}
+
+fn tables_beside(process: &str, protocol: Protocol) -> Vec<String> {
     let tables: &[&str] = match protocol {
         Protocol::Tcp => &["tcp", "tcp6"],
         Protocol::Udp => &["udp", "udp6"],
         Protocol::Sctp => &[],
     };
-    tables.iter().find_map(|table| {
-        let text = fs::read_to_string(format!("/proc/{process}/net/{table}")).ok()?;
-        socket(&text, protocol, port)
-    })
+    tables
+        .iter()
+        .filter_map(|table| fs::read_to_string(format!("/proc/{process}/net/{table}")).ok())
+        .collect()
 }
 
 /// Returns the ports that only IPv4 sockets serve by UDP, in the network namespace of this thread.
 pub fn only_udp4(ports: &BTreeSet<u16>) -> BTreeSet<u16> {
     let read = |table| fs::read_to_string(format!("/proc/thread-self/net/{table}"));
     let [ipv4, ipv6] = ["udp", "udp6"].map(|table| read(table).unwrap_or_default());
-    let serves = |table, port| socket(table, Protocol::Udp, port).is_some();
-    ports.iter().copied().filter(|port| serves(&ipv4, *port) && !serves(&ipv6, *port)).collect()
+    let served = |table| BTreeSet::from_iter(serving(table, Protocol::Udp).map(|(port, _)| port));
+    &(ports & &served(&ipv4)) - &served(&ipv6)
 }
 
 /// Returns the socket that serves the port, as links below `/proc/<pid>/fd` name it.
 fn socket(table: &str, protocol: Protocol, port: u16) -> Option<String> {
-    table.lines().skip(1).find_map(|line| {
+    serving(table, protocol)
+        .find(|(own, _)| *own == port)
+        .map(|(_, inode)| format!("socket:[{inode}]"))
+}
+
+/// Returns port and inode of each socket that serves a port.
+fn serving(table: &str, protocol: Protocol) -> impl Iterator<Item = (u16, &str)> {
+    table.lines().skip(1).filter_map(move |line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let (_, own) = fields.get(1)?.rsplit_once(':')?;
         let serves = protocol != Protocol::Tcp || *fields.get(3)? == LISTENING;
-        let inode = fields.get(9)?;
-        (serves && u16::from_str_radix(own, 16) == Ok(port)).then(|| format!("socket:[{inode}]"))
+        serves.then_some((u16::from_str_radix(own, 16).ok()?, *fields.get(9)?))
     })
 }
 

@@ -10,7 +10,7 @@ use swarmnet_ebpf::netns::inside;
 use swarmnet_model::{ContainerStatus, Protocol, PublishedPort};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::host_ports::socket_programs::socket_beside;
+use crate::host_ports::socket_programs::ports_beside;
 use crate::netlink::sock_diag::SockDiag;
 
 /// Longest wait for an open port: the program may never open the port, or start slowly.
@@ -37,16 +37,16 @@ pub(super) async fn wait(pid: i64, ports: &[PublishedPort]) {
 
 fn is_awaited(pid: i64, ports: &[PublishedPort]) -> bool {
     let process = pid.to_string();
-    let tcp_ports = LazyCell::new(|| tcp_ports(&process));
+    let tcp = LazyCell::new(|| match tcp_ports(&process) {
+        Ok(ports) => ports.into_iter().collect(),
+        Err(_) => ports_beside(&process, Protocol::Tcp),
+    });
+    let udp = LazyCell::new(|| ports_beside(&process, Protocol::Udp));
     let serves = |port: &PublishedPort| match port.protocol {
         // `/proc` has no such table for SCTP.
         Protocol::Sctp => true,
-        Protocol::Tcp if tcp_ports.is_ok() => {
-            tcp_ports.iter().flatten().any(|open| *open == port.target_port)
-        }
-        Protocol::Tcp | Protocol::Udp => {
-            socket_beside(&process, port.protocol, port.target_port).is_some()
-        }
+        Protocol::Tcp => tcp.contains(&port.target_port),
+        Protocol::Udp => udp.contains(&port.target_port),
     };
     let runs = Path::new("/proc").join(&process).exists();
     runs && !ports.is_empty() && !ports.iter().any(serves)

@@ -159,16 +159,13 @@ pub fn check_conflicts(
 ) -> Result<(), PortError> {
     let others =
         tables.services.values().filter(|other| !other.pending_delete && Some(&other.id) != own);
+    let named = spec.endpoint.ports.iter().filter(|port| port.published_port != 0);
+    let named: BTreeMap<_, _> = named.map(|port| (key(port), port)).collect();
     for other in others {
         let given = other.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
         let chosen = chosen(other, tables);
         for used in other.spec.endpoint.ports.iter().chain(given).chain(chosen) {
-            let clash = spec.endpoint.ports.iter().any(|port| {
-                port.published_port != 0
-                    && key(port) == key(used)
-                    && (is_ingress(port) || is_ingress(used))
-            });
-            if clash {
+            if named.get(&key(used)).is_some_and(|port| is_ingress(port) || is_ingress(used)) {
                 let kind = if is_ingress(used) { PortUse::Ingress } else { PortUse::Host };
                 return Err(in_use(used.published_port, &other.id, kind, tables));
             }

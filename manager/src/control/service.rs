@@ -1,10 +1,11 @@
 //! Pure: service calls: create, update, roll back, remove.
 
 use swarmnet_model::labels::schedule::{self, is_scheduled};
+use swarmnet_model::limits::PORTS_OF_EVERY_VERSION;
 use swarmnet_model::{
-    CallError, Code, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess, RegistryAuth,
-    RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Timestamp,
-    UpdateState, UpdateStatus, Version,
+    CallError, Code, Feature, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess,
+    RegistryAuth, RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables,
+    Timestamp, UpdateState, UpdateStatus, Version,
 };
 
 use super::file_references::check_existence;
@@ -230,6 +231,9 @@ fn check_surroundings(
         return Err(CallError::not_found("network", id.as_str()));
     }
     check_existence(tables, &spec.task.container.files)?;
+    if spec.endpoint.ports.len() > PORTS_OF_EVERY_VERSION {
+        tables.require(Feature::LongPortRanges)?;
+    }
     let publishes = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Ingress);
     if publishes && tables.ingress_network().is_none() {
         let message = "service needs ingress network, but no ingress network is present";

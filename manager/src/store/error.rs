@@ -1,9 +1,9 @@
 //! Pure: errors of proposals, and their conversion to API errors.
 
-use swarmnet_model::limits::TRANSACTION_BYTES_MAX;
+use swarmnet_model::limits::{TRANSACTION_BYTES_MAX, TRANSACTION_BYTES_PER_PORT};
 use swarmnet_model::{CallError, Code, NodeId};
 
-use super::{Refused, Transaction};
+use super::{Change, Refused, Transaction};
 
 /// Leader of the managers, as far as this manager knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,5 +67,30 @@ impl From<ProposeError> for CallError {
 /// `TooLarge` if the transaction does not fit into an entry.
 pub(super) fn check_size(transaction: &Transaction) -> Result<usize, ProposeError> {
     let bytes = swarmnet_proto::document::encode(transaction).len();
-    if bytes > TRANSACTION_BYTES_MAX { Err(ProposeError::TooLarge { bytes }) } else { Ok(bytes) }
+    let ports = transaction.changes.iter().map(ports_in).max().unwrap_or_default();
+    if bytes > TRANSACTION_BYTES_MAX + ports * TRANSACTION_BYTES_PER_PORT {
+        Err(ProposeError::TooLarge { bytes })
+    } else {
+        Ok(bytes)
+    }
+}
+
+/// Returns the length of the longest list of published ports in a change.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few changes have ports")]
+fn ports_in(change: &Change) -> usize {
+    match change {
+        Change::CreateService(service) | Change::UpdateService { service, .. } => {
+            let specs =
+                service.previous_spec.iter().chain([&service.spec]).map(|it| &it.endpoint.ports);
+            specs
+                .chain(service.endpoint.iter().map(|it| &it.ports))
+                .map(Vec::len)
+                .max()
+                .unwrap_or_default()
+        }
+        Change::SetServiceEndpoint { endpoint, .. } => endpoint.ports.len(),
+        Change::CreateTask(task) => task.endpoint_spec.ports.len(),
+        Change::ReportTask { status, .. } | Change::EndTask { status, .. } => status.ports.len(),
+        _ => 0,
+    }
 }
