@@ -320,7 +320,7 @@ on node01 sed -i '$d' /etc/swarmnet/swarmnet.toml
 wait_for "docker commands reach swarmnet again" reaches_swarmnet node01
 
 printf '\n== ufw lets the servers reach each other, as the documentation says\n'
-open_ports=$(block docs/networking.md "ufw allow proto tcp from 10.0.0.0/24 to any port 2377")
+open_ports=$(block docs/firewall.md "ufw allow proto tcp from 10.0.0.0/24 to any port 2377")
 for host in master node01; do # node02 is to be as before: ufw leaves its chains
     reads "$host" "${open_ports//10.0.0./10.20.20.}"
     on "$host" ufw allow from 10.20.20.1 # this test comes from there, by ssh
