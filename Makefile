@@ -25,7 +25,8 @@ TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 # Scripts that shellcheck reads; add each new script.
 export SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
-	tests/cluster/differential/inside.sh packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
+	tests/cluster/differential/*.sh tests/cluster/firewall/vpn.sh \
+	packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
 	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
 	vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
 	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh

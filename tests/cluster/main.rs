@@ -27,6 +27,7 @@ mod fallback;
 mod faults;
 mod faults_client;
 mod files;
+mod firewall;
 mod floating;
 mod form;
 mod frames;

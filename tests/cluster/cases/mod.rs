@@ -2,6 +2,7 @@
 
 mod differential;
 mod engine;
+mod firewall;
 mod mesh;
 mod moving;
 mod network;
@@ -18,6 +19,7 @@ pub(crate) const AREAS: &[(&str, &[Case])] = &[
     ("move", moving::CASES),
     ("operations", operations::CASES),
     ("raft", raft::CASES),
+    ("firewall", firewall::CASES),
     ("platforms", platforms::CASES),
     ("engine", engine::CASES),
     ("mesh", mesh::CASES),

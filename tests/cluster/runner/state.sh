@@ -9,6 +9,7 @@ ip -oneline link | awk '$2 !~ /^sw/ { sub(/[@:].*/, "", $2); print "interface", 
 ip xfrm policy
 sysctl net.ipv4.ip_forward net.ipv6.conf.all.forwarding net.ipv6.conf.eth0.accept_ra
 nft list tables | grep -vE ' (swarmnet.*|filter|nat|raw|mangle)$'
+iptables -S DOCKER-USER 2>/dev/null | grep -e DROP -e REJECT
 ss --no-header --listening --numeric --tcp | awk '{ print "listener", $4 }'
 grep -s . /etc/swarmnet/* /etc/docker/lab.json /etc/resolv.conf /etc/hosts
 

@@ -1,0 +1,73 @@
+//! Egress under the NAT rules of the operator, and guests of a node.
+
+use super::{of_manual, page, run, start_whoami};
+use crate::lab::{CLIENT, Lab, assert_contains, binaries, wait_for};
+use crate::vip_client::{Client, Line};
+
+/// Script that gives a node a guest at 10.66.0.2 behind a bridge, as LXD does.
+const GUEST: &str = "
+    touch /run/guest; unshare --net=/run/guest ip link set lo up
+    ip link add lxdbr0 up type bridge; ip addr add 10.66.0.1/24 dev lxdbr0
+    ip link add guest0 up master lxdbr0 type veth peer name eth0 netns /run/guest
+    nsenter --net=/run/guest sh -ec 'ip link set eth0 up; ip addr add 10.66.0.2/24 dev eth0; ip route add default via 10.66.0.1'
+    iptables -A FORWARD -i lxdbr0 -j ACCEPT; iptables -A FORWARD -o lxdbr0 -j ACCEPT";
+const IN_GUEST: &str = "nsenter --net=/run/guest";
+
+pub(crate) fn rules_of_the_operator_come_first(lab: &Lab) {
+    start_whoami(lab, "client", "", 8090);
+    start_whoami(lab, "node01", "", 3128);
+    lab.create("--name app --constraint node.hostname==node01 -p 8080:80 whoami");
+    let await_page = |to, part| wait_for(part, || page(lab, ("node01", "app"), to).contains(part));
+    run(lab, "node01", GUEST);
+    start_whoami(lab, "node01", IN_GUEST, 80);
+    await_page("10.66.0.2", "Remote: 10.66.0.1:");
+    run(lab, "node01", "docker run -d --hostname alone -p 8082:80 whoami");
+    await_page("10.20.20.110:8082", "Hostname: alone");
+
+    run(lab, "node01", "ip addr add 10.20.20.111/24 dev eth0");
+    run(lab, "node01", &of_manual("iptables -t nat").replace("192.0.2.5", "10.20.20.111"));
+    await_page("10.20.20.50:8090", "Remote: 10.20.20.111:");
+    run(lab, "node01", "iptables -I DOCKER-USER -s 172.16.0.0/12 -j RETURN");
+    await_page("10.20.20.50:8090", "Hostname: client");
+    run(
+        lab,
+        "node01",
+        "iptables -t nat -A PREROUTING -p tcp --dport 8090 -j REDIRECT --to-ports 3128",
+    );
+    await_page("10.20.20.50:8090", "Hostname: node01");
+}
+
+pub(crate) fn replies_are_no_clients(lab: &Lab) {
+    start_whoami(lab, "client", "", 8090);
+    run(lab, "node01", GUEST);
+    run(
+        lab,
+        "node01",
+        "iptables -t nat -A POSTROUTING -s 10.66.0.2 -o eth0 -j SNAT --to 10.20.20.110",
+    );
+    lab.create("--name old --constraint node.hostname==node01 -p 8080:80 whoami");
+    let from_port = format!("--from 50002 {CLIENT} 8090");
+    let older = Client::in_task(lab, ("node01", "old"), "older", &format!("--udp {from_port}"));
+    wait_for("a flow that is older than its published port", || older.last(lab) == "client");
+    let earlier = older.lines(lab).len();
+
+    let ports = "-p 50000-50003:50000-50003 -p 50000-50003:50000-50003/udp";
+    lab.create(&format!(
+        "--name who --constraint node.hostname==node01 {ports} whoami --port 50000"
+    ));
+    lab.await_page("client", "http://node01:50000/");
+    let whoami = binaries().join("whoami");
+    let in_task = format!("nsenter -t {} -n", lab.pid_of("node01", "who"));
+    for (caller, port) in [(IN_GUEST, 50_000), (&in_task, 50_001)] {
+        let tcp =
+            run(lab, "node01", &format!("{caller} curl -sfm 9 --local-port {port} {CLIENT}:8090"));
+        assert_contains(&tcp, &format!("Remote: 10.20.20.110:{port}"));
+        let udp = format!(
+            "{caller} {} call --udp --from {port} --count 3 {CLIENT} 8090",
+            whoami.display()
+        );
+        assert_eq!(run(lab, "node01", &udp).matches(" client").count(), 3, "{caller}");
+    }
+    let lines = older.finish(lab).split_off(earlier);
+    assert!(!lines.is_empty() && lines.iter().all(Line::is_answer), "{lines:?}");
+}
