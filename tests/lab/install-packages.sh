@@ -63,6 +63,8 @@ need_group() {
         test)
             need e2fsprogs mkfs.ext4
             need openssl openssl
+            need python3 /usr/bin/python3
+            need socat socat
             need chromium-driver chromedriver
             ;;
         bench)

@@ -8,6 +8,7 @@ mod facts;
 mod known;
 mod lifecycle;
 mod pair;
+mod profiles;
 mod specs;
 mod standalone;
 mod swarm;
@@ -22,6 +23,10 @@ pub(crate) fn service_specs(engine: Engine) {
 
 pub(crate) fn standalone_containers(engine: Engine) {
     Pair::judge(engine, "alone", standalone::run);
+}
+
+pub(crate) fn host_profiles(engine: Engine) {
+    Pair::judge(engine, "hosts", profiles::run);
 }
 
 pub(crate) fn lifecycles(engine: Engine) {
