@@ -13,7 +13,7 @@ const TABLE: u8 = 53;
 /// Commands of a peer's path; they are undone when it is dropped.
 pub(crate) struct Dnat<'a> {
     lab: &'a Lab,
-    /// Host and command, with `{add}` and `{-I}` in place of the verbs.
+    /// Host and command, with `{add}` and `{-I}` in place of the verbs. The first host gets the rules.
     commands: Vec<(&'static str, String)>,
 }
 
@@ -52,6 +52,9 @@ impl<'a> Dnat<'a> {
 
     fn open(lab: &'a Lab, commands: Vec<(&'static str, String)>) -> Self {
         let dnat = Self { lab, commands };
+        // With `auto`, the peer's rules would take the routing mesh off its fast path.
+        lab.set_options(dnat.commands[0].0, "firewall = \"bypass\"");
+        lab.ok("master", &["swarmnet", "status", "--wait", "60"]);
         for (host, command) in &dnat.commands {
             let ran = lab.sh(host, &command.replace("{add}", "add").replace("{-I}", "-I"));
             assert!(ran.ok(), "{command} on {host}: {}", ran.text());
@@ -65,6 +68,9 @@ impl Drop for Dnat<'_> {
         for (host, command) in self.commands.iter().rev() {
             // The lab goes down anyway if this fails.
             self.lab.sh(host, &command.replace("{add}", "del").replace("{-I}", "-D"));
+        }
+        if !std::thread::panicking() {
+            self.lab.set_options(self.commands[0].0, "");
         }
     }
 }

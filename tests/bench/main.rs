@@ -17,6 +17,7 @@ mod etcd;
 mod etcd_tls;
 mod failover;
 mod fanout;
+mod firewall;
 mod floating;
 mod host;
 mod idle;
@@ -71,6 +72,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("idle", Measure::Lab(idle::measure)),
     ("mesh", Measure::Lab(mesh::measure)),
     ("published", Measure::Lab(published::measure)),
+    ("firewall", Measure::Lab(firewall::measure)),
     ("restart", Measure::Lab(restart::measure)),
     ("bystanders", Measure::Lab(restart::bystanders)),
     ("lost", Measure::Lab(lost::measure)),

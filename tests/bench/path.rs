@@ -38,8 +38,7 @@ impl<'a> Path<'a> {
         server: Place<'a>,
         address: &str,
     ) -> Self {
-        // Ports of closed connections rest for a minute: there must be enough of them. None is a published
-        // port, which would take the replies to a client that `Dnat::through_entry_node` masquerades.
+        // Ports of closed connections rest for a minute: there must be enough of them.
         client.sh("sysctl -q -w net.ipv4.ip_local_port_range='9000 65535'");
         Self { name, client, server, address: address.parse().unwrap(), port: PORT }
     }
