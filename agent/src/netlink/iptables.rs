@@ -121,7 +121,9 @@ fn additions(listing: &str) -> Vec<String> {
             None => format!("-A FORWARD -j {OWN_CHAIN}"),
         });
     }
-    commands.extend(former_removals(listing));
+    if !has_chain(listing, OWN_CHAIN) {
+        commands.extend(former_removals(listing));
+    }
     commands
 }
 
@@ -135,8 +137,11 @@ fn removals(listing: &str) -> Vec<String> {
     commands
 }
 
+/// Removes the accepts of an earlier version, which stand at the end of the chain. Before another rule,
+/// the same text changes verdicts, and may be the operator's.
 fn former_removals(listing: &str) -> impl Iterator<Item = String> {
-    let former = rules_of(listing, USER_CHAIN).filter(|rule| FORMER_RULES.contains(rule));
+    let rules = Vec::from_iter(rules_of(listing, USER_CHAIN).take_while(|it| *it != "-j RETURN"));
+    let former = rules.into_iter().rev().take_while(|rule| FORMER_RULES.contains(rule));
     former.map(|rule| format!("-D {USER_CHAIN} {rule}"))
 }
 

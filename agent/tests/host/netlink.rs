@@ -257,6 +257,23 @@ fn our_accepts_follow_the_operators_chain_if_the_engine_has_made_it() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn the_operator_keeps_an_accept_that_looks_like_our_former_one() {
+    on_a_new_host(|_host| async {
+        let change = |line: &str| run("iptables", &Vec::from_iter(line.split(' ')));
+        for line in ["-N DOCKER-USER", "-A DOCKER-USER -i swg+ -j ACCEPT", "-A DOCKER-USER -j DROP"]
+        {
+            change(line);
+            iptables::ensure_accepts(false).await.unwrap();
+        }
+        // After a boot, saved rules are there before our chain.
+        iptables::remove_accepts().await.unwrap();
+        iptables::ensure_accepts(false).await.unwrap();
+        assert_eq!(change("-S DOCKER-USER 1").trim(), "-A DOCKER-USER -i swg+ -j ACCEPT");
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn routes_of_all_tables_count() {
     on_a_new_host(|_host| async {
         let ip = |line: &str| run("ip", &Vec::from_iter(line.split(' ')));
