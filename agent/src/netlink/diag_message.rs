@@ -5,7 +5,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// `struct nlmsghdr`.
-const HEADER: usize = 16;
+pub(super) const HEADER: usize = 16;
 /// `struct inet_diag_req_v2`.
 const REQUEST: usize = 56;
 /// `struct inet_diag_sockid`: ports, addresses, device, cookie.
@@ -124,17 +124,23 @@ pub fn messages<S>(mut bytes: &[u8], read: impl Fn(&[u8]) -> Option<S>) -> Vec<D
     found
 }
 
-fn next<S>(bytes: &[u8], read: impl Fn(&[u8]) -> Option<S>) -> Option<(DiagMessage<S>, &[u8])> {
+/// Returns type and body of the first netlink message, and the rest of the datagram.
+pub(super) fn split_message(bytes: &[u8]) -> Option<(u16, &[u8], &[u8])> {
     let length = usize::try_from(u32::from_ne_bytes(array(bytes, 0)?)).ok()?;
     let kind = u16::from_ne_bytes(array(bytes, 4)?);
     let body = bytes.get(HEADER..length)?;
+    Some((kind, body, bytes.get(length.next_multiple_of(4)..).unwrap_or_default()))
+}
+
+fn next<S>(bytes: &[u8], read: impl Fn(&[u8]) -> Option<S>) -> Option<(DiagMessage<S>, &[u8])> {
+    let (kind, body, rest) = split_message(bytes)?;
     let message = match kind {
         NLMSG_DONE => DiagMessage::Done,
         NLMSG_ERROR => DiagMessage::Answer(-i32::from_ne_bytes(array(body, 0)?)),
         SOCK_DIAG_BY_FAMILY => read(body).map_or(DiagMessage::Other, DiagMessage::Socket),
         _ => DiagMessage::Other,
     };
-    Some((message, bytes.get(length.next_multiple_of(4)..).unwrap_or_default()))
+    Some((message, rest))
 }
 
 /// Reads a connected UDP socket.

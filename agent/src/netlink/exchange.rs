@@ -8,9 +8,7 @@ use rtnetlink::packet_core::{NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR};
 use rtnetlink::sys::Socket;
 
 use super::CALL_TIMEOUT;
-
-/// Length of `struct nlmsghdr`.
-pub(super) const HEADER: usize = 16;
+use super::diag_message::{HEADER, split_message};
 
 /// Netlink socket in the namespace of the thread that has opened it.
 pub(super) struct Exchange(Socket);
@@ -38,7 +36,8 @@ impl Exchange {
         loop {
             let (datagram, _) = self.0.recv_from_full()?;
             let mut rest = datagram.as_slice();
-            while let Some((kind, body)) = take_message(&mut rest) {
+            while let Some((kind, body, following)) = split_message(rest) {
+                rest = following;
                 match (kind, body.first_chunk().map_or(0, |code| i32::from_ne_bytes(*code))) {
                     (NLMSG_DONE | NLMSG_ERROR, 0..) => return Ok(()),
                     (NLMSG_DONE | NLMSG_ERROR, code) => {
@@ -49,13 +48,4 @@ impl Exchange {
             }
         }
     }
-}
-
-/// Removes the first message of a datagram; returns its type and its body.
-fn take_message<'a>(datagram: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
-    let (length, rest) = datagram.split_first_chunk()?;
-    let length = usize::try_from(u32::from_ne_bytes(*length)).ok()?;
-    let message = (u16::from_ne_bytes(*rest.first_chunk()?), datagram.get(HEADER..length)?);
-    *datagram = datagram.get(length.next_multiple_of(4)..).unwrap_or_default();
-    Some(message)
 }

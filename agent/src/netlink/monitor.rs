@@ -11,7 +11,7 @@ use rtnetlink::sys::protocols::{NETLINK_NETFILTER, NETLINK_ROUTE, NETLINK_XFRM};
 use rtnetlink::sys::{AsyncSocket as _, AsyncSocketExt as _, SocketAddr, TokioSocket};
 
 use super::link::{self, Link};
-use super::{NetlinkError, blackholes, exchange, ipv6};
+use super::{NetlinkError, blackholes, diag_message, ipv6};
 
 /// Group of messages about nftables (linux/netfilter/nfnetlink.h).
 const NFNLGRP_NFTABLES: u32 = 7;
@@ -147,7 +147,7 @@ impl ChangeSignal {
 
     fn concerns(&self, message: &[u8]) -> bool {
         !matches!(self.subject, Subject::Blackholes)
-            || message.get(exchange::HEADER..).is_some_and(blackholes::discards)
+            || message.get(diag_message::HEADER..).is_some_and(blackholes::discards)
     }
 }
 
