@@ -308,14 +308,12 @@ impl DataPlane {
             journal: Arc::clone(&journal),
             names: Arc::clone(&names),
             resolver,
-            firewall: watch::Sender::default(),
             foreign_rules: plane.watch_host(&host_changed).await,
             floating: plane.inner.floating.clone(),
             mtu: mtu_tx,
             routes: routes_tx,
             owners: plane.inner.owners.clone(),
             encryption: plane.inner.encryption.clone(),
-            sandboxes: watch::Sender::default(),
         };
         let reconciler = match Reconciler::start(journal.directory(), kernel_config, parts).await {
             Ok(reconciler) => reconciler,

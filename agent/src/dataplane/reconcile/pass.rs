@@ -74,7 +74,6 @@ pub(crate) struct ReconcilerParts {
     pub(crate) names: Arc<Table>,
     /// Network namespace of the resolver's sockets.
     pub(crate) resolver: Arc<Namespace>,
-    pub(crate) firewall: watch::Sender<Option<TableSpec>>,
     /// IP versions for which the host has firewall rules of the operator.
     pub(crate) foreign_rules: watch::Receiver<Vec<Family>>,
     pub(crate) floating: FloatingAddresses,
@@ -82,7 +81,6 @@ pub(crate) struct ReconcilerParts {
     pub(crate) routes: watch::Sender<Vec<Ipv4Network>>,
     pub(crate) owners: watch::Sender<Vec<Owner>>,
     pub(crate) encryption: watch::Sender<Option<NodeEncryption>>,
-    pub(crate) sandboxes: watch::Sender<BTreeSet<PathBuf>>,
 }
 
 /// State of the data plane's reconcile loop, which is its only owner.
@@ -156,14 +154,12 @@ impl Reconciler {
             journal,
             names,
             resolver,
-            firewall,
             foreign_rules,
             floating,
             mtu,
             routes,
             owners,
             encryption,
-            sandboxes,
         } = parts;
         let netlink = Arc::new(Netlink::open()?);
         let host_cookie = netns::own_cookie().map_err(DataPlaneError::Cookie)?;
@@ -206,8 +202,8 @@ impl Reconciler {
             cgroup,
             host_cookie,
             cookies: Arc::default(),
-            sandboxes,
-            firewall,
+            sandboxes: watch::Sender::default(),
+            firewall: watch::Sender::default(),
             foreign_rules,
             floating,
             underlay: Underlay::default(),
