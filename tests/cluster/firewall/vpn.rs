@@ -97,11 +97,10 @@ pub(crate) fn carries_a_swarm(lab: &Lab) {
     lab.create("--name web --network apps -p 8080:80 --constraint node.role==worker whoami --ipv6");
     lab.create("--name app --network apps --constraint node.role==manager whoami");
     traffic_passes(lab);
-    run(
-        lab,
-        "master",
-        "ip link del tailscale0; while [ -e /run/wireguard/tailscale0.sock ]; do sleep 0.1; done",
-    );
+    run(lab, "master", "ip link del tailscale0");
+    wait_for("the end of the VPN", || {
+        lab.sh("master", "test ! -e /run/wireguard/tailscale0.sock").ok()
+    });
     connect("master");
     traffic_passes(lab);
 }
