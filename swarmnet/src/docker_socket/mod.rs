@@ -146,6 +146,11 @@ impl DockerSocket {
 
     /// Applies the stored choice before the first call to the engine.
     pub(crate) fn start(&self) {
+        let Paths { usual, aside, .. } = &self.paths;
+        if !observe::is_listened_to(usual) && !observe::is_listened_to(aside) {
+            // A starting engine may be about to bind; `keep` gives it time.
+            return;
+        }
         let settled = self.chosen().map_err(Into::into).and_then(|holder| self.settle(holder));
         if let Err(error) = settled {
             tracing::warn!("the Docker Engine's socket: {error:#}");

@@ -113,6 +113,17 @@ fn an_engine_that_starts_again_is_moved_aside_again() {
 }
 
 #[test]
+fn an_engine_that_starts_together_with_the_daemon_can_bind() {
+    let mut machine = Machine::new();
+    machine.socket.choose(SocketHolder::Swarmnet).unwrap();
+    fs::remove_file(machine.path("docker.sock")).unwrap();
+    machine.socket.start();
+    machine.engine = UnixListener::bind(machine.path("docker.sock")).unwrap();
+    machine.socket.start();
+    machine.expect_taken();
+}
+
+#[test]
 fn a_socket_that_an_earlier_swarmnet_left_is_not_taken_for_the_engines() {
     let mut machine = Machine::new();
     machine.choose(SocketHolder::Swarmnet);
