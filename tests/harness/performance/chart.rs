@@ -4,7 +4,7 @@ use super::interval::{Ratio, Verdict};
 use super::row::Row;
 
 /// Sizes and places, in pixels.
-const WIDTH: f64 = 900.0;
+const WIDTH: f64 = 920.0;
 const LINE: f64 = 26.0;
 const TOP: f64 = 62.0;
 const LABELS_END: f64 = 345.0;
