@@ -243,8 +243,8 @@ fn our_accepts_follow_the_operators_chain_if_the_engine_has_made_it() {
             &["-D FORWARD 1", "-I FORWARD 2 -j DOCKER-USER"],
         ] {
             lines.iter().for_each(|line| _ = change(line));
-            assert!(iptables::ensure_accepts(false).await.unwrap());
-            assert!(!iptables::ensure_accepts(false).await.unwrap());
+            assert!(iptables::ensure_accepts(true).await.unwrap());
+            assert!(!iptables::ensure_accepts(true).await.unwrap());
             let forward = change("-S FORWARD");
             let targets = Vec::from_iter(forward.lines().filter_map(|it| it.split(' ').nth(3)));
             assert_eq!(targets, ["DOCKER-USER", "SWARMNET-FORWARD", "REJECT"]);
