@@ -3,7 +3,7 @@
 //! In its `console` blocks, `master$ docker node ls` is a command on a host, and the lines below are what
 //! it prints. `…` stands for any text within a line, or on a line of its own for any lines. The number of
 //! spaces between words does not count. A block `yaml shop.yml` is a file that the user saves. A command
-//! without a host is one of the lab itself.
+//! without a host is one of the lab itself. If the page shows no text for a command, it must succeed.
 
 use std::path::Path;
 
@@ -69,14 +69,16 @@ fn type_commands(lab: &Lab, page: &str, folder: &Path) {
         }
         let place = format!("cd {}; PATH={path} TOKEN={token}", folder.display());
         let line = format!("{place}; {}", step.command);
+        let shows_text = step.shown.iter().any(|line| !["", "…"].contains(&line.trim()));
         let mut printed = String::new();
         let mut run = || {
-            printed = lab.sh(step.host, &line).text();
-            are_shown(&step.shown, &printed.lines().collect::<Vec<_>>())
+            let ran = lab.sh(step.host, &line);
+            printed = ran.text();
+            (ran.ok() || shows_text) && are_shown(&step.shown, &Vec::from_iter(printed.lines()))
         };
         let only_looks = LOOKS.iter().any(|word| step.command.contains(word));
         let fits = if only_looks { until(run) } else { run() };
-        assert!(fits, "{page}:{}: {} prints\n{printed}", step.line, step.command);
+        assert!(fits, "{page}:{}: {} fails, or prints\n{printed}", step.line, step.command);
     }
 }
 
