@@ -13,9 +13,8 @@ use crate::figures::Samples;
 use crate::machine::cpus;
 use crate::report::{Row, Unit};
 
-/// The first round warms up and is not counted.
 const ROUNDS: usize = 10;
-const WRK: &str = "wrk -t1 -c8 -d1s";
+pub(crate) const WRK: &str = "wrk -t1 -c8 -d1s";
 /// Address of the client on the path through the task's own node.
 const LOCAL_SOURCE: &str = "10.20.20.52";
 const CREATE: &str = "--name who --constraint node.hostname==node02 --publish 8080:80 whoami";
@@ -38,7 +37,7 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     pin_task(lab);
     let targets = ["node01:8080", "node02:8080", &peer, &peer];
     let of_kind = |(kind, options)| {
-        let [remote, local, peer, again] = in_turns(lab, targets, options);
+        let [remote, local, peer, again] = in_turns(lab, targets, options, ROUNDS);
         let row = |name: &str, ours: &Samples, peer: &Samples| {
             let name = format!("mesh, {name}, {kind} connections");
             Row::new(name, Unit::PerSecond, ours.clone(), peer.clone())
@@ -58,9 +57,15 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
 }
 
 /// Asks the targets in turn, another one first in every round; returns their requests per second.
-fn in_turns<const N: usize>(lab: &Lab, targets: [&str; N], options: &str) -> [Samples; N] {
+/// The first round warms up and is not counted.
+pub(crate) fn in_turns<const N: usize>(
+    lab: &Lab,
+    targets: [&str; N],
+    options: &str,
+    rounds: usize,
+) -> [Samples; N] {
     let mut rates = [const { Samples::new() }; N];
-    for round in 0..ROUNDS {
+    for round in 0..rounds {
         for at in (round..round + N).map(|step| step % N) {
             let rate = load(lab, targets[at], options);
             if round > 0 {
@@ -73,7 +78,7 @@ fn in_turns<const N: usize>(lab: &Lab, targets: [&str; N], options: &str) -> [Sa
 }
 
 /// Puts the task on the last CPU; `wrk` runs on the first one.
-fn pin_task(lab: &Lab) {
+pub(crate) fn pin_task(lab: &Lab) {
     let (cpu, pid) = ((cpus() - 1).to_string(), lab.pid_of("node02", "who").to_string());
     lab.ok("node02", &["taskset", "--all-tasks", "--cpu-list", "--pid", &cpu, &pid]);
 }
