@@ -297,7 +297,7 @@ CHECKED_ONCE int ct_update(const struct ct_key *k, struct ct_val *v, const struc
 
 /*
  * Removes a flow before a backend is chosen again. If a closed flow has used a published port, the
- * tuple at the backend stays taken, because the backend keeps it in TIME_WAIT.
+ * tuple at the backend stays taken, because the backend keeps it in TIME_WAIT, unless `k` is that tuple.
  */
 CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 {
@@ -306,7 +306,8 @@ CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 	if (!k || !v || !flow)
 		return 0;
 	flow->key = *k;
-	if ((flow->key.dir == CT_VIP_FWD || !ct_closing(v)) && ct_other(&flow->key, v, &flow->other)) {
+	if ((flow->key.dir == CT_VIP_FWD || flow->key.dir == CT_BACK_REV || !ct_closing(v)) &&
+	    ct_other(&flow->key, v, &flow->other)) {
 		bpf_map_delete_elem(&ct, &flow->other);
 		bpf_map_delete_elem(&ct_new, &flow->other);
 	}

@@ -81,6 +81,15 @@ static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
 }
 
 /*
+ * True if a task's SYN or SYN+ACK has the tuple of a flow that has ended. It belongs to a connection of the
+ * host's stack, because a client's SYN through the routing mesh would have renewed the flow.
+ */
+static __always_inline int opens_another(const struct pkt *p, const struct ct_val *v)
+{
+	return p->tcp & TCP_SYN && !p->err && ct_dead(v) && !is_visitor_alias(p->dst);
+}
+
+/*
  * Sends a packet to a client of a published port, to a port of this node, or outside. `pair` gets
  * the destination for the traffic counters.
  */
@@ -95,7 +104,9 @@ static __always_inline int gw_route(struct __sk_buff *skb, const struct iface *i
 
 		ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 		v = ct_find(&k);
-		if (v) {
+		if (v && opens_another(p, v)) {
+			ct_forget(&k, v);
+		} else if (v) {
 			pair->dst = bpf_htonl(SWN_MESH_SELF);
 			return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) : mesh_return(skb, p, &k, v);
 		}

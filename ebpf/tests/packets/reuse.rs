@@ -355,6 +355,20 @@ fn a_connection_of_the_hosts_stack_may_have_the_ports_of_a_closed_one() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
+fn a_connection_of_the_hosts_stack_may_have_the_ports_of_a_closed_flow_of_the_mesh() {
+    for opening in ["SA", "S"] {
+        let world = World::new();
+        world.check(OPEN_BY_1);
+        world.check(CLOSE_BY_1);
+        for flags in [opening, "A"] {
+            world.check(&format!("bg: tcp 172.31.0.4:80 > 10.20.20.50:4000 {flags} => pass"));
+        }
+        world.check(OPEN_BY_1);
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
 fn a_task_calls_a_backend_from_the_port_of_a_closed_connection_to_its_vip() {
     let world = World::new();
     world.vip_to(&[41]);

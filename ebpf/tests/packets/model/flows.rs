@@ -170,7 +170,7 @@ impl Flows {
 
     /// Removes a flow that is chosen again; a backend keeps the tuple of one that has closed.
     pub(crate) fn forget(&mut self, key: &Key, half: &Half) {
-        let goes = key.way == Way::Vip || !half.is_over();
+        let goes = matches!(key.way, Way::Vip | Way::TaskBack) || !half.is_over();
         if let Some(other) = self.other(key, half).filter(|_| goes) {
             self.0.remove(&other);
         }

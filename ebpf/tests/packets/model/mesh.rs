@@ -52,6 +52,10 @@ impl Model {
             return self.leave(&p);
         }
         let key = Key { way: Way::TaskBack, vni: 0, node: 0, proto: p.proto, flow: p.flow };
+        let closed = self.flows.0.get(&key).copied().filter(Half::is_over);
+        if let Some(half) = closed.filter(|_| p.is_syn() || p.is_syn_answer()) {
+            self.flows.forget(&key, &half);
+        }
         match self.flows.0.get(&key).copied() {
             Some(half) if half.reaches == Client::Away => self.give_back(frame, &p, &key, &half),
             Some(half) => self.reply(&p, &key, &half),
