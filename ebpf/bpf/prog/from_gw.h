@@ -81,12 +81,18 @@ static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
 }
 
 /*
- * True if a task's SYN or SYN+ACK has the tuple of a flow that has ended. It belongs to a connection of the
- * host's stack, because a client's SYN through the routing mesh would have renewed the flow.
+ * Removes an ended flow with the tuple of a task's SYN or SYN+ACK. That segment belongs to a connection of
+ * the host's stack, because a client's SYN through the routing mesh would have renewed the flow.
  */
-static __always_inline int opens_another(const struct pkt *p, const struct ct_val *v)
+static __noinline void forget_if_ended(const struct pkt *p)
 {
-	return p->tcp & TCP_SYN && !p->err && ct_dead(v) && !is_visitor_alias(p->dst);
+	struct ct_val *v;
+	struct ct_key k;
+
+	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
+	v = ct_find(&k);
+	if (v && !p->err && ct_dead(v) && !is_visitor_alias(p->dst))
+		ct_forget(&k, v);
 }
 
 /*
@@ -104,9 +110,7 @@ static __always_inline int gw_route(struct __sk_buff *skb, const struct iface *i
 
 		ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 		v = ct_find(&k);
-		if (v && opens_another(p, v)) {
-			ct_forget(&k, v);
-		} else if (v) {
+		if (v) {
 			pair->dst = bpf_htonl(SWN_MESH_SELF);
 			return v->flags & CT_LOCAL_ENTRY ? mesh_reply(skb, p, &k, v) : mesh_return(skb, p, &k, v);
 		}
@@ -135,6 +139,8 @@ static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc)
 		DROP(DROP_MCAST_BCAST);
 	if (p.odst == bpf_htonl(SWN_RESOLVER))
 		return ask_resolver(skb, ifc, &p);
+	if (p.tcp & TCP_SYN)
+		forget_if_ended(&p);
 	p.random = sample_random();
 	rc = gw_route(skb, ifc, &p, &pair);
 	count_traffic(skb, &pair, &p);
