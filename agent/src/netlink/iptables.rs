@@ -5,12 +5,20 @@
 //! written by the iptables program, because it refuses to list a chain with rules written by nft.
 
 use super::nft::{FirewallError, run};
-use super::nft_ports::dnat_address;
 use super::nft_table::Family;
 
 /// The engine's chain for the rules of the operator.
 pub const USER_CHAIN: &str = "DOCKER-USER";
 pub const OWN_CHAIN: &str = "SWARMNET-FORWARD";
+
+/// Rules of our chain, as `iptables -S` prints them. The clients of published ports, and IPv6 packets
+/// of tasks, pass `swn-host`.
+const RULES: [&str; 4] = [
+    "-i swn-host -j ACCEPT",
+    "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT",
+    "-i swg+ -j ACCEPT",
+    "-o swg+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+];
 
 /// Rules that earlier versions have written into [`USER_CHAIN`].
 pub const FORMER_RULES: [&str; 6] = [
@@ -36,10 +44,9 @@ pub async fn ensure_accepts(forwards_ipv6: bool) -> Result<bool, FirewallError> 
     if !has_chain(&rules, USER_CHAIN) {
         return Ok(false);
     }
-    let mut is_changed = change(Family::Ipv4, &additions(Family::Ipv4, &rules)).await?;
+    let mut is_changed = change(Family::Ipv4, &additions(&rules)).await?;
     if forwards_ipv6 {
-        let rules = listing(Family::Ipv6).await?;
-        is_changed |= change(Family::Ipv6, &additions(Family::Ipv6, &rules)).await?;
+        is_changed |= change(Family::Ipv6, &additions(&listing(Family::Ipv6).await?)).await?;
     }
     Ok(is_changed)
 }
@@ -97,25 +104,11 @@ async fn change(family: Family, commands: &[String]) -> Result<bool, FirewallErr
     Ok(!commands.is_empty())
 }
 
-/// Returns the rules of our chain, as `iptables -S` prints them. The clients of published ports, and
-/// IPv6 packets of tasks, pass `swn-host`.
-fn accepts(family: Family) -> [String; 5] {
-    [
-        "-i swn-host -j ACCEPT",
-        // This match costs less than conntrack's. Our nft table drops such packets if they had no DNAT.
-        &format!("-d {}/{} -o swn-host -j ACCEPT", dnat_address(family), family.pick(32, 128)),
-        "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT",
-        "-i swg+ -j ACCEPT",
-        "-o swg+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-    ]
-    .map(str::to_owned)
-}
-
-fn additions(family: Family, listing: &str) -> Vec<String> {
-    let (mut commands, accepts) = (Vec::new(), accepts(family));
-    if !rules_of(listing, OWN_CHAIN).eq(&accepts) {
+fn additions(listing: &str) -> Vec<String> {
+    let mut commands = Vec::new();
+    if !rules_of(listing, OWN_CHAIN).eq(RULES) {
         commands.push(format!(":{OWN_CHAIN} - [0:0]"));
-        commands.extend(accepts.map(|rule| format!("-A {OWN_CHAIN} {rule}")));
+        commands.extend(RULES.map(|rule| format!("-A {OWN_CHAIN} {rule}")));
     }
     let (own, user) = (jumps_to(listing, OWN_CHAIN), jumps_to(listing, USER_CHAIN));
     if own.len() != 1 || own.first() < user.first() {

@@ -155,11 +155,9 @@ impl PortRules<'_> {
         let (ip, address) = (self.family.name(), dnat_address(self.family));
         let restore = format!("{ip} daddr set ct original {ip} daddr accept");
         let port = "dport set ct original proto-dst";
-        let changes_ports = self.of(Protocol::Tcp).any(|it| it.translated != it.port);
-        let tcp_port = if changes_ports { format!(" tcp {port}") } else { String::new() };
         vec![
             format!("{ip} daddr != {address} accept"),
-            format!("meta l4proto tcp{tcp_port} {restore}"),
+            format!("meta l4proto tcp tcp {port} {restore}"),
             // A task's datagram after conntrack's timeout has made a new entry, by masquerading.
             format!(
                 "meta l4proto udp ct direction reply {ip} daddr set ct reply {ip} daddr accept"

@@ -152,7 +152,7 @@ impl TableSpec {
         let tasks = family.pick("swg*", "swn-host");
         let rules = vec![
             self.port_rules(family).reset_of_removed(),
-            "ct state established,related accept".to_owned(),
+            "ct state { established, related } accept".to_owned(),
             "ct status dnat accept".to_owned(),
             "oifname \"swg*\" drop".to_owned(),
             "oifname \"swn-host\" drop".to_owned(),
@@ -179,7 +179,7 @@ impl TableSpec {
 /// as the engine's, still judge the accepted packets.
 pub(super) fn no_routing_table(family: Family, outer_bridges: &BTreeSet<String>) -> Table {
     let mut rules = vec![
-        "ct state established,related accept".to_owned(),
+        "ct state { established, related } accept".to_owned(),
         "ct status dnat accept".to_owned(),
         "iifname \"swg*\" accept".to_owned(),
         "iifname \"swn-host\" accept".to_owned(),
@@ -261,7 +261,7 @@ mod tests {
               chain forward {
                 type filter hook forward priority filter; policy accept;
                 ip daddr 172.31.240.0 meta l4proto tcp reject with tcp reset comment "swarmnet f5342e7ad48c805c"
-                ct state established,related accept comment "swarmnet b3854bb523e9f4de"
+                ct state { established, related } accept comment "swarmnet 1b1c58bf6a7ed188"
                 ct status dnat accept comment "swarmnet 2f8203e34bf0c625"
                 oifname "swg*" drop comment "swarmnet a7e28ed1837c7bb0"
                 oifname "swn-host" drop comment "swarmnet 77b9024f2316f6c2"
@@ -286,7 +286,7 @@ mod tests {
               chain original_destination {
                 type filter hook postrouting priority 1000; policy accept;
                 ip daddr != 172.31.240.0 accept comment "swarmnet cf974c375a2f2709"
-                meta l4proto tcp ip daddr set ct original ip daddr accept comment "swarmnet acde3116afecf03d"
+                meta l4proto tcp tcp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet d832317cbc1e5fb7"
                 meta l4proto udp ct direction reply ip daddr set ct reply ip daddr accept comment "swarmnet 05c4cb6a1c889972"
                 udp checksum 0 udp dport set ct original proto-dst udp checksum set 0 ip daddr set ct original ip daddr accept comment "swarmnet 1b01adf1d76f644d"
                 meta l4proto udp udp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet a8f851da2397eb77"
