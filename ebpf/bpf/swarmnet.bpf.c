@@ -20,6 +20,7 @@ struct abi_enums {
 	enum be_kind be_kind;
 	enum vni_flag vni_flag;
 	enum svc_flag svc_flag;
+	enum slot_limit slot_limit;
 	enum port_flag port_flag;
 	enum lflag lflag;
 	enum ct_dir ct_dir;
@@ -35,6 +36,7 @@ struct abi_enums {
 	enum flow_limit flow_limit;
 	enum floating_role floating_role;
 	enum probe_kind probe_kind;
+	enum probe_time probe_time;
 	enum drop_reason drop_reason;
 	enum run_mode run_mode;
 	enum test_action test_action;

@@ -8,6 +8,8 @@ pub const MAX_SUBNETS: usize = 8;
 pub const MAX_DROPS: u32 = 64;
 /// MAC of every host side and of every rewritten source.
 pub const VMAC: [u8; 6] = [0x02, 0x73, 0x77, 0x6e, 0x00, 0x01];
+/// Destination MAC of the frames that a node injects into its own programs.
+pub const INJECT_MAC: [u8; 6] = [0x02, 0x73, 0x77, 0x6e, 0x00, 0x02];
 /// Next hop of the default route on a gateway attachment.
 pub const NEXT_HOP: Ipv4Addr = Ipv4Addr::new(169, 254, 1, 1);
 /// Address of the resolver as tasks see it.

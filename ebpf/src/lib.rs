@@ -26,6 +26,7 @@ pub mod drops;
 mod fixed;
 pub mod flow_stats;
 pub mod hook;
+pub mod inject;
 mod kernel;
 pub mod map;
 pub mod memory;

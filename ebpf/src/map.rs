@@ -17,9 +17,9 @@ use thiserror::Error;
 use crate::abi::{
     Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
     CtValue, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
-    FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, Peer, Plain, PolicyCtKey,
-    PolicyCtValue, Port, PortKey, Prefix6Key, Probe, RuleKey, Service, SlotRange, SockKey,
-    SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
+    FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes, Peer, Plain,
+    PolicyCtKey, PolicyCtValue, Port, PortKey, Prefix6Key, Probe, RuleKey, Service, SlotRange,
+    SockKey, SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
 };
 
 /// Failed access to a map.
@@ -377,8 +377,8 @@ maps! {
     Probes = "probes" Hash (NO_PREALLOC) 4_096, u64 => Probe;
     /// By node: number of the connectivity test that its last frame belonged to.
     Heard = "heard" Array (0) 8_192, u32 => u64;
-    /// By node: time of the first SYN since the node's last packet, in ns of the monotonic clock; 0: none.
-    Unanswered = "unanswered" Array (0) 8_192, u32 => u64;
+    /// By node: the probes since the node's last packet.
+    Unanswered = "unanswered" Array (0) 8_192, u32 => NodeProbes;
     /// Established flows.
     Ct = "ct" LruHash (0) 131_072, CtKey => CtValue;
     /// Flows that are not established yet, or have ended.

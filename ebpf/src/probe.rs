@@ -1,10 +1,41 @@
-//! System calls for the connectivity test: the clock of the BPF programs, and datagrams that are
-//! not fragmented.
+//! Probes between nodes: the clock of the BPF programs, silent nodes, and datagrams that are not
+//! fragmented.
 
 #![expect(unsafe_code, reason = "setsockopt(IP_MTU_DISCOVER) is not in nix")]
 
 use std::io;
 use std::os::fd::{AsRawFd as _, BorrowedFd};
+
+use crate::abi::{NodeProbes, PROBE_EVERY_MS, PROBE_SILENT_MS, PROBE_VALID_MS};
+
+const NS_PER_MS: u64 = 1_000_000;
+
+impl NodeProbes {
+    /// Returns the state of a node that has not answered a probe of so many milliseconds ago.
+    #[must_use]
+    pub fn unanswered_for(ms: u32) -> Self {
+        let sent = now_ns().saturating_sub(u64::from(ms) * NS_PER_MS);
+        Self { first_ns: sent, last_ns: sent, count: 1, skipped: 0 }
+    }
+
+    /// True if new clients avoid the node, as in `node_health.h`.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        self.first_ns != 0
+            && has_passed(self.first_ns, PROBE_SILENT_MS)
+            && !has_passed(self.last_ns, PROBE_VALID_MS)
+    }
+
+    /// True if the node may get another probe.
+    #[must_use]
+    pub fn is_due(&self) -> bool {
+        has_passed(self.last_ns, PROBE_EVERY_MS)
+    }
+}
+
+fn has_passed(since_ns: u64, ms: u32) -> bool {
+    now_ns().saturating_sub(since_ns) >= u64::from(ms) * NS_PER_MS
+}
 
 /// Returns the present time of the clock in [`crate::abi::Probe`], in nanoseconds.
 #[must_use]

@@ -56,12 +56,17 @@ fn comes_by_device(lab: &Lab, server: &str) -> bool {
 
 /// True if a request to the other node changes a counter of the VXLAN device.
 fn takes_device(lab: &Lab, server: &str, counter: &str) -> bool {
-    let packets =
-        || lab.ok("node02", &["cat", &format!("/sys/class/net/swn-vx/statistics/{counter}")]);
+    let packets = || {
+        lab.ok("node02", &["cat", &format!("/sys/class/net/swn-vx/statistics/{counter}")])
+            .trim()
+            .parse::<u64>()
+            .unwrap()
+    };
     let before = packets();
     let line = format!("timeout 5 wget -q -O - http://{server}/");
     assert_contains(&inside(lab, "node02", "caller", &line), "Hostname");
-    packets() != before
+    // The probe of the other node always takes the device.
+    packets() > before + 1
 }
 
 pub(crate) fn ipsec_policies_are_asked(lab: &Lab) {

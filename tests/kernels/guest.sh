@@ -29,7 +29,7 @@ serve() {
 tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ budget::the_verifier "$@"; }
 # More tables.
 packets() {
-    tables mesh::an_ floating:: probe:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls \
+    tables mesh::an_ floating:: probe:: silence:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls \
         fragments::a_ fragments::published_ vip::later_fragments overlay::broadcast_
 }
 # The tables of the gate, without the slow ones.
@@ -55,7 +55,8 @@ encryption() {
 }
 
 attach() {
-    run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one ipv6_overlay::tcp_ ipv6_overlay::ipv6_ "$@"
+    run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one ipv6_overlay::tcp_ ipv6_overlay::ipv6_ \
+        silence:: "$@"
 }
 clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram; }
 tcx() { attach all_walks_work_on_tcx what_is_detached; }

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
-use std::time::Duration;
 
 use serde::Serialize;
 use swarmnet_ebpf::abi::{
     EP_GATEWAY, EP_GONE, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_ENCRYPTED, VNI_INTERNAL,
 };
-use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Unanswered, Vnis};
 use swarmnet_model::view::backends;
 
@@ -95,9 +93,7 @@ pub fn of(evidence: &Evidence) -> Result<OverlayView, DebugError> {
             (true, _) => format!("{} (alias {addr})", sends_to.addr6.addr()),
             (false, _) => format!("{addr} (sends to {})", sends_to.addr),
         };
-        let asked_ns = evidence.maps.get::<Unanswered>(&peer.node)?.unwrap_or_default();
-        let asked_s = Duration::from_nanos(asked_ns).as_secs();
-        let silent = asked_ns != 0 && asked_s + 1 < u64::from(now_s());
+        let silent = evidence.maps.get::<Unanswered>(&peer.node)?.unwrap_or_default().is_silent();
         let (key, handshake) = encrypted.get(&addr.addr()).copied().unzip();
         peers.push(OverlayPeer {
             node: evidence.node_name(peer.node),

@@ -5,9 +5,10 @@ use std::io;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use swarmnet_ebpf::abi::{Be32, Floating, NODE_ENCRYPTED, PROBE_QUERY, Plain as _};
+use swarmnet_ebpf::abi::{
+    Be32, Floating, NODE_ENCRYPTED, NodeProbes, PROBE_QUERY, PROBE_SILENT_MS, Plain as _,
+};
 use swarmnet_ebpf::map::{FloatingMap, FloatingSeen, MapError, Maps, Peers, Unanswered};
-use swarmnet_ebpf::probe::now_ns;
 use swarmnet_model::Timestamp;
 
 use super::adopt::{self, Adopted};
@@ -26,8 +27,6 @@ use crate::netlink::link::Mac;
 const IN_USE: Duration = Duration::from_secs(3);
 /// Wait for the managers before a booted node runs its hook: the address or the node may have been removed.
 const VIEW_WAIT: Duration = Duration::from_secs(10);
-/// Age of an unanswered SYN for which the programs call a node silent (`node_health.h`).
-const SILENT_NS: u64 = 600_000_000;
 /// Connections whose replies are led to this node in one tick.
 const LED_PER_TICK: usize = 2_048;
 
@@ -198,10 +197,10 @@ impl Address {
             }
             (Action::Avoid(node), _) => {
                 if let Some(peer) = tick.maps.get::<Peers>(&node)? {
-                    let since = now_ns().saturating_sub(SILENT_NS);
+                    let silent = NodeProbes::unanswered_for(2 * PROBE_SILENT_MS);
                     tick.maps.set_many::<Unanswered>([
-                        (peer.node, since),
-                        (peer.node | NODE_ENCRYPTED, since),
+                        (peer.node, silent),
+                        (peer.node | NODE_ENCRYPTED, silent),
                     ])?;
                 }
             }

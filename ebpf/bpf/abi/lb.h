@@ -20,6 +20,11 @@ enum svc_flag {
 	SVC_USED = 1, /* the index belongs to a service; cleared when it is removed */
 };
 
+enum slot_limit {
+	SLOT_SEED = 1 << 30,    /* set in a slot with a seed; backend ids are below it */
+	SLOT_PAIRS_MAX = 1024, /* of seed and backend id, for rendezvous hashing */
+};
+
 enum port_flag {
 	PORT_LOCAL_PREF = 1,
 	PORT_ALLOWLIST = 2,
@@ -31,7 +36,7 @@ enum port_flag {
 
 struct svc { /* sel, mg, mgl: base(32) | count(16) | tag(16), one aligned word each */
 	__u64 sel; /* VIP slots */
-	__u64 mg;  /* Maglev table of the mesh */
+	__u64 mg;  /* slots of the mesh */
 	__u64 mgl; /* backends on this node or in its zone, for a VIP and with PORT_LOCAL_PREF; 0 = none */
 	__u32 vni;
 	__be32 vip;

@@ -48,6 +48,20 @@ struct probe { /* frame that waits for an answer, by nonce */
 };
 SWN_SIZE(probe, 16);
 
+enum probe_time { /* milliseconds */
+	PROBE_EVERY_MS = 80,     /* shortest time between two probes of a node */
+	PROBE_SILENT_MS = 400,   /* longer than a round trip between continents */
+	PROBE_VALID_MS = 60000,  /* an older probe says nothing about its node */
+};
+
+struct node_probes { /* probes since a node's last packet; times are CLOCK_MONOTONIC_COARSE */
+	__u64 first_ns; /* 0: none */
+	__u64 last_ns;
+	__u32 count;
+	__u32 skipped; /* only in element 0: a node that needs a probe, although it gets no clients */
+};
+SWN_SIZE(node_probes, 24);
+
 struct test_in {
 	__u32 ifindex; /* replaces skb->ifindex */
 	__u32 has_key;

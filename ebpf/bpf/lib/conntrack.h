@@ -13,9 +13,7 @@
 #ifndef SWN_CONNTRACK_H
 #define SWN_CONNTRACK_H
 
-#include "lib/guard.h"
-#include "lib/hash.h"
-#include "lib/node_health.h"
+#include "lib/backend.h"
 
 #define EEXIST 17
 #define CT_ENDS (CT_FIN_A | CT_FIN_B | CT_RST)
@@ -402,7 +400,7 @@ CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const
 		return RESELECT;
 	if (!b)
 		return stream ? RESET : RESELECT;
-	if (is_syn(p) && is_silent(b->node))
+	if (!stream && health_of(b->node) >= (is_syn(p) || !(v->flags & CT_SEEN_REPLY) ? NODE_SILENT : NODE_LOST))
 		return RESELECT;
 	if (b->state == BE_DRAINING)
 		return is_syn(p) ? RESELECT : USE;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* hash.h: hashes of flows, and the choice of a slot by hash. */
+/* hash.h: hashes of flows. */
 #ifndef SWN_HASH_H
 #define SWN_HASH_H
 
@@ -18,27 +18,6 @@ static __always_inline __u32 mix(__u32 h, __u32 word)
 	h *= 0x846ca68b;
 	h ^= h >> 16;
 	return h;
-}
-
-/* Returns element `r` modulo count of a slot range; 0 if the range is empty. */
-static __noinline __u32 pick(__u64 range, __u32 r)
-{
-	__u32 base = range, count = range >> 32 & 0xffff;
-	__u32 *id, index;
-
-	if (!count)
-		return 0;
-	index = base + r % count;
-	id = bpf_map_lookup_elem(&slots, &index);
-	return id ? *id : 0;
-}
-
-/*
- * Reads one word of a service, exactly once: the agent switches slot ranges by storing this word.
- */
-static __always_inline __u64 read_range(const __u64 *word)
-{
-	return *(const volatile __u64 *)word;
 }
 
 static __always_inline __u32 flow_hash(const struct ct_key *k)

@@ -291,7 +291,7 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	if (rc)
 		DROP(rc);
 	count_svc(skb, e->svc);
-	expect_answer(p, h.node);
+	probe_nodes(skb, p, h.node);
 	if (h.node) /* clients outside get no ICMP error: their packet is delivered whole */
 		tunnel_limit(skb, p, h.node, 0);
 	rc = e->flags & CT_NETFILTER ? 0 : dec_ttl(skb, p);

@@ -11,13 +11,36 @@
 #define SWN_PROBE_H
 
 #include "lib/floating/heartbeat.h"
+#include "lib/node_health.h"
 #include "lib/tunnel.h"
+
+#define PROBE_LEN 64
+/* Bytes that contain the start of every L4 header. Without them, no NIC tries to complete a checksum. */
+#define HEADERS_MAX 128
+
+/* Probe of node_health.h, which has neither a nonce nor a test. */
+static const __u8 health_probe[L3 + PROBE_LEN] = {
+	0x02, 0x73, 0x77, 0x6e, 0x00, 0x01, 0x02, 0x73, 0x77, 0x6e, 0x00, 0x01,
+	SWN_ETH_PROBE >> 8, SWN_ETH_PROBE & 0xff, PROBE_WHOLE,
+};
+
+/* Turns an injected IP packet into a probe of a node. */
+static __always_inline int send_probe(struct __sk_buff *skb, __u32 node)
+{
+	if (bpf_skb_change_tail(skb, HEADERS_MAX + sizeof(health_probe), 0) ||
+	    bpf_skb_adjust_room(skb, -HEADERS_MAX, BPF_ADJ_ROOM_MAC, 0) ||
+	    bpf_skb_store_bytes(skb, 0, health_probe, sizeof(health_probe), 0))
+		DROP(DROP_PROBE);
+	note_probe(node);
+	return to_vxlan(skb, node, VNI_PROBE);
+}
 
 static __noinline int probe_back(struct __sk_buff *skb, struct probe_header *h, __u32 from)
 {
 	__u64 test = h->test;
 
-	bpf_map_update_elem(&heard, &from, &test, BPF_ANY);
+	if (h->nonce)
+		bpf_map_update_elem(&heard, &from, &test, BPF_ANY);
 	if (!probe_allowed())
 		DROP(DROP_PROBE);
 	if (h->kind == PROBE_REQUEST && bpf_skb_change_tail(skb, L3 + sizeof(*h), 0))
@@ -34,9 +57,10 @@ static __noinline int probe_answered(struct __sk_buff *skb, const struct probe_h
 	__u64 nonce = h->nonce;
 	struct probe *p = bpf_map_lookup_elem(&probes, &nonce);
 
-	if (!p || p->node != from)
+	end_silence(from);
+	if (nonce && (!p || p->node != from))
 		DROP(DROP_PROBE);
-	if (!p->answered_ns)
+	if (p && !p->answered_ns)
 		p->answered_ns = bpf_ktime_get_ns();
 	return TC_ACT_UNSPEC; /* no part of the stack handles this ethertype */
 }

@@ -52,7 +52,7 @@ CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pk
 	if (!s || !flow || !p)
 		return DROP_VIP_NO_BACKEND;
 	v = &flow->val;
-	v->be = vip_pick(s, flow_hash(k), k->proto);
+	v->be = vip_pick(s, flow_hash(k));
 	b = bpf_map_lookup_elem(&backends, &v->be);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
@@ -157,7 +157,7 @@ static __noinline int vip_forward(struct __sk_buff *skb, const struct iface *ifc
 		return reject(skb, ifc, p, rc);
 	mark_vip_flows(ifc->lidx);
 	count_svc(skb, index);
-	expect_answer(p, h.node);
+	probe_nodes(skb, p, h.node);
 	rc = apply_on_overlay(skb, p, &x);
 	if (rc)
 		DROP(rc);

@@ -112,6 +112,8 @@ int sn_from_host(struct __sk_buff *skb)
 		DROP(DROP_MALFORMED);
 	if (is_tagged(skb, &eth))
 		DROP(DROP_VLAN);
+	if (same_mac(eth.dst, inject_mac))
+		return bpf_redirect(c->vx_if, BPF_F_INGRESS);
 	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
 		verdict = host_ip6(skb);
 		if (verdict != TRANSLATED)

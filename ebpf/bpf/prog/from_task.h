@@ -39,7 +39,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 	denied = enforce_from_task(skb, ifc, p, &h, p->odst, ep);
 	if (denied)
 		return reject(skb, ifc, p, denied);
-	expect_answer(p, h.node);
+	probe_nodes(skb, p, h.node);
 	return to_overlay(skb, p, &h);
 }
 

@@ -137,7 +137,7 @@ static __always_inline int net_mesh_return(struct __sk_buff *skb, struct pkt *p,
 	rc = p->frag ? ordered_frag_ports(p, VNI_MESH_RET) : 0;
 	if (rc)
 		DROP(rc);
-	ct_key_of(&k, p, VNI_HOST, from, CT_ENTRY_REV);
+	ct_key_of(&k, p, VNI_HOST, from, from ? CT_ENTRY_REV : CT_BACK_REV);
 	v = ct_find(&k);
 	if (!v)
 		DROP(p->err ? DROP_ICMP_BAD_INNER : DROP_CT_INVALID);
@@ -149,7 +149,6 @@ static __always_inline int net_ip(struct __sk_buff *skb, __u32 vni, __u32 from, 
 	struct pkt p = {};
 	int rc = v6 ? parse_overlay6(skb, vni, &p) : parse(skb, &p);
 
-	end_silence(from);
 	if (rc)
 		DROP(rc);
 	if (vni == VNI_MESH_FWD)
@@ -167,37 +166,71 @@ static __always_inline __u32 sender_index(struct __sk_buff *skb, const struct pe
 	return c && c->wx_if && in_dev(skb) == c->wx_if ? peer->node | NODE_ENCRYPTED : peer->node;
 }
 
+/* Verdict for a frame whose IP packet is to be delivered. */
+#define DELIVER 65
+
+/* Checks a frame of another node, and fills the index of its sender; returns DELIVER or the final verdict. */
+static __always_inline int admit_from_node(struct __sk_buff *skb, const struct ether *eth,
+					   const struct tunnel_source *outer, __u32 *from)
+{
+	struct peer *peer;
+
+	if (outer->vni == VNI_PROBE && is_call(skb, eth))
+		return TC_ACT_UNSPEC; /* no part of the stack handles this ethertype */
+	peer = bpf_map_lookup_elem(&peers, &outer->remote);
+	if (!peer)
+		DROP(DROP_VTEP_PEER);
+	*from = sender_index(skb, peer);
+	if (peer->ipv6 != outer->ipv6 && !is_encrypted(*from)) /* aliases travel only inside WireGuard */
+		DROP(DROP_VTEP_PEER);
+	if (outer->vni == VNI_PROBE)
+		return net_probe(skb, eth, *from);
+	if (is_tagged(skb, eth))
+		DROP(DROP_VLAN);
+	if (eth->proto != bpf_htons(ETH_P_IP) && eth->proto != bpf_htons(ETH_P_IPV6))
+		DROP(DROP_ETHERTYPE);
+	read_tag(skb, eth);
+	read_hops(skb, eth);
+	end_silence(*from);
+	return DELIVER;
+}
+
+/*
+ * Handles an injected frame; returns DELIVER or the final verdict. In VNI_MESH_RET the frame counts as a
+ * backend's reply from its node; all others go to the node.
+ */
+static __noinline int admit_injected(struct __sk_buff *skb, __u32 *vni, __u32 *from)
+{
+	struct injection header;
+
+	if (bpf_skb_load_bytes(skb, 0, &header, sizeof(header)) || !same_mac(header.mac, inject_mac))
+		DROP(DROP_VTEP_NO_KEY);
+	if (header.vni == VNI_PROBE)
+		return send_probe(skb, header.node);
+	if (set_macs(skb, vmac, vmac))
+		DROP(DROP_HELPER_FAILED);
+	*vni = header.vni;
+	*from = header.node;
+	return header.vni == VNI_MESH_RET ? DELIVER : to_vxlan(skb, header.node, header.vni);
+}
+
 SEC("classifier")
 int sn_from_net(struct __sk_buff *skb)
 {
 	struct tunnel_source outer = {};
 	struct ether eth;
-	struct peer *peer;
-	__u32 from;
-	int rc;
+	__u32 from = 0;
+	int verdict;
 
 	start(skb);
-	rc = tunnel_source(skb, &outer);
-	if (rc)
-		DROP(rc);
 	if (load_ether(skb, &eth))
 		DROP(DROP_MALFORMED);
-	if (outer.vni == VNI_PROBE && is_call(skb, &eth))
-		return TC_ACT_UNSPEC; /* no part of the stack handles this ethertype */
-	peer = bpf_map_lookup_elem(&peers, &outer.remote);
-	if (!peer)
-		DROP(DROP_VTEP_PEER);
-	from = sender_index(skb, peer);
-	if (peer->ipv6 != outer.ipv6 && !is_encrypted(from)) /* aliases travel only inside WireGuard */
-		DROP(DROP_VTEP_PEER);
-	if (outer.vni == VNI_PROBE)
-		return net_probe(skb, &eth, from);
-	if (is_tagged(skb, &eth))
-		DROP(DROP_VLAN);
-	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_IPV6))
-		DROP(DROP_ETHERTYPE);
-	read_tag(skb, &eth);
-	read_hops(skb, &eth);
+	if (tunnel_source(skb, &outer))
+		verdict = admit_injected(skb, &outer.vni, &from);
+	else
+		verdict = admit_from_node(skb, &eth, &outer, &from);
+	if (verdict != DELIVER)
+		return verdict;
 	return finish_for_visitor(skb, net_ip(skb, outer.vni, from, eth.proto == bpf_htons(ETH_P_IPV6)));
 }
 

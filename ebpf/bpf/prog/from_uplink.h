@@ -161,6 +161,7 @@ int sn_from_uplink(struct __sk_buff *skb)
 	}
 	if (decap(skb, &vni, &from)) {
 		remove_priority(skb);
+		end_silence(from);
 		verdict = net_ip(skb, vni, from, skb->protocol == bpf_htons(ETH_P_IPV6));
 	} else {
 		verdict = finish(skb, finish_from_visitor(skb, uplink_ip(skb, &eth)));

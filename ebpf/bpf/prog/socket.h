@@ -103,7 +103,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 	s = bpf_map_lookup_elem(&svc, &d->svc);
 	if (!s)
 		return 0;
-	id = vip_pick(s, sock_hash(ctx, d->proto), d->proto);
+	id = vip_pick(s, sock_hash(ctx, d->proto));
 	b = bpf_map_lookup_elem(&backends, &id);
 	if (!b)
 		return 0;

@@ -7,6 +7,7 @@ abi_enums! {
     "be_state" as u8 { BE_ACTIVE = 1, BE_DRAINING = 2, BE_DOWN = 3, }
     "be_kind" as u8 { BE_VIP = 1, BE_MESH = 2, }
     "svc_flag" as u32 { SVC_USED = 1, }
+    "slot_limit" as u32 { SLOT_SEED = 0x4000_0000, SLOT_PAIRS_MAX = 1024, }
     "port_flag" as u16 {
         PORT_LOCAL_PREF = 1, PORT_ALLOWLIST = 2, PORT_OF_HOST = 4, PORT_STICKY = 8,
         PORT_FLOATING = 16, PORT_HOST_MODE = 32,
@@ -18,7 +19,7 @@ abi_structs! {
     Service = "svc" {
         /// VIP slots, see [`super::SlotRange`].
         sel: u64,
-        /// Maglev table of the mesh, see [`super::SlotRange`].
+        /// Slots of the mesh, see [`super::SlotRange`].
         mg: u64,
         /// Maglev table of this node's own backends, see [`super::SlotRange`].
         mgl: u64,

@@ -24,8 +24,9 @@ pub use self::overlay::*;
 pub use self::policy::*;
 pub use self::trace::*;
 pub use crate::fixed::{
-    ASKERS, ASKERS_PREFIX, DNAT_ADDR, ETH_FLOOD, ETH_PROBE, GATEWAYS6, GATEWAYS6_PREFIX, MAX_DROPS,
-    MAX_SUBNETS, MESH_SELF, NEXT_HOP, RESOLVER, STAND_IN, VMAC, asker, gateway6, task_mac,
+    ASKERS, ASKERS_PREFIX, DNAT_ADDR, ETH_FLOOD, ETH_PROBE, GATEWAYS6, GATEWAYS6_PREFIX,
+    INJECT_MAC, MAX_DROPS, MAX_SUBNETS, MESH_SELF, NEXT_HOP, RESOLVER, STAND_IN, VMAC, asker,
+    gateway6, task_mac,
 };
 pub use crate::plain::{Be16, Be32, Be128, EnumLayout, Field, Layout, Plain, SlotRange};
 

@@ -7,6 +7,7 @@ abi_enums! {
         PROBE_REQUEST = 1, PROBE_WHOLE = 2, PROBE_REPLY = 3, PROBE_CALL = 4, PROBE_HEARTBEAT = 5,
         PROBE_QUERY = 6, PROBE_ANSWER = 7, PROBE_FLOWS = 8,
     }
+    "probe_time" as u32 { PROBE_EVERY_MS = 80, PROBE_SILENT_MS = 400, PROBE_VALID_MS = 60000, }
     "run_mode" as u32 { RUN_REAL = 0, RUN_TEST = 1, RUN_TRACE = 2, }
     "test_action" as u32 {
         ACT_NONE = 0, ACT_PEER = 1, ACT_EGRESS = 2, ACT_INGRESS = 3, ACT_NEIGH = 4,
@@ -15,6 +16,17 @@ abi_enums! {
 }
 
 abi_structs! {
+    /// Value of map `unanswered`: the probes since a node's last packet.
+    NodeProbes = "node_probes" {
+        /// Time of the first probe, by `CLOCK_MONOTONIC_COARSE`; 0: none.
+        first_ns: u64,
+        /// Time of the last probe.
+        last_ns: u64,
+        /// Number of probes.
+        count: u32,
+        /// Only in element 0: a node that needs a probe, although it gets no clients.
+        skipped: u32,
+    }
     /// Header of a frame of the connectivity test, after the Ethernet header.
     ProbeHeader = "probe_header" {
         /// `PROBE_*`.

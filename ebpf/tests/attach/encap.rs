@@ -5,6 +5,7 @@ use swarmnet_ebpf::map::Conf;
 
 use crate::lab::{Lab, NODES, must};
 use crate::pitfalls::serving;
+use crate::silence::without_probes;
 
 /// Enough for trains of segments, and quick on an emulated machine.
 pub(crate) const BYTES: usize = 300_000;
@@ -12,7 +13,7 @@ pub(crate) const BYTES: usize = 300_000;
 /// Returns a lab whose hosts know each other's MAC, and the first host's count of frames through its
 /// VXLAN device.
 fn acquainted(tag: &str) -> (Lab, u64) {
-    let lab = serving(tag);
+    let lab = without_probes(serving(tag));
     lab.serve_by(&[3]);
     assert!(lab.ping("t1", "10.0.1.5"));
     let sent = sent_by_vxlan(&lab);

@@ -15,6 +15,7 @@ use swarmnet_ebpf::offload;
 
 use crate::lab::{Host, NODES, TASKS, inside, must};
 use crate::pitfalls::{BULK, serving};
+use crate::silence::without_probes;
 
 #[test]
 #[ignore = "needs root; run by make test"]
@@ -65,7 +66,7 @@ fn by_device(host: &Host) -> u64 {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn frames_of_other_nodes_do_not_take_the_way_by_the_vxlan_device() {
-    let lab = serving("decap");
+    let lab = without_probes(serving("decap"));
     lab.serve_by(&[3]);
     for (from, to, bytes) in [
         ("t1", "10.0.1.5:80", BULK),
