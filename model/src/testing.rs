@@ -52,6 +52,7 @@ pub fn settings() -> Settings {
         ingress: None,
         encryption: Default::default(),
         uses_policy: false,
+        uses_rendezvous: false,
         devices: Default::default(),
     }
 }

@@ -170,7 +170,7 @@ impl Numbers {
         missing.add(&wanted.services, &self.services, services, NumberChange::Service);
         let mut last = self.last_backend;
         for backend in &wanted.backends {
-            if !self.backends.contains_key(backend) && last < u32::MAX {
+            if !self.backends.contains_key(backend) && last < swarmnet_ebpf::abi::SLOT_SEED - 1 {
                 last += 1;
                 missing.entries.push(NumberChange::Backend(backend.clone(), last));
             }

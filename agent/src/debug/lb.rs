@@ -12,7 +12,7 @@ use swarmnet_ebpf::map::{Backends, Ports};
 use super::evidence::Evidence;
 use super::{DebugError, table};
 use crate::dataplane::balancer::observe::services;
-use crate::dataplane::balancer::{ServiceEntry, maglev};
+use crate::dataplane::balancer::{ServiceEntry, maglev, rendezvous};
 use crate::dataplane::numbers::ServiceKey;
 use crate::netlink::protocol::protocol_name;
 
@@ -71,6 +71,7 @@ pub fn of(evidence: &Evidence) -> Result<LbView, DebugError> {
     for (index, entry) in services(&evidence.maps, evidence.numbers.highest_service())? {
         let stat = evidence.maps.svc_stat(index)?;
         let slots = if entry.vip_slots.is_empty() { &entry.mesh_slots } else { &entry.vip_slots };
+        let slots = &rendezvous::backend_ids(slots);
         let backends = backends(evidence, keys.get(&index).copied(), &entry, slots, &flows)?;
         found.push(LbService {
             service: name(evidence, index, keys.get(&index).copied()),
@@ -90,7 +91,7 @@ pub fn of(evidence: &Evidence) -> Result<LbView, DebugError> {
 
 fn slots_wanted(entry: &ServiceEntry, backends: &[LbBackend]) -> usize {
     let active = backends.iter().filter(|backend| backend.state == state(BE_ACTIVE)).count();
-    if entry.vni != 0 {
+    if entry.vni != 0 || rendezvous::backend_ids(&entry.mesh_slots) != entry.mesh_slots {
         return active;
     }
     maglev::size_for(active).and_then(|size| usize::try_from(size).ok()).unwrap_or_default()

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use swarmnet_model::feature::Feature;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::prefer;
 use swarmnet_model::network::encryption::EncryptionScope;
@@ -59,6 +60,7 @@ fn settings(tables: &Tables) -> Option<Item> {
         ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
         encryption: tables.encryption_scope(),
         uses_policy: cluster.uses_policy,
+        uses_rendezvous: tables.require(Feature::Rendezvous).is_ok(),
         devices: tables.services.values().flat_map(|it| needed_devices(&it.spec.labels)).collect(),
     };
     Some(Item::Settings(settings))

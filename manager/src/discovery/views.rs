@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
+use swarmnet_model::feature::Feature;
 use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::labels::{self, Labels, SHARE_LOGINS_LABEL};
 use swarmnet_model::network::encryption::EncryptionScope;
@@ -293,6 +294,9 @@ impl NodeViews {
     fn note_nodes(&self, old: &Tables, changed: &mut ChangedItems) {
         for MapDifference { old, new, .. } in differences(&old.nodes, &self.tables.nodes) {
             changed.peers = true;
+            if [old, new].into_iter().flatten().any(|node| !node.supports(Feature::Rendezvous)) {
+                changed.items.insert(ItemKey::Settings);
+            }
             // Backends show whether their node is down, and host names may have placeholders for the rest.
             let placeholder_values = |node: &Arc<Node>| {
                 let platform = node.description.as_ref().map(|description| {

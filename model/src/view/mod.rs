@@ -73,6 +73,9 @@ pub struct Settings {
     /// As [`crate::Cluster::uses_policy`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_policy: bool,
+    /// True once all nodes can choose backends by rendezvous hashing. Until then, all use Maglev tables.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub uses_rendezvous: bool,
 }
 
 /// Node of the cluster as a VTEP; the view also includes the receiving node.
@@ -319,6 +322,11 @@ pub fn encryption_scope(view: &NodeView) -> EncryptionScope {
 /// Returns whether the swarm has ever had a network policy.
 pub fn uses_policy(view: &NodeView) -> bool {
     matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_policy)
+}
+
+/// Returns whether published ports choose their backends by rendezvous hashing.
+pub fn uses_rendezvous(view: &NodeView) -> bool {
+    matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_rendezvous)
 }
 
 /// Returns the networks of a view.

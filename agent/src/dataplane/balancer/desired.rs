@@ -6,7 +6,7 @@ use swarmnet_model::view::{self, BackendState};
 use swarmnet_model::{Attachment, TaskId};
 
 use super::active::{ActiveBackend, ActiveBackends};
-use super::{ServiceEntry, State, maglev};
+use super::{ServiceEntry, State, maglev, rendezvous};
 use crate::dataplane::identity::has_policy;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::{Cursor, Directory};
@@ -106,8 +106,12 @@ fn add_mesh(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
         let near = near(inputs, active, service.publish.prefer.as_ref());
         // The nodes of a zone must agree on the backend of a client.
         let is_zone = matches!(service.publish.prefer, Some(Locality::Zone(_)));
-        let local_slots = if is_zone { mesh_slots(&near) } else { ids(&near) };
-        let mesh_slots = mesh_slots(active);
+        let local_slots = if is_zone {
+            mesh_slots(inputs, &near)
+        } else {
+            rendezvous::slots(&near).unwrap_or_else(|| ids(&near))
+        };
+        let mesh_slots = mesh_slots(inputs, active);
         let entry = ServiceEntry { mesh_slots, local_slots, ..ServiceEntry::default() };
         state.services.insert(*index, entry);
     }
@@ -135,7 +139,12 @@ fn ids(active: &[ActiveBackend<'_>]) -> Vec<u32> {
     active.iter().map(|active| active.id).collect()
 }
 
-fn mesh_slots(active: &[ActiveBackend<'_>]) -> Vec<u32> {
+fn mesh_slots(inputs: &Inputs, active: &[ActiveBackend<'_>]) -> Vec<u32> {
+    if let Some(slots) =
+        view::uses_rendezvous(&inputs.view).then(|| rendezvous::slots(active)).flatten()
+    {
+        return slots;
+    }
     let names: Vec<_> = active.iter().map(|active| active.task).collect();
     let table = maglev::table(&names);
     table.into_iter().filter_map(|index| active.get(index)).map(|active| active.id).collect()
@@ -162,7 +171,7 @@ fn add_host_ports(inputs: &Inputs, state: &mut State) {
         let vni = abi::VNI_HOST;
         let node = &inputs.node_id;
         let mesh_slots =
-            mesh_slots(&[ActiveBackend { service: 0, vni, task: id, node, id: backend }]);
+            mesh_slots(inputs, &[ActiveBackend { service: 0, vni, task: id, node, id: backend }]);
         state.services.insert(*index, ServiceEntry { mesh_slots, ..ServiceEntry::default() });
     }
 }

@@ -15,6 +15,7 @@ pub mod desired;
 pub mod maglev;
 pub mod observe;
 pub mod plan;
+pub mod rendezvous;
 pub mod slots;
 pub mod sockets;
 pub mod stale;
@@ -42,7 +43,7 @@ pub struct ServiceEntry {
     pub vip: Be32,
     /// Backend ids that connections to the VIP are spread over.
     pub vip_slots: Vec<u32>,
-    /// Backend ids of the Maglev table for published ports.
+    /// Slots for published ports: of [`rendezvous`] or of [`maglev`].
     pub mesh_slots: Vec<u32>,
     /// Backends on this node or in its zone, if the service prefers them.
     pub local_slots: Vec<u32>,
