@@ -28,6 +28,7 @@ struct abi_enums {
 	enum ct_path ct_path;
 	enum netfilter_family netfilter_family;
 	enum ct_timeout ct_timeout;
+	enum share_rule share_rule;
 	enum policy_bit policy_bit;
 	enum policy_peer policy_peer;
 	enum flow_side flow_side;

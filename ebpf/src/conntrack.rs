@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 
 use crate::abi::{
     CT_BACK_FWD, CT_BACK_REV, CT_ENTRY_FWD, CT_ENTRY_REV, CT_FIN_A, CT_FIN_B, CT_HAIRPIN,
-    CT_LOCAL_ENTRY, CT_RST, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue,
+    CT_LOCAL_ENTRY, CT_RST, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue, EP_LOCAL, EpKey, PolicyCtKey,
 };
-use crate::map::{Ct, CtNew, MapError, Maps, Visitors};
+use crate::map::{Askers, Ct, CtNew, EpPolicies, Eps, MapError, Maps, PolicyOpen, Visitors};
+use crate::shares::{TCP, recount};
 
 /// Time that an entry stays after it has expired, because a BPF program may be refreshing it right
 /// now.
@@ -136,7 +137,27 @@ pub fn collect(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
             removed += usize::from(maps.delete::<Visitors>(key)?);
         }
     }
-    Ok(SweepResult { entries: flows.len(), removed })
+    recount::<Ct>(maps)?;
+    let open = maps.entries::<PolicyOpen>()?;
+    for (key, connection) in &open {
+        let has_ended =
+            if key.proto == TCP { !has_both_tasks(maps, key)? } else { connection.expires < now_s };
+        removed += usize::from(has_ended && maps.delete::<PolicyOpen>(key)?);
+    }
+    recount::<PolicyOpen>(maps)?;
+    Ok(SweepResult { entries: flows.len() + open.len(), removed })
+}
+
+/// True while the endpoints of a connection on an overlay belong to the same tasks.
+fn has_both_tasks(maps: &Maps, key: &PolicyCtKey) -> Result<bool, MapError> {
+    let identity = |lidx: u32| Ok(maps.get::<EpPolicies>(&lidx)?.unwrap_or_default().identity);
+    let own = identity(key.lidx.into())?;
+    let Some(peer) = maps.get::<Eps>(&EpKey { vni: own.vni, addr: key.peer })? else {
+        return Ok(false);
+    };
+    let peer = if peer.kind == EP_LOCAL { identity(peer.lidx)? } else { peer.identity };
+    Ok((own.task, peer.task) == (key.task, key.peer_task)
+        && maps.get::<Askers>(&key.lidx.into())?.is_some())
 }
 
 /// Removes all TCP flows with this port as source or destination.
@@ -144,7 +165,6 @@ pub fn collect(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
 /// # Errors
 /// The map could not be read or written; entries that were removed before the error stay removed.
 pub fn forget_port(maps: &Maps, port: u16) -> Result<(), MapError> {
-    const TCP: u8 = 6;
     let flows = dump(maps)?;
     let is_it =
         |key: &CtKey| key.proto == TCP && [key.sport.port(), key.dport.port()].contains(&port);

@@ -123,10 +123,10 @@ impl KernelMaps {
         refused
     }
 
-    fn dump_hash(&self, id: MapId, chunk: u32) -> io::Result<Elements> {
+    fn dump_hash(&self, id: MapId, chunk: u32, take: &mut dyn FnMut(Elements)) -> io::Result<()> {
         let spec = id.spec();
         let (key_size, value_size) = (spec.key_size as usize, spec.value_size as usize);
-        let (mut chunk, mut cursor, mut out) = (chunk, Vec::new(), Elements::default());
+        let (mut chunk, mut cursor) = (chunk, Vec::new());
         let buffers =
             |count: u32| [key_size, value_size].map(|size| vec![0; size * count as usize]);
         let [mut keys, mut values] = buffers(chunk);
@@ -142,10 +142,12 @@ impl KernelMaps {
                 }
                 other => other?,
             };
-            out.keys.extend(keys.iter().take(key_size * count as usize));
-            out.values.extend(values.iter().take(value_size * count as usize));
+            let filled = |bytes: &[u8], size| {
+                bytes.get(..size * count as usize).unwrap_or_default().to_vec()
+            };
+            take(Elements { keys: filled(&keys, key_size), values: filled(&values, value_size) });
             if end {
-                return Ok(out);
+                return Ok(());
             }
             std::thread::yield_now();
         }
@@ -236,11 +238,15 @@ impl MapBackend for KernelMaps {
         }
     }
 
-    fn dump(&self, map: MapId, chunk: u32) -> Result<Elements, MapError> {
+    fn dump(&self, map: MapId, chunk: u32, take: &mut dyn FnMut(Elements)) -> Result<(), MapError> {
         let listed = match map.spec().kind {
-            MapType::Hash | MapType::LruHash => self.dump_hash(map, chunk),
-            MapType::Array if self.map(map).memory.is_some() => return self.dump_array(map),
-            MapType::Array | MapType::PercpuArray | MapType::LpmTrie => self.dump_by_key(map),
+            MapType::Hash | MapType::LruHash => self.dump_hash(map, chunk, take),
+            MapType::Array if self.map(map).memory.is_some() => {
+                return self.dump_array(map).map(take);
+            }
+            MapType::Array | MapType::PercpuArray | MapType::LpmTrie => {
+                self.dump_by_key(map).map(take)
+            }
         };
         listed.map_err(|error| failure(map, "listing", error))
     }

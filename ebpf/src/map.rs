@@ -18,8 +18,8 @@ use crate::abi::{
     Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
     CtValue, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
     FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes, Peer, Plain,
-    PolicyCtKey, PolicyCtValue, Port, PortKey, Prefix6Key, Probe, RuleKey, Service, SlotRange,
-    SockKey, SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
+    PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey, Prefix6Key, Probe, RuleKey,
+    Service, SlotRange, SockKey, SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
 };
 
 /// Failed access to a map.
@@ -135,8 +135,8 @@ pub trait MapBackend: Send + Sync {
     fn update(&self, map: MapId, keys: &[u8], values: &[u8]) -> Result<(), MapError>;
     /// Removes `key`; returns false if the map had no such element.
     fn delete(&self, map: MapId, key: &[u8]) -> Result<bool, MapError>;
-    /// Returns all elements, reading about `chunk` at a time and yielding the CPU in between.
-    fn dump(&self, map: MapId, chunk: u32) -> Result<Elements, MapError>;
+    /// Passes all elements to `take`, about `chunk` at a time, and yields the CPU in between.
+    fn dump(&self, map: MapId, chunk: u32, take: &mut dyn FnMut(Elements)) -> Result<(), MapError>;
     /// Stores one aligned word of an array element; BPF programs see all earlier writes before it.
     fn store_word(&self, map: MapId, index: u32, offset: u32, word: u64) -> Result<(), MapError>;
     /// Writes consecutive elements of an array.
@@ -215,13 +215,43 @@ impl Maps {
     /// # Errors
     /// `Layout` if key or value sizes differ from this program's.
     pub fn entries<M: TypedMap>(&self) -> Result<BTreeMap<M::Key, M::Value>, MapError> {
-        let Elements { keys, values } = self.0.dump(M::ID, DUMP_CHUNK)?;
-        let keys = keys.chunks(size_of::<M::Key>()).map(M::Key::from_bytes);
-        let values = values.chunks(size_of::<M::Value>()).map(M::Value::from_bytes);
-        let fit = keys.len() == values.len();
-        let elements = keys.zip(values).map(|(key, value)| key.zip(value));
-        let elements = fit.then(|| elements.collect::<Option<_>>()).flatten();
-        elements.ok_or(MapError::Layout { map: M::ID.name() })
+        self.select::<M>(|_, _| true)
+    }
+
+    /// Returns the elements for which `wanted` is true; the others take no memory.
+    ///
+    /// # Errors
+    /// As of [`Self::entries`].
+    pub fn select<M: TypedMap>(
+        &self,
+        mut wanted: impl FnMut(&M::Key, &M::Value) -> bool,
+    ) -> Result<BTreeMap<M::Key, M::Value>, MapError> {
+        let mut found = Vec::new();
+        self.scan::<M>(|key, value| found.extend(wanted(&key, &value).then_some((key, value))))?;
+        Ok(found.into_iter().collect())
+    }
+
+    /// Calls `visit` for each element.
+    ///
+    /// # Errors
+    /// As of [`Self::entries`].
+    pub fn scan<M: TypedMap>(
+        &self,
+        mut visit: impl FnMut(M::Key, M::Value),
+    ) -> Result<(), MapError> {
+        let mut fits = true;
+        self.0.dump(M::ID, DUMP_CHUNK, &mut |Elements { keys, values }| {
+            let keys = keys.chunks(size_of::<M::Key>()).map(M::Key::from_bytes);
+            let values = values.chunks(size_of::<M::Value>()).map(M::Value::from_bytes);
+            fits &= keys.len() == values.len();
+            for element in keys.zip(values) {
+                match element {
+                    (Some(key), Some(value)) if fits => visit(key, value),
+                    _ => fits = false,
+                }
+            }
+        })?;
+        fits.then_some(()).ok_or(MapError::Layout { map: M::ID.name() })
     }
 
     /// Returns one element of a per-CPU map: one value per CPU.
@@ -261,6 +291,11 @@ impl Maps {
     /// `OutOfRange` beyond the map's size.
     pub fn store_mgl(&self, svc: u32, range: SlotRange) -> Result<(), MapError> {
         self.0.store_word(MapId::Svc, svc, 16, range.pack())
+    }
+
+    /// Stores a counter that the programs change at the same time: one atomic store.
+    pub(crate) fn store_count<M: TypedMap>(&self, index: u32, count: i64) -> Result<(), MapError> {
+        self.0.store_word(M::ID, index, 0, count.cast_unsigned())
     }
 
     /// Writes backend ids into a range of slots, which no service may use yet.
@@ -383,6 +418,8 @@ maps! {
     Ct = "ct" LruHash (0) 131_072, CtKey => CtValue;
     /// Flows that are not established yet, or have ended.
     CtNew = "ct_new" LruHash (0) 131_072, CtKey => CtValue;
+    /// Free entries of `ct`, then the used ones of each share.
+    CtShares = "ct_shares" Array (MMAPABLE) 2_049, u32 => u64;
     /// Ports of fragmented datagrams.
     Frags = "frags" LruHash (0) 8_192, FragKey => FragValue;
     /// Original destinations of sockets, before socket load balancing.
@@ -431,6 +468,10 @@ maps! {
     EgressRules = "egress_rules" LpmTrie (NO_PREALLOC) 131_072, EgressKey => u32;
     /// Directions of connections on overlays.
     PolicyCt = "policy_ct" LruHash (0) 32_768, PolicyCtKey => PolicyCtValue;
+    /// The same for established connections of endpoints with a policy; evicts nothing.
+    PolicyOpen = "policy_open" Hash (NO_PREALLOC) 131_072, PolicyCtKey => PolicyOpenValue;
+    /// Free entries of `policy_open`, then the used ones of each share.
+    PolicyShares = "policy_shares" Array (MMAPABLE) 2_049, u32 => u64;
     /// Counters by caller, callee and port.
     FlowStats = "flow_stats" Hash (NO_PREALLOC) 32_768, FlowKey => FlowStat;
     /// Number of entries in `flow_stats`, by the sum of caller and side.

@@ -142,20 +142,27 @@ impl MapBackend for MemoryMaps {
         Ok(state.maps.entry(map).or_default().remove(key).is_some())
     }
 
-    fn dump(&self, map: MapId, _chunk: u32) -> Result<Elements, MapError> {
+    fn dump(
+        &self,
+        map: MapId,
+        _chunk: u32,
+        take: &mut dyn FnMut(Elements),
+    ) -> Result<(), MapError> {
         let (state, mut out) = (self.lock(), Elements::default());
         if is_array(map) {
             for key in (0..state.size(map)).map(u32::to_ne_bytes) {
                 out.keys.extend(key);
                 out.values.extend(state.get(map, &key).unwrap_or_default());
             }
-            return Ok(out);
+        } else {
+            for (key, value) in state.maps.get(&map).into_iter().flatten() {
+                out.keys.extend(key);
+                out.values.extend(value);
+            }
         }
-        for (key, value) in state.maps.get(&map).into_iter().flatten() {
-            out.keys.extend(key);
-            out.values.extend(value);
-        }
-        Ok(out)
+        drop(state);
+        take(out);
+        Ok(())
     }
 
     fn store_word(&self, map: MapId, index: u32, offset: u32, word: u64) -> Result<(), MapError> {

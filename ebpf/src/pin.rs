@@ -312,11 +312,12 @@ const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Visitors, MapId::VisitorsNew, MapId::Aliases];
 
 /// Maps of network policy, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
-const POLICY_MAPS: [MapId; 8] = [
+const POLICY_MAPS: [MapId; 9] = [
     MapId::EpPolicies,
     MapId::PolicyRules,
     MapId::EgressRules,
     MapId::PolicyCt,
+    MapId::PolicyOpen,
     MapId::FlowStats,
     MapId::FlowShares,
     MapId::FlowTotals,

@@ -23,9 +23,10 @@ use thiserror::Error;
 use crate::abi::{RUN_REAL, RUN_TEST, RUN_TRACE};
 use crate::hook::Hook;
 use crate::kernel::KernelMaps;
-use crate::map::{MapError, MapId, Maps};
+use crate::map::{Ct, MapError, MapId, Maps, PolicyOpen};
 use crate::pin::{PinError, Pins};
 use crate::refusal::Refusal;
+use crate::shares;
 
 /// The compiled object.
 pub static OBJECT: &[u8] = aya::include_bytes_aligned!(concat!(env!("OUT_DIR"), "/swarmnet.bpf.o"));
@@ -192,6 +193,8 @@ impl Dataplane {
         let mut ebpf = load_object(object, &pins, run_mode, &size)?;
         let programs = load_programs(object, &mut ebpf, |_| true)?;
         let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
+        shares::initialize::<Ct>(&maps)?;
+        shares::initialize::<PolicyOpen>(&maps)?;
         let plane =
             Self { maps, pins, mode: options.mode, programs, ebpf: Mutex::new(ebpf), other_sizes };
         plane.replace_pinned()?;

@@ -47,10 +47,24 @@ pub fn for_memory(bytes: u64) -> BTreeMap<MapId, u32> {
         (MapId::Ct, flows.max(wanted)),
         (MapId::CtNew, flows),
         (MapId::Visitors, flows.max(wanted)),
+        (MapId::PolicyOpen, flows.max(wanted) / 2),
         (MapId::Eps, places),
         (MapId::Backends, places),
     ]
     .into()
+}
+
+/// Returns the sizes of the flow tables with which one service can have so many TCP connections.
+#[must_use]
+pub fn for_connections(connections: u32) -> [(MapId, u32); 4] {
+    // A connection has two entries, and a share ends at five sixths of its table.
+    let entries = connections.div_ceil(2).saturating_mul(5);
+    [
+        (MapId::Ct, entries),
+        (MapId::CtNew, entries),
+        (MapId::Visitors, entries),
+        (MapId::PolicyOpen, entries / 2),
+    ]
 }
 
 /// Returns the machine's memory in bytes; 0 if unknown.

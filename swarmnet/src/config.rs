@@ -30,7 +30,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 25] = [
+const KEYS: [&str; 26] = [
     "socket",
     "engine",
     "state-dir",
@@ -49,6 +49,7 @@ const KEYS: [&str; 25] = [
     "closed-ports",
     "allowed-clients",
     "gateway-pool",
+    "max-connections",
     "metrics-addr",
     "page-addr",
     "remote-containers",
@@ -61,6 +62,8 @@ const KEYS: [&str; 25] = [
 /// Prefix lengths of a gateway pool: enough addresses for the tasks of a node, and for a pause
 /// before an address is reused.
 const POOL_PREFIXES: RangeInclusive<u8> = 12..=24;
+/// Values of `max-connections`: from the smallest flow tables to about 3 GB of them.
+const CONNECTIONS: RangeInclusive<u32> = 25_000..=4_000_000;
 /// Private ranges of RFC 1918 and RFC 6598, which hide no server on the internet.
 const PRIVATE: [&str; 4] = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"];
 
@@ -117,6 +120,8 @@ pub(crate) enum ConfigError {
         "gateway-pool `{value}`: use a free private range of /12 to /24, such as 192.168.240.0/20"
     )]
     Pool { value: String },
+    #[error("max-connections `{value}`: use a number from 25000 to 4000000")]
+    Connections { value: String },
     #[error(
         "{key} `{value}`: use an address of this node with a port, such as 127.0.0.1:9324, or :9324 for all \
          its addresses"
@@ -229,6 +234,7 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
     Ok(NodeRules {
         floating_hook: hook.map(|path| absolute("floating-hook", &path)).transpose()?,
         encryption_port: port.transpose()?,
+        max_connections: max_connections(args, file)?,
         ipv6_egress: ipv6_egress(args, file)?,
         kernel_encapsulates: encapsulation == Encapsulation::Kernel,
         closed: NodeRules::read_ports(&options::ports(&closed))?,
@@ -295,6 +301,14 @@ fn gateway_pool(args: &DaemonArgs, file: &FileOptions) -> Result<Option<Ipv4Netw
         (POOL_PREFIXES.contains(&pool.prefix()) && is_private).then_some(pool)
     });
     pool.map(Some).ok_or(ConfigError::Pool { value })
+}
+
+fn max_connections(args: &DaemonArgs, file: &FileOptions) -> Result<Option<u32>, ConfigError> {
+    let read = |value: String| {
+        let number = value.parse().ok().filter(|number| CONNECTIONS.contains(number));
+        number.ok_or(ConfigError::Connections { value })
+    };
+    given(args.max_connections.as_ref(), "max-connections", file).map(read).transpose()
 }
 
 fn address(
@@ -561,6 +575,10 @@ mod tests {
         let own =
             DaemonArgs { socket: Some("/var/run/docker.sock".into()), ..DaemonArgs::default() };
         assert!(merged(own, "").contains("docker-socket take"));
+        assert!(
+            merged(DaemonArgs::default(), "max-connections = 9")
+                .starts_with("max-connections `9`: use a")
+        );
         for pool in ["10.9.0.0", "10.9.0.0/28", "8.8.0.0/20", "here"] {
             let error = merged(DaemonArgs::default(), &format!("gateway-pool = \"{pool}\""));
             assert!(error.starts_with(&format!("gateway-pool `{pool}`: use a free")), "{error}");

@@ -46,7 +46,11 @@ pub(crate) struct KernelConfig {
 impl DataPlaneConfig {
     pub(crate) fn kernel_config(&self, pool: Ipv4Network) -> KernelConfig {
         KernelConfig {
-            loader: Loader { bpffs: self.bpffs.clone(), attach: self.attach },
+            loader: Loader {
+                bpffs: self.bpffs.clone(),
+                attach: self.attach,
+                max_connections: self.node_rules.max_connections,
+            },
             cgroup2: self.cgroup2.clone(),
             pool,
             node_rules: Arc::new(self.node_rules.clone()),

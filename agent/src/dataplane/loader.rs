@@ -24,6 +24,7 @@ pub enum Attach {
 pub struct Loader {
     pub bpffs: PathBuf,
     pub attach: Attach,
+    pub max_connections: Option<u32>,
 }
 
 /// Failed load of the programs.
@@ -47,7 +48,8 @@ impl Loader {
             Attach::Tcx => AttachMode::Tcx,
             Attach::Clsact => AttachMode::Clsact,
         };
-        let sizes = sizes::for_memory(sizes::memory_bytes());
+        let mut sizes = sizes::for_memory(sizes::memory_bytes());
+        sizes.extend(self.max_connections.into_iter().flat_map(sizes::for_connections));
         let options = Options { bpffs: self.bpffs.clone(), mode, sizes, ..Options::default() };
         // The kernel's verifier takes seconds, and far longer in an emulated machine.
         tracing::info!("loading the eBPF programs");

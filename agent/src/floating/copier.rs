@@ -71,13 +71,12 @@ fn read(maps: &Maps, own: NodeKey, addresses: &BTreeSet<Be32>) -> Result<Connect
         return Ok(Connections::new());
     }
     let now = now_s();
-    let mut flows = maps.entries::<Ct>()?;
-    flows.retain(|key, flow| {
+    let flows = maps.select::<Ct>(|key, flow| {
         addresses.contains(&key.dst)
             && *key == Ends::of(key).key()
             && is_open(flow, now)
             && flow.flags & (CT_TO_HOST | CT_TO_TASK) == 0
-    });
+    })?;
     let mut open = Connections::new();
     if flows.is_empty() {
         return Ok(open);

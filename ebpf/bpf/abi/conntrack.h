@@ -47,6 +47,12 @@ enum ct_timeout { /* seconds */
 	CT_ICMP = 30,
 };
 
+enum share_rule { /* lib/shares.h */
+	SHARE_OWNERS = 1024,  /* services beyond this number have a share together with another one */
+	SHARE_TCP_HALVES = 16, /* limit of a share, in halves of the table's free entries */
+	SHARE_OTHER_HALVES = 1,
+};
+
 struct ct_key {
 	__u32 vni;
 	__u32 node;

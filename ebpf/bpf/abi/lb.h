@@ -93,8 +93,9 @@ struct mesh_target { /* a published task of this node */
 	__u8 nets;                           /* used entries of `net` */
 	__u8 encrypted;                      /* 1: reached only through the encrypted tunnel */
 	struct net net[SWN_MAX_SUBNETS];     /* the task's own overlay subnets */
+	__u32 svc;                           /* its service in the mesh */
 };
-SWN_SIZE(mesh_target, 76);
+SWN_SIZE(mesh_target, 80);
 
 struct allow_key { /* longest prefix match: prefixlen includes svc (32 + n) */
 	__u32 prefixlen;

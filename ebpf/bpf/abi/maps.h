@@ -84,6 +84,7 @@ PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 /* maps that the programs write */
 PINNED_MAP(ct, LRU, 131072, 0, struct ct_key, struct ct_val); /* established */
 PINNED_MAP(ct_new, LRU, 131072, 0, struct ct_key, struct ct_val); /* not established yet, or ended */
+PINNED_MAP(ct_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 PINNED_MAP(visitors, HASH, 131072, LAZY, struct ct_key, struct visitor); /* of established flows */
 PINNED_MAP(visitors_new, LRU, 16384, 0, struct ct_key, struct visitor);
 PINNED_MAP(aliases, LRU, 16384, 0, __be32, struct aliased); /* only for `swarmnet debug client` */
@@ -94,6 +95,8 @@ PINNED_MAP(drops, PERCPU, SWN_MAX_DROPS, 0, __u32, struct counter);
 PINNED_MAP(svc_stats, PERCPU, 16384, 0, __u32, struct svc_stat);
 PINNED_MAP(traffic, LRU, 16384, 0, struct traffic_key, struct traffic);
 PINNED_MAP(policy_ct, LRU, 32768, 0, struct policy_ct_key, struct policy_ct);
+PINNED_MAP(policy_open, HASH, 131072, LAZY, struct policy_ct_key, struct policy_open);
+PINNED_MAP(policy_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 PINNED_MAP(flow_stats, HASH, 32768, LAZY, struct flow_key, struct flow_stat);
 PINNED_MAP(flow_shares, HASH, 32768, LAZY, __u64, __u32); /* caller + side -> entries of flow_stats */
 PINNED_MAP(flow_totals, ARRAY, TOTAL_EVICTED + 1, 0, __u32, __u64);

@@ -83,9 +83,16 @@ SWN_SIZE(policy_ct_key, 20);
 struct policy_ct {
 	__u64 allowed_by; /* policy and caller at the last successful look-up of the rules */
 	__u32 side;       /* enum flow_side */
-	__u32 expires;    /* seconds; not for TCP */
+	__u32 expires;    /* seconds; for TCP, 0 after the handshake */
 };
 SWN_SIZE(policy_ct, 16);
+
+struct policy_open { /* established connection of an endpoint with a policy */
+	__u32 side;    /* enum flow_side */
+	__u32 expires; /* seconds; not for TCP */
+	__u32 share;   /* index in `policy_shares` */
+};
+SWN_SIZE(policy_open, 12);
 
 struct flow_key {
 	__u64 caller;

@@ -8,14 +8,14 @@
  * is also in `ct` until it ends, and that entry counts. So an idle connection is never evicted by
  * many short connections, or by connections from forged addresses. A forged address cannot reach
  * this state: a server answers its segments with a reset, or silently drops segments without ACK,
- * which do not count here.
+ * which do not count here. A flow beyond the share of its service stays in `ct_new`.
  */
 #ifndef SWN_CONNTRACK_H
 #define SWN_CONNTRACK_H
 
 #include "lib/backend.h"
+#include "lib/shares.h"
 
-#define EEXIST 17
 #define CT_ENDS (CT_FIN_A | CT_FIN_B | CT_RST)
 #define CT_STATE (CT_SEEN_REPLY | CT_ENDS)
 /* Substitutes for a client's port that follow from the client, and so can be found again. Further ones are random. */
@@ -24,10 +24,6 @@
 #define CT_IN_FLIGHT 2
 
 enum verdict { USE, RESELECT, RESET };
-enum claim {
-	CLAIM_STREAM = 1, /* TCP without SYN: the flow existed before, perhaps through another entry node */
-	CLAIM_CLOSED = 2, /* also takes the tuple of a flow that has just closed, or was a single request */
-};
 
 /* Copies of both entries of a flow, in a scratch buffer. */
 struct ct_flow {
@@ -73,6 +69,17 @@ static __always_inline struct ct_val *ct_find(const struct ct_key *k)
 	struct ct_val *v = bpf_map_lookup_elem(&ct, k);
 
 	return v ? v : bpf_map_lookup_elem(&ct_new, k);
+}
+
+/* Removes an entry from `ct`, if it is there. */
+static __always_inline void ct_remove(const struct ct_key *k)
+{
+	struct ct_val *v = bpf_map_lookup_elem(&ct, k);
+
+	if (!v)
+		return;
+	charge_share(&ct_shares, share_of(v->svc, k->proto), -1);
+	bpf_map_delete_elem(&ct, k);
 }
 
 static __always_inline int same_key(const struct ct_key *a, const struct ct_key *b)
@@ -221,7 +228,7 @@ static __always_inline void ct_leave(const struct ct_key *k, const struct ct_val
 		*old = *v;
 	else
 		bpf_map_update_elem(&ct_new, k, v, BPF_ANY);
-	bpf_map_delete_elem(&ct, k);
+	ct_remove(k);
 }
 
 /*
@@ -241,7 +248,8 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 	flow->val = *v;
 	o = ct_other(&flow->key, &flow->val, &flow->other);
 	known = !!bpf_map_lookup_elem(&ct, &flow->key);
-	established = !ct_closing(&flow->val) && (known || goes_on);
+	established = !ct_closing(&flow->val) &&
+		      (known || (goes_on && charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), 2)));
 	if (o) {
 		ct_note(o, flow->val.flags, flow->val.expires);
 		if (established ? known && bpf_map_lookup_elem(&ct, &flow->other) : !known)
@@ -306,10 +314,10 @@ CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 	flow->key = *k;
 	if ((flow->key.dir == CT_VIP_FWD || flow->key.dir == CT_BACK_REV || !ct_closing(v)) &&
 	    ct_other(&flow->key, v, &flow->other)) {
-		bpf_map_delete_elem(&ct, &flow->other);
+		ct_remove(&flow->other);
 		bpf_map_delete_elem(&ct_new, &flow->other);
 	}
-	bpf_map_delete_elem(&ct, &flow->key);
+	ct_remove(&flow->key);
 	bpf_map_delete_elem(&ct_new, &flow->key);
 	return 0;
 }
@@ -407,86 +415,6 @@ CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const
 	if (b->state == BE_DOWN)
 		return stream ? USE : RESELECT;
 	return USE;
-}
-
-/* True if an existing reverse entry belongs to the same flow. */
-static __always_inline int ct_same_flow(const struct ct_val *a, const struct ct_val *b)
-{
-	return a->be == b->be && a->xaddr == b->xaddr && a->xport == b->xport &&
-	       a->caddr == b->caddr && a->cport == b->cport && a->node == b->node;
-}
-
-/*
- * True if a flow has been idle so long that a new flow may take the tuple when all tuples are
- * taken. A datagram does not say that no more will follow: a client with 500 DNS queries a second
- * would use up all ports.
- */
-static __always_inline int ct_rests(const struct ct_key *k, const struct ct_val *v)
-{
-	return k->proto != IPPROTO_TCP && k->proto != IPPROTO_ICMP &&
-	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !bpf_map_lookup_elem(&ct, k);
-}
-
-/*
- * Claims a reverse tuple; returns 0 or a drop reason. An old entry of the same flow is taken over.
- * The tuple of a flow that has just closed is not free for another flow: the backend keeps it in
- * TIME_WAIT, and would refuse the client's first SYN.
- */
-CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
-{
-	struct ct_flow *copy = SCRATCH(SCRATCH_LEAF, struct ct_flow);
-	struct ct_val *old;
-	long rc;
-	int same;
-
-	if (!k || !v || !copy)
-		return DROP_MALFORMED;
-	copy->key = *k;
-	copy->val = *v;
-	old = ct_find(&copy->key);
-	if (old && old->expires >= now_s()) {
-		same = ct_same_flow(old, &copy->val);
-		if (how & CLAIM_STREAM && (same || ct_moved(old, &copy->val)))
-			copy->val.flags |= old->flags & CT_STATE;
-		else if (!same &&
-			 !(how & CLAIM_CLOSED && (ct_closing(old) || ct_rests(&copy->key, old))))
-			return DROP_CT_COLLISION;
-		v->flags = copy->val.flags;
-	}
-	rc = bpf_map_update_elem(&ct_new, &copy->key, &copy->val, old ? BPF_ANY : BPF_NOEXIST);
-	if (rc)
-		return rc == -EEXIST ? DROP_CT_COLLISION : DROP_CT_FULL;
-	if (old)
-		bpf_map_delete_elem(&ct, &copy->key);
-	return 0;
-}
-
-/* Claims a reverse tuple; if the client's own port is taken, with another client port. */
-CHECKED_ONCE int ct_claim_client(struct ct_key *k, struct ct_val *v, __u32 how)
-{
-	int i, rc;
-
-	if (!k || !v)
-		return DROP_MALFORMED;
-	if (how & CLAIM_STREAM && ct_find_client(k, v->caddr, v->cport) && k->dport != v->cport)
-		v->flags |= CT_CLIENT_RW;
-	rc = ct_claim(k, v, how);
-	if (rc != DROP_CT_COLLISION)
-		return rc;
-	v->flags |= CT_CLIENT_RW;
-	for (i = 0; i < SWN_CLAIM_TRIES; i++) {
-		k->dport = substitute_port(v->caddr, v->cport, i);
-		rc = ct_claim(k, v, i < SWN_CLAIM_TRIES / 2 ? 0 : CLAIM_CLOSED);
-		if (rc != DROP_CT_COLLISION)
-			return rc;
-	}
-	return rc;
-}
-
-/* Returns how the first packet of a flow may claim its tuple. */
-static __always_inline __u32 claim_of(const struct pkt *p)
-{
-	return p->proto == IPPROTO_TCP && !is_syn(p) ? CLAIM_STREAM : 0;
 }
 
 static __always_inline void ct_start(struct ct_val *v, __u8 proto)

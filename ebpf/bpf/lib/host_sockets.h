@@ -40,9 +40,11 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 	v->expires = v->created + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
 	if (!known) {
 		bpf_map_update_elem(&ct_new, &flow->key, v, BPF_ANY);
-		bpf_map_delete_elem(&ct, &flow->key); /* the entry of an earlier connection would hide the new one */
+		ct_remove(&flow->key); /* the entry of an earlier connection would hide the new one */
 	} else if (known->expires != v->expires) {
-		bpf_map_update_elem(&ct, &flow->key, v, BPF_ANY);
+		*known = *v;
+		if (!bpf_map_lookup_elem(&ct, &flow->key) && charge_share(&ct_shares, share_of(0, inbound->proto), 1))
+			bpf_map_update_elem(&ct, &flow->key, v, BPF_ANY);
 	}
 	return 1;
 }

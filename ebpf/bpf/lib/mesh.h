@@ -402,7 +402,7 @@ static __noinline int mesh_return(struct __sk_buff *skb, struct pkt *p, const st
 }
 
 /* Creates both entries of a flow that came from an entry node; returns 0 or a drop reason. */
-static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
+static __noinline int back_create(const struct ct_key *k, const struct pkt *p, __u32 index)
 {
 	struct ct_flow *flow = ct_new_flow(k);
 	struct ct_key rev = *k;
@@ -423,6 +423,7 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
 		v->flags |= CT_CLIENT_RW;
 		rev.dport = substitute_port(k->src, k->sport, 0);
 	}
+	v->svc = index;
 	v->node = k->node;
 	v->caddr = k->src;
 	v->cport = k->sport;
@@ -438,7 +439,7 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p)
 }
 
 /* Finds or creates the flow of a packet from an entry node, and fills the rewrite of the packet. */
-static __noinline int back_flow(struct pkt *p, __u32 entry_node, struct xlate *x)
+static __noinline int back_flow(struct pkt *p, __u32 entry_node, __u32 index, struct xlate *x)
 {
 	struct ct_val *v;
 	struct ct_key k;
@@ -451,7 +452,7 @@ static __noinline int back_flow(struct pkt *p, __u32 entry_node, struct xlate *x
 			return DROP_ICMP_BAD_INNER;
 		if (v)
 			ct_forget(&k, v);
-		rc = back_create(&k, p);
+		rc = back_create(&k, p, index);
 		if (rc)
 			return rc;
 		v = ct_find(&k);

@@ -6,8 +6,8 @@
 #ifndef SWN_VIP_H
 #define SWN_VIP_H
 
-#include "lib/conntrack.h"
 #include "lib/count.h"
+#include "lib/ct_claim.h"
 #include "lib/frag.h"
 #include "lib/icmp.h"
 #include "lib/hash.h"
@@ -35,7 +35,7 @@ static __noinline int vip_claim_hairpin(const struct ct_key *k, struct ct_val *v
 	v->flags |= CT_HAIRPIN | CT_HAIRPIN_BACK;
 	ct_pair(k, v, &back);
 	rc = bpf_map_update_elem(&ct_new, &back, v, BPF_ANY);
-	bpf_map_delete_elem(&ct, &back);
+	ct_remove(&back);
 	v->flags &= ~CT_HAIRPIN_BACK;
 	return rc ? DROP_CT_FULL : 0;
 }

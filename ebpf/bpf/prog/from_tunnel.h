@@ -117,7 +117,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 		DROP(DROP_MESH_CLIENT);
 	h.ifindex = t->ifindex;
 	__builtin_memcpy(h.mac, t->mac, 6);
-	rc = back_flow(p, from, &x);
+	rc = back_flow(p, from, t->svc, &x);
 	if (!rc)
 		rc = apply(skb, p, &x);
 	if (rc)

@@ -15,6 +15,7 @@ abi_enums! {
         CT_HAIRPIN_BACK = 512, CT_SAME_HOP = 1024,
     }
     "ct_path" as u16 { CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, }
+    "share_rule" as u32 { SHARE_OWNERS = 1024, SHARE_TCP_HALVES = 16, SHARE_OTHER_HALVES = 1, }
     "ct_timeout" as u32 {
         CT_TCP_ESTABLISHED = 21600, CT_TCP_NEW = 60, CT_TCP_CLOSING = 65, CT_OTHER = 120,
         CT_REQUEST = 30, CT_ICMP = 30,

@@ -106,6 +106,8 @@ abi_structs! {
         /// Overlay subnets of the task. A client with an address in them gets a stand-in address,
         /// because the task would look for it in its overlay.
         net: [Net; MAX_SUBNETS],
+        /// Index of the task's service in the mesh.
+        svc: u32,
     }
     /// Key of map `allow_src` (longest prefix match).
     AllowKey = "allow_key" {

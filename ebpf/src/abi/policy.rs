@@ -91,8 +91,17 @@ abi_structs! {
         allowed_by: u64,
         /// `FLOW_CALLEE` or `FLOW_CALLER`.
         side: u32,
+        /// Second of the end; for TCP, 0 after the handshake.
+        expires: u32,
+    }
+    /// Value of map `policy_open`.
+    PolicyOpenValue = "policy_open" {
+        /// `FLOW_CALLEE` or `FLOW_CALLER`.
+        side: u32,
         /// Second of the end; not for TCP.
         expires: u32,
+        /// Index in map `policy_shares`.
+        share: u32,
     }
     /// Key of map `flow_stats`.
     FlowKey = "flow_key" {

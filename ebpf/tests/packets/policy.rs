@@ -70,6 +70,7 @@ impl World {
     fn evict_connections(&self) {
         for key in self.maps.entries::<PolicyCt>().unwrap().keys() {
             self.maps.delete::<PolicyCt>(key).unwrap();
+            self.maps.delete::<PolicyOpen>(key).unwrap();
         }
     }
 
@@ -356,6 +357,8 @@ fn a_datagram_allows_replies_only_until_it_expires() {
     for (key, mut connection) in world.maps.entries::<PolicyCt>().unwrap() {
         connection.expires = 0;
         world.maps.set::<PolicyCt>(&key, &connection).unwrap();
+        let open = world.maps.get::<PolicyOpen>(&key).unwrap().unwrap();
+        world.maps.set::<PolicyOpen>(&key, &PolicyOpenValue { expires: 0, ..open }).unwrap();
     }
     assert_eq!(world.step(reply), "drop POLICY");
 }

@@ -103,6 +103,9 @@ pub(crate) struct DaemonArgs {
     /// Addresses that containers of this node have for egress [default: a free range]
     #[arg(long, value_name = "PREFIX", env = "SWARMNET_GATEWAY_POOL")]
     pub(crate) gateway_pool: Option<String>,
+    /// Open connections for which the tables have room, from the next boot on [default: by the memory]
+    #[arg(long, value_name = "NUMBER", env = "SWARMNET_MAX_CONNECTIONS")]
+    pub(crate) max_connections: Option<String>,
     /// Where Prometheus gets metrics, such as `127.0.0.1:9324` [default: only on the daemon's own socket]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_METRICS_ADDR")]
     pub(crate) metrics_addr: Option<String>,

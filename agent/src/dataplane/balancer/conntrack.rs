@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Shortest and longest pause between two sweeps.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
-const PAUSE_MAX: Duration = Duration::from_secs(300);
+const PAUSE_MAX: Duration = Duration::from_secs(120);
 
 /// Returns the next pause: longer while few entries expire, short again when many do.
 pub fn next_pause(pause: Duration, swept: SweepResult) -> Duration {

@@ -278,8 +278,15 @@ fn target_ports(inputs: &Inputs, task: &TaskId) -> BTreeSet<(u8, u16)> {
 
 fn target(inputs: &Inputs, gateway: &Endpoint, link: &Link) -> MeshTarget {
     let encrypted = gateway.encrypted.into();
-    let mut target =
-        MeshTarget { ifindex: link.index, mac: gateway.mac, encrypted, ..MeshTarget::default() };
+    let service = inputs.task(&gateway.task).map(|it| ServiceKey::Mesh(it.task.service_id.clone()));
+    let svc = service.and_then(|key| inputs.numbers.services.get(&key).copied()).unwrap_or(0);
+    let mut target = MeshTarget {
+        ifindex: link.index,
+        mac: gateway.mac,
+        encrypted,
+        svc,
+        ..MeshTarget::default()
+    };
     let overlays =
         inputs.endpoints_of(&gateway.task).filter(|(e, _)| !e.is_gateway()).take(MAX_SUBNETS);
     for (slot, (endpoint, _)) in target.net.iter_mut().zip(overlays) {

@@ -53,7 +53,8 @@ CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, _
 	} else if (is_open && step == VISITOR_GOES_ON && flow->flags & CT_SEEN_REPLY) {
 		last.addr = ends.src;
 		last.time = now_s();
-		bpf_map_update_elem(&visitors, &key, &ends, BPF_ANY);
+		if (key.proto == IPPROTO_TCP || bpf_map_lookup_elem(&ct, &key)) /* datagrams only within their share */
+			bpf_map_update_elem(&visitors, &key, &ends, BPF_ANY);
 		if (key.dir == CT_ENTRY_FWD)
 			bpf_map_update_elem(&aliases, &key.src, &last, BPF_ANY);
 	}

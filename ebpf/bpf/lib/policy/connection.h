@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
  * connection.h: verdict of an endpoint of this node on an overlay packet. The table `policy_ct` knows
- * which side has opened a connection; the rules then decide about the packets of both directions.
+ * which side has opened a connection; the rules then decide about the packets of both directions. That
+ * table evicts, so endpoints with a policy also have their established connections in `policy_open`.
  */
 #ifndef SWN_CONNECTION_H
 #define SWN_CONNECTION_H
 
 #include "lib/policy/rules.h"
+#include "lib/shares.h"
 
 #define EPHEMERAL_PORT_MIN 32768
 
@@ -18,7 +20,7 @@ struct exchange {
 	__u8 inbound;
 	__u8 is_error; /* ICMP error about the connection */
 	__u8 side;     /* enum flow_side, once it is known */
-	__u8 pad;
+	__u8 tcp;      /* TCP flags */
 };
 
 static __always_inline void flow_key_of(struct flow_key *key, __u64 own, const struct exchange *x, __u8 side)
@@ -48,6 +50,55 @@ CHECKED_ONCE int recall_side(const struct exchange *x, __u64 own)
 		return FLOW_CALLEE;
 	flow_key_of(key, own, x, FLOW_CALLER);
 	return bpf_map_lookup_elem(&flow_stats, key) ? FLOW_CALLER : -1;
+}
+
+/* Returns the side of a connection in `policy_open`; -1 if it is not there. */
+CHECKED_ONCE int open_side(const struct exchange *x)
+{
+	struct policy_ct_key *key = SCRATCH(SCRATCH_LEAF, struct policy_ct_key);
+	struct policy_open *open;
+
+	if (!x || !key || (x->key.proto == IPPROTO_TCP && x->sample.opens))
+		return -1;
+	*key = x->key;
+	open = bpf_map_lookup_elem(&policy_open, key);
+	return open && (key->proto == IPPROTO_TCP || open->expires >= now_s()) ? open->side : -1;
+}
+
+/*
+ * Updates `policy_open` for a packet, at the cost of the caller's share. A denied TCP connection is there, too,
+ * until the agent has told its caller. `known` is the entry of `policy_ct`, or null.
+ */
+CHECKED_ONCE int track_open(const struct exchange *x, struct policy_ct *known, __u64 own, __u32 verdict)
+{
+	struct policy_ct_key *key = SCRATCH(SCRATCH_LEAF, struct policy_ct_key);
+	struct policy_open entry, *open;
+
+	if (!x || !key || x->is_error || x->tcp & TCP_SYN)
+		return 0;
+	*key = x->key;
+	if (x->tcp & (TCP_FIN | TCP_RST)) {
+		if (known) /* the last ACK must not add the connection again */
+			known->expires = 0;
+		open = bpf_map_lookup_elem(&policy_open, key);
+		if (open && charge_share(&policy_shares, open->share, -1))
+			bpf_map_delete_elem(&policy_open, key);
+		return 0;
+	}
+	if (!known || !known->expires || (key->proto != IPPROTO_TCP && verdict >= FLOW_DENIED))
+		return 0;
+	entry.side = x->side;
+	entry.expires = known->expires;
+	entry.share = share_of(x->side == FLOW_CALLEE ? x->peer.name : own, key->proto);
+	if (key->proto == IPPROTO_TCP)
+		known->expires = 0;
+	open = bpf_map_lookup_elem(&policy_open, key);
+	if (open)
+		*open = entry;
+	else if ((key->proto == IPPROTO_TCP || x->inbound == (x->side == FLOW_CALLER)) && /* UDP: by a reply */
+		 charge_share(&policy_shares, entry.share, 1))
+		bpf_map_update_elem(&policy_open, key, &entry, BPF_ANY);
+	return 0;
 }
 
 /* True if the own port looks like that of a caller. */
@@ -110,13 +161,13 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 {
 	const struct policy_ct_key *key = &x->key;
 	struct policy_ct entry = {};
-	int side, is_guess, verdict = FLOW_ALLOWED;
+	int side = policy ? open_side(x) : -1, is_guess, verdict = FLOW_ALLOWED;
 
 	if (policy && key->proto != IPPROTO_TCP)
-		x->sample.opens = !x->is_error;
+		x->sample.opens = side < 0 && !x->is_error;
 	if (x->sample.opens)
 		side = x->inbound ? FLOW_CALLEE : FLOW_CALLER;
-	else
+	else if (side < 0)
 		side = recall_side(x, own->identity.name);
 	is_guess = side < 0;
 	if (is_guess)
@@ -152,10 +203,11 @@ static __always_inline int judge(struct exchange *x)
 	if (x->key.proto != IPPROTO_TCP || !x->sample.opens)
 		known = bpf_map_lookup_elem(&policy_ct, &x->key);
 	/* Without a policy, too few datagrams come here to keep an entry alive. */
-	if (known && (x->key.proto == IPPROTO_TCP || !policy || known->expires >= now_s()))
-		verdict = judge_known(x, own, policy, known);
-	else
-		verdict = judge_unknown(x, own, policy);
+	if (known && x->key.proto != IPPROTO_TCP && policy && known->expires < now_s())
+		known = 0;
+	verdict = known ? judge_known(x, own, policy, known) : judge_unknown(x, own, policy);
+	if (policy && !is_traced())
+		track_open(x, known, own->identity.name, verdict);
 	if (x->sample.bytes | x->sample.opens | verdict)
 		count_exchange(x, own->identity.name, verdict);
 	return verdict;

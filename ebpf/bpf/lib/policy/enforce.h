@@ -65,6 +65,7 @@ CHECKED_ONCE int judge_end(const struct pkt *p, const struct ends *e, __u32 vni,
 		return FLOW_UNKNOWN;
 	x.inbound = inbound;
 	x.is_error = p->err;
+	x.tcp = p->tcp;
 	x.sample = e->sample;
 	fill_key(&x.key, p, e, inbound);
 	identify_peer(&x, inbound ? e->from : e->to, vni);
@@ -100,7 +101,8 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	key.peer_task = remote->identity.task;
 	fill_key(&key, p, e, !e->from);
 	known = bpf_map_lookup_elem(&policy_ct, &key);
-	if (!known || (known->side == FLOW_CALLEE && known->allowed_by != permission(&remote->identity, policy_id(own))))
+	if (!known || known->expires || p->tcp & (TCP_FIN | TCP_RST) ||
+	    (known->side == FLOW_CALLEE && known->allowed_by != permission(&remote->identity, policy_id(own))))
 		return 0;
 	return is_still(remote, vni, key.peer);
 }

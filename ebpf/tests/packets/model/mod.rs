@@ -80,10 +80,12 @@ fn sent(frame: &[u8], before: &[u8]) -> Result<Sent, String> {
         let (from, to) = (after.from, after.to);
         return Ok(Sent::Packet { from, to, flow: after.flow, ttl: after.ttl });
     }
-    if !sums_hold(&frame[ETHER..], &after) {
+    // A segment out of the tunnel becomes its own reset, and keeps its sums, right or wrong.
+    let is_turned = frame.len() == before.len() && frame[14..26] == before[14..26] && after.has(4);
+    if !is_turned && !sums_hold(&frame[ETHER..], &after) {
         return Err("an answer with a wrong sum".to_owned());
     }
-    match (ours, after.proto, after.error) {
+    match (ours || is_turned, after.proto, after.error) {
         (true, packet::TCP, false) if after.has(4) => {
             let ack = after.has(16).then(|| word(l4 + 8));
             Ok(Sent::Reset { flow: after.flow, sequence: word(l4 + 4), ack })
