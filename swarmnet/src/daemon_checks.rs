@@ -1,8 +1,9 @@
-//! Alerts of `swarmnet status` about the options of the daemon and of its engine, and about the firewall.
+//! Alerts of `swarmnet status` about the options of the daemon and of its engine, the firewall and full tables.
 
 use std::sync::Arc;
 
 use swarmnet_agent::debug::evidence::Evidence;
+use swarmnet_agent::debug::fill;
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::health::DaemonChecks;
 use swarmnet_model::diagnostics::health::Alert;
@@ -24,15 +25,38 @@ async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) 
         .map(|what| Alert::fault(&host, what, "clients by TCP do not reach the swarm", remedy));
     // The agent names an engine that does not answer.
     let engine = Api::new(&config.engine);
-    let (setup, firewall) = tokio::join!(
+    let (setup, tables, firewall) = tokio::join!(
         EngineSetup::observe(&engine, &config.socket),
+        tables(Arc::clone(&config), host.clone()),
         firewall(Arc::clone(&config), host.clone())
     );
     let firewall = firewall.unwrap_or_else(|error| {
         let what = format!("the firewall is not checked: {error:#}");
         vec![Alert::risk(&host, what, "it may drop packets of services", "try again")]
     });
-    setup.iter().flat_map(|it| it.alerts(&host)).chain(closed).chain(firewall).collect()
+    let tables = tables.unwrap_or_else(|error| {
+        vec![Alert::risk(
+            &host,
+            format!("the tables are not checked: {error:#}"),
+            "one may be full",
+            "try again",
+        )]
+    });
+    setup
+        .iter()
+        .flat_map(|it| it.alerts(&host))
+        .chain(closed)
+        .chain(firewall)
+        .chain(tables)
+        .collect()
+}
+
+async fn tables(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Alert>> {
+    let judge = move || {
+        let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
+        Ok(fill::alerts(&fill::read(&evidence.maps)?, &host))
+    };
+    tokio::task::spawn_blocking(judge).await?
 }
 
 async fn firewall(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Alert>> {

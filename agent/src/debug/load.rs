@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use swarmnet_ebpf::map::{
-    Backends, EgressRules, Eps, Ifaces, MeshLocal, PolicyRules, Ports, TypedMap, Vnis,
-};
 use swarmnet_model::diagnostics::flows::{NodeFlows, Verdict};
 
 use super::evidence::Evidence;
-use super::{DebugError, flows};
+use super::{DebugError, fill, flows};
 use crate::dataplane::numbers::ServiceKey;
 
 /// Load figures of this node's data plane.
@@ -56,24 +53,10 @@ pub fn load(bpffs: &Path, state_dir: &Path) -> Result<Load, DebugError> {
         asked.bytes += stat.bytes;
         asked.refused += stat.refused;
     }
-    let fill = vec![
-        ("addresses", fill::<Eps>(&evidence)?),
-        ("backends", fill::<Backends>(&evidence)?),
-        ("devices", fill::<Ifaces>(&evidence)?),
-        ("networks", fill::<Vnis>(&evidence)?),
-        ("published_ports", fill::<Ports>(&evidence)?),
-        ("published_tasks", fill::<MeshLocal>(&evidence)?),
-        ("policy_rules", fill::<PolicyRules>(&evidence)?),
-        ("egress_rules", fill::<EgressRules>(&evidence)?),
-    ];
+    let fill = fill::read(&evidence.maps)?;
     let verdicts = (0..)
         .zip(Verdict::ALL)
         .map(|(index, it)| Ok((it.as_str(), flows::total(&evidence, index)?)));
     let verdicts = verdicts.collect::<Result<_, DebugError>>()?;
     Ok(Load { services, fill, verdicts, flows: flows::of(&evidence)? })
-}
-
-fn fill<M: TypedMap>(evidence: &Evidence) -> Result<f64, DebugError> {
-    let used = u32::try_from(evidence.maps.entries::<M>()?.len()).unwrap_or(u32::MAX);
-    Ok(f64::from(used) / f64::from(evidence.maps.capacity::<M>()))
 }

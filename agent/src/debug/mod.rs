@@ -14,6 +14,7 @@ pub mod answer;
 mod connect;
 pub mod drops;
 pub mod evidence;
+pub mod fill;
 pub mod firewall;
 mod flows;
 mod frame;

@@ -1,0 +1,129 @@
+//! Used parts of the tables that can become full, for metrics and for `swarmnet status`. Caches that
+//! replace their oldest entries without harm are left out.
+
+use swarmnet_ebpf::conntrack::{is_open, now_s};
+use swarmnet_ebpf::map::{
+    AllowSrc, AllowSrc6, Askers, Backends, Ct, CtNew, EgressRules, Eps, FlowStats, Ifaces,
+    LocalAddrs, LocalAddrs6, MapError, Maps, MeshLocal, PolicyOpen, PolicyRules, Ports, Routes6,
+    Slots, Svc, TypedMap, Visitors, Vnis,
+};
+use swarmnet_ebpf::{abi, shares};
+use swarmnet_model::diagnostics::health::Alert;
+
+/// Used part from which `swarmnet status` names a table.
+const NEARLY_FULL: f64 = 0.8;
+const FLOWS: &str = "flow_counters";
+const CONNTRACK: &str = "conntrack";
+
+/// Returns the used part of each table, from 0 to 1; blocks for longer if the tables are large.
+///
+/// # Errors
+/// A map could not be read.
+pub fn read(maps: &Maps) -> Result<Vec<(&'static str, f64)>, MapError> {
+    let ([tcp, udp], [policy_tcp, policy_udp]) =
+        (shares::fill::<Ct>(maps)?, shares::fill::<PolicyOpen>(maps)?);
+    let (now, [services, slots]) = (now_s(), services_and_slots(maps)?);
+    let mut tables = vec![
+        ("addresses", all::<Eps>(maps)?),
+        ("allowed_clients", all::<AllowSrc>(maps)?.max(all::<AllowSrc6>(maps)?)),
+        ("attachments", all::<Askers>(maps)?),
+        ("backends", all::<Backends>(maps)?),
+        ("devices", all::<Ifaces>(maps)?),
+        ("host_addresses", all::<LocalAddrs>(maps)?.max(all::<LocalAddrs6>(maps)?)),
+        ("ipv6_routes", all::<Routes6>(maps)?),
+        ("networks", all::<Vnis>(maps)?),
+        ("published_ports", all::<Ports>(maps)?),
+        ("published_tasks", all::<MeshLocal>(maps)?),
+        ("policy_rules", all::<PolicyRules>(maps)?),
+        ("egress_rules", all::<EgressRules>(maps)?),
+        (FLOWS, all::<FlowStats>(maps)?),
+        ("services", services),
+        ("slots", slots),
+        ("tcp_connections", tcp),
+        ("udp_connections", udp),
+        ("new_connections", counted::<CtNew>(maps, |flow| is_open(flow, now))?),
+        ("ipv6_connections", all::<Visitors>(maps)?),
+        ("policy_connections", policy_tcp.max(policy_udp)),
+    ];
+    tables.extend(kernel_conntrack().map(|ratio| (CONNTRACK, ratio)));
+    Ok(tables)
+}
+
+/// Returns an alert for each table that is nearly full.
+pub fn alerts(tables: &[(&str, f64)], host: &str) -> Vec<Alert> {
+    let alert = |(table, ratio): &(&str, f64)| {
+        let (effect, remedy) = match *table {
+            CONNTRACK => (
+                "when it is full, the kernel drops new connections",
+                "raise the sysctl net.netfilter.nf_conntrack_max",
+            ),
+            FLOWS => (
+                "when it is full, swarmnet flows misses connections",
+                "nothing: the daemon removes the oldest counters",
+            ),
+            _ if table.ends_with("_connections") => (
+                "further connections of the busiest service may break while they are idle",
+                "raise max-connections in /etc/swarmnet/swarmnet.toml, and reboot the node",
+            ),
+            _ => (
+                "when it is full, new services and tasks are not reached from this node",
+                "remove unused services and networks",
+            ),
+        };
+        Alert::risk(
+            host,
+            format!("the table {table} is {:.0} % full", ratio * 100.0),
+            effect,
+            remedy,
+        )
+    };
+    tables.iter().filter(|(_, ratio)| *ratio >= NEARLY_FULL).map(alert).collect()
+}
+
+fn all<M: TypedMap>(maps: &Maps) -> Result<f64, MapError> {
+    counted::<M>(maps, |_| true)
+}
+
+fn counted<M: TypedMap>(maps: &Maps, counts: impl Fn(&M::Value) -> bool) -> Result<f64, MapError> {
+    let mut used = 0;
+    maps.scan::<M>(|_, value| used += u32::from(counts(&value)))?;
+    Ok(ratio::<M>(maps, used))
+}
+
+fn services_and_slots(maps: &Maps) -> Result<[f64; 2], MapError> {
+    let (mut services, mut slots) = (0, 0);
+    for service in maps.select::<Svc>(|_, it| it.flags & abi::SVC_USED != 0)?.values() {
+        let ranges = [service.sel, service.mg, service.mgl].map(abi::SlotRange::unpack);
+        services += 1;
+        slots += ranges.iter().map(|range| u32::from(range.count)).sum::<u32>();
+    }
+    Ok([ratio::<Svc>(maps, services), ratio::<Slots>(maps, slots)])
+}
+
+fn ratio<M: TypedMap>(maps: &Maps, used: u32) -> f64 {
+    (f64::from(used) / f64::from(maps.capacity::<M>())).min(1.0)
+}
+
+/// Returns the used part of netfilter's table; `None` without the module, or without a limit.
+fn kernel_conntrack() -> Option<f64> {
+    let number = |name| {
+        let text = std::fs::read_to_string(format!("/proc/sys/net/netfilter/nf_conntrack_{name}"));
+        text.ok()?.trim().parse::<f64>().ok()
+    };
+    Some(number("count")? / number("max").filter(|max| *max > 0.0)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_nearly_full_table_is_named_with_its_own_remedy() {
+        let tables = [("backends", 0.79), ("udp_connections", 1.0), (CONNTRACK, 0.85)];
+        let [udp, kernel] = &alerts(&tables, "node01")[..] else { panic!("two tables") };
+        assert_eq!(kernel.what, "the table conntrack is 85 % full");
+        assert!(
+            udp.remedy.contains("max-connections") && kernel.remedy.contains("nf_conntrack_max")
+        );
+    }
+}
