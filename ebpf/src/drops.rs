@@ -81,7 +81,7 @@ pub const REASONS: &[Reason] = &[
     noise(
         10,
         "ARP_UNKNOWN",
-        "an ARP request for an address nobody has",
+        "an ARP request for an address outside the network, or a probe for a free one",
         "stale address in a client; names resolve to living tasks",
     ),
     reason(
@@ -93,7 +93,7 @@ pub const REASONS: &[Reason] = &[
     reason(
         12,
         "ENDPOINT_GONE",
-        "a packet for a task that ended a moment ago",
+        "a packet for a task that has ended, or for an unassigned address",
         "clients should reconnect; the sender got an RST or ICMP error",
     ),
     reason(

@@ -213,7 +213,10 @@ pub(crate) fn rogue_frames_of_a_task_reach_nobody(lab: &Lab) {
         ("SPOOF_ARP", ethernet(BROADCAST, mac, ARP, &arp(1, (mac, rogue), ([0; 6], rogue)))),
         ("SPOOF_ARP", ethernet(BROADCAST, mac, ARP, &arp(1, (mac, victim), ([0; 6], goal)))),
         ("SPOOF_ARP", ethernet(BROADCAST, mac, ARP, &arp(1, (EVIL, rogue), ([0; 6], goal)))),
-        ("ARP_UNKNOWN", ethernet(BROADCAST, mac, ARP, &arp(1, (mac, rogue), ([0; 6], nobody)))),
+        (
+            "ARP_UNKNOWN",
+            ethernet(BROADCAST, mac, ARP, &arp(1, (mac, Ipv4Addr::UNSPECIFIED), ([0; 6], nobody))),
+        ),
         ("IPV6_OFF", ethernet([0x33, 0x33, 0, 0, 0, 1], mac, IPV6, &router_advertisement())),
         ("VLAN", ethernet(goal_mac, mac, 0x8100, &tagged)),
         ("VLAN", ethernet(goal_mac, mac, 0x88a8, &tagged)),

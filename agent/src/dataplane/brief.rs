@@ -2,9 +2,9 @@
 //! layout.
 
 use swarmnet_ebpf::abi::{
-    Asker, BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, EP_GATEWAY, EP_GONE,
-    EP_LOCAL, EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node,
-    Peer, VniValue,
+    Asker, BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, EP_GATEWAY, EP_LOCAL,
+    EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node, Peer,
+    VniValue,
 };
 
 /// Value with a short text for the log.
@@ -65,7 +65,6 @@ impl Brief for Ep {
             EP_REMOTE => format!("of a task {}", place(self.node)),
             EP_VIP => format!("VIP of service {}", self.svc),
             EP_GATEWAY => "gateway".to_owned(),
-            EP_GONE => "gone".to_owned(),
             other => format!("kind {other}"),
         }
     }

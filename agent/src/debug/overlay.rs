@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use swarmnet_ebpf::abi::{
-    EP_GATEWAY, EP_GONE, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_ENCRYPTED, VNI_INTERNAL,
+    EP_GATEWAY, EP_LOCAL, EP_REMOTE, EP_VIP, Ep, EpKey, VNI_ENCRYPTED, VNI_INTERNAL,
 };
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Unanswered, Vnis};
 use swarmnet_model::view::backends;
@@ -116,7 +116,6 @@ fn endpoint(evidence: &Evidence, key: &EpKey, ep: &Ep) -> OverlayEndpoint {
         EP_REMOTE => ("remote", evidence.node_name(ep.node)),
         EP_VIP => ("vip", String::new()),
         EP_GATEWAY => ("gateway", String::new()),
-        EP_GONE => ("gone", String::new()),
         _ => ("unknown", String::new()),
     };
     OverlayEndpoint {

@@ -37,7 +37,6 @@ enum ep_kind {
 	EP_REMOTE = 2,
 	EP_VIP = 3,
 	EP_GATEWAY = 4, /* the network's gateway address: answers ARP, nothing else */
-	EP_GONE = 5,    /* tombstone */
 };
 
 enum vni_flag {

@@ -61,7 +61,8 @@ static __noinline int answer_arp(struct __sk_buff *skb, struct arp *a, const __u
 
 /*
  * Answers an ARP request on an overlay: for any address of the network except the sender's own, and
- * for the resolver.
+ * for the resolver. An unassigned address answers, too, so that its clients get their resets; but not to
+ * a probe for a free address.
  */
 static __noinline int arp_overlay(struct __sk_buff *skb, const struct iface *ifc)
 {
@@ -75,7 +76,8 @@ static __noinline int arp_overlay(struct __sk_buff *skb, const struct iface *ifc
 	key.vni = ifc->vni;
 	key.addr = addr_of(a.tpa);
 	if (key.addr != bpf_htonl(SWN_RESOLVER) &&
-	    (key.addr == ifc->addr || !bpf_map_lookup_elem(&eps, &key)))
+	    (key.addr == ifc->addr || (key.addr ^ ifc->addr) & ifc->mask ||
+	     (!addr_of(a.spa) && !bpf_map_lookup_elem(&eps, &key))))
 		DROP(DROP_ARP_UNKNOWN);
 	__builtin_memcpy(mac + 2, a.tpa, 4);
 	return answer_arp(skb, &a, mac);

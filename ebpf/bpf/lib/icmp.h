@@ -168,11 +168,14 @@ static __noinline int make_unreach(struct __sk_buff *skb, struct pkt *p, __u8 co
 	return 0;
 }
 
-/* True if an answer may be generated: never to ICMP errors, RST, later fragments or multicast. */
-static __always_inline int may_answer(const struct pkt *p)
+/*
+ * True if an answer may be generated: never to ICMP errors, RST, later fragments or multicast. Resets for the
+ * connections of an ended task have no rate limit, because it may have had thousands.
+ */
+static __always_inline int may_answer(const struct pkt *p, __u32 reason)
 {
 	return !p->err && p->frag != FRAG_LATER && !(p->tcp & TCP_RST) &&
-	       !is_mcast_bcast(p->odst) && reply_allowed();
+	       !is_mcast_bcast(p->odst) && ((reason == DROP_ENDPOINT_GONE && p->tcp & TCP_ACK) || reply_allowed());
 }
 
 /*
@@ -186,7 +189,7 @@ static __noinline int answer(struct __sk_buff *skb, struct pkt *p, __u32 reason,
 	struct ether eth;
 	int rc;
 
-	if (!may_answer(p) || load_ether(skb, &eth))
+	if (!may_answer(p, reason) || load_ether(skb, &eth))
 		DROP(reason);
 	count_drop(skb, reason);
 	if (mtu)

@@ -315,7 +315,7 @@ static __always_inline int refuse_reply(struct __sk_buff *skb, struct pkt *p, __
 
 	if (!node)
 		return refuse_too_big(skb, p, mtu);
-	if (!may_answer(p))
+	if (!may_answer(p, DROP_TOO_BIG))
 		DROP(DROP_TOO_BIG);
 	count_drop(skb, DROP_TOO_BIG);
 	rc = make_unreach(skb, p, UNREACH_FRAG_NEEDED, mtu, node);

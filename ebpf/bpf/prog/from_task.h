@@ -14,14 +14,14 @@
 #include "lib/router.h"
 #include "lib/vip.h"
 
-/* Sends the packet to the node or device of its destination, which is no VIP. */
+/* Sends the packet to the node or device of its destination, which is no VIP; `ep` is null if unassigned. */
 static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p, const struct ep *ep)
 {
 	struct hop h = {};
 	__u32 limit;
 	int denied;
 
-	if (ep->kind == EP_GONE)
+	if (!ep)
 		return refuse_on_overlay(skb, ifc, p, DROP_ENDPOINT_GONE, 0);
 	if (ep->kind != EP_LOCAL && ep->kind != EP_REMOTE)
 		DROP(DROP_NO_ENDPOINT);
@@ -49,9 +49,9 @@ static __always_inline int route_task(struct __sk_buff *skb, const struct iface 
 	struct ep_key k = { .vni = ifc->vni, .addr = p->odst };
 	struct ep *ep = bpf_map_lookup_elem(&eps, &k);
 
-	if (!ep || ep->addr != k.addr)
+	if (ep && ep->addr != k.addr)
 		DROP(DROP_NO_ENDPOINT);
-	return ep->kind == EP_VIP ? vip_forward(skb, ifc, p, ep->svc) : to_endpoint(skb, ifc, p, ep);
+	return ep && ep->kind == EP_VIP ? vip_forward(skb, ifc, p, ep->svc) : to_endpoint(skb, ifc, p, ep);
 }
 
 static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *ifc, int v6)

@@ -9,6 +9,16 @@
 #include "lib/probe.h"
 #include "lib/router.h"
 
+/* Answers a TCP segment from another node with a reset; returns `dropped` for other packets. */
+static __always_inline int reset_from_net(struct __sk_buff *skb, const struct pkt *p, __u32 vni, __u32 from, int dropped)
+{
+	if (turn_into_reset(skb, p) || set_macs(skb, vmac, vmac))
+		return dropped;
+	if (has_mark(skb, MARK_ROUTED) && write_hops(skb, p->odst, p->osrc))
+		return dropped;
+	return to_vxlan(skb, from, vni);
+}
+
 /* Rejects a packet from another node. That node does not know the verdict, so the drop is counted here. */
 static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from, int verdict)
 {
@@ -16,11 +26,7 @@ static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u3
 	int dropped = count_drop(skb, DROP_POLICY);
 
 	count_traffic(skb, &pair, p);
-	if (verdict != FLOW_DENIED || turn_into_reset(skb, p) || set_macs(skb, vmac, vmac))
-		return dropped;
-	if (has_mark(skb, MARK_ROUTED) && write_hops(skb, p->odst, p->osrc))
-		return dropped;
-	return to_vxlan(skb, from, vni);
+	return verdict == FLOW_DENIED ? reset_from_net(skb, p, vni, from, dropped) : dropped;
 }
 
 /* Delivers an overlay packet to the task at `h`, if its policy allows the sender. */
@@ -58,8 +64,8 @@ static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u
 		DROP(DROP_VTEP_SRC);
 	k.addr = p->odst;
 	ep = bpf_map_lookup_elem(&eps, &k);
-	if (ep && ep->kind == EP_GONE)
-		DROP(DROP_ENDPOINT_GONE);
+	if (!ep && p->tcp & TCP_ACK && !is_mcast_bcast(p->odst))
+		return reset_from_net(skb, p, vni, from, count_drop(skb, DROP_ENDPOINT_GONE));
 	if (!ep)
 		return flood_from_net(skb, p, vni, net->first);
 	if (ep->kind != EP_LOCAL || ep->addr != k.addr)
@@ -169,9 +175,16 @@ static __always_inline __u32 sender_index(struct __sk_buff *skb, const struct pe
 /* Verdict for a frame whose IP packet is to be delivered. */
 #define DELIVER 65
 
-/* Checks a frame of another node, and fills the index of its sender; returns DELIVER or the final verdict. */
+/* Network and sending node of such a frame. */
+struct arrival {
+	__u32 vni;
+	__u32 from;
+	__u32 v6;
+};
+
+/* Checks a frame of another node; returns DELIVER or the final verdict. */
 static __always_inline int admit_from_node(struct __sk_buff *skb, const struct ether *eth,
-					   const struct tunnel_source *outer, __u32 *from)
+					   const struct tunnel_source *outer, struct arrival *a)
 {
 	struct peer *peer;
 
@@ -180,18 +193,19 @@ static __always_inline int admit_from_node(struct __sk_buff *skb, const struct e
 	peer = bpf_map_lookup_elem(&peers, &outer->remote);
 	if (!peer)
 		DROP(DROP_VTEP_PEER);
-	*from = sender_index(skb, peer);
-	if (peer->ipv6 != outer->ipv6 && !is_encrypted(*from)) /* aliases travel only inside WireGuard */
+	a->vni = outer->vni;
+	a->from = sender_index(skb, peer);
+	if (peer->ipv6 != outer->ipv6 && !is_encrypted(a->from)) /* aliases travel only inside WireGuard */
 		DROP(DROP_VTEP_PEER);
 	if (outer->vni == VNI_PROBE)
-		return net_probe(skb, eth, *from);
+		return net_probe(skb, eth, a->from);
 	if (is_tagged(skb, eth))
 		DROP(DROP_VLAN);
 	if (eth->proto != bpf_htons(ETH_P_IP) && eth->proto != bpf_htons(ETH_P_IPV6))
 		DROP(DROP_ETHERTYPE);
 	read_tag(skb, eth);
 	read_hops(skb, eth);
-	end_silence(*from);
+	end_silence(a->from);
 	return DELIVER;
 }
 
@@ -199,7 +213,7 @@ static __always_inline int admit_from_node(struct __sk_buff *skb, const struct e
  * Handles an injected frame; returns DELIVER or the final verdict. In VNI_MESH_RET the frame counts as a
  * backend's reply from its node; all others go to the node.
  */
-static __noinline int admit_injected(struct __sk_buff *skb, __u32 *vni, __u32 *from)
+static __always_inline int admit_injected(struct __sk_buff *skb, struct arrival *a)
 {
 	struct injection header;
 
@@ -209,29 +223,31 @@ static __noinline int admit_injected(struct __sk_buff *skb, __u32 *vni, __u32 *f
 		return send_probe(skb, header.node);
 	if (set_macs(skb, vmac, vmac))
 		DROP(DROP_HELPER_FAILED);
-	*vni = header.vni;
-	*from = header.node;
+	a->vni = header.vni;
+	a->from = header.node;
 	return header.vni == VNI_MESH_RET ? DELIVER : to_vxlan(skb, header.node, header.vni);
+}
+
+static __noinline int admit_from_device(struct __sk_buff *skb, struct arrival *a)
+{
+	struct tunnel_source outer = {};
+	struct ether eth;
+
+	if (load_ether(skb, &eth))
+		DROP(DROP_MALFORMED);
+	a->v6 = eth.proto == bpf_htons(ETH_P_IPV6);
+	return tunnel_source(skb, &outer) ? admit_injected(skb, a) : admit_from_node(skb, &eth, &outer, a);
 }
 
 SEC("classifier")
 int sn_from_net(struct __sk_buff *skb)
 {
-	struct tunnel_source outer = {};
-	struct ether eth;
-	__u32 from = 0;
+	struct arrival a = {};
 	int verdict;
 
 	start(skb);
-	if (load_ether(skb, &eth))
-		DROP(DROP_MALFORMED);
-	if (tunnel_source(skb, &outer))
-		verdict = admit_injected(skb, &outer.vni, &from);
-	else
-		verdict = admit_from_node(skb, &eth, &outer, &from);
-	if (verdict != DELIVER)
-		return verdict;
-	return finish_for_visitor(skb, net_ip(skb, outer.vni, from, eth.proto == bpf_htons(ETH_P_IPV6)));
+	verdict = admit_from_device(skb, &a);
+	return verdict == DELIVER ? finish_for_visitor(skb, net_ip(skb, a.vni, a.from, a.v6)) : verdict;
 }
 
 #endif /* SWN_FROM_TUNNEL_H */

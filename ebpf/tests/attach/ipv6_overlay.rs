@@ -14,6 +14,7 @@ use crate::encap::BYTES;
 use crate::ipv6::{add_address, ask};
 use crate::lab::{Host, Lab, OVERLAY, TASKS, inside, must};
 use crate::pitfalls::counted;
+use crate::silence::without_probes;
 use crate::traffic::DEADLINE;
 use crate::udp_sockets::balance_sockets;
 
@@ -100,7 +101,7 @@ fn tcp_to_an_ipv6_vip_is_balanced_at_the_socket() {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn ipv6_for_another_node_is_encapsulated_by_the_programs() {
-    let lab = dual_stack("6enc");
+    let lab = without_probes(dual_stack("6enc"));
     assert!(pings(&lab, "[fd01::5]:80"));
     let sent = || lab.hosts.iter().map(|host| host.vxlan_count("tx_packets")).sum::<u64>();
     let before = sent();
@@ -125,9 +126,6 @@ fn ipv6_for_another_node_is_encapsulated_by_the_programs() {
 #[ignore = "needs root; run by make test"]
 fn a_task_is_refused_at_once_by_ipv6() {
     let lab = dual_stack("6ono");
-    let addr = Be32::new(Ipv4Addr::new(10, 0, 1, 9));
-    let gone = Ep { kind: EP_GONE, addr, ..Ep::default() };
-    lab.hosts[0].maps().set::<Eps>(&EpKey { vni: OVERLAY, addr }, &gone).unwrap();
     for (backends, to) in
         [(&[][..], VIP), (&[4], VIP), (&[], "[fd01::6]:80"), (&[], "[fd01::9]:80")]
     {

@@ -46,8 +46,7 @@ fn end_task(lab: &Lab, number: u32) {
         for id in [100 + number, 200 + number] {
             maps.delete::<Backends>(&id).unwrap();
         }
-        let gone = Ep { kind: EP_GONE, addr, ..Ep::default() };
-        maps.set::<Eps>(&EpKey { vni: task.vni, addr }, &gone).unwrap();
+        maps.delete::<Eps>(&EpKey { vni: task.vni, addr }).unwrap();
     }
 }
 

@@ -35,7 +35,6 @@ fn what_an_overlay_does_not_carry_is_dropped() {
         t2: udp 10.0.1.3:1 > 224.0.0.1:2 => drop MCAST_BCAST
         t2: udp 10.0.1.3:1 > 255.255.255.255:2 => drop MCAST_BCAST
         tg: udp 172.31.0.3:1 > 239.1.1.1:2 => drop MCAST_BCAST
-        t: udp 10.0.1.3:1 > 10.0.1.77:2 => drop NO_ENDPOINT
         t: echo 10.0.1.3 > 10.0.1.1 => drop NO_ENDPOINT
         t: udp 10.0.1.3:1 > 8.8.8.8:53 => drop NO_ENDPOINT
         host: ethertype 86dd => drop IPV6_OFF
@@ -77,7 +76,8 @@ fn the_tunnel_accepts_only_what_placement_says() {
         net 1 4096: udp 10.0.1.4:1 > 10.0.1.3:2 => drop VTEP_SRC
         net 1 4096: udp 10.0.1.5:1 > 10.0.1.77:2 => drop VTEP_DST
         net 1 4096: udp 10.0.1.5:1 > 10.0.1.2:2 => drop VTEP_DST
-        net 1 4096: udp 10.0.1.5:1 > 10.0.1.9:2 => drop ENDPOINT_GONE
+        net 1 4096: udp 10.0.1.5:1 > 10.0.1.9:2 => drop VTEP_DST
+        net 1 4096: tcp 10.0.1.5:1 > 10.0.1.9:2 A len=0 => node 1 vni 4096 [ENDPOINT_GONE]: tcp 10.0.1.9:2 > 10.0.1.5:1 R
         net 1 1: tcp 10.20.20.50:4000 > 172.31.0.4:81 S => drop MESH_NOT_PUBLISHED
         net 1 1: tcp 127.0.0.1:4000 > 172.31.0.4:80 S => drop MESH_CLIENT
         net 1 1: tcp 172.31.9.9:4000 > 172.31.0.4:80 S => drop MESH_CLIENT

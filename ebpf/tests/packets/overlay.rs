@@ -69,7 +69,8 @@ fn arp_is_answered_for_every_address_of_the_network() {
         t: arp who-has 10.0.1.2 tell 10.0.1.3 => out t: arp reply 10.0.1.2 tell 10.0.1.3 mac 02:42:0a:00:01:02
         t: arp who-has 10.0.1.1 tell 10.0.1.3 => out t: arp reply 10.0.1.1 tell 10.0.1.3 mac 02:42:0a:00:01:01
         t: arp who-has 10.0.1.4 tell 0.0.0.0 sha=10.0.1.3 => out t: arp reply 10.0.1.4 tell 0.0.0.0 mac 02:42:0a:00:01:04
-        t: arp who-has 10.0.1.77 tell 10.0.1.3 => drop ARP_UNKNOWN
+        t: arp who-has 10.0.2.77 tell 10.0.1.3 => drop ARP_UNKNOWN
+        t: arp who-has 10.0.1.77 tell 0.0.0.0 sha=10.0.1.3 => drop ARP_UNKNOWN
         t: arp who-has 10.0.1.3 tell 0.0.0.0 sha=10.0.1.3 => drop ARP_UNKNOWN
         t: arp who-has 10.0.1.3 tell 10.0.1.3 => drop SPOOF_ARP
         t: arp who-has 10.0.1.4 tell 10.0.1.5 => drop SPOOF_ARP

@@ -73,7 +73,8 @@ pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
         (M::Eps, 64),
         (M::Slots, 4096),
         (M::Svc, 16),
-        (M::Backends, 64),
+        (M::Backends, 512),
+        (M::PolicyOpen, 256),
         (M::MeshLocal, 64),
         (M::Ct, flows),
         (M::CtNew, flows),
@@ -111,6 +112,8 @@ impl World {
         };
         unshare(CloneFlags::CLONE_NEWNET).expect("a network without routes");
         plane.clear_maps().unwrap();
+        swarmnet_ebpf::shares::recount::<Ct>(&plane.maps()).unwrap();
+        swarmnet_ebpf::shares::recount::<PolicyOpen>(&plane.maps()).unwrap();
         Self::filled(plane)
     }
 
@@ -185,7 +188,6 @@ impl World {
         self.ep(OVERLAY, "10.0.1.3", EP_LOCAL, 0, T);
         self.ep(OVERLAY, "10.0.1.4", EP_LOCAL, 0, B);
         self.ep(OVERLAY, "10.0.1.5", EP_REMOTE, 1, 0);
-        self.ep(OVERLAY, "10.0.1.9", EP_GONE, 0, 0);
         self.ep(OTHER, "10.0.1.3", EP_LOCAL, 0, T2);
         self.ep(OTHER, "10.0.1.4", EP_REMOTE, 2, 0);
     }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns, unshare};
 use serde_json::{Value, json};
-use swarmnet_ebpf::abi::{EP_GONE, EpKey, RESOLVER};
+use swarmnet_ebpf::abi::{EpKey, RESOLVER};
 use swarmnet_ebpf::map::{Eps, Maps};
 use swarmnet_ebpf::pin::Pins;
 use swarmnet_model::{AttachCall, TaskId, WantedAttachment};
@@ -139,7 +139,7 @@ impl Watch<'_> {
         if let Some((maps, vni)) = self.node.maps.as_ref().filter(|_| !self.mapped) {
             let found = maps.get::<Eps>(&EpKey { vni: *vni, addr: wanted.address.into() }).unwrap();
             // What has left is answered for with "unreachable" for a while.
-            self.mapped = found.is_some_and(|ep| ep.kind != EP_GONE) == wanted.comes;
+            self.mapped = found.is_some() == wanted.comes;
         }
         self.mapped && self.is_answered(wanted)
     }

@@ -1,6 +1,6 @@
 //! Applies planned changes to the overlay's device and maps.
 
-use swarmnet_ebpf::abi::{EP_GONE, Ep, Node};
+use swarmnet_ebpf::abi::Node;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Vnis};
 use swarmnet_ebpf::offload;
@@ -26,11 +26,7 @@ pub async fn apply(kernel: &Kernel, action: &Action) -> Result<(), ApplyError> {
         Action::Node(edit) => kernel.write::<Nodes>(edit),
         Action::Vni(edit) => kernel.write::<Vnis>(edit),
         Action::Endpoint(key, ep) => kernel.write::<Eps>(&Edit::Set(*key, *ep)),
-        Action::Bury(key, until) => {
-            let ep = Ep { kind: EP_GONE, addr: key.addr, generation: *until, ..Ep::default() };
-            kernel.write::<Eps>(&Edit::Set(*key, ep))
-        }
-        Action::Forget(key) => kernel.write::<Eps>(&Edit::Remove(*key)),
+        Action::RemoveEndpoint(key) => kernel.write::<Eps>(&Edit::Remove(*key)),
     }
 }
 

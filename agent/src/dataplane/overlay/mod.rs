@@ -22,9 +22,6 @@ use crate::netlink::link::{Link, LinkKind};
 /// The node's VXLAN device.
 pub const DEVICE: &str = "swn-vx";
 
-/// Seconds for which a removed address still answers with a reset instead of silence.
-pub const TOMBSTONE_S: u32 = 60;
-
 /// State of the overlays in the kernel: desired or observed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
@@ -38,9 +35,6 @@ pub struct State {
     pub vnis: BTreeMap<u32, VniValue>,
     /// Overlay addresses in use.
     pub eps: BTreeMap<EpKey, Ep>,
-    /// Removed overlay addresses, with the second after which the entry is deleted. Only observed
-    /// state has them, never desired state.
-    pub tombstones: BTreeMap<EpKey, u32>,
 }
 
 impl State {

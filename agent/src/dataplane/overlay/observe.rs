@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_ebpf::abi::{EP_GONE, Ep, NODE_ENCRYPTED, Node};
+use swarmnet_ebpf::abi::{NODE_ENCRYPTED, Node};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Eps, MapError, Nodes, Peers, Vnis};
 use swarmnet_ebpf::offload;
@@ -33,22 +33,11 @@ pub fn observe(kernel: &Kernel, nodes_known: u32, extent: &ReadExtent) -> Result
 /// As of [`observe`].
 pub fn addresses(kernel: &Kernel, extent: &ReadExtent) -> Result<State, MapError> {
     let mut state = State::default();
-    let mut found = |key, ep: Ep| {
-        if ep.kind == EP_GONE {
-            state.tombstones.insert(key, ep.generation);
-        } else {
-            state.eps.insert(key, ep);
-        }
-    };
     match extent {
-        ReadExtent::Everything => {
-            kernel.maps.entries::<Eps>()?.into_iter().for_each(|(key, ep)| found(key, ep));
-        }
+        ReadExtent::Everything => state.eps = kernel.maps.entries::<Eps>()?,
         ReadExtent::Keys(keys) => {
             for key in &keys.eps {
-                if let Some(ep) = kernel.maps.get::<Eps>(key)? {
-                    found(*key, ep);
-                }
+                state.eps.extend(kernel.maps.get::<Eps>(key)?.map(|ep| (*key, ep)));
             }
         }
     }

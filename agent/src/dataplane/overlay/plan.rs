@@ -1,10 +1,10 @@
-//! Pure: (desired, observed, now) → actions on the overlay.
+//! Pure: (desired, observed) → actions on the overlay.
 
 use std::fmt;
 
 use swarmnet_ebpf::abi::{Be32, Ep, EpKey, Node, Peer, VniValue};
 
-use super::{Device, State, TOMBSTONE_S};
+use super::{Device, State};
 use crate::dataplane::brief::Brief;
 use crate::dataplane::edit::Edit;
 
@@ -16,9 +16,7 @@ pub enum Action {
     Node(Edit<u32, Node>),
     Vni(Edit<u32, VniValue>),
     Endpoint(EpKey, Ep),
-    /// Marks an address as removed; until this second, senders get a reset.
-    Bury(EpKey, u32),
-    Forget(EpKey),
+    RemoveEndpoint(EpKey),
 }
 
 impl Action {
@@ -28,7 +26,7 @@ impl Action {
             Self::Peer(edit) => edit.is_removal(),
             Self::Node(edit) => edit.is_removal(),
             Self::Vni(edit) => edit.is_removal(),
-            Self::Bury(..) | Self::Forget(_) => true,
+            Self::RemoveEndpoint(_) => true,
         }
     }
 }
@@ -43,17 +41,13 @@ impl fmt::Display for Action {
             Self::Endpoint(key, ep) => {
                 write!(f, "endpoint set vni={} {} {}", key.vni, key.addr, ep.brief())
             }
-            Self::Bury(key, until) => {
-                write!(f, "endpoint remove vni={} {} until={until}", key.vni, key.addr)
-            }
-            Self::Forget(key) => write!(f, "endpoint forget vni={} {}", key.vni, key.addr),
+            Self::RemoveEndpoint(key) => write!(f, "endpoint remove vni={} {}", key.vni, key.addr),
         }
     }
 }
 
-/// Returns the changes that turn `observed` into `desired`; `now_s` has the same clock as the
-/// tombstones.
-pub fn plan(desired: &State, observed: &State, now_s: u32) -> Vec<Action> {
+/// Returns the changes that turn `observed` into `desired`.
+pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     let mut actions = Vec::new();
     if desired.device != observed.device {
         actions.extend(desired.device.map(Action::Device));
@@ -64,15 +58,9 @@ pub fn plan(desired: &State, observed: &State, now_s: u32) -> Vec<Action> {
     for edit in Edit::between(&desired.eps, &observed.eps) {
         actions.push(match edit {
             Edit::Set(key, ep) => Action::Endpoint(key, ep),
-            Edit::Remove(key) => Action::Bury(key, now_s.saturating_add(TOMBSTONE_S)),
+            Edit::Remove(key) => Action::RemoveEndpoint(key),
         });
     }
-    let over = |until: u32| until <= now_s;
-    let past = observed
-        .tombstones
-        .iter()
-        .filter(|(key, until)| over(**until) && !desired.eps.contains_key(key));
-    actions.extend(past.map(|(key, _)| Action::Forget(*key)));
     actions
 }
 
@@ -100,15 +88,10 @@ mod tests {
             Action::Node(edit) => edit.fold(&mut state.nodes),
             Action::Vni(edit) => edit.fold(&mut state.vnis),
             Action::Endpoint(key, ep) => {
-                state.tombstones.remove(key);
                 state.eps.insert(*key, *ep);
             }
-            Action::Bury(key, until) => {
+            Action::RemoveEndpoint(key) => {
                 state.eps.remove(key);
-                state.tombstones.insert(*key, *until);
-            }
-            Action::Forget(key) => {
-                state.tombstones.remove(key);
             }
         }
     }
@@ -132,18 +115,15 @@ mod tests {
     }
 
     #[test]
-    fn both_laws_hold_for_every_pair_and_tombstones_pass_away() {
+    fn both_laws_hold_for_every_pair() {
         for desired in states() {
-            assert!(plan(&desired, &desired, 100).is_empty());
+            assert!(plan(&desired, &desired).is_empty());
             for observed in states() {
                 let mut state = observed.clone();
-                for action in plan(&desired, &observed, 100) {
+                for action in plan(&desired, &observed) {
                     fold(&mut state, &action);
                 }
-                assert!(plan(&desired, &state, 100).is_empty(), "a second pass writes nothing");
-                for action in plan(&desired, &state, 160) {
-                    fold(&mut state, &action);
-                }
+                assert!(plan(&desired, &state).is_empty(), "a second pass writes nothing");
                 assert_eq!(state, desired);
             }
         }
@@ -154,14 +134,7 @@ mod tests {
         let observed = State { eps: [(key(5), remote(1))].into(), ..State::default() };
         let ep = Ep { kind: EP_LOCAL, ifindex: 7, addr: key(5).addr, ..Ep::default() };
         let desired = State { eps: [(key(5), ep)].into(), ..State::default() };
-        let text: Vec<_> = plan(&desired, &observed, 0).iter().map(ToString::to_string).collect();
+        let text: Vec<_> = plan(&desired, &observed).iter().map(ToString::to_string).collect();
         expect!["endpoint set vni=4097 10.0.1.5 of a task here"].assert_eq(&text.join("\n"));
-    }
-
-    #[test]
-    fn an_address_that_comes_back_is_not_forgotten_by_its_tombstone() {
-        let observed = State { tombstones: [(key(5), 10)].into(), ..State::default() };
-        let desired = State { eps: [(key(5), remote(1))].into(), ..State::default() };
-        assert_eq!(plan(&desired, &observed, 50), [Action::Endpoint(key(5), remote(1))]);
     }
 }

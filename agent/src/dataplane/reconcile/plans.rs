@@ -221,8 +221,7 @@ impl Plans {
         if !input.is_current {
             addresses.keep_holders_of(&overlays);
         }
-        let now_s = swarmnet_ebpf::conntrack::now_s();
-        let plan = overlay::plan::plan(&addresses, &overlays, now_s);
+        let plan = overlay::plan::plan(&addresses, &overlays);
         actions.extend(plan.into_iter().map(Action::Overlay));
         let plan = balancer::plan::plan(&services, &balancer);
         actions.extend(plan.into_iter().map(Action::Balancer));

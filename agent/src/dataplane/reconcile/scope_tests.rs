@@ -226,7 +226,7 @@ fn restricted((overlay, balancer): &Maps, keys: &MapKeys) -> Maps {
 }
 
 fn apply((overlay, balancer): &mut Maps, wanted: &Maps, there: &Maps) {
-    for action in overlay::plan::plan(&wanted.0, &there.0, 0) {
+    for action in overlay::plan::plan(&wanted.0, &there.0) {
         match action {
             overlay::plan::Action::Device(device) => overlay.device = Some(device),
             overlay::plan::Action::Peer(edit) => edit.fold(&mut overlay.peers),
@@ -235,7 +235,7 @@ fn apply((overlay, balancer): &mut Maps, wanted: &Maps, there: &Maps) {
             overlay::plan::Action::Endpoint(key, ep) => {
                 overlay.eps.insert(key, ep);
             }
-            overlay::plan::Action::Bury(key, _) | overlay::plan::Action::Forget(key) => {
+            overlay::plan::Action::RemoveEndpoint(key) => {
                 overlay.eps.remove(&key);
             }
         }

@@ -59,15 +59,15 @@ static __noinline int is_discovery(struct __sk_buff *skb)
 /* Fills the MAC of a task's neighbour; returns 0 if there is no such neighbour. */
 static __always_inline int find_neighbor(const struct iface *ifc, const struct vni *net, struct neighbor6 *n)
 {
-	struct ep_key key = { .vni = ifc->vni };
+	__be32 twin;
 
 	if (!net) {
 		__builtin_memcpy(n->mac, vmac, sizeof(vmac));
 		return gateway_twin(&n->target) == bpf_htonl(SWN_NEXT_HOP);
 	}
-	key.addr = twin_of(net, &n->target);
-	__builtin_memcpy(n->mac + 2, &key.addr, 4);
-	return key.addr != ifc->addr && bpf_map_lookup_elem(&eps, &key);
+	twin = twin_of(net, &n->target);
+	__builtin_memcpy(n->mac + 2, &twin, 4);
+	return twin && twin != ifc->addr;
 }
 
 /* Replaces a solicitation by the advertisement of `n->mac`; returns 0 or a drop reason. */
@@ -150,7 +150,7 @@ static __always_inline int refuse_on_overlay(struct __sk_buff *skb, const struct
 
 	if (!p->v6)
 		return answer(skb, p, reason, resets, mtu);
-	if (!may_answer(p))
+	if (!may_answer(p, reason))
 		DROP(reason);
 	count_drop(skb, reason);
 	rc = resets && p->proto == IPPROTO_TCP ? make_rst6(skb, p) : make_unreach6(skb, p, mtu);

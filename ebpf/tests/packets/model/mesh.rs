@@ -189,7 +189,9 @@ impl Model {
                     return Verdict::drop(DROP_VTEP_SRC);
                 }
                 match endpoint(vni, p.to) {
-                    Some(Endpoint::Gone) => Verdict::drop(DROP_ENDPOINT_GONE),
+                    None if p.proto == TCP && p.has(16) && !is_multicast(p.to) => {
+                        reset_to_node(frame, &p, from, vni)
+                    }
                     Some(Endpoint::Local { device, lidx }) => self.deliver(p, vni, device, lidx),
                     None if vni == OVERLAY && (is_multicast(p.to) || p.to & 0xff == 0xff) => {
                         Verdict::send(Destination::Out(T), unchanged(&p))

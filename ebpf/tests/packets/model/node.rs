@@ -29,7 +29,6 @@ pub(crate) enum Endpoint {
     Remote(u32),
     Vip,
     Gateway,
-    Gone,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -68,7 +67,6 @@ pub(crate) fn endpoint(vni: u32, at: u32) -> Option<Endpoint> {
         (OVERLAY, 3) => Endpoint::Local { device: T, lidx: 1 },
         (OVERLAY, 4) => Endpoint::Local { device: B, lidx: 2 },
         (OVERLAY, 5) => Endpoint::Remote(1),
-        (OVERLAY, 9) => Endpoint::Gone,
         (OTHER, 3) => Endpoint::Local { device: T2, lidx: 5 },
         (OTHER, 4) => Endpoint::Remote(2),
         _ => return None,
@@ -170,6 +168,15 @@ pub(crate) fn answer(
     let code = if mtu == 0 { 3 } else { 4 };
     let sent = Sent::Unreachable { from: packet.to, to: packet.from, code, mtu };
     Verdict::send(place, sent).counting(Some(reason))
+}
+
+/// Answer to a segment from another node for an unassigned address.
+pub(crate) fn reset_to_node(frame: &Frame<'_>, packet: &Packet, node: u32, vni: u32) -> Verdict {
+    if packet.has(4) || packet.piece != Piece::Whole {
+        return Verdict::drop(DROP_ENDPOINT_GONE);
+    }
+    let reset = reset_of(&frame.bytes[ETHER..], packet);
+    Verdict::send(Destination::Node { node, vni }, reset).counting(Some(DROP_ENDPOINT_GONE))
 }
 
 /// RFC 9293, 3.10.7.1.

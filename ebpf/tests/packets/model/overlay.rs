@@ -38,14 +38,16 @@ fn question(frame: &Frame<'_>, at: &Attachment) -> Result<(u32, u32), Reason> {
 }
 
 fn arp(frame: &Frame<'_>, at: &Attachment) -> Verdict {
-    let target = match question(frame, at) {
-        Ok((_, target)) => target,
+    let (asker, target) = match question(frame, at) {
+        Ok(both) => both,
         Err(reason) => return Verdict::drop(reason),
     };
     let mac = if at.gateway {
         (target == addr(169, 254, 1, 1)).then_some(VMAC)
     } else {
-        let anyone = target == RESOLVER_AT || endpoint(at.vni, target).is_some();
+        let anyone = target == RESOLVER_AT
+            || endpoint(at.vni, target).is_some()
+            || asker != 0 && target >> 8 == at.addr >> 8;
         let known = target != at.addr && anyone;
         let [a, b, c, d] = target.to_be_bytes();
         known.then_some([2, 0x42, a, b, c, d])
@@ -99,8 +101,10 @@ impl Model {
 
     fn route(&mut self, frame: &Frame<'_>, packet: Packet, at: &Attachment) -> Verdict {
         match endpoint(at.vni, packet.to) {
+            None if packet.to >> 8 == at.addr >> 8 => {
+                answer(frame, &packet, DROP_ENDPOINT_GONE, (true, 0))
+            }
             None | Some(Endpoint::Gateway) => Verdict::drop(DROP_NO_ENDPOINT),
-            Some(Endpoint::Gone) => answer(frame, &packet, DROP_ENDPOINT_GONE, (true, 0)),
             Some(Endpoint::Vip) => self.call_vip(frame, packet, at),
             Some(Endpoint::Local { device, lidx }) => self.deliver(packet, at.vni, device, lidx),
             Some(Endpoint::Remote(node)) => {
