@@ -351,7 +351,11 @@ pub fn abi_hash() -> String {
 
 /// Returns the name of a field in the hashes: the one that it had in the first release.
 fn stable_name(field: &str) -> &str {
-    if field == "is_ipv6" { "pad" } else { field }
+    match field {
+        "is_ipv6" => "pad",
+        "created_or_ack" => "created",
+        _ => field,
+    }
 }
 
 /// FNV-1a hash of a text, the same on every machine.

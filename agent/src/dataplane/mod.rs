@@ -27,6 +27,7 @@ pub mod overlay;
 pub mod policy;
 pub mod read_extent;
 pub mod reconcile;
+pub mod resets;
 pub mod resolver_namespace;
 pub mod sandbox;
 pub mod standby;
@@ -397,6 +398,8 @@ impl DataPlane {
         let Inner { stop, tasks, journal, .. } = &*self.inner;
         let maps = || reconciler.loaded_maps();
         tasks.spawn(conntrack::run(maps(), stop.child_token()));
+        let resets = resets::run(reconciler.resets.clone(), maps(), Arc::clone(journal));
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));
         let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
     }

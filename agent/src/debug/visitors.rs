@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD};
+use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD, CT_HAS_ACK};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Aliases, Ct, CtNew, Visitors, VisitorsNew};
 use swarmnet_model::diagnostics::look::Visitor;
@@ -30,7 +30,10 @@ pub fn of(evidence: &Evidence, wanted: IpAddr) -> Result<Vec<Visitor>, DebugErro
     for (key, visitor) in flows.filter(|(key, visitor)| is_wanted(key.src, visitor.src)) {
         let flow = maps.get::<Ct>(&key)?.or(maps.get::<CtNew>(&key)?);
         let last = last_start.entry((key.src, visitor.src)).or_default();
-        *last = flow.map(|flow| flow.created).max(*last);
+        *last = flow
+            .filter(|flow| flow.flags & CT_HAS_ACK == 0)
+            .map(|flow| flow.created_or_ack)
+            .max(*last);
     }
     let visitor = |((alias, addr), start): ((Be32, Be128), Option<u32>)| Visitor {
         alias: alias.addr(),

@@ -2,7 +2,7 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 
 use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, PortKey, SlotRange, Visitor};
 use swarmnet_ebpf::conntrack::{is_open, now_s, pair_of};
@@ -12,9 +12,9 @@ use super::channel::Sender;
 use super::connection::{Ends, Route};
 use super::copier::node_keys;
 use super::desired::{Desired, NodeKey, node_key};
-use super::frames::empty_ack;
 use crate::netlink::diag_message::TCP;
 use crate::probe::frame::{ETH_IPV4, encapsulated};
+use crate::probe::segment::empty_ack;
 
 /// Flow of a connection of the previous holder, with the node of its backend.
 pub(super) type Adopted = (CtKey, NodeKey);
@@ -103,7 +103,7 @@ fn backends(
             flags: abi::CT_SEEN_REPLY | if backend.node == 0 { abi::CT_LOCAL_ENTRY } else { 0 },
             // The client's first packet changes this time, and so makes the entry for replies.
             expires: now + abi::CT_TCP_ESTABLISHED - 1,
-            created: now,
+            created_or_ack: now,
             ..CtValue::default()
         };
         Some(((*nodes.get(&(backend.node & !abi::NODE_ENCRYPTED))?, backend.addr), flow))
@@ -130,7 +130,7 @@ pub(super) fn lead_replies(
             &CtValue { xaddr: key.dst, xport: key.dport, caddr: key.src, cport: key.sport, ..flow },
         )?;
         let [client, task] = [(flow.caddr, flow.cport), (flow.xaddr, flow.xport)]
-            .map(|(addr, port)| SocketAddrV4::new(addr.addr(), port.port()));
+            .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
         let datagram =
             encapsulated(abi::VNI_MESH_FWD, abi::VMAC, ETH_IPV4, &empty_ack(client, task));
         if flow.node & abi::NODE_ENCRYPTED != 0 {

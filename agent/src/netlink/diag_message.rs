@@ -2,7 +2,7 @@
 //!
 //! Integers are in host order, ports and addresses in network order.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// `struct nlmsghdr`.
 pub(super) const HEADER: usize = 16;
@@ -31,6 +31,8 @@ pub const UDP: u8 = 17;
 const ESTABLISHED: u32 = 1 << 1;
 /// Socket state of a closed TCP socket, and of an unconnected UDP socket.
 const CLOSED: u32 = 1 << 7;
+/// Socket state of a TCP connection that has sent all its data, and still reads.
+const FIN_WAIT2: u32 = 1 << 5;
 const LISTENING: u32 = 1 << 10;
 
 /// Address families of sockets, as the kernel numbers them.
@@ -45,6 +47,13 @@ pub struct UdpSocket {
     pub peer: (Ipv4Addr, u16),
     family: u8,
     id: [u8; ID],
+}
+
+/// Ends of a TCP connection; IPv4-mapped addresses are IPv4 addresses here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TcpConnection {
+    pub local: SocketAddr,
+    pub peer: SocketAddr,
 }
 
 /// Socket that receives packets to a port: a listening TCP socket, or a UDP socket without a peer.
@@ -80,6 +89,11 @@ pub enum DiagMessage<S> {
 /// Returns the request for all connected UDP sockets of a family.
 pub fn dump_connected(family: u8) -> Vec<u8> {
     request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, (family, UDP), ESTABLISHED, &[0; ID])
+}
+
+/// Returns the request for all TCP sockets of a family that may wait for data.
+pub fn dump_tcp_connections(family: u8) -> Vec<u8> {
+    request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, (family, TCP), ESTABLISHED | FIN_WAIT2, &[0; ID])
 }
 
 /// Returns the request for all listeners of a family and a protocol.
@@ -156,6 +170,19 @@ pub fn connected(body: &[u8]) -> Option<UdpSocket> {
     let halves = [u32::from_ne_bytes(array(&id, 40)?), u32::from_ne_bytes(array(&id, 44)?)];
     let cookie = u64::from(halves[0]) | u64::from(halves[1]) << 32;
     Some(UdpSocket { cookie, peer: (address, port), family, id })
+}
+
+/// Reads a TCP connection.
+pub fn tcp_connection(body: &[u8]) -> Option<TcpConnection> {
+    let id: [u8; ID] = array(body, ID_IN_ANSWER)?;
+    let end = |port_at, address_at| {
+        let address = match *body.first()? {
+            AF_INET => IpAddr::from(array::<4>(&id, address_at)?),
+            _ => IpAddr::from(array::<16>(&id, address_at)?).to_canonical(),
+        };
+        Some(SocketAddr::new(address, u16::from_be_bytes(array(&id, port_at)?)))
+    };
+    Some(TcpConnection { local: end(0, 4)?, peer: end(2, 20)? })
 }
 
 /// Reads a listener of a protocol; `None` if the socket receives no IPv4 packets.

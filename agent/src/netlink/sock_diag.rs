@@ -1,4 +1,4 @@
-//! Sockets of a network namespace: lists listeners and connected UDP sockets, and destroys a
+//! Sockets of a network namespace: lists listeners and connected sockets, and destroys a
 //! socket.
 //!
 //! All calls work in the namespace of the calling thread ([`super::netns::inside`]) and block for
@@ -15,7 +15,9 @@ use nix::sys::socket::{
 use nix::sys::time::{TimeVal, TimeValLike};
 
 use super::CALL_TIMEOUT;
-use super::diag_message::{self, AF_INET, AF_INET6, DiagMessage, Listener, TCP, UDP, UdpSocket};
+use super::diag_message::{
+    self, AF_INET, AF_INET6, DiagMessage, Listener, TCP, TcpConnection, UDP, UdpSocket,
+};
 
 /// Buffer for one datagram; the kernel fills datagrams of a dump up to 32 KiB.
 const ANSWER_BYTES: usize = 64 * 1024;
@@ -46,6 +48,14 @@ impl SockDiag {
     /// The kernel refused, for example because it cannot list UDP sockets.
     pub fn connected(&self) -> io::Result<Vec<UdpSocket>> {
         self.of_both_families(diag_message::dump_connected, diag_message::connected)
+    }
+
+    /// Returns the TCP connections that may wait for data.
+    ///
+    /// # Errors
+    /// The kernel refused, for example because it cannot list TCP sockets.
+    pub fn tcp_connections(&self) -> io::Result<Vec<TcpConnection>> {
+        self.of_both_families(diag_message::dump_tcp_connections, diag_message::tcp_connection)
     }
 
     /// Returns the sockets that receive IPv4 packets to a port.

@@ -11,6 +11,7 @@
 pub mod call;
 pub mod frame;
 pub(crate) mod path;
+pub(crate) mod segment;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -36,6 +36,7 @@ enum ct_flag {
 enum ct_path {
 	CT_NETFILTER = 2048,   /* the flow passes the host's firewall */
 	CT_TARGET_PORT = 4096, /* conntrack has translated the published port to the target port */
+	CT_HAS_ACK = 8192,     /* ENTRY_FWD: see `created_or_ack` */
 };
 
 enum ct_timeout { /* seconds */
@@ -89,7 +90,7 @@ struct ct_val {
 	__u8 mac[6];   /* next hop towards the client */
 	__u16 flags;   /* enum ct_flag, enum ct_path */
 	__u32 expires; /* seconds, CLOCK_MONOTONIC_COARSE */
-	__u32 created;
+	__u32 created_or_ack; /* with CT_HAS_ACK the client's last acknowledgement number, in network order */
 };
 SWN_SIZE(ct_val, 44);
 

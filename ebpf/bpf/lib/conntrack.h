@@ -201,14 +201,19 @@ static __always_inline struct ct_val *ct_other(const struct ct_key *k, const str
 }
 
 /*
- * Updates flags and expiry. Both directions write the flags, on two CPUs at once when one FIN
+ * Sets flags of an entry. Both directions write the flags, on two CPUs at once when one FIN
  * crosses the other, and no flag may be lost. BPF has no atomic operations on 16 bits, so the flags
  * are the upper half of an aligned word.
  */
+static __always_inline void ct_add_flags(struct ct_val *v, __u32 flags)
+{
+	if (flags & ~v->flags)
+		__sync_fetch_and_or((__u32 *)(v->mac + 4), flags << 16);
+}
+
 static __always_inline void ct_note(struct ct_val *v, __u32 flags, __u32 expires)
 {
-	if (flags & CT_STATE & ~v->flags)
-		__sync_fetch_and_or((__u32 *)(v->mac + 4), (flags & CT_STATE) << 16);
+	ct_add_flags(v, flags & CT_STATE);
 	v->expires = expires;
 }
 
@@ -419,8 +424,8 @@ CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const
 
 static __always_inline void ct_start(struct ct_val *v, __u8 proto)
 {
-	v->created = now_s();
-	v->expires = v->created + ct_timeout(proto, v->flags, 0);
+	v->created_or_ack = now_s();
+	v->expires = v->created_or_ack + ct_timeout(proto, v->flags, 0);
 }
 
 #endif /* SWN_CONNTRACK_H */

@@ -35,9 +35,8 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 		return 0;
 	v = &flow->val;
 	*v = (struct ct_val){};
-	v->created = now_s();
 	v->flags = (known ? known->flags : 0) | (tcp & (TCP_FIN | TCP_RST) ? CT_RST : 0);
-	v->expires = v->created + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
+	v->expires = now_s() + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
 	if (!known) {
 		bpf_map_update_elem(&ct_new, &flow->key, v, BPF_ANY);
 		ct_remove(&flow->key); /* the entry of an earlier connection would hide the new one */

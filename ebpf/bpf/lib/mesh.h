@@ -202,6 +202,15 @@ static __noinline int entry_learn(struct __sk_buff *skb, const struct ct_key *k,
 	return 0;
 }
 
+/* Keeps a client's acknowledgement number. Only a reset with this number passes the client's firewall and NAT. */
+static __always_inline void note_ack(struct __sk_buff *skb, const struct pkt *p, struct ct_val *v)
+{
+	if (!(p->tcp & TCP_ACK))
+		return;
+	bpf_skb_load_bytes(skb, p->l4 + offsetof(struct tcphdr, ack_seq), &v->created_or_ack, sizeof(__u32));
+	ct_add_flags(v, CT_HAS_ACK);
+}
+
 /*
  * Finds or creates the flow; fills the rewrite and the destination of the packet. Returns 0, a drop
  * reason, or PASS_ON for a packet of the host's stack.
@@ -244,6 +253,7 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	rc = p->err ? 0 : entry_learn(skb, &k, v, e);
 	if (rc)
 		return rc;
+	note_ack(skb, p, v);
 	x->saddr = v->caddr;
 	x->sport = v->cport;
 	x->daddr = v->xaddr;

@@ -14,7 +14,7 @@ abi_enums! {
         CT_CLIENT_RW = 32, CT_LOCAL_ENTRY = 64, CT_TO_HOST = 128, CT_TO_TASK = 256,
         CT_HAIRPIN_BACK = 512, CT_SAME_HOP = 1024,
     }
-    "ct_path" as u16 { CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, }
+    "ct_path" as u16 { CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, CT_HAS_ACK = 8192, }
     "share_rule" as u32 { SHARE_OWNERS = 1024, SHARE_TCP_HALVES = 16, SHARE_OTHER_HALVES = 1, }
     "ct_timeout" as u32 {
         CT_TCP_ESTABLISHED = 21600, CT_TCP_NEW = 60, CT_TCP_CLOSING = 65, CT_OTHER = 120,
@@ -68,8 +68,8 @@ abi_structs! {
         flags: u16,
         /// Seconds of `CLOCK_MONOTONIC_COARSE`.
         expires: u32,
-        /// Seconds of `CLOCK_MONOTONIC_COARSE`.
-        created: u32,
+        /// Second of the first packet; with `CT_HAS_ACK` the client's last acknowledgement number, in network order.
+        created_or_ack: u32,
     }
     /// Key of map `frags`.
     FragKey = "frag_key" {

@@ -20,7 +20,12 @@ const SYN_BY_2: &str = "net 2 1: tcp 10.20.20.50:4000 > 172.31.0.4:80 S => peer 
 
 /// Flows without their times.
 fn halves(world: &World) -> Vec<(CtKey, CtValue)> {
-    let timeless = |value| CtValue { expires: 0, created: 0, ..value };
+    let timeless = |value: CtValue| CtValue {
+        expires: 0,
+        created_or_ack: 0,
+        flags: value.flags & !CT_HAS_ACK,
+        ..value
+    };
     world.flows().into_iter().map(|(key, value)| (key, timeless(value))).collect()
 }
 

@@ -155,19 +155,19 @@ fn mesh_slots(inputs: &Inputs, active: &[ActiveBackend<'_>]) -> Vec<u32> {
 fn add_host_ports(inputs: &Inputs, state: &mut State) {
     for task in inputs.host_tasks() {
         let id = &task.task.id;
-        let Some(gateway) =
-            inputs.gateway_of(id).filter(|_| !task.task.desired_state.is_terminal())
-        else {
-            continue;
-        };
+        let Some(gateway) = inputs.gateway_of(id) else { continue };
         let key = ServiceKey::Host(id.clone());
         let numbers = inputs.numbers.services.get(&key);
         let Some((index, backend)) = numbers.zip(backend_id(inputs, id, abi::VNI_HOST)) else {
             continue;
         };
-        let (be_state, kind) = (abi::BE_ACTIVE, abi::BE_MESH);
-        let value = Backend { state: be_state, kind, ..place(gateway) };
+        let stops = task.task.desired_state.is_terminal();
+        let be_state = if stops { abi::BE_DRAINING } else { abi::BE_ACTIVE };
+        let value = Backend { state: be_state, kind: abi::BE_MESH, ..place(gateway) };
         state.backends.entry(backend).or_insert(value);
+        if stops {
+            continue;
+        }
         let vni = abi::VNI_HOST;
         let node = &inputs.node_id;
         let mesh_slots =

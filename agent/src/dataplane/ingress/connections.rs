@@ -44,11 +44,11 @@ pub fn keep_outgoing(maps: &Maps, ports: &BTreeSet<PortId>) -> Result<(), Connec
     for Connection { reply, seconds_left, .. } in Conntrack::open()?.list(has_port)? {
         let [(src, sport), (dst, dport)] =
             [reply.to, reply.from].map(|end| (address_key(end.ip()), Be16::new(end.port())));
-        let (proto, dir, created) = (reply.protocol, abi::CT_VIP_FWD, now_s());
-        let expires = created.saturating_add(seconds_left);
+        let (proto, dir) = (reply.protocol, abi::CT_VIP_FWD);
+        let expires = now_s().saturating_add(seconds_left);
         maps.set::<Ct>(
             &CtKey { src, dst, sport, dport, proto, dir, ..CtKey::default() },
-            &CtValue { expires, created, ..CtValue::default() },
+            &CtValue { expires, ..CtValue::default() },
         )?;
     }
     Ok(())

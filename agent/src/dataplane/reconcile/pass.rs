@@ -30,6 +30,7 @@ use crate::dataplane::numbers_file::NumbersFile;
 use crate::dataplane::reconcile::memory::{LOOK_EVERY, LOOK_EVERY_QUIET, RoundMemory};
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::teardown;
+use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox;
 use crate::dataplane::underlay::Underlay;
@@ -130,6 +131,8 @@ pub struct Reconciler {
     /// Notified when backends or services have left the maps; sockets that lead to them are then
     /// ended.
     pub(crate) backends_left: Arc<Notify>,
+    /// Applied changes that wait for the loop of `resets`.
+    pub(crate) resets: watch::Sender<Causes>,
     /// Failures that were logged: the same text is not logged again every few seconds.
     pub(crate) reported: BTreeSet<String>,
     /// Obstacles since the last reading of the whole maps, such as a port that another program
@@ -213,6 +216,7 @@ impl Reconciler {
             owners,
             encryption,
             backends_left: Arc::default(),
+            resets: watch::Sender::default(),
             reported: BTreeSet::new(),
             obstacles: BTreeSet::new(),
             earlier_obstacles: BTreeSet::new(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use swarmnet_ebpf::abi::{Backend, Ep, EpKey, Node};
+use swarmnet_ebpf::abi::{Backend, Ep, EpKey, Node, POLICY_AUDIT};
 use swarmnet_ebpf::map::{Backends, Eps};
 use swarmnet_model::view::uses_policy;
 
@@ -14,6 +14,7 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
 use crate::dataplane::reconcile::scope::PartialInputs;
+use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::{balancer, encryption, ingress, overlay, policy, sandbox};
 use crate::endpoint_journal::JournalFile;
 
@@ -121,6 +122,8 @@ pub struct Plans {
     pub nodes: BTreeMap<u32, Node>,
     /// True if an address is claimed twice: only a plan for the whole maps can then decide.
     pub contested: bool,
+    /// Overlay addresses that lose their holders.
+    vacated: Causes,
 }
 
 /// Changes that are written to the kernel with one call.
@@ -167,7 +170,7 @@ impl Plans {
             );
             actions.extend(plan.into_iter().map(Action::Encryption));
         }
-        let (balancer, nodes, contested) = Self::entries(input, kernel, &mut actions)?;
+        let mut plans = Self::entries(input, kernel, actions)?;
         if input.host {
             let reserved = &input.inputs.journal.reserved_ports;
             let ports = ingress::observe::observe(kernel, placeholders.held(), reserved)?;
@@ -177,17 +180,17 @@ impl Plans {
                 desired.routes6.clone_from(&ports.routes6);
             }
             let plan = ingress::plan::plan(&desired, &ports);
-            actions.extend(plan.into_iter().map(Action::Ingress));
+            plans.actions.extend(plan.into_iter().map(Action::Ingress));
         }
-        Ok(Self { actions, balancer, nodes, contested })
+        Ok(plans)
     }
 
     /// Plans for addresses, services and backends: for the whole maps, or for the given part.
     fn entries(
         input: RoundInput<'_>,
         kernel: &Kernel,
-        actions: &mut Vec<Action>,
-    ) -> Result<(balancer::State, BTreeMap<u32, Node>, bool), ApplyError> {
+        mut actions: Vec<Action>,
+    ) -> Result<Self, ApplyError> {
         let inputs = input.part.map_or(input.inputs, |part| &part.new);
         // Without a reading of the host, devices, peers and networks are as the last round left
         // them; comparing them would cost time for every node.
@@ -225,7 +228,26 @@ impl Plans {
         actions.extend(plan.into_iter().map(Action::Overlay));
         let plan = balancer::plan::plan(&services, &balancer);
         actions.extend(plan.into_iter().map(Action::Balancer));
-        Ok((balancer, overlays.nodes, contested))
+        let vacated = Causes::of_addresses(&addresses.eps, &overlays.eps);
+        Ok(Self { actions, balancer, nodes: overlays.nodes, contested, vacated })
+    }
+
+    /// Returns the changes that may end connections.
+    pub fn reset_causes(&self) -> Causes {
+        let mut causes = self.vacated.clone();
+        for action in &self.actions {
+            if let Action::Policy(policy::plan::Action::Endpoint(lidx, entry)) = action
+                && entry.policy != 0
+                && entry.policy & POLICY_AUDIT == 0
+            {
+                causes.restricted.insert(*lidx);
+            }
+            causes.has_lost_backends |= matches!(
+                action,
+                Action::Balancer(balancer::plan::Action::Backend(Edit::Remove(_)))
+            );
+        }
+        causes
     }
 
     pub fn is_empty(&self) -> bool {
@@ -359,6 +381,7 @@ mod tests {
             balancer: balancer::State::default(),
             nodes: BTreeMap::new(),
             contested: false,
+            vacated: Causes::default(),
         };
         assert_eq!(plans.unsettled(0), Some(&remove(16)));
         assert!(plans.unsettled(1).is_some(), "one was applied, and is to be read back");

@@ -127,6 +127,9 @@ impl Reconciler {
             true => Ok(Refusals::default()),
             false => self.apply(kernel, &plans, round.part.is_none()).await,
         };
+        if received.is_complete() && !plans.is_empty() {
+            self.resets.send_modify(|causes| causes.add(plans.reset_causes()));
+        }
         if round.host {
             self.tell_firewall(&round.inputs, &kernel.maps).map_err(|e| chain(&e))?;
         }
