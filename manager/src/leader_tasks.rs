@@ -5,8 +5,8 @@ use std::sync::Arc;
 use swarmnet_model::{NodeId, Tables};
 
 use crate::allocator::Allocator;
+use crate::dispatcher::absences::NodeProbe;
 use crate::dispatcher::inbox::Inbox;
-use crate::dispatcher::run::SilentManagers;
 use crate::enforcer::Enforcer;
 use crate::ids::OsIds;
 use crate::leader::LeaderTask;
@@ -21,8 +21,9 @@ pub(crate) fn leader_tasks(
     group: &Arc<RaftGroup>,
     inbox: &Inbox,
     (own, addr): (NodeId, String),
+    probe: NodeProbe,
 ) -> Vec<LeaderTask> {
-    let (group, members, inbox) = (Arc::clone(group), Arc::clone(group), inbox.clone());
+    let (members, inbox) = (Arc::clone(group), inbox.clone());
     let moved = (own.clone(), addr);
     vec![
         LeaderTask::planner("allocator", || {
@@ -57,12 +58,8 @@ pub(crate) fn leader_tasks(
         }),
         LeaderTask::new("dispatcher", move |store, cancel| {
             let ((open, requests), own) = (inbox.open(), own.clone());
-            let silent_managers: SilentManagers = {
-                let group = Arc::clone(&group);
-                Box::new(move |limit| group.silent(limit))
-            };
+            let known = (own, Arc::clone(&probe));
             async move {
-                let known = (own, silent_managers);
                 dispatcher::run::run(known, store, requests, Box::new(OsIds), cancel).await;
                 drop(open);
             }

@@ -61,4 +61,5 @@ mod volume_users;
 #[cfg(test)]
 mod world;
 
+pub use dispatcher::absences::NodeProbe;
 pub use manager::{Manager, ManagerConfig, ManagerError};

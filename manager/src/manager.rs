@@ -31,6 +31,7 @@ use tonic::{Request, Status};
 
 use crate::ca::{self, CaService, CertificateRequest, IsCurrent, IssueError, NodeKey};
 use crate::control;
+use crate::dispatcher::absences::NodeProbe;
 use crate::dispatcher::connectivity;
 use crate::dispatcher::health_checker::HealthChecker;
 use crate::dispatcher::inbox::Inbox;
@@ -71,6 +72,7 @@ pub struct ManagerConfig {
     /// Decrypts this manager's data key.
     pub lock: FileLock,
     pub clock: Arc<dyn Clock>,
+    pub probe: NodeProbe,
     /// Changes for the first entry of a new cluster, `None` for an existing cluster. If the start is cut off before the
     /// entry is written, it can be repeated with the same changes.
     pub bootstrap: Option<Vec<Change>>,
@@ -136,7 +138,7 @@ impl Manager {
         }
         let (cancel, inbox) = (CancellationToken::new(), Inbox::default());
         let own = (config.node_id.clone(), config.advertise_addr.clone());
-        let tasks = leader_tasks(&group, &inbox, own);
+        let tasks = leader_tasks(&group, &inbox, own, Arc::clone(&config.probe));
         let mut running = JoinSet::new();
         running.spawn(leader::run(Arc::clone(&group), store.clone(), tasks, cancel.clone()));
         tls.set_members(ca::members(store.watch()));

@@ -184,6 +184,7 @@ impl Host {
 
     fn config(&self, directory: &Path, bootstrap: Option<Vec<Change>>) -> ManagerConfig {
         ManagerConfig {
+            probe: Arc::new(|_| true),
             state_dir: directory.to_owned(),
             node_id: NodeId::from_text(&self.id),
             raft_id: self.raft_id,

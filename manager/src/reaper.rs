@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use swarmnet_model::defaults::{ORPHAN_AFTER, TASK_HISTORY_LIMIT};
 use swarmnet_model::labels::address;
+use swarmnet_model::labels::failover::lost_at;
 use swarmnet_model::{
     DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskState, TaskStatus,
     Timestamp, UpdateState,
@@ -122,18 +123,18 @@ fn end(
     let Some(node) = tables.nodes.get(task.node_id.as_ref()?) else {
         return Some((TaskState::Orphaned, NODE_REMOVED));
     };
-    if node.status.state != NodeState::Down {
+    let (due, reason) = if address::is_held_by(&task.service_labels, task) {
+        (lost_at(tables, task)?, ADDRESS_NEEDED)
+    } else if node.status.state == NodeState::Down {
+        (node.updated_at.plus(ORPHAN_AFTER), NODE_LOST)
+    } else {
         return None;
-    }
-    if address::is_held_by(&task.service_labels, task) {
-        return Some((TaskState::Orphaned, ADDRESS_NEEDED));
-    }
-    let due = node.updated_at.plus(ORPHAN_AFTER);
+    };
     if now < due {
         plan.wake_by(due);
         return None;
     }
-    Some((TaskState::Orphaned, NODE_LOST))
+    Some((TaskState::Orphaned, reason))
 }
 
 /// Returns the task's slot. A replicated slot is the same on all nodes; a global service has a slot per node.

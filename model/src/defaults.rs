@@ -16,7 +16,7 @@ pub const SUBNET_SIZE_BITS: u8 = 24;
 /// Heartbeat period of the dispatcher, by which users set how long a node may be silent. Nodes send six
 /// heartbeats in this time.
 pub const HEARTBEAT_PERIOD: Duration = Duration::from_secs(5);
-/// Missed heartbeats after which a node is down: with the default period, after 2.5 s.
+/// Missed heartbeats after which a session ends, and periods after which its node is down: by default 2.5 s and 15 s.
 pub const HEARTBEATS_MISSED_MAX: u32 = 3;
 /// Terminated tasks kept per slot.
 pub const TASK_HISTORY_LIMIT: i64 = 5;

@@ -75,8 +75,8 @@ features! {
     Locality:         11, "0.3", AllNodes, false, "preferences for near tasks";
     Floating:         12, "0.3", AllNodes, false, "floating addresses";
     LongPortRanges:   13, "0.3", AllNodes, false, "services with more than 2,768 published ports";
-    FailoverDelay:    14, "0.3", Managers, false, "delays for the failover of tasks";
-    Rendezvous:       15, "0.3", AllNodes, false, "stable choices of tasks for published ports";
+    Rendezvous:       14, "0.3", AllNodes, false, "stable choices of tasks for published ports";
+    FailoverDelay:    15, "0.3", Managers, false, "failover times above two seconds";
 }
 
 #[cfg(test)]

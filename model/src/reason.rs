@@ -25,6 +25,8 @@ pub enum TaskReason {
     WaitsForService,
     /// A job in the label `swarmnet.after` has failed, or has not completed in time.
     AwaitedJobFailed,
+    /// The managers have given the task up, because its node did not answer.
+    NodeLost,
 }
 
 /// Reason why a node is not ready.
@@ -37,6 +39,10 @@ pub enum NodeReason {
     Moving,
     /// The swarm has moved over from Docker Swarm without the node.
     LeftOut,
+    /// The node's heartbeats are missing, but its tasks may still be reached.
+    Overdue,
+    /// The node's heartbeats are missing, and its BPF programs answer no probe either.
+    Silent,
 }
 
 impl NodeReason {
@@ -45,6 +51,8 @@ impl NodeReason {
             Self::Left => "node left the swarm",
             Self::Moving => "it has not moved over from Docker Swarm yet",
             Self::LeftOut => "it was left out of the move from Docker Swarm",
+            Self::Overdue => "its daemon sends no heartbeats",
+            Self::Silent => "it answers neither by heartbeats nor on the data path",
         }
     }
 }

@@ -60,6 +60,10 @@ impl EngineAgents {
 
 #[async_trait]
 impl Agents for EngineAgents {
+    fn probe(&self) -> swarmnet_manager::NodeProbe {
+        Arc::new(self.plane.node_probe())
+    }
+
     async fn start(&self, parts: AgentParts) -> anyhow::Result<Arc<dyn AgentRole>> {
         let AgentParts { tls, managers, advertise, data_path } = parts;
         let (asked, hostname) = (watch::Sender::new(managers), hostname()?);

@@ -190,7 +190,7 @@ pub(crate) fn that_manage_may_lose_their_log(lab: &Lab) {
 
 /// The next leader has never heard of its predecessor's node.
 fn assert_tasks_of_a_lost_leader_move(lab: &Lab) {
-    lab.create("--name moved --replicas 3 whoami");
+    lab.create("--name moved --label swarmnet.failover.after=2s --replicas 3 whoami");
     let leads = HOSTS.iter().find(|host| manager_status(lab, "master", host) == "Leader").unwrap();
     let others: Vec<_> = HOSTS.iter().filter(|host| *host != leads).collect();
     let elsewhere = format!(
@@ -228,7 +228,7 @@ const NOTICED_WITHIN: Duration = Duration::from_secs(8);
 
 pub(crate) fn that_vanish_are_replaced(lab: &Lab) {
     lab.form();
-    lab.create("--name moved --replicas 3 whoami");
+    lab.create("--name moved --label swarmnet.failover.after=2s --replicas 3 whoami");
     let elsewhere = "docker service ps moved --filter desired-state=running --format \
                      '{{.Node}} {{.CurrentState}}' | grep -v node02 | grep -c Running";
     lab.lab_ok(&["kill", "node02", "daemon"]);

@@ -39,7 +39,7 @@ pub use error::DataPlaneError;
 pub use loader::Attach;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddrV4;
+use std::net::{IpAddr, SocketAddrV4};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -360,6 +360,11 @@ impl DataPlane {
         let maps = maps.get_or_init(|| reconciler.loaded_maps()).clone();
         let inputs = ProbeInputs { maps, views: views.subscribe(), mtu };
         tasks.spawn(probe::run(orders, inputs, stop.child_token()));
+    }
+
+    /// Returns a function that probes a node, and says whether it is silent.
+    pub fn node_probe(&self) -> impl Fn(IpAddr) -> bool + use<> {
+        probe::of_silence(self.inner.maps.get().cloned())
     }
 
     /// Returns the programs of the host that have published ports.

@@ -14,6 +14,7 @@ pub(crate) mod path;
 pub(crate) mod segment;
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use futures::StreamExt;
 use futures::stream;
 use swarmnet_ebpf::abi::{Be32, NODE_ENCRYPTED};
 use swarmnet_ebpf::alias::node_alias;
+use swarmnet_ebpf::inject::Injector;
 use swarmnet_ebpf::map::{Heard, MapError, Maps, Peers, Probes};
 use swarmnet_model::Findings;
 use swarmnet_model::diagnostics::connectivity::PathFound;
@@ -57,6 +59,16 @@ pub struct ProbeInputs {
     pub views: watch::Receiver<Option<ReceivedView>>,
     /// MTU of new attachments.
     pub mtu: watch::Receiver<u32>,
+}
+
+/// Returns a function that probes a node, and says whether it is silent. A node that cannot be probed is not.
+pub(crate) fn of_silence(maps: Option<watch::Receiver<Option<Maps>>>) -> impl Fn(IpAddr) -> bool {
+    let injector = Injector::open()
+        .inspect_err(|error| tracing::warn!(%error, "other nodes cannot be probed"));
+    move |addr| match (&injector, maps.as_ref().and_then(|maps| maps.borrow().clone())) {
+        (Ok(injector), Some(maps)) => injector.probe(&maps, addr).unwrap_or(false),
+        _ => false,
+    }
 }
 
 /// Runs the requested tests until `stop` is cancelled.

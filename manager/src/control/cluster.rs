@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use swarmnet_model::feature::Feature;
 use swarmnet_model::{
     CallError, Cluster, ClusterSpec, Code, IdSource, RootCa, SecretText, Tables, Timestamp,
     Version, labels, rules::update_rules,
@@ -43,6 +44,9 @@ pub(super) fn update(
     update_rules::deadline_in(&spec.labels)
         .map_err(|error| CallError::invalid(error.to_string()))?;
     labels::check_swarm(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
+    if labels::failover::needs_feature(&spec.labels) && spec.labels != present.spec.labels {
+        tables.require(Feature::FailoverDelay)?;
+    }
     let mut cluster = Cluster::clone(present);
     cluster.spec = spec.clone();
     if rotate.worker {

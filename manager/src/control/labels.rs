@@ -56,6 +56,9 @@ fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), 
     if prefer::node_labels(&spec.labels).next().is_some() {
         tables.require(Feature::Locality)?;
     }
+    if labels::failover::needs_feature(&spec.labels) {
+        tables.require(Feature::FailoverDelay)?;
+    }
     if labels::schedule::has_prefix(&spec.labels) {
         tables.require(Feature::SchedulePrefixes)?;
     }

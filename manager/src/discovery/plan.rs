@@ -15,8 +15,8 @@ use swarmnet_model::view::{
     Settings,
 };
 use swarmnet_model::{
-    AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, NodeState, PublishMode,
-    Service, Tables, Task, TaskReason, TaskState, policy,
+    AttachedContainer, Attachment, Item, ItemKey, Network, NetworkId, PublishMode, Service, Tables,
+    Task, TaskReason, TaskState, policy,
 };
 
 use crate::registry_logins::RegistryLogins;
@@ -91,7 +91,10 @@ fn backend(
     scope: EncryptionScope,
 ) -> Option<Item> {
     // A global task names a node before the task has addresses.
-    if task.status.state.is_terminal() || task.status.state < TaskState::Assigned {
+    if task.status.state.is_terminal()
+        || task.status.state < TaskState::Assigned
+        || is_given_up(tables, task)
+    {
         return None;
     }
     let attachments: Vec<_> =
@@ -115,6 +118,20 @@ fn backend(
         limits_callers: tables.service_labels(task).contains_key(policy::labels::ALLOW),
         stack: stack_of(tables.service_labels(task)).map(str::to_owned),
     }))
+}
+
+/// True if a task must end, and its node cannot report the end. All nodes then reset its connections. A task
+/// that waits for its successor is not told to end.
+fn is_given_up(tables: &Tables, task: &Task) -> bool {
+    let is_overdue = || {
+        task.node_id
+            .iter()
+            .filter_map(|id| tables.nodes.get(id))
+            .any(|node| node.status.is_overdue())
+    };
+    task.desired_state.is_terminal()
+        && (tables.is_lost(task)
+            || task.status.reason == Some(TaskReason::NodeLost) && is_overdue())
 }
 
 /// Returns the task's host name, with placeholders filled in for the task's node; without one in the
@@ -159,7 +176,7 @@ fn plain(
         return None;
     }
     let node = tables.nodes.get(&container.node_id);
-    let node_down = node.is_none_or(|node| node.status.state == NodeState::Down);
+    let node_down = node.is_none_or(|node| node.status.is_unreachable());
     let state = match (node_down, container.running) {
         (true, _) => BackendState::Down,
         (false, true) => BackendState::Active,
@@ -183,7 +200,7 @@ fn plain(
 
 fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
-    let node_down = node.is_none_or(|node| node.status.state == NodeState::Down);
+    let node_down = node.is_none_or(|node| node.status.is_unreachable());
     let is_handed_over = node.is_some_and(|node| node.is_stopping())
         && tables.service_labels(task).contains_key(publish::FLOATING_LABEL);
     let is_to_stop =

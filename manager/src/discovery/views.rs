@@ -303,7 +303,12 @@ impl NodeViews {
                     let NodeDescription { hostname, os, architecture, .. } = description;
                     [hostname, os, architecture].map(String::clone)
                 });
-                (node.status.state == NodeState::Down, node.is_stopping(), platform)
+                (
+                    node.status.state == NodeState::Down,
+                    node.status.reason,
+                    node.is_stopping(),
+                    platform,
+                )
             };
             if old.map(placeholder_values) != new.map(placeholder_values) {
                 for sets in [&self.by_node, &self.attached] {

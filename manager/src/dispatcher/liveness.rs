@@ -13,7 +13,11 @@ use crate::store::Change;
 pub enum SessionState {
     /// The node has a session.
     Alive { addr: IpAddr },
-    /// The session ended for lack of heartbeats.
+    /// The session ended for lack of heartbeats, and the node has time to open a new one.
+    Overdue,
+    /// The node has time to open a session, but its BPF programs do not answer.
+    Silent,
+    /// No heartbeat within three periods.
     Lost,
     /// The node has announced that it leaves the swarm.
     Left,
@@ -26,9 +30,8 @@ pub enum SessionState {
     Absent,
 }
 
-/// Heartbeats per period that users set. A host that vanishes is down after half a period. A host
-/// whose daemon has ended gets three periods, as in Docker Swarm: its containers run, and the
-/// daemon comes back.
+/// Heartbeats per period that users set. So names leave a vanished host out after half a period, long before it
+/// is down.
 const BEATS_PER_PERIOD: u32 = 6;
 /// Share of each node in the heartbeats of a manager, which receives at most 2,000 per second.
 const INTERVAL_PER_NODE: Duration = Duration::from_micros(500);
@@ -69,6 +72,7 @@ pub fn plan(tables: &Tables, mut seen: impl FnMut(&NodeId) -> SessionState) -> V
 /// Returns `None` if the status stays.
 fn expected_status(status: &NodeStatus, seen: SessionState) -> Option<NodeStatus> {
     let next = |state, message| Some(NodeStatus::new(state, message, status.addr));
+    let because = |state, reason| Some(NodeStatus::with_reason(state, reason, status.addr));
     match (seen, status.state) {
         (SessionState::Alive { addr }, _) => Some(NodeStatus::new(NodeState::Ready, "", addr)),
         (SessionState::Awaited, NodeState::Ready | NodeState::Disconnected) => {
@@ -77,14 +81,13 @@ fn expected_status(status: &NodeStatus, seen: SessionState) -> Option<NodeStatus
         (SessionState::Away, NodeState::Ready | NodeState::Disconnected) => {
             next(NodeState::Unknown, AWAY)
         }
-        (SessionState::Awaited | SessionState::Away, NodeState::Unknown | NodeState::Down)
-        | (SessionState::Lost | SessionState::Absent, NodeState::Down) => None,
-        (SessionState::Absent, NodeState::Unknown) if status.reason == Some(NodeReason::Moving) => {
+        (SessionState::Left, _) => because(NodeState::Down, NodeReason::Left),
+        (SessionState::Awaited | SessionState::Away, NodeState::Unknown) | (_, NodeState::Down) => {
             None
         }
-        (SessionState::Left, _) => {
-            Some(NodeStatus::with_reason(NodeState::Down, NodeReason::Left, status.addr))
-        }
+        _ if status.reason == Some(NodeReason::Moving) => None,
+        (SessionState::Overdue, _) => because(NodeState::Unknown, NodeReason::Overdue),
+        (SessionState::Silent, _) => because(NodeState::Unknown, NodeReason::Silent),
         (SessionState::Lost, _) => next(NodeState::Down, LOST),
         (SessionState::Absent, _) => next(NodeState::Down, SILENT),
     }

@@ -15,6 +15,7 @@
 //! change of leader, because the new leader rebuilds this state from the snapshot and the agents'
 //! sessions.
 
+pub(crate) mod absences;
 pub mod assess;
 mod connected;
 pub mod connectivity;

@@ -3,7 +3,7 @@
 use std::mem;
 
 use swarmnet_model::limits::{PORTS_PER_SERVICE_MAX, TASK_ERROR_LENGTH_MAX};
-use swarmnet_model::{TaskStatus, compat};
+use swarmnet_model::{TaskReason, TaskState, TaskStatus, compat};
 
 /// Returns the status within its bounds, as every manager will read it from the log.
 pub(super) fn accept(mut status: TaskStatus) -> TaskStatus {
@@ -19,13 +19,21 @@ pub(super) fn accept(mut status: TaskStatus) -> TaskStatus {
     status
 }
 
+/// Keeps the reason why the managers have given a task up, which its returning node does not know.
+pub(super) fn keep_loss(status: TaskStatus, stored: &TaskStatus) -> TaskStatus {
+    if stored.reason != Some(TaskReason::NodeLost) || status.state == TaskState::Complete {
+        return status;
+    }
+    TaskStatus { err: stored.err.clone(), reason: stored.reason, ..status }
+}
+
 fn shortened(text: String) -> String {
     text.chars().take(TASK_ERROR_LENGTH_MAX).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use swarmnet_model::{TaskState, Timestamp};
+    use swarmnet_model::Timestamp;
 
     use super::*;
 

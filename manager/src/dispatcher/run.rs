@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use swarmnet_model::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
 use swarmnet_model::limits::WITHDRAW_BOUND;
-use swarmnet_model::{
-    CertificateOrder, Cluster, IdSource, Node, NodeId, NodeState, Role, Tables, TaskId, Version,
-};
+use swarmnet_model::{CertificateOrder, Cluster, IdSource, NodeId, Role, Tables, TaskId, Version};
 use swarmnet_proto::{document, v1};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::absences::{Absences, NodeProbe};
 use super::connected::ConnectedNode;
 use super::encoded::PackedCache;
 use super::liveness::{self, SessionState};
@@ -60,22 +59,12 @@ const SLOW_SESSION_PAUSE: Duration = Duration::from_millis(100);
 /// the server closes the stream of a host that has sent nothing for 20 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(19);
 
-/// Returns the managers whose hosts have been silent for the given time.
-pub type SilentManagers = Box<dyn Fn(Duration) -> BTreeSet<NodeId> + Send + Sync>;
-
 struct Dispatcher {
     /// The node of this manager.
     own: NodeId,
-    /// Finds silent managers among the nodes without a session. The previous leader ran on such a
-    /// node.
-    silent_managers: SilentManagers,
     store: Store,
     connected: BTreeMap<NodeId, ConnectedNode>,
-    /// Nodes without a session: since when, and why.
-    awaited: BTreeMap<NodeId, (Instant, SessionState)>,
-    /// Nodes whose session ended by a goodbye or a missed heartbeat; the status of these nodes
-    /// changes at once.
-    gone: BTreeMap<NodeId, SessionState>,
+    absences: Absences,
     /// Stopping tasks, each with the start of the drain.
     draining: BTreeMap<TaskId, Instant>,
     views: NodeViews,
@@ -93,7 +82,7 @@ struct Dispatcher {
 
 /// Serves sessions until cancelled; then every stream ends and the agents look for the new leader.
 pub async fn run(
-    (own, silent_managers): (NodeId, SilentManagers),
+    (own, probe): (NodeId, NodeProbe),
     store: Store,
     mut requests: mpsc::Receiver<LoopRequest>,
     ids: Box<dyn IdSource + Send>,
@@ -102,11 +91,9 @@ pub async fn run(
     let mut tables = store.watch();
     let mut dispatcher = Dispatcher {
         own,
-        silent_managers,
         store,
         connected: BTreeMap::new(),
-        awaited: BTreeMap::new(),
-        gone: BTreeMap::new(),
+        absences: Absences::new(probe),
         draining: BTreeMap::new(),
         views: NodeViews::default(),
         withdrawn: BTreeSet::new(),
@@ -163,7 +150,7 @@ impl Dispatcher {
                 // Thousands of nodes may wait for their first view at once.
                 session.extend_deadline(self.period());
                 tracing::info!(node.id = %node_id, session.id = %session.id, "session opened");
-                self.gone.remove(&node_id);
+                self.absences.end(&node_id);
                 self.connected.insert(node_id, ConnectedNode::new(session, stream));
                 return true;
             }
@@ -194,7 +181,7 @@ impl Dispatcher {
             LoopRequest::Leave { node_id } => {
                 tracing::info!(node.id = %node_id, "node leaves the swarm");
                 self.connected.remove(&node_id);
-                self.gone.insert(node_id, SessionState::Left);
+                self.absences.begin(node_id, now, SessionState::Left);
                 return true;
             }
         }
@@ -277,7 +264,7 @@ impl Dispatcher {
             connected.session.note_message(now);
             connected.session.extend_deadline(period);
         }
-        self.awaited.values_mut().for_each(|(since, _)| *since = now);
+        self.absences.restart(now);
     }
 
     /// Gives nodes that fall silent together more time: the cause is probably the network, or a new
@@ -298,59 +285,34 @@ impl Dispatcher {
     /// node has closed: its host is alive, so the node has time to return.
     fn expire(&mut self, tables: &Tables, now: Instant) {
         self.extend_silent_sessions(now);
-        let gone = &mut self.gone;
         self.connected.retain(|node_id, connected| {
             let session = &connected.session;
             let has_ended = connected.stream.is_closed() && session.silence(now) < STREAM_SILENCE;
             let known = tables.nodes.contains_key(node_id) && !has_ended;
             if has_ended {
-                self.awaited.insert(node_id.clone(), (now, SessionState::Away));
+                self.absences.begin(node_id.clone(), now, SessionState::Away);
             }
             if known && session.deadline <= now {
                 tracing::warn!(node.id = %node_id, "no heartbeat, session ended");
-                gone.insert(node_id.clone(), SessionState::Lost);
+                self.absences.begin(
+                    node_id.clone(),
+                    now - session.silence(now),
+                    SessionState::Overdue,
+                );
             }
             known && session.deadline > now
         });
-        self.awaited.retain(|node_id, _| tables.nodes.contains_key(node_id));
-        self.gone.retain(|node_id, _| tables.nodes.contains_key(node_id));
-    }
-
-    fn seen(&mut self, node_id: &NodeId, grace: Duration, now: Instant) -> SessionState {
-        if let Some(connected) = self.connected.get(node_id) {
-            // The next wait begins when this session ends, not when the node first joined.
-            self.awaited.remove(node_id);
-            return SessionState::Alive { addr: connected.session.addr };
-        }
-        if let Some(how) = self.gone.get(node_id) {
-            return *how;
-        }
-        let new = (now, SessionState::Awaited);
-        let (since, why) = *self.awaited.entry(node_id.clone()).or_insert(new);
-        if now < since + grace { why } else { SessionState::Absent }
-    }
-
-    /// Returns the nodes with a shorter wait for a session: the managers on these nodes are silent,
-    /// too.
-    fn lost_managers(&self, tables: &Tables, limit: Duration) -> BTreeSet<NodeId> {
-        if self.awaited.is_empty() {
-            return BTreeSet::new();
-        }
-        let is_up = |node: &Arc<Node>| node.status.state != NodeState::Down;
-        let mut lost = (self.silent_managers)(limit);
-        lost.retain(|id| tables.nodes.get(id).is_some_and(is_up));
-        if liveness::is_widespread(lost.len(), tables.nodes.len()) {
-            lost.clear();
-        }
-        lost
     }
 
     fn write_statuses(&mut self, tables: &Tables, now: Instant) {
-        let [short, long] =
-            [self.interval(), self.period()].map(|interval| interval * HEARTBEATS_MISSED_MAX);
-        let silent = self.lost_managers(tables, short);
-        let grace = |node_id: &NodeId| if silent.contains(node_id) { short } else { long };
-        let changes = liveness::plan(tables, |node_id| self.seen(node_id, grace(node_id), now));
+        let late =
+            self.connected.iter().filter(|(_, it)| it.session.is_silent(now)).map(|(id, _)| id);
+        self.absences.probe(tables, late, self.interval(), now);
+        let grace = self.period() * HEARTBEATS_MISSED_MAX;
+        let changes = liveness::plan(tables, |node_id| match self.connected.get(node_id) {
+            Some(connected) => SessionState::Alive { addr: connected.session.addr },
+            None => self.absences.state(node_id, grace, now),
+        });
         if changes.is_empty() || !self.writes.is_empty() {
             return;
         }
@@ -436,7 +398,7 @@ impl Dispatcher {
             .filter(|(task, _)| !self.withdrawn.contains(*task))
             .map(|(_, since)| *since + WITHDRAW_BOUND);
         let grace = self.period() * HEARTBEATS_MISSED_MAX;
-        let awaited = self.awaited.values().map(|(since, _)| *since + grace).filter(|at| *at > now);
+        let awaited = self.absences.deadlines(grace).filter(|at| *at > now);
         let is_behind = self.connected.values().any(|connected| connected.behind_since.is_some());
         // Upper bound of the pause: a later pass shows that this process stood still.
         let idle = now

@@ -4,9 +4,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use swarmnet_model::{
-    DesiredState, EndpointSpec, Item, ItemKey, Node, NodeSpec, NodeState, NodeStatus, PortSpec,
-    PublishMode, Role, Service, ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec, Task,
-    TaskSpec, TaskState, TaskStatus, Timestamp, Version, testing,
+    DesiredState, EndpointSpec, Item, ItemKey, Node, NodeReason, NodeSpec, NodeState, NodeStatus,
+    PortSpec, PublishMode, Role, Service, ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec,
+    Task, TaskSpec, TaskState, TaskStatus, Timestamp, Version, testing,
 };
 use swarmnet_proto::view;
 use tokio::time::timeout;
@@ -96,20 +96,19 @@ fn running_task() -> Task {
 
 impl World {
     fn start() -> Self {
-        Self::start_without(None)
+        Self::start_with(false)
     }
 
-    /// Starts the loop of a leader that receives no messages from the manager `silent`.
-    fn start_without(silent: Option<&'static str>) -> Self {
+    /// Starts the loop of a leader whose probes the nodes answer, or not.
+    fn start_with(programs_answer: bool) -> Self {
         let store = Store::for_tests(Arc::new(StillClock));
         let (requests, receiver) = mpsc::channel(8);
         let cancel = CancellationToken::new();
         let mut tasks = JoinSet::new();
         let bits = AtomicU64::new(1);
         let ids = Box::new(move || u128::from(bits.fetch_add(1, Ordering::Relaxed)));
-        let silent_managers: SilentManagers =
-            Box::new(move |_| silent.map(node_id).into_iter().collect());
-        let known = (node_id("m1"), silent_managers);
+        let probe: NodeProbe = Arc::new(move |_| !programs_answer);
+        let known = (node_id("m1"), probe);
         tasks.spawn(run(known, store.clone(), receiver, ids, cancel.clone()));
         Self { store, requests, cancel, tasks }
     }
@@ -256,16 +255,35 @@ async fn the_node_of_the_leader_sends_fewer_heartbeats_and_stays_ready() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_node_of_a_lost_leader_is_down_as_soon_as_any_other() {
-    let world = World::start_without(Some("m2"));
-    for (id, seconds) in [("m2", 2..4), ("m3", 15..17)] {
-        world.propose(vec![Change::CreateNode(Box::new(node(id)))]).await;
-        let created = Instant::now();
-        world.node_state(id, NodeState::Down).await;
-        let took = created.elapsed().as_secs();
-        assert!(seconds.contains(&took), "{id} is down after {took} s");
-    }
+async fn the_node_of_a_lost_leader_is_silent_as_soon_as_any_other() {
+    let world = World::start();
+    world.propose(vec![Change::CreateNode(Box::new(node("m2")))]).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert_eq!(
+        world.store.snapshot().nodes[&node_id("m2")].status.reason,
+        Some(NodeReason::Silent)
+    );
     world.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_is_down_after_three_periods_and_loses_clients_before_only_if_its_programs_are_silent()
+ {
+    for programs_answer in [true, false] {
+        let world = World::start_with(programs_answer);
+        world.propose(vec![Change::CreateNode(Box::new(node("n1")))]).await;
+        let (agent, began) = (world.open("n1").await, Instant::now());
+        world.lives("n1", &agent, Duration::from_millis(1)).await;
+        world.node_state("n1", NodeState::Unknown).await;
+        assert_eq!(began.elapsed().as_secs(), 2);
+        assert_eq!(
+            world.store.snapshot().nodes[&node_id("n1")].status.is_unreachable(),
+            !programs_answer
+        );
+        world.node_state("n1", NodeState::Down).await;
+        assert_eq!(began.elapsed().as_secs(), 15);
+        world.stop().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -280,7 +298,7 @@ async fn nodes_that_fall_silent_together_get_more_time_than_a_single_one() {
     world.lives("n2", &silent, beats_once).await;
     let began = Instant::now();
     let down = async {
-        world.node_state("n2", NodeState::Down).await;
+        world.node_state("n2", NodeState::Unknown).await;
         assert!(began.elapsed() < HEARTBEAT_PERIOD, "alone: {:?}", began.elapsed());
     };
     let lives = |id, agent| world.lives(id, agent, HEARTBEAT_PERIOD);
@@ -290,7 +308,8 @@ async fn nodes_that_fall_silent_together_get_more_time_than_a_single_one() {
     world.lives("n2", &silent, beats_once).await;
     let began = Instant::now();
     let down = async {
-        world.node_state("n2", NodeState::Down).await;
+        let is_missed = |t: &Arc<Tables>| t.nodes[&node_id("n2")].status.state != NodeState::Ready;
+        world.store.watch().wait_for(is_missed).await.unwrap();
         assert!(began.elapsed() > HEARTBEAT_PERIOD * 2, "together: {:?}", began.elapsed());
     };
     tokio::join!(world.lives("n1", &living, HEARTBEAT_PERIOD * 4), down);

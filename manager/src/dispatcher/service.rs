@@ -135,8 +135,9 @@ impl DispatcherService {
                 document::decode("tasks.status", &report.status).map_err(bad_document)?,
             );
             let id = TaskId::from_text(report.task_id);
-            let known = tables.tasks.get(&id).is_none_or(|task| task.status == status);
-            if !known {
+            let Some(task) = tables.tasks.get(&id) else { continue };
+            let status = reported_status::keep_loss(status, &task.status);
+            if task.status != status {
                 let (node_id, status) = (node_id.clone(), Box::new(status));
                 changes.push(Change::ReportTask { id, node_id, status });
             }

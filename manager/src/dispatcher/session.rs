@@ -29,7 +29,7 @@ pub struct Session {
     pub addr: IpAddr,
     /// Time of the last message from the node.
     heard: Instant,
-    /// Time at which the node counts as down, unless a message arrives before.
+    /// Time at which the session ends, unless a message arrives before.
     pub deadline: Instant,
     /// Time until the next heartbeat, from the reply to the last heartbeat: a shorter interval
     /// counts only once the node knows this interval.

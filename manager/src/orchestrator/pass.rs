@@ -3,15 +3,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use swarmnet_model::labels::failover::lost_at;
 use swarmnet_model::{
-    Availability, DesiredState, IdSource, Service, ServiceMode, Tables, Task, TaskId, TaskState,
-    TaskStatus, Timestamp, compat,
+    Availability, DesiredState, IdSource, Service, ServiceMode, Tables, Task, TaskId, TaskReason,
+    TaskState, TaskStatus, Timestamp, compat,
 };
 
 use super::slot::{self, SlotKey};
 use super::update_settings::UpdatePolicy;
 use crate::plan::Plan;
 use crate::store::Change;
+
+/// Error that `docker service ps` shows for a task that was given up with its node.
+const NODE_LOST: &str = "its node did not answer";
 
 /// Planning pass over a service: inputs, and the plan so far.
 pub(super) struct ServicePass<'a> {
@@ -32,6 +36,12 @@ impl<'a> ServicePass<'a> {
         if service.pending_delete {
             self.set_all_desired(tasks, DesiredState::Remove);
             return;
+        }
+        let unended = tasks.iter().filter(|task| !task.status.state.is_terminal());
+        if let Some(due) =
+            unended.filter_map(|task| lost_at(self.tables, task)).filter(|at| *at > self.now).min()
+        {
+            self.plan.wake_by(due);
         }
         let mut slots = slot::group(tasks, service.spec.mode);
         if matches!(service.spec.mode, ServiceMode::Replicated { .. }) {
@@ -71,6 +81,9 @@ impl<'a> ServicePass<'a> {
     pub(super) fn set_desired(&mut self, task: &Task, desired: DesiredState) {
         if task.desired_state < desired {
             self.plan.changes.push(Change::SetDesiredState { id: task.id.clone(), desired });
+            if desired == DesiredState::Shutdown && self.is_lost(task) {
+                self.plan.changes.extend(explain_loss(task));
+            }
         }
     }
 
@@ -84,9 +97,9 @@ impl<'a> ServicePass<'a> {
         }
     }
 
-    /// True if the task's node is down or removed, and thus carries out no orders.
+    /// True if the task's node was removed, or has not answered for as long as the service waits.
     pub(super) fn is_lost(&self, task: &Task) -> bool {
-        self.tables.is_lost(task)
+        lost_at(self.tables, task).is_some_and(|at| at <= self.now)
     }
 
     pub(super) fn is_drained(&self, task: &Task) -> bool {
@@ -101,6 +114,20 @@ impl<'a> ServicePass<'a> {
         let stopping = task.desired_state.is_terminal() && !task.status.state.is_terminal();
         placed && stopping && !self.is_lost(task)
     }
+}
+
+/// Returns the report that the task's node cannot send.
+fn explain_loss(task: &Task) -> Option<Change> {
+    let node_id = task
+        .node_id
+        .clone()
+        .filter(|_| (TaskState::Assigned..=TaskState::Running).contains(&task.status.state))?;
+    let status = TaskStatus {
+        err: Some(NODE_LOST.to_owned()),
+        reason: Some(TaskReason::NodeLost),
+        ..task.status.clone()
+    };
+    Some(Change::ReportTask { id: task.id.clone(), node_id, status: Box::new(status) })
 }
 
 /// Returns a task with the service's present spec, without slot and node.

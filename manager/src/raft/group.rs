@@ -366,14 +366,6 @@ impl RaftGroup {
         RaftView { leader, managers }
     }
 
-    /// Returns the managers whose hosts have been silent for `limit`, or have never answered this manager.
-    pub fn silent(&self, limit: Duration) -> BTreeSet<NodeId> {
-        let metrics = self.raft.metrics().borrow().clone();
-        let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.raft_id);
-        let silent = others.filter(|(id, _)| self.contact.is_host_silent(**id, limit));
-        silent.map(|(_, member)| member.node_id.clone()).collect()
-    }
-
     /// Keeps Raft's membership in line with the nodes that are managers. Runs on the leader until cancelled.
     pub async fn run_membership(&self, store: Store, cancel: CancellationToken) {
         membership::run(self.raft.clone(), store, cancel).await;

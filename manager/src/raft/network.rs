@@ -4,7 +4,6 @@
 //! retries. Snapshot pieces travel as bytes behind a small document.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::time::Duration;
 
 use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable};
@@ -175,7 +174,7 @@ impl PeerClient {
                 if status.code() == Code::FailedPrecondition {
                     self.contact.note_removal();
                 }
-                if self.contact.note_failure(self.target, is_refused(&status)) {
+                if self.contact.note_failure(self.target) {
                     let reason = status.message();
                     tracing::warn!(addr = self.addr, reason, "another manager does not answer");
                 }
@@ -189,19 +188,6 @@ impl PeerClient {
         }
         answer.map_err(|error| RemoteError::new(self.target, error).into())
     }
-}
-
-/// Says whether the host refused the connection: it is up, without a manager.
-fn is_refused(status: &Status) -> bool {
-    let mut cause = std::error::Error::source(status);
-    while let Some(error) = cause {
-        let io = error.downcast_ref::<io::Error>();
-        if io.is_some_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
 }
 
 fn unreachable_peer<E: std::error::Error>(

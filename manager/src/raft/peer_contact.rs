@@ -19,8 +19,8 @@ const SILENCE: Duration = Duration::from_millis(500);
 pub(super) struct PeerContact {
     /// When each manager last answered or asked for a pre-vote, by Raft id.
     answered_at: Arc<Mutex<BTreeMap<u64, Instant>>>,
-    /// Managers that did not answer the last call; true if the host refused the connection.
-    failed: Arc<Mutex<BTreeMap<u64, bool>>>,
+    /// Managers that did not answer the last call.
+    failed: Arc<Mutex<BTreeSet<u64>>>,
     /// When a leader last sent a message to this manager, or this manager voted for a leader.
     leader_at: Arc<Mutex<Option<Instant>>>,
     /// When another manager first said that this manager is out of the group.
@@ -33,19 +33,13 @@ impl PeerContact {
     /// Notes an answer. Returns true if the answer before this one was missing.
     pub(super) fn note_answer(&self, id: u64) -> bool {
         self.answered_at.lock().expect("no holder of this lock panics").insert(id, Instant::now());
-        self.failed.lock().expect("no holder of this lock panics").remove(&id).is_some()
+        self.failed.lock().expect("no holder of this lock panics").remove(&id)
     }
 
     /// Notes a missing answer. Returns true for the first one since the last answer.
-    pub(super) fn note_failure(&self, id: u64, is_refused: bool) -> bool {
+    pub(super) fn note_failure(&self, id: u64) -> bool {
         let mut failed = self.failed.lock().expect("no holder of this lock panics");
-        failed.insert(id, is_refused).is_none()
-    }
-
-    /// Says whether the manager's host is silent, too: a host without a running manager refuses connections.
-    pub(super) fn is_host_silent(&self, id: u64, limit: Duration) -> bool {
-        let failed = self.failed.lock().expect("no holder of this lock panics").get(&id).copied();
-        failed != Some(true) && !self.has_answered_within(id, limit)
+        failed.insert(id)
     }
 
     pub(super) fn has_answered_within(&self, id: u64, limit: Duration) -> bool {

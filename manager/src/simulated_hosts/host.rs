@@ -228,6 +228,7 @@ impl Daemon {
         };
         self.raft_id.store(raft_id, Ordering::Relaxed);
         let config = ManagerConfig {
+            probe: Arc::new(|_| true),
             state_dir: self.files.path().to_owned(),
             node_id: node_id(self.id),
             raft_id,

@@ -168,7 +168,7 @@ impl World {
     pub(crate) fn set_node(&mut self, id: &str, state: NodeState) {
         let id = NodeId::from_text(id);
         let mut status = self.tables.nodes[&id].status.clone();
-        status.state = state;
+        (status.state, status.reason) = (state, None);
         self.write(vec![Change::SetNodeStatus { id, status }]);
     }
 

@@ -46,6 +46,13 @@ pub(super) fn node(id: &str, last: u8, words: &[&str]) -> Node {
             Some((key, value)) => needs::node_word(&mut node, key, value),
             None => match *word {
                 "down" => node.status.state = NodeState::Down,
+                "overdue" => {
+                    node.status = NodeStatus::with_reason(
+                        NodeState::Unknown,
+                        swarmnet_model::NodeReason::Overdue,
+                        node.status.addr,
+                    )
+                }
                 "unknown" => node.status.state = NodeState::Unknown,
                 "pause" => node.spec.availability = Availability::Pause,
                 "drain" => node.spec.availability = Availability::Drain,

@@ -57,6 +57,9 @@ fn show_one(change: &Change) -> String {
         Change::EndTask { id, status } => {
             format!("end {} {}: {}", short(id), status.state.as_str(), status.message)
         }
+        Change::ReportTask { id, status, .. } => {
+            format!("report {}: {}", short(id), status.err.as_deref().unwrap_or("-"))
+        }
         Change::RemoveTask { id } => format!("remove task {}", short(id)),
         Change::RemoveNetwork { id } => format!("remove network {id}"),
         Change::RemoveService { id } => format!("remove service {id}"),

@@ -9,7 +9,7 @@ use crate::node::NodeStatus;
 use crate::reason::{NodeReason, TaskReason};
 use crate::task::TaskStatus;
 
-const TASK_CODES: [(TaskReason, &str); 11] = [
+const TASK_CODES: [(TaskReason, &str); 12] = [
     (TaskReason::AwaitsListener, " [awaits-listener]"),
     (TaskReason::Enforced, " [enforced]"),
     (TaskReason::Interrupted, " [interrupted]"),
@@ -21,12 +21,15 @@ const TASK_CODES: [(TaskReason, &str); 11] = [
     (TaskReason::AmbiguousVolume, " [ambiguous-volume]"),
     (TaskReason::WaitsForService, " [waits-for-service]"),
     (TaskReason::AwaitedJobFailed, " [awaited-job-failed]"),
+    (TaskReason::NodeLost, " [node-lost]"),
 ];
 
-const NODE_CODES: [(NodeReason, &str); 3] = [
+const NODE_CODES: [(NodeReason, &str); 5] = [
     (NodeReason::Left, " [left]"),
     (NodeReason::Moving, " [moving]"),
     (NodeReason::LeftOut, " [left-out]"),
+    (NodeReason::Overdue, " [overdue]"),
+    (NodeReason::Silent, " [silent]"),
 ];
 
 /// Parts of the engine's errors for an image that cannot be pulled.

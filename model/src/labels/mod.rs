@@ -7,6 +7,7 @@
 
 pub mod address;
 pub mod container;
+pub mod failover;
 pub mod floating;
 pub mod prefer;
 pub mod schedule;
@@ -30,7 +31,8 @@ pub const STICKY_VOLUMES_LABEL: &str = "swarmnet.volumes.sticky";
 pub const SHARE_LOGINS_LABEL: &str = "swarmnet.registry.share-logins";
 
 const PREFIX: &str = "swarmnet.";
-const OTHER_LABELS: [&str; 7] = [
+const OTHER_LABELS: [&str; 8] = [
+    failover::FAILOVER_LABEL,
     prefer::VIP_PREFER_LABEL,
     REBALANCE_LABEL,
     STICKY_VOLUMES_LABEL,
@@ -65,6 +67,7 @@ pub fn check_swarm(labels: &Labels) -> Result<(), BadLabel> {
 
 /// Checks the labels that the swarm may have, too.
 fn check_switches(labels: &Labels) -> Result<(), BadLabel> {
+    failover::read(labels)?;
     value::switch(labels, REBALANCE_LABEL)?;
     value::switch(labels, STICKY_VOLUMES_LABEL).map(drop)
 }
@@ -87,11 +90,11 @@ pub fn is_known(label: &str) -> bool {
         || label.starts_with(address::ADDRESS_PREFIX)
 }
 
-/// Returns the feature that a label of this module needs. The label for volumes needs none: users set
-/// it before an upgrade, to keep the older version's behaviour.
+/// Returns the feature that a label of this module needs. The labels for volumes and failover need none: users
+/// set them before an upgrade, to keep the older version's behaviour.
 pub fn feature(label: &str) -> Option<Feature> {
     match label {
-        STICKY_VOLUMES_LABEL => None,
+        STICKY_VOLUMES_LABEL | failover::FAILOVER_LABEL => None,
         prefer::VIP_PREFER_LABEL => Some(Feature::Locality),
         _ if OTHER_LABELS.contains(&label) => Some(Feature::ServiceLabels),
         _ => is_known(label).then_some(Feature::ContainerOptions),

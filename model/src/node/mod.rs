@@ -129,6 +129,16 @@ impl NodeStatus {
     pub fn with_reason(state: NodeState, reason: NodeReason, addr: IpAddr) -> Self {
         Self { reason: Some(reason), ..Self::new(state, reason.message(), addr) }
     }
+
+    /// True between the end of a session for lack of heartbeats and the state `Down`.
+    pub fn is_overdue(&self) -> bool {
+        matches!(self.reason, Some(NodeReason::Overdue | NodeReason::Silent))
+    }
+
+    /// True if new clients should go to the tasks of other nodes.
+    pub fn is_unreachable(&self) -> bool {
+        self.state == NodeState::Down || self.reason == Some(NodeReason::Silent)
+    }
 }
 
 /// Named volumes of the driver `local` on a node.

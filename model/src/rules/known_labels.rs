@@ -2,8 +2,8 @@
 
 use self::Object::{Network, SecretOrConfig, Service, ServiceOrNetwork, ServiceOrSwarm, Swarm};
 use crate::labels::{
-    REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL, address, container, prefer,
-    schedule, start_order,
+    REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL, address, container, failover,
+    prefer, schedule, start_order,
 };
 use crate::network::publish;
 use crate::policy::labels as policy;
@@ -32,6 +32,8 @@ const LABELS: &[(&str, Object, &str, &str, &str)] = &[
         "longest wait for these services", "services.md#start-after-other-services"),
     (container::DEVICES_LABEL, Service, "/dev/ttyACM0,/dev/dri:rw",
         "as `docker run --device`", "services.md#devices-gpus-privileges-shared-memory"),
+    (failover::FAILOVER_LABEL, ServiceOrSwarm, "2s",
+        "time without heartbeats after which the tasks of a node are replaced", "operations.md#a-node-fails"),
     (container::GPUS_LABEL, Service, "all,capabilities=video",
         "as `docker run --gpus`", "services.md#devices-gpus-privileges-shared-memory"),
     (IMMUTABLE_LABEL, SecretOrConfig, "true",

@@ -182,6 +182,7 @@ impl TaskStatus {
         matches!(self.state, TaskState::Complete | TaskState::Failed | TaskState::Rejected)
             && !self.is_enforced()
             && !self.is_interrupted()
+            && self.reason != Some(TaskReason::NodeLost)
     }
 
     /// True if the container is out of sight, because the engine is unavailable.

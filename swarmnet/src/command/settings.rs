@@ -6,6 +6,7 @@ use anyhow::Context;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use swarmnet_agent::debug::table;
+use swarmnet_model::labels::failover::FAILOVER_LABEL;
 use swarmnet_model::labels::{REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL};
 use swarmnet_model::rules::update_rules::DEADLINE_LABEL;
 
@@ -16,7 +17,8 @@ use crate::command::output::stdout;
 const LABEL_PREFIX: &str = "swarmnet.";
 const LOG_DRIVER: &str = "log-driver";
 /// Settings with their defaults. All but the log driver are labels of the swarm.
-const SETTINGS: [(&str, &str); 5] = [
+const SETTINGS: [(&str, &str); 6] = [
+    (FAILOVER_LABEL, "three heartbeat periods"),
     (LOG_DRIVER, "that of each engine"),
     (REBALANCE_LABEL, "false"),
     (SHARE_LOGINS_LABEL, "false"),

@@ -30,6 +30,9 @@ pub(crate) struct AgentParts {
 pub(crate) trait Agents: Send + Sync + 'static {
     /// Starts an agent, which works from the stored view until a manager answers.
     async fn start(&self, parts: AgentParts) -> anyhow::Result<Arc<dyn AgentRole>>;
+
+    /// Returns the data plane's probe of other nodes, for a manager.
+    fn probe(&self) -> swarmnet_manager::NodeProbe;
 }
 
 /// Agent of this node with its data plane, for requests of the API.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use swarmnet_manager::forward::join_raft;
 use swarmnet_manager::store::Change;
-use swarmnet_manager::{ManagerConfig, raft};
+use swarmnet_manager::{ManagerConfig, NodeProbe, raft};
 use swarmnet_model::{CallError, Code, Role};
 use swarmnet_proto::transport::TlsContext;
 use tokio::sync::watch;
@@ -37,6 +37,7 @@ const CONFIRM_TIME: Duration = Duration::from_secs(1);
 
 /// Running node.
 pub(crate) struct Member {
+    probe: NodeProbe,
     files: IdentityFiles,
     pub(crate) tls: TlsContext,
     pub(crate) file: NodeFile,
@@ -76,7 +77,7 @@ impl Member {
         if acting == Role::Worker {
             files.set_unlock_key(None)?;
         } else if !is_locked {
-            match start_manager(&files, &tls, &mut file, bootstrap).await {
+            match start_manager(&files, &tls, &mut file, bootstrap, agents.probe()).await {
                 Ok(running) => manager = Some(running),
                 Err(error) if founding => return Err(error),
                 Err(error) => manager_error = Some(report(&error)),
@@ -98,6 +99,7 @@ impl Member {
             }
         };
         let mut member = Self {
+            probe: agents.probe(),
             files,
             tls,
             file,
@@ -254,7 +256,9 @@ impl Member {
             bounded("manager", failed.stop()).await;
         }
         self.learn_managers();
-        match start_manager(&self.files, &self.tls, &mut self.file, None).await {
+        match start_manager(&self.files, &self.tls, &mut self.file, None, Arc::clone(&self.probe))
+            .await
+        {
             Ok(manager) => (self.manager, self.manager_error) = (Some(manager), None),
             Err(error) => self.manager_error = Some(report(&error)),
         }
@@ -295,6 +299,7 @@ async fn start_manager(
     tls: &TlsContext,
     file: &mut NodeFile,
     bootstrap: Option<Vec<Change>>,
+    probe: NodeProbe,
 ) -> anyhow::Result<ManagerRole> {
     let state_dir = files.state_dir();
     let own = file.own_control_addr().context("no address to be reached at is known")?.to_string();
@@ -314,6 +319,7 @@ async fn start_manager(
         tls: tls.clone(),
         lock: files.lock(),
         clock: Arc::new(SystemClock),
+        probe,
         bootstrap,
     };
     ManagerRole::start(config, files.clone(), file.listening()).await

@@ -43,6 +43,7 @@ impl Place {
         bootstrap: Option<Vec<Change>>,
     ) -> Host {
         let manager = Manager::start(ManagerConfig {
+            probe: Arc::new(|_| true),
             lock: FileLock::default(),
             state_dir: self.files.path().to_owned(),
             node_id: NodeId::from_text(&self.id),

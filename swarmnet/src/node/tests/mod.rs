@@ -40,6 +40,10 @@ type HostNames = watch::Sender<(String, String)>;
 
 #[async_trait]
 impl Agents for IdleAgents {
+    fn probe(&self) -> swarmnet_manager::NodeProbe {
+        Arc::new(|_| false)
+    }
+
     async fn start(&self, parts: AgentParts) -> anyhow::Result<Arc<dyn AgentRole>> {
         let managers = parts.managers.into_iter().map(|addr| (None, addr)).collect();
         self.0.send_replace(managers);
