@@ -371,6 +371,15 @@ fn a_named_port_tells_where_it_is() {
 }
 
 #[test]
+fn a_name_keeps_its_last_tasks_although_their_nodes_are_lost() {
+    let zone = World::of(
+        &WORLD.replace("db.1 active", "db.1 draining").replace("db.2 active", "db.2 draining"),
+    )
+    .zone();
+    assert_eq!(ask(&zone, WEB, "tasks.db A"), "NoError 10.0.2.13");
+}
+
+#[test]
 fn names_on_a_dual_stack_network_have_ipv6_twins() {
     let zone = World::of(&WORLD.replace("10.0.2.0/24", "10.0.2.0/24 fd00:2::/64")).zone();
     let reverse = |last: &str| format!("{last}.{}2.0.0.0.0.0.d.f.ip6.arpa PTR", "0.".repeat(22));

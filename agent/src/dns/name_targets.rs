@@ -57,6 +57,8 @@ pub(super) struct NameTargets {
     is_served: bool,
     /// VIPs, or the addresses of running tasks if the service has no VIP.
     serving: Vec<Ipv4Addr>,
+    /// Tasks on lost nodes, for a name without any other.
+    lost: Vec<Ipv4Addr>,
     /// Tasks and containers with this name.
     own: BestAddresses,
     /// Tasks with this host name.
@@ -119,6 +121,7 @@ impl NameTargets {
     pub(super) fn backend(&mut self, backend: &Backend, addr: Ipv4Addr, vip: Option<Ipv4Addr>) {
         let serves = backend.state == BackendState::Active;
         self.is_served |= serves;
+        self.lost.extend((backend.state == BackendState::Down).then_some(addr));
         self.serving.extend(vip.or((serves || backend.lacks_listener).then_some(addr)));
     }
 
@@ -147,7 +150,8 @@ impl NameTargets {
             (true, _) => &[],
             (false, _) => self.hosts.addresses(),
         };
-        ordered([&self.serving, self.own.addresses(), named].concat())
+        let serving = if self.serving.is_empty() { &self.lost } else { &self.serving };
+        ordered([serving, self.own.addresses(), named].concat())
     }
 }
 

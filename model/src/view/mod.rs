@@ -201,7 +201,7 @@ pub enum BackendState {
     /// No new flows; open flows finish.
     Draining,
     /// The node is lost. Open TCP connections continue, in case only the managers cannot reach the
-    /// node; other traffic goes to another backend.
+    /// node; other traffic goes to another backend, if the service has one.
     Down,
 }
 

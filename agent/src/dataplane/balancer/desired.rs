@@ -1,5 +1,7 @@
 //! Pure: services and backends of the view → map entries and slots.
 
+use std::collections::BTreeSet;
+
 use swarmnet_ebpf::abi::{self, Backend, Be32};
 use swarmnet_model::network::locality::Locality;
 use swarmnet_model::view::{self, BackendState};
@@ -17,7 +19,7 @@ use crate::netlink::link::Link;
 /// Returns services with their active backends; draining backends are entries without a slot.
 pub fn desired(inputs: &Inputs) -> State {
     let mut state = State { sockets: inputs.has_cgroup2, ..State::default() };
-    let mut active = Vec::new();
+    let (mut active, mut down) = (Vec::new(), Vec::new());
     // The services are walked once, and each number is looked up once: a view may hold a hundred
     // thousand backends.
     let directory = Directory::of(&inputs.view);
@@ -30,8 +32,13 @@ pub fn desired(inputs: &Inputs) -> State {
                 continue;
             };
             state.backends.insert(id, value);
-            if let Some(service) = service.filter(|_| backend.state == BackendState::Active) {
-                active.push(ActiveBackend {
+            let candidates = match backend.state {
+                BackendState::Active => &mut active,
+                BackendState::Down => &mut down,
+                BackendState::Placed | BackendState::Draining => continue,
+            };
+            if let Some(service) = service {
+                candidates.push(ActiveBackend {
                     service,
                     vni: key.vni,
                     task: &backend.task_id,
@@ -41,11 +48,29 @@ pub fn desired(inputs: &Inputs) -> State {
             }
         }
     }
-    let active = active.into_iter().collect();
+    keep_last_backends(&active, &mut down, &mut state);
+    let active = active.into_iter().chain(down).collect();
     add_vips(inputs, &active, &mut state);
     add_mesh(inputs, &active, &mut state);
     add_host_ports(inputs, &mut state);
     state
+}
+
+/// Makes the backends on lost nodes active for services that have no others: such a node may have lost only the
+/// managers. The rest leaves `down`.
+fn keep_last_backends(
+    active: &[ActiveBackend<'_>],
+    down: &mut Vec<ActiveBackend<'_>>,
+    state: &mut State,
+) {
+    let mut unserved = BTreeSet::from_iter(down.iter().map(|it| (it.service, it.vni)));
+    for backend in active {
+        unserved.remove(&(backend.service, backend.vni));
+    }
+    down.retain(|it| unserved.contains(&(it.service, it.vni)));
+    for backend in down {
+        state.backends.entry(backend.id).and_modify(|it| it.state = abi::BE_ACTIVE);
+    }
 }
 
 /// Returns the map entry of a backend for an attachment, or for the mesh.
@@ -294,6 +319,16 @@ mod tests {
             2 10.0.1.5 vni=4097 on node 1 draining
             3 10.0.1.6 vni=4097 on node 1 down"#]]
         .assert_eq(&held);
+    }
+
+    #[test]
+    fn the_last_backend_stays_although_its_node_is_lost() {
+        let last = [backend("t4", 4, BackendState::Down)];
+        let held = holds(view(Some(service(vip(), false)), &last), &mut Numbers::default());
+        assert_eq!(
+            held,
+            "service vip=10.0.1.2 slots=[1] mesh=0\n1 10.0.1.4 vni=4097 on node 1 active"
+        );
     }
 
     #[test]
