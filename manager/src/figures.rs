@@ -17,6 +17,8 @@ pub struct ManagerFigures {
     pub secrets: u64,
     pub configs: u64,
     pub starts: Starts,
+    pub lost_sessions: u64,
+    pub elections: u64,
     /// Index of the last entry that this manager has applied.
     pub applied: u64,
     pub leads: bool,

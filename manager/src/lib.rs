@@ -17,6 +17,7 @@ pub mod allocator;
 pub mod backup;
 pub mod ca;
 pub mod control;
+mod counters;
 pub mod discovery;
 pub mod dispatcher;
 pub mod enforcer;
@@ -33,6 +34,7 @@ mod leader_tasks;
 mod leader_tests;
 pub mod life;
 pub mod logs;
+mod lost_sessions;
 mod manager;
 mod manager_address;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -31,6 +31,7 @@ use tonic::{Request, Status};
 
 use crate::ca::{self, CaService, CertificateRequest, IsCurrent, IssueError, NodeKey};
 use crate::control;
+use crate::counters::{self, Counters};
 use crate::dispatcher::absences::NodeProbe;
 use crate::dispatcher::connectivity;
 use crate::dispatcher::health_checker::HealthChecker;
@@ -50,7 +51,6 @@ use crate::manager_address;
 use crate::orders::Orders;
 use crate::raft::{Leader, Member, RaftConfig, RaftGroup, RaftView, StartError, certified_manager};
 use crate::relay::{RelayService, Relays};
-use crate::starts::{self, Starts};
 use crate::store::{Change, ProposeError, Store};
 
 /// Longest wait for a leader. A lost leader is replaced within this time; without a quorum, calls are refused after it.
@@ -97,7 +97,7 @@ pub struct Manager {
     logs: Broker,
     relays: Relays,
     events: Feed,
-    starts: Arc<Mutex<Starts>>,
+    counters: tokio::sync::watch::Receiver<Counters>,
     tls: TlsContext,
     cancel: CancellationToken,
     running: Mutex<JoinSet<()>>,
@@ -151,8 +151,8 @@ impl Manager {
             (manager_address::announce(Arc::clone(&group), tls.clone(), id, addr), cancel.clone());
         running
             .spawn(async move { stop.run_until_cancelled(announcing).await.unwrap_or_default() });
-        let starts = Arc::<Mutex<Starts>>::default();
-        let (counting, stop) = (starts::run(Arc::clone(&starts), store.clone()), cancel.clone());
+        let (counted, counters) = tokio::sync::watch::channel(Counters::default());
+        let (counting, stop) = (counters::run(counted, store.clone()), cancel.clone());
         running.spawn(async move { stop.run_until_cancelled(counting).await.unwrap_or_default() });
         let running = Mutex::new(running);
         Ok(Self {
@@ -162,7 +162,7 @@ impl Manager {
             logs: Broker::default(),
             relays: Relays::default(),
             events,
-            starts,
+            counters,
             tls,
             cancel,
             running,
@@ -188,6 +188,7 @@ impl Manager {
             group: Arc::clone(&self.group),
             store: store.clone(),
             inbox: self.inbox.clone(),
+            counters: self.counters.clone(),
             own: tls.node_id(),
             last: tokio::sync::Mutex::default(),
         };
@@ -330,11 +331,13 @@ impl Manager {
 
     /// Returns this manager's numbers for metrics.
     pub fn figures(&self) -> ManagerFigures {
-        let leader = self.group.leader();
+        let (leader, counters) = (self.group.leader(), self.counters.borrow());
         ManagerFigures {
             leads: leader == Leader::Own,
             has_leader: leader != Leader::Unknown,
-            starts: self.starts.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            starts: counters.starts.clone(),
+            lost_sessions: counters.lost_sessions.total,
+            elections: self.group.term(),
             ..ManagerFigures::of(&self.store.snapshot())
         }
     }

@@ -1,11 +1,7 @@
 //! Histogram of task start times: from creation to running, for all starts that this manager has seen.
 
-use std::sync::{Arc, Mutex, PoisonError};
-
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{Tables, TaskState, Timestamp};
-
-use crate::store::Store;
 
 /// Upper bounds of the buckets, in seconds.
 pub const BOUNDS: [f64; 10] = [0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0];
@@ -31,7 +27,7 @@ impl Starts {
     /// Counts tasks that run in `after` and did not in `before`. Both times come from the leader's clock, because
     /// nodes' clocks differ. A restarted manager applies its log again, so changes from before `since` are not counted
     /// a second time.
-    fn follow(&mut self, before: &Tables, after: &Tables, since: Timestamp) {
+    pub(crate) fn follow(&mut self, before: &Tables, after: &Tables, since: Timestamp) {
         for MapDifference { old, new, .. } in differences(&before.tasks, &after.tasks) {
             let did_run = old.is_some_and(|task| task.status.state >= TaskState::Running);
             let runs = new.filter(|task| task.status.state == TaskState::Running && !did_run);
@@ -39,17 +35,6 @@ impl Starts {
                 self.observe(task.updated_at.since(task.created_at).as_secs_f64());
             }
         }
-    }
-}
-
-/// Counts task starts until dropped.
-pub(crate) async fn run(starts: Arc<Mutex<Starts>>, store: Store) {
-    let (mut tables, since) = (store.watch(), store.now());
-    let mut before = tables.borrow_and_update().clone();
-    while tables.changed().await.is_ok() {
-        let after = tables.borrow_and_update().clone();
-        starts.lock().unwrap_or_else(PoisonError::into_inner).follow(&before, &after, since);
-        before = after;
     }
 }
 

@@ -137,12 +137,8 @@ impl Metrics {
     fn of_flows(&self, load: &Load) -> prometheus::Result<()> {
         let help = "Connections to the containers of this node over overlays, and their egress";
         self.counters("swarmnet_policy_connections_total", help, "verdict", &load.verdicts)?;
-        let lost = IntCounter::new(
-            "swarmnet_flow_lost_connections_total",
-            "Connections that are in no flow, for lack of room",
-        )?;
-        lost.inc_by(load.flows.lost);
-        self.0.register(Box::new(lost))?;
+        let help = "Connections that are in no flow, for lack of room";
+        self.counter("swarmnet_flow_lost_connections_total", help, load.flows.lost)?;
         let family = |name: &str, what: &str| {
             let help = format!(
                 "{what} of the {FLOW_SERIES_MAX} flows of this node with most connections, without allowed egress"
@@ -179,12 +175,23 @@ impl Metrics {
         self.gauge("swarmnet_has_leader", leader, manager.has_leader.into())?;
         let applied = "Last entry of the log that this manager has applied";
         self.gauge("swarmnet_raft_applied_index", applied, manager.applied)?;
+        let elections = "Elections among the managers, with or without a winner";
+        self.counter("swarmnet_raft_elections_total", elections, manager.elections)?;
+        let lost =
+            "Sessions that nodes have lost for lack of heartbeats, since this manager's start";
+        self.counter("swarmnet_lost_sessions_total", lost, manager.lost_sessions)?;
         self.gauges("swarm_manager_nodes", "Nodes by state", &manager.nodes)?;
         self.gauges("swarm_manager_tasks_total", "Tasks by state", &manager.tasks)?;
         self.gauge("swarm_manager_services_total", "Services", manager.services)?;
         self.gauge("swarm_manager_networks_total", "Networks", manager.networks)?;
         self.gauge("swarm_manager_secrets_total", "Secrets", manager.secrets)?;
         self.gauge("swarm_manager_configs_total", "Configs", manager.configs)
+    }
+
+    fn counter(&self, name: &str, help: &str, value: u64) -> prometheus::Result<()> {
+        let counter = IntCounter::new(name, help)?;
+        counter.inc_by(value);
+        self.0.register(Box::new(counter))
     }
 
     fn gauge(&self, name: &str, help: &str, value: u64) -> prometheus::Result<()> {

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
 use swarmnet_model::{CallError, Code, Connectivity, Health, NodeId, NodeState, Tables};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::assess::{TestScope, assess};
 use super::connectivity::{NodeAnswers, NodeQuestion, ask_nodes};
 use super::inbox::Inbox;
+use crate::counters::Counters;
 use crate::health::{HealthInputs, judge};
 use crate::ids::OsIds;
 use crate::raft::{RaftGroup, Reachability};
@@ -30,6 +31,7 @@ pub struct HealthChecker {
     pub(crate) store: Store,
     pub(crate) inbox: Inbox,
     pub(crate) own: NodeId,
+    pub(crate) counters: watch::Receiver<Counters>,
     /// Last result and the start of that check: callers that asked before this start share the
     /// result.
     pub(crate) last: Mutex<Option<(Instant, Health)>>,
@@ -74,7 +76,9 @@ impl HealthChecker {
         } else {
             Connectivity { nodes: Vec::new(), paths: Vec::new() }
         };
+        let lost_sessions = self.counters.borrow().lost_sessions.clone();
         Ok(judge(&HealthInputs {
+            lost_sessions: &lost_sessions,
             tables: &tables,
             now: self.store.now(),
             leader: &self.own,

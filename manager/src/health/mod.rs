@@ -17,6 +17,8 @@ use swarmnet_model::{
     Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
 };
 
+use crate::lost_sessions::LostSessions;
+
 /// Most alerts in one answer.
 const ALERTS_MAX: usize = 100;
 
@@ -27,6 +29,7 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) leader: &'a NodeId,
     /// Managers that do not answer the leader.
     pub(crate) lost_managers: &'a BTreeSet<NodeId>,
+    pub(crate) lost_sessions: &'a LostSessions,
     pub(crate) connectivity: &'a Connectivity,
     pub(crate) found: &'a BTreeMap<NodeId, Findings>,
 }
@@ -35,6 +38,7 @@ pub(crate) struct HealthInputs<'a> {
 pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     let mut alerts = down_alerts(inputs);
     alerts.extend(manager_alert(inputs));
+    alerts.extend(inputs.lost_sessions.alerts(inputs.tables, inputs.now));
     alerts.extend(own_alerts(inputs));
     alerts.extend(encryption::alerts(inputs.tables));
     alerts.extend(path_alerts(inputs));

@@ -8,6 +8,7 @@ fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Alert>)]) -> Vec<String
         (NodeId::from_text(*node), Findings { alerts: alerts.clone(), ..Findings::default() })
     });
     let health = judge(&HealthInputs {
+        lost_sessions: &LostSessions::default(),
         tables: &world.tables,
         now: world.now,
         leader: &NodeId::from_text("n1"),
@@ -119,6 +120,7 @@ fn a_single_lost_frame_is_no_fault() {
         };
         let world = World::given("node n1 manager\nnode n2");
         let health = judge(&HealthInputs {
+            lost_sessions: &LostSessions::default(),
             tables: &world.tables,
             now: world.now,
             leader: &NodeId::from_text("n1"),

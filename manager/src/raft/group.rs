@@ -1,6 +1,6 @@
 //! This manager's part in the Raft group: start, leader, linearizable reads, snapshots, stop.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
 use swarmnet_model::diagnostics::look::RaftFacts;
-use swarmnet_model::{ClusterId, NodeId, Tables};
+use swarmnet_model::{ClusterId, Tables};
 use swarmnet_proto::transport::TlsContext;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
@@ -366,6 +366,11 @@ impl RaftGroup {
         RaftView { leader, managers }
     }
 
+    /// Returns Raft's term, which grows with each election.
+    pub fn term(&self) -> u64 {
+        self.raft.metrics().borrow().current_term
+    }
+
     /// Keeps Raft's membership in line with the nodes that are managers. Runs on the leader until cancelled.
     pub async fn run_membership(&self, store: Store, cancel: CancellationToken) {
         membership::run(self.raft.clone(), store, cancel).await;
@@ -373,7 +378,7 @@ impl RaftGroup {
 
     /// Returns the Raft ids of the voters; none during a membership change.
     #[cfg(test)]
-    pub(crate) fn voters(&self) -> BTreeSet<u64> {
+    pub(crate) fn voters(&self) -> std::collections::BTreeSet<u64> {
         let observed = membership::observe(&self.raft.metrics().borrow());
         if observed.joint.is_none() { observed.voters } else { Default::default() }
     }
