@@ -40,6 +40,32 @@ const HEARTBEATS_FOR: Duration = Duration::from_millis(300);
 const START_DELAY: Duration = Duration::from_millis(20);
 const START_DELAYS: u64 = 5;
 
+/// Longest pause between two elections of a manager.
+const BACKOFF_MAX: Duration = Duration::from_millis(3_200);
+
+/// Pause between the elections of a manager, which doubles until a leader has committed an entry. While disks
+/// hang, pre-votes succeed, and each further election would only void the votes that are being written.
+#[derive(Default)]
+struct Backoff {
+    /// End of the pause, and the last applied entry at its start.
+    last: Option<(Instant, Option<LogId>)>,
+    pause: Duration,
+}
+
+impl Backoff {
+    fn allows(&mut self, applied: Option<LogId>) -> bool {
+        if self.last.is_some_and(|(_, before)| before != applied) {
+            *self = Self::default();
+        }
+        self.last.is_none_or(|(end, _)| Instant::now() >= end)
+    }
+
+    fn note_election(&mut self, applied: Option<LogId>) {
+        self.pause = (self.pause * 2).clamp(ANSWER_TIMEOUT, BACKOFF_MAX);
+        self.last = Some((Instant::now() + self.pause, applied));
+    }
+}
+
 /// Starts an election whenever this manager would win one; runs until dropped.
 pub(super) async fn run(
     (raft, log_end): (Raft, LogEnd),
@@ -49,7 +75,7 @@ pub(super) async fn run(
 ) {
     let mut pre_vote =
         PreVoteClient { tls, contact: contact.clone(), log_end, clients: BTreeMap::new() };
-    let mut leads_since = None;
+    let (mut leads_since, mut backoff) = (None, Backoff::default());
     let (mut roles, mut calm) = (raft.server_metrics(), Duration::ZERO);
     loop {
         // openraft updates the full metrics after the server metrics.
@@ -71,9 +97,10 @@ pub(super) async fn run(
         leads_since = None;
         contact.set_mute(false);
         calm = contact.time_until_silence();
-        if !pre_vote.is_won(&metrics).await {
+        if !backoff.allows(metrics.last_applied) || !pre_vote.is_won(&metrics).await {
             continue;
         }
+        backoff.note_election(metrics.last_applied);
         if raft.trigger().elect().await.is_err() {
             return;
         }

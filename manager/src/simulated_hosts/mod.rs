@@ -195,6 +195,20 @@ fn a_leader_that_is_lost_is_replaced_soon() {
     }
 }
 
+#[test]
+fn elections_back_off_while_all_disks_stall() {
+    with_leader(1, |world| {
+        let term = |world: &World| world.hosts[0].manager().as_ref().unwrap().figures().elections;
+        let before = term(world);
+        for (hangs, seconds) in [(true, 10), (false, 5)] {
+            world.hosts.iter().for_each(|host| host.disk.hangs.store(hangs, Ordering::Relaxed));
+            world.pass(Duration::from_secs(seconds)).unwrap();
+        }
+        world.everything_works().unwrap();
+        assert!(term(world) - before <= 10, "from term {before} to {}", term(world));
+    });
+}
+
 /// A machine is restored from an older image: the leader sends again the entries that the manager had confirmed.
 #[test]
 fn a_manager_whose_disk_was_set_back_gets_what_it_lacks() {
