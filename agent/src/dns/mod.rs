@@ -55,9 +55,9 @@ pub use table::Table;
 use udp::UdpLoop;
 
 /// Receive buffer in bytes, for queries that arrive in bursts or while the daemon restarts: some
-/// five thousand queries, each counted with the kernel's overhead. The kernel's default holds under
+/// twenty thousand queries, each counted with the kernel's overhead. The kernel's default holds under
 /// three hundred.
-const WAITING_MAX: usize = 2 << 20;
+const WAITING_MAX: usize = 8 << 20;
 
 /// Returns the name servers of this host's engine, else of the host.
 pub(crate) fn host_name_servers() -> Arc<[IpAddr]> {

@@ -40,9 +40,9 @@ impl Settings {
     }
 }
 
-/// Most queries of a task that wait for upstreams: more than programs ask at once. Each takes a few
-/// hundred bytes. All tasks together have no limit, because a few tasks could use it up.
-const FORWARDS_EACH_MAX: usize = 64;
+/// Most queries of a task that wait for an answer, equal ones included. Each takes about a kilobyte. All tasks
+/// together have no limit, because a few tasks could use it up.
+const FORWARDS_EACH_MAX: usize = 4_096;
 
 /// State of the resolver for answering queries.
 pub(super) struct Server {
@@ -61,7 +61,11 @@ impl Server {
     pub(super) fn new(table: Arc<Table>, settings: Settings, runtime: Handle) -> Self {
         Self {
             table,
-            forwarder: Forwarder::new(settings.upstreams, settings.upstream_port),
+            forwarder: Forwarder::new(
+                settings.upstreams,
+                settings.upstream_port,
+                Arc::clone(&settings.counters),
+            ),
             askers: settings.askers,
             counters: settings.counters,
             stop: CancellationToken::new(),

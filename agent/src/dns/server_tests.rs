@@ -230,14 +230,18 @@ async fn one_asker_cannot_take_all_connections() {
 
 #[tokio::test]
 async fn one_asker_cannot_take_all_places_of_questions_to_upstreams() {
+    allow_many_sockets();
     let silent = UdpSocket::bind(("127.77.0.1", 0)).await.unwrap();
     let bed = TestResolver::start(&["127.77.0.1"], silent.local_addr().unwrap().port());
     let (greedy, by_gateway) = (bed.socket(FRONT).await, bed.socket(FRONT_GATEWAY).await);
-    for number in 0..64 {
+    for number in 0..1_152 {
         let socket = if number % 2 == 0 { &greedy } else { &by_gateway };
-        socket.send(&query(&format!("n{number}.example A"))).await.unwrap();
+        socket.send(&query(&format!("n{}.example A", number % 1_024))).await.unwrap();
+        if number % 128 == 127 {
+            until("all are under way", || bed.resolver.counters().forwarded.get() == number + 1)
+                .await;
+        }
     }
-    until("64 are under way", || bed.resolver.counters().forwarded.get() == 64).await;
     greedy.send(&query("one-more.example A")).await.unwrap();
     assert_eq!(received(&greedy).await, "ServFail");
     assert_eq!(bed.resolver.counters().over_limit.get(), 1);
@@ -245,7 +249,8 @@ async fn one_asker_cannot_take_all_places_of_questions_to_upstreams() {
     assert_eq!(bed.ask(FRONT, "web A").await, "NoError 10.0.1.2");
     let other = bed.socket(BACK).await;
     other.send(&query("other.example A")).await.unwrap();
-    until("the other's is under way", || bed.resolver.counters().forwarded.get() == 65).await;
+    until("the other's is under way", || bed.resolver.counters().forwarded.get() == 1_154).await;
+    assert_eq!(bed.resolver.counters().over_limit.get(), 1);
     bed.resolver.stop().await;
 }
 

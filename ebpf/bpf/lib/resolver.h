@@ -14,7 +14,7 @@
  * resolver's socket, which has room for ten times as many: a task that floods it would stop name
  * resolution for all tasks.
  */
-#define MAX_WAITING 512
+#define MAX_WAITING 2048
 
 /* MAC address of the device in the resolver's namespace. */
 static const __u8 resolver_mac[6] = { 0x02, 0x42, 0xa9, 0xfe, 0x4d, 0x35 };

@@ -40,7 +40,7 @@ fn an_answer_goes_to_the_attachment_that_asked() {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn a_task_that_waits_for_no_answer_leaves_room_for_the_others() {
-    const WAITING_MAX: u32 = 512;
+    const WAITING_MAX: u32 = 2048;
     let world = World::new();
     let from = |place: &str, addr: &str| {
         world.step(&format!("{place}: udp {addr}:4000 > 169.254.77.53:53"))

@@ -16,6 +16,7 @@ use std::time::Instant;
 
 use question::{Question, UpstreamAnswer};
 
+use super::counters::Counters;
 use super::message::{Query, Rcode};
 use super::resolv_conf::{ENGINE_RESOLVER, HostUpstreams, UpstreamFiles, is_upstream};
 use super::zone::Upstreams;
@@ -30,6 +31,7 @@ pub(super) struct Forwarder {
     host: HostUpstreams,
     upstream_ports: Ports,
     shared: Arc<State>,
+    counters: Arc<Counters>,
 }
 
 struct State {
@@ -39,11 +41,11 @@ struct State {
 }
 
 impl Forwarder {
-    pub(super) fn new(files: UpstreamFiles, upstream_port: u16) -> Self {
+    pub(super) fn new(files: UpstreamFiles, upstream_port: u16, counters: Arc<Counters>) -> Self {
         let shared =
             State { racer: Arc::default(), cache: Mutex::default(), pending: Mutex::default() };
         let upstream_ports = Ports { udp: upstream_port, tcp: upstream_port };
-        Self { host: HostUpstreams::new(files), upstream_ports, shared: Arc::new(shared) }
+        Self { host: HostUpstreams::new(files), upstream_ports, shared: Arc::new(shared), counters }
     }
 
     /// Writes the upstreams' answer, or a failure if none answers. `asker` is the index of an
@@ -106,13 +108,17 @@ impl Forwarder {
     }
 
     /// Joins an equal question that is under way, or starts a new one; `None` if no server is
-    /// known.
+    /// known, or the asker has too many questions.
     fn ask_once(&self, question: Arc<Question>, asker: u32) -> Option<SharedAnswer> {
         let mut pending = self.shared.pending();
         if let Some(answer) = pending.join(&question) {
             return Some(answer);
         }
         if question.servers.is_empty() {
+            return None;
+        }
+        if !pending.make_room(asker) {
+            self.counters.over_limit.add(1);
             return None;
         }
         let racer = Arc::clone(&self.shared.racer);

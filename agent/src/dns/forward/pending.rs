@@ -9,9 +9,10 @@ use futures::future::{AbortHandle, BoxFuture, Shared, abortable};
 
 use super::question::{Question, UpstreamAnswer};
 
-/// Most different questions at a time: some ten per container when a hundred start together. Each
-/// may hold three sockets.
-pub(super) const QUESTIONS_MAX: usize = 1_024;
+/// Most different questions of a task at a time, as in Docker.
+pub(super) const QUESTIONS_EACH_MAX: usize = 1_024;
+/// Most different questions of all tasks. Each may hold three sockets.
+pub(super) const QUESTIONS_MAX: usize = 2 * QUESTIONS_EACH_MAX;
 
 pub(super) type SharedAnswer = Shared<BoxFuture<'static, Option<Arc<UpstreamAnswer>>>>;
 
@@ -19,6 +20,8 @@ pub(super) type SharedAnswer = Shared<BoxFuture<'static, Option<Arc<UpstreamAnsw
 #[derive(Default)]
 pub(super) struct PendingQuestions {
     questions: BTreeMap<Arc<Question>, PendingQuestion>,
+    /// Questions by the attachment that asked first, then by their turn.
+    by_asker: BTreeMap<u32, BTreeMap<u64, Arc<Question>>>,
     /// Number of the latest question; a lower number is an older question.
     turn: u64,
 }
@@ -34,49 +37,60 @@ struct PendingQuestion {
 impl PendingQuestions {
     /// Returns the equal question that is under way, if any.
     pub(super) fn join(&mut self, question: &Question) -> Option<SharedAnswer> {
-        // A question that only this map holds has lost its clients: no task polls the future any
-        // more.
-        self.questions.retain(|_, waiting| waiting.answer.strong_count() != Some(1));
+        self.remove_if_abandoned(question);
         self.questions.get(question).map(|waiting| waiting.answer.clone())
     }
 
-    /// Adds a question. At the limit, an older question is cancelled and stays without an answer.
+    /// Makes room for another question; false if the asker is at its own limit. At the limit for all, the
+    /// attachment with most questions loses its oldest one, which is the least likely to be answered.
+    pub(super) fn make_room(&mut self, asker: u32) -> bool {
+        while self.oldest_of(asker).is_some_and(|oldest| self.remove_if_abandoned(&oldest)) {}
+        if self.by_asker.get(&asker).is_some_and(|own| own.len() >= QUESTIONS_EACH_MAX) {
+            return false;
+        }
+        if self.questions.len() >= QUESTIONS_MAX {
+            let busiest = self.by_asker.iter().max_by_key(|(of, own)| (own.len(), **of == asker));
+            let oldest = busiest.and_then(|(of, _)| self.oldest_of(*of));
+            oldest.and_then(|question| self.remove(&question)).iter().for_each(AbortHandle::abort);
+        }
+        true
+    }
+
+    /// Adds a question, after [`Self::make_room`].
     pub(super) fn add(
         &mut self,
         question: Arc<Question>,
         asker: u32,
         answer: impl Future<Output = Option<Arc<UpstreamAnswer>>> + Send + 'static,
     ) -> SharedAnswer {
-        if self.questions.len() >= QUESTIONS_MAX {
-            self.make_room(asker);
-        }
         let (answer, end) = abortable(answer);
         let answer = answer.map(|found| found.ok().flatten()).boxed().shared();
         self.turn += 1;
         let waiting = PendingQuestion { answer: answer.clone(), end, asker, turn: self.turn };
+        self.by_asker.entry(asker).or_default().insert(self.turn, Arc::clone(&question));
         self.questions.insert(question, waiting);
         answer
     }
 
-    pub(super) fn remove(&mut self, question: &Question) {
-        self.questions.remove(question);
+    /// Removes a question; returns the handle that cancels it.
+    pub(super) fn remove(&mut self, question: &Question) -> Option<AbortHandle> {
+        let PendingQuestion { end, asker, turn, .. } = self.questions.remove(question)?;
+        let own = self.by_asker.get_mut(&asker)?;
+        own.remove(&turn);
+        if own.is_empty() {
+            self.by_asker.remove(&asker);
+        }
+        Some(end)
     }
 
-    /// Cancels the oldest question of the attachment with most questions, the new one counted. So
-    /// each attachment has a fair share, and the question cancelled is the least likely to be
-    /// answered.
-    fn make_room(&mut self, new: u32) {
-        let mut counts = BTreeMap::from([(new, 1)]);
-        for waiting in self.questions.values() {
-            *counts.entry(waiting.asker).or_default() += 1;
-        }
-        let greediest = counts.into_iter().max_by_key(|(_, count)| *count).map(|(asker, _)| asker);
-        let own = self.questions.iter().filter(|(_, waiting)| Some(waiting.asker) == greediest);
-        let oldest =
-            own.min_by_key(|(_, waiting)| waiting.turn).map(|(question, _)| question.clone());
-        if let Some(waiting) = oldest.and_then(|question| self.questions.remove(&question)) {
-            waiting.end.abort();
-        }
+    /// Removes a question that has lost its clients: only this map holds it, and no task polls it.
+    fn remove_if_abandoned(&mut self, question: &Question) -> bool {
+        self.questions.get(question).is_some_and(|waiting| waiting.answer.strong_count() == Some(1))
+            && self.remove(question).is_some()
+    }
+
+    fn oldest_of(&self, asker: u32) -> Option<Arc<Question>> {
+        self.by_asker.get(&asker)?.values().next().cloned()
     }
 
     #[cfg(test)]

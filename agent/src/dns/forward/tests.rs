@@ -174,7 +174,8 @@ async fn with(manners: &[UpstreamBehaviour]) -> (Arc<Forwarder>, Vec<Upstream>, 
         upstreams.push(Upstream::start(&addr, port, *manner).await);
     }
     let servers = upstreams.iter().map(|upstream| IpAddr::V4(upstream.addr)).collect();
-    let forwarder = Forwarder::new(UpstreamFiles::resolv_conf("/nowhere"), upstreams[0].port);
+    let forwarder =
+        Forwarder::new(UpstreamFiles::resolv_conf("/nowhere"), upstreams[0].port, Arc::default());
     let own = Upstreams::Own { servers, sandbox: None };
     (Arc::new(forwarder), upstreams, own)
 }
@@ -316,7 +317,8 @@ async fn nobody_to_ask_is_said_at_once() {
 async fn a_port_where_nobody_listens_is_not_waited_for() {
     let (_, mut servers, own) = with(&[UpstreamBehaviour::Silent]).await;
     let gone = servers.remove(0);
-    let forwarder = Forwarder::new(UpstreamFiles::resolv_conf("/nowhere"), gone.port);
+    let forwarder =
+        Forwarder::new(UpstreamFiles::resolv_conf("/nowhere"), gone.port, Arc::default());
     let port = gone.port;
     drop(gone);
     // The resolver's tasks close the sockets when they notice.
@@ -343,14 +345,20 @@ async fn different_questions_at_a_time_are_bounded_and_given_up_in_time() {
     allow_many_sockets();
     let (forwarder, servers, own) = with(&[UpstreamBehaviour::Silent]).await;
     let texts: Vec<_> = (0..QUESTIONS_MAX).map(|n| format!("n{n}.example A")).collect();
+    let ask_as = async |asker: usize, text: &str| {
+        let (query, mut out) = (Query::read(&query(text), Transport::Udp).unwrap(), Vec::new());
+        forwarder.reply(&query, asker.try_into().unwrap(), &own, &mut out).await;
+        text_of(&out)
+    };
+    let askers = [0, 1, 0, 2].into_iter().cycle();
     let mut answer: Vec<_> =
-        texts.iter().map(|text| Box::pin(ask(&forwarder, &own, text))).collect();
+        askers.zip(&texts).map(|(asker, text)| Box::pin(ask_as(asker, text))).collect();
     for one in &mut answer {
         assert!(futures::poll!(one).is_pending());
     }
-    let mut one_more = Box::pin(ask(&forwarder, &own, "one-more.example A"));
+    let mut one_more = Box::pin(ask_as(1, "one-more.example A"));
     assert!(futures::poll!(&mut one_more).is_pending());
-    assert_eq!(answer.remove(0).await, "ServFail", "the oldest gives way");
+    assert_eq!(answer.remove(0).await, "ServFail", "the oldest of the busiest asker gives way");
     assert!(futures::poll!(&mut answer[0]).is_pending());
     let replies = futures::future::join_all(answer.into_iter().chain([one_more])).await;
     assert!(replies.iter().all(|reply| reply == "ServFail"));
