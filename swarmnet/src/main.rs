@@ -28,6 +28,7 @@ mod engine_setup;
 mod files;
 mod firewall_mode;
 mod free_memory;
+mod log_queue;
 mod malloc;
 mod metrics;
 mod migrate;

@@ -46,7 +46,7 @@ fn run_whole(args: &DaemonArgs) -> anyhow::Result<()> {
     // forbidden, the supervisor has set one.
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
     let _raised = setrlimit(Resource::RLIMIT_NOFILE, most, most);
-    telemetry::start(&config.log, config.log_format)?;
+    let _log = telemetry::start(&config.log, config.log_format)?;
     let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     for (name, option) in config::misspelt(variables) {
         tracing::warn!("the variable {name} is no option, did you mean `{option}`?");
