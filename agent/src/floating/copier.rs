@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use nix::time::ClockId;
 use swarmnet_ebpf::abi::{Be32, Be128, CT_TO_HOST, CT_TO_TASK, NODE_ENCRYPTED, PROBE_FLOWS};
 use swarmnet_ebpf::alias::is_visitor_alias;
 use swarmnet_ebpf::conntrack::{is_open, now_s};
@@ -19,7 +20,7 @@ use super::desired::NodeKey;
 /// Pause between two readings of the flows, and the same during a handover.
 const PAUSE: Duration = Duration::from_millis(200);
 const HANDOVER_PAUSE: Duration = Duration::from_millis(20);
-/// Least pause as a multiple of the last reading's time, which limits the share of a CPU; up to `PAUSE_MAX`.
+/// Least pause as a multiple of the last reading's CPU time, which limits the share of a CPU; up to `PAUSE_MAX`.
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// Time after which all connections are sent again, for lost messages and restarted daemons.
@@ -48,9 +49,13 @@ pub(super) async fn run(maps: Maps, own: NodeKey, sender: Sender, mut held: watc
         let mut standbys = std::mem::replace(&mut before, now.clone()).standbys;
         standbys.extend(now.standbys.clone());
         let (maps, addresses) = (maps.clone(), standbys.keys().copied().collect());
-        let Ok(read) = spawn_blocking(move || read(&maps, own, &addresses)).await else { return };
+        let Ok((read, cost)) =
+            spawn_blocking(move || with_cpu_time(|| read(&maps, own, &addresses))).await
+        else {
+            return;
+        };
         let least = if now.is_leaving { HANDOVER_PAUSE } else { PAUSE };
-        let pause = (began.elapsed() * PAUSE_FACTOR).clamp(least, PAUSE_MAX);
+        let pause = (cost * PAUSE_FACTOR).clamp(least, PAUSE_MAX);
         match read {
             Ok(open) => {
                 send(&sender, &standbys, changes(&sent, &open, is_full)).await;
@@ -64,6 +69,13 @@ pub(super) async fn run(maps: Maps, own: NodeKey, sender: Sender, mut held: watc
             return;
         }
     }
+}
+
+/// Measures the CPU time of `work`. By wall-clock time, a busy host would stop its copies for seconds.
+fn with_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+    let now = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from);
+    let began = now();
+    (work(), now().saturating_sub(began))
 }
 
 fn read(maps: &Maps, own: NodeKey, addresses: &BTreeSet<Be32>) -> Result<Connections, MapError> {
