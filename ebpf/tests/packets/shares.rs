@@ -1,0 +1,76 @@
+//! Shares of the tables of established connections.
+
+use swarmnet_ebpf::abi::*;
+use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::shares::{fill, recount};
+
+use crate::world::{VIP_SVC, World};
+
+/// Opens a connection to a published port, and returns the segment that the task may send later.
+fn connect(world: &World, client_port: u32, port: u16) -> String {
+    let client = format!("10.20.20.50:{client_port}");
+    world.step(&format!("up: tcp {client} > 10.20.20.100:{port} S"));
+    world.step(&format!("bg: tcp 172.31.0.4:80 > {client} SA"));
+    world.step(&format!("up: tcp {client} > 10.20.20.100:{port} A"));
+    format!("bg: tcp 172.31.0.4:80 > {client} A")
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_busy_service_neither_evicts_connections_nor_takes_the_last_room() {
+    let world = World::new();
+    world.mesh_to(&[51]);
+    let other = PortKey { port: Be16::new(30001), proto: 6, ..PortKey::default() };
+    world
+        .maps
+        .set::<Ports>(&other, &Port { svc: VIP_SVC, target_port: Be16::new(80), flags: 0 })
+        .unwrap();
+    world.maps.store_mg(VIP_SVC, SlotRange { base: 200, count: 1, tag: 0 }).unwrap();
+    let mut pushes = Vec::new();
+    for round in 0..2 {
+        pushes.push(connect(&world, 2_000 + round, 30001));
+        (0..4_500).for_each(|number| drop(connect(&world, 10_000 + 5_000 * round + number, 30000)));
+    }
+    pushes
+        .iter()
+        .for_each(|push| assert!(world.step(push).contains("10.20.20.100:30001"), "{push}"));
+    assert!(matches!(fill::<Ct>(&world.maps).unwrap(), [0.99..=1.0, 0.0]));
+    world.step("up: tcp 10.20.20.50:10000 > 10.20.20.100:30000 R");
+    let counted = world.maps.entries::<CtShares>().unwrap();
+    recount::<Ct>(&world.maps).unwrap();
+    assert!(
+        world.maps.entries::<CtShares>().unwrap() == counted,
+        "the programs count as the agent does"
+    );
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn connections_of_a_protected_task_outlast_the_flows_of_another_caller() {
+    let world = World::identified();
+    world.protect(2, 2, &[(30, 0, 0)]);
+    let replies = [
+        "net 1 4096: tcp 10.0.1.5:80 > 10.0.1.4:4000 A",
+        "net 1 4096: udp 10.0.1.5:53 > 10.0.1.4:4000",
+    ];
+    for port in 5_000..5_300 {
+        world.step(&format!("t: udp 10.0.1.3:{port} > 10.0.1.4:53"));
+        world.step(&format!("b: udp 10.0.1.4:53 > 10.0.1.3:{port}"));
+    }
+    let open = || world.maps.entries::<PolicyOpen>().unwrap().len();
+    assert_eq!(open(), 80, "a third of 240");
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 S");
+    world.step("b: udp 10.0.1.4:4000 > 10.0.1.5:53");
+    assert_eq!(open(), 80, "neither has an answer");
+    for _ in 0..2 {
+        replies
+            .iter()
+            .for_each(|reply| assert!(world.step(reply).starts_with("peer b"), "{reply}"));
+        world.maps.scan::<PolicyCt>(|key, _| drop(world.maps.delete::<PolicyCt>(&key))).unwrap();
+        world.maps.scan::<FlowStats>(|key, _| drop(world.maps.delete::<FlowStats>(&key))).unwrap();
+    }
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 FA");
+    world.step("net 1 4096: tcp 10.0.1.5:80 > 10.0.1.4:4000 FA");
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 A");
+    assert_eq!(open(), 81);
+}
