@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use rand::RngExt;
-use swarmnet_model::{IdSource, NodeState, Tables, Timestamp};
+use swarmnet_model::{IdSource, NodeReason, NodeState, Tables, Timestamp};
 
 use super::Simulation;
 use super::bugs::{self, Bug};
@@ -18,6 +18,8 @@ use crate::store::Change;
 
 /// Seconds without contact after which a node is down.
 const SILENCE_S: u64 = 15;
+/// Seconds after which it has lost its session.
+const STALL_S: u64 = 3;
 
 type PlanFn = Box<dyn FnMut(&Tables, Timestamp, &mut dyn IdSource) -> Plan>;
 
@@ -104,15 +106,17 @@ impl Simulation {
         let mut changes = Vec::new();
         for (id, agent) in &self.agents {
             let Some(node) = self.tables.nodes.get(id) else { continue };
-            let silent =
-                agent.cut_since.is_some_and(|since| self.now.since(since).as_secs() >= SILENCE_S);
-            let state = match (agent.cut_since, silent) {
-                (_, true) => NodeState::Down,
-                (None, _) if self.bug != Some(Bug::ForgetsThatANodeIsBack) => NodeState::Ready,
-                _ => node.status.state,
+            let (state, reason) = match agent.cut_since.map(|since| self.now.since(since).as_secs())
+            {
+                Some(SILENCE_S..) => (NodeState::Down, None),
+                Some(STALL_S..) if node.status.state != NodeState::Down => {
+                    (NodeState::Unknown, Some(NodeReason::Silent))
+                }
+                None if self.bug != Some(Bug::ForgetsThatANodeIsBack) => (NodeState::Ready, None),
+                _ => continue,
             };
             if state != node.status.state {
-                let status = swarmnet_model::NodeStatus { state, ..node.status.clone() };
+                let status = swarmnet_model::NodeStatus { state, reason, ..node.status.clone() };
                 changes.push(Change::SetNodeStatus { id: id.clone(), status });
             }
         }

@@ -121,11 +121,12 @@ impl Simulation {
         self.counts.seconds += seconds;
     }
 
-    /// Changes the leader and its clock, or cuts off a node, reconnects a node, cuts its power, or ends a node's containers.
+    /// Changes the leader and its clock, or cuts off a node, reconnects a node, cuts its power, stalls it, or ends a node's containers.
     fn fault(&mut self) -> Result<(), String> {
         self.counts.faults += 1;
         let id = self.any_node();
-        match self.rng.random_range(0..5) {
+        match self.rng.random_range(0..6) {
+            5 => return self.stall(&id),
             0 => {
                 // Some of the old leader's proposals are committed, the rest are lost.
                 while self.rng.random_bool(0.5) && self.write_planned()? {}
@@ -146,6 +147,18 @@ impl Simulation {
             }
             _ => self.agents.get_mut(&id).expect("every node has one").crash(self.now),
         }
+        Ok(())
+    }
+
+    /// Lets a node stand still for up to ten seconds while the leader works. A successor for one of its tasks
+    /// would break the law of one task in a slot.
+    fn stall(&mut self, id: &NodeId) -> Result<(), String> {
+        let before = self.agents[id].cut_since;
+        self.agents.get_mut(id).expect("every node has one").cut_since = before.or(Some(self.now));
+        let seconds = self.rng.random_range(1..=10);
+        self.pass(seconds);
+        self.lead_all()?;
+        self.agents.get_mut(id).expect("every node has one").cut_since = before;
         Ok(())
     }
 
