@@ -100,6 +100,11 @@ fn upgrade_from(variable: &str, engine: Engine) {
     );
     create_on_every_server(&lab);
     lab.create("--name front --replicas 3 --publish 8094:80 --label swarmnet.shm-size=1g whoami");
+    lab.create("--name sticky --replicas 3 --publish 8095:80 --label swarmnet.publish.sticky=client whoami");
+    lab.ok(
+        "client",
+        &["sh", "-c", "for n in $(seq 130 141); do ip addr add 10.20.20.$n/32 dev eth0; done"],
+    );
     lab.create(&format!("--name db --mount source=rows,target=/data {SLEEPER}"));
     let containers = HOSTS.map(|host| lab.task_containers(host));
     let client = Client::on_host(&lab, "client", "load", "--each 10.20.20.110 8094");
@@ -121,6 +126,7 @@ fn upgrade_from(variable: &str, engine: Engine) {
             lab.sh(host, "ls /sys/fs/bpf/swarmnet").stdout.lines().count() == 1
         });
         all_paths_work(&lab);
+        wait_for("the same task for a client through every node", || nodes_agree(&lab));
         lab.docker(&format!("service update --detach --label-add step={step} front"));
         for reader in HOSTS {
             let label = lab.ok(
@@ -134,4 +140,12 @@ fn upgrade_from(variable: &str, engine: Engine) {
     assert_eq!(HOSTS.map(|host| lab.task_containers(host)), containers);
     open.into_iter().chain([client]).for_each(|client| assert_lost_nothing(&lab, client));
     lab.stop();
+}
+
+fn nodes_agree(lab: &Lab) -> bool {
+    let tasks = HOSTS.map(|host| {
+        let calls = format!("for n in $(seq 130 141); do curl -sm5 --interface 10.20.20.$n {host}:8095; done | grep Hostname");
+        lab.sh("client", &calls).stdout
+    });
+    tasks.iter().all(|it| it.lines().count() == 12 && *it == tasks[0])
 }
