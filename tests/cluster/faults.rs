@@ -81,7 +81,7 @@ const FAULTS: &[Fault] = &[
     },
 ];
 
-fn others(host: &str) -> impl Iterator<Item = &'static str> {
+pub(crate) fn others(host: &str) -> impl Iterator<Item = &'static str> {
     HOSTS.into_iter().filter(move |other| *other != host)
 }
 

@@ -51,6 +51,7 @@ mod networks;
 mod nodes;
 mod observe;
 mod offloads;
+mod outages;
 mod overlay;
 mod own_networks;
 mod page;

@@ -79,7 +79,8 @@ impl Client {
         Load { stop, began: Instant::now(), requests }
     }
 
-    fn spawn<T: Send + 'static>(
+    /// Runs `work` with the called address, on a thread in the client's namespace.
+    pub fn spawn<T: Send + 'static>(
         &self,
         work: impl FnOnce(SocketAddr) -> T + Send + 'static,
     ) -> JoinHandle<T> {

@@ -7,6 +7,7 @@ mod mesh;
 mod moving;
 mod network;
 mod operations;
+mod outages;
 mod platforms;
 mod raft;
 mod services;
@@ -20,6 +21,7 @@ pub(crate) const AREAS: &[(&str, &[Case])] = &[
     ("operations", operations::CASES),
     ("raft", raft::CASES),
     ("firewall", firewall::CASES),
+    ("outages", outages::CASES),
     ("platforms", platforms::CASES),
     ("engine", engine::CASES),
     ("mesh", mesh::CASES),
