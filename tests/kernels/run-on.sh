@@ -126,8 +126,10 @@ case $suite-$ARCH in
     *-amd64)
         # One processor. Linux patches its own code by way of a breakpoint; on a second processor, QEMU 7.2
         # may still run the breakpoint after its removal, and the kernel panics.
+        # Without no_timer_check, Linux panics at boot if a busy host delays the timer's first interrupts.
         machine=(qemu-system-x86_64 -accel tcg -smp 1 -cpu max "${qemu[@]}"
-            -append 'console=ttyS0 panic=-1 mitigations=off' -serial stdio -serial "file:$work/status")
+            -append 'console=ttyS0 panic=-1 mitigations=off no_timer_check'
+            -serial stdio -serial "file:$work/status")
         ;;
     *-arm64) # a Raspberry Pi 4 has this processor
         machine=(qemu-system-aarch64 -machine virt -accel tcg,thread=multi -smp 2 -cpu cortex-a72 "${qemu[@]}"

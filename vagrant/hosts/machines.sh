@@ -72,7 +72,7 @@ boot() { # host
         echo $BASHPID >"$CGROUP/$1/cgroup.procs"
         exec ip netns exec $LAN "${QEMU[@]}" -m 2048 \
             -kernel $MACHINE/vmlinuz -initrd $MACHINE/initrd.img \
-            -append "root=/dev/vda rw net.ifnames=0 console=$CONSOLE mitigations=off norandmaps panic=-1" \
+            -append "root=/dev/vda rw net.ifnames=0 console=$CONSOLE mitigations=off norandmaps no_timer_check panic=-1" \
             -drive "file=$DISKS/$1.disk,if=virtio,format=raw,cache=unsafe" \
             -netdev user,id=nat,restrict=on -device "virtio-net-pci,netdev=nat,mac=52:54:00:00:00:$number" \
             -netdev "tap,id=lan,ifname=$1,script=no,downscript=no" \
