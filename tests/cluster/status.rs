@@ -90,6 +90,11 @@ fn alerts(lab: &Lab, asked: &str) -> Vec<(String, String)> {
     alerts.iter().map(|alert| (text(&alert["host"]), text(&alert["what"]))).collect()
 }
 
+/// Returns the alerts without those about the past: a node that has failed three times is named for an hour.
+fn present_alerts(lab: &Lab, asked: &str) -> Vec<(String, String)> {
+    alerts(lab, asked).into_iter().filter(|(_, what)| !what.contains(FLAPPING)).collect()
+}
+
 /// Runs one line where it belongs.
 fn run(lab: &Lab, line: &str) -> Ran {
     let (place, line) = line.split_once(": ").unwrap();
@@ -99,6 +104,7 @@ fn run(lab: &Lab, line: &str) -> Ran {
     }
 }
 
+const FLAPPING: &str = "this node is flapping";
 /// Each of these stands in the documentation with what the status says.
 const PAGE: &str = include_str!("../../docs/status.md");
 
@@ -106,8 +112,8 @@ const PAGE: &str = include_str!("../../docs/status.md");
 fn assert_named(lab: &Lab, faults: &[Fault]) {
     lab.form();
     // Faults that the last case made are mended, and may be named for a moment.
-    wait_for("a single alert", || alerts(lab, "master").len() == 1);
-    let usual = alerts(lab, "master");
+    wait_for("a single alert", || present_alerts(lab, "master").len() == 1);
+    let usual = present_alerts(lab, "master");
     // The hosts of a lab have a name server that is not there.
     let [(hosts, silent)] = usual.as_slice() else { panic!("{usual:?}") };
     assert!(hosts.contains("node01") && silent.contains("no name server"), "{usual:?}");
@@ -129,7 +135,7 @@ fn assert_named(lab: &Lab, faults: &[Fault]) {
         println!("  {:.1} s: {make}\n      {found:?}", made_at.elapsed().as_secs_f32());
         assert!(is_named, "{make}: {host} is not named with {says:?}");
         mend.lines().for_each(|line| wait_for(line, || run(lab, line).ok()));
-        wait_for("everything works again", || alerts(lab, "node01") == usual);
+        wait_for("everything works again", || present_alerts(lab, "node01") == usual);
     }
 }
 
@@ -139,6 +145,11 @@ pub(crate) fn names_faults_of_services(lab: &Lab) {
 
 pub(crate) fn names_faults_of_servers(lab: &Lab) {
     assert_named(lab, SERVER_FAULTS);
+    assert!(
+        alerts(lab, "master")
+            .iter()
+            .any(|(host, what)| host.contains("node02") && what.contains(FLAPPING))
+    );
     let metrics = lab.sh("master", "curl -s --unix-socket ${DOCKER_HOST#unix://} http://d/metrics");
     for line in ["swarm_manager_nodes{state=\"ready\"} 3", "swarmnet_session_up 1"] {
         assert!(metrics.stdout.contains(line), "{}", metrics.text());
