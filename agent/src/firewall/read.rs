@@ -7,8 +7,14 @@ use crate::netlink::nft::{self, FirewallError};
 use crate::netlink::nft_table::Family;
 use crate::netlink::{blackholes, iptables};
 
-/// Returns the rules; a failure is in [`Ruleset::unread`].
+/// Returns the rules; a repeated failure is in [`Ruleset::unread`]. A single one may come from a stall of the host,
+/// and would switch IPv6 forwarding on until the next boot.
 pub async fn read() -> Ruleset {
+    let rules = read_once().await;
+    if rules.unread.is_some() { read_once().await } else { rules }
+}
+
+async fn read_once() -> Ruleset {
     let mut rules = Ruleset::default();
     match tables().await {
         Ok(tables) => rules.tables = tables,

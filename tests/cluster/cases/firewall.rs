@@ -9,6 +9,7 @@ pub(super) const CASES: &[Case] = &[
     gate("firewall_bans_keep_open_connections", Shared(firewall::bans::keep_open_connections)).matrix(),
     full("firewall_bans_keep_open_ipv6_connections", Destructive(firewall::bans::keep_open_ipv6_connections)),
     full("firewall_bans_hold_within_a_second", Destructive(firewall::bans::hold_within_a_second)).timed(),
+    full("firewall_bans_are_assumed_for_unreadable_rules", Destructive(firewall::bans::are_assumed_only_while_rules_stay_unreadable)),
     full("firewall_ports_serve_as_on_the_fast_path", Destructive(firewall::ports::serve_as_on_the_fast_path)),
     full("firewall_ports_obey_labels_and_share_the_node", Destructive(firewall::ports::obey_labels_and_share_the_node)),
     full("firewall_ports_follow_a_floating_address", Destructive(firewall::ports::follow_a_floating_address)),

@@ -6,7 +6,7 @@ use swarmnet_tests::harness::clients::{Client, Connection};
 
 use super::{BANNED, WHO, await_filtered, reaches, run};
 use crate::ipv6::{VISITOR, change_addresses};
-use crate::lab::{CLIENT, Lab, wait_for};
+use crate::lab::{CLIENT, Lab, wait_for, within};
 
 /// A remote task, a local task, and a port in host mode.
 const PORTS: [&str; 3] = ["10.20.20.110:8080", "10.20.20.120:8080", "10.20.20.120:8081"];
@@ -98,4 +98,33 @@ pub(crate) fn hold_within_a_second(lab: &Lab) {
         assert!(reaches(lab, CLIENT, PORTS[0]), "{ban}");
         run(lab, "node01", &format!("ip={BANNED}; {lift}"));
     }
+}
+
+/// `nft` that cannot list the rules while a file has lines, and takes one line for each failure.
+const FAILING_NFT: &str = r#"cp "$(command -v nft)" /run/nft.real
+cat >/run/nft.failing <<'END'
+#!/bin/sh
+case "$*" in *"list ruleset") [ ! -s /run/nft.failures ] || { sed -i 1d /run/nft.failures; exit 1; } ;; esac
+exec /run/nft.real "$@"
+END
+chmod +x /run/nft.failing
+mount --bind /run/nft.failing "$(command -v nft)""#;
+
+pub(crate) fn are_assumed_only_while_rules_stay_unreadable(lab: &Lab) {
+    lab.create(WHO);
+    change_addresses(lab, "add");
+    await_filtered(lab, "node01", false);
+    run(lab, "node01", FAILING_NFT);
+    let fail = |times: u32| {
+        run(lab, "node01", &format!("seq {times} >/run/nft.failures; nft add table ip t{times}"))
+    };
+    fail(1);
+    wait_for("a failed listing", || run(lab, "node01", "cat /run/nft.failures").is_empty());
+    let forwards_ipv6 =
+        || run(lab, "node01", "cat /proc/sys/net/ipv6/conf/all/forwarding").trim() == "1";
+    assert!(!within(Duration::from_secs(4), forwards_ipv6));
+    fail(1_000);
+    await_filtered(lab, "node01", true);
+    fail(0);
+    await_filtered(lab, "node01", false);
 }
