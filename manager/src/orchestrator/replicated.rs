@@ -28,8 +28,7 @@ impl<'a> ServicePass<'a> {
         }
         let surplus = usize::try_from(count.saturating_sub(replicas)).unwrap_or(usize::MAX);
         if surplus > 0 {
-            let spread = &service.spec.task.placement.spread;
-            for key in super::surplus::surplus(&slots, surplus, spread, self.tables) {
+            for key in super::surplus::surplus(&slots, surplus, &service.spec.task, self.tables) {
                 let slot = slots.remove(&key).expect("the surplus slot is one of them");
                 self.set_all_desired(slot.tasks.iter().chain(&slot.lost), DesiredState::Remove);
             }

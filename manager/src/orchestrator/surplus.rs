@@ -2,12 +2,13 @@
 //!
 //! Slots without a node go first, then slots that do not run, then running ones. Within each group,
 //! the choice is the fullest branch of the service's spread preferences, there the fullest node,
-//! and there the highest slot number.
+//! and there the highest slot number. Tasks that know their slot number are members of a cluster,
+//! which operators retire from the last one on: then only the number counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::node::constraint::label_of;
-use swarmnet_model::{NodeId, Tables};
+use swarmnet_model::{ContainerSpec, NodeId, Tables, TaskSpec};
 
 use super::slot::{Slot, SlotKey};
 
@@ -33,9 +34,13 @@ const RUNNING: usize = 1;
 pub(super) fn surplus(
     slots: &BTreeMap<SlotKey, Slot<'_>>,
     count: usize,
-    spread: &[String],
+    spec: &TaskSpec,
     tables: &Tables,
 ) -> Vec<SlotKey> {
+    if names_slot(&spec.container) {
+        return slots.keys().rev().take(count).cloned().collect();
+    }
+    let spread = &spec.placement.spread;
     let unplaced = slots.values().rev().filter(|slot| slot.node().is_none());
     let mut given_up: Vec<SlotKey> = unplaced.take(count).map(|slot| slot.key.clone()).collect();
     if given_up.len() == count {
@@ -60,6 +65,17 @@ pub(super) fn surplus(
         }
     }
     given_up
+}
+
+/// True if a template of the container has the slot number.
+fn names_slot(container: &ContainerSpec) -> bool {
+    let sources = container.mounts.iter().map(|mount| &mount.source);
+    container
+        .hostname
+        .iter()
+        .chain(&container.env)
+        .chain(sources)
+        .any(|it| it.contains(".Task.Slot"))
 }
 
 /// Returns the number of live tasks on each node.
