@@ -17,7 +17,8 @@ pub const MORE_VOLUMES: &str = "*";
 /// Length of the random name of an anonymous volume.
 const ANONYMOUS_LENGTH: usize = 64;
 /// Placeholders in the name of a volume that is meant to differ from node to node, or from task to task.
-const TRANSIENT: [&str; 3] = [".Node.", ".Task.ID", ".Task.Name"];
+const PER_NODE: &str = ".Node.";
+const PER_TASK: [&str; 2] = [".Task.ID", ".Task.Name"];
 
 /// Tie between a task and the nodes with its volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,9 +46,12 @@ pub fn mounts(container: &ContainerSpec) -> impl Iterator<Item = &Mount> {
         | MountKind::Image { .. }
         | MountKind::Npipe => false,
     });
-    local.filter(|it| {
-        !it.source.is_empty() && !TRANSIENT.iter().any(|part| it.source.contains(part))
-    })
+    local.filter(|it| !is_transient(it) && !it.source.contains(PER_NODE))
+}
+
+/// True if each task gets a new volume.
+pub(super) fn is_transient(mount: &Mount) -> bool {
+    mount.source.is_empty() || PER_TASK.iter().any(|part| mount.source.contains(part))
 }
 
 /// Returns the [`mounts`] of a task, each with the name of its volume.
@@ -81,13 +85,18 @@ pub fn is_exclusive(mount: &Mount, mode: ServiceMode) -> bool {
     is_single || mount.source.contains(".Task.Slot")
 }
 
+/// True if a task writes one of the [`mounts`], and no other replica has its volume.
+pub fn is_sole_writer(mount: &Mount, mode: ServiceMode) -> bool {
+    !mount.read_only && is_exclusive(mount, mode)
+}
+
 /// Returns the affinity of one of the [`mounts`]. Without a label, only a sole writer waits.
 pub fn affinity(mount: &Mount, spec: &ServiceSpec, tables: &Tables) -> Affinity {
     match labels::switch(STICKY_VOLUMES_LABEL, &spec.labels, tables) {
         _ if spec.mode.is_per_node() => Affinity::None,
         Some(false) => Affinity::None,
         Some(true) => Affinity::Required,
-        None if !mount.read_only && is_exclusive(mount, spec.mode) => Affinity::Required,
+        None if is_sole_writer(mount, spec.mode) => Affinity::Required,
         None => Affinity::Preferred,
     }
 }

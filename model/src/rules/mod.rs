@@ -1,5 +1,6 @@
 //! Pure: rules that judge a service or a task by the state of the cluster.
 
+pub mod databases;
 mod feature_gate;
 pub mod known_labels;
 pub mod local_volumes;

@@ -10,6 +10,7 @@ use crate::defaults::UPDATE_DEADLINE;
 use crate::labels::address;
 use crate::moment;
 use crate::node::{Availability, Node, NodeState};
+use crate::rules::databases::data_folder;
 use crate::rules::local_volumes::{Affinity, service_affinity};
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::{Protocol, UpdateConfig, UpdateOrder};
@@ -29,6 +30,8 @@ pub enum StopsFirst {
     LocalVolume { per_node: u64 },
     /// The nodes have no room for one more task.
     MaxReplicas { per_node: u64 },
+    /// Two database processes in one folder destroy its data.
+    Database { folder: String },
 }
 
 impl fmt::Display for StopsFirst {
@@ -44,6 +47,9 @@ impl fmt::Display for StopsFirst {
             }
             Self::MaxReplicas { per_node } => {
                 write!(f, "every node has its {per_node} replicas, there is no room for one more")
+            }
+            Self::Database { folder } => {
+                write!(f, "two tasks would destroy the database in {folder}")
             }
         }
     }
@@ -64,6 +70,12 @@ pub fn stops_first(
     if address::of_container(spec).is_some() {
         return Some(StopsFirst::FixedAddress);
     }
+    let database =
+        || Some(StopsFirst::Database { folder: data_folder(&spec.task.container)?.to_owned() });
+    lack_of_room(spec, tables).or_else(database)
+}
+
+fn lack_of_room(spec: &ServiceSpec, tables: &Tables) -> Option<StopsFirst> {
     let per_node = spec.task.placement.max_replicas;
     let ServiceMode::Replicated { replicas } = spec.mode else { return None };
     let full = per_node > 0 && replicas >= per_node.saturating_mul(nodes(spec, tables));

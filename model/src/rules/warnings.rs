@@ -6,11 +6,13 @@ use crate::labels::schedule::is_scheduled;
 use crate::network::Network;
 use crate::network::endpoint::PublishMode;
 use crate::network::predefined::PredefinedNetwork;
+use crate::rules::local_volumes::{is_sole_writer, mounts};
+use crate::service::update::UpdateOrder;
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::{labels, network::publish, rules::known_labels, rules::update_rules};
 
 pub fn of_service(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
-    [order(spec, tables), ports(spec), idle_schedule(spec)]
+    [order(spec, tables), second_writer(spec, tables), ports(spec), idle_schedule(spec)]
         .into_iter()
         .flatten()
         .chain(idle_labels(spec))
@@ -30,6 +32,19 @@ pub fn of_network(network: &Network, tables: &Tables) -> Option<String> {
 fn order(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
     let why = update_rules::stops_first(spec, spec.update.as_ref()?, tables)?;
     Some(format!("updates of this service will be {why}"))
+}
+
+/// Warns of a sole writer whose successor starts beside it.
+fn second_writer(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
+    let mount = mounts(&spec.task.container).find(|it| is_sole_writer(it, spec.mode))?;
+    let overlaps = [&spec.update, &spec.rollback].into_iter().flatten().any(|config| {
+        config.order == UpdateOrder::StartFirst
+            && update_rules::stops_first(spec, config, tables).is_none()
+    });
+    overlaps.then(|| {
+        let volume = &mount.source;
+        format!("with start-first, two tasks write volume {volume} at once: use stop-first, unless the program is made for that")
+    })
 }
 
 /// Warns of a schedule without replicas, as files for swarm-cronjob have it.
