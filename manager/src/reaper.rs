@@ -123,7 +123,7 @@ fn end(
     let Some(node) = tables.nodes.get(task.node_id.as_ref()?) else {
         return Some((TaskState::Orphaned, NODE_REMOVED));
     };
-    let (due, reason) = if address::is_held_by(&task.service_labels, task) {
+    let (due, reason) = if address::is_held_by(tables.service_labels(task), task) {
         (lost_at(tables, task)?, ADDRESS_NEEDED)
     } else if node.status.state == NodeState::Down {
         (node.updated_at.plus(ORPHAN_AFTER), NODE_LOST)

@@ -77,6 +77,7 @@ features! {
     LongPortRanges:   13, "0.3", AllNodes, false, "services with more than 2,768 published ports";
     Rendezvous:       14, "0.3", AllNodes, false, "stable choices of tasks for published ports";
     FailoverDelay:    15, "0.3", Managers, false, "failover times above two seconds";
+    SlotAddresses:    16, "0.3", Managers, true,  "addresses that slots keep";
 }
 
 #[cfg(test)]

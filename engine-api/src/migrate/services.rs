@@ -104,5 +104,5 @@ fn service_endpoint(old: &Value, spec: &EndpointSpec) -> Result<ServiceEndpoint,
         Some(Vip { network_id, address: text(&vip["Addr"]).parse().ok()? })
     };
     let vips = list(&old["VirtualIPs"]).iter().filter_map(vip).collect();
-    Ok(ServiceEndpoint { spec: spec.clone(), ports, vips })
+    Ok(ServiceEndpoint { spec: spec.clone(), ports, vips, ..ServiceEndpoint::default() })
 }

@@ -515,7 +515,7 @@ fn endpoint(spec: &ServiceSpec) -> ServiceEndpoint {
         address: "10.0.1.2/24".parse().unwrap(),
     };
     let vips = spec.task.networks.iter().map(vip).collect();
-    ServiceEndpoint { spec: spec.endpoint.clone(), ports, vips }
+    ServiceEndpoint { spec: spec.endpoint.clone(), ports, vips, ..ServiceEndpoint::default() }
 }
 
 fn task(id: &str, service: &ServiceId, spec: &ServiceSpec, slot: u64, version: Version) -> Task {

@@ -12,6 +12,7 @@ pub mod ipam;
 pub mod own_ports;
 mod plan;
 pub mod ports;
+mod slot_addresses;
 pub mod vni;
 
 pub use plan::{Allocator, Shortage, address, plan};

@@ -14,6 +14,7 @@ use swarmnet_model::{
 
 use super::ipam::AddressPool;
 use super::ports::{PortError, PortPool};
+use super::slot_addresses;
 use crate::plan::Plan;
 use crate::store::Change;
 
@@ -70,6 +71,8 @@ pub struct Allocator {
     tables: Tables,
     /// New tasks that should run.
     waiting: BTreeSet<TaskId>,
+    /// True from a change of a service with slot addresses until a pass has nothing to write.
+    checks_slots: bool,
 }
 
 impl Allocator {
@@ -79,18 +82,26 @@ impl Allocator {
         let mut plan = Plan::default();
         let unsettled =
             |service: &Arc<Service>| !service.pending_delete && !is_settled(service, tables);
-        if self.waiting.is_empty() && !tables.services.values().any(unsettled) {
+        if self.waiting.is_empty() && !self.checks_slots && !tables.services.values().any(unsettled)
+        {
             return plan;
         }
         let mut pass = AllocationPass::observe(tables);
         let without_endpoint = pass.services(&mut plan);
+        let unwritten = pass.slots(&mut plan);
+        self.checks_slots = !unwritten.is_empty();
         let new = self.waiting.iter().filter_map(|id| tables.tasks.get(id));
-        pass.tasks(new, &without_endpoint, &mut plan);
+        let may_go_on = |task: &&Arc<Task>| {
+            !unwritten.contains(&task.service_id) || without_endpoint.contains_key(&task.service_id)
+        };
+        pass.tasks(new.filter(may_go_on), &without_endpoint, &mut plan);
         plan
     }
 
     fn follow(&mut self, tables: &Tables) {
         let old = std::mem::replace(&mut self.tables, tables.clone());
+        self.checks_slots |= differences(&old.services, &tables.services)
+            .any(|it| it.new.is_some_and(|service| slot_addresses::concerns(service)));
         for MapDifference { key, new, .. } in differences(&old.tasks, &tables.tasks) {
             let waits = |task: &Arc<Task>| {
                 task.status.state == TaskState::New && !task.desired_state.is_terminal()
@@ -126,6 +137,11 @@ impl<'a> AllocationPass<'a> {
                 if let Some(fixed) = fixed_address(tables, &service.spec.labels, id) {
                     pools.entry(id.clone()).and_modify(|pool| pool.fix(fixed));
                 }
+            }
+            for (id, slots) in service.endpoint.iter().flat_map(|it| &it.slot_addresses) {
+                pools
+                    .entry(id.clone())
+                    .and_modify(|pool| slots.values().for_each(|it| pool.fix(*it)));
             }
         }
         for task in tables.tasks.values().filter(|task| !task.status.state.is_terminal()) {
@@ -169,6 +185,44 @@ impl<'a> AllocationPass<'a> {
         waiting
     }
 
+    /// Allocates the addresses that slots keep; returns the services whose tasks wait for a write of the endpoint.
+    fn slots(&mut self, plan: &mut Plan) -> BTreeSet<ServiceId> {
+        let tables = self.tables;
+        let keepers = tables.services.values().filter(|it| slot_addresses::concerns(it));
+        let mut tasks: BTreeMap<_, Vec<&Task>> = keepers.map(|it| (&it.id, Vec::new())).collect();
+        if !tasks.is_empty() {
+            for task in tables.tasks.values().filter(|task| task.is_live()) {
+                tasks.entry(&task.service_id).and_modify(|own| own.push(task));
+            }
+        }
+        let mut unwritten = BTreeSet::new();
+        for (id, tasks) in tasks {
+            let service = &tables.services[id];
+            if let Some(present) = service.endpoint.as_ref().filter(|_| is_settled(service, tables))
+            {
+                let networks = slot_addresses::networks(tables, service);
+                let wanted = slot_addresses::wanted(
+                    networks,
+                    &present.slot_addresses,
+                    &tasks,
+                    &mut self.pools,
+                );
+                if wanted == present.slot_addresses {
+                    continue;
+                }
+                let endpoint =
+                    Box::new(ServiceEndpoint { slot_addresses: wanted, ..present.clone() });
+                plan.changes.push(Change::SetServiceEndpoint {
+                    id: id.clone(),
+                    spec_version: service.spec_version,
+                    endpoint,
+                });
+            }
+            unwritten.insert(id.clone());
+        }
+        unwritten
+    }
+
     fn endpoint(&mut self, service: &Service) -> Result<ServiceEndpoint, Shortage> {
         let ports = self.ports.allocate(service, self.tables)?;
         let mut held: BTreeMap<_, _> = service
@@ -205,7 +259,9 @@ impl<'a> AllocationPass<'a> {
         for lost in held.into_values() {
             self.release(std::slice::from_ref(lost));
         }
-        Ok(ServiceEndpoint { spec: service.spec.endpoint.clone(), ports, vips })
+        let slot_addresses =
+            service.endpoint.as_ref().map(|it| it.slot_addresses.clone()).unwrap_or_default();
+        Ok(ServiceEndpoint { spec: service.spec.endpoint.clone(), ports, vips, slot_addresses })
     }
 
     fn tasks(
@@ -234,7 +290,10 @@ impl<'a> AllocationPass<'a> {
         for wanted in &task.spec.networks {
             let fixed = fixed_address(self.tables, &task.service_labels, &wanted.network_id);
             let own = fixed.filter(|_| task.endpoint_spec.mode == EndpointMode::Dnsrr);
-            match self.take_fixed_or_free(&wanted.network_id, own) {
+            let service = self.tables.services.get(&task.service_id);
+            let kept =
+                service.and_then(|it| slot_addresses::of_slot(it, &wanted.network_id, task.slot));
+            match self.take_fixed_or_free(&wanted.network_id, own.or(kept)) {
                 Ok(vip) => given.push(vip),
                 Err(shortage) => {
                     self.release(&given);

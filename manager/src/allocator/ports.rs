@@ -283,7 +283,7 @@ mod tests {
                     .collect();
                 if let Ok(ports) = pool.allocate(&service, &tables) {
                     let spec = EndpointSpec::clone(&service.spec.endpoint);
-                    service.endpoint = Some(ServiceEndpoint { spec, ports, vips: Vec::new() });
+                    service.endpoint = Some(ServiceEndpoint { spec, ports, ..ServiceEndpoint::default() });
                     tables.services.insert(id.clone(), std::sync::Arc::new(service));
                 }
             }

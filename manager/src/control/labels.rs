@@ -56,6 +56,9 @@ fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), 
     if prefer::node_labels(&spec.labels).next().is_some() {
         tables.require(Feature::Locality)?;
     }
+    if address::keeping(&spec.labels).next().is_some() {
+        tables.require(Feature::SlotAddresses)?;
+    }
     if labels::failover::needs_feature(&spec.labels) {
         tables.require(Feature::FailoverDelay)?;
     }
@@ -128,10 +131,12 @@ fn check_addresses(
     others: &[&Service],
 ) -> Result<(), BadLabel> {
     let mut unused: BTreeSet<_> = address::all(&spec.labels).map(|(label, _)| label).collect();
+    let mut keeping: BTreeSet<_> = address::keeping(&spec.labels).collect();
     for network in &spec.task.node_networks {
         address::on(&spec.labels, &network.spec.name).map(|(label, _)| unused.remove(label));
     }
     for network in spec.task.networks.iter().filter_map(|it| tables.kept_network(&it.network_id)) {
+        address::kept_on(&spec.labels, &network.spec.name).map(|label| keeping.remove(label));
         let Some((label, fixed)) = address::on(&spec.labels, &network.spec.name) else { continue };
         unused.remove(label);
         let (name, subnet) = (&network.spec.name, network.subnet.subnet);
@@ -151,6 +156,9 @@ fn check_addresses(
         };
         return Err(BadLabel::new(label, reason));
     }
+    if let Some(label) = keeping.first() {
+        return Err(BadLabel::new(label, "the service is not on an overlay network of this name"));
+    }
     unused
         .first()
         .map_or(Ok(()), |label| Err(BadLabel::new(label, "the service is not on this network")))
@@ -169,7 +177,9 @@ fn holder(
     let service = others.iter().find(|other| {
         let mut vips = other.endpoint.iter().flat_map(|endpoint| &endpoint.vips);
         let labelled = address::on(&other.spec.labels, &network.spec.name);
+        let slots = other.endpoint.iter().filter_map(|it| it.slot_addresses.get(&network.id));
         vips.any(|vip| vip.network_id == network.id && vip.address.ip() == fixed)
+            || slots.flat_map(BTreeMap::values).any(|kept| *kept == fixed)
             || other.spec.task.wants(&network.id) && labelled.is_some_and(|(_, it)| it == fixed)
     });
     let task =

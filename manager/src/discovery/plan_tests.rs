@@ -110,6 +110,7 @@ impl World {
             },
             previous_spec: None,
             endpoint: Some(ServiceEndpoint {
+                slot_addresses: Default::default(),
                 spec: EndpointSpec::default(),
                 ports: ports.into_iter().collect(),
                 vips: vips.into_iter().collect(),

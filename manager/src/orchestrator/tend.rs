@@ -74,7 +74,7 @@ impl<'a> ServicePass<'a> {
         let serves = |task: &Task| {
             task.status.state == TaskState::Running
                 && self.is_lost(task)
-                && !address::is_held_by(&task.service_labels, task)
+                && !address::is_held_by(&service.spec.labels, task)
         };
         let stopped = leaving.into_iter().filter(|task| !(may_return && serves(task)));
         let stopped: Vec<_> = stopped.collect();

@@ -276,7 +276,12 @@ pub(super) fn service_endpoint() -> ServiceEndpoint {
         address: "10.0.1.2/24".parse().unwrap(),
     };
     let spec = endpoint_spec();
-    ServiceEndpoint { ports: spec.ports.clone(), spec, vips: vec![vip] }
+    ServiceEndpoint {
+        ports: spec.ports.clone(),
+        spec,
+        vips: vec![vip],
+        slot_addresses: Default::default(),
+    }
 }
 
 pub(super) fn attachment() -> Attachment {

@@ -294,7 +294,7 @@ pub(crate) fn service(name: &str, words: &[&str]) -> Service {
     put_words(&mut service, words);
     if words.contains(&"endpoint") {
         let (spec, ports) = (service.spec.endpoint.clone(), service.spec.endpoint.ports.clone());
-        service.endpoint = Some(ServiceEndpoint { spec, ports, vips: Vec::new() });
+        service.endpoint = Some(ServiceEndpoint { spec, ports, ..ServiceEndpoint::default() });
     }
     service
 }

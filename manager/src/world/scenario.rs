@@ -61,6 +61,7 @@ impl World {
             ["run"] => return self.run_to_rest(),
             ["status"] => return crate::health::service_lines(&self.tables, self.now),
             ["tasks"] => return self.tasks(),
+            ["addresses"] => return self.addresses(),
             ["wait", seconds] => self.wait(seconds.parse().unwrap()),
             ["report", task, state] => self.report(task, state),
             ["place", task, node] => self.place(task, node),
@@ -107,6 +108,14 @@ impl World {
         let mut lines: Vec<_> = tasks.chain(updates).collect();
         lines.sort();
         lines.concat()
+    }
+
+    fn addresses(&self) -> String {
+        let live = self.tables.tasks.values().filter(|task| task.is_live());
+        let lines = live.flat_map(|task| {
+            task.attachments.iter().map(|it| format!("{} {}\n", task.name(), it.address))
+        });
+        String::from_iter(std::collections::BTreeSet::from_iter(lines))
     }
 
     /// Swaps a service's spec with the previous one, as `docker service rollback` does.

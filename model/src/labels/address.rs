@@ -1,7 +1,7 @@
 //! Pure: labels with fixed addresses of a service, `swarmnet.address.NETWORK`.
 //!
 //! On an overlay, the fixed address is the service's VIP. Without a VIP (dnsrr, macvlan), the
-//! service's only container has the address.
+//! service's only container has the address. With the value `keep`, each slot keeps the address of its first task.
 
 use std::net::Ipv4Addr;
 
@@ -11,6 +11,7 @@ use crate::service::{ServiceMode, ServiceSpec, stack_of};
 use crate::task::Task;
 
 pub const ADDRESS_PREFIX: &str = "swarmnet.address.";
+const KEEP: &str = "keep";
 
 /// Returns the valid labels, each with its address.
 pub fn all(labels: &Labels) -> impl Iterator<Item = (&str, Ipv4Addr)> {
@@ -18,10 +19,28 @@ pub fn all(labels: &Labels) -> impl Iterator<Item = (&str, Ipv4Addr)> {
     given.filter_map(|(label, text)| Some((label.as_str(), text.trim().parse().ok()?)))
 }
 
-/// Returns label and address for a network. The label may leave out the name of the stack.
+/// Returns the labels with the value `keep`.
+pub fn keeping(labels: &Labels) -> impl Iterator<Item = &str> {
+    let given = value::with_prefix(labels, ADDRESS_PREFIX);
+    given.filter(|(_, text)| text.trim() == KEEP).map(|(label, _)| label.as_str())
+}
+
+/// Returns label and address for a network.
 pub fn on<'l>(labels: &'l Labels, network: &str) -> Option<(&'l str, Ipv4Addr)> {
-    let named = |name: &str| all(labels).find(|(label, _)| label[ADDRESS_PREFIX.len()..] == *name);
-    named(network).or_else(|| named(network.strip_prefix(stack_of(labels)?)?.strip_prefix('_')?))
+    names(labels, network)
+        .find_map(|name| all(labels).find(|(label, _)| label[ADDRESS_PREFIX.len()..] == *name))
+}
+
+/// Returns the label by which the slots keep their addresses on a network.
+pub fn kept_on<'l>(labels: &'l Labels, network: &str) -> Option<&'l str> {
+    names(labels, network)
+        .find_map(|name| keeping(labels).find(|label| label[ADDRESS_PREFIX.len()..] == *name))
+}
+
+/// Returns the names of a network in a label, which may leave out the name of the stack.
+fn names<'n>(labels: &Labels, network: &'n str) -> impl Iterator<Item = &'n str> + use<'n> {
+    let short = stack_of(labels).and_then(|stack| network.strip_prefix(stack)?.strip_prefix('_'));
+    [network].into_iter().chain(short)
 }
 
 /// Returns the label of an address that the container itself has.
@@ -35,17 +54,27 @@ pub fn of_container(spec: &ServiceSpec) -> Option<&str> {
     found.map(|(label, _)| label)
 }
 
-/// True if the task has one of these fixed addresses on an overlay. No successor gets the address
-/// before the task has ended.
+/// True if the task has a fixed or kept address of these labels on an overlay. No successor gets the
+/// address before the task has ended.
 pub fn is_held_by(labels: &Labels, task: &Task) -> bool {
-    task.endpoint_spec.mode == EndpointMode::Dnsrr
-        && all(labels).any(|(_, fixed)| task.attachments.iter().any(|it| it.address.ip() == fixed))
+    let has_fixed = task.endpoint_spec.mode == EndpointMode::Dnsrr
+        && all(labels).any(|(_, fixed)| task.attachments.iter().any(|it| it.address.ip() == fixed));
+    has_fixed || !task.attachments.is_empty() && keeping(labels).next().is_some()
 }
 
 pub(super) fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
     for (label, _) in value::with_prefix(&spec.labels, ADDRESS_PREFIX) {
-        let expected = "an IPv4 address such as 10.0.5.9";
-        value::read(&spec.labels, label, expected, |text| text.parse::<Ipv4Addr>().ok())?;
+        let expected = "an IPv4 address such as 10.0.5.9, or keep";
+        let is_valid = |text: &str| text == KEEP || text.parse::<Ipv4Addr>().is_ok();
+        value::read(&spec.labels, label, expected, |text| is_valid(text).then_some(()))?;
+    }
+    if let Some(label) = keeping(&spec.labels).next()
+        && !matches!(spec.mode, ServiceMode::Replicated { .. })
+    {
+        return Err(BadLabel::new(
+            label,
+            "only the slots of a replicated service can keep addresses",
+        ));
     }
     match of_container(spec) {
         Some(label) if !matches!(spec.mode, ServiceMode::Replicated { replicas: 0 | 1 }) => {

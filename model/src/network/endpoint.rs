@@ -1,6 +1,8 @@
 //! Pure: endpoints of services (VIPs, published ports) and attachments of tasks to networks.
 
+use std::collections::BTreeMap;
 use std::fmt;
+use std::net::Ipv4Addr;
 
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
@@ -106,7 +108,12 @@ pub struct ServiceEndpoint {
     pub ports: Vec<PublishedPort>,
     /// VIPs, with one per attached network, ordered by network id; empty for dnsrr.
     pub vips: Vec<Vip>,
+    /// Addresses that slots keep from task to task, by network and slot number. A scale-down frees none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub slot_addresses: SlotAddresses,
 }
+
+pub type SlotAddresses = BTreeMap<NetworkId, BTreeMap<u64, Ipv4Addr>>;
 
 /// Virtual IP address of a service on a network, with the subnet's prefix length.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

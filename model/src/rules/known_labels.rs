@@ -25,7 +25,7 @@ enum Object {
 #[rustfmt::skip]
 const LABELS: &[(&str, Object, &str, &str, &str)] = &[
     (address::ADDRESS_PREFIX, Service, "10.0.95.200",
-        "fixed VIP or task address on this network", "services.md#sticky-sessions-and-fixed-addresses"),
+        "fixed VIP or task address on this network; with `keep`, each slot keeps its address", "services.md#sticky-sessions-and-fixed-addresses"),
     (start_order::AFTER_LABEL, Service, "db,migrate",
         "tasks start after these services", "services.md#start-after-other-services"),
     (start_order::TIMEOUT_LABEL, Service, "30m",

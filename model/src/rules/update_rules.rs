@@ -67,7 +67,7 @@ pub fn stops_first(
     if let Some(port) = spec.endpoint.host_ports().next() {
         return Some(StopsFirst::HostPort { port: port.published_port, protocol: port.protocol });
     }
-    if address::of_container(spec).is_some() {
+    if address::of_container(spec).or(address::keeping(&spec.labels).next()).is_some() {
         return Some(StopsFirst::FixedAddress);
     }
     let database =
