@@ -26,6 +26,7 @@ use super::inbox::{Inbox, not_leading};
 use super::outgoing::{SendBudget, stream_queue};
 use super::report_pacing::ReportPacing;
 use super::reported_status;
+use super::restored;
 use super::run::LoopRequest;
 use super::share::LogShares;
 use super::{split_writes, tunnel_keys};
@@ -189,6 +190,9 @@ impl Dispatcher for DispatcherService {
             return Err(Status::invalid_argument(text));
         }
         self.describe_node(node_id.clone(), &request.get_ref().description).await?;
+        let certified = self.tls.require(&request, &[Role::Worker, Role::Manager])?.role;
+        let changes = Vec::from_iter(restored::role(&self.store.snapshot(), &node_id, certified));
+        self.propose(&node_id, changes).await?;
         let (stream, receiver) = stream_queue();
         self.inbox.ask(LoopRequest::Open { node_id, addr, stream }).await?;
         let messages: SessionStream = Box::pin(self.budget.deliver(receiver).map(Ok));
