@@ -454,6 +454,7 @@ impl Engine for FakeEngine {
     }
 
     async fn stop_container(&self, id: &str, _grace: Duration) -> Result<(), EngineError> {
+        take(self.time_of("stop")).await;
         self.write(format!("stop {id}"), |state| {
             let container = state.container(id)?;
             container.state = ContainerState::Exited {

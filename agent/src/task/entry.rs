@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use swarmnet_model::rules::local_volumes;
 use swarmnet_model::view::AssignedTask;
-use swarmnet_model::{NodeView, Task, TaskId};
+use swarmnet_model::{DesiredState, NodeView, Task, TaskId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -94,6 +95,18 @@ impl TaskEntry {
         }
         self.goal = goal;
         self.touch();
+    }
+
+    /// True if the managers no longer wait for the task's end before they start a successor.
+    pub(super) fn is_abandoned(&self) -> bool {
+        let is_given_up = |task: &Arc<Task>| {
+            task.desired_state == DesiredState::Remove || task.status.state.is_terminal()
+        };
+        self.goal == Goal::Vanish || self.task.as_ref().is_some_and(is_given_up)
+    }
+
+    pub(super) fn written_volumes(&self) -> impl Iterator<Item = String> {
+        self.task.iter().flat_map(|task| local_volumes::written_by(task))
     }
 
     /// Makes the task due at once.

@@ -3,7 +3,7 @@
 mod absence;
 mod safety;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -367,9 +367,15 @@ impl Runner {
         if self.collect_at.is_some_and(|at| at <= now) {
             self.collect();
         }
+        let in_use = self.volumes_of_abandoned();
         for (id, entry) in &mut self.entries {
             let may_prepare = entry.memory.networks.is_none() && !entry.goal.is_end();
-            if entry.is_due(now) && !(self.collecting && may_prepare) {
+            let is_second_writer = || {
+                entry.wake_at().is_none()
+                    && !entry.is_abandoned()
+                    && entry.written_volumes().any(|name| in_use.contains(&name))
+            };
+            if entry.is_due(now) && !(may_prepare && (self.collecting || is_second_writer())) {
                 let mut job = entry.begin(id, &self.view);
                 let unhealthy = self.unhealthy.get(id).map(Instant::elapsed);
                 job.waited = job.waited.max(unhealthy.unwrap_or_default());
@@ -377,6 +383,17 @@ impl Runner {
                 self.jobs.spawn(async move { JobResult::Worked(worker.work(job).await) });
             }
         }
+    }
+
+    /// Returns the volumes that tasks may still write although their successors can be here, as after
+    /// `docker stack rm` or a restore.
+    fn volumes_of_abandoned(&self) -> BTreeSet<String> {
+        let unended = self.entries.iter().filter(|(id, entry)| {
+            entry.is_abandoned()
+                && (entry.is_working() || entry.wake_at().is_some() || entry.is_due(Instant::now()))
+                && !self.is_over(id)
+        });
+        unended.flat_map(|(_, entry)| entry.written_volumes()).collect()
     }
 
     fn collect_soon(&mut self) {

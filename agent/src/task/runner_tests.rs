@@ -1,5 +1,5 @@
 use expect_test::expect;
-use swarmnet_model::task::container::Healthcheck;
+use swarmnet_model::task::container::{Healthcheck, Mount, MountKind};
 use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{DesiredState, TaskState};
 
@@ -40,6 +40,37 @@ async fn a_task_is_run_stopped_and_removed_with_its_networks() {
         remove c1
     "#]]
     .assert_eq(&node.engine.take_log());
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_waits_for_the_end_of_an_unassigned_writer_of_its_volume() {
+    let writer = |slot| {
+        let mut assigned = web(slot, DesiredState::Running);
+        let kind = MountKind::Volume {
+            no_copy: true,
+            labels: Default::default(),
+            driver: None,
+            subpath: None,
+        };
+        let mount = Mount {
+            kind,
+            source: "rows".into(),
+            target: "/data".into(),
+            read_only: false,
+            consistency: None,
+        };
+        Arc::make_mut(&mut assigned.task).spec.container.mounts.push(mount);
+        assigned
+    };
+    let node = node(&Arc::new(FakeEngine::new()));
+    node.tell([writer(1)], true);
+    node.reaches(1, TaskState::Running).await;
+    node.engine.slow("stop", Duration::from_secs(8));
+    node.tell([writer(2)], true);
+    node.pass(5).await;
+    assert_eq!(node.engine.starts(&id(2)), 0);
+    node.reaches(2, TaskState::Running).await;
     node.end().await;
 }
 
