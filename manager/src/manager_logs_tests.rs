@@ -18,6 +18,7 @@ async fn session(tls: &TlsContext, leader: &Host) -> Streaming<v1::SessionMessag
     let description =
         NodeDescription { engine_version: Some("28.0.0".to_owned()), ..NodeDescription::default() };
     let request = v1::SessionRequest {
+        writers: Vec::new(),
         description: document::encode(&description),
         advertise_addr: "127.0.0.77".to_owned(),
     };

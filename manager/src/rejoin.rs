@@ -14,6 +14,7 @@ use swarmnet_model::{IdSource, Node, NodeReason, NodeState, Tables, Timestamp};
 
 use crate::plan::Plan;
 use crate::store::Change;
+use crate::volume_memory::note_losses;
 
 /// Time within which the managers notice that a host is lost: three heartbeat periods, or longer with thousands of
 /// nodes. The host may have joined again before.
@@ -29,14 +30,16 @@ pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
     ready.sort_by_key(|node| node.created_at);
     let newest: BTreeMap<_, _> =
         ready.into_iter().filter_map(|node| Some((host(node)?, node))).collect();
-    let mut changes = Vec::new();
+    let (mut changes, mut records) = (Vec::new(), tables.volume_records().clone());
     for old in nodes().filter(in_state(NodeState::Down)).filter(|node| node.manager.is_none()) {
         let new = host(old).and_then(|host| newest.get(&host));
         if let Some(new) = new.filter(|new| is_over(old, new.created_at)) {
+            note_losses(&mut records, old, |name| !new.may_have_volume(name));
             changes.extend(pass_on_volumes(old, new, now));
             changes.push(Change::RemoveNode { id: old.id.clone() });
         }
     }
+    changes.splice(..0, Change::put_volume_records(tables, records));
     Plan { changes, wake_at: None }
 }
 
@@ -73,7 +76,7 @@ mod tests {
         let other = world.tables.nodes[&NodeId::from_text(other)].clone();
         let id = NodeId::from_text(id);
         let mut node = Node::clone(&world.tables.nodes[&id]);
-        node.description.clone_from(&other.description);
+        node.description.as_mut().unwrap().hostname = other.hostname().to_owned();
         node.status.addr = other.status.addr;
         node.created_at = other.updated_at;
         world.tables.nodes.insert(id, node.into());
@@ -119,9 +122,17 @@ mod tests {
 
     #[test]
     fn the_new_node_has_written_the_volumes_of_the_old_one() {
-        let mut world = World::given("node old down volume=data wrote=data\nnode new");
+        let mut world = World::given("node old down volume=data wrote=data\nnode new volume=data");
         same_host(&mut world, "new", "old");
         assert!(world.step(plan).starts_with("node new has written last: [\"data\"]\nRemoveNode"));
+    }
+
+    #[test]
+    fn a_host_that_was_installed_anew_has_lost_its_volumes() {
+        let mut world = World::given("node old down volume=data wrote=data\nnode new");
+        same_host(&mut world, "new", "old");
+        world.step(plan);
+        assert_eq!(world.tables.volume_records().loss_of("data").unwrap().hostname, "old");
     }
 
     #[test]

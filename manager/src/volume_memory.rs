@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
-use swarmnet_model::{Node, NodeId, Tables, Task, rules::local_volumes};
+use swarmnet_model::cluster::volumes::LostVolume;
+use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, VOLUME_RECORDS_MAX};
+use swarmnet_model::{Node, NodeId, Tables, Task, Timestamp, VolumeRecords, rules::local_volumes};
 
 use crate::store::Change;
 use crate::volume_users::VolumeUsers;
@@ -71,6 +72,38 @@ pub(crate) fn of_late_reports(
         }
     }
     (node != **present).then(|| Change::update_node(node))
+}
+
+/// Makes `home` the node that has written these volumes last, at a time after all their tasks so far.
+pub(crate) fn record_home(
+    tables: &Tables,
+    names: &BTreeSet<String>,
+    home: &NodeId,
+    at: Timestamp,
+) -> Vec<Change> {
+    let edited = tables.nodes.values().filter_map(|present| {
+        let mut node = Node::clone(present);
+        node.volume_uses.retain(|name, _| !names.contains(name));
+        node.volume_uses
+            .extend(names.iter().filter(|_| node.id == *home).map(|name| (name.clone(), at)));
+        (node != **present).then_some(node)
+    });
+    edited.map(Change::update_node).collect()
+}
+
+/// Adds the volumes that a node has written last to the lost ones, before the node is removed.
+pub(crate) fn note_losses(
+    records: &mut VolumeRecords,
+    node: &Node,
+    is_lost: impl Fn(&str) -> bool,
+) {
+    for volume in node.volume_uses.keys().filter(|name| is_lost(name)) {
+        records.lost.retain(|it| it.volume != *volume);
+        records
+            .lost
+            .push(LostVolume { volume: volume.clone(), hostname: node.hostname().to_owned() });
+    }
+    records.lost.drain(..records.lost.len().saturating_sub(VOLUME_RECORDS_MAX));
 }
 
 fn has_room(node: &Node, name: &str) -> bool {

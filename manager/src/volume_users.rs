@@ -91,6 +91,12 @@ impl VolumeUsers {
         Some(LastUse { node, at: if stays { recorded_at } else { later } })
     }
 
+    /// True if a task that is live, or was created after `since`, has written the volume on this node.
+    pub(crate) fn has_writer_since(&self, name: &str, node: &NodeId, since: Timestamp) -> bool {
+        let mut there = self.writers_of(name).filter(|task| task.node_id.as_ref() == Some(node));
+        there.any(|task| task.has_run() && (task.is_live() || task.created_at > since))
+    }
+
     fn writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
         self.writers.get(name).into_iter().flat_map(BTreeMap::values).map(AsRef::as_ref)
     }

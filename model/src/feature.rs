@@ -78,6 +78,7 @@ features! {
     Rendezvous:       14, "0.3", AllNodes, false, "stable choices of tasks for published ports";
     FailoverDelay:    15, "0.3", Managers, false, "failover times above two seconds";
     SlotAddresses:    16, "0.3", Managers, true,  "addresses that slots keep";
+    VolumeMoves:      17, "0.3", AllNodes, false, "the commands of swarmnet volume";
 }
 
 #[cfg(test)]

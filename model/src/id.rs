@@ -164,6 +164,8 @@ ids! {
     KeyId,
     /// Id of a user's call, the same for every repetition.
     CallId,
+    /// Id of a move of volumes.
+    MoveId,
 }
 
 #[cfg(test)]

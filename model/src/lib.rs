@@ -46,6 +46,7 @@ pub use cluster::attached::{
 pub use cluster::call::{Call, Reply, SentCall};
 pub use cluster::recent_calls::RecentCalls;
 pub use cluster::tables::{NetworkUser, Tables};
+pub use cluster::volumes::{MovePhase, VolumeCall, VolumeMove, VolumeRecords};
 pub use cluster::{CaRotation, Cluster, ClusterSpec, JoinTokens, RootCa};
 pub use diagnostics::connectivity::{Connectivity, Findings};
 pub use diagnostics::health::Health;
@@ -55,7 +56,7 @@ pub use error::{CallError, Code, Layer};
 pub use extensions::Extensions;
 pub use feature::Feature;
 pub use id::{
-    CallId, ClusterId, FileObjectId, IdSource, KeyId, NetworkId, NodeId, ServiceId, TaskId,
+    CallId, ClusterId, FileObjectId, IdSource, KeyId, MoveId, NetworkId, NodeId, ServiceId, TaskId,
 };
 pub use network::endpoint::{
     Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort,

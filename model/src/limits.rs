@@ -135,3 +135,10 @@ pub const RECENT_CALLS_MAX: usize = 4_096;
 pub const POLICY_ENTRIES_MAX: usize = 1_024;
 /// Flows in an answer of `swarmnet flows`, about 20 MB.
 pub const FLOWS_MAX: usize = 100_000;
+
+/// Time without a renewal after which a move of volumes ends, and their users start at the source again.
+pub const VOLUME_MOVE_LEASE: Duration = Duration::from_secs(15);
+/// Moves of volumes at a time. Each one has two threads at its target, and all its bytes pass a manager.
+pub const VOLUME_MOVES_MAX: usize = 8;
+/// Outdated copies, and lost volumes, that the cluster object records: each write of it has them all.
+pub const VOLUME_RECORDS_MAX: usize = 1_024;

@@ -43,6 +43,8 @@ pub enum NodeReason {
     Overdue,
     /// The node's heartbeats are missing, and its BPF programs answer no probe either.
     Silent,
+    /// The tables come from a backup, and the node has had no session since.
+    Restored,
 }
 
 impl NodeReason {
@@ -53,6 +55,7 @@ impl NodeReason {
             Self::LeftOut => "it was left out of the move from Docker Swarm",
             Self::Overdue => "its daemon sends no heartbeats",
             Self::Silent => "it answers neither by heartbeats nor on the data path",
+            Self::Restored => "it has not reported since the restore",
         }
     }
 }

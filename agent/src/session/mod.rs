@@ -23,9 +23,10 @@ use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_model::diagnostics::connectivity::ProbeOrder;
-use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT};
+use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT, VOLUME_RECORDS_MAX};
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::node::host_network::HostNetwork;
+use swarmnet_model::rules::local_volumes;
 use swarmnet_model::{NodeCertificate, NodeDescription, NodeView};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::view::Incoming;
@@ -199,6 +200,7 @@ impl Sessions {
         let request = v1::SessionRequest {
             description: document::encode(&self.description),
             advertise_addr: self.parts.advertise_addr.map(|a| a.to_string()).unwrap_or_default(),
+            writers: writers(&self.parts.views.borrow().view),
         };
         let opened = call("Session", CALL_DEADLINE, client.session(request)).await?;
         let mut stream = opened.into_inner();
@@ -419,4 +421,20 @@ impl SessionCalls {
 
 fn heartbeat_period(period_ms: u64) -> Duration {
     Duration::from_millis(period_ms).clamp(HEARTBEAT_BOUNDS.0, HEARTBEAT_BOUNDS.1)
+}
+
+/// Returns the numbered tasks of a view that write local volumes, or have done so.
+fn writers(view: &NodeView) -> Vec<v1::VolumeWriter> {
+    let tasks = swarmnet_model::view::tasks(view).map(|assigned| &assigned.task);
+    let started = tasks
+        .filter(|task| task.slot > 0 && task.desired_state != swarmnet_model::DesiredState::Ready);
+    let writers = started.flat_map(|task| {
+        let writer = |volume| v1::VolumeWriter {
+            volume,
+            task_id: task.id.to_string(),
+            created_at: task.created_at.0,
+        };
+        local_volumes::written_by(task).filter(|name| name.len() <= 255).map(writer)
+    });
+    writers.take(VOLUME_RECORDS_MAX).collect()
 }

@@ -79,7 +79,9 @@ pub(crate) fn spec(mut document: Value, base: &ClusterSpec) -> Result<ClusterSpe
     let snapshots = Some(wanted.raft.snapshot_interval).filter(|interval| *interval > 0);
     let log_driver = wanted.task_defaults.log_driver.map(driver);
     let mut spec = ClusterSpec {
-        labels: wanted.labels.unwrap_or_else(|| base.labels.clone()),
+        labels: swarmnet_model::compat::without_reserved(
+            wanted.labels.as_ref().unwrap_or(&base.labels),
+        ),
         task_history_limit: wanted.orchestration.history_limit.unwrap_or(base.task_history_limit),
         heartbeat_period: heartbeat.unwrap_or(base.heartbeat_period),
         node_cert_expiry: expiry.unwrap_or(base.node_cert_expiry),

@@ -291,7 +291,7 @@ impl ControlPlane for FakeControl {
                 tables.node_networks.insert(id.clone(), Arc::new(network));
                 Ok(Reply::Created(id.to_string()))
             }
-            Call::SetNetworkPolicy { .. } => {
+            Call::SetNetworkPolicy { .. } | Call::Volume(_) => {
                 Err(CallError::invalid("cluster cases test this call"))
             }
             Call::RemoveNetwork { id } => {
@@ -452,6 +452,8 @@ fn cluster() -> Cluster {
         unlock_key: None,
         next_raft_id: 2,
         uses_policy: false,
+        volumes: Default::default(),
+        extensions: Default::default(),
     }
 }
 

@@ -7,7 +7,7 @@ use swarmnet_model::{Call, CallError, IdSource, Reply, SentCall, Tables, Timesta
 use tokio::time::timeout;
 
 use super::decision::CallDecision;
-use super::{cluster, file_object, network, node, policy, service};
+use super::{cluster, file_object, network, node, policy, service, volume};
 use crate::ids::OsIds;
 use crate::raft::RaftGroup;
 use crate::store::{CarriedOut, ProposeError, Refused, Store};
@@ -119,8 +119,20 @@ pub(super) fn decide(
         Call::RemoveFileObject { id } => file_object::remove(tables, id),
         Call::UpdateNode { id, version, spec } => node::update(tables, id, *version, spec),
         Call::RemoveNode { id, force } => node::remove(tables, id, *force),
+        Call::Volume(call) => volume::decide(tables, call, now, ids),
     };
     policy::admit(tables, decision?)
+}
+
+/// Returns the changes of a call, for scenarios and simulations.
+#[cfg(test)]
+pub(crate) fn changes_of(
+    tables: &Tables,
+    call: &Call,
+    now: Timestamp,
+    ids: &mut dyn IdSource,
+) -> Result<Vec<crate::store::Change>, CallError> {
+    decide(tables, call, now, ids).map(|decision| decision.changes)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use swarmnet_model::feature::Feature;
 use swarmnet_model::{
     CallError, Cluster, ClusterSpec, Code, IdSource, RootCa, SecretText, Tables, Timestamp,
-    Version, labels, rules::update_rules,
+    Version, compat, labels, rules::update_rules,
 };
 
 use crate::ca::{self, JoinToken};
@@ -48,7 +48,7 @@ pub(super) fn update(
         tables.require(Feature::FailoverDelay)?;
     }
     let mut cluster = Cluster::clone(present);
-    cluster.spec = spec.clone();
+    cluster.spec = ClusterSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
     if rotate.worker {
         cluster.join_tokens.worker = renewed(&present.join_tokens.worker, ids)?;
     }

@@ -17,7 +17,10 @@ mod service;
 mod subnet;
 mod subnet6;
 mod validate;
+mod volume;
 
 pub use attached::attached;
+#[cfg(test)]
+pub(crate) use call::changes_of;
 pub use call::{call, lead};
 pub use migrate::import;

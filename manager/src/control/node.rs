@@ -7,6 +7,7 @@ use swarmnet_model::{
 use crate::control::decision::CallDecision;
 use crate::raft::{RaftView, Reachability};
 use crate::store::Change;
+use crate::volume_memory::note_losses;
 
 /// Writes the spec. The role in the spec is a desired state: the node then gets a certificate for
 /// this role, and joins or leaves Raft.
@@ -107,7 +108,13 @@ pub(super) fn remove(tables: &Tables, id: &NodeId, force: bool) -> Result<CallDe
     if node.status.state == NodeState::Ready && !force {
         return refused(format!("node {id} is not down and can't be removed"));
     }
-    Ok(CallDecision::done(Change::RemoveNode { id: id.clone() }))
+    let (mut decision, mut records) = (
+        CallDecision::done(Change::RemoveNode { id: id.clone() }),
+        tables.volume_records().clone(),
+    );
+    note_losses(&mut records, node, |_| true);
+    decision.changes.extend(Change::put_volume_records(tables, records));
+    Ok(decision)
 }
 
 fn find<'a>(tables: &'a Tables, id: &NodeId) -> Result<&'a Node, CallError> {

@@ -86,6 +86,7 @@ fn expected_status(status: &NodeStatus, seen: SessionState) -> Option<NodeStatus
             None
         }
         _ if status.reason == Some(NodeReason::Moving) => None,
+        (SessionState::Silent, _) if status.reason == Some(NodeReason::Restored) => None,
         (SessionState::Overdue, _) => because(NodeState::Unknown, NodeReason::Overdue),
         (SessionState::Silent, _) => because(NodeState::Unknown, NodeReason::Silent),
         (SessionState::Lost, _) => next(NodeState::Down, LOST),

@@ -29,7 +29,7 @@ pub mod liveness;
 mod outgoing;
 mod report_pacing;
 mod reported_status;
-mod restored;
+pub(crate) mod restored;
 pub mod run;
 pub mod service;
 pub mod session;

@@ -191,7 +191,10 @@ impl Dispatcher for DispatcherService {
         }
         self.describe_node(node_id.clone(), &request.get_ref().description).await?;
         let certified = self.tls.require(&request, &[Role::Worker, Role::Manager])?.role;
-        let changes = Vec::from_iter(restored::role(&self.store.snapshot(), &node_id, certified));
+        let tables = self.store.snapshot();
+        let mut changes =
+            restored::volumes(&tables, &node_id, &request.get_ref().writers, self.store.now());
+        changes.extend(restored::role(&tables, &node_id, certified));
         self.propose(&node_id, changes).await?;
         let (stream, receiver) = stream_queue();
         self.inbox.ask(LoopRequest::Open { node_id, addr, stream }).await?;

@@ -70,6 +70,12 @@ pub(crate) fn service_lines(tables: &Tables, now: Timestamp) -> String {
         .collect()
 }
 
+/// Returns the remedies of the same alerts.
+#[cfg(test)]
+pub(crate) fn service_remedies(tables: &Tables, now: Timestamp) -> String {
+    services::alerts(tables, now).iter().map(|it| format!("to do: {}\n", it.remedy)).collect()
+}
+
 /// Merges equal alerts of several servers.
 fn merge_hosts(alerts: Vec<Alert>) -> Vec<Alert> {
     let mut merged: Vec<Alert> = Vec::new();
@@ -118,13 +124,14 @@ fn down_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
 fn down_node(node: &Node) -> Alert {
     let (host, message) = (node.hostname(), node.status.message.as_str());
     if node.status.reason == Some(NodeReason::Left) {
-        let remedy = format!("docker node rm {host}");
+        let remedy = format!("let it join again. {}", volumes::without_node(node));
         return Alert::risk(host, "this node has left the swarm", "it is still listed", &remedy);
     }
     if node.status.reason == Some(NodeReason::Moving) {
         let remedy = format!(
             "start the node, and run `swarmnet move` there. To start its tasks on other nodes: docker node \
-             update --availability drain {host}. Sole writers of volumes wait until: docker node rm --force {host}"
+             update --availability drain {host}. Sole writers of volumes wait for it. {}",
+            volumes::without_node(node)
         );
         let what = "this node has not moved over from Docker Swarm";
         return Alert::fault(host, what, "its tasks wait for it", &remedy);
@@ -132,7 +139,8 @@ fn down_node(node: &Node) -> Alert {
     let reason = if message.is_empty() { String::new() } else { format!(" ({message})") };
     let remedy = format!(
         "start the node and its daemon (systemctl start swarmnet), and let it reach the managers at 2377/tcp. \
-         `swarmnet status` there says more. If it does not come back: docker node rm --force {host}"
+         `swarmnet status` there says more. {}",
+        volumes::without_node(node)
     );
     let what = format!("the managers hear nothing of this node{reason}");
     let effect = if node.status.state == NodeState::Unknown {

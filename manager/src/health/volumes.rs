@@ -1,4 +1,4 @@
-//! Pure: finds tasks that wait for their volumes, and volumes with data on several nodes.
+//! Pure: finds tasks that wait for their volumes, lost volumes, and volumes with data on several nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
-use swarmnet_model::{Node, NodeId, Service, Tables, Task, TaskReason};
+use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
 
 /// Returns an alert for each task that waits for a volume.
 pub(super) fn waits(tables: &Tables, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
@@ -15,7 +15,16 @@ pub(super) fn waits(tables: &Tables, service: &Service, tasks: &[&Task]) -> Vec<
         serving.filter_map(|it| Some((it.slot, node_of(tables, it)?))).collect();
     let alert = |task: &&Task| {
         let (name, err) = (task.name(), task.status.err.as_deref().unwrap_or_default());
-        let remedy = remedy(&service.spec.name, task);
+        if local_volumes::holding_move(tables, task).is_some() {
+            let what = format!("task {name} waits: {err}");
+            return Alert::risk(
+                "swarm",
+                what,
+                "it does not serve meanwhile",
+                "nothing: it starts when the move ends or fails",
+            );
+        }
+        let remedy = remedy(tables, service, task);
         let Some(node) = serving.get(&task.slot) else {
             let what = format!("task {name} waits for its data: {err}");
             return Alert::fault(
@@ -34,15 +43,58 @@ pub(super) fn waits(tables: &Tables, service: &Service, tasks: &[&Task]) -> Vec<
     tasks.iter().filter(|task| task.waits_for_volume()).map(alert).collect()
 }
 
-fn remedy(service: &str, task: &Task) -> String {
-    let choose = format!("docker service update --constraint-add node.hostname==NODE {service}");
-    match task.status.reason == Some(TaskReason::AmbiguousVolume) {
-        true => format!("remove the outdated copies (docker volume rm), or choose one: {choose}"),
-        false => format!(
-            "bring that node back. If you have copied the data to another node: {choose}. To start with an \
-             empty volume: docker service update --label-add {STICKY_VOLUMES_LABEL}=false {service}"
-        ),
+fn remedy(tables: &Tables, service: &Service, task: &Task) -> String {
+    let (volumes, name) = (
+        BTreeSet::from_iter(local_volumes::of_task(task).map(|(name, _)| name)),
+        &service.spec.name,
+    );
+    let Some(first) = volumes.first() else {
+        return format!("docker service ps --no-trunc {name}");
+    };
+    if task.status.reason == Some(TaskReason::AmbiguousVolume) {
+        return format!(
+            "compare the copies, and run on the nodes with the outdated ones: {}",
+            removal(first)
+        );
     }
+    let last = task.last_node().and_then(|id| {
+        tables.nodes.get(tables.volume_records().successor(first, id).unwrap_or(id))
+    });
+    let recorded = || {
+        tables
+            .nodes
+            .values()
+            .find(|node| volumes.iter().any(|it| node.volume_uses.contains_key(it)))
+    };
+    let any = || tables.nodes.values().find(|node| node.has_volume(first));
+    match last.or_else(recorded).or_else(any) {
+        Some(home) if home.status.state == NodeState::Ready => {
+            let (volume, host) =
+                (volumes.iter().find(|it| home.has_volume(it)).unwrap_or(first), home.hostname());
+            format!(
+                "let {host} take the task, or move the data: swarmnet volume move --from {host} {volume} NODE"
+            )
+        }
+        Some(home) => format!("bring {} back. {}", home.hostname(), without_node(home)),
+        None => "bring the node with the volume back".to_owned(),
+    }
+}
+
+/// Returns the advice to remove a node, which names the volumes that go with it.
+pub(super) fn without_node(node: &Node) -> String {
+    let loss = match node.volume_uses.is_empty() {
+        true => String::new(),
+        false => {
+            format!(", and you give up the data of volume {}", short_list(node.volume_uses.keys()))
+        }
+    };
+    let force = if node.status.reason == Some(NodeReason::Left) { "" } else { " --force" };
+    format!("If it does not come back{loss}: docker node rm{force} {}", node.hostname())
+}
+
+/// Returns the command that removes a copy. The containers of ended tasks would keep it.
+fn removal(volume: &str) -> String {
+    format!("docker ps -aq -f volume={volume} | xargs -r docker rm && docker volume rm {volume}")
 }
 
 fn node_of<'t>(tables: &'t Tables, task: &Task) -> Option<&'t Node> {
@@ -85,7 +137,8 @@ impl<'t> Copies<'t> {
                     continue;
                 }
                 match local_volumes::is_exclusive(mount, service.spec.mode) {
-                    true => alerts.extend(self.other_copies(task, &name)),
+                    true => alerts
+                        .extend(self.loss(task, &name).or_else(|| self.other_copies(task, &name))),
                     false => of_replicas.extend([name]),
                 }
             }
@@ -94,12 +147,31 @@ impl<'t> Copies<'t> {
         alerts
     }
 
+    /// Returns an alert for a task that has started without the data of a removed node.
+    fn loss(&self, task: &Task, name: &str) -> Option<Alert> {
+        let (gone, host) = (
+            &self.tables.volume_records().loss_of(name)?.hostname,
+            node_of(self.tables, task)?.hostname(),
+        );
+        let what = format!(
+            "task {} has started on {host} without the data of volume {name}, which was on the removed node {gone}",
+            task.name()
+        );
+        let remedy = format!(
+            "restore the data from a backup, or from the disk of {gone}. When the volume is as you want it: swarmnet volume accept {name}"
+        );
+        Some(Alert::fault("swarm", what, "its clients see an empty or outdated volume", &remedy))
+    }
+
     fn other_copies(&self, task: &Task, name: &str) -> Option<Alert> {
         let (own, selector) = (node_of(self.tables, task)?, task.spec.placement.selector());
         // Services that constraints keep apart may use one name on purpose.
         let counts = |node: &&&Node| match self.mounted.contains(&(name.to_owned(), &node.id)) {
             true => selector.may_match(node),
-            false => node.has_data_in(name),
+            false => {
+                node.has_data_in(name)
+                    && self.tables.volume_records().successor(name, &node.id) != Some(&own.id)
+            }
         };
         let others = self.by_name.get(name)?.iter().filter(|node| node.id != own.id).filter(counts);
         let others: BTreeSet<_> = others.map(|node| node.hostname()).collect();
@@ -110,8 +182,8 @@ impl<'t> Copies<'t> {
             task.name()
         );
         let remedy = format!(
-            "if the task has the right data, run on the other nodes: docker volume rm {name}. Else: docker \
-             service update --constraint-add node.hostname==NODE {}",
+            "if the task has the right data, run on {others}: {}. Else scale service {} to 0, run that on {host}, and scale it up again",
+            removal(name),
             task.service_name
         );
         Some(Alert::risk(

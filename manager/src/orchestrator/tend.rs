@@ -2,6 +2,7 @@
 
 use swarmnet_model::labels::address;
 use swarmnet_model::labels::schedule::is_scheduled;
+use swarmnet_model::rules::local_volumes::holding_move;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{DesiredState, Service, ServiceMode, Task, TaskState};
@@ -15,7 +16,10 @@ impl<'a> ServicePass<'a> {
     /// handover. Returns true if this planned a change.
     pub(super) fn tend(&mut self, service: &Service, slot: &Slot<'a>) -> bool {
         let before = self.plan.changes.len();
-        if !self.evacuate(service, slot) && !self.give_up_move(service, slot) {
+        if !self.stop_for_volume_move(service, slot)
+            && !self.evacuate(service, slot)
+            && !self.give_up_move(service, slot)
+        {
             let live: Vec<_> = slot.live().collect();
             match live.as_slice() {
                 [] => self.restart(service, slot),
@@ -42,6 +46,24 @@ impl<'a> ServicePass<'a> {
             self.set_all_desired(&lost, DesiredState::Shutdown);
         }
         (slot.tasks, slot.lost) = (others, lost);
+    }
+
+    /// Replaces the tasks at the source of a volume's move, whatever their restart policy says. The scheduler
+    /// holds the successor back until the move has ended.
+    fn stop_for_volume_move(&mut self, service: &Service, slot: &Slot<'a>) -> bool {
+        let is_at_source = |task: &&Task| {
+            holding_move(self.tables, task)
+                .is_some_and(|it| task.node_id.as_ref() == Some(&it.from))
+        };
+        let (leaving, staying): (Vec<_>, Vec<_>) = slot.live().partition(is_at_source);
+        if leaving.is_empty() || service.spec.mode.is_per_node() {
+            return false;
+        }
+        if staying.is_empty() {
+            self.create(service, &slot.key, DesiredState::Ready);
+        }
+        self.set_all_desired(&leaving, DesiredState::Shutdown);
+        true
     }
 
     /// Moves tasks away from nodes that are down or drained. With start-first, a serving task stays

@@ -12,7 +12,9 @@ use std::sync::Arc;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use openraft::{CommittedLeaderId, EntryPayload};
 use swarmnet_model::node::ManagerMember;
-use swarmnet_model::{Cluster, ClusterId, Node, Role, Tables, Timestamp};
+use swarmnet_model::{
+    Cluster, ClusterId, Node, NodeReason, NodeState, NodeStatus, Role, Tables, Timestamp,
+};
 use swarmnet_proto::document;
 
 use super::log::LogStore;
@@ -72,6 +74,16 @@ pub async fn restore(
     let own = Member { node_id: node.id.clone(), addr: manager.addr };
     let raft_id = manager.raft_id;
     let mut changes = alone_in(&tables, raft_id, &own);
+    changes.extend(tables.nodes.values().filter(|it| it.status.state != NodeState::Down).map(
+        |it| Change::SetNodeStatus {
+            id: it.id.clone(),
+            status: NodeStatus::with_reason(
+                NodeState::Unknown,
+                NodeReason::Restored,
+                it.status.addr,
+            ),
+        },
+    ));
     changes.push(Change::CreateNode(Box::new(node)));
     let next = Cluster { next_raft_id: raft_id + 1, ..Cluster::clone(&cluster) };
     changes.push(Change::PutCluster { cluster: Box::new(next), expected: Some(cluster.version) });

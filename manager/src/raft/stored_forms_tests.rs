@@ -7,10 +7,11 @@ use base64::engine::general_purpose::URL_SAFE;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use swarmnet_model::cluster::volumes::LostVolume;
 use swarmnet_model::feature::Level;
 use swarmnet_model::{
-    Cluster, NetworkId, NodeId, NodeReason, NodeStatus, SecretText, SlotFacts, SlotRecord, TaskId,
-    TaskReason, TaskStatus, Timestamp, Version,
+    Cluster, MoveId, MovePhase, NetworkId, NodeId, NodeReason, NodeStatus, SecretText, SlotFacts,
+    SlotRecord, TaskId, TaskReason, TaskStatus, Timestamp, Version, VolumeMove,
 };
 use swarmnet_proto::document::{decode_whole, encode};
 
@@ -42,6 +43,28 @@ fn facts_of_a_slot_are_labels() {
         "swarmnet.extension.tide": "low",
     });
     assert_eq!(stored(&task)["service_labels"], labels);
+}
+
+#[test]
+fn records_about_volumes_are_a_label_of_the_swarm() {
+    let (mut cluster, nodes) = (cluster(), ["n1", "n2"].map(NodeId::from_text));
+    cluster.spec.labels.clear();
+    cluster.volumes.outdate("a", nodes.each_ref(), Timestamp(1));
+    cluster.volumes.lost.push(LostVolume { volume: "b".into(), hostname: "h".into() });
+    let ([from, to], id, volumes) = (nodes, MoveId::from_text("m"), ["c".into()].into());
+    cluster.volumes.moves.push(VolumeMove {
+        id,
+        volumes,
+        from,
+        to,
+        phase: MovePhase::Stopped,
+        renewed_at: Timestamp(2),
+    });
+    let text = concat!(
+        r#"{"moves":[{"id":"m","volumes":["c"],"from":"n1","to":"n2","phase":"stopped","renewed_at":2}],"#,
+        r#""outdated":[{"volume":"a","node":"n1","successor":"n2","since":1}],"lost":[{"volume":"b","hostname":"h"}]}"#
+    );
+    assert_eq!(stored(&cluster)["spec"]["labels"], json!({"swarmnet.extension.volumes": text}));
 }
 
 #[test]

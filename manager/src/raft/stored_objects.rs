@@ -487,5 +487,7 @@ pub(super) fn cluster() -> Cluster {
         unlock_key: Some(SecretText::new("unlock")),
         next_raft_id: 5,
         uses_policy: false,
+        volumes: Default::default(),
+        extensions: Default::default(),
     }
 }

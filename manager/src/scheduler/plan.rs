@@ -19,6 +19,7 @@ use super::rank::{CandidateNode, NodeRank, PlacementBatch, RankBase, SpreadTree}
 use super::service_tasks::ServiceTasks;
 use super::start_order::StartGate;
 use super::volume_home::VolumeHome;
+use super::volume_records;
 use crate::allocator::ports::PortPool;
 use crate::plan::Plan;
 use crate::scheduler::ports::open_ports;
@@ -60,7 +61,13 @@ impl Scheduler {
             self.waiting.iter().filter_map(|id| self.tables.tasks.get(id)).collect();
         waiting.sort_by_key(|task| (task.created_at, &task.service_id, task.slot, &task.id));
         let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables, &self.by_service));
+        volume_records::update(tables, &self.volumes, now, &mut plan);
+        let is_restoring = !waiting.is_empty() && volume_records::awaits_restored_nodes(tables);
         waiting.retain(|task| {
+            if let Some(text) = volume_records::wait(tables, task, is_restoring) {
+                plan.changes.extend(explain(task, TaskReason::WaitsForVolume, &text));
+                return false;
+            }
             let Some(wait) = gate.wait(task, now) else { return true };
             wait.until.into_iter().for_each(|until| plan.wake_by(until));
             plan.changes
@@ -92,6 +99,20 @@ impl Scheduler {
         let opinion =
             |load: &NodeLoad| needs.check(load, &mesh).err().map(|refusal| refusal.to_string());
         known.map(|(node, load)| (node.hostname().to_owned(), opinion(load))).collect()
+    }
+
+    /// Returns the first of these tasks that a node would not take beside the earlier ones, with the reason.
+    pub(crate) fn refusal_on<'t>(
+        tables: &Tables,
+        tasks: &'t [Task],
+        node: &NodeId,
+    ) -> Option<(&'t Task, String)> {
+        let (mut load, mesh) =
+            (Self::loads_of(tables).remove(node).unwrap_or_default(), PortPool::observe(tables));
+        tasks.iter().find_map(|task| {
+            let granted = TaskNeeds::of(tables, task, None).check(&load, &mesh);
+            granted.map(|granted| load.add(task, &granted)).err().map(|why| (task, why.to_string()))
+        })
     }
 
     /// Returns the load of each node in a snapshot.

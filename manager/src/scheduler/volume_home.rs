@@ -2,7 +2,8 @@
 //!
 //! A writer goes to the last node of its slot. Without one, it goes to the node that has written the
 //! volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only nodes
-//! within the constraints count: by these, users move a service on purpose.
+//! within the constraints count: by these, users move a service on purpose. An outdated copy never
+//! counts, and leads its slot to the present one.
 
 use std::collections::BTreeSet;
 
@@ -148,13 +149,18 @@ impl Search<'_> {
 
     fn for_reader(&self) -> Vec<VolumeHome> {
         let newest = self.newest_copy().filter(|home| home.nodes.len() == 1);
-        let has = |node: &Node, name: &str| node.has_volume(name) || node.has_shared_volume(name);
+        let has = |node: &Node, name: &str| {
+            node.has_volume(name) && self.is_present(node, name) || node.has_shared_volume(name)
+        };
         let any = self.best(|node| self.count(|claim| has(node, &claim.name)));
         [newest, self.last_node(), any].into_iter().flatten().collect()
     }
 
     fn last_node(&self) -> Option<VolumeHome> {
-        let node = self.tables.nodes.get(self.task.slot_facts.last_node.as_ref()?)?;
+        let (last, records) =
+            (self.task.slot_facts.last_node.as_ref()?, self.tables.volume_records());
+        let moved_to = self.claims.iter().find_map(|claim| records.successor(&claim.name, last));
+        let node = self.tables.nodes.get(moved_to.unwrap_or(last))?;
         let is_local = self.claims.iter().any(|claim| node.may_have_volume(&claim.name));
         VolumeHome::preferring(is_local.then_some(&node.id))
     }
@@ -170,7 +176,7 @@ impl Search<'_> {
         let facts: Vec<_> = facts.collect();
         let score = |node: &Node| {
             let (mut written, mut filled, mut present) = (0, 0, 0);
-            for (name, last, is_shared) in &facts {
+            for (name, last, is_shared) in facts.iter().filter(|it| self.is_present(node, it.0)) {
                 written += usize::from(*last == Some(&node.id) && node.may_have_volume(name));
                 filled += usize::from(!is_shared && node.has_data_in(name));
                 present += usize::from(!is_shared && node.has_volume(name));
@@ -195,6 +201,11 @@ impl Search<'_> {
         VolumeHome::preferring(
             scored.iter().filter(|(score, _)| score == highest).map(|(_, node)| &node.id),
         )
+    }
+
+    /// False if the node's copy is outdated.
+    fn is_present(&self, node: &Node, name: &str) -> bool {
+        self.tables.volume_records().successor(name, &node.id).is_none()
     }
 
     fn count(&self, holds: impl Fn(&Claim) -> bool) -> usize {

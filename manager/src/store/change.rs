@@ -13,8 +13,8 @@ use swarmnet_model::node::ManagerMember;
 use swarmnet_model::{
     AttachedContainer, Attachment, CallId, Cluster, DesiredState, FileData, FileObject,
     FileObjectId, GenericResource, KeyId, Network, NetworkId, Node, NodeDescription, NodeId,
-    NodeNetwork, NodeStatus, PublishedPort, Reply, Role, Service, ServiceEndpoint, ServiceId, Task,
-    TaskId, TaskStatus, Timestamp, UpdateStatus, Version,
+    NodeNetwork, NodeStatus, PublishedPort, Reply, Role, Service, ServiceEndpoint, ServiceId,
+    Tables, Task, TaskId, TaskStatus, Timestamp, UpdateStatus, Version, VolumeRecords,
 };
 
 /// Changes that are applied together, or not at all. Several transactions may share a Raft entry.
@@ -223,6 +223,13 @@ impl Change {
     /// Writes an edited copy of a node, unless its spec has changed since the copy.
     pub(crate) fn update_node(node: Node) -> Self {
         Self::UpdateNode { expected: node.spec_version, node: Box::new(node) }
+    }
+
+    /// Writes other records about volumes, unless the cluster object changes first; `None` without a difference.
+    pub(crate) fn put_volume_records(tables: &Tables, volumes: VolumeRecords) -> Option<Self> {
+        let present = tables.cluster.as_deref().filter(|it| it.volumes != volumes)?;
+        let cluster = Box::new(Cluster { volumes, ..present.clone() });
+        Some(Self::PutCluster { cluster, expected: Some(present.version) })
     }
 }
 

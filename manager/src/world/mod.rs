@@ -17,6 +17,7 @@ mod needs;
 mod node;
 mod scenario;
 mod show;
+mod volumes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -60,6 +60,8 @@ impl World {
             ["schedule"] => return self.settle(scheduler::plan),
             ["run"] => return self.run_to_rest(),
             ["status"] => return crate::health::service_lines(&self.tables, self.now),
+            ["remedies"] => return crate::health::service_remedies(&self.tables, self.now),
+            ["volume", rest @ ..] => return self.volume_event(rest),
             ["tasks"] => return self.tasks(),
             ["addresses"] => return self.addresses(),
             ["wait", seconds] => self.wait(seconds.parse().unwrap()),

@@ -47,6 +47,9 @@ fn show_one(change: &Change) -> String {
         Change::UpdateNode { node, .. } => {
             format!("node {} has written last: {:?}", node.id, node.volume_uses.keys())
         }
+        Change::PutCluster { cluster, .. } if !cluster.volumes.moves.is_empty() => {
+            format!("moves {:?}", Vec::from_iter(cluster.volumes.moves.iter().map(|it| it.phase)))
+        }
         Change::RejectTask { id } => format!("reject {}", short(id)),
         Change::ExplainTask { id, message, err } => {
             format!("explain {}: {message}: {}", short(id), err.as_deref().unwrap_or("-"))

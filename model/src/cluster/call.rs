@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::volumes::VolumeCall;
 use crate::cluster::{ClusterSpec, RootCa};
 use crate::id::{CallId, FileObjectId, IdSource, NetworkId, NodeId, ServiceId};
 use crate::network::NetworkSpec;
@@ -79,6 +80,7 @@ pub enum Call {
         id: NodeId,
         force: bool,
     },
+    Volume(VolumeCall),
 }
 
 /// Call on the way to the leader. A repeated call, also to the next leader, is carried out only

@@ -4,6 +4,7 @@ pub mod attached;
 pub mod call;
 pub mod recent_calls;
 pub mod tables;
+pub mod volumes;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::Timestamp;
 use crate::defaults;
 use crate::document::Document;
+use crate::extensions::Extensions;
 use crate::id::ClusterId;
 use crate::node::Node;
 use crate::object_version::Version;
@@ -92,6 +94,7 @@ impl CaRotation {
 
 /// Cluster object, which exists once per swarm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Cluster {
     pub id: ClusterId,
     pub version: Version,
@@ -112,6 +115,10 @@ pub struct Cluster {
     /// True from the first policy label on. Older managers would ignore the labels, but they refuse this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_policy: bool,
+    #[serde(skip)]
+    pub volumes: volumes::VolumeRecords,
+    #[serde(skip)]
+    pub extensions: Extensions,
 }
 
 impl Cluster {
@@ -134,6 +141,8 @@ impl Cluster {
             data_path_port: defaults::DATA_PATH_PORT,
             next_raft_id: 2,
             uses_policy: false,
+            volumes: Default::default(),
+            extensions: Default::default(),
         }
     }
 

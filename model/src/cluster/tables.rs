@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::Cluster;
 use crate::cluster::attached::AttachedContainer;
 use crate::cluster::recent_calls::RecentCalls;
+use crate::cluster::volumes::VolumeRecords;
 use crate::id::{FileObjectId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::network::Network;
 use crate::network::encryption::EncryptionScope;
@@ -100,6 +101,12 @@ impl Tables {
         task.is_live()
             && task.status.state == TaskState::Running
             && (is_per_node || !self.is_lost(task))
+    }
+
+    pub fn volume_records(&self) -> &VolumeRecords {
+        static NONE: VolumeRecords =
+            VolumeRecords { moves: Vec::new(), outdated: Vec::new(), lost: Vec::new() };
+        self.cluster.as_ref().map_or(&NONE, |cluster| &cluster.volumes)
     }
 
     /// Returns the secrets, or the configs, by id.

@@ -8,7 +8,7 @@ pub(super) const LAST_NODE: &str = "swarmnet.slot.node";
 pub(super) const REPLACES: &str = "swarmnet.slot.replaces";
 const EXTENSION: &str = "swarmnet.extension.";
 
-/// Returns a user's labels for a task or a node, without those that decoding would take for fields.
+/// Returns a user's labels for a task, a node or the swarm, without those that decoding would take for fields.
 pub fn without_reserved(labels: &Labels) -> Labels {
     let mut labels = labels.clone();
     labels.retain(|name, _| {

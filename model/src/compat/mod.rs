@@ -5,6 +5,7 @@
 //! No other module knows these forms.
 //!
 //! ```text
+//!   Cluster::volumes, extensions          labels of the swarm
 //!   Task::slot_facts, extensions          labels of the service
 //!   Node::volume_uses, extensions         labels of the node
 //!   NodeDescription::volumes, level, …    plugins
@@ -14,6 +15,7 @@
 //!
 //! Stays true: decoding an encoded object gives the same object, or managers would have different tables.
 
+mod cluster;
 mod labels;
 mod node;
 mod reason;

@@ -24,12 +24,13 @@ const TASK_CODES: [(TaskReason, &str); 12] = [
     (TaskReason::NodeLost, " [node-lost]"),
 ];
 
-const NODE_CODES: [(NodeReason, &str); 5] = [
+const NODE_CODES: [(NodeReason, &str); 6] = [
     (NodeReason::Left, " [left]"),
     (NodeReason::Moving, " [moving]"),
     (NodeReason::LeftOut, " [left-out]"),
     (NodeReason::Overdue, " [overdue]"),
     (NodeReason::Silent, " [silent]"),
+    (NodeReason::Restored, " [restored]"),
 ];
 
 /// Parts of the engine's errors for an image that cannot be pulled.

@@ -4,6 +4,7 @@
 //! reports it on the own disk: a volume that was created beforehand may be shared storage.
 
 use crate::cluster::tables::Tables;
+use crate::cluster::volumes::{MovePhase, VolumeMove};
 use crate::id::NodeId;
 use crate::labels::{self, STICKY_VOLUMES_LABEL};
 use crate::node::Node;
@@ -33,6 +34,12 @@ pub enum Affinity {
 /// True for a name that the engine has chosen.
 pub fn is_anonymous(name: &str) -> bool {
     name.len() == ANONYMOUS_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// True for a name that the engine accepts, and that is therefore safe in a path.
+pub fn is_valid_name(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
 }
 
 /// Returns the mounts of named volumes without a driver and without options.
@@ -72,6 +79,13 @@ pub fn of_task(task: &Task) -> impl Iterator<Item = (String, &Mount)> {
 /// Returns the names of the volumes that a task may write.
 pub fn written_by(task: &Task) -> impl Iterator<Item = String> {
     of_task(task).filter(|(_, mount)| !mount.read_only).map(|(name, _)| name)
+}
+
+/// Returns the move that keeps the task from running.
+pub fn holding_move<'t>(tables: &'t Tables, task: &Task) -> Option<&'t VolumeMove> {
+    let mut holding =
+        tables.volume_records().moves.iter().filter(|it| it.phase != MovePhase::Copying);
+    holding.find(|it| of_task(task).any(|(name, _)| it.volumes.contains(&name)))
 }
 
 /// True if no other replica has this volume: the service has one replica, or a volume per slot. A task

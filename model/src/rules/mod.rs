@@ -4,6 +4,7 @@ pub mod databases;
 mod feature_gate;
 pub mod known_labels;
 pub mod local_volumes;
+pub mod service_volumes;
 pub mod up_to_date;
 pub mod update_rules;
 pub mod warnings;

@@ -119,6 +119,6 @@ mod tests {
         let counts = |now| record.failures(at(now)).map(|(_, count)| count).collect::<Vec<_>>();
         assert_eq!(counts(101), [6, 1]);
         assert_eq!(counts(310), [1]);
-        assert_eq!(counts(400), []);
+        assert!(counts(400).is_empty());
     }
 }

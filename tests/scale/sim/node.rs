@@ -74,6 +74,7 @@ async fn session(
         ..NodeDescription::default()
     };
     let request = v1::SessionRequest {
+        writers: Vec::new(),
         description: document::encode(&description),
         advertise_addr: node_addr(at).to_string(),
     };

@@ -55,6 +55,11 @@ fn history_is_kept_as_far_as_it_is_asked_for() {
 }
 
 #[test]
+fn tasks_follow_moved_volumes_and_lost_ones_are_named() {
+    check(expect_file!["scenarios/volume_moves.txt"]);
+}
+
+#[test]
 fn no_task_starts_on_the_wrong_copy_of_its_volume() {
     check(expect_file!["scenarios/volumes.txt"]);
 }

@@ -1,0 +1,80 @@
+//! Events of scenarios about the records of volumes: steps of a move, removed nodes, a restore.
+
+use swarmnet_model::{Call, MoveId, NodeId, NodeReason, NodeState, NodeStatus, VolumeCall};
+use swarmnet_proto::v1::VolumeWriter;
+
+use super::World;
+use crate::control::changes_of;
+use crate::dispatcher::restored;
+use crate::store::Change;
+
+impl World {
+    /// Carries out the words after `volume`; returns a refusal, or the records.
+    pub(super) fn volume_event(&mut self, words: &[&str]) -> String {
+        let (id, node) = (MoveId::generate(&mut || 1), NodeId::from_text);
+        let call = match *words {
+            ["begin", volume, from, to] => Call::Volume(VolumeCall::Begin {
+                volume: volume.into(),
+                from: node(from),
+                to: node(to),
+            }),
+            ["renew"] => Call::Volume(VolumeCall::Renew(id)),
+            ["stop"] => Call::Volume(VolumeCall::Stop(id)),
+            ["commit"] => Call::Volume(VolumeCall::Commit(id)),
+            ["abort"] => Call::Volume(VolumeCall::Abort(id)),
+            ["accept", volume] => Call::Volume(VolumeCall::AcceptLoss { volume: volume.into() }),
+            ["lose", id] => Call::RemoveNode { id: node(id), force: true },
+            _ => return self.volume_fact(words),
+        };
+        match changes_of(&self.tables, &call, self.now, &mut || 1) {
+            Ok(changes) => self.write(changes),
+            Err(refusal) => return format!("{}\n", refusal.message),
+        }
+        String::new()
+    }
+
+    fn volume_fact(&mut self, words: &[&str]) -> String {
+        let changes = match *words {
+            ["records"] => return self.volume_lines(),
+            ["copy", volume, id] => {
+                let id = NodeId::from_text(id);
+                let mut description = self.tables.nodes[&id].description.clone().unwrap();
+                description.volumes.local.insert(volume.into());
+                vec![Change::DescribeNode { id, description: Box::new(description) }]
+            }
+            ["restore"] => {
+                Vec::from_iter(self.tables.nodes.values().map(|node| Change::SetNodeStatus {
+                    id: node.id.clone(),
+                    status: NodeStatus::with_reason(
+                        NodeState::Unknown,
+                        NodeReason::Restored,
+                        node.status.addr,
+                    ),
+                }))
+            }
+            ["written", volume, id] => {
+                let writer = VolumeWriter {
+                    volume: volume.into(),
+                    task_id: "unknown".into(),
+                    created_at: self.now.0,
+                };
+                restored::volumes(&self.tables, &NodeId::from_text(id), &[writer], self.now)
+            }
+            _ => panic!("no such event: volume {words:?}"),
+        };
+        self.write(changes);
+        String::new()
+    }
+
+    fn volume_lines(&self) -> String {
+        let records = self.tables.volume_records();
+        let moves = records.moves.iter().map(|it| format!("{:?} {:?}\n", it.phase, it.volumes));
+        let outdated = records
+            .outdated
+            .iter()
+            .map(|it| format!("{} on {} is outdated by {}\n", it.volume, it.node, it.successor));
+        let lost =
+            records.lost.iter().map(|it| format!("{} is lost with {}\n", it.volume, it.hostname));
+        moves.chain(outdated).chain(lost).collect()
+    }
+}

@@ -1,0 +1,117 @@
+//! Pure: the swarm's records about local volumes: moves, outdated copies, and volumes lost with their nodes.
+//!
+//! ```text
+//!   Begin ─► Copying ─ Stop ─► Stopping ─ scheduler ─► Stopped ─ Commit ─► the source's copies are outdated
+//!               └──────────────────┴──────────────────────┴─ Abort, or no renewal ─► nothing has changed
+//! ```
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::Timestamp;
+use crate::id::{MoveId, NodeId};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct VolumeRecords {
+    pub moves: Vec<VolumeMove>,
+    pub outdated: Vec<OutdatedCopy>,
+    /// The oldest first.
+    pub lost: Vec<LostVolume>,
+}
+
+/// Move of volumes that tasks use together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct VolumeMove {
+    pub id: MoveId,
+    pub volumes: BTreeSet<String>,
+    pub from: NodeId,
+    pub to: NodeId,
+    pub phase: MovePhase,
+    /// Time of the last call of the manager that copies.
+    pub renewed_at: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MovePhase {
+    /// The users of the volumes run.
+    Copying,
+    /// The users are told to stop, and new ones get no node.
+    Stopping,
+    /// No task has the volumes at either node, and the scheduler has no assignment under way.
+    Stopped,
+}
+
+/// Copy of a volume that no task gets, because the volume has gone on elsewhere.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OutdatedCopy {
+    pub volume: String,
+    pub node: NodeId,
+    /// Node with the present copy.
+    pub successor: NodeId,
+    /// Time after the creation of all tasks that have used this copy.
+    pub since: Timestamp,
+}
+
+/// Volume whose last writer was on a node that has been removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LostVolume {
+    pub volume: String,
+    pub hostname: String,
+}
+
+/// Write request about volumes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VolumeCall {
+    /// Begins the move of a volume, and of those that its users write. The reply has the id.
+    Begin {
+        volume: String,
+        from: NodeId,
+        to: NodeId,
+    },
+    Renew(MoveId),
+    Stop(MoveId),
+    Commit(MoveId),
+    Abort(MoveId),
+    /// Ends the fault about a lost volume.
+    AcceptLoss {
+        volume: String,
+    },
+}
+
+impl VolumeRecords {
+    pub fn find(&self, id: &MoveId) -> Option<&VolumeMove> {
+        self.moves.iter().find(|it| it.id == *id)
+    }
+
+    pub fn move_of(&self, volume: &str) -> Option<&VolumeMove> {
+        self.moves.iter().find(|it| it.volumes.contains(volume))
+    }
+
+    /// Returns the node with the present copy, if that of `node` is outdated.
+    pub fn successor(&self, volume: &str, node: &NodeId) -> Option<&NodeId> {
+        let copy = self.outdated.iter().find(|it| it.volume == volume && it.node == *node);
+        copy.map(|it| &it.successor)
+    }
+
+    /// Notes that the copy of `to` takes the place of the copy of `from`.
+    pub fn outdate(&mut self, volume: &str, [from, to]: [&NodeId; 2], since: Timestamp) {
+        self.outdated.retain(|it| it.volume != volume || ![from, to].contains(&&it.node));
+        for older in
+            self.outdated.iter_mut().filter(|it| it.volume == volume && it.successor == *from)
+        {
+            older.successor = to.clone();
+        }
+        let (volume, node, successor) = (volume.to_owned(), from.clone(), to.clone());
+        self.outdated.push(OutdatedCopy { volume, node, successor, since });
+    }
+
+    pub fn loss_of(&self, volume: &str) -> Option<&LostVolume> {
+        self.lost.iter().find(|it| it.volume == volume)
+    }
+}
