@@ -121,6 +121,17 @@ impl Mover {
         }
         let is_paused = may_wait && !warnings.is_empty() && began.elapsed() > TIMED_OUT;
         ensure!(!is_paused, "standalone containers wait for the end of the pause");
+        // An engine that has just started, or whose managers have no leader yet, knows no swarm network.
+        let lacks_network = |warning: &String| {
+            progress
+                .plain_endpoints
+                .iter()
+                .any(|it| warning.contains(&format!("network {} not found", it.network)))
+        };
+        ensure!(
+            !may_wait || !warnings.iter().any(lacks_network),
+            "standalone containers wait for the networks of the swarm"
+        );
         warnings.extend(
             before
                 .bound_to_swarmnet()

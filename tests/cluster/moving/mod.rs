@@ -7,5 +7,5 @@ pub(crate) mod firewall;
 pub(crate) mod keys;
 pub(crate) mod obstacles;
 pub(crate) mod outage;
-mod standalone;
+pub(crate) mod standalone;
 pub(crate) mod whole;

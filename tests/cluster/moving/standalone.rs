@@ -1,7 +1,9 @@
 //! Standalone containers on node01, through a move and back.
 
+use swarmnet_tests::harness::engine::Engine;
+
 use super::docker_swarm::DockerSwarm;
-use crate::lab::{SLEEPER, assert_contains};
+use crate::lab::{SLEEPER, assert_contains, wait_for};
 
 const LATER: &str = "docker run -d --name later --network shared -p 7002:80 whoami";
 
@@ -37,4 +39,24 @@ pub(super) fn after_way_back(swarm: &DockerSwarm) {
     assert_contains(&swarm.0.curl("client", "http://node01:7001/"), "Hostname");
     swarm.line("node01", "docker exec watcher timeout 5 wget -qO - http://10.79.0.200/");
     swarm.line("node01", &format!("docker rm -f later; {LATER}"));
+}
+
+/// node01 returns long after its manager, while the swarm is paused for node02: its first try gets no swarm network.
+pub(crate) fn wait_for_their_networks_on_the_way_back(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-late", &[]);
+    create(swarm);
+    swarm.create_database("node02");
+    swarm.get_ready(&["node01", "node02"]);
+    swarm.line("master", "swarmnet move --yes");
+    swarm.go_back_on("master");
+    let nodes = || swarm.try_line("master", "docker node ls").stdout;
+    wait_for("both workers are down", || nodes().matches("Down").count() == 2);
+    swarm.go_back_on("node01");
+    wait_for("a first try", || {
+        let log = swarm.0.lab_ok(&["logs", "node01", "daemon"]);
+        log.contains("standalone containers wait") || log.contains("does not start")
+    });
+    swarm.go_back_on("node02");
+    swarm.0.await_page("client", "http://node01:7001/");
+    swarm.0.stop();
 }
