@@ -111,9 +111,6 @@ fn refuse_unsupported(wanted: &SwarmSpec) -> Result<(), ApiError> {
     if !wanted.ca.external_cas.is_empty() {
         return Err(ApiError::unsupported("external certificate authorities are"));
     }
-    if wanted.raft.keep_old_snapshots.is_some_and(|count| count > 0) {
-        return Err(ApiError::unsupported("keeping old snapshots is"));
-    }
     Ok(())
 }
 
@@ -288,6 +285,12 @@ mod tests {
                 "EncryptionConfig": {"AutoLockManagers": false},
             })
         );
+    }
+
+    #[test]
+    fn the_number_of_old_snapshots_is_accepted_and_shown() {
+        let spec = read(json!({"Raft": {"KeepOldSnapshots": 3}}), &ClusterSpec::default()).unwrap();
+        assert_eq!(render_spec(&spec)["Raft"]["KeepOldSnapshots"], 3);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use swarmnet_model::{
 use super::answers::{DockerAnswers, body, document, id, list, text, time};
 use crate::convert::{node, swarm};
 use crate::error::ApiError;
-use crate::json::{strip, typed};
+use crate::json::typed;
 
 pub(super) fn cluster(answers: &DockerAnswers, store: &DockerStore) -> Result<Cluster, ApiError> {
     let old = &answers.swarm;
@@ -30,9 +30,7 @@ pub(super) fn cluster(answers: &DockerAnswers, store: &DockerStore) -> Result<Cl
     let token = |role: &str| SecretText::new(text(&old["JoinTokens"][role]));
     let tokens = JoinTokens { worker: token("Worker"), manager: token("Manager") };
     let mut cluster = Cluster::new(ClusterId::from_text(id(old)), root_ca, tokens);
-    let mut spec = document::<swarm::SwarmSpec>(&old["Spec"])?;
-    // A setting of Docker's own files.
-    strip(&mut spec, "Raft.KeepOldSnapshots");
+    let spec = document::<swarm::SwarmSpec>(&old["Spec"])?;
     cluster.spec = swarm::spec(spec, &ClusterSpec::default())?;
     cluster.created_at = time(&old["CreatedAt"]);
     cluster.unlock_key.clone_from(&answers.unlock_key);
