@@ -12,6 +12,17 @@ use crate::engine::image_store::CONTAINERD_FOLDER;
 /// Default folder of the Docker Engine for images and containers.
 const ENGINE_FOLDER: &str = "/var/lib/docker";
 
+/// Free bytes of a disk below which writes fail soon.
+pub(super) const DISK_FULL: u64 = 50 << 20;
+
+/// Returns a sentence about the disk of a directory if that is full.
+pub fn full_disk(path: &Path) -> Option<String> {
+    let found = statvfs(path).ok()?;
+    let is_full = found.blocks_available() * found.fragment_size() < DISK_FULL
+        || found.files() > 0 && found.files_available() == 0;
+    is_full.then(|| format!("the disk of {} is full", path.display()))
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct DiskSpace {
     pub(super) path: PathBuf,

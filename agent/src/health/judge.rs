@@ -4,15 +4,13 @@ use std::net::IpAddr;
 
 use swarmnet_model::diagnostics::health::Alert;
 
-use super::disk_space::DiskSpace;
+use super::disk_space::{DISK_FULL, DiskSpace};
 use crate::wiring::plane_state::{Dropped, OwnedPort, PlaneState};
 
 /// Clock difference in seconds up to which no alert is raised.
 const CLOCK_S_MAX: i64 = 10;
 /// Clock difference in seconds above which certificates may count as expired, or as not yet valid.
 const CLOCK_S_BROKEN: i64 = 600;
-/// Free bytes of a disk below which writes fail soon.
-const DISK_FULL: u64 = 50 << 20;
 const DISK_LOW: u64 = 1 << 30;
 /// Number of files that a disk can still take, below which the disk counts as full, whatever its
 /// free space.

@@ -31,6 +31,7 @@ use crate::managers::received_view::ReceivedView;
 use crate::managers::task_reports::Reporter;
 use crate::wiring::Wiring;
 use disk_space::DiskSpace;
+pub use disk_space::full_disk;
 use judge::{NodeObservations, judge};
 
 /// Time between two looks at the data plane: a pass in progress ends in that time, and ongoing

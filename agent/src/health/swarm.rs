@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::{Code, Response};
 
-use super::Checkup;
+use super::{Checkup, full_disk};
 use crate::managers::{Client, KnownManagers};
 
 /// Longest wait for the leader, which asks all nodes and may be busy with another test.
@@ -44,7 +44,14 @@ pub(crate) async fn health(
         Err(_) => {}
     }
     let (mut alerts, silent) = tokio::join!(own.alerts(None), silent(managers.addresses()));
-    alerts.insert(0, without_leader(&own.hostname, &silent, problem));
+    let mut missing = without_leader(&own.hostname, &silent, problem);
+    if let Some(full) = full_disk(&own.state_dir) {
+        missing.remedy = format!(
+            "{full}, and a manager cannot lead without room: docker system prune. If that is not enough: {}",
+            missing.remedy
+        );
+    }
+    alerts.insert(0, missing);
     Health { alerts, ..Health::default() }
 }
 

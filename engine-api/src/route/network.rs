@@ -221,7 +221,11 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
     let pruned: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     let mut names: Vec<Value> = pruned["NetworksDeleted"].as_array().cloned().unwrap_or_default();
     if x.app.control.local_node().is_manager {
-        names.extend(prune_swarm(&x.app, &filters).await?);
+        // `docker system prune` ends at the first error, and a full disk leaves a swarm without a leader.
+        match prune_swarm(&x.app, &filters).await {
+            Ok(pruned) => names.extend(pruned),
+            Err(error) => tracing::warn!(error = error.message(), "swarm networks not pruned"),
+        }
     }
     reply::ok(&json!({"NetworksDeleted": (!names.is_empty()).then_some(names)}))
 }
