@@ -16,12 +16,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Availability, Call, CallError, ClusterSpec, Health,
     LocalNetworks, LogLine, LogOptions, LogSelector, NetworkId, NodeId, NodePort, Reply, RootCa,
     SecretText, Tables, TaskId, Timestamp,
 };
 use tokio::io::DuplexStream;
+use tokio::net::UnixStream;
 
 /// Swarm membership of this node, as shown by `Swarm:` of `/_ping` and by `LocalNodeState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,6 +174,12 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// # Errors
     /// Docker's text on a worker; the node cannot be reached.
     async fn connect_to(&self, node: &NodeId) -> Result<DuplexStream, CallError>;
+
+    /// Carries out a manager's order about this node's volumes; the order names the type of the answer.
+    async fn volume_order(&self, order: VolumeOrder) -> Result<Value, CallError>;
+
+    /// Begins this node's part of a pass over a volume, and returns the connection with that part.
+    async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError>;
 
     /// Returns the cluster's events, with stored events since a time if given; `None` on a node
     /// that is no manager.

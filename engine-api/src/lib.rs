@@ -36,6 +36,7 @@ mod log;
 mod metrics;
 pub mod migrate;
 mod network_name;
+mod other_node;
 mod page;
 mod page_cache;
 mod passthrough;
@@ -53,6 +54,7 @@ mod tls_info;
 mod trace;
 mod traffic_rates;
 mod version;
+mod volumes;
 
 pub use app::EngineConfig;
 pub use control_plane::{

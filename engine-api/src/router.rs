@@ -26,6 +26,7 @@ use crate::route::{
 };
 use crate::trace;
 use crate::version::{ApiVersion, negotiate};
+use crate::volumes;
 
 const DELETE: &str = "DELETE";
 const GET: &str = "GET";
@@ -117,6 +118,11 @@ async fn swarm_itself(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "look"]) => trace::look(x).await,
         (POST, ["swarm", "trace"]) => trace::trace(x).await,
         (POST, ["swarm", "bundle"]) => bundle::answer(x).await,
+        (GET, ["swarm", "volumes"]) => volumes::list(x).await,
+        (POST, ["swarm", "volumes", "move"]) => volumes::move_volumes(x).await,
+        (POST, ["swarm", "volumes", "accept"]) => volumes::accept_loss(x).await,
+        (POST, ["swarm", "volumes", "order"]) => volumes::answer_order(x).await,
+        (POST, ["swarm", "volumes", "pass"]) => volumes::answer_pass(x).await,
         (POST, ["swarm", "update"]) => swarm::update(x).await,
         (GET, ["swarm", "unlockkey"]) => swarm::unlock_key(x).await,
         (POST, ["swarm", "unlock"]) => swarm::unlock(x).await,

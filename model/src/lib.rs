@@ -37,6 +37,7 @@ pub mod template;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod view;
+pub mod volume_move;
 
 pub use clock::{Clock, Timestamp};
 pub use cluster::attached::{

@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::load::load;
+use swarmnet_agent::health::full_disk;
 use swarmnet_engine_api::{
     ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
     RestoreRequest, SwarmEvents,
@@ -19,20 +20,24 @@ use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
     LogOptions, LogSelector, NetworkId, NodeId, NodePort, Reply, Role, SecretText, Tables, TaskId,
     Timestamp,
 };
 use tokio::io::DuplexStream;
+use tokio::net::UnixStream;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
 
 use crate::clock::SystemClock;
+use crate::config::Config;
 use crate::metrics;
 use crate::migrate::inspector::Inspector;
 use crate::migrate::replicas;
 use crate::node::{LocalAgent, Request, Status, texts};
+use crate::volumes::Volumes;
 
 /// Directories of the data plane's maps and of the node's state.
 #[derive(Clone)]
@@ -45,6 +50,7 @@ pub(crate) struct NodeDirectories {
 pub(crate) struct NodeControl {
     directories: NodeDirectories,
     inspector: Inspector,
+    volumes: Volumes,
     requests: mpsc::Sender<Request>,
     status: watch::Receiver<Status>,
 }
@@ -52,11 +58,12 @@ pub(crate) struct NodeControl {
 impl NodeControl {
     pub(crate) fn new(
         directories: NodeDirectories,
-        inspector: Inspector,
+        config: &Config,
         requests: mpsc::Sender<Request>,
         status: watch::Receiver<Status>,
     ) -> Self {
-        Self { directories, inspector, requests, status }
+        let (inspector, volumes) = (Inspector::new(config), Volumes::new(&config.engine));
+        Self { directories, inspector, volumes, requests, status }
     }
 
     /// Returns a copy, because a borrow is a lock and must not be held while reading further
@@ -88,6 +95,23 @@ impl NodeControl {
     /// Docker's text outside a swarm.
     fn agent(&self) -> Result<Arc<LocalAgent>, CallError> {
         self.status().agent.ok_or_else(texts::no_swarm)
+    }
+
+    /// Adds this node's full disk to an error that it can cause.
+    fn with_cause(&self, mut error: CallError) -> CallError {
+        let may_be_the_disk = matches!(
+            error.code,
+            Code::NoLeader | Code::DeadlineExceeded | Code::Unavailable | Code::Internal
+        );
+        if let Some(full) =
+            may_be_the_disk.then(|| full_disk(&self.directories.state_dir)).flatten()
+        {
+            error.message = format!(
+                "{} On this manager, {full}: make room with `docker system prune`.",
+                error.message
+            );
+        }
+        error
     }
 
     async fn ask<T>(
@@ -140,7 +164,7 @@ impl ControlPlane for NodeControl {
     }
 
     async fn read(&self) -> Result<Arc<Tables>, CallError> {
-        self.manager()?.read().await
+        self.manager()?.read().await.map_err(|error| self.with_cause(error))
     }
 
     fn known_tables(&self) -> Option<Arc<Tables>> {
@@ -159,7 +183,7 @@ impl ControlPlane for NodeControl {
     }
 
     async fn call(&self, call: Call) -> Result<Reply, CallError> {
-        self.manager()?.call(call).await
+        self.manager()?.call(call).await.map_err(|error| self.with_cause(error))
     }
 
     async fn health(&self) -> Result<Health, CallError> {
@@ -170,6 +194,16 @@ impl ControlPlane for NodeControl {
 
     async fn connect_to(&self, node: &NodeId) -> Result<DuplexStream, CallError> {
         self.manager()?.connect_to(node).await
+    }
+
+    async fn volume_order(&self, order: VolumeOrder) -> Result<Value, CallError> {
+        self.agent()?;
+        self.volumes.carry_out(order).await.map_err(|it| unanswered(&*it))
+    }
+
+    async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError> {
+        self.agent()?;
+        self.volumes.begin(pass).await.map_err(|it| unanswered(&*it))
     }
 
     async fn metrics(&self) -> String {

@@ -29,7 +29,6 @@ use crate::docker_socket::DockerSocket;
 use crate::engine;
 use crate::free_memory;
 use crate::migrate::api::Api;
-use crate::migrate::inspector::Inspector;
 use crate::migrate::mover::Mover;
 use crate::node::Node;
 use crate::page;
@@ -82,8 +81,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     tasks.spawn(Mover::new(&config, requests.clone(), status.clone()).run(stop.clone()));
     let directories =
         NodeDirectories { bpffs: config.bpffs.clone(), state_dir: config.state_dir.clone() };
-    let control =
-        Arc::new(NodeControl::new(directories, Inspector::new(&config), requests, status));
+    let control = Arc::new(NodeControl::new(directories, &config, requests, status));
     if let Some(addr) = config.metrics_addr {
         match TcpListener::bind(addr).await {
             Ok(listener) => {

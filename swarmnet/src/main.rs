@@ -44,6 +44,7 @@ mod telemetry;
 mod unix_socket;
 mod version;
 mod visitors;
+mod volumes;
 
 use std::process::ExitCode;
 

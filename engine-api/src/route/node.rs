@@ -49,7 +49,7 @@ pub(crate) async fn remove(x: Exchange, id: &str) -> Answer {
 }
 
 /// Returns the node that a reference means: id, short or full host name, unique id prefix.
-pub(super) fn find<'a>(tables: &'a Tables, reference: &str) -> Result<&'a Node, CallError> {
+pub(crate) fn find<'a>(tables: &'a Tables, reference: &str) -> Result<&'a Node, CallError> {
     let named = tables
         .nodes
         .values()

@@ -6,22 +6,15 @@ use std::time::Duration;
 
 use futures::stream::iter;
 use futures::{Stream, StreamExt as _};
-use http::header::{CONTENT_TYPE, HOST, HeaderValue};
-use http::{Method, Request, StatusCode};
-use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::{Node, NodeId, NodeState};
 use tokio::time::timeout;
 
 use crate::app::App;
-use crate::body::{BoxError, collect, full};
-use crate::engine::exchange;
 use crate::error::ApiError;
+use crate::other_node;
 
-/// Bytes of an answer; even the traffic of a large node needs less.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
 const NODES_ASKED_AT_ONCE: usize = 16;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -34,14 +27,12 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     node: &NodeId,
     question: &Question,
 ) -> Result<T, ApiError> {
-    let answer = if app.control.local_node().node_id.as_ref() == Some(node) {
-        app.control.look(question.clone()).await?
+    let answer = if other_node::is_other(app, node) {
+        other_node::post(app, node, "/swarm/look", question).await?
     } else {
-        ask_other(app, node, question).await?
+        app.control.look(question.clone()).await?
     };
-    serde_json::from_value(answer).map_err(|error| {
-        ApiError::unavailable(format!("node {node} has another version of swarmnet: {error}"))
-    })
+    other_node::typed(node, answer)
 }
 
 /// Asks several nodes, and yields each host name with the answer; `None` for a node that is down,
@@ -59,25 +50,4 @@ pub(crate) fn ask_each<T: DeserializeOwned>(
         (node.hostname().to_owned(), answer.and_then(Result::ok))
     });
     answers.buffered(NODES_ASKED_AT_ONCE)
-}
-
-async fn ask_other(app: &App, node: &NodeId, question: &Question) -> Result<Value, ApiError> {
-    let away =
-        |error: BoxError| ApiError::unavailable(format!("node {node} does not answer: {error}"));
-    let body = serde_json::to_vec(question).map_err(|error| away(error.into()))?;
-    let mut request = Request::new(full(body));
-    *request.method_mut() = Method::POST;
-    *request.uri_mut() = http::Uri::from_static("/swarm/look");
-    request.headers_mut().insert(HOST, HeaderValue::from_static("docker"));
-    request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    let stream = app.control.connect_to(node).await?;
-    let answer = exchange(stream, request, &app.tracker).await.map_err(|e| away(e.into()))?;
-    let status = answer.response.status();
-    let body = answer.response.into_body().map_err(BoxError::from);
-    let bytes = collect(body, ANSWER_BYTES_MAX).await.map_err(away)?;
-    let answer: Value = serde_json::from_slice(&bytes).map_err(|error| away(error.into()))?;
-    if status == StatusCode::OK {
-        return Ok(answer);
-    }
-    Err(ApiError::new(status, answer["message"].as_str().unwrap_or("no reason given")))
 }

@@ -17,6 +17,7 @@ use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::view::{Backend, NetworkItem, NetworkShown, Peer};
+use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedEndpoint, AttachedNetworks, Attachment, Call, CallError, ClusterId,
     ClusterSpec, Code, DesiredState, Health, LocalNetwork, LocalNetworks, LogLine, LogOptions,
@@ -253,6 +254,14 @@ impl ControlPlane for FakeControl {
     }
 
     async fn hand_over(&self) {}
+
+    async fn volume_order(&self, _order: VolumeOrder) -> Result<Value, CallError> {
+        Err(CallError::api(Code::NotFound, "a test has no volumes"))
+    }
+
+    async fn volume_pass(&self, _pass: VolumePass) -> Result<tokio::net::UnixStream, CallError> {
+        Err(CallError::api(Code::NotFound, "a test has no volumes"))
+    }
 
     async fn look(&self, _question: Question) -> Result<Value, CallError> {
         Err(CallError::api(Code::NotFound, "a test has no data plane"))

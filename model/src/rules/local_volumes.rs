@@ -126,6 +126,11 @@ pub fn service_affinity(spec: &ServiceSpec, tables: &Tables) -> Affinity {
 }
 
 impl Node {
+    /// Returns the local volumes that the node has reported.
+    pub fn volumes(&self) -> impl Iterator<Item = &str> {
+        self.description.iter().flat_map(|it| &it.volumes.local).map(String::as_str)
+    }
+
     /// True if the node has reported this local volume.
     pub fn has_volume(&self, name: &str) -> bool {
         self.description.as_ref().is_some_and(|it| it.volumes.local.contains(name))

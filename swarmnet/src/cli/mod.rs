@@ -13,6 +13,7 @@ mod port;
 mod reference_tests;
 mod settings;
 mod setup;
+mod volume;
 
 use std::path::PathBuf;
 
@@ -34,6 +35,7 @@ pub(crate) use policy::{PolicyAction, SwarmFlowsArgs};
 pub(crate) use port::PortAction;
 pub(crate) use settings::{NamedSetting, SettingsAction, SettingsArgs};
 pub(crate) use setup::SetupArgs;
+pub(crate) use volume::{VolumeAction, VolumeMoveArgs};
 
 /// Docker Swarm mode with an eBPF data plane.
 ///
@@ -120,6 +122,14 @@ pub(crate) enum Command {
     /// List or change the settings of the swarm, on a manager
     #[command(after_help = "Example:\n  swarmnet settings\n  swarmnet settings set rebalance true")]
     Settings(SettingsArgs),
+    /// List the local volumes of services, or move them to another node, on a manager
+    #[command(
+        after_help = "Example:\n  swarmnet volume ls\n  swarmnet volume move shop_data node03"
+    )]
+    Volume {
+        #[command(subcommand)]
+        action: VolumeAction,
+    },
     /// Write all objects of the swarm into one sealed file
     ///
     /// Services, networks, secrets, configs and the keys of the swarm, as they are at this moment. Run it on a

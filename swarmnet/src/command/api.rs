@@ -1,6 +1,6 @@
 //! Sends a request to this node's daemon through the API socket.
 
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use swarmnet_model::limits::MEMBERSHIP_CALL;
 const PATIENCE: Duration = MEMBERSHIP_CALL.saturating_add(Duration::from_secs(15));
 /// Most bytes of an answer; all objects of a large cluster take less.
 const ANSWER_BYTES_MAX: u64 = 1 << 30;
+const JSON: &str = "Content-Type: application/json\r\n";
 
 #[derive(Deserialize)]
 struct ErrorAnswer {
@@ -58,7 +59,33 @@ pub(super) fn ask_json<T: DeserializeOwned>(
     request: &str,
     body: &impl Serialize,
 ) -> anyhow::Result<T> {
-    send(socket, request, "Content-Type: application/json\r\n", &serde_json::to_vec(body)?)
+    send(socket, request, JSON, &serde_json::to_vec(body)?)
+}
+
+/// Calls the daemon like [`ask_json`], and returns each line of the answer as it arrives, without a time limit.
+pub(super) fn follow<T: DeserializeOwned>(
+    socket: &Path,
+    request: &str,
+    body: &impl Serialize,
+) -> anyhow::Result<impl Iterator<Item = anyhow::Result<T>>> {
+    let body = serde_json::to_vec(body)?;
+    let mut stream =
+        open(socket, request, JSON, body.len(), PATIENCE).with_context(|| asking(socket))?;
+    stream.write_all(&body)?;
+    let (mut answer, mut head) = (BufReader::new(stream.take(ANSWER_BYTES_MAX)), Vec::new());
+    while !head.ends_with(b"\r\n\r\n")
+        && answer.read_until(b'\n', &mut head).with_context(|| asking(socket))? > 0
+    {}
+    if understand::<()>(&head).is_err() {
+        answer.read_to_end(&mut head)?;
+        understand::<()>(&head)?;
+    }
+    answer.get_ref().get_ref().set_read_timeout(None)?;
+    Ok(answer.lines().map_while(Result::ok).map(|line| Ok(serde_json::from_str(&line)?)))
+}
+
+fn asking(socket: &Path) -> String {
+    format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
 }
 
 fn send<T: DeserializeOwned>(
@@ -67,9 +94,8 @@ fn send<T: DeserializeOwned>(
     headers: &str,
     body: &[u8],
 ) -> anyhow::Result<T> {
-    let answer = exchange(socket, request, headers, body, PATIENCE).with_context(|| {
-        format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
-    })?;
+    let answer =
+        exchange(socket, request, headers, body, PATIENCE).with_context(|| asking(socket))?;
     understand(&answer)
 }
 
@@ -82,14 +108,7 @@ fn exchange(
     body: &[u8],
     patience: Duration,
 ) -> io::Result<Vec<u8>> {
-    let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(patience))?;
-    stream.set_write_timeout(Some(patience))?;
-    let length = body.len();
-    write!(
-        stream,
-        "{request} HTTP/1.0\r\n{headers}Host: swarmnet\r\nContent-Length: {length}\r\n\r\n"
-    )?;
+    let mut stream = open(socket, request, headers, body.len(), patience)?;
     // A daemon that refuses may not read the whole body; its answer counts.
     let sent = stream.write_all(body);
     let mut answer = Vec::new();
@@ -98,6 +117,24 @@ fn exchange(
         sent.and(read)?;
     }
     Ok(answer)
+}
+
+/// Connects, and writes the head of a request.
+fn open(
+    socket: &Path,
+    request: &str,
+    headers: &str,
+    length: usize,
+    patience: Duration,
+) -> io::Result<UnixStream> {
+    let mut stream = UnixStream::connect(socket)?;
+    stream.set_read_timeout(Some(patience))?;
+    stream.set_write_timeout(Some(patience))?;
+    write!(
+        stream,
+        "{request} HTTP/1.0\r\n{headers}Host: swarmnet\r\nContent-Length: {length}\r\n\r\n"
+    )?;
+    Ok(stream)
 }
 
 /// Returns the JSON body of an HTTP/1.0 answer, or the refusal in it.

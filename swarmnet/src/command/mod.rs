@@ -19,6 +19,7 @@ mod settings;
 mod setup;
 mod status;
 mod version;
+mod volume;
 
 use std::process::ExitCode;
 
@@ -38,6 +39,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
         Command::Port { action } => port::run(&action),
         Command::Flows(args) => flows::run(&args),
         Command::Policy { action } => policy::run(&action),
+        Command::Volume { action } => volume::run(&action),
         Command::Backup(args) => backup::back_up(&args),
         Command::Restore(args) => backup::restore(&args),
         Command::Move(args) => migrate::run(&args),

@@ -94,7 +94,7 @@ impl Api {
     }
 
     /// Removes an object; a missing object is no error.
-    pub(super) async fn delete(&self, path: &str) -> Result<(), ApiFailure> {
+    pub(crate) async fn delete(&self, path: &str) -> Result<(), ApiFailure> {
         unless_missing(self.call(path, delete(&self.socket, path)).await.map(drop))
     }
 

@@ -20,7 +20,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
 use crate::control_plane::{NodeControl, NodeDirectories};
-use crate::migrate::inspector::Inspector;
 use crate::node::Node;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 
@@ -115,7 +114,7 @@ impl TestNode {
             state_dir: dir.path().join("state"),
         };
         let config = Config::without_file(&Default::default()).unwrap();
-        let control = NodeControl::new(directories, Inspector::new(&config), requests, status);
+        let control = NodeControl::new(directories, &config, requests, status);
         Self { dir, port, control, managers, ordered, names, stop, tasks }
     }
 

@@ -1,0 +1,76 @@
+//! Requests of a manager to the API socket of another node, through the relay.
+
+use http::header::{CONTENT_TYPE, HOST, HeaderValue};
+use http::{Method, Request, Response, StatusCode, Uri};
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use swarmnet_model::NodeId;
+
+use crate::app::App;
+use crate::body::{Body, BoxError, collect, full};
+use crate::engine::{EngineAnswer, exchange};
+use crate::error::ApiError;
+
+/// Bytes of an answer; even the traffic of a large node needs less.
+const ANSWER_BYTES_MAX: usize = 16 << 20;
+
+pub(crate) fn is_other(app: &App, node: &NodeId) -> bool {
+    app.control.local_node().node_id.as_ref() != Some(node)
+}
+
+/// Posts JSON to a node, and returns its answer.
+///
+/// # Errors
+/// The node's refusal; 503 if the node cannot be reached.
+pub(crate) async fn post(
+    app: &App,
+    node: &NodeId,
+    path: &'static str,
+    body: &impl Serialize,
+) -> Result<Value, ApiError> {
+    let answer = send(app, node, request(path, body)).await?;
+    read(node, answer.response).await
+}
+
+pub(crate) fn request(path: &'static str, body: &impl Serialize) -> Request<Body> {
+    let mut request = Request::new(full(serde_json::json!(body).to_string()));
+    *request.method_mut() = Method::POST;
+    *request.uri_mut() = Uri::from_static(path);
+    request.headers_mut().insert(HOST, HeaderValue::from_static("docker"));
+    request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    request
+}
+
+pub(crate) async fn send(
+    app: &App,
+    node: &NodeId,
+    request: Request<Body>,
+) -> Result<EngineAnswer, ApiError> {
+    let stream = app.control.connect_to(node).await?;
+    exchange(stream, request, &app.tracker).await.map_err(|error| away(node, error))
+}
+
+/// Reads an answer; any status but 200 is the node's refusal.
+pub(crate) async fn read(node: &NodeId, response: Response<Incoming>) -> Result<Value, ApiError> {
+    let (status, body) = (response.status(), response.into_body().map_err(BoxError::from));
+    let bytes = collect(body, ANSWER_BYTES_MAX).await.map_err(|error| away(node, error))?;
+    let answer: Value = serde_json::from_slice(&bytes).map_err(|error| away(node, error))?;
+    if status == StatusCode::OK {
+        return Ok(answer);
+    }
+    Err(ApiError::new(status, answer["message"].as_str().unwrap_or("no reason given")))
+}
+
+/// Reads a node's answer as the type that belongs to the request.
+pub(crate) fn typed<T: DeserializeOwned>(node: &NodeId, answer: Value) -> Result<T, ApiError> {
+    serde_json::from_value(answer).map_err(|error| {
+        ApiError::unavailable(format!("node {node} has another version of swarmnet: {error}"))
+    })
+}
+
+pub(crate) fn away(node: &NodeId, error: impl std::fmt::Display) -> ApiError {
+    ApiError::unavailable(format!("node {node} does not answer: {error}"))
+}

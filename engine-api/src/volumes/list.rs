@@ -1,0 +1,95 @@
+//! List of the services' local volumes, for `swarmnet volume ls`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::iter;
+use swarmnet_model::rules::service_volumes::ServiceVolumes;
+use swarmnet_model::volume_move::{
+    CopyState, ListedVolume, OtherCopy, VolumeFacts, VolumeOrder, origin,
+};
+use swarmnet_model::{Node, NodeId, NodeState, Tables, TaskState};
+use tokio::time::timeout;
+
+use super::node::order;
+use crate::app::{App, Exchange};
+use crate::reply::{self, Answer};
+
+const NODES_ASKED_AT_ONCE: usize = 16;
+/// Time for all nodes to measure their volumes; sizes that are missing then stay unknown.
+const SIZES_PATIENCE: Duration = Duration::from_secs(15);
+
+pub(crate) async fn list(x: Exchange) -> Answer {
+    let tables = x.app.tables().await?;
+    let mut volumes = listed(&tables);
+    let mut by_node = BTreeMap::<NodeId, Vec<&mut ListedVolume>>::new();
+    for volume in &mut volumes {
+        if tables
+            .nodes
+            .get(&volume.node_id)
+            .is_some_and(|node| node.status.state != NodeState::Down)
+        {
+            by_node.entry(volume.node_id.clone()).or_default().push(volume);
+        }
+    }
+    let asks =
+        Vec::from_iter(by_node.into_iter().map(|(node, volumes)| measure(&x.app, node, volumes)));
+    let _late =
+        timeout(SIZES_PATIENCE, iter(asks).buffer_unordered(NODES_ASKED_AT_ONCE).count()).await;
+    reply::ok(&volumes)
+}
+
+async fn measure(app: &App, node: NodeId, listed: Vec<&mut ListedVolume>) {
+    let volumes = listed.iter().map(|it| it.name.clone()).collect();
+    let facts: BTreeMap<String, VolumeFacts> =
+        order(app, &node, VolumeOrder::Inspect { volumes }).await.unwrap_or_default();
+    for volume in listed {
+        volume.bytes = facts.get(&volume.name).map(|it| it.bytes);
+    }
+}
+
+fn listed(tables: &Tables) -> Vec<ListedVolume> {
+    let (all, records, mut listed) =
+        (ServiceVolumes::of(tables), tables.volume_records(), Vec::new());
+    let mut copies = BTreeMap::<&str, Vec<(&Node, &str, CopyState)>>::new();
+    for (node, name) in
+        tables.nodes.values().flat_map(|node| node.volumes().map(move |name| (node, name)))
+    {
+        let state =
+            records.successor(name, &node.id).map_or(CopyState::Unused, |_| CopyState::Outdated);
+        let (volume, state) = origin(name).unwrap_or((name, state));
+        copies.entry(volume).or_default().push((node, name, state));
+    }
+    for name in all.names() {
+        let mut homes = all.homes(name);
+        homes.sort_by_key(|home| home.hostname());
+        let others = copies.get(name).into_iter().flatten();
+        let others = others
+            .filter(|(node, copy, _)| *copy != name || homes.iter().all(|home| home.id != node.id));
+        let others = Vec::from_iter(others.map(|&(node, name, state)| OtherCopy {
+            name: name.to_owned(),
+            node: node.hostname().to_owned(),
+            state,
+        }));
+        listed.extend(homes.iter().map(|home| {
+            let writers = all
+                .users_on(name, home)
+                .filter(|it| !it.mount.read_only && it.task.status.state == TaskState::Running);
+            let target = records
+                .move_of(name)
+                .filter(|it| it.from == home.id)
+                .and_then(|it| tables.nodes.get(&it.to));
+            ListedVolume {
+                name: name.to_owned(),
+                node: home.hostname().to_owned(),
+                node_id: home.id.clone(),
+                bytes: None,
+                writers: writers.map(|it| it.task.name()).collect(),
+                moving_to: target.map(|it| it.hostname().to_owned()),
+                other_copies: others.clone(),
+            }
+        }));
+    }
+    listed
+}

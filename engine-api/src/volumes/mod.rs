@@ -1,0 +1,12 @@
+//! Routes of `swarmnet volume`. The manager that gets a move leads it, and carries the bytes between the nodes.
+
+mod list;
+mod mover;
+mod node;
+mod pass;
+mod plan;
+mod routes;
+
+pub(crate) use list::list;
+pub(crate) use node::{answer_order, answer_pass};
+pub(crate) use routes::{accept_loss, move_volumes};

@@ -1,0 +1,313 @@
+//! Steps of a move. This manager may die between any two: the move then expires, and the source stays the home.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::TryFutureExt as _;
+use serde::de::DeserializeOwned;
+use swarmnet_model::limits::{CALL_TIMEOUT, VOLUME_MOVE_LEASE};
+use swarmnet_model::volume_move::{
+    IncomingCopy, MoveProgress, VolumeFacts, VolumeOrder, VolumePass, size_text,
+};
+use swarmnet_model::{Call, MoveId, MovePhase, NodeId, NodeState, Tables, VolumeCall, VolumeMove};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::plan::{MovePlan, live_users, not_running, targets};
+use super::{node, pass};
+use crate::app::App;
+use crate::error::ApiError;
+use crate::reply::created_id;
+
+const POLL: Duration = Duration::from_millis(50);
+const REPORT_EVERY: Duration = Duration::from_secs(3);
+/// Longest wait for tasks to stop, and to start, which includes the pull of an image.
+const TASKS_PATIENCE: Duration = Duration::from_secs(600);
+/// Passes after the stop. The first copies, and the second verifies; changed hard links may need a further one.
+const FINAL_PASSES_MAX: usize = 4;
+
+/// Result with a text for the user.
+type Outcome<T = ()> = Result<T, String>;
+
+pub(super) struct Mover<'a> {
+    pub(super) app: &'a App,
+    pub(super) lines: &'a mpsc::Sender<MoveProgress>,
+}
+
+fn text(error: ApiError) -> String {
+    error.message().to_owned()
+}
+
+fn copies(moved: &VolumeMove) -> impl Iterator<Item = IncomingCopy> {
+    moved.volumes.iter().map(|volume| IncomingCopy { volume: volume.clone(), id: moved.id.clone() })
+}
+
+impl Mover<'_> {
+    /// Moves the volumes one after the other; the first failure ends the run.
+    pub(super) async fn run(&self, plan: &MovePlan) -> Outcome {
+        for name in &plan.staying {
+            self.say(format!(
+                "{name} stays: its service is global, or does not follow its volumes"
+            ));
+        }
+        if plan.volumes.is_empty() {
+            self.say(format!("{} has no volume to move", self.host(&plan.from)));
+        }
+        let mut done = Vec::new();
+        for volume in &plan.volumes {
+            if !done.contains(volume) {
+                let moved = self.begin(plan, volume).await?;
+                self.move_group(&moved).await?;
+                done.extend(moved.volumes);
+            }
+        }
+        Ok(())
+    }
+
+    async fn begin(&self, plan: &MovePlan, volume: &str) -> Outcome<VolumeMove> {
+        let mut refusal = format!("no other active node can take volume {volume}");
+        for to in targets(&*self.app.tables().await.map_err(text)?, plan) {
+            let begin =
+                VolumeCall::Begin { volume: volume.to_owned(), from: plan.from.clone(), to };
+            match self.app.ask(Call::Volume(begin)).await.and_then(created_id) {
+                Ok(id) => {
+                    let tables = self.app.tables().await.map_err(text)?;
+                    return Ok(record(&tables, &MoveId::from_text(&id))?.clone());
+                }
+                Err(error) => refusal = text(error),
+            }
+        }
+        Err(refusal)
+    }
+
+    async fn move_group(&self, moved: &VolumeMove) -> Outcome {
+        let (names, from, to) = (
+            Vec::from_iter(moved.volumes.iter().cloned()).join(", "),
+            self.host(&moved.from),
+            self.host(&moved.to),
+        );
+        let users = live_users(&*self.known()?, moved);
+        let copied = tokio::select! {
+            copied = self.copy(moved) => copied,
+            expired = self.renew(moved) => expired,
+            () = self.lines.closed() => Err("the command has ended".to_owned()),
+            () = self.app.cancel.cancelled() => Err("the daemon stops".to_owned()),
+        };
+        let committed = match copied {
+            Ok(()) => self.call(VolumeCall::Commit(moved.id.clone())).await,
+            failed => failed,
+        };
+        if let Err(why) = committed {
+            tracing::warn!(volumes = names, from, to, why, "move of volumes failed");
+            match self.app.cancel.run_until_cancelled(self.abort(moved)).await.flatten() {
+                Some(true) => {}
+                Some(false) => return Err(format!("{names} stays on {from}: {why}")),
+                None => return Err(format!("{why}; `swarmnet volume ls` shows where {names} is")),
+            }
+        }
+        tracing::info!(volumes = names, from, to, "volumes moved");
+        self.say(format!("{names} is on {to}; the copy on {from} is kept as outdated"));
+        let waiting =
+            self.wait(TASKS_PATIENCE, |tables| Ok(not_running(tables, &users, &moved.to)));
+        tokio::select! {
+            started = waiting => started?,
+            () = self.lines.closed() => return Err("the command has ended".to_owned()),
+            () = self.app.cancel.cancelled() => return Err("the daemon stops".to_owned()),
+        }
+        if !users.is_empty() {
+            self.say(format!("the users of {names} run on {to}"));
+        }
+        Ok(())
+    }
+
+    /// Ends the move, and returns whether a commit without an answer has come first; `None` without a leader.
+    async fn abort(&self, moved: &VolumeMove) -> Option<bool> {
+        let aborted = self.call(VolumeCall::Abort(moved.id.clone())).await;
+        for copy in copies(moved) {
+            // The next move to this node removes a copy that is left.
+            let _removed =
+                timeout(CALL_TIMEOUT, self.order::<()>(&moved.to, VolumeOrder::Discard { copy }))
+                    .await;
+        }
+        aborted.ok()?;
+        let tables = self.app.tables().await.ok()?;
+        Some(
+            moved.volumes.iter().all(|name| {
+                tables.volume_records().successor(name, &moved.from) == Some(&moved.to)
+            }),
+        )
+    }
+
+    /// Does all steps before the commit.
+    async fn copy(&self, moved: &VolumeMove) -> Outcome {
+        let (facts, to) = (self.inspect(moved).await?, self.host(&moved.to));
+        let total = facts.values().map(|it| it.bytes).sum();
+        for copy in copies(moved) {
+            self.order::<()>(&moved.to, VolumeOrder::Prepare { copy, bytes: total }).await?;
+        }
+        for (name, facts) in &facts {
+            self.say(format!(
+                "copying {name} ({}) from {} to {to}",
+                size_text(facts.bytes),
+                self.host(&moved.from)
+            ));
+        }
+        self.pass(moved, total).await?;
+        // A writer has changed more during the long first pass than during this one.
+        self.say("copying what has changed meanwhile".to_owned());
+        self.pass(moved, 0).await?;
+        self.say("stopping the users".to_owned());
+        self.call(VolumeCall::Stop(moved.id.clone())).await?;
+        self.wait(TASKS_PATIENCE, |tables| {
+            Ok((record(tables, &moved.id)?.phase != MovePhase::Stopped)
+                .then(|| "the users have not stopped".to_owned()))
+        })
+        .await?;
+        self.say("copying the last changes, and verifying".to_owned());
+        self.settle(moved).await?;
+        for (copy, facts) in copies(moved).zip(self.inspect(moved).await?.into_values()) {
+            let (name, activate) =
+                (copy.volume.clone(), VolumeOrder::Activate { copy, labels: facts.labels });
+            if let Some(older) = self.order::<Option<String>>(&moved.to, activate).await? {
+                self.say(format!("what {name} held on {to} before is kept as {older}"));
+            }
+        }
+        self.wait(CALL_TIMEOUT, |tables| {
+            let is_reported = |name: &String| {
+                tables.nodes.get(&moved.to).is_some_and(|it| it.may_have_volume(name))
+            };
+            Ok((!moved.volumes.iter().all(is_reported))
+                .then(|| format!("{to} has not reported the volume")))
+        })
+        .await
+    }
+
+    /// Returns the facts of all volumes at the source, unless a writer would stay behind.
+    async fn inspect(&self, moved: &VolumeMove) -> Outcome<BTreeMap<String, VolumeFacts>> {
+        let volumes = moved.volumes.iter().cloned().collect();
+        let facts: BTreeMap<String, VolumeFacts> =
+            self.order(&moved.from, VolumeOrder::Inspect { volumes }).await?;
+        if !facts.keys().eq(&moved.volumes) {
+            return Err("a volume has been removed".to_owned());
+        }
+        match facts.values().flat_map(|it| &it.standalone_writers).next() {
+            Some(writer) => {
+                Err(format!("the standalone container {writer} can write there: stop it first"))
+            }
+            None => Ok(facts),
+        }
+    }
+
+    /// Repeats passes until one has compared every byte and found no difference.
+    async fn settle(&self, moved: &VolumeMove) -> Outcome {
+        for _ in 0..FINAL_PASSES_MAX {
+            if self.pass(moved, 0).await? == 0 {
+                return Ok(());
+            }
+        }
+        Err("the copies keep differing: a program still writes, or the target's file system loses attributes".to_owned())
+    }
+
+    /// Makes a pass over each volume, and returns the number of changes. Shows progress if `total` is known.
+    async fn pass(&self, moved: &VolumeMove, total: u64) -> Outcome<u64> {
+        let (sent, mut changes) = (AtomicU64::new(0), 0);
+        let report = async || loop {
+            sleep(REPORT_EVERY).await;
+            if total > 0 {
+                self.show(MoveProgress::Sent {
+                    bytes: sent.load(Ordering::Relaxed).min(total),
+                    total,
+                });
+            }
+        };
+        for copy in copies(moved) {
+            let begin = |node, pass| {
+                node::begin_pass(self.app, node, pass).map_err(move |it| self.about(node, &it))
+            };
+            let (source, target) = tokio::try_join!(
+                begin(&moved.from, VolumePass::Send(copy.clone())),
+                begin(&moved.to, VolumePass::Receive(copy)),
+            )?;
+            changes += tokio::select! {
+                outcome = pass::carry(source, target, &sent) => outcome?,
+                () = report() => 0,
+            };
+        }
+        Ok(changes)
+    }
+
+    /// Keeps the move alive; returns when it has expired, or one of its nodes is down.
+    async fn renew(&self, moved: &VolumeMove) -> Outcome {
+        loop {
+            sleep(VOLUME_MOVE_LEASE / 5).await;
+            // A new leader may be on its way; only the record tells whether the move has expired.
+            let _renewed =
+                timeout(VOLUME_MOVE_LEASE / 3, self.call(VolumeCall::Renew(moved.id.clone())))
+                    .await;
+            let tables = self.known()?;
+            record(&tables, &moved.id)?;
+            let is_down = |id: &&NodeId| {
+                tables.nodes.get(*id).is_none_or(|it| it.status.state == NodeState::Down)
+            };
+            if let Some(node) = [&moved.from, &moved.to].into_iter().find(is_down) {
+                return Err(format!("{} is down", self.host(node)));
+            }
+        }
+    }
+
+    /// Waits until `obstacle` finds none; after the time limit, the obstacle is the error.
+    async fn wait(
+        &self,
+        patience: Duration,
+        obstacle: impl Fn(&Tables) -> Outcome<Option<String>>,
+    ) -> Outcome {
+        let deadline = Instant::now() + patience;
+        while let Some(obstacle) = obstacle(&*self.known()?)? {
+            if Instant::now() > deadline {
+                return Err(format!("after {} s, {obstacle}", patience.as_secs()));
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    async fn call(&self, call: VolumeCall) -> Outcome {
+        self.app.ask(Call::Volume(call)).await.map(drop).map_err(text)
+    }
+
+    async fn order<T: DeserializeOwned>(&self, node: &NodeId, order: VolumeOrder) -> Outcome<T> {
+        node::order(self.app, node, order).await.map_err(|error| self.about(node, &error))
+    }
+
+    fn about(&self, node: &NodeId, error: &ApiError) -> String {
+        format!("{}: {}", self.host(node), error.message())
+    }
+
+    fn known(&self) -> Outcome<Arc<Tables>> {
+        self.app.control.known_tables().ok_or_else(|| "this node is no manager any more".to_owned())
+    }
+
+    fn host(&self, id: &NodeId) -> String {
+        let known =
+            self.known().ok().and_then(|tables| Some(tables.nodes.get(id)?.hostname().to_owned()));
+        known.unwrap_or_else(|| id.to_string())
+    }
+
+    fn say(&self, step: String) {
+        self.show(MoveProgress::Step(step));
+    }
+
+    /// Queues a line. A client that does not read must not keep a writer stopped.
+    fn show(&self, line: MoveProgress) {
+        let _queued = self.lines.try_send(line);
+    }
+}
+
+fn record<'t>(tables: &'t Tables, id: &MoveId) -> Outcome<&'t VolumeMove> {
+    tables
+        .volume_records()
+        .find(id)
+        .ok_or_else(|| "the move has expired, because the leader was out of reach".to_owned())
+}

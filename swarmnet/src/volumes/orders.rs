@@ -1,0 +1,228 @@
+//! Orders of a manager about this node's volumes. The engine creates and removes volumes, and knows their users.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail, ensure};
+use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
+use nix::sys::statvfs::statvfs;
+use serde_json::{Value, json};
+use swarmnet_model::rules::local_volumes::is_valid_name;
+use swarmnet_model::volume_move::{
+    CopyState, IncomingCopy, VolumeFacts, VolumeOrder, VolumePass, origin, size_text,
+};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio_util::sync::CancellationToken;
+
+use super::handle::Handle;
+use super::receive::{receive, sync};
+use super::send::send;
+use super::signature::Digester;
+use super::walk::{Kind, walk};
+use crate::migrate::api::{Api, elements, text};
+
+/// Jobs that read or write volumes at the same time, each in a thread.
+const JOBS_MAX: usize = 32;
+/// Bytes that stay free on the target: a full disk would stop its other tasks, and its manager.
+const RESERVE_BYTES: u64 = 128 << 20;
+const TASK_LABEL: &str = "com.docker.swarm.task.id";
+
+/// Function for a node's part of a pass.
+type Part = fn(&Handle, Digester, &UnixStream) -> io::Result<()>;
+
+pub(crate) struct Volumes {
+    engine: Api,
+    jobs: Arc<Semaphore>,
+    /// Lock held while copies are created, renamed or removed.
+    names: Mutex<()>,
+}
+
+impl Volumes {
+    pub(crate) fn new(engine: &Path) -> Self {
+        Self {
+            engine: Api::new(engine),
+            jobs: Arc::new(Semaphore::new(JOBS_MAX)),
+            names: Mutex::new(()),
+        }
+    }
+
+    pub(crate) async fn carry_out(&self, order: VolumeOrder) -> anyhow::Result<Value> {
+        Ok(match order {
+            VolumeOrder::Inspect { volumes } => json!(self.inspect(&volumes).await?),
+            VolumeOrder::Prepare { copy, bytes } => json!(self.prepare(&copy, bytes).await?),
+            VolumeOrder::Activate { copy, labels } => json!(self.activate(&copy, &labels).await?),
+            VolumeOrder::Discard { copy } => {
+                let _names = self.names.lock().await;
+                json!(self.engine.delete(&path_of(&copy.name())?).await?)
+            }
+        })
+    }
+
+    /// Begins a pass, and returns the connection with it. The pass ends when that closes.
+    pub(crate) async fn begin(&self, pass: VolumePass) -> anyhow::Result<tokio::net::UnixStream> {
+        let (name, id, run): (_, _, Part) = match pass {
+            VolumePass::Send(copy) => (copy.volume, copy.id, send),
+            VolumePass::Receive(copy) => (copy.name(), copy.id, receive),
+        };
+        let directory = directory(&self.engine.get(&path_of(&name)?).await?)?;
+        let (root, (own, theirs)) = (Handle::root(&directory)?, UnixStream::pair()?);
+        self.job(move || {
+            if let Err(error) = run(&root, Digester::of(&id), &own) {
+                tracing::debug!(%error, volume = name, "the manager has left a pass");
+            }
+        })?;
+        theirs.set_nonblocking(true)?;
+        Ok(tokio::net::UnixStream::from_std(theirs)?)
+    }
+
+    fn job<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> anyhow::Result<JoinHandle<T>> {
+        let permit = self
+            .jobs
+            .clone()
+            .try_acquire_owned()
+            .ok()
+            .context("too many volumes are being read at once")?;
+        Ok(spawn_blocking(move || (work(), permit).0))
+    }
+
+    async fn inspect(&self, names: &[String]) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
+        let (running, mut facts) = (self.engine.list("/containers/json").await?, BTreeMap::new());
+        let abandoned = CancellationToken::new();
+        let _guard = abandoned.drop_guard_ref();
+        for name in names {
+            let Some(volume) = self.engine.find(&path_of(name)?).await? else { continue };
+            let (directory, abandoned) = (directory(&volume)?, abandoned.clone());
+            let bytes = self.job(move || disk_usage(&directory, &abandoned))?.await?;
+            let bytes = bytes.with_context(|| format!("reading volume {name}"))?;
+            let labels = serde_json::from_value(volume["Labels"].clone()).unwrap_or_default();
+            let standalone_writers = users(&running, name)
+                .filter(|(container, mount)| {
+                    mount["RW"] == true && container["Labels"][TASK_LABEL].is_null()
+                })
+                .map(|(container, _)| name_of(container))
+                .collect();
+            facts.insert(name.clone(), VolumeFacts { bytes, labels, standalone_writers });
+        }
+        Ok(facts)
+    }
+
+    async fn prepare(&self, copy: &IncomingCopy, bytes: u64) -> anyhow::Result<()> {
+        let _names = self.names.lock().await;
+        self.check_unused(&copy.volume).await?;
+        for volume in elements(&self.engine.get("/volumes").await?["Volumes"]) {
+            if origin(text(&volume["Name"])) == Some((&copy.volume, CopyState::Incomplete)) {
+                self.engine.delete(&path_of(text(&volume["Name"]))?).await?;
+            }
+        }
+        let incoming = self.create(&copy.name(), &BTreeMap::new()).await?;
+        if let Some(present) = self.engine.find(&path_of(&copy.volume)?).await? {
+            let is_beside =
+                fs::symlink_metadata(directory(&present)?)?.dev() == fs::metadata(&incoming)?.dev();
+            ensure!(
+                is_beside,
+                "its volume {} lies on another file system than new volumes",
+                copy.volume
+            );
+        }
+        let disk = statvfs(&incoming)?;
+        let (free, needed) =
+            (disk.blocks_available() * disk.fragment_size(), bytes.saturating_add(RESERVE_BYTES));
+        ensure!(
+            needed <= free,
+            "volume {} needs {}, and its disk has {} free",
+            copy.volume,
+            size_text(needed),
+            size_text(free)
+        );
+        Ok(())
+    }
+
+    async fn activate(
+        &self,
+        copy: &IncomingCopy,
+        labels: &BTreeMap<String, String>,
+    ) -> anyhow::Result<Option<String>> {
+        let _names = self.names.lock().await;
+        self.check_unused(&copy.volume).await?;
+        let incoming = directory(&self.engine.get(&path_of(&copy.name())?).await?)?;
+        let root = Handle::root(&incoming).context("the copy is gone")?;
+        let (home, mut set_aside) = (self.create(&copy.volume, labels).await?, None);
+        if fs::read_dir(&home)?.next().is_some() {
+            let empty =
+                self.create(set_aside.insert(copy.name_set_aside()), &BTreeMap::new()).await?;
+            renameat2(AT_FDCWD, &home, AT_FDCWD, &empty, RenameFlags::RENAME_EXCHANGE)
+                .context("setting the older copy aside")?;
+        }
+        // The kernel replaces only an empty directory.
+        fs::rename(&incoming, &home).context("renaming the copy")?;
+        self.job(move || sync(&root))?.await??;
+        self.engine.delete(&path_of(&copy.name())?).await?;
+        Ok(set_aside)
+    }
+
+    /// Creates a volume unless it exists, and returns its directory.
+    async fn create(
+        &self,
+        name: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> anyhow::Result<PathBuf> {
+        let path = path_of(name)?;
+        self.engine.post("/volumes/create", &json!({"Name": name, "Labels": labels})).await?;
+        directory(&self.engine.get(&path).await?)
+    }
+
+    async fn check_unused(&self, name: &str) -> anyhow::Result<()> {
+        let running = self.engine.list("/containers/json").await?;
+        if let Some((container, _)) = users(&running, name).next() {
+            bail!("container {} uses its own volume {name}", name_of(container));
+        }
+        Ok(())
+    }
+}
+
+fn path_of(name: &str) -> anyhow::Result<String> {
+    ensure!(is_valid_name(name), "{name:?} is no name of a volume");
+    Ok(format!("/volumes/{name}"))
+}
+
+fn directory(volume: &Value) -> anyhow::Result<PathBuf> {
+    let is_plain = volume["Driver"] == "local"
+        && volume["Options"].as_object().is_none_or(serde_json::Map::is_empty);
+    ensure!(
+        is_plain,
+        "volume {} has a driver or options that keep its data elsewhere",
+        text(&volume["Name"])
+    );
+    Ok(text(&volume["Mountpoint"]).into())
+}
+
+/// Returns the containers that mount a volume, each with its mount.
+fn users<'c>(containers: &'c [Value], name: &str) -> impl Iterator<Item = (&'c Value, &'c Value)> {
+    let mounts =
+        containers.iter().flat_map(|it| elements(&it["Mounts"]).map(move |mount| (it, mount)));
+    mounts.filter(move |(_, mount)| mount["Name"] == name)
+}
+
+fn name_of(container: &Value) -> String {
+    text(&container["Names"][0]).trim_start_matches('/').to_owned()
+}
+
+fn disk_usage(directory: &Path, abandoned: &CancellationToken) -> io::Result<u64> {
+    let mut bytes = 0;
+    walk(&Handle::root(directory)?, |entry| {
+        if !matches!(entry.kind, Kind::HardLink(_)) {
+            bytes += entry.handle.metadata.blocks() * 512;
+        }
+        if abandoned.is_cancelled() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
+    })?;
+    Ok(bytes)
+}

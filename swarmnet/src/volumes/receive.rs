@@ -1,0 +1,129 @@
+//! The target's part of a pass: writes the signature of its copy, and applies the source's changes behind it.
+//! The source is not trusted: whatever it sends, only files inside the copy change.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Write};
+use std::os::unix::fs::{FileExt as _, symlink};
+use std::os::unix::net::UnixStream;
+use std::path::{Component, Path};
+use std::sync::OnceLock;
+use std::thread;
+
+use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::unistd::syncfs;
+use swarmnet_model::volume_move::{OUTCOME_MARK, PassOutcome};
+
+use super::archive::{self, Change};
+use super::handle::Handle;
+use super::signature::{Digester, Line};
+use super::walk::{BLOCK_BYTES, Kind, ROOT, block_buffer, blocks, walk};
+
+/// Brings a copy up to date and onto the disk, and writes the outcome as the last line.
+pub(super) fn receive(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
+    let applied = OnceLock::<PassOutcome>::new();
+    thread::scope(|scope| {
+        thread::Builder::new().spawn_scoped(scope, || {
+            let input = BufReader::with_capacity(BLOCK_BYTES, stream);
+            let changes =
+                archive::read(input, |path, change, data| apply(root, path, change, data));
+            let synced =
+                changes.and_then(
+                    |changes| if changes == 0 { Ok(0) } else { sync(root).map(|()| changes) },
+                );
+            applied.get_or_init(|| synced.map_err(|error| error.to_string()));
+            // A source that cannot write would not read the signature, and the outcome would wait behind that.
+            io::copy(&mut &*stream, &mut io::sink())
+        })?;
+        let mut output = BufWriter::new(stream);
+        let outcome = match sign(root, digester, &mut output, || applied.get().is_some()) {
+            Ok(()) => applied.wait().clone(),
+            Err(error) => Err(applied
+                .get()
+                .cloned()
+                .and_then(Result::err)
+                .unwrap_or_else(|| error.to_string())),
+        };
+        writeln!(output, "{}{}", char::from(OUTCOME_MARK), serde_json::to_string(&outcome)?)?;
+        output.flush()
+    })
+}
+
+pub(super) fn sync(root: &Handle) -> io::Result<()> {
+    Ok(syncfs(File::open(root.path())?)?)
+}
+
+fn sign(
+    root: &Handle,
+    digester: Digester,
+    output: &mut impl Write,
+    has_ended: impl Fn() -> bool,
+) -> io::Result<()> {
+    let mut buffer = block_buffer();
+    let mut write = |line: Line| {
+        if has_ended() {
+            Err(io::Error::other("the source has ended early"))
+        } else {
+            line.write(output)
+        }
+    };
+    walk(root, |entry| {
+        let (kind, attributes) = digester.entry(entry)?;
+        write(Line::Entry { path: entry.path.into(), kind, attributes })?;
+        if entry.kind != Kind::File {
+            return Ok(());
+        }
+        blocks(entry.handle, &mut buffer, |offset, block| {
+            write(Line::Block { offset, digest: digester.bytes(block) })
+        })
+    })?;
+    write(Line::End)?;
+    output.flush()
+}
+
+fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result<()> {
+    let (parent, name) = resolve(root, path)?;
+    let inside = parent.path().join(name);
+    match change {
+        Change::Write { offset } => {
+            return parent.child(name)?.content(true)?.write_all_at(data, *offset);
+        }
+        Change::Set { size, accessed, attributes } => {
+            let handle = parent.child(name)?;
+            if handle.metadata.is_file() && handle.metadata.len() != *size {
+                handle.content(true)?.set_len(*size)?;
+            }
+            return handle.set(attributes, *accessed);
+        }
+        Change::Remove if parent.child(name)?.metadata.is_dir() => fs::remove_dir_all(inside)?,
+        Change::Remove => fs::remove_file(inside)?,
+        Change::Create(Kind::Directory) => fs::create_dir(inside)?,
+        Change::Create(Kind::File) => drop(File::create_new(inside)?),
+        Change::Create(Kind::Symlink(target)) => symlink(target, inside)?,
+        Change::Create(Kind::HardLink(first)) => {
+            let (directory, first) = resolve(root, Path::new(first))?;
+            fs::hard_link(directory.path().join(first), inside)?;
+        }
+        Change::Create(Kind::Special { format, device }) => {
+            mknod(&inside, SFlag::from_bits_truncate(*format), Mode::empty(), *device)?;
+        }
+        Change::End(_) => {}
+    }
+    parent.restore_times()
+}
+
+/// Opens the directory that holds a path, name by name, and returns it with the last name.
+fn resolve<'p>(root: &Handle, path: &'p Path) -> io::Result<(Handle, &'p OsStr)> {
+    let outside = || io::Error::other("lies outside the volume");
+    let (mut parent, mut last) = (root.child(OsStr::new("."))?, OsStr::new("."));
+    for (depth, component) in
+        path.strip_prefix(ROOT).map_err(|_| outside())?.components().enumerate()
+    {
+        let Component::Normal(name) = component else { return Err(outside()) };
+        if depth > 0 {
+            parent = parent.child(last)?;
+        }
+        last = name;
+    }
+    if parent.metadata.is_dir() { Ok((parent, last)) } else { Err(outside()) }
+}

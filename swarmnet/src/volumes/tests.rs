@@ -1,0 +1,234 @@
+//! Passes between two directories of this machine.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _, lchown, symlink};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::thread;
+
+use swarmnet_model::MoveId;
+use swarmnet_model::volume_move::PassOutcome;
+use tempfile::{TempDir, tempdir};
+
+use super::archive::{Change, Writer};
+use super::handle::Handle;
+use super::receive::receive;
+use super::send::send;
+use super::signature::Digester;
+use super::walk::{BLOCK_BYTES, Kind};
+
+fn digester() -> Digester {
+    Digester::of(&MoveId::from_text("move"))
+}
+
+/// Receives into `target` what `source` writes, as a manager carries it. Returns the bytes of the archive, too.
+fn carry(target: &Path, source: impl FnOnce(UnixStream) + Send) -> (PassOutcome, u64) {
+    let ((sender, from_source), (receiver, from_target)) =
+        (UnixStream::pair().unwrap(), UnixStream::pair().unwrap());
+    thread::scope(|scope| {
+        scope.spawn(|| source(sender));
+        scope.spawn(move || receive(&Handle::root(target).unwrap(), digester(), &receiver));
+        let sent = scope.spawn(|| {
+            let sent = std::io::copy(&mut &from_source, &mut &from_target);
+            from_target.shutdown(std::net::Shutdown::Write).map(|()| sent.unwrap_or(0)).unwrap_or(0)
+        });
+        let mut lines = BufReader::new(&from_target).lines().map(Result::unwrap);
+        let last = loop {
+            match lines.next().unwrap() {
+                last if last.starts_with('=') => break last,
+                line => drop(writeln!(&from_source, "{line}")),
+            }
+        };
+        drop(from_source.shutdown(std::net::Shutdown::Write));
+        (serde_json::from_str(&last[1..]).unwrap(), sent.join().unwrap())
+    })
+}
+
+fn pass(source: &Path, target: &Path) -> (PassOutcome, u64) {
+    carry(target, |stream| drop(send(&Handle::root(source).unwrap(), digester(), &stream)))
+}
+
+/// Makes passes until one finds no difference, and compares the directories without the product's code.
+fn settle(source: &Path, target: &Path) {
+    assert!((0..4).any(|_| pass(source, target).0.unwrap() == 0), "the passes do not end");
+    assert_eq!(tree(target), tree(source));
+}
+
+fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
+    let (mut tree, mut open) = (BTreeMap::new(), vec![root.to_owned()]);
+    while let Some(path) = open.pop() {
+        let it = fs::symlink_metadata(&path).unwrap();
+        if it.is_dir() {
+            open.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
+        }
+        let content = (it.is_file() && it.len() < 1 << 24)
+            .then(|| digester().bytes(&fs::read(&path).unwrap()));
+        let extended = BTreeMap::from_iter(
+            xattr::list(&path)
+                .unwrap()
+                .map(|name| (name.clone(), xattr::get(&path, name).unwrap())),
+        );
+        let (file, link) =
+            (it.is_file().then(|| (it.len(), it.nlink())), fs::read_link(&path).ok());
+        let facts =
+            (it.mode(), it.uid(), it.gid(), it.modified().unwrap(), file, link, content, extended);
+        tree.insert(path.strip_prefix(root).unwrap().to_owned(), format!("{facts:?}"));
+    }
+    tree
+}
+
+fn directories<const N: usize>() -> [TempDir; N] {
+    [(); N].map(|()| tempdir().unwrap())
+}
+
+#[test]
+fn a_copy_keeps_attributes_links_and_holes() {
+    let [source, target] = directories();
+    let at = |name: &str| source.path().join(name);
+    let long = format!("{0}/{0}\n", "n".repeat(200));
+    fs::create_dir_all(at(&long)).unwrap();
+    fs::write(at("program"), "text").unwrap();
+    fs::hard_link(at("program"), at(&format!("{long}/link"))).unwrap();
+    symlink("/etc/passwd", at("outside")).unwrap();
+    nix::unistd::mkfifo(&at("pipe"), nix::sys::stat::Mode::S_IRWXU).unwrap();
+    drop(std::os::unix::net::UnixListener::bind(at("socket")).unwrap());
+    if nix::unistd::geteuid().is_root() {
+        ["program", "outside", ""]
+            .iter()
+            .for_each(|name| lchown(at(name), Some(999), Some(70_000)).unwrap());
+    }
+    fs::set_permissions(at("program"), fs::Permissions::from_mode(0o6751)).unwrap();
+    xattr::set(at("program"), "user.binary", b"a\n\0b").unwrap();
+    let sparse = File::create(at("sparse")).unwrap();
+    sparse.write_all_at(b"middle", 1 << 35).unwrap();
+    sparse.set_len(1 << 36).unwrap();
+    sparse.set_modified(std::time::UNIX_EPOCH - std::time::Duration::from_nanos(1)).unwrap();
+
+    settle(source.path(), target.path());
+    let (copy, mut middle) = (File::open(target.path().join("sparse")).unwrap(), [0; 6]);
+    copy.read_exact_at(&mut middle, 1 << 35).unwrap();
+    assert_eq!(&middle, b"middle");
+    assert!(copy.metadata().unwrap().blocks() < 1024);
+}
+
+#[test]
+fn a_later_pass_sends_only_changed_blocks_whatever_the_times_say() {
+    let [source, target] = directories();
+    let file = File::create(source.path().join("table")).unwrap();
+    file.write_all_at(&vec![7; 200 * BLOCK_BYTES], 0).unwrap();
+    settle(source.path(), target.path());
+    let before = file.metadata().unwrap().modified().unwrap();
+    file.write_all_at(b"row", 1 << 20).unwrap();
+    file.set_modified(before).unwrap();
+    let (outcome, sent) = pass(source.path(), target.path());
+    assert!(
+        outcome.unwrap() > 0
+            && (BLOCK_BYTES..2 * BLOCK_BYTES).contains(&usize::try_from(sent).unwrap()),
+        "{sent}"
+    );
+    assert_eq!(tree(target.path()), tree(source.path()));
+}
+
+#[test]
+fn random_changes_reach_the_copy() {
+    let [source, target] = directories();
+    let mut state = 0_u64;
+    let mut below = |bound: u64| {
+        state += 1;
+        u64::try_from(digester().bytes(&state.to_le_bytes()) % u128::from(bound)).unwrap()
+    };
+    for _ in 0..40 {
+        for _ in 0..12 {
+            let [path, other] = [(); 2].map(|()| {
+                (0..=below(2)).fold(source.path().to_owned(), |path, _| {
+                    path.join(["a", "a.b", "b", "c"][usize::try_from(below(4)).unwrap()])
+                })
+            });
+            let (offset, file) = (below(5) * 20_000, || {
+                File::options().create(true).truncate(false).write(true).open(&path)
+            });
+            // Steps that do not fit the tree fail, and change nothing.
+            let _ = match below(9) {
+                0 => fs::create_dir(&path),
+                1 => fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path)),
+                2 => fs::rename(&path, &other),
+                3 if path.is_file() => fs::hard_link(&path, &other),
+                4 => symlink("nowhere/else", &path),
+                5 => file().and_then(|it| it.set_len(offset)),
+                6 => file().and_then(|it| it.write_all_at(&[0; 70_000], offset)),
+                _ => file().and_then(|it| {
+                    it.write_all_at(&[u8::try_from(below(255)).unwrap(); 30_000], offset)
+                }),
+            };
+        }
+        settle(source.path(), target.path());
+    }
+}
+
+#[test]
+fn an_archive_changes_nothing_outside_the_copy() {
+    let [outside] = directories();
+    fs::write(outside.path().join("file"), "secret").unwrap();
+    let (before, handle) = (tree(outside.path()), Handle::root(outside.path()).unwrap());
+    let set =
+        || Change::Set { size: 0, accessed: (0, 0), attributes: handle.attributes().unwrap() };
+    let changes = [
+        ("_data/directory/file", Change::Write { offset: 0 }),
+        ("_data/directory/file", Change::Remove),
+        ("_data/directory/file", set()),
+        ("_data/directory/new", Change::Create(Kind::File)),
+        ("_data/file", Change::Write { offset: 0 }),
+        ("_data/file", Change::Create(Kind::File)),
+        ("_data/link", Change::Create(Kind::HardLink("_data/directory/file".into()))),
+        ("_data/link", Change::Create(Kind::HardLink("_data/../file".into()))),
+        ("_data/link", Change::Create(Kind::HardLink(outside.path().join("file").into()))),
+        ("other", Change::Create(Kind::File)),
+    ];
+    for (path, change) in changes {
+        let [target] = directories();
+        let (outcome, _) = carry(target.path(), |stream| {
+            BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().contains("End"));
+            let mut archive = Writer::new(&stream);
+            for (name, to) in
+                [("_data/directory", outside.path()), ("_data/file", &outside.path().join("file"))]
+            {
+                archive
+                    .append(Path::new(name), &Change::Create(Kind::Symlink(to.into())), &[])
+                    .unwrap();
+                archive.append(Path::new(name), &set(), &[]).unwrap();
+            }
+            archive.append(Path::new(path), &change, b"evil").unwrap();
+            archive.end(None).unwrap();
+        });
+        assert!(
+            outcome.as_ref().is_err_and(|it| it.starts_with(path)),
+            "{path} {change:?}: {outcome:?}"
+        );
+        assert_eq!(tree(outside.path()), before, "{path} {change:?}");
+    }
+}
+
+#[test]
+fn an_archive_without_its_end_is_no_copy() {
+    let [target] = directories();
+    let (outcome, _) = carry(target.path(), |stream| {
+        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().contains("End"));
+        Writer::new(&stream)
+            .append(Path::new("_data/file"), &Change::Create(Kind::File), &[])
+            .unwrap();
+    });
+    assert_eq!(outcome, Err("the source has broken off".to_owned()));
+}
+
+#[test]
+fn an_error_of_the_source_names_the_file() {
+    let [source, target] = directories();
+    fs::create_dir_all(source.path().join("d/".repeat(300))).unwrap();
+    let error = pass(source.path(), target.path()).0.unwrap_err();
+    assert!(
+        error.contains("_data/d/d/") && error.ends_with("more than 256 levels of directories"),
+        "{error}"
+    );
+}
