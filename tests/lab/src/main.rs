@@ -105,6 +105,7 @@ fn run(cli: Cli) -> Result<i32> {
         }
         Command::Images => status::images(&lab)?,
         Command::Mysql => add_mysql(&lab)?,
+        Command::Database { name } => add_database(&lab, name)?,
         Command::VolumePlugin { hosts } => volume_plugin::install(&lab, &hosts)?,
         Command::Status => status::status(&lab)?,
         Command::Logs { host, log, follow } => {
@@ -145,6 +146,15 @@ fn put_fault(lab: &Lab, ends: (&str, &str), fault: Fault, way: Direction) -> Res
     spec.host(ends.1)?;
     let _guard = lab.lock()?;
     faults::put(lab, ends, fault, way)
+}
+
+fn add_database(lab: &Lab, database: images::Database) -> Result<()> {
+    let spec = Spec::require(lab)?;
+    let _guard = lab.lock()?;
+    database.add(&service::registry_storage(lab), &up::beside_this_program("whoami")?)?;
+    let (nodes, (name, tag)) =
+        (Vec::from_iter(spec.nodes().filter(|_| spec.engines)), database.image());
+    parallel::for_each(&nodes, |node| up::pull(lab, node, &format!("{name}:{tag}")))
 }
 
 fn add_mysql(lab: &Lab) -> Result<()> {

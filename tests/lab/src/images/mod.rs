@@ -7,6 +7,7 @@
 
 mod blob;
 mod catalog;
+mod databases;
 mod layer;
 mod mysql;
 mod registry;
@@ -19,6 +20,7 @@ use nix::fcntl::Flock;
 use sha2::{Digest as _, Sha256};
 
 pub(crate) use catalog::NAMES;
+pub(crate) use databases::Database;
 pub(crate) use mysql::add as add_mysql;
 
 use crate::cache;
