@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 [ "$1" != full ] || PROFILE=${PROFILE:-release}
 export CARGO=${CARGO:-cargo} PROFILE=${PROFILE:-dev}
 INSTALL=tests/lab/install-packages.sh
-CLUSTER_AREAS=(differential engine firewall mesh move network operations outages platforms raft services)
+CLUSTER_AREAS=(differential engine firewall mesh move network operations outages platforms raft services volumes)
 # All test programs but the one named cluster; `tests/tidy` keeps this pattern true.
 PROGRAMS=(--no-fail-fast --lib --bins --test '[!c]*')
 # This machine may lack WireGuard: emulated machines run these tests.

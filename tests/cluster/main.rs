@@ -84,6 +84,7 @@ mod uplinks;
 mod versions;
 mod vip;
 mod vip_client;
+mod volumes;
 
 use std::process::ExitCode;
 

@@ -26,6 +26,7 @@ pub(crate) fn floating_page_works(lab: &Lab) {
 pub(crate) fn examples_work(engine: Engine) {
     let lab = Lab::on_engine(engine, "examples", &["--swarm"]);
     lab.lab_ok(&["mysql"]);
+    lab.lab_ok(&["database", "redis"]);
     console::follow_in_place(&lab, "examples/README.md");
     lab.stop();
 }

@@ -11,6 +11,7 @@ mod outages;
 mod platforms;
 mod raft;
 mod services;
+mod volumes;
 
 use crate::runner::case::Case;
 
@@ -18,6 +19,7 @@ use crate::runner::case::Case;
 pub(crate) const AREAS: &[(&str, &[Case])] = &[
     ("differential", differential::CASES),
     ("move", moving::CASES),
+    ("volumes", volumes::CASES),
     ("operations", operations::CASES),
     ("raft", raft::CASES),
     ("firewall", firewall::CASES),

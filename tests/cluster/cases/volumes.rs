@@ -1,0 +1,18 @@
+//! Cases about databases, the moves of their volumes, and the remedies of `swarmnet status`.
+
+use crate::runner::case::Body::Destructive;
+use crate::runner::case::{Case, full, gate};
+use crate::volumes::{databases, moves, remedies};
+
+#[rustfmt::skip]
+pub(super) const CASES: &[Case] = &[
+    gate("databases_postgres_keeps_every_row", Destructive(databases::postgres_keeps_every_row)),
+    full("databases_etcd_keeps_every_key", Destructive(databases::etcd_keeps_every_key)),
+    full("databases_redis_cluster_keeps_every_key", Destructive(databases::redis_cluster_keeps_every_key)),
+    full("databases_follow_the_page_to_a_new_node", Destructive(databases::follow_the_page_to_a_new_node)),
+    full("volume_moves_keep_files_as_they_are", Destructive(moves::keep_files_as_they_are)).matrix(),
+    full("volume_moves_name_their_obstacles", Destructive(moves::name_their_obstacles)),
+    full("volume_moves_outlive_crashes", Destructive(moves::outlive_crashes)),
+    full("remedies_end_their_findings", Destructive(remedies::end_their_findings)),
+    full("remedies_work_on_a_full_disk", Destructive(remedies::work_on_a_full_disk)),
+];

@@ -1,0 +1,6 @@
+//! Data in local volumes, through the operations of a year.
+
+pub(crate) mod databases;
+pub(crate) mod moves;
+pub(crate) mod remedies;
+mod tasks;
