@@ -48,6 +48,7 @@ mod sim;
 mod sockets;
 mod start;
 mod vip;
+mod volume;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
@@ -77,6 +78,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("bystanders", Measure::Lab(restart::bystanders)),
     ("lost", Measure::Lab(lost::measure)),
     ("floating", Measure::Lab(floating::measure)),
+    ("volume", Measure::Lab(volume::measure)),
     ("host", Measure::Alone(host::measure)),
     ("failover", Measure::Alone(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
