@@ -7,9 +7,7 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::rules::local_volumes::{Affinity, service_affinity};
 use swarmnet_model::rules::up_to_date::is_up_to_date;
-use swarmnet_model::rules::update_rules::StopsFirst;
 use swarmnet_model::{
     Availability, DesiredState, Node, NodeState, Service, Task, TaskState, rules::update_rules,
 };
@@ -33,7 +31,7 @@ impl<'a> ServicePass<'a> {
     ) -> bool {
         let serves = |task: &&&Task| task.status.state == TaskState::Running && !self.is_lost(task);
         let Some(old) = leaving.iter().find(serves).copied() else { return false };
-        if !self.keeps_serving(service) || self.is_hopeless(service, slot, old) {
+        if !self.update_policy.starts_first() || self.is_hopeless(service, slot, old) {
             return false;
         }
         let staying: Vec<_> = slot.live().filter(|task| !leaving_has(leaving, task)).collect();
@@ -54,13 +52,6 @@ impl<'a> ServicePass<'a> {
             self.restart(service, slot);
         }
         true
-    }
-
-    /// True if a drain starts new tasks first. A database may, if its successor waits for the local volume.
-    fn keeps_serving(&self, service: &Service) -> bool {
-        let is_database = matches!(self.update_policy.obstacle, Some(StopsFirst::Database { .. }));
-        self.update_policy.starts_first()
-            || is_database && service_affinity(&service.spec, self.tables) == Affinity::Required
     }
 
     /// True if the old task must stop before a successor runs.
