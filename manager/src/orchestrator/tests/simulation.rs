@@ -28,6 +28,7 @@ pub(super) fn round(world: &mut World) -> bool {
         for (planner, steps) in LOOPS {
             let changes = world.plan(planner).changes;
             quiet &= changes.is_empty();
+            let steps = steps + changes.iter().map(|it| steps_after(world, it)).max().unwrap_or(0);
             world.write(changes);
             come_to_rest(world, planner, steps);
         }
@@ -38,6 +39,17 @@ pub(super) fn round(world: &mut World) -> bool {
         wrote = true;
     }
     panic!("the loops never come to rest:\n{}", world.tasks());
+}
+
+/// Returns the further plans after a change that must be stored before tasks may rely on it: the end of a
+/// volume's move, and the endpoint of a service whose slots then get their addresses.
+fn steps_after(world: &World, change: &Change) -> usize {
+    if let Change::SetServiceEndpoint { id, .. } = change {
+        let mut kept =
+            swarmnet_model::labels::address::keeping(&world.tables.services[id].spec.labels);
+        return kept.next().map_or(0, |_| 2);
+    }
+    usize::from(matches!(change, Change::PutCluster { .. }))
 }
 
 /// Applies up to `steps` further plans, and panics if the planner then still has changes.
