@@ -140,6 +140,7 @@ pub(crate) fn few() -> NodeView {
     let cluster_id = ClusterId::from_text("cluster1");
     let settings = Settings {
         uses_policy: false,
+        uses_rendezvous: true,
         cluster_id,
         data_path_port: 4789,
         ingress: None,
