@@ -144,12 +144,16 @@ pub(crate) fn names_faults_of_services(lab: &Lab) {
 }
 
 pub(crate) fn names_faults_of_servers(lab: &Lab) {
-    assert_named(lab, SERVER_FAULTS);
+    // The leader counts a node's failures in memory, and a wrong clock restarts it.
+    let first_clock = SERVER_FAULTS.iter().position(|it| it.make.contains("clock")).unwrap();
+    let (outages, others) = SERVER_FAULTS.split_at(first_clock);
+    assert_named(lab, outages);
     assert!(
         alerts(lab, "master")
             .iter()
             .any(|(host, what)| host.contains("node02") && what.contains(FLAPPING))
     );
+    assert_named(lab, others);
     let metrics = lab.sh("master", "curl -s --unix-socket ${DOCKER_HOST#unix://} http://d/metrics");
     for line in ["swarm_manager_nodes{state=\"ready\"} 3", "swarmnet_session_up 1"] {
         assert!(metrics.stdout.contains(line), "{}", metrics.text());
