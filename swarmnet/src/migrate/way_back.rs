@@ -121,7 +121,7 @@ impl Mover {
         }
         let is_paused = may_wait && !warnings.is_empty() && began.elapsed() > TIMED_OUT;
         ensure!(!is_paused, "standalone containers wait for the end of the pause");
-        // An engine that has just started, or whose managers have no leader yet, knows no swarm network.
+        // An engine that has just started in a paused swarm may also refuse at once.
         let lacks_network = |warning: &String| {
             progress
                 .plain_endpoints
