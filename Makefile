@@ -29,7 +29,8 @@ export SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/ker
 	packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
 	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
 	vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
-	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh
+	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh \
+	tests/lab/src/images/postgres.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
 	release test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
