@@ -40,13 +40,18 @@ static __always_inline void count_flow(__u32 index, __u32 refused)
 		s->flows += 1;
 }
 
-static __noinline int add_traffic(struct __sk_buff *skb, const struct traffic_key *key, const struct pkt *p)
+/* Adds a frame of `len` bytes to the counters of a pair; `reason` is that of its drop, or 0. */
+CHECKED_ONCE int add_traffic(const struct traffic_key *key, const struct pkt *p, __u32 reason, __u32 len)
 {
-	__u32 reason = load_meta(skb, META_DROP_REASON), sampled = !(p->random % TRAFFIC_SAMPLE), syn = is_syn(p);
 	struct traffic first = {}, *t;
-	struct traffic_key k = *key;
+	struct traffic_key k;
+	__u32 sampled, syn;
 
-	store_meta(skb, META_DROP_REASON, 0);
+	if (!key || !p)
+		return 0;
+	k = *key;
+	sampled = !(p->random % TRAFFIC_SAMPLE);
+	syn = is_syn(p);
 	if (reason == COUNT_OUTER_FRAG)
 		reason = 0;
 	if (is_traced() || !(reason || syn || sampled))
@@ -60,7 +65,7 @@ static __noinline int add_traffic(struct __sk_buff *skb, const struct traffic_ke
 		return 0;
 	if (sampled) {
 		__sync_fetch_and_add(&t->packets, TRAFFIC_SAMPLE);
-		__sync_fetch_and_add(&t->bytes, (__u64)skb->len * TRAFFIC_SAMPLE);
+		__sync_fetch_and_add(&t->bytes, (__u64)len * TRAFFIC_SAMPLE);
 	}
 	if (reason) {
 		__sync_fetch_and_add(&t->dropped, 1);
@@ -77,8 +82,12 @@ static __noinline int add_traffic(struct __sk_buff *skb, const struct traffic_ke
  */
 static __always_inline void count_traffic(struct __sk_buff *skb, const struct traffic_key *key, const struct pkt *p)
 {
-	if (load_meta(skb, META_DROP_REASON) || !(p->random % TRAFFIC_SAMPLE) || is_syn(p))
-		add_traffic(skb, key, p);
+	__u32 reason = load_meta(skb, META_DROP_REASON);
+
+	if (!reason && p->random % TRAFFIC_SAMPLE && !is_syn(p))
+		return;
+	store_meta(skb, META_DROP_REASON, 0);
+	add_traffic(key, p, reason, skb->len);
 }
 
 #endif /* SWN_COUNT_H */

@@ -16,24 +16,31 @@
 /* Drops the frame `skb` and counts the reason; every drop uses this macro. */
 #define DROP(reason) return drop(skb, reason)
 
-static __noinline int count_drop(struct __sk_buff *skb, __u32 reason)
+/* Adds a frame of `len` bytes to the counter of a drop reason. */
+CHECKED_ONCE int add_drop(__u32 reason, __u32 len)
 {
 	struct counter *c = is_traced() ? 0 : bpf_map_lookup_elem(&drops, &reason);
 	struct test_out *t = the_note();
 
-	store_meta(skb, META_DROP_REASON, reason); /* for count_traffic() */
 	if (c) {
 		c->packets += 1;
-		c->bytes += skb->len;
+		c->bytes += len;
 	}
 	if (t)
 		t->reasons |= 1ull << (reason & 63);
-	return TC_ACT_SHOT;
+	return 0;
+}
+
+static __always_inline void count_drop(struct __sk_buff *skb, __u32 reason)
+{
+	store_meta(skb, META_DROP_REASON, reason); /* for count_traffic() */
+	add_drop(reason, skb->len);
 }
 
 static __always_inline int drop(struct __sk_buff *skb, __u32 reason)
 {
-	return count_drop(skb, reason);
+	count_drop(skb, reason);
+	return TC_ACT_SHOT;
 }
 
 static __always_inline struct budget *this_second(void)
@@ -51,7 +58,7 @@ static __always_inline struct budget *this_second(void)
 }
 
 /* True if another RST or ICMP packet may be generated this second. */
-static __noinline int reply_allowed(void)
+CHECKED_ONCE int reply_allowed(void)
 {
 	struct budget *b = this_second();
 

@@ -86,11 +86,9 @@ static __always_inline int client_is_inside(const struct mesh_target *t, __be32 
 }
 
 /* Returns the client address that a backend of this node can answer. */
-static __noinline __be32 client_for(const struct ct_key *rev, __be32 client)
+CHECKED_ONCE __be32 client_for(__be32 gw_addr, __u32 port, __u32 proto, __be32 client)
 {
-	struct mesh_key mk = {
-		.gw_addr = rev->src, .port = rev->sport, .proto = rev->proto, .pad = 0,
-	};
+	struct mesh_key mk = { .gw_addr = gw_addr, .port = port, .proto = proto, .pad = 0 };
 	struct mesh_target *t = bpf_map_lookup_elem(&mesh_local, &mk);
 
 	return t && client_is_inside(t, client) ? bpf_htonl(SWN_STAND_IN) : client;
@@ -117,7 +115,7 @@ static __always_inline int entry_claim(struct ct_flow *flow, const struct be *b,
 	rev->dir = v->node ? CT_ENTRY_REV : CT_BACK_REV;
 	rev->dst = e->flags & CT_TO_TASK ? c->node_addr : k->src;
 	if (!v->node)
-		rev->dst = client_for(rev, rev->dst);
+		rev->dst = client_for(rev->src, rev->sport, rev->proto, rev->dst);
 	if (rev->dst != k->src) {
 		v->flags |= CT_CLIENT_RW;
 		rev->dport = substitute_port(k->src, k->sport, 0);
@@ -428,7 +426,7 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p, _
 	rev.dst = k->src;
 	rev.dport = k->sport;
 	rev.dir = CT_BACK_REV;
-	rev.dst = client_for(&rev, k->src);
+	rev.dst = client_for(rev.src, rev.sport, rev.proto, k->src);
 	if (rev.dst != k->src) {
 		v->flags |= CT_CLIENT_RW;
 		rev.dport = substitute_port(k->src, k->sport, 0);
@@ -449,12 +447,14 @@ static __noinline int back_create(const struct ct_key *k, const struct pkt *p, _
 }
 
 /* Finds or creates the flow of a packet from an entry node, and fills the rewrite of the packet. */
-static __noinline int back_flow(struct pkt *p, __u32 entry_node, __u32 index, struct xlate *x)
+CHECKED_ONCE int back_flow(const struct pkt *p, __u32 entry_node, __u32 index, struct xlate *x)
 {
 	struct ct_val *v;
 	struct ct_key k;
 	int rc;
 
+	if (!p || !x)
+		return DROP_HELPER_FAILED;
 	ct_key_of(&k, p, VNI_HOST, entry_node, CT_BACK_FWD);
 	v = ct_find(&k);
 	if (!v || !ct_goes_on(&k, v, p)) {

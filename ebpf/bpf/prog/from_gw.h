@@ -84,15 +84,16 @@ static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
  * Removes an ended flow with the tuple of a task's SYN or SYN+ACK. That segment belongs to a connection of
  * the host's stack, because a client's SYN through the routing mesh would have renewed the flow.
  */
-static __noinline void forget_if_ended(const struct pkt *p)
+CHECKED_ONCE int forget_if_ended(const struct pkt *p)
 {
 	struct ct_val *v;
 	struct ct_key k;
 
+	if (!p)
+		return 0;
 	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 	v = ct_find(&k);
-	if (v && !p->err && ct_dead(v) && !is_visitor_alias(p->dst))
-		ct_forget(&k, v);
+	return v && !p->err && ct_dead(v) && !is_visitor_alias(p->dst) ? ct_forget(&k, v) : 0;
 }
 
 /*

@@ -23,7 +23,7 @@ static __always_inline int reset_from_net(struct __sk_buff *skb, const struct pk
 static __noinline int reject_from_net(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from, int verdict)
 {
 	struct traffic_key pair = { .vni = vni, .src = p->osrc, .dst = p->odst };
-	int dropped = count_drop(skb, DROP_POLICY);
+	int dropped = drop(skb, DROP_POLICY);
 
 	count_traffic(skb, &pair, p);
 	return verdict == FLOW_DENIED ? reset_from_net(skb, p, vni, from, dropped) : dropped;
@@ -65,7 +65,7 @@ static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u
 	k.addr = p->odst;
 	ep = bpf_map_lookup_elem(&eps, &k);
 	if (!ep && p->tcp & TCP_ACK && !is_mcast_bcast(p->odst))
-		return reset_from_net(skb, p, vni, from, count_drop(skb, DROP_ENDPOINT_GONE));
+		return reset_from_net(skb, p, vni, from, drop(skb, DROP_ENDPOINT_GONE));
 	if (!ep)
 		return flood_from_net(skb, p, vni, net->first);
 	if (ep->kind != EP_LOCAL || ep->addr != k.addr)
