@@ -3,7 +3,7 @@
 //! A writer goes to the last node of its slot. Without one, it goes to the node that has written the
 //! volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only nodes
 //! within the constraints count: by these, users move a service on purpose. An outdated copy never
-//! counts, and leads its slot to the present one.
+//! counts: it leads its slot to the present one, also if the constraints name the outdated copy's node.
 
 use std::collections::BTreeSet;
 
@@ -62,6 +62,9 @@ impl VolumeHome {
                     true => Vec::from_iter(search.for_writer()),
                     false => search.for_reader(),
                 };
+                if homes.is_empty() {
+                    homes.extend(search.successor_of_outdated());
+                }
                 let Some(last) = homes.last_mut() else { continue };
                 if affinity == Affinity::Required {
                     last.kind = last.kind.max(HomeKind::Required);
@@ -163,6 +166,17 @@ impl Search<'_> {
         let node = self.tables.nodes.get(moved_to.unwrap_or(last))?;
         let is_local = self.claims.iter().any(|claim| node.may_have_volume(&claim.name));
         VolumeHome::preferring(is_local.then_some(&node.id))
+    }
+
+    /// Returns the node with the present copy, if the constraints admit a node with an outdated one.
+    fn successor_of_outdated(&self) -> Option<VolumeHome> {
+        let (nodes, selector) = (&self.tables.nodes, self.task.spec.placement.selector());
+        let outdated = self.tables.volume_records().outdated.iter().find(|copy| {
+            self.claims.iter().any(|claim| claim.name == copy.volume)
+                && nodes.get(&copy.node).is_some_and(|node| selector.may_match(node))
+                && nodes.get(&copy.successor).is_some_and(|node| node.may_have_volume(&copy.volume))
+        });
+        VolumeHome::preferring(outdated.map(|copy| &copy.successor))
     }
 
     /// Returns the nodes with the best copies of the exclusive volumes. Where a volume is also on shared
