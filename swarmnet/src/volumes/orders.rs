@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
-use nix::sys::statvfs::statvfs;
 use serde_json::{Value, json};
+use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use swarmnet_model::volume_move::{
     CopyState, IncomingCopy, VolumeFacts, VolumeOrder, VolumePass, origin, size_text,
@@ -21,7 +21,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
 use super::handle::Handle;
-use super::receive::{receive, sync};
+use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
 use super::send::send;
 use super::signature::Digester;
 use super::walk::{Kind, walk};
@@ -29,9 +29,6 @@ use crate::migrate::api::{Api, elements, text};
 
 /// Jobs that read or write volumes at the same time, each in a thread.
 const JOBS_MAX: usize = 32;
-/// Bytes that stay free on the target: a full disk would stop its other tasks, and its manager.
-const RESERVE_BYTES: u64 = 128 << 20;
-const TASK_LABEL: &str = "com.docker.swarm.task.id";
 
 /// Function for a node's part of a pass.
 type Part = fn(&Handle, Digester, &UnixStream) -> io::Result<()>;
@@ -106,7 +103,7 @@ impl Volumes {
             let labels = serde_json::from_value(volume["Labels"].clone()).unwrap_or_default();
             let standalone_writers = users(&running, name)
                 .filter(|(container, mount)| {
-                    mount["RW"] == true && container["Labels"][TASK_LABEL].is_null()
+                    mount["RW"] == true && container["Labels"][TASK_ID_LABEL].is_null()
                 })
                 .map(|(container, _)| name_of(container))
                 .collect();
@@ -133,9 +130,7 @@ impl Volumes {
                 copy.volume
             );
         }
-        let disk = statvfs(&incoming)?;
-        let (free, needed) =
-            (disk.blocks_available() * disk.fragment_size(), bytes.saturating_add(RESERVE_BYTES));
+        let (free, needed) = (free_bytes(&incoming)?, bytes.saturating_add(RESERVE_BYTES));
         ensure!(
             needed <= free,
             "volume {} needs {}, and its disk has {} free",

@@ -11,13 +11,17 @@ use std::sync::OnceLock;
 use std::thread;
 
 use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::sys::statvfs::statvfs;
 use nix::unistd::syncfs;
-use swarmnet_model::volume_move::{OUTCOME_MARK, PassOutcome};
+use swarmnet_model::volume_move::{OUTCOME_MARK, PassOutcome, size_text};
 
 use super::archive::{self, Change};
 use super::handle::Handle;
 use super::signature::{Digester, Line};
 use super::walk::{BLOCK_BYTES, Kind, ROOT, block_buffer, blocks, walk};
+
+/// Bytes that stay free on the target: a full disk would stop its other tasks, and its manager.
+pub(super) const RESERVE_BYTES: u64 = 128 << 20;
 
 /// Brings a copy up to date and onto the disk, and writes the outcome as the last line.
 pub(super) fn receive(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
@@ -53,6 +57,11 @@ pub(super) fn sync(root: &Handle) -> io::Result<()> {
     Ok(syncfs(File::open(root.path())?)?)
 }
 
+pub(super) fn free_bytes(directory: &Path) -> io::Result<u64> {
+    let disk = statvfs(directory)?;
+    Ok(disk.blocks_available() * disk.fragment_size())
+}
+
 fn sign(
     root: &Handle,
     digester: Digester,
@@ -84,6 +93,10 @@ fn sign(
 fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result<()> {
     let (parent, name) = resolve(root, path)?;
     let inside = parent.path().join(name);
+    if !matches!(change, Change::Remove) && free_bytes(&root.path())? < RESERVE_BYTES {
+        let reserve = size_text(RESERVE_BYTES);
+        return Err(io::Error::other(format!("the target's disk has less than {reserve} left")));
+    }
     match change {
         Change::Write { offset } => {
             return parent.child(name)?.content(true)?.write_all_at(data, *offset);
@@ -104,8 +117,12 @@ fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result
             let (directory, first) = resolve(root, Path::new(first))?;
             fs::hard_link(directory.path().join(first), inside)?;
         }
-        Change::Create(Kind::Special { format, device }) => {
-            mknod(&inside, SFlag::from_bits_truncate(*format), Mode::empty(), *device)?;
+        // Device 0 is none: overlayfs marks deleted files so.
+        Change::Create(Kind::Special { format, device: 0 }) => {
+            mknod(&inside, SFlag::from_bits_truncate(*format), Mode::empty(), 0)?;
+        }
+        Change::Create(Kind::Special { .. }) => {
+            return Err(io::Error::other("is a device file, which a move does not copy"));
         }
         Change::End(_) => {}
     }

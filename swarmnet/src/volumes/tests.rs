@@ -184,6 +184,7 @@ fn an_archive_changes_nothing_outside_the_copy() {
         ("_data/link", Change::Create(Kind::HardLink("_data/directory/file".into()))),
         ("_data/link", Change::Create(Kind::HardLink("_data/../file".into()))),
         ("_data/link", Change::Create(Kind::HardLink(outside.path().join("file").into()))),
+        ("_data/disk", Change::Create(Kind::Special { format: 0o60_000, device: 8 << 8 })),
         ("other", Change::Create(Kind::File)),
     ];
     for (path, change) in changes {

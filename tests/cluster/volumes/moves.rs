@@ -96,6 +96,10 @@ pub(crate) fn name_their_obstacles(lab: &Lab) {
     sh(lab, "node02", &format!("mount -t tmpfs -o size=200m,nr_inodes=100 tmpfs {volumes}"));
     in_volume(lab, "node01", "db", "head -c 100M /dev/urandom >large");
     assert_refused(lab, "master", "db node02", "and its disk has 209.7MB free");
+    // The copy of this file is eight times as large: it has whole blocks where the file has single pages.
+    let scatter = "rm large && for n in $(seq 3000); do printf x >>large; truncate -s $((n * 32768)) large; done";
+    in_volume(lab, "node01", "db", scatter);
+    assert_refused(lab, "master", "db node02", "the target's disk has less than 134.2MB left");
     in_volume(lab, "node01", "db", "rm large && touch $(seq 200)");
     assert_refused(lab, "master", "db node02", "No space left on device");
     assert_eq!(sh(lab, "node02", "docker volume ls -q"), "");
