@@ -213,6 +213,7 @@ impl Mover<'_> {
     /// Makes a pass over each volume, and returns the number of changes. Shows progress if `total` is known.
     async fn pass(&self, moved: &VolumeMove, total: u64) -> Outcome<u64> {
         let (sent, mut changes) = (AtomicU64::new(0), 0);
+        let hosts = [&moved.from, &moved.to].map(|node| self.host(node));
         let report = async || loop {
             sleep(REPORT_EVERY).await;
             if total > 0 {
@@ -231,7 +232,7 @@ impl Mover<'_> {
                 begin(&moved.to, VolumePass::Receive(copy)),
             )?;
             changes += tokio::select! {
-                outcome = pass::carry(source, target, &sent) => outcome?,
+                outcome = pass::carry(source, target, &sent, hosts.each_ref().map(String::as_str)) => outcome?,
                 () = report() => 0,
             };
         }

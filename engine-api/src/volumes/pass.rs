@@ -21,16 +21,21 @@ pub(super) async fn carry(
     source: impl PassStream,
     target: impl PassStream,
     sent: &AtomicU64,
+    [from, to]: [&str; 2],
 ) -> PassOutcome {
     let ((from_source, to_source), (from_target, to_target)) = (split(source), split(target));
     let lines = AtomicU64::new(0);
-    let broken = |error: io::Error| format!("a node has broken off the copy: {error}");
+    let broken = |error: io::Error| {
+        format!(
+            "{from} or {to} has broken off the copy ({error}): see `swarmnet status`, and try again"
+        )
+    };
     tokio::select! {
         biased;
         outcome = signature(from_target, to_source, &lines) => outcome.map_err(broken)?,
         Err(error) = changes(from_source, to_target, sent) => Err(broken(error)),
         () = stalled(|| sent.load(Ordering::Relaxed) + lines.load(Ordering::Relaxed)) => {
-            Err(format!("the copy has stood still for {} s", STALL.as_secs()))
+            Err(format!("the copy has stood still for {} s: check the disks of {from} and {to}", STALL.as_secs()))
         }
     }
 }
