@@ -14,5 +14,6 @@ pub(super) const CASES: &[Case] = &[
     full("volume_moves_name_their_obstacles", Destructive(moves::name_their_obstacles)),
     full("volume_moves_outlive_crashes", Destructive(moves::outlive_crashes)),
     full("remedies_end_their_findings", Destructive(remedies::end_their_findings)),
+    full("remedies_about_hosts_end_their_findings", Destructive(remedies::about_hosts_end_their_findings)),
     full("remedies_work_on_a_full_disk", Destructive(remedies::work_on_a_full_disk)),
 ];

@@ -22,7 +22,10 @@ pub(crate) fn are_named(engine: Engine) {
         1,
         "{status}"
     );
+    assert_contains(&status, ": swarmnet move --forget\n");
     swarm.line("master", "swarmnet move --forget --yes");
+    assert!(!swarm.try_line("master", "swarmnet status").stdout.contains("the old Docker swarm"));
+    swarm.await_database("node01");
     assert_contains(&swarm.try_line("master", "swarmnet move --back").stderr, "no move to undo");
     swarm.0.stop();
 }

@@ -8,7 +8,7 @@ use crate::lab::{Lab, SLEEPER, assert_contains, until, wait_for};
 /// Returns the remedy of the finding with these words.
 fn remedy(lab: &Lab, finding: &str) -> Option<String> {
     let health: Value =
-        serde_json::from_str(&lab.sh("master", "swarmnet status -o json").stdout).ok()?;
+        serde_json::from_str(&lab.sh("master", "swarmnet status -o json").stdout).unwrap();
     let alert = health["alerts"]
         .as_array()?
         .iter()
@@ -33,11 +33,12 @@ fn await_remedy(lab: &Lab, finding: &str) -> String {
 fn follow(lab: &Lab, finding: &str, (host, begins): (&str, &str), node: &str) {
     let told = await_remedy(lab, finding);
     let command = &told[told.find(begins).unwrap_or_else(|| panic!("no {begins:?} in {told:?}"))..];
-    let command =
-        [". ", "; ", ", "].iter().fold(command, |command, end| command.split(end).next().unwrap());
+    let command = [". ", "; ", ", ", ")", " on one that"]
+        .iter()
+        .fold(command, |command, end| command.split(end).next().unwrap());
     let command = command.replace("NODE", node).replace("NAME", node);
     println!("  {finding}: {command}");
-    sh(lab, host, &format!("yes | {{ {command}; }}"));
+    type_command(lab, host, &command);
     assert!(
         until(|| remedy(lab, finding).is_none()),
         "{}",
@@ -46,12 +47,38 @@ fn follow(lab: &Lab, finding: &str, (host, begins): (&str, &str), node: &str) {
     await_row(lab, "db");
 }
 
+/// Runs a command on a host. The lab does the work of systemd, which its hosts lack.
+fn type_command(lab: &Lab, host: &str, command: &str) {
+    let Some(order) = command.strip_prefix("systemctl ") else {
+        sh(lab, host, &format!("yes | {{ {command}; }}"));
+        return;
+    };
+    let (verb, part) = match order.split_once(' ') {
+        Some((verb @ ("start" | "restart"), "swarmnet")) => (verb, "daemon"),
+        Some((verb @ ("start" | "restart"), "docker")) => (verb, "engine"),
+        _ => panic!("the lab cannot do this: {command}"),
+    };
+    if verb == "restart" {
+        lab.lab(&["stop", host, part]);
+    }
+    lab.lab_ok(&["start", host, part]);
+}
+
 pub(crate) fn end_their_findings(lab: &Lab) {
     create_writer(lab, "db", "");
     about_services(lab);
     about_nodes(lab);
     about_volumes(lab);
     about_a_lost_node(lab);
+}
+
+/// All remedies about a host run on the node of the database.
+pub(crate) fn about_hosts_end_their_findings(lab: &Lab) {
+    create_writer(lab, "db", "");
+    about_daemons(lab);
+    about_the_firewall(lab);
+    about_containers(lab);
+    about_managers(lab);
 }
 
 /// The only manager has its state on a small disk. Its remedy must not need the leader that the full disk has cost.
@@ -100,6 +127,15 @@ fn about_services(lab: &Lab) {
         "",
     );
     lab.docker("service rm cache");
+
+    let job = "--mode replicated-job --restart-condition none --constraint node.hostname==master";
+    let mount = "--mount type=bind,source=/run/reports,target=/reports";
+    lab.docker(&format!("service create --detach --name report --label swarmnet.schedule=@yearly {job} {mount} busybox true"));
+    lab.docker("service update --detach --force report");
+    await_remedy(lab, "the last run of job report");
+    sh(lab, "master", "mkdir /run/reports");
+    follow(lab, "the last run of job report", ("master", "docker service update --force"), "");
+    lab.docker("service rm report");
 }
 
 fn about_nodes(lab: &Lab) {
@@ -150,4 +186,66 @@ fn about_a_lost_node(lab: &Lab) {
     await_remedy(lab, "without the data of volume files");
     assert!(!lab.sh("master", "swarmnet status").ok());
     follow(lab, "without the data of volume files", ("master", "swarmnet volume accept"), "");
+}
+
+fn about_daemons(lab: &Lab) {
+    lab.lab_ok(&["stop", "node01", "engine"]);
+    follow(lab, "the Docker Engine does not answer", ("node01", "systemctl restart"), "");
+    for (host, finding) in
+        [("node01", "hear nothing of this node"), ("master", "the swarmnet daemon does not answer")]
+    {
+        lab.lab_ok(&["stop", host, "daemon"]);
+        follow(lab, finding, (host, "systemctl start"), "");
+    }
+
+    lab.create(
+        "--name web --publish 8080:80 --label swarmnet.publish.floating=10.20.20.200 whoami",
+    );
+    lab.await_page("client", "http://10.20.20.200:8080/");
+    sh(lab, "node01", "swarmnet port hand-over");
+    follow(lab, "has handed over for a shutdown", ("node01", "systemctl restart"), "");
+}
+
+fn about_the_firewall(lab: &Lab) {
+    lab.set_options("node01", "firewall = \"bypass\"");
+    sh(lab, "node01", "iptables -I DOCKER-USER -s 192.0.2.1 -j DROP");
+    assert_contains(&await_remedy(lab, "have no effect on published ports"), "firewall = \"auto\"");
+    sh(lab, "node01", "sed -i s/bypass/auto/ /etc/swarmnet/swarmnet.toml");
+    follow(lab, "have no effect on published ports", ("node01", "systemctl restart"), "");
+
+    sh(lab, "node01", "sysctl net.ipv4.ip_forward=0");
+    follow(lab, "the node forwards no IPv4 packets", ("node01", "swarmnet enable-forwarding"), "");
+    lab.await_page("client", "http://node01:8080/");
+    lab.docker("service rm web");
+}
+
+fn about_containers(lab: &Lab) {
+    lab.docker("network create -d overlay --attachable net");
+    sh(lab, "node01", &format!("docker run -d --name closed --network net -p 8081:80 {SLEEPER}"));
+    lab.lab_ok(&["engine", "node01", "--", "network", "disconnect", "bridge", "closed"]);
+    follow(lab, "container closed has no network", ("node01", "docker network connect"), "");
+
+    let socket = "-v /var/run/docker.sock:/var/run/docker.sock";
+    sh(lab, "node01", "swarmnet docker-socket release");
+    sh(lab, "node01", &format!("docker run -d --name proxy {socket} {SLEEPER}"));
+    sh(lab, "node01", "swarmnet docker-socket take");
+    follow(lab, "container proxy has mounted", ("node01", "docker restart"), "");
+}
+
+fn about_managers(lab: &Lab) {
+    lab.docker("node promote node02");
+    wait_for("two managers", || lab.docker("node ls").contains("Reachable"));
+    lab.lab_ok(&["kill", "node02", "host"]);
+    follow(lab, "no answer from these managers", ("master", "docker swarm init"), "");
+
+    lab.docker("swarm update --autolock");
+    let key = lab.docker("swarm unlock-key -q");
+    wait_for("a locked manager", || {
+        lab.restart_daemon("master");
+        lab.sh("master", "docker info").stdout.contains("Swarm: locked")
+    });
+    let unlock = await_remedy(lab, "its manager is locked");
+    sh(lab, "master", &format!("echo {} | {unlock}", key.trim()));
+    wait_for("an open manager", || remedy(lab, "its manager is locked").is_none());
+    await_row(lab, "db");
 }
