@@ -65,6 +65,7 @@ need_group() {
             need openssl openssl
             need python3 /usr/bin/python3
             need socat socat
+            need jq jq
             need libcap2-bin setcap
             need chromium-driver chromedriver
             ;;

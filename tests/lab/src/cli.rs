@@ -136,6 +136,9 @@ pub(crate) enum Command {
     /// Remove the lab and everything it made; no error if it is not there
     #[command(after_help = "Example:\n  swarmnet-lab --name other down")]
     Down,
+    /// Internal: serve the API of the cloud
+    #[command(hide = true)]
+    CloudApi,
     /// Internal: be the first process of a host
     #[command(hide = true)]
     Supervise { host: String },
@@ -176,6 +179,9 @@ pub(crate) struct Up {
     /// Network cards of the hosts
     #[arg(long, value_name = "KIND", default_value = "veth", env = "SWARMNET_LAB_NICS")]
     pub(crate) nics: Nics,
+    /// Give each host a public and a private /32 behind a router, whose API moves floating addresses
+    #[arg(long)]
+    pub(crate) cloud: bool,
     /// Start the engines only
     #[arg(long, hide = true, conflicts_with = "swarm")]
     pub(crate) no_daemon: bool,

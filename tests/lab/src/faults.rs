@@ -10,8 +10,9 @@ use std::str::FromStr;
 
 use anyhow::{Context as _, Result, bail};
 
+use crate::cloud::{public_address, public_port};
 use crate::command::{run, run_with_input};
-use crate::spec::{Lab, SWITCH};
+use crate::spec::{Host, Lab, Role, SWITCH, Spec};
 
 const TABLE: &str = "bridge faults";
 /// Losses are thrown out of this many, so that a hundredth of a percent counts.
@@ -110,8 +111,9 @@ fn insert(faults: &mut Faults, ends: (&str, &str), fault: Fault) {
 }
 
 fn write(lab: &Lab, faults: &Faults) -> Result<()> {
-    run_with_input("ip", &["netns", "exec", &lab.netns(SWITCH), "nft", "-f", "-"], &render(faults))
-        .map(drop)
+    let spec = Spec::require(lab)?;
+    let rules = render(faults, spec.is_cloud.then_some(&spec.hosts));
+    run_with_input("ip", &["netns", "exec", &lab.netns(SWITCH), "nft", "-f", "-"], &rules).map(drop)
 }
 
 fn nft(lab: &Lab, args: &[&str]) -> Result<String> {
@@ -119,14 +121,25 @@ fn nft(lab: &Lab, args: &[&str]) -> Result<String> {
     run("ip", &[&["netns", "exec", &netns, "nft"], args].concat())
 }
 
-/// Returns the transaction that leaves exactly these faults.
-fn render(faults: &Faults) -> String {
+/// Returns the match for the packets from one host of a cloud to another: nodes talk by their private network.
+fn routed(hosts: &[Host], from: &str, to: &str) -> Option<String> {
+    let [from, to] = [from, to].map(|name| hosts.iter().find(|it| it.name == name));
+    let (port, address) = match [from?.role, to?.role].contains(&Role::Client) {
+        true => (public_port(&from?.name), public_address(to?)),
+        false => (from?.name.clone(), to?.address),
+    };
+    Some(format!("iifname \"{port}\" ip daddr {address}"))
+}
+
+/// Returns the transaction that leaves exactly these faults; `cloud` are the hosts behind a router.
+fn render(faults: &Faults, cloud: Option<&[Host]>) -> String {
+    let hook = if cloud.is_some() { "input" } else { "forward" };
     // Added first so that the deletion never fails.
     let mut text = format!("add table {TABLE}\ndelete table {TABLE}\n");
     if faults.is_empty() {
         return text;
     }
-    writeln!(text, "table {TABLE} {{\n chain forward {{\n  type filter hook forward priority 0;")
+    writeln!(text, "table {TABLE} {{\n chain forward {{\n  type filter hook {hook} priority 0;")
         .expect("a String takes all writes");
     for ((from, to), fault) in faults {
         let (share, word) = match fault {
@@ -135,11 +148,10 @@ fn render(faults: &Faults) -> String {
                 (format!("numgen random mod {LOSS_SCALE} < {share} "), format!("loss {share}"))
             }
         };
-        writeln!(
-            text,
-            "  iifname \"{from}\" oifname \"{to}\" {share}counter drop comment \"{from} {to} {word}\""
-        )
-        .expect("a String takes all writes");
+        let packets = cloud.and_then(|hosts| routed(hosts, from, to));
+        let packets = packets.unwrap_or_else(|| format!("iifname \"{from}\" oifname \"{to}\""));
+        writeln!(text, "  {packets} {share}counter drop comment \"{from} {to} {word}\"")
+            .expect("a String takes all writes");
     }
     text.push_str(" }\n}\n");
     text
@@ -182,7 +194,7 @@ mod tests {
         let mut faults = Faults::new();
         insert(&mut faults, ("a", "b"), Fault::Cut);
         insert(&mut faults, ("b", "a"), Fault::Loss(1_250));
-        let text = render(&faults);
+        let text = render(&faults, None);
         let comments = text.lines().filter_map(|line| line.split("comment \"").nth(1));
         let read: Result<Faults> =
             comments.map(|comment| parse_comment(comment.trim_end_matches('"'))).collect();

@@ -23,6 +23,7 @@ mod cgroup;
 mod children;
 mod cli;
 mod clock;
+mod cloud;
 mod command;
 mod control;
 mod down;
@@ -113,6 +114,7 @@ fn run(cli: Cli) -> Result<i32> {
             status::logs(&lab, &host, log, show)?;
         }
         Command::Down => down::down(&lab)?,
+        Command::CloudApi => cloud::api::serve(&lab)?,
         Command::Supervise { host } => supervisor::run(&lab, &host)?,
         Command::Launch { sockets, command } => launch::become_daemon(&sockets, &command)?,
     }
@@ -123,6 +125,7 @@ fn wanted(options: cli::Up) -> Wanted {
     Wanted {
         hosts: options.hosts,
         nics: options.nics,
+        is_cloud: options.cloud,
         managers: (options.swarm || options.docker_swarm).then_some(options.managers),
         kind: if options.docker_swarm { SwarmKind::Docker } else { SwarmKind::Swarmnet },
         swarmnet: options.swarmnet,

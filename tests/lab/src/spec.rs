@@ -156,6 +156,9 @@ pub(crate) struct Spec {
     pub(crate) hosts: Vec<Host>,
     #[serde(default)]
     pub(crate) nics: Nics,
+    /// True if the switch is the router of a cloud.
+    #[serde(default)]
+    pub(crate) is_cloud: bool,
     /// Absent in a lab without swarmnet daemons (`up --no-daemon`).
     pub(crate) daemon: Option<DaemonOptions>,
     /// False in a lab without Docker Engines (`up --no-engine`).

@@ -5,10 +5,11 @@
 
 use anyhow::Result;
 
+use crate::cloud::public_port;
 use crate::command::{run, run_with_input};
 use crate::hosts::{GATEWAY, OUTSIDE, PREFIX_BITS, mac};
 use crate::namespace;
-use crate::spec::{Host, Lab, Nics, SWITCH};
+use crate::spec::{Host, Lab, Nics, SWITCH, Spec};
 
 /// Makes the switch without any port.
 pub(crate) fn create(lab: &Lab) -> Result<()> {
@@ -64,9 +65,16 @@ pub(crate) fn plug(lab: &Lab, host: &Host, nics: Nics) -> Result<()> {
     )
 }
 
-/// Removes a host's port and with it the host's `eth0`.
-pub(crate) fn unplug(lab: &Lab, host: &str) -> Result<()> {
-    run("ip", &["-n", &lab.netns(SWITCH), "link", "del", "dev", host]).map(drop)
+/// Removes a host's ports and with them the host's interfaces.
+pub(crate) fn unplug(lab: &Lab, spec: &Spec, host: &str) -> Result<()> {
+    batch(
+        &lab.netns(SWITCH),
+        &String::from_iter(ports(spec, host).map(|port| format!("link del dev {port}\n"))),
+    )
+}
+
+fn ports(spec: &Spec, host: &str) -> impl Iterator<Item = String> {
+    [host.to_owned()].into_iter().chain(spec.is_cloud.then(|| public_port(host)))
 }
 
 /// State of a host's port.
@@ -77,12 +85,15 @@ pub(crate) enum Link {
 }
 
 /// Sets a host's port up or down: the host sees its carrier come and go, and keeps its addresses.
-pub(crate) fn set_link(lab: &Lab, host: &str, link: Link) -> Result<()> {
+pub(crate) fn set_link(lab: &Lab, spec: &Spec, host: &str, link: Link) -> Result<()> {
     let state = match link {
         Link::Up => "up",
         Link::Down => "down",
     };
-    run("ip", &["-n", &lab.netns(SWITCH), "link", "set", "dev", host, state]).map(drop)
+    batch(
+        &lab.netns(SWITCH),
+        &String::from_iter(ports(spec, host).map(|port| format!("link set dev {port} {state}\n"))),
+    )
 }
 
 /// Reports whether a namespace holds a link of this lab.

@@ -85,21 +85,21 @@ fn act_on_host(lab: &Lab, spec: &Spec, host: &Host, action: Action) -> Result<()
                     ask(lab, name, Request::Stop(service))?;
                 }
             }
-            switch::set_link(lab, name, Link::Down)?;
+            switch::set_link(lab, spec, name, Link::Down)?;
             power_off(lab, name, &owner)
         }
         // The link first: a host without power says no goodbye.
         Action::Kill => {
-            switch::set_link(lab, name, Link::Down)?;
+            switch::set_link(lab, spec, name, Link::Down)?;
             power_off(lab, name, &owner)
         }
         Action::Pause => {
-            switch::set_link(lab, name, Link::Down)?;
+            switch::set_link(lab, spec, name, Link::Down)?;
             signal_all_but_supervisor(lab, name, &owner, Signal::SIGSTOP)
         }
         Action::Resume => {
             signal_all_but_supervisor(lab, name, &owner, Signal::SIGCONT)?;
-            switch::set_link(lab, name, Link::Up)
+            switch::set_link(lab, spec, name, Link::Up)
         }
         Action::Start => start_host(lab, spec, host, &owner),
     }
@@ -116,10 +116,10 @@ fn start_host(lab: &Lab, spec: &Spec, host: &Host, owner: &Owner) -> Result<()> 
     if control::status(lab, &host.name).is_none() {
         process::end(owner)?;
         // Absent when an earlier start came no further.
-        let _absent = switch::unplug(lab, &host.name);
+        let _absent = switch::unplug(lab, spec, &host.name);
         namespace::unpin(lab, &host.name)?;
         namespace::remove_network(&lab.netns(&host.name))?;
-        up::boot(lab, host, spec.nics)?;
+        up::boot(lab, spec, host)?;
     }
     up::start_services(lab, spec, host)
 }

@@ -9,6 +9,7 @@ use std::{fs, io::BufRead as _, io::BufReader};
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::unistd::Pid;
 
+use crate::cloud;
 use crate::command::{exists, output_of};
 use crate::control::{self, Condition, Request, ask};
 use crate::exec::{at_engine, inside, prepare_tools};
@@ -39,6 +40,7 @@ const TOOLS: [(&str, &str); 8] = [
 pub(crate) struct Wanted {
     pub(crate) hosts: Vec<String>,
     pub(crate) nics: Nics,
+    pub(crate) is_cloud: bool,
     /// Number of managers of the swarm to form; `None` for no swarm.
     pub(crate) managers: Option<usize>,
     pub(crate) kind: SwarmKind,
@@ -80,6 +82,10 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
     prepare_tools(lab, &whoami, spec.daemon.as_ref().map(|daemon| daemon.binary.as_path()))?;
     namespace::prepare_pins(lab)?;
     switch::create(lab)?;
+    if spec.is_cloud {
+        cloud::create(lab, &spec.hosts)?;
+        cloud::api::start(lab)?;
+    }
     for host in &spec.hosts {
         machine::prepare_disk(lab, &spec, host)?;
     }
@@ -88,7 +94,7 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
     // One after the other: each host begins as a copy of the machine's mounts, without its
     // neighbours' still growing ones.
     for host in &spec.hosts {
-        boot(lab, host, spec.nics)?;
+        boot(lab, &spec, host)?;
         println!("{:8} {:14} is up{}", host.name, host.address.to_string(), since(started));
     }
     ask(lab, hosts::REGISTRY, Request::Start(Service::Registry))?;
@@ -100,9 +106,12 @@ pub(crate) fn up(lab: &Lab, wanted: &Wanted) -> Result<()> {
 }
 
 /// Makes a host's namespaces, its cable and its supervisor.
-pub(crate) fn boot(lab: &Lab, host: &Host, nics: Nics) -> Result<()> {
+pub(crate) fn boot(lab: &Lab, spec: &Spec, host: &Host) -> Result<()> {
     namespace::create_network(&lab.netns(&host.name))?;
-    switch::plug(lab, host, nics)?;
+    switch::plug(lab, host, spec.nics)?;
+    if spec.is_cloud {
+        cloud::plug(lab, host)?;
+    }
     let mut supervisor = spawn_supervisor(lab, &host.name)?;
     let stdout = supervisor.stdout.take().expect("stdout is piped");
     let mut line = String::new();
@@ -189,6 +198,10 @@ fn plan(wanted: &Wanted) -> Result<Spec> {
         missing.join(" ")
     );
     let hosts = hosts::plan(&wanted.hosts)?;
+    ensure!(
+        !wanted.is_cloud || wanted.nics == Nics::Veth && hosts.iter().all(|it| it.name.len() < 15),
+        "--cloud needs --nics veth, and host names of at most 14 letters"
+    );
     swarm::check_managers(wanted.managers, wanted.hosts.len())?;
     let daemon = match wanted.daemons {
         Daemons::LeftOut => None,
@@ -201,6 +214,7 @@ fn plan(wanted: &Wanted) -> Result<Spec> {
     Ok(Spec {
         hosts,
         nics: wanted.nics,
+        is_cloud: wanted.is_cloud,
         daemon,
         engines: wanted.engines != Engines::LeftOut,
         engine_usr,
