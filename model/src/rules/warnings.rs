@@ -20,9 +20,9 @@ pub fn of_service(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
 }
 
 /// Warns of a route that tasks on a network cannot use, because the user gave the network the same
-/// addresses.
+/// addresses. No task is on the network `ingress`.
 pub fn of_network(network: &Network, tables: &Tables) -> Option<String> {
-    let subnet = network.spec.ipam.first()?.subnet?;
+    let subnet = network.spec.ipam.first().filter(|_| !network.spec.ingress)?.subnet?;
     let (node, route) = tables.routes().find(|(_, route)| route.overlaps(subnet))?;
     let name = node.hostname();
     Some(format!("subnet {subnet} hides {route}, to which node {name} has a route, from its tasks"))
