@@ -30,6 +30,7 @@ NOT_IN_GATE=(
     a_few_large_entries_make_a_snapshot_and_do_not_stay_in_the_log
     a_new_manager_leads_what_is_in_a_backup
     manager_tests::slow::
+    floating::simulation::faults::exhaustively_
 )
 
 # Other features or packages would build all dependencies again. The lab's static server is behind a feature.

@@ -450,6 +450,8 @@ maps! {
     FloatingMap = "floating" Hash (NO_PREALLOC) 256, Be32 => Floating;
     /// MAC that has answered for a floating address, in the first six bytes.
     FloatingSeen = "floating_seen" Hash (NO_PREALLOC) 256, Be32 => u64;
+    /// Connections to floating addresses that have begun or ended since the agent last copied them, with their service.
+    FloatingFlows = "floating_flows" Hash (NO_PREALLOC) 8_192, CtKey => u32;
     /// Dropped packets by reason.
     Drops = "drops" PercpuArray (0) 64, u32 => Counter;
     /// Packets per service.

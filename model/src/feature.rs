@@ -79,6 +79,7 @@ features! {
     FailoverDelay:    15, "0.3", Managers, false, "failover times above two seconds";
     SlotAddresses:    16, "0.3", Managers, true,  "addresses that slots keep";
     VolumeMoves:      17, "0.3", AllNodes, false, "the commands of swarmnet volume";
+    FloatingPorts:    18, "0.3", AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
 }
 
 #[cfg(test)]

@@ -111,6 +111,7 @@ pub fn service(id: &str) -> ServiceItem {
         networks: Vec::new(),
         ports: Vec::new(),
         publish: Default::default(),
+        floats_host_ports: false,
         vip_prefer: None,
     }
 }

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -30,7 +30,7 @@ const DEFAULT_BPFFS: &str = "/sys/fs/bpf";
 const DEFAULT_LOG: &str = "info,openraft=off";
 
 /// Keys of the file: the flags without leading dashes.
-const KEYS: [&str; 26] = [
+const KEYS: [&str; 27] = [
     "socket",
     "engine",
     "state-dir",
@@ -42,6 +42,7 @@ const KEYS: [&str; 26] = [
     "encryption-port",
     "ipv6-egress",
     "floating-hook",
+    "floating-anchor",
     "image-cleanup",
     "image-max-age",
     "log",
@@ -129,6 +130,8 @@ pub(crate) enum ConfigError {
     Address { key: &'static str, value: String },
     #[error("encryption-port `{value}`: use a free UDP port, such as 7946")]
     EncryptionPort { value: String },
+    #[error("floating-anchor `{value}`: use an IPv4 address of this node, such as 10.19.0.5")]
+    Anchor { value: String },
     #[error("image-max-age `{value}`: use a duration of at least a second, such as 72h or 30m")]
     ImageMaxAge { value: String },
     #[error(
@@ -231,7 +234,13 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         port.ok_or(ConfigError::EncryptionPort { value })
     });
     let hook = given(args.floating_hook.as_ref(), "floating-hook", file).and_then(options::wanted);
+    let anchor = given(args.floating_anchor.as_ref(), "floating-anchor", file);
+    let anchor = anchor.and_then(options::wanted).map(|value| {
+        let is_usable = |it: &Ipv4Addr| !it.is_unspecified() && !it.is_loopback();
+        value.parse().ok().filter(is_usable).ok_or(ConfigError::Anchor { value })
+    });
     Ok(NodeRules {
+        floating_anchor: anchor.transpose()?,
         floating_hook: hook.map(|path| absolute("floating-hook", &path)).transpose()?,
         encryption_port: port.transpose()?,
         max_connections: max_connections(args, file)?,

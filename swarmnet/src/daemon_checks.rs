@@ -5,6 +5,7 @@ use std::sync::Arc;
 use swarmnet_agent::debug::evidence::Evidence;
 use swarmnet_agent::debug::fill;
 use swarmnet_agent::debug::firewall::HostFirewall;
+use swarmnet_agent::floating::hook_alert;
 use swarmnet_agent::health::DaemonChecks;
 use swarmnet_model::diagnostics::health::Alert;
 use tokio::sync::watch;
@@ -15,6 +16,11 @@ use crate::migrate::api::Api;
 
 /// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed.
 pub(crate) fn new(config: &Config, tcp_problem: watch::Receiver<Option<String>>) -> DaemonChecks {
+    if let Some(alert) =
+        config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, ""))
+    {
+        tracing::warn!(problem = alert.what, "checking the options");
+    }
     let config = Arc::new(config.clone());
     Arc::new(move |host| Box::pin(alerts(Arc::clone(&config), host, tcp_problem.borrow().clone())))
 }
@@ -46,6 +52,7 @@ async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) 
         .iter()
         .flat_map(|it| it.alerts(&host))
         .chain(closed)
+        .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, &host)))
         .chain(firewall)
         .chain(tables)
         .collect()

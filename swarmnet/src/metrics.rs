@@ -273,6 +273,7 @@ mod tests {
             is_held_here: false,
             moved_at: Some(Default::default()),
             cause: String::new(),
+            standbys: Vec::new(),
         }];
         let node = NodeFigures {
             floating,

@@ -174,6 +174,7 @@ fn add_service(view: &mut NodeView, service: u32) {
         networks: Vec::new(),
         ports: Vec::new(),
         publish: Default::default(),
+        floats_host_ports: false,
         vip_prefer: None,
     };
     view.insert(ItemKey::Service(id), Item::Service(item));

@@ -126,6 +126,10 @@ impl Connection {
         Ok(connection)
     }
 
+    pub fn local_port(&self) -> u16 {
+        self.stream.get_ref().local_addr().unwrap().port()
+    }
+
     /// Sends a request, and returns the host name in the answer.
     ///
     /// # Errors

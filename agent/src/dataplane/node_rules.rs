@@ -35,6 +35,8 @@ pub struct NodeRules {
     pub ipv6_egress: bool,
     /// Program that moves a floating address to this node.
     pub floating_hook: Option<PathBuf>,
+    /// Address of this node into which a cloud translates floating IPv4 addresses.
+    pub floating_anchor: Option<Ipv4Addr>,
     /// Connections for which the flow tables have room; `None`: by the memory of the host.
     pub max_connections: Option<u32>,
 }

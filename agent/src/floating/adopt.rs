@@ -2,16 +2,18 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, PortKey, SlotRange, Visitor};
 use swarmnet_ebpf::conntrack::{is_open, now_s, pair_of};
-use swarmnet_ebpf::map::{Backends, Ct, CtNew, MapError, Maps, Peers, Ports, Svc, Visitors};
+use swarmnet_ebpf::map::{
+    Backends, Ct, CtNew, FloatingFlows, LocalAddrs, MapError, Maps, Peers, Ports, Svc, Visitors,
+};
 
 use super::channel::Sender;
 use super::connection::{Ends, Route};
 use super::copier::node_keys;
-use super::desired::{Desired, NodeKey, node_key};
+use super::desired::{Desired, NodeKey, address_key, node_key};
 use crate::netlink::diag_message::TCP;
 use crate::probe::frame::{ETH_IPV4, encapsulated};
 use crate::probe::segment::empty_ack;
@@ -29,16 +31,16 @@ pub(super) fn write_flows(
     replaces: bool,
 ) -> Result<Vec<Adopted>, MapError> {
     let interface = desired.addresses.get(&address).and_then(|it| it.interface);
-    let ifindex = interface.map_or(desired.tunnel.uplink, |it| it.index);
+    let ifindex = interface.map(|it| it.index).or_else(|| public_interface(maps, address));
+    let ifindex = ifindex.unwrap_or(desired.tunnel.uplink);
     let (mut by_port, mut adopted) = (BTreeMap::new(), Vec::new());
     for (ends, route) in connections {
         let backends = match by_port.entry(ends.port) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(backends(maps, node_key(desired.tunnel.own), ends)?),
         };
-        let (key, Some(flow)) = (ends.key(), backends.get(&(route.node, route.gateway))) else {
-            continue;
-        };
+        let Some(flow) = backends.get(&(route.node, route.gateway)) else { continue };
+        let key = Ends { floating: desired.destination(address), ..ends }.key();
         if !replaces && (maps.get::<Ct>(&key)?.is_some() || maps.get::<CtNew>(&key)?.is_some()) {
             continue;
         }
@@ -57,9 +59,21 @@ pub(super) fn write_flows(
             maps.set::<Visitors>(&key, &Visitor { src: route.client6, dst: Be128::new(address) })?;
         }
         maps.set::<Ct>(&key, &flow)?;
+        // If this map is full, the copier reads all flows.
+        let _is_full = maps.set::<FloatingFlows>(&key, &flow.svc);
         adopted.push((key, route.node));
     }
     Ok(adopted)
+}
+
+/// Returns the interface by which this node would reach an address of a cloud, and so its clients.
+fn public_interface(maps: &Maps, address: IpAddr) -> Option<u32> {
+    let to = if address.is_ipv4() { address } else { Ipv4Addr::new(192, 0, 2, 1).into() };
+    let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
+    // The connect sends nothing, and chooses a source address. No service publishes port 0.
+    socket.connect((to, 0)).ok()?;
+    let own = maps.get::<LocalAddrs>(&address_key(socket.local_addr().ok()?.ip())).ok()?;
+    own.filter(|ifindex| *ifindex != 0)
 }
 
 /// Returns the flow by which a task of this node has served a connection of the previous holder. It has

@@ -1,14 +1,17 @@
 //! Sends the established connections of the addresses that this node holds to their standbys.
+//!
+//! The programs name each connection that begins or ends in the map `floating_flows`. The whole flow table is read
+//! only when the held addresses or their standbys change, and when that map has run full.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::ops::Bound;
 use std::time::Duration;
 
-use nix::time::ClockId;
-use swarmnet_ebpf::abi::{Be32, Be128, CT_TO_HOST, CT_TO_TASK, NODE_ENCRYPTED, PROBE_FLOWS};
+use swarmnet_ebpf::abi::{Be32, Be128, CT_TO_HOST, CT_TO_TASK, CtKey, NODE_ENCRYPTED, PROBE_FLOWS};
 use swarmnet_ebpf::alias::is_visitor_alias;
 use swarmnet_ebpf::conntrack::{is_open, now_s};
-use swarmnet_ebpf::map::{Ct, MapError, Maps, Peers, Visitors};
+use swarmnet_ebpf::map::{Ct, FloatingFlows, MapError, Maps, Peers, Visitors};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -17,85 +20,125 @@ use super::channel::{BODY_BYTES_MAX, Sender};
 use super::connection::{Ends, RECORD_BYTES, Route, encode};
 use super::desired::NodeKey;
 
-/// Pause between two readings of the flows, and the same during a handover.
-const PAUSE: Duration = Duration::from_millis(200);
-const HANDOVER_PAUSE: Duration = Duration::from_millis(20);
-/// Least pause as a multiple of the last reading's CPU time, which limits the share of a CPU; up to `PAUSE_MAX`.
-const PAUSE_FACTOR: u32 = 20;
-const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Time after which all connections are sent again, for lost messages and restarted daemons.
+/// Pause between two looks at the changed connections.
+const PAUSE: Duration = Duration::from_millis(20);
+/// Time in which all connections are sent again, for lost messages and restarted daemons; and the parts of that work.
 pub(super) const REFRESH: Duration = Duration::from_secs(10);
+const REFRESH_PARTS: u32 = 20;
 /// Messages to a node per millisecond, so that its socket keeps room for heartbeats.
 const BURST: usize = 16;
 
-type Connections = BTreeMap<Ends, Route>;
+/// Standbys of the addresses that this node holds, by the destination of the clients and the key of the address.
+pub(super) type Held = BTreeMap<(Be32, Be32), Vec<IpAddr>>;
 
-/// Addresses that this node holds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Held {
-    /// Standbys by the key of the address.
-    pub(super) standbys: BTreeMap<Be32, Vec<IpAddr>>,
-    pub(super) is_leaving: bool,
+struct Copier {
+    maps: Maps,
+    own: NodeKey,
+    sender: Sender,
+    /// Connections that the standbys have, and the last one that was sent again.
+    sent: BTreeSet<Ends>,
+    refreshed: (Ends, Instant),
 }
 
 /// Copies connections until the sender of `held` is dropped.
 pub(super) async fn run(maps: Maps, own: NodeKey, sender: Sender, mut held: watch::Receiver<Held>) {
-    let (mut sent, mut before, mut refreshed) =
-        (Connections::new(), Held::default(), Instant::now());
+    let refreshed = (Ends::default(), Instant::now());
+    let (mut copier, mut copied) =
+        (Copier { maps, own, sender, sent: BTreeSet::new(), refreshed }, Held::new());
     loop {
-        let (now, began) = (held.borrow_and_update().clone(), Instant::now());
-        let is_full = now != before || refreshed.elapsed() >= REFRESH;
+        let now = held.borrow_and_update().clone();
         // The next holder of an address gets its last connections, too.
-        let mut standbys = std::mem::replace(&mut before, now.clone()).standbys;
-        standbys.extend(now.standbys.clone());
-        let (maps, addresses) = (maps.clone(), standbys.keys().copied().collect());
-        let Ok((read, cost)) =
-            spawn_blocking(move || with_cpu_time(|| read(&maps, own, &addresses))).await
-        else {
-            return;
-        };
-        let least = if now.is_leaving { HANDOVER_PAUSE } else { PAUSE };
-        let pause = (cost * PAUSE_FACTOR).clamp(least, PAUSE_MAX);
-        match read {
-            Ok(open) => {
-                send(&sender, &standbys, changes(&sent, &open, is_full)).await;
-                sent = open;
-                refreshed = if is_full { began } else { refreshed };
+        let both: Held = copied.iter().chain(&now).map(|(key, it)| (*key, it.clone())).collect();
+        let is_full = now.iter().any(|(key, standbys)| copied.get(key) != Some(standbys));
+        copied = match copier.copy(&both, is_full).await {
+            Ok(()) => now.clone(),
+            Err(error) => {
+                tracing::debug!(%error, "reading the connections to floating addresses");
+                sleep(REFRESH / REFRESH_PARTS).await;
+                Held::new()
             }
-            Err(error) => tracing::debug!(%error, "reading the connections to floating addresses"),
+        };
+        if both.len() != now.len() {
+            copier.sent.retain(|ends| is_held(&now, ends));
         }
-        let pause = if now.standbys.is_empty() { Duration::MAX } else { pause };
+        let pause = if now.is_empty() { Duration::MAX } else { PAUSE };
         if let Ok(Err(_closed)) = timeout(pause, held.changed()).await {
             return;
         }
     }
 }
 
-/// Measures the CPU time of `work`. By wall-clock time, a busy host would stop its copies for seconds.
-fn with_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
-    let now = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map_or(Duration::ZERO, Duration::from);
-    let began = now();
-    (work(), now().saturating_sub(began))
+fn is_held(held: &Held, ends: &Ends) -> bool {
+    held.keys().any(|(destination, _)| *destination == ends.floating)
 }
 
-fn read(maps: &Maps, own: NodeKey, addresses: &BTreeSet<Be32>) -> Result<Connections, MapError> {
-    if addresses.is_empty() {
-        return Ok(Connections::new());
+impl Copier {
+    async fn copy(&mut self, held: &Held, is_full: bool) -> Result<(), MapError> {
+        let changed = Vec::from_iter(self.maps.entries::<FloatingFlows>()?.into_keys());
+        let is_full = is_full || changed.len() >= self.maps.capacity::<FloatingFlows>() as usize;
+        let mut wanted = self.part_to_refresh();
+        if changed.is_empty() && wanted.is_empty() && !is_full {
+            return Ok(());
+        }
+        let (maps, own, addresses) = (self.maps.clone(), self.own, held.clone());
+        let read = spawn_blocking(move || {
+            // Before the flows are read, so that a later change is named again.
+            changed.iter().try_for_each(|key| maps.delete::<FloatingFlows>(key).map(drop))?;
+            wanted.extend(changed.iter().filter_map(|key| connection(&addresses, key)));
+            if is_full {
+                maps.scan::<Ct>(|key, _| wanted.extend(connection(&addresses, &key)))?;
+            }
+            routes(&maps, own, wanted)
+        });
+        let Ok(routes) = read.await else { return Ok(()) };
+        let mut routes = routes?;
+        routes.retain(|ends, route| match *route == Route::default() {
+            true => self.sent.remove(ends),
+            false => {
+                self.sent.insert(*ends);
+                true
+            }
+        });
+        send(&self.sender, held, &routes).await;
+        Ok(())
     }
-    let now = now_s();
-    let flows = maps.select::<Ct>(|key, flow| {
-        addresses.contains(&key.dst)
-            && *key == Ends::of(key).key()
-            && is_open(flow, now)
-            && flow.flags & (CT_TO_HOST | CT_TO_TASK) == 0
-    })?;
-    let mut open = Connections::new();
-    if flows.is_empty() {
-        return Ok(open);
+
+    /// Returns the connections that are to be sent again now.
+    fn part_to_refresh(&mut self) -> BTreeSet<Ends> {
+        let (last, at) = self.refreshed;
+        if at.elapsed() < REFRESH / REFRESH_PARTS {
+            return BTreeSet::new();
+        }
+        let rest = self.sent.range((Bound::Excluded(last), Bound::Unbounded)).chain(&self.sent);
+        let part =
+            Vec::from_iter(rest.take(self.sent.len().div_ceil(REFRESH_PARTS as usize)).copied());
+        self.refreshed = (part.last().copied().unwrap_or_default(), Instant::now());
+        part.into_iter().collect()
     }
-    let nodes = node_keys(maps, own)?;
-    for (key, flow) in flows {
-        let Some(&node) = nodes.get(&(flow.node & !NODE_ENCRYPTED)) else { continue };
+}
+
+/// Returns the ends of a flow, if it is a client's TCP connection to a held address.
+fn connection(held: &Held, key: &CtKey) -> Option<Ends> {
+    Some(Ends::of(key)).filter(|ends| is_held(held, ends) && *key == ends.key())
+}
+
+/// Reads the routes of connections; an ended one gets the default.
+fn routes(
+    maps: &Maps,
+    own: NodeKey,
+    connections: BTreeSet<Ends>,
+) -> Result<BTreeMap<Ends, Route>, MapError> {
+    let (nodes, now) = (node_keys(maps, own)?, now_s());
+    let route = |ends: Ends| {
+        let key = ends.key();
+        let flow = maps
+            .get::<Ct>(&key)?
+            .filter(|it| is_open(it, now) && it.flags & (CT_TO_HOST | CT_TO_TASK) == 0);
+        let Some((flow, &node)) =
+            flow.and_then(|it| Some((it, nodes.get(&(it.node & !NODE_ENCRYPTED))?)))
+        else {
+            return Ok((ends, Route::default()));
+        };
         let client6 = match is_visitor_alias(key.src.addr()) {
             true => maps.get::<Visitors>(&key)?.unwrap_or_default().src,
             false => Be128::default(),
@@ -103,11 +146,12 @@ fn read(maps: &Maps, own: NodeKey, addresses: &BTreeSet<Be32>) -> Result<Connect
         // The task's node finds its substitute for a client again by the client's own address and port.
         let (source, source_port) =
             if node == own { (key.src, key.sport) } else { (flow.caddr, flow.cport) };
-        let route =
-            Route { node, gateway: flow.xaddr, source, source_port, next_hop: flow.mac, client6 };
-        open.insert(Ends::of(&key), route);
-    }
-    Ok(open)
+        Ok((
+            ends,
+            Route { node, gateway: flow.xaddr, source, source_port, next_hop: flow.mac, client6 },
+        ))
+    };
+    connections.into_iter().map(route).collect()
 }
 
 /// Returns all nodes by their indexes in this node's maps.
@@ -120,31 +164,22 @@ pub(super) fn node_keys(maps: &Maps, own: NodeKey) -> Result<BTreeMap<u32, NodeK
         .collect())
 }
 
-/// Returns the records of ended, new and changed connections, by address.
-fn changes(sent: &Connections, open: &Connections, is_full: bool) -> BTreeMap<Be32, Vec<u8>> {
-    let (mut records, none) = (BTreeMap::<_, Vec<u8>>::new(), Route::default());
-    let ended = sent.keys().filter(|ends| !open.contains_key(ends)).map(|ends| (ends, &none));
-    let new = open.iter().filter(|(ends, route)| is_full || sent.get(ends) != Some(route));
-    for (ends, route) in ended.chain(new) {
-        records.entry(ends.floating).or_default().extend(encode(ends, route));
-    }
-    records
-}
-
-async fn send(
-    sender: &Sender,
-    standbys: &BTreeMap<Be32, Vec<IpAddr>>,
-    records: BTreeMap<Be32, Vec<u8>>,
-) {
+async fn send(sender: &Sender, held: &Held, routes: &BTreeMap<Ends, Route>) {
     const { assert!(BODY_BYTES_MAX.is_multiple_of(RECORD_BYTES)) };
-    for (key, records) in records {
-        for burst in records.chunks(BURST * BODY_BYTES_MAX) {
-            for standby in standbys.get(&key).into_iter().flatten() {
+    for (&(destination, floating), standbys) in held {
+        let own = routes.iter().filter(|(ends, _)| ends.floating == destination);
+        let records = Vec::from_iter(
+            own.flat_map(|(ends, route)| encode(&Ends { floating, ..*ends }, route)),
+        );
+        for (number, burst) in records.chunks(BURST * BODY_BYTES_MAX).enumerate() {
+            if number > 0 {
+                sleep(Duration::from_millis(1)).await;
+            }
+            for standby in standbys {
                 burst
                     .chunks(BODY_BYTES_MAX)
-                    .for_each(|body| sender.send(*standby, PROBE_FLOWS, key, body));
+                    .for_each(|body| sender.send(*standby, PROBE_FLOWS, floating, body));
             }
-            sleep(Duration::from_millis(1)).await;
         }
     }
 }

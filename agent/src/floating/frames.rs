@@ -1,13 +1,34 @@
-//! Pure: the frames that a node sends for a floating address: probes (RFC 5227, RFC 4862) and
-//! announcements.
+//! Pure: the frames that a node sends for a floating address: probes (RFC 5227, RFC 4862),
+//! announcements, and beacons to other nodes.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use swarmnet_ebpf::abi::ETH_PROBE;
+
+use super::desired::NodeKey;
 use crate::netlink::link::Mac;
 use crate::probe::segment::set_checksum;
 
 const ICMPV6: u8 = 58;
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
+/// Start of a beacon's payload; the ethertype is one for local experiments, which others may use, too.
+const BEACON: &[u8] = b"swarmnet";
+/// Length of the shortest Ethernet frame.
+pub(super) const BEACON_BYTES: usize = 60;
+
+/// Returns a frame that shows a node that this link works, and whether its own beacons arrive.
+pub(super) fn beacon(from: Mac, to: Mac, node: NodeKey, confirms: bool) -> Vec<u8> {
+    let header = [&to[..], &from, &ETH_PROBE.to_be_bytes()].concat();
+    let mut frame = [&header, BEACON, &node.addr().octets(), &[confirms.into()]].concat();
+    frame.resize(BEACON_BYTES, 0);
+    frame
+}
+
+/// Returns the sender of a beacon, and whether it confirms.
+pub(super) fn read_beacon(frame: &[u8]) -> Option<(NodeKey, bool)> {
+    let &[node @ .., confirms] = frame.get(14..)?.strip_prefix(BEACON)?.first_chunk::<5>()?;
+    Some((NodeKey::new(node.into()), confirms != 0))
+}
 
 /// Returns a frame that asks who has the address, and changes no neighbour's cache.
 pub(super) fn probe(mac: Mac, address: IpAddr) -> Vec<u8> {

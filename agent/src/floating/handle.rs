@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ipnetwork::IpNetwork;
+use swarmnet_model::NodeView;
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::node::host_network::HostNetwork;
@@ -12,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::desired::Desired;
 use super::hook;
-use super::report::{Report, describe, failure_alert, stopping_alert};
+use super::report::{Report, failure_alert, stopping_alert};
 
 /// Longest wait for another node to begin a takeover.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,6 +24,8 @@ const LINGER: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Default)]
 pub struct FloatingAddresses {
     pub(super) desired: watch::Sender<Option<Arc<Desired>>>,
+    /// View that the maps have.
+    pub(super) view: watch::Sender<Arc<NodeView>>,
     report: watch::Sender<Report>,
     host: watch::Sender<HostNetwork>,
     pub(super) is_removed: watch::Sender<bool>,
@@ -34,9 +37,14 @@ impl FloatingAddresses {
         self.desired.send_if_modified(|known| known.replace(Arc::new(desired)) != *known);
     }
 
+    pub(crate) fn set_view(&self, view: &Arc<NodeView>) {
+        self.view.send_replace(Arc::clone(view));
+    }
+
     /// Ends all elections, after the node has left its swarm.
     pub(crate) fn reset(&self) {
         self.desired.send_replace(None);
+        self.view.send_replace(Arc::default());
         self.host.send_modify(|host| host.is_stopping = false);
     }
 
@@ -96,16 +104,14 @@ impl FloatingAddresses {
             .borrow()
             .addresses
             .iter()
-            .map(|(address, it)| describe(*address, it.state, &desired.nodes))
+            .map(|(address, it)| it.describe(*address, &desired.nodes))
             .collect()
     }
 
     pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
         let Some(desired) = self.desired.borrow().clone() else { return Vec::new() };
         let Report { addresses, failure } = self.report.borrow().clone();
-        let alerts = addresses
-            .iter()
-            .filter_map(|(address, it)| it.alert(host, *address, desired.addresses.get(address)?));
+        let alerts = addresses.iter().flat_map(|(address, it)| it.alerts(host, *address, &desired));
         alerts
             .chain(self.is_stopping().then(|| stopping_alert(host)))
             .chain(failure.map(|failure| failure_alert(host, &failure)))

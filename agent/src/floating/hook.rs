@@ -1,5 +1,6 @@
-//! Runs the node's `floating-hook` at a takeover, until it succeeds.
+//! Runs the node's `floating-hook` for an address, and checks that it can run.
 
+use std::fs::File;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -7,47 +8,65 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
+use nix::unistd::{AccessFlags, Pid, User, access, geteuid};
+use swarmnet_model::diagnostics::health::Alert;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{ChildStderr, Command};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
-/// Shortest and longest pause between attempts: clouds limit the rate of calls.
-const RETRY_MIN: Duration = Duration::from_secs(1);
-const RETRY_MAX: Duration = Duration::from_secs(30);
 /// Bytes at the end of the hook's standard error that `swarmnet status` shows.
 const STDERR_BYTES_MAX: usize = 200;
+/// Bytes of a script in which the kernel looks for its interpreter.
+const SHEBANG_BYTES_MAX: u64 = 256;
 
-/// Attempts of the hook for one address; dropping the value kills the hook.
-pub(super) struct HookRun {
-    outcome: watch::Receiver<Option<Result<(), String>>>,
-    _attempts: JoinSet<()>,
-}
+/// Run of the hook for one address; dropping the value kills the hook.
+pub(super) struct HookRun(JoinSet<Result<(), String>>);
 
 impl HookRun {
     pub(super) fn start(program: PathBuf, address: IpAddr) -> Self {
-        let ((outcome_tx, outcome), mut attempts) = (watch::channel(None), JoinSet::new());
-        attempts.spawn(async move {
-            let mut pause = RETRY_MIN;
-            while let Err(error) = attempt(&program, address, TIMEOUT).await {
+        let mut run = JoinSet::new();
+        run.spawn(async move {
+            attempt(&program, address, TIMEOUT).await.map_err(|error| {
                 // The hook's output may have a token of the cloud.
                 tracing::warn!(%address, "the floating-hook has failed; swarmnet status says why");
-                outcome_tx.send_replace(Some(Err(format!("{}: {error}", program.display()))));
-                sleep(pause).await;
-                pause = (pause * 2).min(RETRY_MAX);
-            }
-            outcome_tx.send_replace(Some(Ok(())));
+                format!("{}: {error}", program.display())
+            })
         });
-        Self { outcome, _attempts: attempts }
+        Self(run)
     }
 
-    /// Returns the result of the last attempt that has ended.
-    pub(super) fn outcome(&self) -> Option<Result<(), String>> {
-        self.outcome.borrow().clone()
+    /// Returns the result, once, when the hook has ended.
+    pub(super) fn outcome(&mut self) -> Option<Result<(), String>> {
+        self.0.try_join_next().map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())))
     }
+}
+
+/// Returns the alert for a hook that cannot be started.
+pub fn hook_alert(program: &Path, host: &str) -> Option<Alert> {
+    let what =
+        format!("the floating-hook {} cannot run: {}", program.display(), check(program).err()?);
+    let remedy = "install the program with mode 755, or correct floating-hook in /etc/swarmnet/swarmnet.toml";
+    Some(Alert::fault(host, what, "this node cannot take a floating address over", remedy))
+}
+
+/// Checks that a program and its interpreter are executable files.
+pub(super) fn check(program: &Path) -> io::Result<()> {
+    let is_executable = |path: &Path| match path.metadata()?.is_file() {
+        true => Ok(access(path, AccessFlags::X_OK)?),
+        false => Err(io::Error::other("it is no file")),
+    };
+    is_executable(program)?;
+    let mut head = Vec::new();
+    io::copy(&mut io::Read::take(File::open(program)?, SHEBANG_BYTES_MAX), &mut head)?;
+    let head = String::from_utf8_lossy(&head);
+    let words = head.strip_prefix("#!").map(|line| line.split([' ', '\t', '\n']));
+    let Some(interpreter) = words.and_then(|mut it| it.find(|word| !word.is_empty())) else {
+        return Ok(());
+    };
+    is_executable(Path::new(interpreter))
+        .map_err(|error| io::Error::other(format!("its interpreter {interpreter:?}: {error}")))
 }
 
 /// Process group that is killed with this value: a script's late API call would take the address back.
@@ -64,6 +83,11 @@ impl Drop for ProcessGroup {
 async fn attempt(program: &Path, address: IpAddr, limit: Duration) -> io::Result<()> {
     let mut command = Command::new(program);
     command.arg(address.to_string()).env_remove("NOTIFY_SOCKET").process_group(0);
+    // systemd gives a service no HOME, where the programs of clouds keep their credentials.
+    if std::env::var_os("HOME").is_none() {
+        let user = User::from_uid(geteuid()).ok().flatten();
+        command.env("HOME", user.map_or_else(|| "/root".into(), |it| it.dir));
+    }
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     let (group, stderr) = (ProcessGroup(child.id()), child.stderr.take());
@@ -111,6 +135,25 @@ mod tests {
                 && error.len() < 250,
             "{error}"
         );
+    }
+
+    #[test]
+    fn a_hook_that_cannot_start_is_named_with_the_cause() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("hook");
+        let problem =
+            || check(&path).map_or_else(|error| error.to_string(), |()| "none".to_owned());
+        assert!(problem().starts_with("No such file"));
+        for (script, mode, cause) in [
+            ("#!/bin/sh\n", 0o644, "Permission denied"),
+            ("#!/bin/sh\r\n", 0o755, "its interpreter \"/bin/sh\\r\": No such file"),
+            ("#! /bin/sh -e\n", 0o755, "none"),
+        ] {
+            std::fs::write(&path, script).unwrap();
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
+            assert!(problem().starts_with(cause), "{}", problem());
+        }
     }
 
     #[tokio::test]

@@ -1,14 +1,18 @@
 //! Sockets on the interface in the subnet of a floating address.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::net::IpAddr;
 use std::os::fd::AsFd as _;
 
 use socket2::{Domain, Socket, Type};
+use swarmnet_ebpf::abi::ETH_PROBE;
 use swarmnet_ebpf::packet_socket;
 
-use super::desired::Interface;
+use super::desired::{Interface, NodeKey};
 use super::frames;
+
+/// Beacons that are read in a tick.
+const BEACONS_MAX: usize = 1_024;
 
 pub(super) struct Link {
     pub(super) interface: Interface,
@@ -43,5 +47,27 @@ impl Link {
         if let Err(error) = self.frames.send(frame) {
             tracing::debug!(%error, "sending a frame for a floating address");
         }
+    }
+}
+
+/// Socket for the beacons on an interface, which all its addresses share.
+pub(super) struct Beacons(Socket);
+
+impl Beacons {
+    pub(super) fn open(ifindex: u32) -> io::Result<Self> {
+        Ok(Self(packet_socket::open(ifindex, ETH_PROBE)?.into()))
+    }
+
+    /// Sends a beacon. A failure counts as a loss on the way.
+    pub(super) fn send(&self, frame: &[u8]) {
+        let _lost = self.0.send(frame);
+    }
+
+    /// Returns the senders of the waiting beacons, each with whether it confirms.
+    pub(super) fn drain(&self) -> Vec<(NodeKey, bool)> {
+        let mut frame = [0; frames::BEACON_BYTES];
+        let next =
+            |_| (&self.0).read(&mut frame).ok().map(|length| frames::read_beacon(&frame[..length]));
+        (0..BEACONS_MAX).map_while(next).flatten().collect()
     }
 }

@@ -1,11 +1,12 @@
 //! Floating addresses: the nodes choose a holder among themselves, without the managers.
 //!
-//! Owns: the maps `floating` and `floating_seen`, heartbeats, announcements, the hook, and the copies
+//! Owns: the maps `floating*`, heartbeats, advertisements, announcements, the hook, and the copies
 //! of a holder's connections. Does not own: the candidates (the view names them), the ports at these
 //! addresses (`dataplane::ingress`; every node serves them, whoever holds the address).
 //!
 //! ```text
-//!   reconciler ──Desired──► run ── every 50 ms ──► election ──Action──► map, channel, link, hook
+//!   reconciler ──Desired──► run ── every 50 ms ──► election ──Action──► map, channel, link, ping, hook
+//!   other nodes ──advertisements, answers, beacons──► members ──► election
 //!   holder: copier ──connections──► standbys: copies ── at a takeover ──► map `ct`
 //! ```
 //!
@@ -13,6 +14,8 @@
 
 mod address;
 mod adopt;
+mod advertisement;
+mod backends;
 mod channel;
 mod connection;
 mod copier;
@@ -22,9 +25,16 @@ mod election;
 mod frames;
 mod handle;
 mod hook;
+mod hook_schedule;
 mod link;
+mod members;
+mod ping;
 pub(crate) mod report;
 pub(crate) mod run;
+#[cfg(test)]
+mod simulation;
 pub(crate) mod state;
+mod ticks;
 
 pub use handle::FloatingAddresses;
+pub use hook::hook_alert;

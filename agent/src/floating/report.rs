@@ -1,14 +1,21 @@
 //! Pure: the state of the floating addresses in words, for `swarmnet status` and the other views.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::health::Alert;
 
-use super::desired::{Candidacy, NodeKey};
+use super::advertisement::{Check, Standing};
+use super::desired::{Desired, NodeKey};
 use super::state::{Role, State};
 use crate::netlink::link::Mac;
+
+const UNSERVED: &str = "clients do not reach the service at this address";
+const CANDIDATES: &str = "it needs a node that is up, not drained, in its subnet or with a working floating-hook, within swarmnet.publish.floating.constraints, without its ports in closed-ports, and that reaches a task and other nodes";
+
+/// Address and host name of each node.
+type Nodes = BTreeMap<NodeKey, (IpAddr, String)>;
 
 /// State of all elections on this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,16 +31,23 @@ pub(super) struct AddressReport {
     pub(super) has_successor: bool,
     pub(super) foreign_host: Option<Mac>,
     pub(super) hook_failure: Option<String>,
+    /// Address of this node into which the cloud translates, if ports are closed there.
+    pub(super) closed_anchor: Option<Ipv4Addr>,
+    pub(super) ready_standbys: Vec<NodeKey>,
+    pub(super) peers: Vec<(NodeKey, Standing)>,
+}
+
+fn name(nodes: &Nodes, node: NodeKey) -> String {
+    nodes.get(&node).map_or_else(|| node.to_string(), |(_, name)| name.clone())
 }
 
 /// Returns holder and last move of an address, with the host names in `nodes`.
 pub(crate) fn describe(
     address: IpAddr,
     State { role, takeover }: State,
-    nodes: &BTreeMap<NodeKey, (IpAddr, String)>,
+    nodes: &Nodes,
 ) -> FloatingAddress {
-    let name =
-        |node: NodeKey| nodes.get(&node).map_or_else(|| node.to_string(), |(_, name)| name.clone());
+    let name = |node| name(nodes, node);
     let cause = match takeover.previous.map(name) {
         Some(previous) if takeover.is_handover => format!("handed over by {previous}"),
         Some(previous) => format!("{previous} failed"),
@@ -46,6 +60,7 @@ pub(crate) fn describe(
         is_held_here: role.holds(),
         moved_at: takeover.at,
         cause,
+        standbys: Vec::new(),
     }
 }
 
@@ -71,51 +86,116 @@ pub(super) fn stopping_alert(host: &str) -> Alert {
 }
 
 impl AddressReport {
-    pub(super) fn alert(
-        &self,
-        host: &str,
-        address: IpAddr,
-        candidacy: &Candidacy,
-    ) -> Option<Alert> {
-        const UNSERVED: &str = "clients do not reach the service at this address";
-        const CANDIDATES: &str = "it needs a node that is up, not drained, in its subnet, within swarmnet.publish.floating.constraints, and without its ports in closed-ports";
+    pub(super) fn describe(&self, address: IpAddr, nodes: &Nodes) -> FloatingAddress {
+        let mut standbys = Vec::from_iter(self.ready_standbys.iter().map(|it| name(nodes, *it)));
+        standbys.sort();
+        FloatingAddress { standbys, ..describe(address, self.state, nodes) }
+    }
+
+    pub(super) fn alerts(&self, host: &str, address: IpAddr, desired: &Desired) -> Vec<Alert> {
         let State { role, takeover } = self.state;
-        if let Some(mac) = self.foreign_host {
-            let mac = mac.map(|byte| format!("{byte:02x}")).join(":");
-            let what = format!(
-                "another host, with the MAC {mac}, answers for the floating address {address}"
-            );
-            let effect = if takeover.holder.is_some() {
-                "some clients reach that host"
-            } else {
-                "no node takes the address"
-            };
-            return Some(Alert::fault(
-                host,
-                what,
-                effect,
-                "remove the address from that host, or choose a free one",
-            ));
-        }
-        if let Some(failure) = &self.hook_failure {
+        let mut alerts =
+            Vec::from_iter(self.foreign_host.map(|mac| self.conflict(host, address, mac)));
+        alerts.extend(self.hook_failure.iter().map(|failure| {
             let what = format!("the floating-hook fails for {address}: {failure}");
-            return Some(Alert::fault(
-                host,
-                what,
-                UNSERVED,
-                "correct the hook, which is tried again and again; or drain the node",
-            ));
+            match role.holds() {
+                true => Alert::fault(
+                    host,
+                    what,
+                    UNSERVED,
+                    "correct the hook, which is tried again and again",
+                ),
+                false => Alert::risk(
+                    host,
+                    what,
+                    "the node has passed the address on",
+                    "correct the hook",
+                ),
+            }
+        }));
+        if role.holds() {
+            alerts.extend(self.unreached(host, address));
+            alerts.extend(self.without_standby(host, address));
+            alerts.extend(self.other_clients(host, address, desired));
+        } else if takeover.holder.is_none() && alerts.is_empty() {
+            let what = format!("no holder of the floating address {address} is heard");
+            alerts.push(Alert::fault(host, what, UNSERVED, CANDIDATES));
         }
-        if role == Role::Leaving && candidacy.standbys.is_empty() {
-            let what = format!("no other node may hold the floating address {address}");
-            return Some(Alert::risk(
-                host,
-                what,
+        alerts
+    }
+
+    fn conflict(&self, host: &str, address: IpAddr, mac: Mac) -> Alert {
+        let mac = mac.map(|byte| format!("{byte:02x}")).join(":");
+        let what =
+            format!("another host, with the MAC {mac}, answers for the floating address {address}");
+        let effect = match self.state.takeover.holder {
+            Some(_) => "some clients reach that host",
+            None => "no node takes the address",
+        };
+        Alert::fault(host, what, effect, "remove the address from that host, or choose a free one")
+    }
+
+    /// Returns the holder's alert unless another node has seen the address answer.
+    fn unreached(&self, host: &str, address: IpAddr) -> Option<Alert> {
+        if let Some(anchor) = self.closed_anchor {
+            let what = format!(
+                "the cloud translates the floating address {address} to {anchor}, where its ports are closed"
+            );
+            let remedy = format!(
+                "set floating-anchor = \"{anchor}\" in /etc/swarmnet/swarmnet.toml, and on each other candidate its own such address. Then: systemctl restart swarmnet"
+            );
+            return Some(Alert::fault(host, what, UNSERVED, &remedy));
+        }
+        let unchecked = |why: &str, remedy| {
+            let what = format!("the floating address {address} cannot be checked: {why}");
+            Some(Alert::risk(host, what, "it is unknown whether clients reach it", remedy))
+        };
+        match self.peers.iter().map(|(_, it)| it.check).max().unwrap_or_default() {
+            Check::Answered => None,
+            Check::Lost => {
+                let what = format!("no other node sees the floating address {address} answer");
+                Some(Alert::fault(
+                    host,
+                    what,
+                    UNSERVED,
+                    "check this node's switch port and VLAN, or the route in the cloud",
+                ))
+            }
+            Check::Unanswered => unchecked(
+                "it does not answer the pings of other nodes",
+                "ask it from outside, and allow ICMP from the nodes in the firewall of the cloud",
+            ),
+            Check::Impossible => unchecked("no other node can ask it", "ask it from outside"),
+        }
+    }
+
+    fn without_standby(&self, host: &str, address: IpAddr) -> Option<Alert> {
+        let (what, effect) = match self.state.role == Role::Leaving {
+            true => (
+                format!("no other node may hold the floating address {address}"),
                 "this node keeps it, and the address ends with the node",
-                CANDIDATES,
-            ));
-        }
-        let what = format!("no holder of the floating address {address} is heard");
-        takeover.holder.is_none().then(|| Alert::fault(host, what, UNSERVED, CANDIDATES))
+            ),
+            false => (
+                format!("no standby is ready to take the floating address {address} over"),
+                "the address ends with this node",
+            ),
+        };
+        (self.ready_standbys.is_empty() && !self.has_successor)
+            .then(|| Alert::risk(host, what, effect, CANDIDATES))
+    }
+
+    fn other_clients(&self, host: &str, address: IpAddr, desired: &Desired) -> Option<Alert> {
+        let differs = |it: &Standing| it.may_take && it.allowed_clients != desired.allowed_clients;
+        let (node, _) = self.peers.iter().find(|(_, it)| differs(it))?;
+        let what = format!(
+            "the option allowed-clients differs from that of {}, a standby for the floating address {address}",
+            name(&desired.nodes, *node)
+        );
+        Some(Alert::risk(
+            host,
+            what,
+            "who reaches the address depends on its holder",
+            "give all candidates the same list",
+        ))
     }
 }

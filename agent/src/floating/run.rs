@@ -4,27 +4,38 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
-use swarmnet_ebpf::abi::{Be32, Floating, PROBE_ANSWER, PROBE_FLOWS, PROBE_HEARTBEAT, Plain};
+use swarmnet_ebpf::abi::{
+    Be32, Floating, PROBE_ANSWER, PROBE_FLOWS, PROBE_HEARTBEAT, PROBE_QUERY, Plain as _,
+};
 use swarmnet_ebpf::map::{FloatingMap, FloatingSeen, MapError, Maps};
-use swarmnet_model::Timestamp;
+use swarmnet_model::{NodeView, Timestamp};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::address::{Address, FloatingError, Tick};
+use super::address::{Address, FloatingError, Outbox, Tick};
+use super::advertisement::{self, Advertisement};
+use super::backends::{self, BackendNodes};
 use super::channel::{BODY_BYTES_MAX, Message, Receiver, Sender};
 use super::copier::{self, Held};
 use super::copies::Copies;
 use super::desired::{Desired, NodeKey, Tunnel, address_key, node_key};
-use super::election::{SECOND, Speaker, TICK};
 use super::handle::FloatingAddresses;
+use super::hook;
+use super::link::Beacons;
+use super::members::Speaker;
+use super::ping::{Echo, Pinger};
 use super::report::Report;
-use super::state::{Role, State};
+use super::state::State;
+use super::ticks::{SECOND, STALL, TICK};
 use crate::error::chain;
 
 /// Ticks in which a holder tells every node of the swarm once.
 const ROUND: u64 = SECOND;
+/// Ticks between two readings of a changing view, which may have a hundred thousand backends.
+const BACKENDS_EVERY: u64 = 4;
 
 /// Runs the elections until the future is dropped; the map keeps their states.
 pub(crate) async fn run(
@@ -86,10 +97,17 @@ struct Elections {
     tunnel: Tunnel,
     sender: Sender,
     receiver: Receiver,
+    pinger: Pinger,
+    /// Sockets by interface index.
+    beacons: BTreeMap<u32, Beacons>,
     addresses: BTreeMap<IpAddr, Address>,
+    /// Backends of the addresses, and the view that has them.
+    backends: (BTreeMap<IpAddr, Vec<BackendNodes>>, Arc<NodeView>),
+    is_hook_broken: bool,
     copies: Copies,
     held: watch::Sender<Held>,
     ticks: u64,
+    last_tick: Instant,
     _copier: JoinSet<()>,
 }
 
@@ -107,10 +125,15 @@ impl Elections {
             tunnel,
             sender,
             receiver,
+            pinger: Pinger::default(),
+            beacons: BTreeMap::new(),
             addresses: BTreeMap::new(),
+            backends: Default::default(),
+            is_hook_broken: false,
             copies: Copies::default(),
             held,
             ticks: 0,
+            last_tick: Instant::now(),
             _copier: copier,
         })
     }
@@ -123,35 +146,43 @@ impl Elections {
         handle: &FloatingAddresses,
         now: Timestamp,
     ) -> Result<(), FloatingError> {
-        self.ticks += 1;
         self.follow(desired, maps)?;
-        self.receiver.drain().iter().for_each(|message| self.receive(message));
-        let Self { sender, copies, .. } = self;
-        let (is_stopping, is_removed) = (handle.is_stopping(), *handle.is_removed.borrow());
+        self.observe_host(desired, &handle.view.borrow().clone());
+        self.ticks += 1;
+        self.receiver.drain().iter().for_each(|message| self.receive(message, desired));
+        self.receive_beside_tunnel(desired, maps);
+        let Self { sender, pinger, copies, .. } = self;
         let mut tick = Tick {
             desired,
             maps,
             sender,
+            pinger,
             copies,
-            is_stopping,
-            is_removed,
+            is_stopping: handle.is_stopping(),
+            is_removed: *handle.is_removed.borrow(),
+            is_hook_broken: self.is_hook_broken,
             now,
-            heartbeats: BTreeMap::new(),
+            outbox: Outbox::default(),
         };
         let (mut result, mut held) = (Ok(()), Vec::new());
-        for (address, candidacy) in self.addresses.values_mut().zip(desired.addresses.values()) {
-            match address.tick(candidacy, &mut tick) {
+        for (address, (ip, candidacy)) in self.addresses.values_mut().zip(&desired.addresses) {
+            let backends = self.backends.0.get(ip).map_or(&[][..], Vec::as_slice);
+            match address.tick(candidacy, backends, &mut tick) {
                 Ok(entry) => held.extend(State::of(&entry).1.role.holds().then_some(entry)),
                 Err(error) => result = Err(error),
             }
         }
-        let heartbeats = tick.heartbeats;
+        let Outbox { heartbeats, paths, beacons } = tick.outbox;
         self.send_heartbeats(desired, heartbeats, &held);
+        for (to, _) in paths.iter().filter_map(|node| desired.nodes.get(node)) {
+            // The programs of every version answer a query, also for an address that they do not know.
+            self.sender.send(*to, PROBE_QUERY, Be32::ZERO, Floating::default().as_bytes());
+        }
         self.tell_copier(desired, &held);
         if self.ticks.is_multiple_of(10 * SECOND) {
             self.copies.expire();
         }
-        result
+        result.and(self.send_beacons(beacons))
     }
 
     /// Makes `addresses` have the keys of the desired addresses.
@@ -162,49 +193,124 @@ impl Elections {
                 new.insert(Address::open(*address, desired, maps)?);
             }
         }
+        self.beacons
+            .retain(|ifindex, _| self.addresses.values().any(|it| it.ifindex() == Some(*ifindex)));
         Ok(())
     }
 
-    fn receive(&mut self, Message { from, kind, body }: &Message) {
+    /// Notices a stall of the daemon; reads the backends and checks the hook, when their turns have come.
+    fn observe_host(&mut self, desired: &Desired, view: &Arc<NodeView>) {
+        let pause = std::mem::replace(&mut self.last_tick, Instant::now()).elapsed();
+        if pause.as_millis() / TICK.as_millis() > STALL.into() {
+            self.addresses.values_mut().for_each(|it| it.election.outlive_rival());
+        }
+        if self.ticks.is_multiple_of(BACKENDS_EVERY) && !Arc::ptr_eq(view, &self.backends.1) {
+            self.backends =
+                (backends::by_address(view, node_key(self.tunnel.own)), Arc::clone(view));
+        }
+        if self.ticks.is_multiple_of(SECOND) {
+            self.is_hook_broken =
+                desired.hook.as_deref().is_some_and(|it| hook::check(it).is_err());
+        }
+    }
+
+    fn receive(&mut self, Message { from, kind, body }: &Message, desired: &Desired) {
         let speaker = match *kind {
             PROBE_HEARTBEAT => Speaker::Daemon,
             PROBE_ANSWER => Speaker::Programs,
             PROBE_FLOWS => return self.copies.receive(*from, body),
             _ => return,
         };
-        for entry in body.chunks(size_of::<Floating>()).filter_map(Floating::from_bytes) {
-            if let Some(address) = self.addresses.get_mut(&State::of(&entry).0) {
-                address.hear(*from, &entry, speaker);
+        if speaker == Speaker::Programs {
+            self.addresses.values_mut().for_each(|it| it.election.note_answer(*from));
+        }
+        for record in body.chunks(advertisement::BYTES) {
+            if let Some((key, it)) = Advertisement::decode(record) {
+                if let Some(address) =
+                    self.with_key(key).filter(|_| desired.nodes.contains_key(&it.node))
+                {
+                    address.election.learn(&it);
+                }
+            } else if let Some(entry) = Floating::from_bytes(record) {
+                let (address, state) = State::of(&entry);
+                if let Some(address) = self.addresses.get_mut(&address) {
+                    address.election.hear(*from, state, entry.mac, speaker);
+                }
             }
         }
+    }
+
+    /// Reads beacons and pings, which take the ways of clients.
+    fn receive_beside_tunnel(&mut self, desired: &Desired, maps: &Maps) {
+        for (ifindex, socket) in &self.beacons {
+            for (from, confirms) in
+                socket.drain().into_iter().filter(|(it, _)| desired.nodes.contains_key(it))
+            {
+                let there = self.addresses.values_mut().filter(|it| it.ifindex() == Some(*ifindex));
+                there.for_each(|it| it.election.note_beacon(from, confirms));
+            }
+        }
+        for echo in self.pinger.drain() {
+            let (Echo::Reply(key) | Echo::Request(key, _)) = echo;
+            let mut all = self.addresses.values_mut().zip(desired.addresses.values());
+            match (echo, all.find(|(it, _)| it.key == key)) {
+                (Echo::Reply(_), Some((address, _))) => address.note_ping_reply(),
+                (Echo::Request(_, to), Some((address, candidacy))) => {
+                    address.note_ping_request(to, candidacy, maps)
+                }
+                (_, None) => {}
+            }
+        }
+    }
+
+    fn with_key(&mut self, key: Be32) -> Option<&mut Address> {
+        self.addresses.values_mut().find(|it| it.key == key)
     }
 
     /// Sends the heartbeats of the elections, and the held addresses to the nodes whose turn it is.
     fn send_heartbeats(
         &self,
         desired: &Desired,
-        mut heartbeats: BTreeMap<NodeKey, Vec<Floating>>,
+        mut heartbeats: BTreeMap<NodeKey, Vec<u8>>,
         held: &[Floating],
     ) {
+        const { assert!(BODY_BYTES_MAX.is_multiple_of(advertisement::BYTES)) };
         for (turn, (node, (to, _))) in (self.ticks..).zip(&desired.nodes) {
-            let mut entries = heartbeats.remove(node).unwrap_or_default();
-            if turn.is_multiple_of(ROUND) && *to != self.tunnel.own {
-                entries.extend(held);
+            let mut records = heartbeats.remove(node).unwrap_or_default();
+            for entry in
+                held.iter().filter(|_| turn.is_multiple_of(ROUND) && *to != self.tunnel.own)
+            {
+                records.extend(entry.as_bytes());
+                self.addresses[&State::of(entry).0].advertise(*node, &mut records);
             }
-            for some in entries.chunks(BODY_BYTES_MAX / size_of::<Floating>()) {
-                let body: Vec<_> = some.iter().flat_map(Plain::as_bytes).copied().collect();
-                self.sender.send(*to, PROBE_HEARTBEAT, Be32::ZERO, &body);
+            for body in records.chunks(BODY_BYTES_MAX) {
+                self.sender.send(*to, PROBE_HEARTBEAT, Be32::ZERO, body);
             }
         }
     }
 
+    fn send_beacons(
+        &mut self,
+        frames: BTreeMap<(u32, NodeKey), Vec<u8>>,
+    ) -> Result<(), FloatingError> {
+        for ((ifindex, _), frame) in frames {
+            match self.beacons.entry(ifindex) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(Beacons::open(ifindex)?),
+            }
+            .send(&frame);
+        }
+        Ok(())
+    }
+
     fn tell_copier(&self, desired: &Desired, entries: &[Floating]) {
-        let mut held = Held::default();
-        for (address, state) in entries.iter().map(State::of) {
+        let mut held = Held::new();
+        for (address, _) in entries.iter().map(State::of) {
             let standbys = desired.addresses.get(&address).into_iter().flat_map(|it| &it.standbys);
             for (to, _) in standbys.filter_map(|node| desired.nodes.get(node)) {
-                held.standbys.entry(address_key(address)).or_default().push(*to);
-                held.is_leaving |= state.role == Role::Leaving;
+                held.entry((desired.destination(address), address_key(address)))
+                    .or_default()
+                    .push(*to);
             }
         }
         self.held.send_if_modified(|known| std::mem::replace(known, held) != *known);

@@ -47,10 +47,9 @@ pub(crate) struct Takeover {
 }
 
 impl Takeover {
-    /// True if this holder stays when it meets the other one. Within a term, the earlier one stays.
-    pub(super) fn outranks(&self, other: &Self) -> bool {
-        let rank = |it: &Self| (it.term, Reverse(it.at), it.holder);
-        rank(self) > rank(other)
+    /// Returns the rank of a holder: of two that meet, the higher one stays. Within a term, that is the earlier one.
+    pub(super) fn rank(&self) -> impl Ord + use<> {
+        (self.term, Reverse(self.at), self.holder)
     }
 }
 

@@ -104,6 +104,7 @@ PINNED_MAP(datagrams, ARRAY, SWN_RECENT_DATAGRAMS, 0, __u32, __u64);
 PINNED_MAP(heard, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */
 PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node_probes);
 PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -> MAC that has answered for it */
+PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connections that the agent has yet to copy */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct asked);
 

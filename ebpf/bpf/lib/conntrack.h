@@ -236,6 +236,20 @@ static __always_inline void ct_leave(const struct ct_key *k, const struct ct_val
 	ct_remove(k);
 }
 
+/* Tells the agent that a client's connection to a floating address is established, or has ended. */
+static __always_inline void ct_tell_agent(const struct ct_flow *flow)
+{
+	const struct ct_key *k = flow->key.dir == CT_ENTRY_FWD ? &flow->key : &flow->other;
+	struct port *port;
+
+	if (!has_floating() || k->dir != CT_ENTRY_FWD || k->proto != IPPROTO_TCP ||
+	    flow->val.flags & (CT_TO_HOST | CT_TO_TASK))
+		return;
+	port = published_port(k->dst, k->dport, IPPROTO_TCP);
+	if (port && port->flags & PORT_FLOATING)
+		bpf_map_update_elem(&floating_flows, k, &flow->val.svc, BPF_ANY);
+}
+
 /*
  * Copies flags and expiry to the flow's other entry. An evicted entry is created again. If the flow is
  * now established or has ended, both entries move to the right table. `goes_on`: the client has
@@ -272,11 +286,13 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 	if (established) {
 		bpf_map_update_elem(&ct, &flow->other, &flow->mirror, BPF_ANY);
 		bpf_map_update_elem(&ct, &flow->key, &flow->val, BPF_ANY);
-		return 0;
-	}
-	ct_leave(&flow->other, &flow->mirror);
-	if (known)
+	} else {
+		ct_leave(&flow->other, &flow->mirror);
+		if (!known)
+			return 0;
 		ct_leave(&flow->key, &flow->val);
+	}
+	ct_tell_agent(flow);
 	return 0;
 }
 

@@ -35,6 +35,13 @@ static __always_inline int is_external_ipv4(const struct entry *e)
 	return !(e->flags & (CT_TO_HOST | CT_TO_TASK | ENTRY_IPV6 | CT_NETFILTER));
 }
 
+static __always_inline void enter_port(struct entry *e, const struct port *port)
+{
+	e->svc = port->svc;
+	e->target_port = port->target_port;
+	e->port_flags = port->flags;
+}
+
 /* Finds the published port of a packet; returns 0 if the port is not published. */
 static __noinline int find_port(const struct pkt *p, struct entry *e)
 {
@@ -42,9 +49,7 @@ static __noinline int find_port(const struct pkt *p, struct entry *e)
 
 	if (!port)
 		return 0;
-	e->svc = port->svc;
-	e->target_port = port->target_port;
-	e->port_flags = port->flags;
+	enter_port(e, port);
 	return 1;
 }
 

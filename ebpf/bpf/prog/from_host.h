@@ -54,6 +54,18 @@ static __noinline int admit_from_netfilter(struct __sk_buff *skb, const struct c
 	return is_forged(c, p, e) ? DROP_MESH_CLIENT : 0;
 }
 
+/* Finds the port at the address that a process has called: services may share a port number at floating addresses. */
+CHECKED_ONCE int find_called_port(__u64 cookie, __u32 number, __u32 proto, struct entry *e)
+{
+	struct sock_key k = { .cookie = cookie, .addr = bpf_htonl(SWN_MESH_SELF), .port = number, .proto = proto };
+	struct sock_val *called = bpf_map_lookup_elem(&sock_rev, &k);
+	struct port *port = called ? published_port(called->addr, number, proto) : 0;
+
+	if (e && port)
+		enter_port(e, port);
+	return 0;
+}
+
 static __always_inline int host_ip(struct __sk_buff *skb, const struct conf *c, const struct ether *eth)
 {
 	struct entry e = { .ifindex = c->host_if, .flags = CT_TO_HOST };
@@ -75,6 +87,8 @@ static __always_inline int host_ip(struct __sk_buff *skb, const struct conf *c, 
 		rc = DROP_LOOPBACK_SRC;
 	else if (!find_port(&p, &e))
 		return refuse(skb, &p, DROP_PORT_NO_BACKEND, 1);
+	else if (has_floating())
+		find_called_port(bpf_get_socket_cookie(skb), p.dport, p.proto, &e);
 	if (rc)
 		DROP(rc);
 	__builtin_memcpy(e.mac, eth->src, 6);

@@ -54,7 +54,8 @@ fn the_holder_answers_its_neighbours() {
         up-other: arp who-has 10.20.20.200 tell 10.20.20.50 => pass
         up: echo 10.20.20.50 > 10.20.20.100 => pass
         ");
-    let reply = run(&world, "up", &frame::packet("echo 10.20.20.50 > 10.20.20.200")).unwrap();
+    let reply = run(&world, "up", &frame::packet("echo 10.20.20.50 > 10.20.20.200 ttl=1")).unwrap();
+    assert_eq!((reply[22], frame::checksum(&[&reply[14..34]])), (64, 0), "a TTL of its own");
     // Source, destination and ICMP type.
     assert_eq!(reply[26..35], [10, 20, 20, 200, 10, 20, 20, 50, 0]);
     assert_eq!(frame::checksum(&[&reply[34..]]), 0);
@@ -78,5 +79,35 @@ fn other_nodes_and_interfaces_serve_the_ports_but_answer_no_neighbour() {
         assert_eq!(solicit(&world, 255), Err("pass".to_owned()));
         let is_served = |text| run(&world, "up", &between([CLIENT6, ADDRESS6], 64, text)).is_ok();
         assert_eq!(["tcp 4000 > 8080 S", "tcp 4000 > 30000 S"].map(is_served), [true, false]);
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn only_the_holder_answers_ping() {
+    node(ROLE_STANDBY, UP).check("up: echo 10.20.20.50 > 10.20.20.200 => pass");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn the_agent_learns_when_a_connection_is_established_and_when_it_ends() {
+    let world = node(ROLE_HOLDING, UP);
+    let told_after = |step: &str| {
+        world.step(step);
+        let keys = world.maps.entries::<FloatingFlows>().unwrap().into_keys();
+        let taken = keys.inspect(|key| _ = world.maps.delete::<FloatingFlows>(key).unwrap());
+        Vec::from_iter(taken.map(|key| (key.dir, key.sport.port())))
+    };
+    for (port, to, told) in [
+        (4000, "10.20.20.200:8080", vec![(CT_ENTRY_FWD, 4000)]),
+        (4001, "10.20.20.100:30000", vec![]),
+    ] {
+        let request = |flags| told_after(&format!("up: tcp 10.20.20.50:{port} > {to} {flags}"));
+        let reply =
+            |flags| told_after(&format!("bg: tcp 172.31.0.4:80 > 10.20.20.50:{port} {flags}"));
+        assert_eq!([request("S"), reply("SA")], [[], []]);
+        assert_eq!(request("A"), told);
+        assert_eq!([request("A"), reply("A")], [[], []]);
+        assert_eq!(reply("R"), told);
     }
 }

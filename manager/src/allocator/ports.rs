@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use swarmnet_model::labels::floating::are_apart;
 use swarmnet_model::network::port::DYNAMIC_PORTS;
 use swarmnet_model::{
     PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId, ServiceSpec, Tables,
@@ -12,9 +13,9 @@ use super::own_ports::own_ports;
 /// Published ports in use, with the services that hold them.
 #[derive(Clone, Debug, Default)]
 pub struct PortPool {
-    held: BTreeMap<(Protocol, u16), ServiceId>,
+    held: BTreeMap<(Protocol, u16), BTreeSet<ServiceId>>,
     /// Host-mode ports of tasks; never chosen as ingress ports.
-    host: BTreeMap<(Protocol, u16), ServiceId>,
+    host: BTreeMap<(Protocol, u16), BTreeSet<ServiceId>>,
     /// Ports of the swarm's own traffic between nodes; never chosen.
     own: BTreeSet<(Protocol, u16)>,
 }
@@ -26,6 +27,13 @@ pub enum PortError {
     InUse { port: u16, name: String, id: ServiceId, kind: PortUse },
     #[error("no free port is left in {}-{} for {protocol}", DYNAMIC_PORTS.start(), DYNAMIC_PORTS.end())]
     Exhausted { protocol: Protocol },
+}
+
+/// Whether other services have ingress ports with the numbers of a service's ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sharing {
+    Alone,
+    AtOtherAddresses,
 }
 
 /// Publish mode of a port that is in use.
@@ -72,7 +80,7 @@ impl PortPool {
                 PublishMode::Ingress => &mut self.held,
                 PublishMode::Host => &mut self.host,
             };
-            side.entry(key(port)).or_insert_with(|| id.clone());
+            side.entry(key(port)).or_default().insert(id.clone());
         }
     }
 
@@ -102,25 +110,36 @@ impl PortPool {
         service: &Service,
         tables: &Tables,
     ) -> Result<Vec<PublishedPort>, PortError> {
-        self.held.retain(|_, holder| *holder != service.id);
+        self.held.retain(|_, holders| {
+            holders.remove(&service.id);
+            !holders.is_empty()
+        });
+        let is_apart = |id: &ServiceId| {
+            tables
+                .services
+                .get(id)
+                .is_some_and(|it| are_apart(&it.spec.labels, &service.spec.labels))
+        };
         let mut ports = service.spec.endpoint.ports.clone();
         let mut previous: Vec<_> =
             service.endpoint.iter().flat_map(|endpoint| endpoint.ports.clone()).collect();
         for port in ports.iter().filter(|port| is_ingress(port) && port.published_port != 0) {
-            if let Some(holder) = self.held.insert(key(port), service.id.clone()) {
-                return Err(in_use(port.published_port, &holder, PortUse::Ingress, tables));
+            let holders = self.held.entry(key(port)).or_default();
+            if let Some(holder) = holders.iter().find(|holder| !is_apart(holder)) {
+                return Err(in_use(port.published_port, holder, PortUse::Ingress, tables));
             }
+            holders.insert(service.id.clone());
         }
         let automatic = |port: &&mut PortSpec| is_ingress(port) && port.published_port == 0;
         for port in ports.iter_mut().filter(automatic) {
             if let Some(number) = self.kept(port, &mut previous) {
                 port.published_port = number;
-                self.held.insert(key(port), service.id.clone());
+                self.held.insert(key(port), [service.id.clone()].into());
             }
         }
         for port in ports.iter_mut().filter(automatic) {
             port.published_port = self.first_free(port.protocol)?;
-            self.held.insert(key(port), service.id.clone());
+            self.held.insert(key(port), [service.id.clone()].into());
         }
         Ok(ports)
     }
@@ -152,11 +171,13 @@ impl PortPool {
 ///
 /// # Errors
 /// Two services have the same port, and at least one of the two publishes the port in ingress mode.
+/// Ingress ports at different floating addresses do not conflict.
 pub fn check_conflicts(
     spec: &ServiceSpec,
     own: Option<&ServiceId>,
     tables: &Tables,
-) -> Result<(), PortError> {
+) -> Result<Sharing, PortError> {
+    let mut sharing = Sharing::Alone;
     let others =
         tables.services.values().filter(|other| !other.pending_delete && Some(&other.id) != own);
     let named = spec.endpoint.ports.iter().filter(|port| port.published_port != 0);
@@ -165,13 +186,16 @@ pub fn check_conflicts(
         let given = other.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
         let chosen = chosen(other, tables);
         for used in other.spec.endpoint.ports.iter().chain(given).chain(chosen) {
-            if named.get(&key(used)).is_some_and(|port| is_ingress(port) || is_ingress(used)) {
+            let Some(port) = named.get(&key(used)) else { continue };
+            if is_ingress(port) && is_ingress(used) && are_apart(&spec.labels, &other.spec.labels) {
+                sharing = Sharing::AtOtherAddresses;
+            } else if is_ingress(port) || is_ingress(used) {
                 let kind = if is_ingress(used) { PortUse::Ingress } else { PortUse::Host };
                 return Err(in_use(used.published_port, &other.id, kind, tables));
             }
         }
     }
-    Ok(())
+    Ok(sharing)
 }
 
 /// Returns the host-mode ports that the scheduler has chosen for a service's tasks.
@@ -211,7 +235,7 @@ mod tests {
         let mut wish = spec("new");
         wish.endpoint.ports.push(port(wished));
         check_conflicts(&wish, None, &World::given(given).tables)
-            .map_or_else(|error| error.to_string(), |()| "free".to_owned())
+            .map_or_else(|error| error.to_string(), |_| "free".to_owned())
     }
 
     #[test]
@@ -256,10 +280,33 @@ mod tests {
     }
 
     #[test]
+    fn a_port_is_shared_only_between_different_floating_addresses() {
+        let at = |floating: &str, address: &str| {
+            format!("swarmnet.publish.floating={floating} swarmnet.publish.address={address}")
+        };
+        let inner = at("10.1.0.8", "10.1.0.8");
+        for (other, is_shared) in [
+            (at("10.1.0.9", "10.1.0.9"), true),
+            (String::new(), true),
+            (at("10.1.0.8,10.1.0.9", "10.1.0.9"), false),
+        ] {
+            let given = format!("service a publish=80:80 {inner}\nservice b publish=80:80 {other}");
+            let tables = World::given(&given).tables;
+            for it in tables.services.values() {
+                assert_eq!(check_conflicts(&it.spec, Some(&it.id), &tables).is_ok(), is_shared);
+                assert_eq!(PortPool::observe(&tables).allocate(it, &tables).is_ok(), is_shared);
+            }
+        }
+        let at_nodes = format!("service a publish=80:80 {}", at("10.1.0.8", "10.1.0.8/30"));
+        assert_ne!(conflict(&at_nodes, "80:80"), "free");
+        assert_ne!(conflict(&format!("service a publish=80:80 {inner}"), "80:80@host"), "free");
+    }
+
+    #[test]
     fn a_service_does_not_conflict_with_itself() {
         let world = World::given("service web publish=80:80 endpoint");
         let web = world.tables.services.values().next().unwrap();
-        assert_eq!(check_conflicts(&web.spec, Some(&web.id), &world.tables), Ok(()));
+        assert_eq!(check_conflicts(&web.spec, Some(&web.id), &world.tables), Ok(Sharing::Alone));
     }
 
     proptest! {

@@ -8,8 +8,8 @@ use swarmnet_model::labels::start_order::{AFTER_LABEL, StartOrder};
 use swarmnet_model::labels::{self, BadLabel, address, prefer};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, ZONE_LABELS_MAX};
 use swarmnet_model::{
-    Attachment, CallError, EndpointMode, Feature, Network, Service, ServiceId, ServiceSpec, Tables,
-    Task, network::publish,
+    Attachment, CallError, EndpointMode, Feature, Network, PublishMode, Service, ServiceId,
+    ServiceSpec, Tables, Task, network::publish,
 };
 
 use crate::allocator::ipam::AddressPool;
@@ -37,9 +37,11 @@ pub(super) fn check(
 /// Refuses labels while an older manager may come to lead. Such a manager ignores a label, closes
 /// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes.
 fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
+    let is_in_host_mode = spec.endpoint.ports.iter().all(|port| port.mode == PublishMode::Host);
     for label in labels::names(&spec.labels) {
         let of_ports = match label {
             publish::STICKY_LABEL => Some(Feature::ServiceLabels),
+            publish::FLOATING_LABEL if is_in_host_mode => Some(Feature::FloatingPorts),
             publish::FLOATING_LABEL => Some(Feature::Floating),
             _ => None,
         };
@@ -222,7 +224,7 @@ mod tests {
             ("swarmnet.vip.prefer=node.labels.zone==a", "is not local, or a node label"),
             ("swarmnet.vip.prefer=local dnsrr", "has no VIP"),
             ("swarmnet.publish.prefer=node.labels.", "or a node label"),
-            ("swarmnet.publish.floating=10.1.0.9 publish=80:80@host", "no port in ingress mode"),
+            ("swarmnet.publish.floating=10.1.0.9", "publishes no port"),
             ("swarmnet.publish.floating.constraints=node.role==worker", "needs the label"),
             ("swarmnet.shm-size=big", "is not a size"),
             ("swarmnet.schedule=@daily", "only for the modes"),
@@ -302,6 +304,7 @@ mod tests {
         {
             assert_eq!(refusal(more, "10.2.0.9"), "", "{more}");
         }
+        assert_eq!(refusal("node n2 hook=true subnet=10.2.0.9/32", "10.2.0.9"), "");
         assert!(refusal("node n2 version=0.2.0", "10.1.0.9").ends_with("upgrade n2"));
     }
 }

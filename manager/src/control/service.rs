@@ -2,6 +2,7 @@
 
 use swarmnet_model::labels::schedule::{self, is_scheduled};
 use swarmnet_model::limits::PORTS_OF_EVERY_VERSION;
+use swarmnet_model::network::publish::{ADDRESS_LABEL, FLOATING_LABEL};
 use swarmnet_model::{
     CallError, Code, Feature, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess,
     RegistryAuth, RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables,
@@ -11,6 +12,7 @@ use swarmnet_model::{
 use super::file_references::check_existence;
 use super::labels;
 use super::validate::check_spec;
+use crate::allocator::ports::Sharing;
 use crate::allocator::{own_ports, ports};
 use crate::control::decision::CallDecision;
 use crate::registry_logins::with_origin;
@@ -243,7 +245,17 @@ fn check_surroundings(
     if let Some(refusal) = own_ports::refusal(&spec.endpoint, before, tables) {
         return Err(CallError::invalid(format!("EndpointSpec: {refusal}")));
     }
-    ports::check_conflicts(spec, own, tables).map_err(|error| CallError::invalid(error.to_string()))
+    let hint = match spec.labels.contains_key(FLOATING_LABEL) {
+        true => format!(
+            "; services share a port in ingress mode only if {ADDRESS_LABEL} keeps them to different floating addresses"
+        ),
+        false => String::new(),
+    };
+    match ports::check_conflicts(spec, own, tables) {
+        Ok(Sharing::Alone) => Ok(()),
+        Ok(Sharing::AtOtherAddresses) => tables.require(Feature::FloatingPorts),
+        Err(error) => Err(CallError::invalid(format!("{error}{hint}"))),
+    }
 }
 
 fn same_kind(a: ServiceMode, b: ServiceMode) -> bool {

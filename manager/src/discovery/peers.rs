@@ -114,9 +114,10 @@ mod tests {
             node e subnet=10.1.0.9/24
             node f subnet=10.1.0.6/24 manager
             node g
+            node h subnet=10.1.0.9/32 hook=true
             service web swarmnet.publish.floating=10.1.0.9
             service git swarmnet.publish.floating=10.1.0.9 swarmnet.publish.floating.constraints=node.role==worker";
-        assert_eq!(candidates(given), "a* d* ");
+        assert_eq!(candidates(given), "a* d* h* ");
     }
 
     #[test]

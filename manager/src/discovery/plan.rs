@@ -78,10 +78,18 @@ pub(super) fn networks_of<'a>(
     of_tasks.chain(of_attached).map(|attachment| attachment.network_id.clone()).collect()
 }
 
-/// True if every node serves a port of the service.
+/// True if every node needs the backends of the service: it serves a port, or may choose the holder of an address.
 pub(super) fn publishes(service: &Service) -> bool {
-    let endpoint = service.endpoint.as_ref();
-    endpoint.is_some_and(|e| e.ports.iter().any(|p| p.mode == PublishMode::Ingress))
+    has_ports(service, PublishMode::Ingress) || floats_host_ports(service)
+}
+
+fn floats_host_ports(service: &Service) -> bool {
+    has_ports(service, PublishMode::Host)
+        && service.spec.labels.contains_key(publish::FLOATING_LABEL)
+}
+
+fn has_ports(service: &Service, mode: PublishMode) -> bool {
+    service.endpoint.iter().flat_map(|endpoint| &endpoint.ports).any(|port| port.mode == mode)
 }
 
 fn backend(
@@ -251,6 +259,7 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
         ports: endpoint.ports.iter().filter(|p| p.mode == PublishMode::Ingress).cloned().collect(),
         // A newer manager may have accepted labels that this one cannot read.
         publish: publish::rules(&service.spec.labels).unwrap_or_else(|_| PublishRules::closed()),
+        floats_host_ports: floats_host_ports(service),
         vip_prefer: prefer::of_vip(&service.spec.labels).ok().flatten(),
     };
     let known = !item.ports.is_empty()

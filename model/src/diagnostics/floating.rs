@@ -17,6 +17,9 @@ pub struct FloatingAddress {
     pub moved_at: Option<Timestamp>,
     /// Cause of the last move, such as `node01 failed`; empty without a move.
     pub cause: String,
+    /// Host names of the standbys that could take the address over now.
+    #[serde(default)]
+    pub standbys: Vec<String>,
 }
 
 impl FloatingAddress {

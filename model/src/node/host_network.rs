@@ -16,9 +16,9 @@ pub struct HostNetwork {
 }
 
 impl HostNetwork {
-    /// True if an interface of the host has the address.
+    /// True if the address is the host's own. The images of some clouds put floating addresses on an interface.
     pub fn owns(&self, address: IpAddr) -> bool {
-        self.addresses.iter().any(|own| own.ip() == address)
+        !self.has_hook && self.addresses.iter().any(|own| own.ip() == address)
     }
 
     /// True if the host can bring the clients of the address to itself.
@@ -30,4 +30,15 @@ impl HostNetwork {
 /// True if the address is in the subnet, and neither its first nor its last address.
 pub fn is_host_in(subnet: IpNetwork, address: IpAddr) -> bool {
     subnet.contains(address) && ![subnet.network(), subnet.broadcast()].contains(&address)
+}
+
+/// True if the address may be reached from the internet: it is neither private, nor in the shared range of VPNs.
+pub fn is_public(address: IpAddr) -> bool {
+    let is_private = match address {
+        IpAddr::V4(ip) => {
+            ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..])
+        }
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+    };
+    !is_private && !address.is_loopback() && !address.is_unspecified()
 }

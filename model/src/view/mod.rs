@@ -178,6 +178,9 @@ pub struct ServiceItem {
     /// Access rules for the ports, also for ports in host mode.
     #[serde(default)]
     pub publish: PublishRules,
+    /// True if the service has floating addresses, and ports in host mode.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub floats_host_ports: bool,
     /// Tasks that callers of the VIPs prefer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vip_prefer: Option<Locality>,

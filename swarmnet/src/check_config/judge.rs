@@ -51,7 +51,7 @@ pub(super) struct MachineFacts {
     pub(super) encrypts: bool,
     pub(super) engine: EngineState,
     pub(super) engine_path: PathBuf,
-    pub(super) engine_alerts: Vec<Alert>,
+    pub(super) option_alerts: Vec<Alert>,
     /// Reason why the files for `tls-addr` cannot be used.
     pub(super) tls_error: Option<String>,
     /// True if the engine will not start, because its nftables backend finds forwarding switched off.
@@ -137,7 +137,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     );
     findings.extend(facts.nft_error.as_deref().map(nft));
     findings.extend(engine(facts));
-    findings.extend(facts.engine_alerts.iter().map(Finding::of_alert));
+    findings.extend(facts.option_alerts.iter().map(Finding::of_alert));
     findings.extend(
         facts
             .tls_error

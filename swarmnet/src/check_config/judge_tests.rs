@@ -28,7 +28,7 @@ fn facts() -> MachineFacts {
         lacks_nft: false,
         lacks_gpu_toolkit: false,
         tls_error: None,
-        engine_alerts: Vec::new(),
+        option_alerts: Vec::new(),
         network_error: None,
         tunnel_mtu: None,
         other_source: None,

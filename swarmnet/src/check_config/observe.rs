@@ -10,6 +10,7 @@ use swarmnet_agent::dataplane::trial::{TrialError, try_firewall, try_kernel};
 use swarmnet_agent::dataplane::{encryption, overlay};
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::debug::tunnels::{self, Tunnel};
+use swarmnet_agent::floating::hook_alert;
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_agent::netlink::{Netlink, sysctl};
@@ -81,13 +82,14 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         tunnel_mtu: network.tunnel_mtu,
         other_source: network.other_source,
         engine: engine::ask(&engine_path).await,
-        engine_alerts: EngineSetup::observe(
+        option_alerts: EngineSetup::observe(
             &Api::new(&engine_path).within(engine::TIMEOUT),
             &config.socket,
         )
         .await
         .iter()
         .flat_map(|it| it.alerts(""))
+        .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, "")))
         .collect(),
         tls_error: config
             .tcp_api

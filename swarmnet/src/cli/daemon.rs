@@ -82,6 +82,9 @@ pub(crate) struct DaemonArgs {
     /// Program that moves a floating address to this node by the API of a cloud [default: none]
     #[arg(long, value_name = "FILE", env = "SWARMNET_FLOATING_HOOK")]
     pub(crate) floating_hook: Option<String>,
+    /// Address of this node into which the cloud translates floating IPv4 addresses [default: none]
+    #[arg(long, value_name = "ADDRESS", env = "SWARMNET_FLOATING_ANCHOR")]
+    pub(crate) floating_anchor: Option<String>,
     /// Whether images that swarmnet has pulled are removed when no service needs them [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_IMAGE_CLEANUP")]
     pub(crate) image_cleanup: Option<String>,

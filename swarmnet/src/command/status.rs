@@ -66,9 +66,9 @@ impl Display for HealthText<'_> {
             Some(Severity::Fault) => {}
         }
         if !floating.is_empty() {
-            let cells = |it: &FloatingAddress| it.row().iter().map(|cell| plain(cell)).collect();
+            let header = [&FloatingAddress::HEADER[..], &["READY STANDBYS"]].concat();
             writeln!(f)?;
-            table::write(f, &FloatingAddress::HEADER, &Vec::from_iter(floating.iter().map(cells)))?;
+            table::write(f, &header, &Vec::from_iter(floating.iter().map(floating_row)))?;
         }
         if servers.is_empty() {
             return Ok(());
@@ -83,6 +83,12 @@ impl Display for HealthText<'_> {
 /// terminal or start new lines.
 pub(super) fn plain(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
+}
+
+fn floating_row(address: &FloatingAddress) -> Vec<String> {
+    let standbys =
+        if address.standbys.is_empty() { "-".to_owned() } else { address.standbys.join(", ") };
+    address.row().iter().chain([&standbys]).map(|cell| plain(cell)).collect()
 }
 
 fn row(server: &ServerFacts) -> Vec<String> {

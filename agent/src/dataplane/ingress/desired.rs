@@ -14,7 +14,7 @@ use swarmnet_model::{PublishMode, PublishedPort, TaskId};
 
 use super::port_addresses::PortAddresses;
 use super::uplinks::{outer_addresses, uplinks};
-use super::{HOST_DEVICE, Pair, State, Uplink, ipv6};
+use super::{HOST_DEVICE, Pair, State, Uplink, floating, ipv6};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::ServiceKey;
 use crate::dataplane::{encryption, overlay};
@@ -231,16 +231,21 @@ fn add_port(
     let addresses = PortAddresses::of(inputs, id, &rules.addresses, &state.local_addrs);
     let key = |addr| PortKey { addr, port: Be16::new(id.1), proto: id.0, pad: 0 };
     let of_host = Port { flags: abi::PORT_OF_HOST, ..Port::default() };
-    state.ports.extend(addresses.published.iter().map(|addr| (key(*addr), value)));
-    state.ports.extend(addresses.of_host.iter().map(|addr| (key(*addr), of_host)));
+    let published = addresses.published.iter().map(|addr| (addr, value));
+    for (addr, value) in published.chain(addresses.of_host.iter().map(|addr| (addr, of_host))) {
+        // Another service may have this port at a floating address that is on an interface.
+        if state.ports.get(&key(*addr)).is_none_or(|it| it.flags & abi::PORT_FLOATING == 0) {
+            state.ports.insert(key(*addr), value);
+        }
+    }
     state.held.extend(addresses.held(id));
-    if port.mode != PublishMode::Ingress || inputs.node_rules.is_closed(id) {
+    if inputs.node_rules.is_closed(id) {
         return;
     }
     // Without a preference, the next holder of the address chooses the same backends.
     let value = Port { flags: flags & !abi::PORT_LOCAL_PREF | abi::PORT_FLOATING, ..value };
-    for address in rules.floating.iter().filter(|it| inputs.snapshot.holder_of(**it).is_none()) {
-        state.ports.insert(key(address_key(*address)), value);
+    for address in floating::destinations(inputs, &rules.floating, id) {
+        state.ports.insert(key(address_key(address)), value);
         if !addresses.is_published() {
             // Processes of the host reach the mesh at this address.
             state.ports.insert(key(Be32::new(abi::MESH_SELF)), value);

@@ -1,24 +1,27 @@
 //! Pure: view and host → this node's part in the floating addresses.
 
 use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
 use swarmnet_model::NodeView;
 use swarmnet_model::limits::ADDRESSES_PER_NODE_MAX;
 use swarmnet_model::node::host_network::is_host_in;
-use swarmnet_model::view::{peer, peers};
+use swarmnet_model::view::{Peer, peer, peers};
 
 use super::uplinks::uplinks;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::overlay;
 use crate::floating::desired::{Candidacy, Desired, Interface, NodeKey, Tunnel, node_key};
+use crate::host_ports::port_owners::PortId;
 use crate::netlink::link::{Framing, Link, LinkKind};
 use crate::netlink::snapshot::Snapshot;
 
 /// Name prefixes of the engine's bridges, whose subnets exist once on every node.
 const ENGINE_BRIDGES: [&str; 2] = ["docker", "br-"];
+/// Nodes that take part in the election for an address, as long as it has fewer standbys.
+const MEMBERS_MIN: usize = 5;
 
 /// Returns the desired state; `None` until the node has its address and its tunnel.
 pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
@@ -37,9 +40,12 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
         for address in &service.publish.floating {
             let candidacy =
                 addresses.entry(*address).or_insert_with(|| candidacy(inputs, &subnets, *address));
-            let mut ports =
-                service.ports.iter().map(|it| (it.protocol.number(), it.published_port));
-            candidacy.may_hold &= !ports.any(|port| inputs.node_rules.is_closed(port));
+            let tasks = inputs.host_tasks().filter(|it| it.task.service_id == service.id);
+            let ports = service.ports.iter().chain(tasks.flat_map(|it| it.task.host_ports()));
+            let ports = ports.map(|it| (it.protocol.number(), it.published_port));
+            let ports = Vec::from_iter(ports);
+            candidacy.may_hold &= !ports.iter().any(|port| inputs.node_rules.is_closed(*port));
+            candidacy.first_ports.extend(ports.first());
         }
     }
     let nodes = if addresses.is_empty() { BTreeMap::new() } else { nodes(&inputs.view) };
@@ -48,8 +54,34 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
         tunnel,
         nodes,
         hook: inputs.node_rules.floating_hook.clone(),
+        anchor: inputs.node_rules.floating_anchor,
+        allowed_clients: fingerprint(&inputs.node_rules.allow),
         is_complete,
     })
+}
+
+/// Returns the destinations with which the clients of floating addresses arrive at a port.
+pub fn destinations(inputs: &Inputs, floating: &BTreeSet<IpAddr>, port: PortId) -> Vec<IpAddr> {
+    let rules = &inputs.node_rules;
+    let is_free =
+        |it: &IpAddr| rules.floating_hook.is_some() || inputs.snapshot.holder_of(*it).is_none();
+    // At the node's own address, the ports of sshd and of the swarm stay theirs.
+    let anchor = rules.floating_anchor.filter(|anchor| {
+        floating.iter().any(IpAddr::is_ipv4)
+            && (inputs.host_addr() != Some(*anchor)
+                || !inputs.closes(port) && !rules.is_owned(port, *anchor))
+    });
+    floating.iter().copied().filter(is_free).chain(anchor.map(IpAddr::V4)).collect()
+}
+
+/// Returns a number by which nodes compare their option `allowed-clients`.
+fn fingerprint(allowed: &[IpNetwork]) -> u32 {
+    let text = |prefix: &IpNetwork| prefix.to_string().into_bytes();
+    let sorted = BTreeSet::from_iter(allowed.iter().map(text));
+    sorted
+        .iter()
+        .flatten()
+        .fold(0_u32, |sum, byte| sum.wrapping_mul(31).wrapping_add((*byte).into()))
 }
 
 /// Returns address and host name of all nodes.
@@ -59,15 +91,23 @@ pub fn nodes(view: &NodeView) -> BTreeMap<NodeKey, (IpAddr, String)> {
 
 fn candidacy(inputs: &Inputs, subnets: &[(IpNetwork, &Link)], address: IpAddr) -> Candidacy {
     let own = peer(&inputs.view, &inputs.node_id).and_then(|own| own.floating.get(&address));
-    let standbys = inputs
-        .peers()
-        .filter(|it| it.node_id != inputs.node_id && it.floating.get(&address) == Some(&true));
+    let (standbys, others): (Vec<_>, Vec<_>) =
+        inputs.peers().partition(|it| it.floating.get(&address) == Some(&true));
+    let witnesses = &others[..MEMBERS_MIN.saturating_sub(standbys.len()).min(others.len())];
+    let keys = |peers: &[&Peer]| {
+        let others = peers.iter().filter(|it| it.node_id != inputs.node_id);
+        others.map(|peer| node_key(peer.addr)).collect()
+    };
     let link = subnets.iter().rfind(|(subnet, _)| is_host_in(*subnet, address));
     Candidacy {
         may_hold: own.is_some(),
         is_standby: own == Some(&true),
-        standbys: standbys.map(|peer| node_key(peer.addr)).collect(),
+        is_witness: witnesses.iter().any(|it| it.node_id == inputs.node_id),
+        standbys: keys(&standbys),
+        witnesses: keys(witnesses),
         interface: link.map(|(_, link)| Interface { index: link.index, mac: link.mac }),
+        is_on_interface: inputs.snapshot.holder_of(address).is_some(),
+        first_ports: Vec::new(),
     }
 }
 

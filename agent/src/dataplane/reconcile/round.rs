@@ -143,6 +143,7 @@ impl Reconciler {
             self.tell_encryption(&round.inputs, tunnel);
             self.tell_floating(&round.inputs, received.is_complete());
         }
+        self.floating.set_view(&round.inputs.view);
         let rest = plans.unsettled(lasting).map(|action| format!("still to do: {action}"));
         if received.is_complete() {
             self.settle(round, &wanted, &plans, rest.is_none()).map_err(|e| chain(&e))?;

@@ -14,6 +14,7 @@
 #define ARP_REQUEST 1
 #define ARP_REPLY 2
 #define ND_OVERRIDE 0x2000
+#define ECHO_TTL 64
 
 static __always_inline int is_on_this_link(struct __sk_buff *skb, const struct floating *f)
 {
@@ -75,14 +76,17 @@ static __noinline int floating_discovery(struct __sk_buff *skb, const struct eth
 	return send_back(skb, eth->src, n.mac);
 }
 
+static __always_inline int is_held(const struct floating *f)
+{
+	return f && holds(f);
+}
+
 /* Turns an echo request into its reply. `ends` are its destination and source, to be stored at `at`. */
 static __always_inline int answer_echo(struct __sk_buff *skb, const struct ether *eth, const void *ends,
 				       __u32 at, __u32 size, __u8 request, __u8 reply)
 {
 	__u32 l4 = at + size;
 
-	if (!reply_allowed())
-		return PASS_ON;
 	if (bpf_skb_store_bytes(skb, at, ends, size, 0) || bpf_skb_store_bytes(skb, l4, &reply, 1, 0) ||
 	    bpf_l4_csum_replace(skb, l4 + offsetof(struct icmp, check), bpf_htons(request << 8),
 				bpf_htons(reply << 8), 2))
@@ -96,6 +100,7 @@ static __noinline int floating_echo(struct __sk_buff *skb, const struct ether *e
 		struct iphdr ip;
 		struct icmp icmp;
 	} h;
+	__u8 ttl = ECHO_TTL;
 	__be32 ends[2];
 
 	if (bpf_skb_load_bytes(skb, L3, &h, sizeof(h)) || h.ip.ihl != 5 || h.ip.frag_off & bpf_htons(0x3fff) ||
@@ -103,8 +108,13 @@ static __noinline int floating_echo(struct __sk_buff *skb, const struct ether *e
 		return PASS_ON;
 	ends[0] = h.ip.daddr;
 	ends[1] = h.ip.saddr;
-	if (is_host_alias(ends[0]) || is_mcast_bcast(ends[1]) || !bpf_map_lookup_elem(&floating, ends))
+	if (is_host_alias(ends[0]) || is_mcast_bcast(ends[1]) || !is_held(bpf_map_lookup_elem(&floating, ends)) ||
+	    !reply_allowed())
 		return PASS_ON;
+	if (bpf_skb_store_bytes(skb, L3 + offsetof(struct iphdr, ttl), &ttl, 1, 0) ||
+	    bpf_l3_csum_replace(skb, L3 + offsetof(struct iphdr, check), bpf_htons(h.ip.ttl << 8),
+				bpf_htons(ECHO_TTL << 8), 2))
+		DROP(DROP_HELPER_FAILED);
 	return answer_echo(skb, eth, ends, L3 + offsetof(struct iphdr, saddr), sizeof(ends), ICMP_ECHO,
 			   ICMP_ECHOREPLY);
 }
@@ -115,11 +125,14 @@ static __noinline int floating_echo6(struct __sk_buff *skb, const struct ether *
 		struct ip6 ip;
 		struct icmp icmp;
 	} h;
+	__u8 hops = ECHO_TTL;
 	struct addr6 ends[2];
 
 	if (bpf_skb_load_bytes(skb, L3, &h, sizeof(h)) || h.icmp.type != ICMP6_ECHO || is_multicast6(&h.ip.src) ||
-	    !find_floating6(&h.ip.dst))
+	    !is_held(find_floating6(&h.ip.dst)) || !reply_allowed())
 		return PASS_ON;
+	if (bpf_skb_store_bytes(skb, L3 + offsetof(struct ip6, hops), &hops, 1, BPF_F_RECOMPUTE_CSUM))
+		DROP(DROP_HELPER_FAILED);
 	ends[0] = h.ip.dst;
 	ends[1] = h.ip.src;
 	return answer_echo(skb, eth, ends, L3 + offsetof(struct ip6, src), sizeof(ends), ICMP6_ECHO,

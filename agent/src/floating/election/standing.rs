@@ -1,0 +1,104 @@
+//! Pure: the standing of this node in an election.
+
+use super::{Election, Observed, Probe};
+use crate::floating::advertisement::{Check, Fitness, Standing};
+use crate::floating::desired::NodeKey;
+use crate::floating::ticks::{FAILED_AFTER, SECOND};
+
+/// Time for which an answer to ARP or neighbour discovery counts, and an answer to ping.
+const NEIGHBOR_ANSWER_LIFE: u64 = 5 * SECOND / 2;
+const PING_ANSWER_LIFE: u64 = 14;
+/// Peers that ping an address, whose holder limits its answers.
+const PINGING_MAX: usize = 3;
+
+impl Election {
+    /// Updates the standing, and the ticks at which its conditions have held.
+    pub(super) fn assess(&mut self, observed: &Observed<'_>) {
+        let (candidacy, tick) = (observed.candidacy, self.tick());
+        let is_willing = candidacy.may_hold && !observed.is_stopping;
+        let note = |last: &mut u64, holds: bool| *last = if holds { tick } else { *last };
+        note(&mut self.answered, observed.is_answered);
+        note(&mut self.was_outside, !candidacy.is_member());
+        let (fitness, (reached, missed)) = (self.fitness(observed), self.members.count(candidacy));
+        self.standing = Standing {
+            fitness,
+            peers: reached.try_into().unwrap_or(u8::MAX),
+            may_take: is_willing
+                && candidacy.is_standby
+                && observed.is_connected
+                && fitness.can_serve
+                && !self.is_isolated(observed)
+                && (self.state.role.holds() || !self.waits(observed)),
+            sends_beacons: observed.probe == Probe::Neighbor && observed.is_connected,
+            reaches_holder: self
+                .members
+                .holder()
+                .is_none_or(|(node, _)| self.members.reaches(node)),
+            misses_peer: missed > 0,
+            check: self.check(observed),
+            allowed_clients: observed.allowed_clients,
+        };
+        let is_fittest = self.fitter().is_none();
+        note(&mut self.was_willing, is_willing);
+        note(&mut self.was_fittest, is_fittest);
+        note(&mut self.could_serve, fitness.can_serve);
+        note(&mut self.had_majority, fitness.has_majority);
+    }
+
+    fn fitness(&self, observed: &Observed<'_>) -> Fitness {
+        let is_near = |node: &NodeKey| *node == self.own || self.members.reaches(*node);
+        let services = observed.backends.iter().filter(|nodes| nodes.iter().any(is_near)).count();
+        Fitness {
+            can_serve: services > 0 || observed.backends.is_empty(),
+            reaches_clients: match observed.has_hook {
+                true => !observed.is_hook_broken && !self.has_hook_failed(),
+                false => self.members.is_confirmed(),
+            },
+            services: services.try_into().unwrap_or(u8::MAX),
+            has_majority: self.members.has_majority(observed.candidacy),
+        }
+    }
+
+    /// True if the address may have a holder that this node does not know.
+    fn waits(&self, observed: &Observed<'_>) -> bool {
+        self.since(self.was_outside) <= FAILED_AFTER
+            || self.state.takeover.at.is_none() && observed.is_in_use
+            || self.members.holder().is_none() && self.stands_back(observed)
+    }
+
+    /// True if another host answers for the address in the subnet, while this node lacks most of its peers.
+    pub(super) fn stands_back(&self, observed: &Observed<'_>) -> bool {
+        observed.probe == Probe::Neighbor
+            && self.since(self.answered) < FAILED_AFTER
+            && !observed.candidacy.standbys.is_empty()
+            && !self.members.has_majority(observed.candidacy)
+    }
+
+    fn check(&self, observed: &Observed<'_>) -> Check {
+        let (holds, is_member) = (self.state.role.holds(), observed.candidacy.is_member());
+        let before =
+            observed.candidacy.peers().filter(|it| *it < self.own && self.members.reaches(*it));
+        let life = match observed.probe {
+            Probe::Neighbor if is_member && !holds && observed.is_connected => NEIGHBOR_ANSWER_LIFE,
+            Probe::Ping if holds || is_member && before.count() < PINGING_MAX => PING_ANSWER_LIFE,
+            Probe::Neighbor | Probe::Ping | Probe::None => return Check::Impossible,
+        };
+        match self.answered {
+            0 if observed.probe == Probe::Ping => Check::Unanswered,
+            tick if self.since(tick) < life => Check::Answered,
+            _ => Check::Lost,
+        }
+    }
+
+    /// Returns the nodes that could take the address over now.
+    pub(in crate::floating) fn ready_standbys(&self) -> Vec<NodeKey> {
+        // Nodes that are no members hear of the others once a second.
+        let time = if self.since(self.was_outside) == 0 { 3 * SECOND } else { FAILED_AFTER };
+        let all = self.members.standings_within(time).chain([(self.own, self.standing)]);
+        let ready = all.filter(|(_, it)| it.may_take && it.fitness.reaches_clients);
+        ready
+            .map(|(node, _)| node)
+            .filter(|node| Some(*node) != self.state().takeover.holder)
+            .collect()
+    }
+}

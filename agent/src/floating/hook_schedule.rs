@@ -1,0 +1,109 @@
+//! Pure: when a holder runs its hook.
+//!
+//! A cloud has one route for an address, and the last call wins. So a holder repeats its hook whenever another
+//! node may have called. A node without a hook follows the same schedule with its announcements.
+
+use std::collections::BTreeSet;
+
+use super::desired::NodeKey;
+use super::ticks::SECOND;
+
+/// Time from a start, or from a change of the silent standbys, to the repetition.
+const REPEAT_AFTER: u64 = 2 * SECOND;
+/// Longest pause after failures, which grows from a second: clouds limit the rate of calls.
+const RETRY_MAX: u64 = 30 * SECOND;
+/// Shortest and longest pause while the address does not answer. A cloud needs a moment to move its route.
+const DOUBT_MIN: u64 = 3 * SECOND;
+const DOUBT_MAX: u64 = 60 * SECOND;
+/// Time for which a failure makes other candidates fitter.
+const FAILURE_LIFE: u64 = 60 * SECOND;
+
+/// Facts of a tick.
+pub(super) struct Situation {
+    pub(super) tick: u64,
+    /// True if the node holds the address, and may call the cloud.
+    pub(super) may_run: bool,
+    pub(super) silent_standbys: BTreeSet<NodeKey>,
+    /// True if no other part of the swarm is larger than that of this node.
+    pub(super) has_half: bool,
+    /// True if clients may not reach any holder.
+    pub(super) is_in_doubt: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct HookSchedule {
+    is_running: bool,
+    /// Ticks of the next run: in any case, and as soon as the node has half of the members.
+    due: Option<u64>,
+    repetition: Option<u64>,
+    silent_standbys: BTreeSet<NodeKey>,
+    /// Runs in a row that have failed, and that have left a doubt.
+    failures: u32,
+    doubts: u32,
+    /// Last ticks with the end of a run, with a failure, and with a doubt.
+    ended: u64,
+    failed: u64,
+    doubted: u64,
+}
+
+impl HookSchedule {
+    /// Returns the schedule of a daemon that has just started.
+    pub(super) fn new(tick: u64) -> Self {
+        Self { repetition: Some(tick + REPEAT_AFTER), ended: tick, ..Self::default() }
+    }
+
+    /// Asks for a run that begins after now.
+    pub(super) fn request(&mut self) {
+        self.due = Some(0);
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    pub(super) fn has_failed(&self, tick: u64) -> bool {
+        self.failures > 0 && tick - self.failed < FAILURE_LIFE
+    }
+
+    pub(super) fn advance(&mut self, situation: Situation) {
+        let Situation { tick, may_run, silent_standbys, has_half, is_in_doubt } = situation;
+        if std::mem::replace(&mut self.silent_standbys, silent_standbys) != self.silent_standbys {
+            self.repetition.get_or_insert(tick + REPEAT_AFTER);
+        }
+        if !may_run {
+            if std::mem::take(&mut self.is_running) {
+                self.request();
+            }
+            return;
+        }
+        if is_in_doubt {
+            self.doubted = tick;
+        } else if tick - self.doubted > 2 * DOUBT_MAX {
+            self.doubts = 0;
+        }
+        let has_come = |time: Option<u64>| time.is_some_and(|time| time <= tick);
+        let is_doubtful =
+            is_in_doubt && tick - self.ended >= pause(DOUBT_MIN, self.doubts, DOUBT_MAX);
+        let is_repeated =
+            self.due.is_none() && (is_doubtful || has_half && has_come(self.repetition));
+        if !self.is_running && (has_come(self.due) || is_repeated) {
+            self.doubts += u32::from(is_repeated && is_doubtful);
+            (self.is_running, self.due, self.repetition) = (true, None, None);
+        }
+    }
+
+    pub(super) fn end(&mut self, tick: u64, has_succeeded: bool) {
+        (self.is_running, self.ended) = (false, tick);
+        if has_succeeded {
+            self.failures = 0;
+        } else {
+            self.due = Some(tick + pause(SECOND, self.failures, RETRY_MAX));
+            (self.failures, self.failed) = (self.failures.saturating_add(1), tick);
+        }
+    }
+}
+
+/// Returns a pause that doubles with each round.
+fn pause(first: u64, rounds: u32, most: u64) -> u64 {
+    first.saturating_mul(2_u64.saturating_pow(rounds)).min(most)
+}
