@@ -30,7 +30,7 @@ export SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/ker
 	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
 	vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
 	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh \
-	tests/lab/src/images/postgres.sh
+	tests/lab/src/images/postgres.sh examples/*.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
 	release test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
@@ -120,7 +120,8 @@ bench: build ## our path and its peer in one run, interleaved (writes docs/perfo
 
 soak: ## both simulations of the control plane for hours, with seeds that `make test-full` does not try (HOURS=8)
 	@$(INSTALL) build
-	HOURS=$(or $(HOURS),1) $(TEST) --lib -- simulation::everything simulated_hosts::managers --nocapture
+	HOURS=$(or $(HOURS),1) $(TEST) --lib -- simulation::everything simulated_hosts::managers exhaustively_five \
+		--include-ignored --nocapture
 
 fuzz: ## every fuzz target for five minutes (T=dns runs some; FUZZ_SECONDS=60)
 	@$(INSTALL) build fuzz
