@@ -1,12 +1,16 @@
 //! Floating addresses on a swarm.
 
+pub(crate) mod cloud;
 pub(crate) mod failover;
+pub(crate) mod half_failures;
 pub(crate) mod handover;
+pub(crate) mod ports;
 pub(crate) mod serving;
 
 use swarmnet_tests::harness::floating::{choose_holder, holder};
 
-use crate::lab::{HOSTS, Lab, wait_for};
+use crate::lab::{HOSTS, Lab, until, wait_for};
+use crate::platforms::swarmnet;
 
 const ADDRESS: &str = "10.20.20.200";
 const ADDRESS6: &str = "fd20::200";
@@ -38,4 +42,27 @@ fn wait_until_healthy(lab: &Lab) {
 
 fn others(host: &str) -> Vec<&'static str> {
     HOSTS.into_iter().filter(|other| *other != host).collect()
+}
+
+/// Returns the host name in the answer that a host gets at an address with a port.
+fn answer(lab: &Lab, host: &str, at: &str) -> Option<String> {
+    let page =
+        lab.on(host, &["curl", "--silent", "--max-time", "1", &format!("http://{at}/")]).stdout;
+    page.lines().find_map(|line| Some(line.strip_prefix("Hostname: ")?.to_owned()))
+}
+
+#[track_caller]
+fn await_answer(lab: &Lab, at: &str, task: &str) {
+    wait_for(&format!("an answer of {task} at {at}"), || {
+        answer(lab, "client", at).as_deref() == Some(task)
+    });
+}
+
+#[track_caller]
+fn await_status(lab: &Lab, words: &str) {
+    assert!(
+        until(|| swarmnet(lab, "master", "status").contains(words)),
+        "{words}:\n{}",
+        swarmnet(lab, "master", "status")
+    );
 }

@@ -3,7 +3,7 @@
 use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::floating::{holder, holders};
 
-use super::{ADDRESS, ADDRESS6, LABEL, PORT, PORT6, create, others, wait_until_healthy};
+use super::{ADDRESS, ADDRESS6, LABEL, PORT, PORT6, create, wait_until_healthy};
 use crate::ipv6::{VISITOR, change_addresses, seen};
 use crate::lab::{CLIENT, HOSTS, Lab, address, assert_contains, wait_for};
 use crate::platforms::swarmnet;
@@ -96,45 +96,4 @@ pub(crate) fn is_left_to_a_foreign_host(lab: &Lab) {
     wait_for("a host that comes later in status", is_named);
     foreign("del");
     change_addresses(lab, "del");
-}
-
-/// The stand-in for the API of a cloud is the routing table of the client.
-pub(crate) fn is_moved_by_a_hook(lab: &Lab) {
-    const PUBLIC: &str = "203.0.113.7";
-    let folder = tempfile::tempdir().unwrap();
-    let (path, mut router) = (folder.path().display(), lab.spawn("client", &["cat"]));
-    for host in HOSTS {
-        let script = format!(
-            "#!/bin/sh\n[ -e {path}/token ] || {{ echo 401 Unauthorized >&2; exit 1; }}\necho {host} >>{path}/calls; sleep 1\n\
-             nsenter -t {} -n ip route replace $1 via {}\n",
-            router.id(),
-            address(host)
-        );
-        lab.ok(
-            host,
-            &["sh", "-c", "printf %s \"$0\" >$1; chmod +x $1", &script, &format!("{path}/{host}")],
-        );
-        lab.set_options(host, &format!("floating-hook = \"{path}/{host}\""));
-    }
-    create(lab, PUBLIC, "--mode global");
-    wait_for("the failure in status", || {
-        swarmnet(lab, "master", "status").contains("exit status: 1 401 Unauthorized")
-    });
-    std::fs::write(folder.path().join("token"), "").unwrap();
-    wait_until_healthy(lab);
-    let (port, first) = (format!("{PUBLIC}:8080"), holder(lab, &HOSTS, PUBLIC));
-    assert_eq!(seen(lab, "client", &port).as_deref(), Ok(CLIENT));
-    let load = Client::outside(lab, &port).load();
-    lab.restart_daemon(first);
-    wait_until_healthy(lab);
-    lab.lab_ok(&["stop", first, "host"]);
-    load.assert_no_failure("shutdown with a hook");
-    let mut left = others(first);
-    let second = holder(lab, &left, PUBLIC);
-    lab.lab_ok(&["kill", second, "host"]);
-    left.retain(|host| *host != second);
-    wait_for("an answer of the last node", || seen(lab, "client", &port).is_ok());
-    let calls = std::fs::read_to_string(folder.path().join("calls")).unwrap();
-    assert_eq!(Vec::from_iter(calls.lines()), [first, second, left[0]]);
-    router.wait().unwrap();
 }
