@@ -67,6 +67,7 @@ mod runner;
 mod schedule;
 mod screenshot;
 mod service;
+mod setup;
 mod specs;
 mod stacks;
 mod standby;

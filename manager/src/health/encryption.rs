@@ -1,7 +1,11 @@
-//! Pure: finds servers that cannot take part in the swarm's encrypted networks.
+//! Pure: finds nodes that cannot take part in the swarm's encrypted networks, and clear text between public addresses.
+
+use std::collections::BTreeSet;
 
 use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::name::short_list;
 use swarmnet_model::network::encryption::EncryptionScope;
+use swarmnet_model::node::host_network::is_public;
 use swarmnet_model::{NodeState, Tables};
 
 const EFFECT: &str = "tasks of encrypted networks do not run there, and their published ports \
@@ -27,4 +31,28 @@ pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
             alert(host, format!("this node cannot encrypt: {reason}"), EFFECT, REMEDY)
         })
         .collect()
+}
+
+/// Returns an alert for networks that are not encrypted, in a swarm whose nodes talk at public addresses.
+pub(super) fn exposure(tables: &Tables) -> Option<Alert> {
+    let public = tables
+        .nodes
+        .values()
+        .filter(|node| tables.nodes.len() > 1 && is_public(node.data_path_addr()));
+    let public = BTreeSet::from_iter(public.map(|node| node.hostname()));
+    let clear = tables.networks.values().filter(|it| !it.encrypted && !it.pending_delete);
+    let clear = BTreeSet::from_iter(clear.map(|it| it.spec.name.as_str()));
+    public.first().and(clear.first())?;
+    let what = format!(
+        "network {} is not encrypted, and {} send at public addresses",
+        short_list(clear),
+        short_list(public)
+    );
+    let remedy = "let the nodes join at the addresses of a private network or a VPN, or create these networks anew with --opt encrypted";
+    Some(Alert::risk(
+        "swarm",
+        what,
+        "whoever is on the way can read and forge the packets of containers",
+        remedy,
+    ))
 }

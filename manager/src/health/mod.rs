@@ -41,6 +41,7 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     alerts.extend(inputs.lost_sessions.alerts(inputs.tables, inputs.now));
     alerts.extend(own_alerts(inputs));
     alerts.extend(encryption::alerts(inputs.tables));
+    alerts.extend(encryption::exposure(inputs.tables));
     alerts.extend(path_alerts(inputs));
     alerts.extend(services::alerts(inputs.tables, inputs.now));
     alerts.extend(policy::alerts(inputs.tables));

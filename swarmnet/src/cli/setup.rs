@@ -18,7 +18,7 @@ pub(crate) struct SetupArgs {
     /// Least number of managers, taken from the first hosts; no manager is demoted
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
     pub(crate) managers: u8,
-    /// Interface or subnet by which new nodes reach each other [default: a manager's subnet, else the address of the SSH connection]
+    /// Interface or subnet by which new nodes reach each other [default: the route to the leader; for a new swarm a private network that all hosts share, else the addresses of the SSH connections]
     #[arg(long, value_name = "INTERFACE|SUBNET")]
     pub(crate) advertise_addr: Option<String>,
     /// Configuration file for ssh, as with its -F

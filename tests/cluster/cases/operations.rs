@@ -2,7 +2,9 @@
 
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
-use crate::{connectivity, events, logs, observe, page, pages, runner, status, trace, tutorial};
+use crate::{
+    connectivity, events, logs, observe, page, pages, runner, setup, status, trace, tutorial,
+};
 
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
@@ -10,6 +12,7 @@ pub(super) const CASES: &[Case] = &[
     full("status_names_faults_of_services", Shared(status::names_faults_of_services)).timed(),
     full("pages_have_examples_that_work", OwnLab(tutorial::examples_work)),
     full("pages_show_a_floating_address", Shared(tutorial::floating_page_works)),
+    full("setup_prefers_the_private_network", OwnLab(setup::prefers_the_private_network)),
     full("pages_have_commands_that_work", Destructive(pages::commands_work)),
     full("the_connectivity_test_names_the_hop", Shared(connectivity::names_the_hop)),
     gate("logs_come_from_all_nodes", Shared(logs::come_from_all_nodes)),

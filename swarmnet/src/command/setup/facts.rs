@@ -1,6 +1,6 @@
 //! Pure: the observed state of the hosts and of their swarm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use ipnetwork::IpNetwork;
@@ -22,10 +22,15 @@ pub(super) struct HostFacts {
     /// Id of the node, in a swarm.
     pub(super) node: Option<String>,
     pub(super) is_manager: bool,
+    /// Address that the node advertises.
+    pub(super) node_address: Option<IpAddr>,
     /// The host's own end of the SSH connection.
     pub(super) ssh_address: Option<IpAddr>,
     /// Global addresses with their interfaces.
     pub(super) addresses: Vec<(String, IpNetwork)>,
+    /// Source addresses of the routes to addresses of other hosts, and those of these addresses that answer.
+    pub(super) sources: BTreeMap<IpAddr, IpAddr>,
+    pub(super) answering: BTreeSet<IpAddr>,
 }
 
 /// Swarm of the first manager among the hosts.

@@ -1,7 +1,7 @@
 //! `swarmnet setup`: installs swarmnet on hosts over SSH and makes a swarm of them, or upgrades it.
 //!
 //! ```text
-//!   observe ─► facts ─► plan (pure) ─► check-config on the hosts ─► apply ─► connectivity test
+//!   observe ─► facts ─► plan (pure) ─► check-config, ports ─► apply ─► connectivity test
 //! ```
 //! Nothing is stored between two runs: each reads the hosts again.
 
@@ -9,7 +9,9 @@ mod address;
 mod apply;
 mod facts;
 mod installer;
+mod network;
 mod observe;
+mod paths;
 mod plan;
 mod process;
 mod progress;
@@ -117,16 +119,20 @@ async fn prepare<'a>(
     };
     progress.on_each(0..hosts.len(), 1, connect).await?;
     let observe = async |host: usize| observe::host(&hosts[host], release, args.wait).await;
-    let facts = progress.on_each(0..hosts.len(), PARALLEL, observe).await?;
+    let mut facts = progress.on_each(0..hosts.len(), PARALLEL, observe).await?;
     let manager = facts.iter().position(|host| host.is_manager);
     let swarm =
         progress.on_each(manager, 1, async |host| observe::swarm(hosts, host).await).await?.pop();
+    if args.advertise_addr.is_none() {
+        network::observe(hosts, &mut facts, swarm.as_ref(), progress).await?;
+    }
     let steps =
         plan::plan(&facts, swarm.as_ref(), args.managers.into(), args.advertise_addr.as_deref())?;
     let manager = manager.unwrap_or_default();
     let mut setup =
         Setup { hosts, facts, release, steps, manager, known_faults: Vec::new(), wait: args.wait };
     check_hosts(&setup, progress).await?;
+    network::try_ports(&setup, progress).await?;
     if setup.steps.iter().any(|(_, action)| *action == Action::Upgrade) {
         if args.ignore_faults {
             setup.known_faults = wait::faults(&hosts[manager]).await?;
@@ -136,6 +142,8 @@ async fn prepare<'a>(
                 .context("an upgrade needs a healthy swarm, or --ignore-faults")?;
         }
     }
+    network::warn_of_public(&setup, !args.dry_run && args.advertise_addr.is_none(), progress)
+        .await?;
     Ok(setup)
 }
 
@@ -152,13 +160,5 @@ async fn check_hosts(setup: &Setup<'_>, progress: &Progress<'_>) -> anyhow::Resu
         Ok(())
     };
     let hosts: BTreeSet<usize> = setup.steps.iter().map(|(host, _)| *host).collect();
-    progress.on_each(hosts, PARALLEL, check).await?;
-    for (host, action) in &setup.steps {
-        if let Action::Init(address) | Action::Join(address, _) = action
-            && address::is_public(*address)
-        {
-            progress.print(*host, &format!("! {address} is public, and VXLAN is neither encrypted nor authenticated\n    --advertise-addr chooses a private network"));
-        }
-    }
-    Ok(())
+    progress.on_each(hosts, PARALLEL, check).await.map(drop)
 }

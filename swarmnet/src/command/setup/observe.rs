@@ -1,5 +1,6 @@
 //! Reads the state of a host and of the swarm.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, bail, ensure};
@@ -24,7 +25,7 @@ echo "daemon=$(systemctl is-active swarmnet)"
 [ ! -e /var/lib/swarmnet/certificates/swarm-node.crt ] || echo certificate=yes
 ip -oneline address show up scope global | sed s/^/address=/"#;
 
-fn values<'a>(lines: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
+pub(super) fn values<'a>(lines: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
     lines.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='))
 }
 
@@ -56,6 +57,9 @@ pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::R
         runs,
         node: if_set(text(&swarm["NodeID"])),
         is_manager: swarm["ControlAvailable"] == true,
+        node_address: text(&swarm["NodeAddr"]).parse().ok(),
+        sources: BTreeMap::new(),
+        answering: BTreeSet::new(),
         ssh_address: value("connection").split(' ').nth(2).and_then(|it| it.parse().ok()),
         addresses: values(&lines, "address").filter_map(interface_address).collect(),
     })

@@ -46,6 +46,7 @@ pub(super) fn plan(
     advertise: Option<&str>,
 ) -> anyhow::Result<Vec<Step>> {
     check_hosts(hosts, swarm)?;
+    hosts.iter().try_for_each(|host| address::check_node(host, advertise))?;
     let is_current = |host: &HostFacts| host.runs && host.installed.as_ref() == Some(&host.offered);
     let outdated = hosts.iter().enumerate().filter(|(_, host)| !is_current(host));
     let mut steps: Vec<Step> = outdated
@@ -136,6 +137,9 @@ mod tests {
 
     fn apply(hosts: &mut [HostFacts], swarm: &mut Option<SwarmFacts>, (index, action): Step) {
         let host = &mut hosts[index];
+        if let Action::Init(address) | Action::Join(address, _) = action {
+            host.node_address = Some(address);
+        }
         let role = match action {
             Action::Upgrade | Action::Install => {
                 (host.installed, host.runs) = (Some(host.offered.clone()), true);
@@ -214,9 +218,55 @@ mod tests {
     }
 
     #[test]
-    fn the_address_is_that_of_ssh_unless_the_user_names_one() {
+    fn without_a_shared_network_the_address_is_that_of_ssh_unless_the_user_names_one() {
         assert!(shown(&fresh(2), None, 1, None).ends_with("worker at 203.0.113.2\n"));
         assert!(shown(&fresh(2), None, 1, Some("10.0.0.0/8")).ends_with("worker at 10.1.0.2\n"));
+    }
+
+    /// Returns hosts whose routes lead through the named interfaces to the same interface of the other hosts.
+    fn routed(count: u8, interfaces: &[&str]) -> Vec<HostFacts> {
+        let mut hosts = fresh(count);
+        for (host, n) in hosts.iter_mut().zip(1..) {
+            host.addresses.truncate(2);
+            let more = [("anchor", format!("10.19.0.{n}/16")), ("vpc", format!("10.1.0.{n}/32"))];
+            host.addresses.extend(more.map(|(name, it)| (name.into(), it.parse().unwrap())));
+        }
+        let all = hosts.clone();
+        for host in &mut hosts {
+            for other in &all {
+                for ((name, own), (_, theirs)) in host.addresses.iter().zip(&other.addresses) {
+                    let source = if interfaces.contains(&name.as_str()) {
+                        own.ip()
+                    } else {
+                        host.ssh_address.unwrap()
+                    };
+                    host.sources.insert(theirs.ip(), source);
+                    host.answering.extend((name != "anchor").then(|| theirs.ip()));
+                }
+            }
+        }
+        hosts
+    }
+
+    #[test]
+    fn a_private_network_that_all_hosts_reach_is_preferred_also_by_later_hosts() {
+        let (mut hosts, mut swarm) = (routed(3, &["anchor", "vpc"]), None);
+        assert!(
+            shown(&hosts, None, 1, None)
+                .ends_with("at 10.1.0.2\nh3: join as a worker at 10.1.0.3\n")
+        );
+        plan(&hosts[..2], None, 1, None)
+            .unwrap()
+            .into_iter()
+            .for_each(|step| apply(&mut hosts, &mut swarm, step));
+        assert!(shown(&hosts, swarm.as_ref(), 1, None).ends_with("worker at 10.1.0.3\n"));
+        for (wanted, is_refused) in
+            [("vpc", false), ("10.1.0.0/24", false), ("wan", true), ("nonsense", true)]
+        {
+            let said = shown(&hosts, swarm.as_ref(), 1, Some(wanted));
+            assert_eq!(said.starts_with("h1 is a node at 10.1.0.1, which"), is_refused, "{said}");
+        }
+        assert!(shown(&routed(2, &[]), None, 1, None).ends_with("worker at 203.0.113.2\n"));
     }
 
     #[test]

@@ -22,6 +22,16 @@ pub(super) async fn output(
     input: &[u8],
     limit: Duration,
 ) -> anyhow::Result<Vec<u8>> {
+    output_with_cause(command, input, limit, |_| String::new()).await
+}
+
+/// Does the work of [`output`]; `cause` finds the part of the standard output that explains a failure.
+pub(super) async fn output_with_cause(
+    command: &mut Command,
+    input: &[u8],
+    limit: Duration,
+    cause: fn(&str) -> String,
+) -> anyhow::Result<Vec<u8>> {
     let program = command.as_std().get_program().display().to_string();
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().with_context(|| format!("running {program}"))?;
@@ -37,8 +47,16 @@ pub(super) async fn output(
         bail!("{program} has not ended after {} s", limit.as_secs());
     };
     let ((), stdout, stderr, status) = ended.with_context(|| format!("reading from {program}"))?;
-    match String::from_utf8_lossy(&stderr).trim() {
-        _ if status.success() => Ok(stdout),
+    if status.success() {
+        return Ok(stdout);
+    }
+    match format!(
+        "{}\n{}",
+        cause(&String::from_utf8_lossy(&stdout)),
+        String::from_utf8_lossy(&stderr)
+    )
+    .trim()
+    {
         "" => bail!("{program} ended with {status}"),
         message => bail!("{message}"),
     }

@@ -16,6 +16,7 @@ pub(super) const SHORT: Duration = Duration::from_secs(180);
 const DAEMON: &str = "/run/swarmnet/docker.sock";
 /// Line after which the output of a script begins: start-up files of the login shell may print, too.
 const MARKER: &str = "swarmnet-setup-output";
+const MESSAGE_CHARS_MAX: usize = 1_000;
 /// Runs the script `$0` as root, with the addresses of the connection as `$1`.
 const AS_ROOT: &str = r#"set -- sh -ec "$0" sh "$SSH_CONNECTION"; [ "$(id -u)" = 0 ] || set -- sudo -n -- "$@"; exec "$@""#;
 /// All commands share a connection: one password, and no rate limit of a firewall is reached.
@@ -59,10 +60,17 @@ impl Host {
         input: &[u8],
         limit: Duration,
     ) -> anyhow::Result<String> {
-        let script = format!("PATH=$PATH:/usr/sbin:/sbin; echo {MARKER}; {script}");
+        // tcsh, as a login shell, refuses a line break in quotes.
+        let script =
+            format!("PATH=$PATH:/usr/sbin:/sbin; echo {MARKER}; {}", script.replace('\n', "; "));
         let line = format!("sh -c {} {}", quoted(AS_ROOT), quoted(&script));
-        let output =
-            process::output(self.ssh().args(["--", &self.name, &line]), input, limit).await?;
+        let output = process::output_with_cause(
+            self.ssh().args(["--", &self.name, &line]),
+            input,
+            limit,
+            login_message,
+        )
+        .await?;
         let output = String::from_utf8_lossy(&output);
         let own = output.split_once(&format!("{MARKER}\n")).map(|(_, own)| own.to_owned());
         own.with_context(|| format!("the login runs no commands: {}", output.trim()))
@@ -100,6 +108,12 @@ impl Host {
         let _ =
             process::output(self.ssh().args(["-O", "exit", "--", &self.name]), &[], SHORT).await;
     }
+}
+
+/// Returns what a login has printed in place of running the script. The script's own output may have a join token.
+fn login_message(output: &str) -> String {
+    let shown = output.chars().filter(|it| *it == '\n' || !it.is_control()).take(MESSAGE_CHARS_MAX);
+    if output.contains(MARKER) { String::new() } else { shown.collect() }
 }
 
 /// Returns a text as one word of a shell.
