@@ -100,7 +100,8 @@ pub(crate) fn daemon(options: &DaemonOptions, sockets: &[(String, OwnedFd)]) -> 
     if let Some(mode) = &options.attach_mode {
         command.args(["--attach-mode", mode]);
     }
-    command.env("NOTIFY_SOCKET", NOTIFY_SOCKET);
+    // systemd gives the daemon no home.
+    command.env("NOTIFY_SOCKET", NOTIFY_SOCKET).env_remove("HOME");
     command
 }
 
