@@ -219,7 +219,7 @@ named_cases() {
     build_daemon
     build_cases
     local part
-    for part; do [[ mixed_versions_and_policy,mixed_versions_and_rules,mixed_versions_from_0_2 != *"$part"* ]] || build_previous; done
+    for part; do [[ mixed_versions_and_floating,mixed_versions_and_policy,mixed_versions_and_rules,mixed_versions_from_0_2 != *"$part"* ]] || build_previous; done
     stage "cluster cases" cluster "$@"
 }
 

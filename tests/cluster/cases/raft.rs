@@ -2,7 +2,9 @@
 
 use crate::runner::case::Body::{Destructive, Forming, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
-use crate::{faults, firewall, form, networks, nodes, policy, quorum, statements, survive, trust};
+use crate::{
+    faults, firewall, floating, form, networks, nodes, policy, quorum, statements, survive, trust,
+};
 
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
@@ -38,5 +40,6 @@ pub(super) const CASES: &[Case] = &[
     full("a_quorum_is_more_than_half_of_the_managers", OwnLab(quorum::is_more_than_half_of_the_managers)),
     full("faults_of_managers_lose_no_write", OwnLab(faults::lose_no_write)).timed(),
     full("mixed_versions_and_rules", OwnLab(firewall::upgrade::keeps_bypassing)),
+    full("mixed_versions_and_floating", OwnLab(floating::upgrade::keeps_one_holder)),
     full("mixed_versions_and_policy", OwnLab(policy::versions::keeps_off_older_nodes)),
 ];

@@ -6,6 +6,7 @@ pub(crate) mod half_failures;
 pub(crate) mod handover;
 pub(crate) mod ports;
 pub(crate) mod serving;
+pub(crate) mod upgrade;
 
 use swarmnet_tests::harness::floating::{choose_holder, holder};
 

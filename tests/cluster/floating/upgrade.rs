@@ -1,0 +1,54 @@
+//! Nodes of the last release and of this one choose one holder together.
+
+use std::time::Duration;
+
+use swarmnet_tests::harness::clients::Client;
+use swarmnet_tests::harness::engine::Engine;
+use swarmnet_tests::harness::floating::{holder, holders};
+
+use super::{ADDRESS, LABEL, PORT, await_status, create, move_to, others, wait_until_healthy};
+use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for, within};
+
+pub(crate) fn keeps_one_holder(engine: Engine) {
+    let previous = std::env::var_os("PREVIOUS").expect("tests/run.sh names the earlier swarmnet");
+    let folder = tempfile::tempdir_in(binaries()).unwrap();
+    let program = folder.path().join("swarmnet");
+    std::fs::copy(previous, &program).unwrap();
+    let lab =
+        &Lab::on_engine(engine, "holders", &["--swarm", "--swarmnet", program.to_str().unwrap()]);
+    create(lab, ADDRESS, "--constraint node.hostname==master");
+    move_to(lab, "node01", &[ADDRESS]);
+    std::fs::remove_file(&program).unwrap();
+    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
+
+    let (client, upgrade) = (Client::outside(lab, PORT), |host| {
+        lab.restart_daemon(host);
+        wait_until_healthy(lab);
+    });
+    let load = client.load();
+    ["master", "node01"].into_iter().for_each(upgrade);
+    assert_eq!(holders(lab, &HOSTS, ADDRESS), ["node01"]);
+    ["node02", "node01"].into_iter().for_each(|host| move_to(lab, host, &[ADDRESS]));
+    load.assert_no_failure("upgrades, and handovers between both releases");
+    let in_host_mode = format!(
+        "service create -p mode=host,published=81,target=80 --label {LABEL}={ADDRESS} whoami"
+    );
+    assert_contains(&lab.refused("master", &in_host_mode), "upgrade node02");
+
+    for failing in ["node01", "node02"] {
+        move_to(lab, failing, &[ADDRESS]);
+        let mut open = client.connect(10);
+        // The last release copies connections five times a second.
+        assert!(!within(Duration::from_secs(3), || holders(lab, &HOSTS, ADDRESS) != [failing]));
+        lab.lab_ok(&["pause", failing, "host"]);
+        let next = holder(lab, &others(failing), ADDRESS);
+        open.iter_mut().for_each(|it| assert_eq!(it.request().unwrap(), "master"));
+        lab.lab_ok(&["resume", failing, "host"]);
+        wait_for("one holder", || holders(lab, &HOSTS, ADDRESS) == [next]);
+        wait_until_healthy(lab);
+    }
+    upgrade("node02");
+    move_to(lab, "node02", &[ADDRESS]);
+    await_status(lab, "master, node01");
+    lab.stop();
+}
