@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::tasks::{await_on, await_row, create_writer, sh};
-use crate::lab::{Lab, SLEEPER, assert_contains, until, wait_for};
+use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, until, wait_for};
 
 /// Returns the remedy of the finding with these words.
 fn remedy(lab: &Lab, finding: &str) -> Option<String> {
@@ -127,6 +127,10 @@ fn about_services(lab: &Lab) {
         "",
     );
     lab.docker("service rm cache");
+    // Any of the nodes may be recorded as its last writer, and later remedies would name it there.
+    for host in HOSTS {
+        wait_for("the end of the cache", || lab.sh(host, "docker volume rm --force cache").ok());
+    }
 
     let job = "--mode replicated-job --restart-condition none --constraint node.hostname==master";
     let mount = "--mount type=bind,source=/run/reports,target=/reports";
@@ -180,7 +184,7 @@ fn about_a_lost_node(lab: &Lab) {
     lab.lab_ok(&["kill", "node01", "host"]);
     assert_contains(
         &await_remedy(lab, "task files.1 waits for its data"),
-        "you give up the data of volume cache, files",
+        "you give up the data of volume files:",
     );
     follow(lab, "task files.1 waits for its data", ("master", "docker node rm"), "");
     await_remedy(lab, "without the data of volume files");
