@@ -5,8 +5,8 @@
 set -euo pipefail
 case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case $CARGO_CRATE_NAME in
-    # The simulations of the manager would lose more time than their build saves.
-    swarmnet_manager) exec "$@" ;;
+    # The simulations of manager and agent would lose more time than their build saves.
+    swarmnet_manager | swarmnet_agent) exec "$@" ;;
     # These programs must keep up with real traffic in emulated machines.
     host | attach | ipsec) exec "$@" ;;
     *) exec "$@" -C opt-level=0 ;;
