@@ -122,7 +122,9 @@ fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result
             mknod(&inside, SFlag::from_bits_truncate(*format), Mode::empty(), 0)?;
         }
         Change::Create(Kind::Special { .. }) => {
-            return Err(io::Error::other("is a device file, which a move does not copy"));
+            return Err(io::Error::other(
+                "is a device file, which a move does not copy: delete it, and move again",
+            ));
         }
         Change::End(_) => {}
     }
