@@ -302,7 +302,9 @@ impl Address {
                 beacons.insert((entry.ifindex, to), frames::beacon(entry.mac, mac, own, confirms));
             }
             (Action::Avoid(node), _) => avoid(tick.maps, node)?,
-            (Action::Probe, _) if probe == Probe::Ping => tick.pinger.send(self.address),
+            (Action::Probe, _) if probe == Probe::Ping => {
+                tick.pinger.send(self.address, tick.desired.ping_token)
+            }
             (Action::Probe, Some(link)) => link.send(&frames::probe(entry.mac, self.address)),
             (Action::Announce, Some(link)) => {
                 link.send(&frames::announcement(entry.mac, self.address))

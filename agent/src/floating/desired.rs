@@ -24,6 +24,8 @@ pub struct Desired {
     pub anchor: Option<Ipv4Addr>,
     /// Hash of the option `allowed-clients`.
     pub allowed_clients: u32,
+    /// Number in the pings of all nodes, without which a ping counts for nothing.
+    pub ping_token: [u8; 4],
     /// False for a view from disk, which may lack addresses.
     pub is_complete: bool,
 }

@@ -43,16 +43,41 @@ impl HookRun {
     }
 }
 
+/// Repeated check of the hook's file. It has a thread of its own, so that a hanging disk delays no heartbeat.
+#[derive(Default)]
+pub(super) struct HookCheck {
+    running: JoinSet<bool>,
+    is_broken: bool,
+}
+
+impl HookCheck {
+    /// Starts a check, unless the last one still runs.
+    pub(super) fn start(&mut self, program: &Path) {
+        if self.running.is_empty() {
+            let program = program.to_owned();
+            self.running.spawn_blocking(move || check(&program).is_err());
+        }
+    }
+
+    /// Returns the result of the last check that has ended.
+    pub(super) fn is_broken(&mut self) -> bool {
+        if let Some(Ok(is_broken)) = self.running.try_join_next() {
+            self.is_broken = is_broken;
+        }
+        self.is_broken
+    }
+}
+
 /// Returns the alert for a hook that cannot be started.
 pub fn hook_alert(program: &Path, host: &str) -> Option<Alert> {
     let what =
         format!("the floating-hook {} cannot run: {}", program.display(), check(program).err()?);
-    let remedy = "install the program with mode 755, or correct floating-hook in /etc/swarmnet/swarmnet.toml";
+    let remedy = "install the program with mode 755 and Unix line ends, or correct floating-hook in /etc/swarmnet/swarmnet.toml";
     Some(Alert::fault(host, what, "this node cannot take a floating address over", remedy))
 }
 
 /// Checks that a program and its interpreter are executable files.
-pub(super) fn check(program: &Path) -> io::Result<()> {
+fn check(program: &Path) -> io::Result<()> {
     let is_executable = |path: &Path| match path.metadata()?.is_file() {
         true => Ok(access(path, AccessFlags::X_OK)?),
         false => Err(io::Error::other("it is no file")),

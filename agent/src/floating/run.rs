@@ -23,7 +23,7 @@ use super::copier::{self, Held};
 use super::copies::Copies;
 use super::desired::{Desired, NodeKey, Tunnel, address_key, node_key};
 use super::handle::FloatingAddresses;
-use super::hook;
+use super::hook::HookCheck;
 use super::link::Beacons;
 use super::members::Speaker;
 use super::ping::{Echo, Pinger};
@@ -103,7 +103,7 @@ struct Elections {
     addresses: BTreeMap<IpAddr, Address>,
     /// Backends of the addresses, and the view that has them.
     backends: (BTreeMap<IpAddr, Vec<BackendNodes>>, Arc<NodeView>),
-    is_hook_broken: bool,
+    hook_check: HookCheck,
     copies: Copies,
     held: watch::Sender<Held>,
     ticks: u64,
@@ -129,7 +129,7 @@ impl Elections {
             beacons: BTreeMap::new(),
             addresses: BTreeMap::new(),
             backends: Default::default(),
-            is_hook_broken: false,
+            hook_check: HookCheck::default(),
             copies: Copies::default(),
             held,
             ticks: 0,
@@ -160,7 +160,7 @@ impl Elections {
             copies,
             is_stopping: handle.is_stopping(),
             is_removed: *handle.is_removed.borrow(),
-            is_hook_broken: self.is_hook_broken,
+            is_hook_broken: self.hook_check.is_broken(),
             now,
             outbox: Outbox::default(),
         };
@@ -208,9 +208,10 @@ impl Elections {
             self.backends =
                 (backends::by_address(view, node_key(self.tunnel.own)), Arc::clone(view));
         }
-        if self.ticks.is_multiple_of(SECOND) {
-            self.is_hook_broken =
-                desired.hook.as_deref().is_some_and(|it| hook::check(it).is_err());
+        if self.ticks.is_multiple_of(SECOND)
+            && let Some(program) = &desired.hook
+        {
+            self.hook_check.start(program);
         }
     }
 
@@ -250,7 +251,7 @@ impl Elections {
                 there.for_each(|it| it.election.note_beacon(from, confirms));
             }
         }
-        for echo in self.pinger.drain() {
+        for echo in self.pinger.drain(desired.ping_token) {
             let (Echo::Reply(key) | Echo::Request(key, _)) = echo;
             let mut all = self.addresses.values_mut().zip(desired.addresses.values());
             match (echo, all.find(|(it, _)| it.key == key)) {

@@ -134,9 +134,24 @@ pub(crate) fn may_be_on_an_interface_and_share_a_port(engine: Engine) {
     assert!(answer(lab, "client", PORT).is_some());
 
     lab.docker("service rm web");
+    leaves_a_program_its_port_at_a_public_address(lab);
     ports::share_a_number(lab, [ADDRESS, "203.0.113.242"]);
     ports::in_host_mode(lab, "203.0.113.243");
     lab.stop();
+}
+
+/// The managers cannot tell a node's public address from a floating one on its interface.
+fn leaves_a_program_its_port_at_a_public_address(lab: &Lab) {
+    let public = "203.0.113.110";
+    let mut program = lab.spawn("node01", &["busybox", "httpd", "-f", "-p", "2222", "-h", "/etc"]);
+    lab.create(&format!(
+        "--name git --hostname git -p 2222:80 -p 2223:80 --label {LABEL}={public} \
+         --label {LABEL}.constraints=node.hostname==node01 whoami"
+    ));
+    await_answer(lab, &format!("{public}:2223"), "git");
+    assert_contains(&lab.curl("client", &format!("http://{public}:2222/passwd")), "root:");
+    program.kill().and_then(|()| program.wait()).unwrap();
+    lab.docker("service rm git");
 }
 
 pub(crate) fn may_be_translated(engine: Engine) {

@@ -10,6 +10,7 @@ use swarmnet_model::limits::ADDRESSES_PER_NODE_MAX;
 use swarmnet_model::node::host_network::is_host_in;
 use swarmnet_model::view::{Peer, peer, peers};
 
+use super::ipv6::alias_key;
 use super::uplinks::uplinks;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::overlay;
@@ -56,6 +57,7 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
         hook: inputs.node_rules.floating_hook.clone(),
         anchor: inputs.node_rules.floating_anchor,
         allowed_clients: fingerprint(&inputs.node_rules.allow),
+        ping_token: ping_token(&inputs.view),
         is_complete,
     })
 }
@@ -65,13 +67,26 @@ pub fn destinations(inputs: &Inputs, floating: &BTreeSet<IpAddr>, port: PortId) 
     let rules = &inputs.node_rules;
     let is_free =
         |it: &IpAddr| rules.floating_hook.is_some() || inputs.snapshot.holder_of(*it).is_none();
-    // At the node's own address, the ports of sshd and of the swarm stay theirs.
-    let anchor = rules.floating_anchor.filter(|anchor| {
-        floating.iter().any(IpAddr::is_ipv4)
-            && (inputs.host_addr() != Some(*anchor)
-                || !inputs.closes(port) && !rules.is_owned(port, *anchor))
-    });
-    floating.iter().copied().filter(is_free).chain(anchor.map(IpAddr::V4)).collect()
+    let anchor = rules.floating_anchor.filter(|_| floating.iter().any(IpAddr::is_ipv4));
+    let all = floating.iter().copied().filter(is_free).chain(anchor.map(IpAddr::V4));
+    all.filter(|address| !host_keeps(inputs, *address, port)).collect()
+}
+
+/// True if sshd, the swarm or another program keeps a port at an address. An address on an interface may be the
+/// node's own: only the option `floating-anchor` says that it is not, never a label.
+fn host_keeps(inputs: &Inputs, address: IpAddr, port: PortId) -> bool {
+    let rules = &inputs.node_rules;
+    let may_be_own = inputs.host_addr().is_some_and(|own| own == address)
+        || inputs.snapshot.holder_of(address).is_some()
+            && rules.floating_anchor.is_none_or(|anchor| anchor != address);
+    may_be_own
+        && (inputs.closes(port) || matches!(address, IpAddr::V4(it) if rules.is_owned(port, it)))
+}
+
+/// Returns a number that all nodes know, and no client. It shows a quarter of the key of the aliases.
+fn ping_token(view: &NodeView) -> [u8; 4] {
+    let [_, _, _, _, token @ ..] = alias_key(view)[1].to_be_bytes();
+    token
 }
 
 /// Returns a number by which nodes compare their option `allowed-clients`.
