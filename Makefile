@@ -28,7 +28,7 @@ export SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/ker
 	tests/cluster/differential/*.sh tests/cluster/firewall/vpn.sh \
 	packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
 	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
-	vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
+	vagrant/floating.sh vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
 	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh \
 	tests/lab/src/images/postgres.sh examples/*.sh
 

@@ -40,6 +40,24 @@ is_served() {
     [ -n "$container" ] && on node01 docker exec "$container" /bin/busybox timeout 10 /bin/busybox wget -qO - "http://web/hostname?$SECRET" >/dev/null
 }
 
+record_wire() {
+    # The visitors come from 10.20.20.1; their way to a server is not encrypted.
+    ip netns exec $LAN tcpdump --interface lan --packet-buffered --immediate-mode --buffer-size 262144 -Z root -w "$WIRE" not host 10.20.20.1 2>"$WIRE.log" &
+    recorder=$!
+    echo $recorder >"$CGROUP/master/cgroup.procs" # ends with the machines
+    wait_for "tcpdump listens" grep --quiet listening "$WIRE.log"
+}
+
+end_recording() {
+    kill $recorder
+    wait $recorder
+    grep --line-regexp '0 packets dropped by kernel' "$WIRE.log" || fail "tcpdump has missed packets"
+}
+
+watch_network() { # encrypted network whose VXLAN `check_wire` looks for
+    vni=$(on master docker network inspect "$1" --format '{{index .Options "com.docker.network.driver.overlay.vxlanid_list"}}')
+}
+
 check_wire() {
     ! is_on_wire $SECRET || fail "the text of an encrypted network is on the wire"
     # VXLAN headers of the mesh (networks 1 and 2) and of the encrypted network.
@@ -51,7 +69,7 @@ check_wire() {
 deploy_encrypted_stack() {
     printf '\n== a stack file with an encrypted network\n'
     on master docker stack deploy --resolve-image never --compose-file - safe <<<"$STACK"
-    vni=$(on master docker network inspect safe_private --format '{{index .Options "com.docker.network.driver.overlay.vxlanid_list"}}')
+    watch_network safe_private
     wait_for "the stack answers" is_served
     on master docker run --rm --network safe_private page /bin/busybox wget -qO - "http://web/hostname?$SECRET"
     on master swarmnet debug trace safe_client safe_web:80 | grep "encrypted tunnel" || fail "the trace names no encrypted tunnel"
@@ -118,12 +136,8 @@ publish_on_node02() { # text
 }
 
 test_encryption() {
-    local host step vni recorder
-    # The visitors come from 10.20.20.1; their way to a server is not encrypted.
-    ip netns exec $LAN tcpdump --interface lan --packet-buffered --immediate-mode --buffer-size 262144 -Z root -w "$WIRE" not host 10.20.20.1 2>"$WIRE.log" &
-    recorder=$!
-    echo $recorder >"$CGROUP/master/cgroup.procs" # ends with the machines
-    wait_for "tcpdump listens" grep --quiet listening "$WIRE.log"
+    local host step
+    record_wire
     for host in "${HOSTS[@]}"; do has_no_tunnel "$host" || fail "$host has a tunnel that no network needs"; done
     for step in deploy_encrypted_stack kill_daemon_often block_encryption_port reboot_with_new_key remove_and_join_again; do
         $step
@@ -141,7 +155,5 @@ test_encryption() {
     for host in "${HOSTS[@]}"; do wait_for "$host has no tunnel" has_no_tunnel "$host"; done
     publish_on_node02 $PUBLIC
     wait_for "the text is on the wire" is_on_wire $PUBLIC
-    kill $recorder
-    wait $recorder
-    grep --line-regexp '0 packets dropped by kernel' "$WIRE.log" || fail "tcpdump has missed packets"
+    end_recording
 }

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers [setup] | machines [encryption | move | publish]]
+# usage, as root, after `make package`: vagrant/test.sh [containers [setup] | machines [encryption | floating | move | publish]]
 # containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
 # Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
+# With the word `floating`, the hosts begin with the last release (`tests/build-previous.sh release`; floating.sh).
 # With the word `move`, the hosts begin as a Docker swarm, which moves to swarmnet and back (move.sh).
 # With the word `publish`, the test ends when every node answers for a published service.
 # With the word `setup`, `swarmnet setup` and install.sh do the installing (setup.sh).
@@ -75,9 +76,9 @@ END
 # Degraded it is at most for lack of NFS, which the kernel of this machine may not have.
 is_up() { [[ $(on "$1" systemctl is-system-running 2>/dev/null) =~ running|degraded ]]; }
 
-provision() { # host
+provision() { # host [package]
     local script arguments name
-    on "$1" sh -c 'cat >/tmp/swarmnet.deb' <"$PACKAGE"
+    on "$1" sh -c 'cat >/tmp/swarmnet.deb' <"${2:-$PACKAGE}"
     for script in "${SCRIPTS[@]}"; do
         arguments=()
         case $script in
@@ -215,10 +216,16 @@ mkdir -p $DISKS
 mount -t tmpfs -o size=8g $LAN $DISKS
 make_lan
 connect_hosts
+first_package=$PACKAGE
+if [ "$PART" = floating ]; then
+    # shellcheck source=floating.sh
+    source vagrant/floating.sh
+    first_package=$(previous_package)
+fi
 for host in "${HOSTS[@]}"; do
     make_host "$host"
     boot "$host"
-    provision "$host"
+    provision "$host" "$first_package"
 done
 if [ "$PART" = move ]; then
     # shellcheck source=move.sh
@@ -248,6 +255,7 @@ for host in "${HOSTS[@]}"; do import_page "$host"; done
 if [ "${1:-}" = machines ] && [ "$PART" != publish ]; then
     # shellcheck source=encryption.sh
     source vagrant/encryption.sh
+    [ "$PART" != floating ] || { test_floating; exit 0; }
     test_encryption
     [ "$PART" != encryption ] || exit 0
 fi
