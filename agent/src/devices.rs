@@ -5,8 +5,8 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 use std::time::Duration;
 
+use swarmnet_model::gpu::{GPU_DEVICE, gpu_count};
 use swarmnet_model::labels::container::is_cdi_name;
-use swarmnet_model::node::gpu::{GPU_DEVICE, gpu_count};
 use swarmnet_model::{Item, ItemKey};
 use tokio::sync::watch;
 use tokio::time::sleep;

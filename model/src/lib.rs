@@ -11,6 +11,7 @@
 pub mod clock;
 pub mod cluster;
 pub mod compat;
+pub mod constraint;
 pub mod defaults;
 pub mod diagnostics;
 pub mod difference;
@@ -18,9 +19,11 @@ pub mod document;
 pub mod error;
 pub mod extensions;
 pub mod feature;
+pub mod gpu;
 pub mod id;
 pub mod labels;
 pub mod limits;
+pub mod locality;
 pub mod migrate;
 pub mod moment;
 pub mod name;
@@ -28,6 +31,7 @@ pub mod network;
 pub mod node;
 pub mod object_version;
 pub mod policy;
+pub mod protocol;
 pub mod reason;
 pub mod rules;
 pub mod secrets;
@@ -49,6 +53,7 @@ pub use cluster::recent_calls::RecentCalls;
 pub use cluster::tables::{NetworkUser, Tables};
 pub use cluster::volumes::{MovePhase, VolumeCall, VolumeMove, VolumeRecords};
 pub use cluster::{CaRotation, Cluster, ClusterSpec, JoinTokens, RootCa};
+pub use constraint::{Constraint, ConstraintError};
 pub use diagnostics::connectivity::{Connectivity, Findings};
 pub use diagnostics::health::Health;
 pub use diagnostics::logs::{LogLine, LogOptions, LogOrder, LogSelector, LogSource};
@@ -60,15 +65,14 @@ pub use id::{
     CallId, ClusterId, FileObjectId, IdSource, KeyId, MoveId, NetworkId, NodeId, ServiceId, TaskId,
 };
 pub use network::endpoint::{
-    Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, PublishedPort,
-    ServiceEndpoint, Vip,
+    Attachment, EndpointMode, EndpointSpec, PortSpec, PublishMode, PublishedPort, ServiceEndpoint,
+    Vip,
 };
 pub use network::node_network::{NodeNetwork, NodeNetworkAttachment, NodeNetworkSpec};
 pub use network::node_port::{NodePort, PortOwner};
 pub use network::predefined::PredefinedNetwork;
 pub use network::vni::Vni;
 pub use network::{IpamConfig, Network, NetworkSpec, Subnet};
-pub use node::constraint::{Constraint, ConstraintError};
 pub use node::relay::RelayOrder;
 pub use node::resources::GenericResource;
 pub use node::{
@@ -76,6 +80,7 @@ pub use node::{
     NodeStatus, NodeVolumes, Role,
 };
 pub use object_version::Version;
+pub use protocol::Protocol;
 pub use reason::{NodeReason, TaskReason};
 pub use secrets::file_object::{
     FileData, FileObject, FileObjectKind, FileObjectSpec, FileReference, FileRevisions, FileTarget,

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode};
 use hickory_proto::rr::{Name as WireName, RData, Record, RecordType};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use swarmnet_model::network::endpoint::{EndpointMode, PortSpec, Protocol, PublishMode, Vip};
 use swarmnet_model::view::{Backend, BackendState, NetworkItem, ServiceItem, ServiceNetwork};
 use swarmnet_model::{
     Attachment, Item, ItemKey, NetworkId, NodeView, ServiceId, Subnet, TaskId, Vni, testing,
 };
+use swarmnet_model::{EndpointMode, PortSpec, Protocol, PublishMode, Vip};
 
 use super::answer::{Verdict, answer};
 use super::message::Transport;

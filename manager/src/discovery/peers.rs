@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use swarmnet_model::Constraint;
 use swarmnet_model::labels::{floating, prefer};
 use swarmnet_model::limits::FLOATING_STANDBYS_MAX;
-use swarmnet_model::node::constraint::Constraint;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
     Availability, Item, ItemKey, Node, NodeId, NodeState, NodeView, Service, Tables, Timestamp,

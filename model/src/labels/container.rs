@@ -1,7 +1,7 @@
 //! Pure: labels for container options that Docker's services lack: devices, GPUs, privileges, `/dev/shm`.
 
 use super::value::{self, BadLabel, Labels};
-use crate::node::gpu::GPU_DEVICE;
+use crate::gpu::GPU_DEVICE;
 
 pub const DEVICES_LABEL: &str = "swarmnet.devices";
 pub const GPUS_LABEL: &str = "swarmnet.gpus";

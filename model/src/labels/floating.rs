@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use ipnetwork::IpNetwork;
 
 use super::value::{BadLabel, Labels, list, read};
+use crate::Constraint;
 use crate::network::publish::{
     self, FLOATING_CONSTRAINTS_LABEL, FLOATING_LABEL, floating_addresses,
 };
-use crate::node::constraint::Constraint;
 use crate::service::ServiceSpec;
 
 /// Returns the floating addresses of a service.

@@ -1,8 +1,8 @@
 //! Pure: the labels by which a service prefers near tasks.
 
 use super::value::{BadLabel, Labels, read};
+use crate::locality::Locality;
 use crate::network::endpoint::EndpointMode;
-use crate::network::locality::Locality;
 use crate::network::publish::PREFER_LABEL;
 use crate::service::ServiceSpec;
 

@@ -4,7 +4,6 @@ pub mod address_range;
 pub mod dual_stack;
 pub mod encryption;
 pub mod endpoint;
-pub mod locality;
 pub mod node_network;
 pub mod node_port;
 pub mod port;

@@ -7,7 +7,7 @@ use ipnetwork::{IpNetwork, Ipv4Network};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::PREFIXES_PER_RULE_MAX;
-use crate::network::locality::Locality;
+use crate::locality::Locality;
 
 /// Prefix of the labels with access rules. An unknown label with this prefix is refused, because a
 /// typing error must not leave a port open.

@@ -1,7 +1,6 @@
 //! Pure: nodes of the cluster.
 
 pub mod constraint;
-pub mod gpu;
 pub mod host_network;
 pub mod placement;
 pub mod relay;
@@ -17,10 +16,10 @@ use crate::clock::Timestamp;
 use crate::extensions::Extensions;
 use crate::feature::Feature;
 use crate::feature::Level;
+use crate::gpu::{GPU_DEVICE, gpu_count};
 use crate::id::{KeyId, NodeId};
 use crate::limits::ROUTES_PER_NODE_MAX;
 use crate::network::encryption::{NodeEncryption, TunnelKey};
-use crate::node::gpu::{GPU_DEVICE, gpu_count};
 use crate::node::host_network::HostNetwork;
 use crate::node::resources::GenericResource;
 use crate::object_version::Version;

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::constraint::Constraint;
 use crate::node::Node;
-use crate::node::constraint::{Constraint, architecture};
+use crate::node::constraint::architecture;
 
 /// Constraints and limits; constraint expressions were checked when the spec was accepted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

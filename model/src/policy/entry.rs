@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
 
-use crate::network::endpoint::Protocol;
 use crate::network::publish::first_address;
+use crate::protocol::Protocol;
 
 /// Prefixes of names that are no services.
 pub const CONTAINER: &str = "container/";

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use swarmnet_ebpf::abi::{self, Backend, Be32};
-use swarmnet_model::network::locality::Locality;
+use swarmnet_model::locality::Locality;
 use swarmnet_model::view::{self, BackendState};
 use swarmnet_model::{Attachment, TaskId};
 
