@@ -104,7 +104,7 @@ fn identity(cluster: &Cluster, id: &str, role: Role) -> TlsContext {
 fn service(name: &str, replicas: u64) -> ServiceSpec {
     ServiceSpec {
         name: name.into(),
-        labels: BTreeMap::new(),
+        labels: Default::default(),
         task: TaskSpec {
             container: ContainerSpec { image: "nginx:latest".into(), ..ContainerSpec::default() },
             ..TaskSpec::default()

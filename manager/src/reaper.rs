@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use swarmnet_model::defaults::{ORPHAN_AFTER, TASK_HISTORY_LIMIT};
-use swarmnet_model::labels::address;
-use swarmnet_model::labels::failover::lost_at;
+use swarmnet_model::rules::failover::lost_at;
+use swarmnet_model::rules::fixed_address;
 use swarmnet_model::{
     DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskState, TaskStatus,
     Timestamp, UpdateState,
@@ -123,7 +123,7 @@ fn end(
     let Some(node) = tables.nodes.get(task.node_id.as_ref()?) else {
         return Some((TaskState::Orphaned, NODE_REMOVED));
     };
-    let (due, reason) = if address::is_held_by(tables.service_labels(task), task) {
+    let (due, reason) = if fixed_address::is_held_by(tables.service_labels(task), task) {
         (lost_at(tables, task)?, ADDRESS_NEEDED)
     } else if node.status.state == NodeState::Down {
         (node.updated_at.plus(ORPHAN_AFTER), NODE_LOST)

@@ -80,6 +80,7 @@ features! {
     SlotAddresses:    16, "0.3", Managers, true,  "addresses that slots keep";
     VolumeMoves:      17, "0.3", AllNodes, false, "the commands of swarmnet volume";
     FloatingPorts:    18, "0.3", AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
+    LabelSpellings:   19, "0.3", AllNodes, false, "free spellings of label values";
 }
 
 #[cfg(test)]

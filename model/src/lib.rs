@@ -36,6 +36,7 @@ pub mod reason;
 pub mod rules;
 pub mod secrets;
 pub mod service;
+pub mod spelling;
 pub mod task;
 pub mod template;
 #[cfg(any(test, feature = "testing"))]

@@ -23,7 +23,7 @@ impl Locality {
     }
 
     /// Returns the name of the node label.
-    pub fn into_node_label(self) -> Option<String> {
+    pub fn node_label(&self) -> Option<&str> {
         match self {
             Self::Local => None,
             Self::Zone(name) => Some(name),

@@ -1,6 +1,7 @@
 //! Pure: the transport protocols of ports.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
@@ -46,5 +47,25 @@ impl Protocol {
 impl fmt::Display for Protocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
+    }
+}
+
+/// Range of ports of one protocol, or of all protocols.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PortRange {
+    pub ports: RangeInclusive<u16>,
+    pub protocol: Option<Protocol>,
+}
+
+impl PortRange {
+    /// Reads `80`, `53/udp` or `8000-8010/tcp`.
+    pub fn parse(word: &str) -> Option<Self> {
+        let (ports, protocol) = match word.split_once('/') {
+            None => (word, None),
+            Some((ports, name)) => (ports, Some(Protocol::from_name(name)?)),
+        };
+        let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+        let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+        (0 < first && first <= last).then_some(Self { ports: first..=last, protocol })
     }
 }

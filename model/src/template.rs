@@ -95,7 +95,7 @@ mod tests {
     fn task() -> Task {
         Task {
             service_name: "web".to_owned(),
-            service_labels: [("tier".to_owned(), "front".to_owned())].into(),
+            service_labels: testing::labels(&[("tier", "front")]),
             slot: 2,
             node_id: Some(NodeId::from_text("n1")),
             ..testing::task("t1", "s1")

@@ -7,13 +7,13 @@
 //!   let view = testing::view([testing::settings().into(), network.into()]);
 //! ```
 
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use crate::clock::Timestamp;
 use crate::defaults::DATA_PATH_PORT;
 use crate::document::Document;
 use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
+use crate::labels::{Labels, ParsedLabels};
 use crate::network::Subnet;
 use crate::network::endpoint::{Attachment, EndpointMode, EndpointSpec};
 use crate::network::vni::Vni;
@@ -145,7 +145,7 @@ pub fn task(id: &str, service: &str) -> Task {
         updated_at: Timestamp::UNSET,
         service_id: ServiceId::from_text(service),
         service_name: service.to_owned(),
-        service_labels: BTreeMap::new(),
+        service_labels: Default::default(),
         slot: 1,
         job_iteration: None,
         node_id: None,
@@ -211,4 +211,9 @@ impl From<AssignedTask> for Item {
     fn from(assigned: AssignedTask) -> Self {
         Self::Task(Box::new(assigned))
     }
+}
+
+/// Returns labels with these names and values.
+pub fn labels<O>(pairs: &[(&str, &str)]) -> ParsedLabels<O> {
+    Labels::from_iter(pairs.iter().map(|(name, text)| ((*name).into(), (*text).into()))).into()
 }

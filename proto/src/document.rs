@@ -140,10 +140,11 @@ mod tests {
 
     #[test]
     fn a_rule_with_only_ipv6_closes_the_port_on_an_older_node() {
-        use swarmnet_model::network::publish::{PublishRules, prefixes};
+        use swarmnet_model::labels::value::prefixes;
+        use swarmnet_model::network::publish::PublishRules;
         for (text, older) in [("2001:db8::/32", "0.0.0.0/32"), ("10.0.0.7,fd00::7", "10.0.0.7/32")]
         {
-            let list = prefixes("", text).unwrap();
+            let list = prefixes(text).unwrap();
             let rules = PublishRules { allow: list.clone(), addresses: list, ..Default::default() };
             let document = encode(&rules);
             assert_eq!(decode::<PublishRules>("rules", &document).unwrap(), rules);

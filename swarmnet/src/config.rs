@@ -12,8 +12,8 @@ use clap::ValueEnum;
 use ipnetwork::Ipv4Network;
 use swarmnet_agent::dataplane::node_rules::{BadPort, NodeRules};
 use swarmnet_agent::firewall::foreign::FirewallMode;
-use swarmnet_model::moment;
-use swarmnet_model::network::publish::{BadRule, prefixes};
+use swarmnet_model::labels::value::prefixes;
+use swarmnet_model::spelling;
 
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat};
 use crate::options;
@@ -115,8 +115,8 @@ pub(crate) enum ConfigError {
     NoChoice { key: &'static str, value: String, choices: String },
     #[error("closed-ports")]
     Ports(#[from] BadPort),
-    #[error(transparent)]
-    Clients(#[from] BadRule),
+    #[error("allowed-clients: {0}")]
+    Clients(String),
     #[error(
         "gateway-pool `{value}`: use a free private range of /12 to /24, such as 192.168.240.0/20"
     )]
@@ -132,7 +132,7 @@ pub(crate) enum ConfigError {
     EncryptionPort { value: String },
     #[error("floating-anchor `{value}`: use an IPv4 address of this node, such as 10.19.0.5")]
     Anchor { value: String },
-    #[error("image-max-age `{value}`: use a duration of at least a second, such as 72h or 30m")]
+    #[error("image-max-age `{value}`: use a duration of at least a second, such as 7d or 30m")]
     ImageMaxAge { value: String },
     #[error(
         "tls-addr needs {key}: the API is served only with TLS, and only to clients with a certificate"
@@ -215,7 +215,7 @@ impl Config {
 /// Returns the option from the flag or the file; an empty value counts as not given.
 fn given(flag: Option<&String>, key: &str, file: &FileOptions) -> Option<String> {
     let values = flag.cloned().into_iter().chain(file.get(key));
-    values.map(|value| options::bare(&value).to_owned()).find(|value| !value.is_empty())
+    values.map(|value| spelling::bare(&value).to_owned()).find(|value| !value.is_empty())
 }
 
 fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, ConfigError> {
@@ -225,9 +225,9 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         flags => Some(flags.join(",")),
     };
     let closed = list(&args.closed_ports, "closed-ports").unwrap_or_default();
-    let allowed = list(&args.allowed_clients, "allowed-clients").map(|text| options::list(&text));
+    let allowed = list(&args.allowed_clients, "allowed-clients").map(|text| spelling::list(&text));
     let allowed = allowed.filter(|text| text != "all");
-    let prefixes = allowed.map(|text| prefixes("allowed-clients", &text)).transpose()?;
+    let prefixes = allowed.map(|text| prefixes(&text).map_err(ConfigError::Clients)).transpose()?;
     let encapsulation = choice("encapsulation", args.encapsulation, file, Encapsulation::Auto)?;
     let port = given(args.encryption_port.as_ref(), "encryption-port", file).map(|value| {
         let port = value.trim_end_matches("/udp").parse().ok().filter(|port| *port != 0);
@@ -246,7 +246,7 @@ fn node_rules(args: &DaemonArgs, file: &FileOptions) -> Result<NodeRules, Config
         max_connections: max_connections(args, file)?,
         ipv6_egress: ipv6_egress(args, file)?,
         kernel_encapsulates: encapsulation == Encapsulation::Kernel,
-        closed: NodeRules::read_ports(&options::ports(&closed))?,
+        closed: NodeRules::read_ports(&closed)?,
         allow: prefixes.unwrap_or_default(),
         ..NodeRules::default()
     })
@@ -275,7 +275,7 @@ fn tcp_api(args: &DaemonArgs, file: &FileOptions) -> Result<Option<TcpApi>, Conf
 }
 
 fn image_max_age(value: String) -> Result<Duration, ConfigError> {
-    moment::duration(&value)
+    spelling::read_duration(&value)
         .filter(|age| age.as_secs() > 0)
         .ok_or(ConfigError::ImageMaxAge { value })
 }

@@ -7,19 +7,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use swarmnet_model::spelling::{bare, list, read_duration};
 use toml::Value;
 
 /// Options with several values.
 const LISTS: [&str; 3] = ["closed-ports", "allowed-clients", "log"];
 /// Log levels of other programs, with their equivalents here.
 const LEVELS: [(&str, &str); 3] = [("warning", "warn"), ("err", "error"), ("none", "off")];
-
-/// Returns the text without surrounding spaces and quotes, which the environment may include.
-pub(crate) fn bare(text: &str) -> &str {
-    let text = text.trim();
-    let inside = |quote| text.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote));
-    inside('"').or_else(|| inside('\'')).map_or(text, str::trim)
-}
 
 /// Returns the value, or `None` for words such as `none` and `off`.
 pub(crate) fn wanted(text: String) -> Option<String> {
@@ -60,33 +54,6 @@ pub(crate) fn quoted(file: &str) -> String {
     file.lines().map(line).collect()
 }
 
-/// Returns the words of a list, separated by commas.
-pub(crate) fn list(text: &str) -> String {
-    let is_between = |c: char| c == ',' || c == ';' || c.is_whitespace();
-    let words = text.split(is_between).map(bare).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(",")
-}
-
-/// Returns ports in the form `5432,8000-8010/udp`.
-pub(crate) fn ports(text: &str) -> String {
-    let mut text = text.to_lowercase().replace('–', "-");
-    for sign in ["-", "/"] {
-        let parts: Vec<_> = text.split(sign).map(str::trim).collect();
-        text = parts.join(sign);
-    }
-    let word = |word: &str| match word.split_once('/') {
-        Some((protocol, port)) if port.starts_with(|c: char| c.is_ascii_digit()) => {
-            format!("{port}/{protocol}")
-        }
-        _ => word.to_owned(),
-    };
-    match list(&text).as_str() {
-        "none" => String::new(),
-        "all" => "1-65535".to_owned(),
-        words => words.split(',').map(word).collect::<Vec<_>>().join(","),
-    }
-}
-
 /// Returns address and port of a listener. Accepts URLs, `localhost`, and `:9324` or `*:9324` for
 /// all addresses.
 pub(crate) fn listener(text: &str) -> Option<SocketAddr> {
@@ -119,11 +86,7 @@ pub(crate) fn path(text: &str) -> Option<PathBuf> {
 /// # Errors
 /// A text with the right form.
 pub(crate) fn seconds(text: &str) -> Result<u64, &'static str> {
-    let (number, unit) = match bare(text).strip_suffix('m') {
-        Some(minutes) => (minutes, 60),
-        None => (bare(text).trim_end_matches('s'), 1),
-    };
-    let seconds = number.trim().parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
+    let seconds = bare(text).parse().ok().or_else(|| Some(read_duration(text)?.as_secs()));
     seconds.ok_or("use a number of seconds, such as 60")
 }
 
@@ -145,23 +108,6 @@ pub(crate) fn log_filter(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn quotes_and_spaces_around_a_value_do_not_count() {
-        for text in ["a b", " a b ", "\"a b\"", "' a b'"] {
-            assert_eq!(bare(text), "a b");
-        }
-        assert_eq!(bare("\"a"), "\"a");
-    }
-
-    #[test]
-    fn ports_are_read_with_any_separator_and_case() {
-        for text in ["5432/TCP, 8000-8010", "5432/tcp 8000 - 8010", "tcp/5432;8000–8010;"] {
-            assert_eq!(ports(text), "5432/tcp,8000-8010", "{text}");
-        }
-        assert_eq!([ports("none"), ports(" "), ports("all")], ["", "", "1-65535"]);
-        assert_eq!(ports("8000:80"), "8000:80", "a range, or a port of a container?");
-    }
 
     #[test]
     fn a_listener_has_an_address_and_a_port() {

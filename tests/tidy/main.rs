@@ -371,3 +371,21 @@ fn slots_of_the_packet_metadata_are_used_by_name() {
         .collect();
     assert_none("indexes of skb->cb outside lib/meta.h", &offences);
 }
+
+#[test]
+fn only_the_table_of_labels_has_their_names() {
+    const TABLE: &str = "model/src/labels/table.rs";
+    let table = fs::read_to_string(root().join(TABLE)).unwrap();
+    let is_name = |text: &&str| text.strip_prefix("swarmnet.").is_some_and(|it| !it.is_empty());
+    let names = Vec::from_iter(table.split('"').filter(is_name).map(|it| format!("\"{it}\"")));
+    assert!(names.len() > 20, "{names:?}");
+    let offences = sources()
+        .into_iter()
+        .filter(|(path, _)| {
+            ![TABLE, "tests", "simulat", "world"].iter().any(|it| path.contains(it))
+        })
+        .filter(|(_, text)| names.iter().any(|name| product_code(text).contains(name)))
+        .map(|(path, _)| path)
+        .collect();
+    assert_none("names of labels outside their table", &offences);
+}

@@ -3,8 +3,7 @@
 
 use sha2::{Digest as _, Sha256};
 use swarmnet_ebpf::abi::Identity;
-use swarmnet_model::policy::entry::{CONTAINER, STACK};
-use swarmnet_model::policy::labels::ISOLATE;
+use swarmnet_model::labels::policy::{CONTAINER, STACK};
 use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{Backend, NetworkItem, assigned};
 use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
@@ -21,7 +20,7 @@ pub fn task_tag(task: &TaskId) -> u32 {
 
 /// True if a backend on this network judges the identity of its callers.
 pub fn has_policy(backend: &Backend, network: &NetworkItem) -> bool {
-    backend.limits_callers || network.shown.labels.contains_key(ISOLATE)
+    backend.limits_callers || network.shown.labels.options().isolate.is_some()
 }
 
 /// Full names by which rules know a task or a standalone container.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use ipnetwork::IpNetwork;
-use swarmnet_model::Protocol;
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::network::encryption::ENCRYPTION_PORT;
+use swarmnet_model::protocol::{PortRange, Protocol};
+use swarmnet_model::spelling;
 
 use crate::firewall::foreign::FirewallMode;
 use crate::host_ports::port_owners::{OwnedPorts, PortId};
@@ -39,13 +39,6 @@ pub struct NodeRules {
     pub floating_anchor: Option<Ipv4Addr>,
     /// Connections for which the flow tables have room; `None`: by the memory of the host.
     pub max_connections: Option<u32>,
-}
-
-/// Range of ports of one protocol, or of all protocols.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PortRange {
-    ports: RangeInclusive<u16>,
-    protocol: Option<Protocol>,
 }
 
 /// Word of a port list that is no port or range.
@@ -93,19 +86,12 @@ impl NodeRules {
     /// # Errors
     /// `BadPort` names the wrong word.
     pub fn read_ports(text: &str) -> Result<Vec<PortRange>, BadPort> {
-        let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
-        words.map(|word| range(word).ok_or_else(|| BadPort(word.to_owned()))).collect()
+        let words = spelling::ports(text);
+        words
+            .split_terminator(',')
+            .map(|word| PortRange::parse(word).ok_or_else(|| BadPort(word.to_owned())))
+            .collect()
     }
-}
-
-fn range(word: &str) -> Option<PortRange> {
-    let (ports, protocol) = match word.split_once('/') {
-        None => (word, None),
-        Some((ports, name)) => (ports, Some(Protocol::from_name(name)?)),
-    };
-    let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
-    let (first, last) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
-    (0 < first && first <= last).then_some(PortRange { ports: first..=last, protocol })
 }
 
 #[cfg(test)]

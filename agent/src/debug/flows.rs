@@ -6,7 +6,7 @@ use swarmnet_ebpf::abi::{FLOW_CALLER, FLOW_EGRESS, TOTAL_EVICTED, TOTAL_UNCOUNTE
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{FlowNames, FlowStats, FlowTotals};
 use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows, Verdict};
-use swarmnet_model::policy::entry::protocol_name;
+use swarmnet_model::labels::policy::protocol_name;
 use swarmnet_model::view::{backends, services};
 
 use super::DebugError;

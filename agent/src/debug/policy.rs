@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::VNI_HOST;
-use swarmnet_model::policy::entry::{Entry, Peer, is_public};
-use swarmnet_model::policy::labels::{ALLOW, EGRESS, ISOLATE, TRUSTED};
+use swarmnet_model::labels::policy::{Entry, Peer, is_public};
+use swarmnet_model::labels::{ALLOW, EGRESS, ISOLATE, TRUSTED};
 use swarmnet_model::view::backends;
 use swarmnet_model::{Attachment, Protocol};
 
@@ -45,7 +45,7 @@ pub(super) fn explain(
     } else {
         caller(evidence, call)?
     };
-    let fits = |entry: &Entry<'_>| {
+    let fits = |entry: &Entry| {
         entry.ports.contains(Protocol::Tcp, port)
             && match &entry.peer {
                 Peer::Name(name) => *name == peer.name || Some(name) == peer.stack.as_ref(),
@@ -53,9 +53,9 @@ pub(super) fn explain(
                 Peer::Internet => is_public(to.into()),
             }
     };
-    let place = |label| match label {
-        ISOLATE | TRUSTED => format!("{label} of network {}", evidence.network_name(vni)),
-        _ => format!("{label} of {}", names.name),
+    let place = |label| match [ISOLATE.name, TRUSTED.name].contains(&label) {
+        true => format!("{label} of network {}", evidence.network_name(vni)),
+        false => format!("{label} of {}", names.name),
     };
     let wanted = format!("{}:{port}/tcp", peer.name);
     let text = match policy.rules.iter().find(|(_, entry)| !is_denied && fits(entry)) {
@@ -71,7 +71,7 @@ pub(super) fn explain(
     } else {
         TRUSTED
     };
-    Some((text, format!("if the call is wanted, add {wanted} to {}", place(label))))
+    Some((text, format!("if the call is wanted, add {wanted} to {}", place(label.name))))
 }
 
 fn caller(evidence: &Evidence, call: &Call) -> Option<Names> {

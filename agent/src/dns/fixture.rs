@@ -132,7 +132,7 @@ impl World {
         let servers = words.iter().filter_map(|word| word.strip_prefix("dns:"));
         task.spec.container.dns.nameservers = servers.map(str::to_owned).collect();
         let stack = words.iter().find_map(|word| word.strip_prefix("stack:"));
-        task.service_labels = stack
+        *task.service_labels = stack
             .map(|stack| ("com.docker.stack.namespace".to_owned(), stack.to_owned()))
             .into_iter()
             .collect();

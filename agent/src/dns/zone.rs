@@ -204,7 +204,7 @@ fn asker(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> As
     // Few tasks are on a network of the engine, so names of the internet are spared the look.
     let (upstreams, for_short_names) =
         if is_task { (upstreams, by_engine) } else { (by_engine.unwrap_or(upstreams), None) };
-    let labels = assigned(view, task).map(|assigned| &assigned.task.service_labels);
+    let labels = assigned(view, task).map(|assigned| &*assigned.task.service_labels);
     let stack = labels.and_then(stack_of).map(Into::into);
     let lidx = own.iter().map(|endpoint| endpoint.lidx).min().unwrap_or_default();
     let networks = networks.into_values().collect();

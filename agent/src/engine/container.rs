@@ -12,8 +12,9 @@ use bollard::models::{
     HostConfigLogConfig, NetworkingConfig, ResourcesUlimits, RestartPolicy, RestartPolicyNameEnum,
 };
 use swarmnet_ebpf::abi::RESOLVER;
-use swarmnet_model::labels::{self, Labels};
+use swarmnet_model::labels::ServiceLabels;
 use swarmnet_model::node::resources::Resources;
+use swarmnet_model::rules::fixed_address;
 use swarmnet_model::task::TaskSpec;
 use swarmnet_model::task::container::{DnsConfig, Healthcheck, LogDriver, Ulimit};
 use swarmnet_model::template::{ExpandError, TemplateContext, expand_field, variable};
@@ -189,7 +190,7 @@ fn host_config(
         dns: filled(nameservers(&container.dns, networks)),
         log_config: context.task.log_driver().map(log_config),
         ..with_labels(
-            &context.task.service_labels,
+            context.task.service_labels.options(),
             &context.task.assigned_generic,
             limited(resources, host_options(container)),
         )
@@ -342,8 +343,8 @@ fn endpoint(network: &TaskNetwork, spec: &TaskSpec) -> EndpointRequest {
 }
 
 /// Without a fixed address, the engine assigns the address on its own networks.
-fn node_endpoint(network: &NodeNetworkAttachment, of_service: &Labels) -> EndpointRequest {
-    let fixed = labels::address::on(of_service, &network.spec.name).map(|(_, address)| {
+fn node_endpoint(network: &NodeNetworkAttachment, of_service: &ServiceLabels) -> EndpointRequest {
+    let fixed = fixed_address::on(of_service, &network.spec.name).map(|(_, address)| {
         EndpointIpamConfig { ipv4_address: Some(address.to_string()), ..Default::default() }
     });
     let settings = EndpointSettings {

@@ -2,29 +2,29 @@
 
 use bollard::models::{DeviceMapping, DeviceRequest, HostConfig};
 use swarmnet_model::GenericResource;
-use swarmnet_model::labels::Labels;
-use swarmnet_model::labels::container::{ContainerOptions, Device, Gpus};
+use swarmnet_model::labels::ServiceOptions;
+use swarmnet_model::labels::container::{Device, Devices, Gpus};
 
 /// Adds devices, GPUs, privileges and the size of `/dev/shm`.
 pub(super) fn with_labels(
-    labels: &Labels,
+    options: &ServiceOptions,
     reserved: &[GenericResource],
     host_config: HostConfig,
 ) -> HostConfig {
-    let ContainerOptions { devices, cdi_devices, gpus, gpu_capabilities, privileged, shm_bytes } =
-        ContainerOptions::read(labels).unwrap_or_default();
-    let by_cdi = (!cdi_devices.is_empty()).then(|| DeviceRequest {
+    let Devices { paths: devices, cdi_names } = options.devices.clone().unwrap_or_default();
+    let by_cdi = (!cdi_names.is_empty()).then(|| DeviceRequest {
         driver: Some("cdi".to_owned()),
-        device_ids: Some(cdi_devices),
+        device_ids: Some(cdi_names),
         ..Default::default()
     });
-    let gpus = gpus.map(|gpus| request(of_reservation(gpus, reserved), gpu_capabilities));
+    let gpus =
+        options.gpus.clone().map(|it| request(of_reservation(it.gpus, reserved), it.capabilities));
     let requests: Vec<_> = gpus.into_iter().chain(by_cdi).collect();
     HostConfig {
         devices: (!devices.is_empty()).then(|| devices.into_iter().map(mapping).collect()),
         device_requests: (!requests.is_empty()).then_some(requests),
-        privileged: privileged.then_some(true),
-        shm_size: shm_bytes,
+        privileged: options.privileged.filter(|it| *it),
+        shm_size: options.shm_size,
         ..host_config
     }
 }
@@ -69,17 +69,23 @@ fn of_reservation(gpus: Gpus, reserved: &[GenericResource]) -> Gpus {
 mod tests {
     use serde_json::json;
 
+    use swarmnet_model::testing;
+
     use super::*;
 
     #[test]
     fn gpus_are_requested_as_by_docker_run() {
         let requested = |text: &str| {
-            let labels = [("swarmnet.gpus".to_owned(), text.to_owned())].into();
-            json!(with_labels(&labels, &[], HostConfig::default()))["DeviceRequests"].clone()
+            let labels = testing::labels(&[("swarmnet.gpus", text)]);
+            json!(with_labels(labels.options(), &[], HostConfig::default()))["DeviceRequests"]
+                .clone()
         };
         assert_eq!(requested("all"), json!([{"Count": -1, "Capabilities": [["gpu"]]}]));
         assert_eq!(requested("device=1"), json!([{"DeviceIDs": ["1"], "Capabilities": [["gpu"]]}]));
-        assert_eq!(with_labels(&Labels::new(), &[], HostConfig::default()), HostConfig::default());
+        assert_eq!(
+            with_labels(&ServiceOptions::default(), &[], HostConfig::default()),
+            HostConfig::default()
+        );
     }
 
     #[test]
@@ -88,9 +94,9 @@ mod tests {
             ("swarmnet.gpus", "1,capabilities=video"),
             ("swarmnet.devices", "amd.com/gpu=all,/dev/dri"),
         ];
-        let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let labels = testing::labels(&labels);
         let card = GenericResource::Named { kind: "gpu".to_owned(), value: "card-1".to_owned() };
-        let config = with_labels(&labels, &[card], HostConfig::default());
+        let config = with_labels(labels.options(), &[card], HostConfig::default());
         let wanted = serde_json::json!([
             {"DeviceIDs": ["1"], "Capabilities": [["video", "gpu"]]},
             {"Driver": "cdi", "DeviceIDs": ["amd.com/gpu=all"]},

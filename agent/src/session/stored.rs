@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use swarmnet_model::policy::labels::restricts;
 use swarmnet_model::view::{Item, ItemKey, networks, tasks};
 use swarmnet_model::{NodeId, NodeView, TaskId, TaskStatus};
 use tokio::sync::watch;
@@ -109,10 +108,8 @@ impl LocalState {
     /// `Write`; the old file stays.
     pub fn write_view(&self, node_id: &NodeId, view: &NodeView) -> Result<(), LocalError> {
         let items = view.iter().map(|(key, item)| (key.clone(), without_secrets(item))).collect();
-        if tasks(view)
-            .map(|it| &it.policy)
-            .chain(networks(view).map(|it| &it.shown.labels))
-            .any(restricts)
+        if tasks(view).any(|it| it.policy.options().restricts())
+            || networks(view).any(|it| it.shown.labels.options().isolate.is_some())
         {
             return self
                 .write("view.json", &StoredPolicyView { node_id, items_with_policy: items });

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::alias::{host_alias, node_alias};
 use swarmnet_ebpf::map::{LocalAddrs, LocalAddrs6, Nodes, Peers};
-use swarmnet_model::policy::entry::is_public;
+use swarmnet_model::labels::policy::is_public;
 
 use crate::ipv6;
 use crate::world::{TG, UP, World, ip};

@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use swarmnet_model::{ClusterSpec, FileObjectKind, labels, template};
+use swarmnet_model::{ClusterSpec, FileObjectKind, template};
 
 use super::service_document::{complete, gate, insert_defaults, task_view};
 use super::{file_object, network_spec, node, service, swarm};
@@ -23,7 +23,7 @@ fn convert_service(body: &[u8]) -> Result<(), ApiError> {
     complete(&mut document);
     let spec = service::spec(&document)?;
     let _ = (
-        labels::check(&spec),
+        swarmnet_model::rules::service_labels::check(&spec),
         template::check(&spec),
         task_view(&document["TaskTemplate"].to_string()),
     );

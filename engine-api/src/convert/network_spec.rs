@@ -105,7 +105,7 @@ pub(crate) fn spec(body: NetworkBody, document: &Value) -> Result<NetworkSpec, A
     Ok(NetworkSpec {
         ipv6: ipv6(body.enable_ipv6, &configs6)?,
         name: body.name,
-        labels: body.labels,
+        labels: body.labels.into(),
         internal: body.internal,
         attachable: body.attachable,
         ingress: body.ingress,

@@ -62,7 +62,7 @@ pub(crate) fn spec(document: &Value) -> Result<ServiceSpec, ApiError> {
         endpoint: endpoint::spec(body.endpoint)?,
         task: task_spec(body.task)?,
         name: body.name,
-        labels: body.labels,
+        labels: body.labels.into(),
         document: Document(document.to_string()),
     })
 }

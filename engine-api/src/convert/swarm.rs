@@ -81,7 +81,8 @@ pub(crate) fn spec(mut document: Value, base: &ClusterSpec) -> Result<ClusterSpe
     let mut spec = ClusterSpec {
         labels: swarmnet_model::compat::without_reserved(
             wanted.labels.as_ref().unwrap_or(&base.labels),
-        ),
+        )
+        .into(),
         task_history_limit: wanted.orchestration.history_limit.unwrap_or(base.task_history_limit),
         heartbeat_period: heartbeat.unwrap_or(base.heartbeat_period),
         node_cert_expiry: expiry.unwrap_or(base.node_cert_expiry),

@@ -236,7 +236,7 @@ async fn prune_swarm(app: &App, filters: &Filters) -> Result<Vec<Value>, ApiErro
     // The engine has already refused invalid times.
     let until = filters.values("until").first().and_then(|text| moment::parse(text, now));
     let overlays = tables.kept_networks().filter(|network| !network.spec.ingress);
-    let overlays = overlays.map(|it| (&it.id, &it.spec.name, &it.spec.labels, it.created_at));
+    let overlays = overlays.map(|it| (&it.id, &it.spec.name, &*it.spec.labels, it.created_at));
     let of_nodes = tables.node_networks.values();
     let of_nodes = of_nodes.map(|it| (&it.id, &it.spec.name, &it.spec.labels, it.created_at));
     let unused = overlays.chain(of_nodes).filter(|(id, _, labels, created_at)| {

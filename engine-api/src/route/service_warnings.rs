@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, rules::local_volumes};
 use tokio::time::timeout;
 
@@ -26,7 +25,7 @@ pub(super) fn of_request(unknown: Vec<String>, auth: &Credentials) -> Vec<String
 /// Tells that a new job does not run yet: the CLI waits for the end of a job.
 pub(super) fn of_schedule(spec: &ServiceSpec) -> Option<String> {
     let name = &spec.name;
-    is_scheduled(spec).then(|| {
+    spec.is_scheduled().then(|| {
         format!(
             "the job runs first at its scheduled time; without --detach, docker waits until then. To run \
              it now: docker service update --force {name}"

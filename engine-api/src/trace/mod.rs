@@ -16,7 +16,6 @@ use serde_json::Value;
 use swarmnet_model::diagnostics::look::{
     End, Loss, NameAnswer, Question, Start, Trace, TraceRequest, TraceStep, Walk,
 };
-use swarmnet_model::labels::floating;
 use swarmnet_model::{Node, NodeId, PredefinedNetwork, Tables, Task};
 
 use crate::app::{App, Exchange};
@@ -240,7 +239,7 @@ impl Tracer<'_> {
             tables
                 .services
                 .values()
-                .any(|it| floating::addresses(&it.spec.labels).contains(&(*to).into()))
+                .any(|it| it.spec.options().floating_addresses().any(|address| address == *to))
         };
         if let Some((to, node)) = name.parse().ok().filter(is_floating).zip(own.clone()) {
             return Ok(Some(TraceStart { node, start: Start::Client { client, to, port } }));

@@ -21,7 +21,7 @@ pub(crate) fn carry_out(tables: &mut Tables, call: Call) -> Reply {
                 updated_at: now(),
                 kind: spec.kind,
                 name: spec.name,
-                labels: spec.labels,
+                labels: spec.labels.into(),
                 revisions: [(1, spec.data.unwrap())].into(),
             };
             tables.file_objects.insert(Arc::new(object));
@@ -29,7 +29,7 @@ pub(crate) fn carry_out(tables: &mut Tables, call: Call) -> Reply {
         }
         Call::UpdateFileObject { id, spec, .. } => {
             let mut object = FileObject::clone(&tables.file_objects[&id]);
-            object.labels = spec.labels;
+            object.labels = spec.labels.into();
             object.revisions.extend(spec.data.map(|data| (2, data)));
             tables.file_objects.insert(Arc::new(object));
             Reply::Done

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
 use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::labels::{self, Labels};
+use swarmnet_model::labels::ServiceLabels;
+use swarmnet_model::rules::fixed_address;
 use swarmnet_model::{
     Attachment, EndpointMode, EndpointSpec, IdSource, Network, NetworkId, PublishMode, Service,
     ServiceEndpoint, ServiceId, Tables, Task, TaskId, TaskSpec, TaskState, Timestamp, Vip,
@@ -370,10 +371,10 @@ fn is_settled(service: &Service, tables: &Tables) -> bool {
 }
 
 /// Returns the address that a service's labels name for a network.
-fn fixed_address(tables: &Tables, labels: &Labels, id: &NetworkId) -> Option<Ipv4Addr> {
-    labels::address::all(labels).next()?;
+fn fixed_address(tables: &Tables, labels: &ServiceLabels, id: &NetworkId) -> Option<Ipv4Addr> {
+    fixed_address::all(labels).next()?;
     let network = tables.kept_network(id)?;
-    let (_, fixed) = labels::address::on(labels, &network.spec.name)?;
+    let (_, fixed) = fixed_address::on(labels, &network.spec.name)?;
     network.subnet.subnet.contains(fixed).then_some(fixed)
 }
 

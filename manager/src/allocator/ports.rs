@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::labels::floating::are_apart;
 use swarmnet_model::network::port::DYNAMIC_PORTS;
+use swarmnet_model::network::publish::are_apart;
 use swarmnet_model::{
     PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId, ServiceSpec, Tables,
 };
@@ -118,7 +118,7 @@ impl PortPool {
             tables
                 .services
                 .get(id)
-                .is_some_and(|it| are_apart(&it.spec.labels, &service.spec.labels))
+                .is_some_and(|it| are_apart(it.spec.options(), service.spec.options()))
         };
         let mut ports = service.spec.endpoint.ports.clone();
         let mut previous: Vec<_> =
@@ -187,7 +187,10 @@ pub fn check_conflicts(
         let chosen = chosen(other, tables);
         for used in other.spec.endpoint.ports.iter().chain(given).chain(chosen) {
             let Some(port) = named.get(&key(used)) else { continue };
-            if is_ingress(port) && is_ingress(used) && are_apart(&spec.labels, &other.spec.labels) {
+            if is_ingress(port)
+                && is_ingress(used)
+                && are_apart(spec.options(), other.spec.options())
+            {
                 sharing = Sharing::AtOtherAddresses;
             } else if is_ingress(port) || is_ingress(used) {
                 let kind = if is_ingress(used) { PortUse::Ingress } else { PortUse::Host };

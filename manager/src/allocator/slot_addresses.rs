@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use swarmnet_model::labels::address;
 use swarmnet_model::network::endpoint::SlotAddresses;
+use swarmnet_model::rules::fixed_address;
 use swarmnet_model::{NetworkId, Service, Tables, Task};
 
 use super::ipam::AddressPool;
@@ -15,7 +15,7 @@ use super::ipam::AddressPool;
 pub(super) fn concerns(service: &Service) -> bool {
     let has_addresses = service.endpoint.as_ref().is_some_and(|it| !it.slot_addresses.is_empty());
     !service.pending_delete
-        && (has_addresses || address::keeping(&service.spec.labels).next().is_some())
+        && (has_addresses || fixed_address::keeping(&service.spec.labels).next().is_some())
 }
 
 /// Returns the networks on which the service's slots keep their addresses.
@@ -26,7 +26,7 @@ pub(super) fn networks<'t>(
     let joined =
         service.spec.task.networks.iter().filter_map(|it| tables.kept_network(&it.network_id));
     joined
-        .filter(|it| address::kept_on(&service.spec.labels, &it.spec.name).is_some())
+        .filter(|it| fixed_address::kept_on(&service.spec.labels, &it.spec.name).is_some())
         .map(|it| &it.id)
 }
 

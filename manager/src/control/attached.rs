@@ -12,7 +12,7 @@ use swarmnet_model::limits::{
 };
 use swarmnet_model::{
     AttachCall, AttachedContainer, Attachment, CallError, Code, Feature, Network, Node, NodeId,
-    Tables, TaskId, Timestamp, WantedAttachment, policy,
+    Tables, TaskId, Timestamp, WantedAttachment,
 };
 
 use crate::allocator;
@@ -225,7 +225,7 @@ fn obstacle(node: &Node, network: &Network) -> Option<String> {
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
         return Some("the swarmnet of this node is too old for IPv6".to_owned());
     }
-    if policy::labels::restricts(&network.spec.labels) && !node.supports(Feature::NetworkPolicy) {
+    if network.spec.labels.options().isolate.is_some() && !node.supports(Feature::NetworkPolicy) {
         return Some(
             "the swarmnet of this node is too old for network policy: upgrade it".to_owned(),
         );

@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use swarmnet_model::feature::Feature;
 use swarmnet_model::{
     CallError, Cluster, ClusterSpec, Code, IdSource, RootCa, SecretText, Tables, Timestamp,
-    Version, compat, labels, rules::update_rules,
+    Version, compat, labels,
 };
 
 use crate::ca::{self, JoinToken};
@@ -41,14 +40,13 @@ pub(super) fn update(
     if spec.node_cert_expiry < CERT_EXPIRY_MIN {
         return Err(CallError::invalid("minimum certificate expiry time is: 1h0m0s"));
     }
-    update_rules::deadline_in(&spec.labels)
-        .map_err(|error| CallError::invalid(error.to_string()))?;
-    labels::check_swarm(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
-    if labels::failover::needs_feature(&spec.labels) && spec.labels != present.spec.labels {
-        tables.require(Feature::FailoverDelay)?;
+    spec.labels.check(labels::PREFIX)?;
+    if spec.labels != present.spec.labels {
+        tables.require_for_labels(&spec.labels.findings().features)?;
     }
     let mut cluster = Cluster::clone(present);
-    cluster.spec = ClusterSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
+    cluster.spec =
+        ClusterSpec { labels: compat::without_reserved(&spec.labels).into(), ..spec.clone() };
     if rotate.worker {
         cluster.join_tokens.worker = renewed(&present.join_tokens.worker, ids)?;
     }

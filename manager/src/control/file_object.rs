@@ -34,7 +34,7 @@ pub(super) fn create(
         updated_at: now,
         kind: spec.kind,
         name: spec.name.clone(),
-        labels: spec.labels.clone(),
+        labels: spec.labels.clone().into(),
         revisions: [(1, data.clone())].into(),
     };
     Ok(CallDecision::created(Change::CreateFileObject(Box::new(object)), id))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use swarmnet_model::SecretBytes;
-use swarmnet_model::secrets::file_object::IMMUTABLE_LABEL;
+use swarmnet_model::labels::IMMUTABLE;
 
 use super::*;
 use crate::world::{START, World};
@@ -104,7 +104,7 @@ fn data_may_change_unless_a_label_forbids_it() {
     };
     let other = |spec: &mut FileObjectSpec| {
         *spec = self::spec(FileObjectKind::Config, "app", b"other");
-        spec.labels.insert(IMMUTABLE_LABEL.to_owned(), "true".to_owned());
+        spec.labels.insert(IMMUTABLE.name.to_owned(), "true".to_owned());
     };
     world.write(changed(&world, other).unwrap().changes);
     let object = world.tables.file_objects.values().next().unwrap();

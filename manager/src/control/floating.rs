@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use swarmnet_model::labels::BadLabel;
-use swarmnet_model::labels::floating::addresses;
+use swarmnet_model::labels::{BadLabel, FLOATING};
 use swarmnet_model::limits::FLOATING_ADDRESSES_MAX;
-use swarmnet_model::network::publish::FLOATING_LABEL;
 use swarmnet_model::{Node, Service, ServiceSpec, Tables};
 
 /// Checks the addresses that are new to the swarm, so that a change of the nodes blocks no later update.
@@ -15,18 +13,17 @@ pub(super) fn check(
     spec: &ServiceSpec,
     others: &[&Service],
 ) -> Result<(), BadLabel> {
-    let wanted = addresses(&spec.labels);
-    if wanted.is_empty() {
-        return Ok(());
-    }
-    let of_others: BTreeSet<_> = others.iter().flat_map(|it| addresses(&it.spec.labels)).collect();
+    let Some(wanted) = &spec.options().floating else { return Ok(()) };
+    let of_others: BTreeSet<_> =
+        others.iter().flat_map(|it| it.spec.options().floating_addresses()).collect();
     if wanted.union(&of_others).count() > FLOATING_ADDRESSES_MAX {
         let reason = format!("a swarm has at most {FLOATING_ADDRESSES_MAX} floating addresses");
-        return Err(BadLabel::new(FLOATING_LABEL, reason));
+        return Err(BadLabel::new(FLOATING, reason));
     }
-    let known = tables.services.values().flat_map(|it| addresses(&it.spec.labels)).collect();
+    let known =
+        tables.services.values().flat_map(|it| it.spec.options().floating_addresses()).collect();
     let refusal = wanted.difference(&known).find_map(|address| refusal(tables, *address));
-    refusal.map_or(Ok(()), |reason| Err(BadLabel::new(FLOATING_LABEL, reason)))
+    refusal.map_or(Ok(()), |reason| Err(BadLabel::new(FLOATING, reason)))
 }
 
 fn refusal(tables: &Tables, address: IpAddr) -> Option<String> {

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use swarmnet_model::labels::container::{DEVICES_LABEL, needed_devices};
-use swarmnet_model::labels::start_order::{AFTER_LABEL, StartOrder};
-use swarmnet_model::labels::{self, BadLabel, address, prefer};
+use swarmnet_model::labels::{AFTER, BadLabel, DEVICES, PREFIX, with_prefix};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, ZONE_LABELS_MAX};
+use swarmnet_model::rules::fixed_address;
 use swarmnet_model::{
     Attachment, CallError, EndpointMode, Feature, Network, PublishMode, Service, ServiceId,
-    ServiceSpec, Tables, Task, network::publish,
+    ServiceSpec, Tables, Task,
 };
 
 use crate::allocator::ipam::AddressPool;
@@ -20,65 +19,29 @@ pub(super) fn check(
     spec: &ServiceSpec,
     own: Option<&ServiceId>,
 ) -> Result<(), CallError> {
-    if labels::names(&spec.labels).next().is_none() {
+    if with_prefix(&spec.labels, PREFIX).next().is_none() {
         return Ok(());
     }
-    check_managers_understand(tables, spec)?;
+    tables.require_for_labels(&spec.labels.findings().features)?;
+    let is_in_host_mode = spec.endpoint.ports.iter().all(|port| port.mode == PublishMode::Host);
+    if is_in_host_mode && spec.options().floating.is_some() {
+        tables.require(Feature::FloatingPorts)?;
+    }
     let services = tables.services.values().map(AsRef::as_ref);
     let others: Vec<_> = services.filter(|it| !it.pending_delete && Some(&it.id) != own).collect();
-    check_devices(spec, &others)
-        .and_then(|()| check_zones(spec, &others))
-        .and_then(|()| super::floating::check(tables, spec, &others))
-        .and_then(|()| check_start_order(spec, &others))
-        .and_then(|()| check_addresses(tables, spec, own, &others))
-        .map_err(|error| CallError::invalid(error.to_string()))
-}
-
-/// Refuses labels while an older manager may come to lead. Such a manager ignores a label, closes
-/// the ports for an unknown rule, and opens them for a rule with IPv6 prefixes.
-fn check_managers_understand(tables: &Tables, spec: &ServiceSpec) -> Result<(), CallError> {
-    let is_in_host_mode = spec.endpoint.ports.iter().all(|port| port.mode == PublishMode::Host);
-    for label in labels::names(&spec.labels) {
-        let of_ports = match label {
-            publish::STICKY_LABEL => Some(Feature::ServiceLabels),
-            publish::FLOATING_LABEL if is_in_host_mode => Some(Feature::FloatingPorts),
-            publish::FLOATING_LABEL => Some(Feature::Floating),
-            _ => None,
-        };
-        let Some(feature) = labels::feature(label).or(of_ports) else { continue };
-        let named = |error: CallError| CallError {
-            message: format!("label {label}: {}", error.message),
-            ..error
-        };
-        tables.require(feature).map_err(named)?;
-    }
-    if labels::container::has_device_requests(&spec.labels) {
-        tables.require(Feature::DeviceRequests)?;
-    }
-    if prefer::node_labels(&spec.labels).next().is_some() {
-        tables.require(Feature::Locality)?;
-    }
-    if address::keeping(&spec.labels).next().is_some() {
-        tables.require(Feature::SlotAddresses)?;
-    }
-    if labels::failover::needs_feature(&spec.labels) {
-        tables.require(Feature::FailoverDelay)?;
-    }
-    if labels::schedule::has_prefix(&spec.labels) {
-        tables.require(Feature::SchedulePrefixes)?;
-    }
-    if publish::rules(&spec.labels).is_ok_and(|rules| rules.has_ipv6()) {
-        tables.require(Feature::Ipv6AccessRules)?;
-    }
-    Ok(())
+    check_devices(spec, &others)?;
+    check_zones(spec, &others)?;
+    super::floating::check(tables, spec, &others)?;
+    check_start_order(spec, &others)?;
+    Ok(check_addresses(tables, spec, own, &others)?)
 }
 
 fn check_devices(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> {
-    let mut devices: BTreeSet<_> = needed_devices(&spec.labels).into_iter().collect();
+    let mut devices: BTreeSet<_> = spec.options().needed_devices().into_iter().collect();
     if devices.is_empty() {
         return Ok(());
     }
-    devices.extend(others.iter().flat_map(|other| needed_devices(&other.spec.labels)));
+    devices.extend(others.iter().flat_map(|other| other.spec.options().needed_devices()));
     let bytes: usize = devices.iter().map(|path| path.len() + NAME_ENTRY_BYTES).sum();
     if bytes <= NAME_LIST_BYTES_MAX {
         return Ok(());
@@ -86,13 +49,13 @@ fn check_devices(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel
     let reason = format!(
         "the devices of all services need more than {NAME_LIST_BYTES_MAX} bytes: name folders"
     );
-    Err(BadLabel::new(DEVICES_LABEL, reason))
+    Err(BadLabel::new(DEVICES, reason))
 }
 
 fn check_zones(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> {
-    let Some((label, _)) = prefer::node_labels(&spec.labels).next() else { return Ok(()) };
+    let Some((label, _)) = spec.options().zones().next() else { return Ok(()) };
     let specs = others.iter().map(|other| &other.spec).chain([spec]);
-    let names = specs.flat_map(|spec| prefer::node_labels(&spec.labels)).map(|(_, name)| name);
+    let names = specs.flat_map(|spec| spec.options().zones()).map(|(_, name)| name);
     if names.collect::<BTreeSet<_>>().len() <= ZONE_LABELS_MAX {
         return Ok(());
     }
@@ -110,13 +73,12 @@ fn check_start_order(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadL
     // Each entry is a service that `spec` waits for, with the first step on the way there.
     let (mut open, mut seen) = (vec![(spec, None)], BTreeSet::new());
     while let Some((waiting, first)) = open.pop() {
-        let Ok(Some(order)) = StartOrder::read(&waiting.labels) else { continue };
-        let find = |name: &&str| order.find(name, |name| by_name.get(name).copied());
-        for awaited in order.names.iter().filter_map(find) {
+        let find = |name: &String| waiting.find(name, |name| by_name.get(name).copied());
+        for awaited in waiting.options().after.iter().flatten().filter_map(find) {
             let first = first.unwrap_or(&awaited.name);
             if awaited.name == spec.name {
                 let reason = format!("{} and {first} would wait for each other", spec.name);
-                return Err(BadLabel::new(AFTER_LABEL, reason));
+                return Err(BadLabel::new(AFTER, reason));
             }
             if seen.insert(&awaited.name) {
                 open.push((awaited, Some(first)));
@@ -132,14 +94,17 @@ fn check_addresses(
     own: Option<&ServiceId>,
     others: &[&Service],
 ) -> Result<(), BadLabel> {
-    let mut unused: BTreeSet<_> = address::all(&spec.labels).map(|(label, _)| label).collect();
-    let mut keeping: BTreeSet<_> = address::keeping(&spec.labels).collect();
+    let mut unused: BTreeSet<_> =
+        fixed_address::all(&spec.labels).map(|(label, _)| label).collect();
+    let mut keeping: BTreeSet<_> = fixed_address::keeping(&spec.labels).collect();
     for network in &spec.task.node_networks {
-        address::on(&spec.labels, &network.spec.name).map(|(label, _)| unused.remove(label));
+        fixed_address::on(&spec.labels, &network.spec.name).map(|(label, _)| unused.remove(label));
     }
     for network in spec.task.networks.iter().filter_map(|it| tables.kept_network(&it.network_id)) {
-        address::kept_on(&spec.labels, &network.spec.name).map(|label| keeping.remove(label));
-        let Some((label, fixed)) = address::on(&spec.labels, &network.spec.name) else { continue };
+        fixed_address::kept_on(&spec.labels, &network.spec.name).map(|label| keeping.remove(label));
+        let Some((label, fixed)) = fixed_address::on(&spec.labels, &network.spec.name) else {
+            continue;
+        };
         unused.remove(label);
         let (name, subnet) = (&network.spec.name, network.subnet.subnet);
         // The service's own task ends with the update, unless only the VIP changes.
@@ -156,14 +121,17 @@ fn check_addresses(
         } else {
             continue;
         };
-        return Err(BadLabel::new(label, reason));
+        return Err(fixed_address::fault(label, reason));
     }
     if let Some(label) = keeping.first() {
-        return Err(BadLabel::new(label, "the service is not on an overlay network of this name"));
+        return Err(fixed_address::fault(
+            label,
+            "the service is not on an overlay network of this name",
+        ));
     }
-    unused
-        .first()
-        .map_or(Ok(()), |label| Err(BadLabel::new(label, "the service is not on this network")))
+    unused.first().map_or(Ok(()), |label| {
+        Err(fixed_address::fault(label, "the service is not on this network"))
+    })
 }
 
 /// Returns the service, task or container that keeps an address.
@@ -178,7 +146,7 @@ fn holder(
     };
     let service = others.iter().find(|other| {
         let mut vips = other.endpoint.iter().flat_map(|endpoint| &endpoint.vips);
-        let labelled = address::on(&other.spec.labels, &network.spec.name);
+        let labelled = fixed_address::on(&other.spec.labels, &network.spec.name);
         let slots = other.endpoint.iter().filter_map(|it| it.slot_addresses.get(&network.id));
         vips.any(|vip| vip.network_id == network.id && vip.address.ip() == fixed)
             || slots.flat_map(BTreeMap::values).any(|kept| *kept == fixed)
@@ -230,7 +198,7 @@ mod tests {
             ("swarmnet.schedule=@daily", "only for the modes"),
             ("swarmnet.schedule=3 job=1/1", "is not a cron expression"),
             ("swarmnet.schedule.timezone=Berlin", "is not a time zone"),
-            ("swarmnet.after=db,", "is not a list"),
+            ("swarmnet.after=db,?", "is not a list"),
             ("swarmnet.after=db", "s_new and s_db would wait for each other"),
             ("swarmnet.address.net=10.0.1.5", "the service is not on this network"),
             ("swarmnet.address.net=10.0.1 net=s_net", "is not an IPv4 address"),
@@ -283,7 +251,7 @@ mod tests {
         let many = Vec::from_iter((2..67).map(|n| format!("10.1.0.{n}"))).join(",");
         for (value, reason) in [
             ("", "no unicast address"),
-            ("10.1.0.9/24", "no unicast address"),
+            ("10.1.0.64/28", "no unicast address"),
             ("224.0.0.1", "no unicast address"),
             ("::ffff:10.1.0.9", "no unicast address"),
             ("10.1.0.1", "an address of node n1"),

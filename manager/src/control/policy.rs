@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::labels::{BadLabel, Labels};
-use swarmnet_model::policy::labels::{self, PREFIX};
+use swarmnet_model::labels::{BadLabel, NetworkLabels, POLICY_PREFIX, with_prefix};
+use swarmnet_model::policy::labels;
 use swarmnet_model::{
     Attachment, CallError, Cluster, Code, Feature, NetworkId, NodeId, Tables, Task, TaskState,
 };
@@ -26,12 +26,12 @@ pub(super) fn set(
     let mut labels = network.spec.labels.clone();
     for (label, value) in wanted {
         match value {
-            _ if !label.starts_with(PREFIX) => {
-                return Err(invalid(BadLabel::new(label, "only policy labels can change")));
+            _ if !label.starts_with(POLICY_PREFIX) => {
+                return Err(BadLabel::new(label, "only policy labels can change").into());
             }
             Some(value) => drop(labels.insert(label.clone(), value.clone())),
             None if labels.remove(label).is_some() => {}
-            None => return Err(invalid(BadLabel::new(label, "the network has no such label"))),
+            None => return Err(BadLabel::new(label, "the network has no such label").into()),
         }
     }
     Ok(CallDecision::done(Change::SetNetworkLabels {
@@ -51,7 +51,7 @@ pub(super) fn admit(
         .iter()
         .map(|change| check(tables, change))
         .collect::<Result<Vec<_>, _>>()?;
-    if !written.into_iter().flatten().any(labels::has_any) {
+    if !written.contains(&true) {
         return Ok(decision);
     }
     tables.require(Feature::NetworkPolicy)?;
@@ -62,39 +62,47 @@ pub(super) fn admit(
     Ok(decision)
 }
 
-/// Checks a change; returns the labels if it writes a service or an overlay network.
-fn check<'c>(tables: &Tables, change: &'c Change) -> Result<Option<&'c Labels>, CallError> {
+/// Checks a change; returns true if it writes policy labels.
+fn check(tables: &Tables, change: &Change) -> Result<bool, CallError> {
     if let Change::CreateService(service) | Change::UpdateService { service, .. } = change {
-        labels::check_service(&service.spec).map_err(invalid)?;
-        if labels::restricts(&service.spec.labels) {
+        labels::check_service(&service.spec)?;
+        if service.spec.options().restricts() {
             check_nodes(tables, |task| task.service_id == service.id, |_| false)?;
         }
-        Ok(Some(&service.spec.labels))
+        Ok(with_prefix(&service.spec.labels, POLICY_PREFIX).next().is_some())
     } else if let Change::CreateNetwork(network) = change {
-        check_network(&network.spec.labels, network.spec.ingress)
+        check_network(tables, &network.spec.labels, network.spec.ingress)
     } else if let Change::CreateNodeNetwork(network) = change {
-        check_network(&network.spec.labels, true)
+        Ok(labels::refuse_all(&network.spec.labels, ONLY_OVERLAYS).map(|()| false)?)
     } else if let Change::SetNetworkLabels { id, labels, .. } = change {
-        if labels::restricts(labels) {
+        if labels.options().isolate.is_some() {
             check_nodes(
                 tables,
                 |task| task.spec.wants(id),
                 |attachment| attachment.network_id == *id,
             )?;
         }
-        check_network(labels, tables.ingress_network().is_some_and(|ingress| ingress.id == *id))
+        check_network(
+            tables,
+            labels,
+            tables.ingress_network().is_some_and(|ingress| ingress.id == *id),
+        )
     } else {
-        Ok(None)
+        Ok(false)
     }
 }
 
-fn check_network(labels: &Labels, takes_none: bool) -> Result<Option<&Labels>, CallError> {
-    let checked = if takes_none {
-        labels::refuse_all(labels, ONLY_OVERLAYS)
-    } else {
-        labels::check_network(labels)
-    };
-    checked.map(|()| Some(labels)).map_err(invalid)
+fn check_network(
+    tables: &Tables,
+    labels: &NetworkLabels,
+    is_ingress: bool,
+) -> Result<bool, CallError> {
+    if is_ingress {
+        labels::refuse_all(labels, ONLY_OVERLAYS)?;
+    }
+    labels.check(POLICY_PREFIX)?;
+    let features = &labels.findings().features;
+    tables.require_for_labels(features).map(|()| !features.is_empty())
 }
 
 /// Refuses a policy for tasks or standalone containers that run on a node that would ignore it.
@@ -128,10 +136,6 @@ fn check_nodes(
     places
         .find_map(refusal)
         .map_or(Ok(()), |message| Err(CallError::manager(Code::FailedPrecondition, message)))
-}
-
-fn invalid(error: BadLabel) -> CallError {
-    CallError::invalid(error.to_string())
 }
 
 #[cfg(test)]
@@ -169,7 +173,7 @@ mod tests {
             ("swarmnet.policy.isolate=stacks", None, "unknown on a service"),
             ("swarmnet.policy.allow=", None, "\"\" is no caller"),
             ("swarmnet.policy.egress=none", None, "needs a service on an overlay network"),
-            ("net=apps", Some(labels::ALLOW), "no effect on a container"),
+            ("net=apps", Some("swarmnet.policy.allow"), "no effect on a container"),
         ] {
             assert!(create(&tables, words, on_container).unwrap_err().contains(reason), "{words}");
         }
@@ -240,7 +244,7 @@ mod tests {
                     swarmnet.policy.egress: "[fd00::1]:53/udp,internet:443/tcp"
         "#]]
         .assert_eq(&text);
-        for label in text.lines().filter(|line| line.contains(PREFIX)) {
+        for label in text.lines().filter(|line| line.contains(POLICY_PREFIX)) {
             create(
                 &tables,
                 &format!("net=n {}", label.trim().replace(": ", "=").replace('"', "")),

@@ -1,8 +1,7 @@
 //! Pure: service calls: create, update, roll back, remove.
 
-use swarmnet_model::labels::schedule::{self, is_scheduled};
+use swarmnet_model::labels::PUBLISH_ADDRESS;
 use swarmnet_model::limits::PORTS_OF_EVERY_VERSION;
-use swarmnet_model::network::publish::{ADDRESS_LABEL, FLOATING_LABEL};
 use swarmnet_model::{
     CallError, Code, Feature, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess,
     RegistryAuth, RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables,
@@ -135,10 +134,11 @@ pub(super) fn remove(tables: &Tables, id: &ServiceId) -> Result<CallDecision, Ca
 
 /// Begins the next execution of a job whose spec was `before`, unless the job waits for its schedule.
 fn renew_job(service: &mut Service, before: &ServiceSpec, is_forced: bool, now: Timestamp) {
-    if is_forced || !is_scheduled(&service.spec) {
+    if is_forced || !service.spec.is_scheduled() {
         service.execute_again(now);
     } else if let Some(job) = &mut service.job
-        && !schedule::is_same(&before.labels, &service.spec.labels)
+        && let (old, new) = (before.options(), service.spec.options())
+        && (&old.schedule, &old.timezone) != (&new.schedule, &new.timezone)
     {
         // Past times of a new schedule were not missed.
         job.last_execution = now;
@@ -245,9 +245,9 @@ fn check_surroundings(
     if let Some(refusal) = own_ports::refusal(&spec.endpoint, before, tables) {
         return Err(CallError::invalid(format!("EndpointSpec: {refusal}")));
     }
-    let hint = match spec.labels.contains_key(FLOATING_LABEL) {
+    let hint = match spec.labels.options().floating.is_some() {
         true => format!(
-            "; services share a port in ingress mode only if {ADDRESS_LABEL} keeps them to different floating addresses"
+            "; services share a port in ingress mode only if {PUBLISH_ADDRESS} keeps them to different floating addresses"
         ),
         false => String::new(),
     };

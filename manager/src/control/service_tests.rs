@@ -1,7 +1,5 @@
 //! Tests of the changes and refusals of service calls.
 
-use swarmnet_model::network::publish;
-
 use super::*;
 use crate::world::{START, World, port, show, spec};
 
@@ -280,7 +278,7 @@ fn ipv6_in_access_rules_waits_until_every_manager_reads_it() {
     let refusal = |nodes: &str, allowed: &str| {
         let tables = World::given(&format!("{nodes}\nservice web")).tables;
         let mut spec = tables.services.values().next().unwrap().spec.clone();
-        spec.labels.insert(publish::ALLOW_LABEL.to_owned(), allowed.to_owned());
+        spec.labels.insert("swarmnet.publish.allow".to_owned(), allowed.to_owned());
         labels::check(&tables, &spec, None).err().map(|error| error.message)
     };
     let old = "node m manager version=0.1.0";

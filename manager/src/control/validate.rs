@@ -7,12 +7,12 @@ use std::time::Duration;
 use swarmnet_model::limits::{NETWORKS_PER_TASK_MAX, PORTS_PER_SERVICE_MAX, TASKS_PER_SERVICE_MAX};
 use swarmnet_model::name::check_dns_name;
 use swarmnet_model::node::resources::Resources;
+use swarmnet_model::rules::service_labels;
 use swarmnet_model::task::container::{Healthcheck, Ulimit};
 use swarmnet_model::template;
 use swarmnet_model::{
     CallError, Code, Constraint, ContainerSpec, EndpointMode, EndpointSpec, GenericResource,
     PredefinedNetwork, Protocol, PublishMode, ServiceMode, ServiceSpec, TaskSpec, UpdateConfig,
-    labels, network::publish, rules::update_rules,
 };
 
 use super::file_references::check_targets;
@@ -30,10 +30,7 @@ const HEALTH_DURATION_MIN: Duration = Duration::from_millis(1);
 /// The first fault, in Docker's words.
 pub(super) fn check_spec(spec: &ServiceSpec) -> Result<(), CallError> {
     check_dns_name(&spec.name)?;
-    update_rules::deadline_in(&spec.labels)
-        .map_err(|error| CallError::invalid(error.to_string()))?;
-    publish::rules(&spec.labels).map_err(|error| CallError::invalid(error.to_string()))?;
-    labels::check(spec).map_err(|error| CallError::invalid(error.to_string()))?;
+    service_labels::check(spec)?;
     check_mode(spec)?;
     check_task(&spec.task)?;
     template::check(spec).map_err(|error| CallError::invalid(error.to_string()))?;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
+use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::limits::{VOLUME_MOVES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser};
@@ -144,7 +144,7 @@ fn reason_to_stay(tables: &Tables, user: &VolumeUser<'_>) -> Option<String> {
     let why = if spec.mode.is_per_node() {
         "is global".to_owned()
     } else {
-        format!("has {STICKY_VOLUMES_LABEL}=false")
+        format!("has {STICKY_VOLUMES}=false")
     };
     (local_volumes::affinity(user.mount, spec, tables) == Affinity::None)
         .then(|| format!("service {} {why}, and would not follow it", spec.name))

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use swarmnet_model::Constraint;
-use swarmnet_model::labels::{floating, prefer};
 use swarmnet_model::limits::FLOATING_STANDBYS_MAX;
 use swarmnet_model::view::Peer;
 use swarmnet_model::{
@@ -25,10 +24,10 @@ impl WantedFacts {
     pub(super) fn of<'s>(services: impl IntoIterator<Item = &'s Arc<Service>>) -> Self {
         let mut wanted = Self::default();
         for service in services.into_iter().filter(|service| !service.pending_delete) {
-            let labels = &service.spec.labels;
-            wanted.zones.extend(prefer::node_labels(labels).map(|(_, name)| name));
-            for address in floating::addresses(labels) {
-                let constraints = floating::constraints(labels).unwrap_or_default();
+            let options = service.spec.options();
+            wanted.zones.extend(options.zones().map(|(_, name)| name.to_owned()));
+            for address in options.floating_addresses() {
+                let constraints = options.floating_constraints.iter().flatten().cloned();
                 wanted.floating.entry(address).or_default().extend(constraints);
             }
         }

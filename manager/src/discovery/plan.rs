@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use swarmnet_model::feature::Feature;
-use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::labels::prefer;
 use swarmnet_model::network::encryption::EncryptionScope;
-use swarmnet_model::network::publish::{self, PublishRules};
+use swarmnet_model::network::publish::PublishRules;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::template::{TemplateContext, expand};
 use swarmnet_model::view::{
@@ -61,7 +59,11 @@ fn settings(tables: &Tables) -> Option<Item> {
         encryption: tables.encryption_scope(),
         uses_policy: cluster.uses_policy,
         uses_rendezvous: tables.require(Feature::Rendezvous).is_ok(),
-        devices: tables.services.values().flat_map(|it| needed_devices(&it.spec.labels)).collect(),
+        devices: tables
+            .services
+            .values()
+            .flat_map(|it| it.spec.options().needed_devices())
+            .collect(),
     };
     Some(Item::Settings(settings))
 }
@@ -84,8 +86,7 @@ pub(super) fn publishes(service: &Service) -> bool {
 }
 
 fn floats_host_ports(service: &Service) -> bool {
-    has_ports(service, PublishMode::Host)
-        && service.spec.labels.contains_key(publish::FLOATING_LABEL)
+    has_ports(service, PublishMode::Host) && service.spec.labels.options().floating.is_some()
 }
 
 fn has_ports(service: &Service, mode: PublishMode) -> bool {
@@ -123,7 +124,7 @@ fn backend(
         gateway: task.status.gateway.filter(|_| !encrypted),
         encrypted_gateway: task.status.gateway.filter(|_| encrypted),
         lacks_listener: task.is_live() && task.status.reason == Some(TaskReason::AwaitsListener),
-        limits_callers: tables.service_labels(task).contains_key(policy::labels::ALLOW),
+        limits_callers: tables.service_labels(task).options().allow.is_some(),
         stack: stack_of(tables.service_labels(task)).map(str::to_owned),
     }))
 }
@@ -210,7 +211,7 @@ fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let node_down = node.is_none_or(|node| node.status.is_unreachable());
     let is_handed_over = node.is_some_and(|node| node.is_stopping())
-        && tables.service_labels(task).contains_key(publish::FLOATING_LABEL);
+        && tables.service_labels(task).options().floating.is_some();
     let is_to_stop =
         task.desired_state.is_terminal() || task.status.is_unhealthy() || is_handed_over;
     match (task.status.state, node_down, is_to_stop) {
@@ -257,10 +258,9 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
             })
             .collect(),
         ports: endpoint.ports.iter().filter(|p| p.mode == PublishMode::Ingress).cloned().collect(),
-        // A newer manager may have accepted labels that this one cannot read.
-        publish: publish::rules(&service.spec.labels).unwrap_or_else(|_| PublishRules::closed()),
+        publish: PublishRules::of(service.spec.options()),
         floats_host_ports: floats_host_ports(service),
-        vip_prefer: prefer::of_vip(&service.spec.labels).ok().flatten(),
+        vip_prefer: service.spec.options().vip_prefer.clone(),
     };
     let known = !item.ports.is_empty()
         || !item.vips.is_empty()

@@ -1,6 +1,5 @@
 //! Text scenarios: the items of each node's view.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
@@ -100,7 +99,7 @@ impl World {
             updated_at: Timestamp::UNSET,
             spec: ServiceSpec {
                 name: id.to_owned(),
-                labels: BTreeMap::new(),
+                labels: Default::default(),
                 task: TaskSpec { container: ContainerSpec::default(), ..TaskSpec::default() },
                 mode: ServiceMode::Replicated { replicas: 1 },
                 update: None,

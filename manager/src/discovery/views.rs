@@ -10,8 +10,6 @@ use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::feature::Feature;
-use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::labels::{self, Labels, SHARE_LOGINS_LABEL};
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::service::image_name::registry;
 use swarmnet_model::{
@@ -232,7 +230,7 @@ impl NodeViews {
                 changed.items.extend(tasks.map(ItemKey::Backend));
             }
             let devices = |service: Option<&Arc<Service>>| {
-                service.map(|service| needed_devices(&service.spec.labels)).unwrap_or_default()
+                service.map(|service| service.spec.options().needed_devices()).unwrap_or_default()
             };
             if devices(old) != devices(new) {
                 changed.items.insert(ItemKey::Settings);
@@ -276,7 +274,7 @@ impl NodeViews {
             }
             registries.extend(self.logins.follow(old.map(AsRef::as_ref), new.map(AsRef::as_ref)));
         }
-        let are_shared = labels::switch(SHARE_LOGINS_LABEL, &Labels::new(), &tables) == Some(true);
+        let are_shared = tables.swarm_options().share_logins == Some(true);
         if std::mem::replace(&mut self.logins.are_shared, are_shared) != are_shared {
             tasks.extend(tables.tasks.values());
         } else if !registries.is_empty() {

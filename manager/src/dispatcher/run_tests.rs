@@ -68,7 +68,7 @@ fn service() -> Service {
         updated_at: Timestamp(0),
         spec: ServiceSpec {
             name: "web".into(),
-            labels: BTreeMap::new(),
+            labels: Default::default(),
             task: TaskSpec::default(),
             mode: ServiceMode::Replicated { replicas: 1 },
             update: None,

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use swarmnet_model::diagnostics::health::Alert;
-use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
+use swarmnet_model::labels::SCHEDULE;
 use swarmnet_model::name::short_list;
 use swarmnet_model::{Node, Service, Tables, Task, TaskState};
 
@@ -36,7 +35,7 @@ pub(super) fn early_start(
 /// Returns an alert if a task of a scheduled job's last run has failed or finds no node, and no later
 /// task of the slot has completed.
 pub(super) fn failed_run(service: &Service, tasks: &[&Task]) -> Option<Alert> {
-    let job = service.job.filter(|_| is_scheduled(&service.spec))?;
+    let job = service.job.filter(|_| service.spec.is_scheduled())?;
     let of_run = || tasks.iter().filter(|task| task.job_iteration == Some(job.iteration));
     let complete = of_run().filter(|task| task.status.state == TaskState::Complete);
     let complete: BTreeSet<_> = complete.map(|task| service.slot_of(task)).collect();
@@ -53,14 +52,15 @@ pub(super) fn failed_run(service: &Service, tasks: &[&Task]) -> Option<Alert> {
 
 /// Returns an alert for a job whose schedule an older version has stored without a check.
 pub(super) fn wrong_schedule(service: &Service) -> Option<Alert> {
-    let error = is_scheduled(&service.spec).then(|| Schedule::read(&service.spec.labels))?.err()?;
+    let error =
+        service.spec.is_scheduled().then(|| service.spec.labels.check(SCHEDULE.name))?.err()?;
     let what = format!("job {} has no valid schedule: {error}", service.spec.name);
     Some(Alert::fault("swarm", what, "it does not run", "correct or remove the label"))
 }
 
 /// Returns an alert for a global service that has no tasks, because no node has its devices.
 pub(super) fn missing_devices(tables: &Tables, service: &Service) -> Option<Alert> {
-    let devices = needed_devices(&service.spec.labels);
+    let devices = service.spec.options().needed_devices();
     let lacks = |node: &Node| devices.iter().any(|device| node.has_device(device) != Some(true));
     if !service.spec.mode.is_per_node()
         || devices.is_empty()

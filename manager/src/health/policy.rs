@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::diagnostics::health::Alert;
-use swarmnet_model::labels::{BadLabel, Labels};
+use swarmnet_model::labels::policy::{CONTAINER, Entry, STACK};
+use swarmnet_model::labels::{
+    ALLOW, BadLabel, NetworkLabels, POLICY_PREFIX, PUBLISH_ALLOW, TRUSTED,
+};
 use swarmnet_model::name::short_list;
-use swarmnet_model::network::publish;
-use swarmnet_model::policy::entry::{CONTAINER, Entry, STACK};
-use swarmnet_model::policy::labels::{self, ALLOW, TRUSTED};
+use swarmnet_model::policy::labels;
 use swarmnet_model::policy::rules::full_names;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{Feature, NetworkId, Service, Tables, TaskState};
@@ -23,13 +24,17 @@ pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
         let (spec, object) = (&service.spec, format!("service {}", service.spec.name));
         let is_there = |name: &str| spec.task.networks.iter().any(|it| is_on(&it.network_id, name));
         alerts.extend(labels::check_service(spec).err().map(|error| wrong(&object, &error)));
-        alerts.extend(unknown_callers(&object, &spec.labels, ALLOW, &is_there));
+        let callers = (ALLOW.name, spec.options().allow.as_deref());
+        alerts.extend(unknown_callers(&object, stack_of(&spec.labels), callers, &is_there));
         alerts.extend(open_ports(tables, service));
     }
     for network in tables.kept_networks() {
         let (own, object) = (&network.spec.labels, format!("network {}", network.spec.name));
-        alerts.extend(labels::check_network(own).err().map(|error| wrong(&object, &error)));
-        alerts.extend(unknown_callers(&object, own, TRUSTED, &|name| is_on(&network.id, name)));
+        alerts.extend(own.check(POLICY_PREFIX).err().map(|error| wrong(&object, &error)));
+        let callers = (TRUSTED.name, own.options().trusted.as_deref());
+        alerts.extend(unknown_callers(&object, stack_of(own), callers, &|name| {
+            is_on(&network.id, name)
+        }));
     }
     alerts
 }
@@ -67,16 +72,13 @@ fn wrong(object: &str, error: &BadLabel) -> Alert {
 
 fn unknown_callers(
     object: &str,
-    labels: &Labels,
-    label: &str,
+    stack: Option<&str>,
+    (label, entries): (&str, Option<&[Entry]>),
     is_there: &dyn Fn(&str) -> bool,
 ) -> Option<Alert> {
-    let is_unknown = |entry: &&Entry<'_>| {
-        !full_names(entry, stack_of(labels), is_there).iter().any(|name| is_there(name))
-    };
-    let unknown = short_list(
-        labels::entries(labels, label).ok()?.iter().filter(is_unknown).map(|entry| entry.text),
-    );
+    let is_unknown =
+        |entry: &&Entry| !full_names(entry, stack, is_there).iter().any(|name| is_there(name));
+    let unknown = short_list(entries?.iter().filter(is_unknown).map(|entry| &entry.text));
     let what =
         format!("{object} allows callers that do not exist, or are on other networks: {unknown}");
     let effect = "a caller with a misspelt name is denied, and whoever takes the name is allowed";
@@ -87,27 +89,23 @@ fn unknown_callers(
 /// Returns an alert for published ports of a protected service. Those of a trusted proxy are meant to be open.
 fn open_ports(tables: &Tables, service: &Service) -> Option<Alert> {
     let (spec, ports) = (&service.spec, &service.endpoint.as_ref()?.ports);
-    if ports.is_empty() || spec.labels.contains_key(publish::ALLOW_LABEL) {
+    if ports.is_empty() || spec.options().publish_allow.is_some() {
         return None;
     }
-    let is_trusted = |network: &Labels| {
-        let entries = labels::entries(network, TRUSTED).unwrap_or_default();
-        entries
-            .iter()
-            .any(|entry| full_names(entry, stack_of(network), &|_| false).contains(&spec.name))
+    let is_trusted = |network: &NetworkLabels| {
+        let mut entries = network.options().trusted.iter().flatten();
+        entries.any(|entry| full_names(entry, stack_of(network), &|_| false).contains(&spec.name))
     };
     let mut networks =
         spec.task.networks.iter().filter_map(|it| tables.networks.get(&it.network_id));
-    let is_protected = spec.labels.contains_key(ALLOW)
+    let is_protected = spec.options().allow.is_some()
         || networks.any(|it| tables.is_isolated(&it.id) && !is_trusted(&it.spec.labels));
     let ports = short_list(
         ports.iter().map(|it| format!("{}/{}", it.published_port, it.protocol.as_str())),
     );
     let what = format!("port {ports} opens the protected service {} to everybody", spec.name);
-    let remedy = format!(
-        "name the clients in the label {}; 0.0.0.0/0,::/0 if all are meant",
-        publish::ALLOW_LABEL
-    );
+    let remedy =
+        format!("name the clients in the label {PUBLISH_ALLOW}; 0.0.0.0/0,::/0 if all are meant");
     is_protected.then(|| {
         Alert::risk("swarm", what, "denied callers reach it at the address of a node", &remedy)
     })

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::diagnostics::health::Alert;
-use swarmnet_model::labels::STICKY_VOLUMES_LABEL;
+use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
@@ -196,7 +196,7 @@ impl<'t> Copies<'t> {
 
     /// Returns an alert for replicas that share a name, until a label tells that the user knows of this.
     fn separate_copies(&self, service: &Service, name: &str) -> Option<Alert> {
-        let is_known = service.spec.labels.contains_key(STICKY_VOLUMES_LABEL);
+        let is_known = service.spec.options().sticky_volumes.is_some();
         let nodes = self.by_name.get(name).filter(|nodes| nodes.len() > 1 && !is_known)?;
         let hosts = short_list(nodes.iter().map(|node| node.hostname()).collect::<BTreeSet<_>>());
         let service = &service.spec.name;
@@ -205,7 +205,7 @@ impl<'t> Copies<'t> {
         let effect = "replicas do not see each other's files, and fail over without them";
         let remedy = format!(
             "use shared storage. To let each replica wait for its node: docker service update --label-add \
-             {STICKY_VOLUMES_LABEL}=true {service}; for a cache: =false"
+             {STICKY_VOLUMES}=true {service}; for a cache: =false"
         );
         Some(Alert::risk("swarm", what, effect, &remedy))
     }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::labels::container::needed_devices;
-use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::node::placement::NodeSelector;
 use swarmnet_model::{Availability, DesiredState, Node, NodeState, Service, TaskState, Timestamp};
 
@@ -24,10 +22,10 @@ impl<'s> EligibleNodes<'s> {
     pub(super) fn of(service: &'s Service) -> Self {
         Self {
             selector: service.spec.task.placement.selector(),
-            devices: needed_devices(&service.spec.labels),
+            devices: service.spec.options().needed_devices(),
             joined_by: service
                 .job
-                .filter(|_| is_scheduled(&service.spec))
+                .filter(|_| service.spec.is_scheduled())
                 .map(|job| job.last_execution),
         }
     }

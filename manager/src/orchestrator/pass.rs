@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::labels::failover::lost_at;
+use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::{
     Availability, DesiredState, IdSource, Service, ServiceMode, Tables, Task, TaskId, TaskReason,
     TaskState, TaskStatus, Timestamp, compat,
@@ -140,7 +140,7 @@ pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Time
         updated_at: now,
         service_id: service.id.clone(),
         service_name: service.spec.name.clone(),
-        service_labels: compat::without_reserved(&service.spec.labels),
+        service_labels: compat::without_reserved(&service.spec.labels).into(),
         slot: 0,
         job_iteration: service.job.map(|job| job.iteration),
         node_id: None,

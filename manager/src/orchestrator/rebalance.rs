@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use swarmnet_model::labels::{self, REBALANCE_LABEL};
 use swarmnet_model::rules::local_volumes::Affinity;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::container::MountKind;
@@ -102,8 +101,8 @@ pub fn rebalance(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Pla
 fn may_move(service: &Service, tables: &Tables) -> bool {
     let spec = &service.spec;
     let ServiceMode::Replicated { replicas } = spec.mode else { return false };
-    if service.pending_delete || labels::switch(REBALANCE_LABEL, &spec.labels, tables) != Some(true)
-    {
+    let own = spec.options().rebalance;
+    if service.pending_delete || own.or(tables.swarm_options().rebalance) != Some(true) {
         return false;
     }
     let mut mounts = spec.task.container.mounts.iter();
@@ -111,7 +110,7 @@ fn may_move(service: &Service, tables: &Tables) -> bool {
         mounts.any(|it| matches!(it.kind, MountKind::Bind { .. }) && !it.read_only);
     (replicas > 1 || UpdatePolicy::of(service, tables).starts_first())
         && local_volumes::service_affinity(spec, tables) == Affinity::None
-        && (!writes_to_host || spec.labels.contains_key(REBALANCE_LABEL))
+        && (!writes_to_host || own.is_some())
 }
 
 /// Returns the time from which a task may move; `None` while the service is not complete and at rest.

@@ -6,9 +6,10 @@
 //! tasks are forgotten.
 
 use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
+use swarmnet_model::rules::service_labels::is_same_container;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
-use swarmnet_model::{DesiredState, Service, SlotRecord, Task, TaskState, Timestamp, labels};
+use swarmnet_model::{DesiredState, Service, SlotRecord, Task, TaskState, Timestamp};
 
 use super::slot::Slot;
 use crate::orchestrator::pass::{ServicePass, goal};
@@ -127,7 +128,7 @@ fn same_spec(a: &Task, b: &Task) -> bool {
     a.spec == b.spec
         && a.endpoint_spec == b.endpoint_spec
         && a.job_iteration == b.job_iteration
-        && labels::is_same_container(a, &b.service_labels)
+        && is_same_container(a, &b.service_labels)
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use swarmnet_model::labels::schedule::{Schedule, is_scheduled};
 use swarmnet_model::{Service, Task};
 
 use super::pass::ServicePass;
@@ -17,7 +16,7 @@ const CLOCK_CHECK: Duration = Duration::from_secs(60);
 
 /// True for a scheduled job before its first execution.
 pub(super) fn has_never_run(service: &Service, tasks: &[&Task]) -> bool {
-    is_scheduled(&service.spec)
+    service.spec.is_scheduled()
         && tasks.is_empty()
         && service.job.is_some_and(|job| job.iteration == 0)
 }
@@ -26,8 +25,12 @@ impl ServicePass<'_> {
     /// Begins the next execution if its time has come, and the last one is over. Must be the last step
     /// of the pass: an execution for which anything is planned is not over.
     pub(super) fn execute_on_schedule(&mut self, service: &Service, tasks: &[&Task]) {
-        let Some(job) = service.job.filter(|_| !service.pending_delete) else { return };
-        let Ok(Some(schedule)) = Schedule::read(&service.spec.labels) else { return };
+        let Some(job) =
+            service.job.filter(|_| service.spec.is_scheduled() && !service.pending_delete)
+        else {
+            return;
+        };
+
         // A node that is lost, or refuses its task of a global job, must not hold up the other nodes.
         let is_refused = |task: &Task| service.spec.mode.is_per_node() && refusal(task).is_some();
         let may_run = |task: &&Task| {
@@ -37,7 +40,7 @@ impl ServicePass<'_> {
         {
             return;
         }
-        let Some(due) = schedule.next_after(job.last_execution) else { return };
+        let Some(due) = service.spec.options().next_run(job.last_execution) else { return };
         if self.now < due {
             self.plan.wake_by(due.min(self.now.plus(CLOCK_CHECK)));
             return;

@@ -1,7 +1,6 @@
 //! Pure: keeps a slot alive: replaces ended and lost tasks, and starts prepared tasks.
 
-use swarmnet_model::labels::address;
-use swarmnet_model::labels::schedule::is_scheduled;
+use swarmnet_model::rules::fixed_address;
 use swarmnet_model::rules::local_volumes::holding_move;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::RestartCondition;
@@ -83,7 +82,7 @@ impl<'a> ServicePass<'a> {
             return true;
         }
         // The run of a scheduled job that a lost node has never begun is no restart.
-        let is_missed = is_scheduled(&service.spec)
+        let is_missed = service.spec.is_scheduled()
             && leaving.iter().all(|task| task.status.state < TaskState::Starting);
         if staying.is_empty() && (condition != RestartCondition::None || is_missed) {
             let waits = leaving.iter().any(|task| !self.is_lost(task))
@@ -96,7 +95,7 @@ impl<'a> ServicePass<'a> {
         let serves = |task: &Task| {
             task.status.state == TaskState::Running
                 && self.is_lost(task)
-                && !address::is_held_by(&service.spec.labels, task)
+                && !fixed_address::is_held_by(&service.spec.labels, task)
         };
         let stopped = leaving.into_iter().filter(|task| !(may_return && serves(task)));
         let stopped: Vec<_> = stopped.collect();
@@ -124,7 +123,8 @@ impl<'a> ServicePass<'a> {
         }
         // An old task must not block its successor if it does not run yet, or has the fixed address.
         let idle = old.iter().all(|task| task.status.state < TaskState::Running);
-        let has_address = old.iter().any(|task| address::is_held_by(&service.spec.labels, task));
+        let has_address =
+            old.iter().any(|task| fixed_address::is_held_by(&service.spec.labels, task));
         if idle || has_address || self.can_take_over(service, best) {
             self.set_all_desired(&old, DesiredState::Shutdown);
         }

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_model::cluster::volumes::LostVolume;
 use swarmnet_model::feature::Level;
+use swarmnet_model::testing::labels;
 use swarmnet_model::{
     Cluster, MoveId, MovePhase, NetworkId, NodeId, NodeReason, NodeStatus, SecretText, SlotFacts,
     SlotRecord, TaskId, TaskReason, TaskStatus, Timestamp, Version, VolumeMove,
@@ -70,7 +71,7 @@ fn records_about_volumes_are_a_label_of_the_swarm() {
 #[test]
 fn a_label_of_the_user_with_this_name_is_no_record() {
     let mut task = task();
-    task.service_labels = [("swarmnet.slot".into(), "first".into())].into();
+    task.service_labels = labels(&[("swarmnet.slot", "first")]);
     assert_eq!(stored(&task)["service_labels"], json!({"swarmnet.slot": "first"}));
 }
 
@@ -147,7 +148,7 @@ fn network_policy_is_stored_only_once_it_is_used() {
     let change = Change::SetNetworkLabels {
         id: NetworkId::from_text("n"),
         expected: Version(3),
-        labels: [("a".into(), "b".into())].into(),
+        labels: labels(&[("a", "b")]),
     };
     assert_eq!(
         stored(&change),

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use swarmnet_model::Protocol;
 use swarmnet_model::cluster::{ClusterSpec, JoinTokens, RootCa};
 use swarmnet_model::network::dual_stack::Ipv6Spec;
 use swarmnet_model::network::encryption::{NodeEncryption, PublicKey, TunnelKey};
 use swarmnet_model::network::endpoint::{
-    Attachment, EndpointMode, EndpointSpec, PortSpec, Protocol, PublishMode, ServiceEndpoint, Vip,
+    Attachment, EndpointMode, EndpointSpec, PortSpec, PublishMode, ServiceEndpoint, Vip,
 };
 use swarmnet_model::network::predefined::PredefinedNetwork;
 use swarmnet_model::network::{IpamConfig, NetworkSpec, Subnet};
@@ -150,7 +151,7 @@ pub(super) fn file_object() -> FileObject {
         updated_at: NOW,
         kind: FileObjectKind::Secret,
         name: "db".to_owned(),
-        labels: labels("secret"),
+        labels: labels("secret").into(),
         revisions: [(2, data)].into(),
     }
 }
@@ -244,7 +245,7 @@ pub(super) fn update_status() -> UpdateStatus {
 pub(super) fn service() -> Service {
     let spec = |mode| ServiceSpec {
         name: "web".to_owned(),
-        labels: labels("service"),
+        labels: labels("service").into(),
         task: task_spec(),
         mode,
         update: Some(update()),
@@ -317,7 +318,7 @@ pub(super) fn task() -> Task {
         updated_at: NOW,
         service_id: ServiceId::from_text("service"),
         service_name: "web".to_owned(),
-        service_labels: labels("service"),
+        service_labels: labels("service").into(),
         slot: 3,
         job_iteration: Some(1),
         node_id: Some(NodeId::from_text("node")),
@@ -400,7 +401,7 @@ pub(super) fn network() -> Network {
         updated_at: NOW,
         spec: NetworkSpec {
             name: "backend".to_owned(),
-            labels: labels("network"),
+            labels: labels("network").into(),
             internal: true,
             attachable: true,
             ingress: true,
@@ -461,7 +462,7 @@ pub(super) fn cluster() -> Cluster {
         created_at: NOW,
         updated_at: NOW,
         spec: ClusterSpec {
-            labels: labels("cluster"),
+            labels: labels("cluster").into(),
             task_history_limit: 3,
             heartbeat_period: Duration::from_secs(4),
             node_cert_expiry: Duration::from_secs(5),

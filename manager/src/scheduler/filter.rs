@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use swarmnet_model::labels::container::needed_devices;
 use swarmnet_model::name::short_list;
 use swarmnet_model::node::placement::runs_on;
+use swarmnet_model::rules::service_labels::{has_container_options, is_same_container};
 use swarmnet_model::task::container::MountKind;
 use swarmnet_model::{
     Availability, Constraint, Feature, GenericResource, Node, NodeDescription, NodeState, Protocol,
-    Tables, Task, TaskReason, labels,
+    Tables, Task, TaskReason,
 };
 
 use super::generic;
@@ -108,7 +108,7 @@ impl<'t> TaskNeeds<'t> {
             encryption: tables.needs_encryption(task),
             ipv6: tables.is_on_dual_stack_network(task),
             features: features(tables, task),
-            devices: needed_devices(&task.service_labels),
+            devices: task.service_labels.options().needed_devices(),
             home,
         }
     }
@@ -124,7 +124,7 @@ impl<'t> TaskNeeds<'t> {
             && self.task.log_driver() == other.log_driver()
             && a.container.mounts == b.container.mounts
             && self.task.endpoint_spec.ports == other.endpoint_spec.ports
-            && labels::is_same_container(self.task, &other.service_labels)
+            && is_same_container(self.task, &other.service_labels)
     }
 
     /// Returns the resources that the node grants to the task, or the first filter that refuses the
@@ -254,9 +254,9 @@ impl<'t> TaskNeeds<'t> {
 /// Returns the features that the task's container needs on its node.
 fn features(tables: &Tables, task: &Task) -> Vec<Feature> {
     let is_mixed = !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty();
-    let options = labels::has_container_options(task).then_some(Feature::ContainerOptions);
-    let requests = labels::container::has_device_requests(&task.service_labels)
-        .then_some(Feature::DeviceRequests);
+    let options = has_container_options(task).then_some(Feature::ContainerOptions);
+    let mut of_labels = task.service_labels.findings().features.iter().map(|(_, it)| *it);
+    let requests = of_labels.find(|it| *it == Feature::DeviceRequests);
     let policy = tables.has_policy(task).then_some(Feature::NetworkPolicy);
     options
         .into_iter()

@@ -6,8 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use swarmnet_model::labels::schedule::is_scheduled;
-use swarmnet_model::labels::start_order::StartOrder;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{
@@ -22,6 +20,12 @@ use super::service_tasks::ServiceTasks;
 const REPORT_TIME: Duration = Duration::from_secs(3);
 /// Time after which a task that may be a one-shot task counts as a server.
 const ONE_SHOT_TIME: Duration = Duration::from_secs(30);
+
+/// Returns the longest wait of a service's tasks. The default is half of an update's deadline, so that an
+/// update does not fail by waiting.
+fn timeout(service: &Service) -> Duration {
+    service.spec.options().after_timeout.unwrap_or(Duration::from_secs(300))
+}
 
 /// Wait of a pending task.
 pub(super) struct Wait {
@@ -60,15 +64,16 @@ impl<'t> StartGate<'t> {
     /// Returns `None` if the task may get a node now.
     pub(super) fn wait(&mut self, task: &Task, now: Timestamp) -> Option<Wait> {
         let service = self.tables.services.get(&task.service_id)?;
-        let order = StartOrder::read(&service.spec.labels).ok()??;
+        let names = service.spec.options().after.as_ref()?;
         self.index();
         // A repeated update takes the waiting task over, and gives it the whole time again.
         let update = self.update_start(service).map(|at| at.max(task.created_at));
-        let limit = update.unwrap_or(task.created_at).plus(order.timeout);
+        let limit = update.unwrap_or(task.created_at).plus(timeout(service));
         let mut pause = Timestamp::UNSET;
         let mut first = None;
-        for name in &order.names {
-            let Some(awaited) = order.find(name, |name| self.services.get(name).copied()) else {
+        for name in names {
+            let Some(awaited) = service.spec.find(name, |name| self.services.get(name).copied())
+            else {
                 first.get_or_insert((
                     limit,
                     format!("waits for service {name}, which does not exist"),
@@ -105,12 +110,12 @@ impl<'t> StartGate<'t> {
 
     /// Returns an awaited service that is not ready, if the task has started by the timeout.
     pub(crate) fn passed_over(&mut self, service: &Service, task: &Task) -> Option<String> {
-        let order = StartOrder::read(&service.spec.labels).ok()??;
-        task.assigned_at().filter(|at| *at >= task.created_at.plus(order.timeout))?;
+        let names = service.spec.options().after.as_ref()?;
+        task.assigned_at().filter(|at| *at >= task.created_at.plus(timeout(service)))?;
         self.index();
-        order.names.iter().find_map(|name| {
-            match order.find(name, |name| self.services.get(name).copied()) {
-                None => Some((*name).to_owned()),
+        names.iter().find_map(|name| {
+            match service.spec.find(name, |name| self.services.get(name).copied()) {
+                None => Some(name.clone()),
                 Some(it) => {
                     (!has_no_work(it) && self.readiness(it).is_none()).then(|| it.spec.name.clone())
                 }
@@ -170,7 +175,7 @@ impl<'t> StartGate<'t> {
 
 /// True for a service that nobody should wait for: switched off, or a job for some other time.
 fn has_no_work(service: &Service) -> bool {
-    is_scheduled(&service.spec)
+    service.spec.is_scheduled()
         || matches!(
             service.spec.mode,
             ServiceMode::Replicated { replicas: 0 }

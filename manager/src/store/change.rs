@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use swarmnet_model::labels::NetworkLabels;
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::{
     AttachedContainer, Attachment, CallId, Cluster, DesiredState, FileData, FileObject,
@@ -96,7 +97,7 @@ pub enum Change {
     SetNetworkLabels {
         id: NetworkId,
         expected: Version,
-        labels: BTreeMap<String, String>,
+        labels: NetworkLabels,
     },
     /// Refused while a service or task uses the network. While tasks on the network are still stopping, the network is
     /// only marked.

@@ -25,7 +25,7 @@ impl World {
             updated_at: START,
             kind: FileObjectKind::Config,
             name: name.to_owned(),
-            labels: BTreeMap::new(),
+            labels: Default::default(),
             revisions: [(1, data(1))].into(),
         };
         self.tables.file_objects.insert(Arc::new(object));

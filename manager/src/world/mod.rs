@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use needs::mount;
-use swarmnet_model::rules::update_rules::DEADLINE_LABEL;
+use swarmnet_model::labels::UPDATE_DEADLINE;
 use swarmnet_model::task::NetworkAttachmentSpec;
 use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{
@@ -262,7 +262,7 @@ pub(crate) fn cluster() -> Cluster {
 pub(crate) fn spec(name: &str) -> ServiceSpec {
     ServiceSpec {
         name: name.to_owned(),
-        labels: BTreeMap::new(),
+        labels: Default::default(),
         task: TaskSpec {
             container: ContainerSpec { image: "nginx".to_owned(), ..ContainerSpec::default() },
             ..TaskSpec::default()
@@ -349,7 +349,7 @@ fn policy_word(spec: &mut ServiceSpec, key: &str, value: &str) -> bool {
     let seconds = || Duration::from_secs(value.parse().unwrap());
     match (key, value) {
         ("deadline", _) => {
-            spec.labels.insert(DEADLINE_LABEL.to_owned(), value.to_owned());
+            spec.labels.insert(UPDATE_DEADLINE.name.to_owned(), value.to_owned());
         }
         ("restart", "none") => restart.condition = RestartCondition::None,
         ("restart", "on-failure") => restart.condition = RestartCondition::OnFailure,

@@ -6,7 +6,6 @@ pub mod recent_calls;
 pub mod tables;
 pub mod volumes;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
@@ -17,6 +16,7 @@ use crate::defaults;
 use crate::document::Document;
 use crate::extensions::Extensions;
 use crate::id::ClusterId;
+use crate::labels::SwarmLabels;
 use crate::node::Node;
 use crate::object_version::Version;
 use crate::secrets::secret_text::SecretText;
@@ -26,7 +26,7 @@ use crate::task::container::LogDriver;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ClusterSpec {
-    pub labels: BTreeMap<String, String>,
+    pub labels: SwarmLabels,
     /// Ended tasks kept per slot; negative: all.
     pub task_history_limit: i64,
     pub heartbeat_period: Duration,
@@ -45,7 +45,7 @@ pub struct ClusterSpec {
 impl Default for ClusterSpec {
     fn default() -> Self {
         Self {
-            labels: BTreeMap::new(),
+            labels: SwarmLabels::default(),
             task_history_limit: defaults::TASK_HISTORY_LIMIT,
             heartbeat_period: defaults::HEARTBEAT_PERIOD,
             node_cert_expiry: defaults::NODE_CERT_EXPIRY,

@@ -12,6 +12,7 @@ use crate::cluster::attached::AttachedContainer;
 use crate::cluster::recent_calls::RecentCalls;
 use crate::cluster::volumes::VolumeRecords;
 use crate::id::{FileObjectId, NetworkId, NodeId, ServiceId, TaskId};
+use crate::labels::SwarmOptions;
 use crate::network::Network;
 use crate::network::encryption::EncryptionScope;
 use crate::network::node_network::NodeNetwork;
@@ -101,6 +102,11 @@ impl Tables {
         task.is_live()
             && task.status.state == TaskState::Running
             && (is_per_node || !self.is_lost(task))
+    }
+
+    /// Returns the options of the swarm, most of which are defaults for its services.
+    pub fn swarm_options(&self) -> SwarmOptions {
+        self.cluster.as_ref().map(|it| it.spec.labels.options().clone()).unwrap_or_default()
     }
 
     pub fn volume_records(&self) -> &VolumeRecords {

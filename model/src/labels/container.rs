@@ -1,26 +1,20 @@
-//! Pure: labels for container options that Docker's services lack: devices, GPUs, privileges, `/dev/shm`.
+//! Pure: values for container options that Docker's services lack: devices, GPUs, `/dev/shm`.
 
-use super::value::{self, BadLabel, Labels};
-use crate::gpu::GPU_DEVICE;
+use super::value::{entries, expect};
 
-pub const DEVICES_LABEL: &str = "swarmnet.devices";
-pub const GPUS_LABEL: &str = "swarmnet.gpus";
-pub const PRIVILEGED_LABEL: &str = "swarmnet.privileged";
-pub const SHM_SIZE_LABEL: &str = "swarmnet.shm-size";
-/// Labels whose change replaces the containers.
-pub(super) const LABELS: [&str; 4] = [DEVICES_LABEL, GPUS_LABEL, PRIVILEGED_LABEL, SHM_SIZE_LABEL];
-
-/// Container options from the labels of a service.
+/// Devices of a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ContainerOptions {
-    pub devices: Vec<Device>,
+pub struct Devices {
+    pub paths: Vec<Device>,
     /// Names of the Container Device Interface, such as `amd.com/gpu=all`.
-    pub cdi_devices: Vec<String>,
-    pub gpus: Option<Gpus>,
+    pub cdi_names: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GpuRequest {
+    pub gpus: Gpus,
     /// Capabilities of NVIDIA's driver, such as `video`.
-    pub gpu_capabilities: Vec<String>,
-    pub privileged: bool,
-    pub shm_bytes: Option<i64>,
+    pub capabilities: Vec<String>,
 }
 
 /// Device of the host, or folder with devices, as in `docker run --device`.
@@ -41,56 +35,32 @@ pub enum Gpus {
     Named(Vec<String>),
 }
 
-impl ContainerOptions {
-    /// # Errors
-    /// `BadLabel` for the first wrong value.
-    pub fn read(labels: &Labels) -> Result<Self, BadLabel> {
-        let paths =
-            "a list of devices below /dev, such as /dev/ttyACM0,/dev/dri:rw,/dev/sdb:/dev/disk:r";
-        let entry = |text: &str| {
-            if is_cdi_name(text) {
-                Some((None, Some(text.to_owned())))
-            } else {
-                Some((Some(device(text)?), None))
-            }
-        };
-        let entries = value::read(labels, DEVICES_LABEL, paths, |text| value::list(text, entry))?;
-        let (devices, cdi_devices): (Vec<_>, Vec<_>) = entries.into_iter().flatten().unzip();
-        let (gpus, capabilities) = value::read(
-            labels,
-            GPUS_LABEL,
-            "all, a number, or device=0,1",
-            gpus_with_capabilities,
-        )?
-        .unzip();
+impl Devices {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let (cdi_names, paths): (_, Vec<_>) =
+            entries(text).map(str::to_owned).partition(|it| is_cdi_name(it));
+        let expected = "not a list of devices below /dev, such as /dev/ttyACM0,/dev/dri:rw,/dev/sdb:/dev/disk:r";
         Ok(Self {
-            devices: devices.into_iter().flatten().collect(),
-            cdi_devices: cdi_devices.into_iter().flatten().collect(),
-            gpus,
-            gpu_capabilities: capabilities.unwrap_or_default(),
-            privileged: value::switch(labels, PRIVILEGED_LABEL)?.unwrap_or_default(),
-            shm_bytes: value::read(labels, SHM_SIZE_LABEL, "a size such as 512m or 1g", bytes)?,
+            paths: expect(paths.iter().map(|it| device(it)).collect(), text, expected)?,
+            cdi_names,
         })
     }
 }
 
-/// Returns the devices that a node must have: paths, CDI names, [`GPU_DEVICE`] and a number of such GPUs.
-pub fn needed_devices(labels: &Labels) -> Vec<String> {
-    let ContainerOptions { devices, cdi_devices, gpus, .. } =
-        ContainerOptions::read(labels).unwrap_or_default();
-    let paths = devices.into_iter().map(|device| device.host_path);
-    let several = if let Some(Gpus::Count(count @ 2..)) = gpus {
-        Some(format!("{count} {GPU_DEVICE}s"))
-    } else {
-        None
-    };
-    paths.chain(cdi_devices).chain(gpus.map(|_| GPU_DEVICE.to_owned())).chain(several).collect()
+impl GpuRequest {
+    /// Reads `GPUS[,capabilities=NAME,…]`.
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        const KNOWN: [&str; 6] = ["compute", "compat32", "graphics", "utility", "video", "display"];
+        let mut parts = text.trim().splitn(2, ",capabilities=");
+        let gpus = parts.next().and_then(gpus);
+        let capabilities = Vec::from_iter(parts.flat_map(entries).map(str::to_owned));
+        let gpus = gpus.filter(|_| capabilities.iter().all(|it| KNOWN.contains(&it.as_str())));
+        Ok(Self { gpus: expect(gpus, text, "not all, a number, or device=0,1")?, capabilities })
+    }
 }
 
-/// True if the labels need `Feature::DeviceRequests`.
-pub fn has_device_requests(labels: &Labels) -> bool {
-    ContainerOptions::read(labels)
-        .is_ok_and(|it| !it.cdi_devices.is_empty() || !it.gpu_capabilities.is_empty())
+pub(super) fn size(text: &str) -> Result<i64, String> {
+    expect(bytes(text.trim()), text, "not a size such as 512m or 1g")
 }
 
 /// True for `VENDOR/CLASS=NAME`.
@@ -100,15 +70,6 @@ pub fn is_cdi_name(text: &str) -> bool {
     };
     let parts = text.split_once('=').and_then(|(kind, name)| Some((kind.split_once('/')?, name)));
     parts.is_some_and(|((vendor, class), name)| [vendor, class, name].iter().all(is_part))
-}
-
-/// Reads `GPUS[,capabilities=NAME,…]`.
-fn gpus_with_capabilities(text: &str) -> Option<(Gpus, Vec<String>)> {
-    const KNOWN: [&str; 6] = ["compute", "compat32", "graphics", "utility", "video", "display"];
-    let Some((which, names)) = text.split_once(",capabilities=") else {
-        return Some((gpus(text)?, Vec::new()));
-    };
-    Some((gpus(which)?, value::list(names, |name| KNOWN.contains(&name).then(|| name.to_owned()))?))
 }
 
 /// Reads `HOST[:CONTAINER][:PERMISSIONS]`. Names below `/dev/disk/by-path` have colons themselves.
@@ -143,7 +104,7 @@ fn gpus(text: &str) -> Option<Gpus> {
         is_id.then(|| id.to_owned())
     };
     match text.strip_prefix("device=") {
-        Some(ids) => value::list(ids, id).map(Gpus::Named),
+        Some(ids) => entries(ids).map(id).collect::<Option<_>>().map(Gpus::Named),
         None if text == "all" => Some(Gpus::All),
         None => text.parse().ok().filter(|count| *count > 0).map(Gpus::Count),
     }

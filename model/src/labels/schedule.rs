@@ -1,4 +1,4 @@
-//! Pure: labels with which a job runs by the clock.
+//! Pure: the schedule of a job that runs by the clock.
 
 use std::time::Duration;
 
@@ -6,13 +6,10 @@ use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::TimeZone;
 
-use super::value::{self, BadLabel, Labels};
+use super::value::expect;
 use crate::clock::Timestamp;
-use crate::moment;
-use crate::service::ServiceSpec;
+use crate::{moment, spelling};
 
-pub const SCHEDULE_LABEL: &str = "swarmnet.schedule";
-pub const TIMEZONE_LABEL: &str = "swarmnet.schedule.timezone";
 /// Longest expression: lists of all minutes and hours fit.
 const EXPRESSION_LENGTH_MAX: usize = 512;
 
@@ -21,34 +18,39 @@ const EVERY: &str = "@every ";
 const ZONE_PREFIXES: [&str; 2] = ["CRON_TZ=", "TZ="];
 
 /// Times at which a job runs.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Schedule {
-    Cron(Box<Cron>, TimeZone),
+    /// Expression, with the time zone in front of it.
+    Cron(Box<Cron>, Option<TimeZone>),
     /// Time from the start of one run to the start of the next.
     Every(Duration),
+    Never,
 }
 
 impl Schedule {
-    /// Returns `None` without the label.
-    ///
-    /// # Errors
-    /// `BadLabel` for the first wrong value.
-    pub fn read(labels: &Labels) -> Result<Option<Self>, BadLabel> {
-        let expected = "a time zone such as Europe/Berlin";
-        let zone = value::read(labels, TIMEZONE_LABEL, expected, |name| TimeZone::get(name).ok())?;
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let rest = ZONE_PREFIXES.iter().find_map(|prefix| text.trim().strip_prefix(prefix));
+        let schedule = match rest.and_then(|it| it.split_once(' ')) {
+            Some((name, expression)) => Self::in_zone(expression.trim(), Some(zone(name)?)),
+            None => Self::in_zone(text.trim(), None),
+        };
         let expected =
-            "a cron expression such as 0 3 * * * (minute, hour, day, month, weekday) or @daily";
-        value::read(labels, SCHEDULE_LABEL, expected, |text| {
-            let Some(rest) = ZONE_PREFIXES.iter().find_map(|prefix| text.strip_prefix(prefix))
-            else {
-                return Self::parse(text, zone.unwrap_or(TimeZone::UTC));
-            };
-            let (name, expression) = rest.split_once(' ')?;
-            Self::parse(expression.trim(), TimeZone::get(name).ok()?)
-        })
+            "not a cron expression such as 0 3 * * * (minute, hour, day, month, weekday) or @daily";
+        expect(schedule, text, expected)
     }
 
-    fn parse(text: &str, zone: TimeZone) -> Option<Self> {
+    pub(super) fn respell(text: &str) -> String {
+        let text = spelling::bare(text);
+        text.strip_prefix(EVERY)
+            .map_or(text.into(), |it| EVERY.to_owned() + &spelling::duration(it))
+    }
+
+    /// True if the schedule begins with `@every` or a time zone.
+    pub(super) fn has_prefix(&self) -> bool {
+        !matches!(self, Self::Cron(_, None))
+    }
+
+    fn in_zone(text: &str, zone: Option<TimeZone>) -> Option<Self> {
         if let Some(period) = text.strip_prefix(EVERY) {
             return moment::duration(period.trim()).filter(|it| it.as_secs() > 0).map(Self::Every);
         }
@@ -60,43 +62,23 @@ impl Schedule {
     }
 
     /// Returns the first time after `last`; `None` for a date that does not exist.
-    pub fn next_after(&self, last: Timestamp) -> Option<Timestamp> {
+    pub(super) fn next_after(&self, last: Timestamp, zone: Option<&TimeZone>) -> Option<Timestamp> {
         let last = jiff::Timestamp::from_second(last.0.div_euclid(1_000_000_000)).ok()?;
         let next = match self {
-            Self::Cron(cron, zone) => cron
-                .find_next_occurrence(&last.to_zoned_datetime(zone.clone()), false)
-                .ok()?
-                .timestamp(),
+            Self::Cron(cron, own) => {
+                let last = last
+                    .to_zoned_datetime(own.as_ref().or(zone).map_or(TimeZone::UTC, Clone::clone));
+                cron.find_next_occurrence(&last, false).ok()?.timestamp()
+            }
+            Self::Never => return None,
             Self::Every(period) => last.checked_add(*period).ok()?,
         };
         i64::try_from(next.as_nanosecond()).ok().map(Timestamp)
     }
 }
 
-/// True if the schedule begins with `@every` or a time zone.
-pub fn has_prefix(labels: &Labels) -> bool {
-    let text = labels.get(SCHEDULE_LABEL).map_or("", |text| text.trim());
-    ZONE_PREFIXES.iter().chain([&EVERY]).any(|prefix| text.starts_with(prefix))
-}
-
-/// True for a job that runs by the clock, and not at each update.
-pub fn is_scheduled(spec: &ServiceSpec) -> bool {
-    spec.mode.is_job() && spec.labels.contains_key(SCHEDULE_LABEL)
-}
-
-/// True if both have the same expression and time zone.
-pub fn is_same(a: &Labels, b: &Labels) -> bool {
-    [SCHEDULE_LABEL, TIMEZONE_LABEL].iter().all(|label| a.get(*label) == b.get(*label))
-}
-
-pub(super) fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
-    let Some(schedule) = Schedule::read(&spec.labels)? else { return Ok(()) };
-    if !spec.mode.is_job() {
-        let reason = "only for the modes replicated-job and global-job";
-        return Err(BadLabel::new(SCHEDULE_LABEL, reason));
-    }
-    let never = || BadLabel::new(SCHEDULE_LABEL, "this date does not exist");
-    schedule.next_after(Timestamp::UNSET).map(drop).ok_or_else(never)
+pub(super) fn zone(name: &str) -> Result<TimeZone, String> {
+    expect(TimeZone::get(name.trim()).ok(), name, "not a time zone such as Europe/Berlin")
 }
 
 #[cfg(test)]
@@ -105,11 +87,10 @@ mod tests {
 
     /// Returns the next three runs in Berlin, as month, day and time in UTC.
     fn runs(expression: &str, after: &str) -> Vec<String> {
-        let labels = [(SCHEDULE_LABEL, expression), (TIMEZONE_LABEL, "Europe/Berlin")];
-        let labels = labels.map(|(label, text)| (label.to_owned(), text.to_owned())).into();
-        let schedule = Schedule::read(&labels).unwrap().unwrap();
-        let times =
-            std::iter::successors(Timestamp::from_rfc3339(after), |at| schedule.next_after(*at));
+        let (schedule, zone) = (Schedule::parse(expression).unwrap(), zone("Europe/Berlin").ok());
+        let times = std::iter::successors(Timestamp::from_rfc3339(after), |at| {
+            schedule.next_after(*at, zone.as_ref())
+        });
         times.skip(1).take(3).map(|time| time.to_string()[5..19].to_owned()).collect()
     }
 
@@ -129,10 +110,7 @@ mod tests {
             "01-01T18:00:00"
         );
         for wrong in ["@every 0s", "@every day", "CRON_TZ=Nowhere @daily", "TZ=UTC"] {
-            assert!(
-                Schedule::read(&[(SCHEDULE_LABEL.into(), wrong.into())].into()).is_err(),
-                "{wrong}"
-            );
+            assert!(Schedule::parse(wrong).is_err(), "{wrong}");
         }
     }
 

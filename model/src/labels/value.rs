@@ -1,52 +1,131 @@
-//! Pure: values of labels, and the error for a wrong value.
+//! Pure: parsers for the values of labels. The error of each says what a right value is.
 
-use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 
-/// Labels of a service, a task or the swarm.
-pub type Labels = BTreeMap<String, String>;
+use ipnetwork::{IpNetwork, Ipv4Network};
 
-/// Error for a label that cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("label {label}: {reason}")]
-pub struct BadLabel {
-    label: String,
-    reason: String,
+use crate::constraint::Constraint;
+use crate::defaults::ORPHAN_AFTER;
+use crate::limits::PREFIXES_PER_RULE_MAX;
+use crate::locality::Locality;
+use crate::name::check_dns_name;
+use crate::{moment, spelling};
+
+/// Prefix that contains no client and no address of a node.
+pub(crate) const NOBODY: IpNetwork =
+    IpNetwork::V4(Ipv4Network::new_checked(Ipv4Addr::UNSPECIFIED, 32).unwrap());
+/// Most services that one waits for: each is looked up whenever the scheduler plans for a waiting task.
+const AWAITED_MAX: usize = 64;
+
+/// Address of a service on one network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FixedAddress {
+    Given(Ipv4Addr),
+    /// Each slot keeps the address of its first task.
+    Keep,
 }
 
-impl BadLabel {
-    pub fn new(label: &str, reason: impl Into<String>) -> Self {
-        Self { label: label.to_owned(), reason: reason.into() }
+/// Returns the value that was read from a text, or else the error.
+pub(super) fn expect<T>(value: Option<T>, text: &str, expected: &str) -> Result<T, String> {
+    value.ok_or_else(|| format!("{text:?} is {expected}"))
+}
+
+/// Returns the entries of a list. An empty text has an empty entry, which no parser takes: it may be a
+/// variable that is not set.
+pub(super) fn entries(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim)
+}
+
+pub(super) fn one_of<T: Copy, const N: usize>(
+    text: &str,
+    words: [(&str, T); N],
+) -> Result<T, String> {
+    let value = words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);
+    expect(value, text, &format!("not {}", words.map(|(word, _)| word).join(" or ")))
+}
+
+pub(super) fn switch(text: &str) -> Result<bool, String> {
+    one_of(&text.trim().to_ascii_lowercase(), [("true", true), ("false", false)])
+}
+
+pub(super) fn timeout(text: &str) -> Result<Duration, String> {
+    expect(moment::duration(text.trim()), text, "not a duration such as 90s or 10m")
+}
+
+pub(super) fn failover_time(text: &str) -> Result<Duration, String> {
+    let time = moment::duration(text.trim()).filter(|it| *it <= ORPHAN_AFTER);
+    expect(time, text, "not a duration of up to 24h, such as 2s or 5m")
+}
+
+/// Reads a duration, or `0` for no limit.
+pub(super) fn deadline(text: &str) -> Result<Duration, String> {
+    let time = moment::duration(text).or((text == "0").then_some(Duration::ZERO));
+    expect(time, text, "neither 0 nor a duration such as 90s or 2m")
+}
+
+pub(super) fn services(text: &str) -> Result<Vec<String>, String> {
+    let names = Vec::from_iter(entries(text).map(str::to_owned));
+    let is_valid = names.len() <= AWAITED_MAX && names.iter().all(|it| check_dns_name(it).is_ok());
+    expect(is_valid.then_some(names), text, "not a list of up to 64 services, such as db,queue")
+}
+
+pub(super) fn constraints(text: &str) -> Result<Vec<Constraint>, String> {
+    let all = entries(text).map(|it| Constraint::parse(it).ok().filter(Constraint::is_known));
+    let expected = "not a list of constraints, such as node.labels.edge==true,node.role==worker";
+    expect(all.collect(), text, expected)
+}
+
+pub(super) fn locality(text: &str) -> Result<Locality, String> {
+    expect(Locality::parse(text), text, "not local, or a node label such as node.labels.zone")
+}
+
+/// Returns the usual spelling of a locality; the name of a node label keeps its case.
+pub(super) fn respell_locality(text: &str) -> String {
+    if text.contains('.') { spelling::bare(text).to_owned() } else { spelling::keyword(text) }
+}
+
+pub(super) fn fixed_address(text: &str) -> Result<FixedAddress, String> {
+    let kept = (text.trim() == "keep").then_some(FixedAddress::Keep);
+    let given = text.trim().parse().ok().map(FixedAddress::Given);
+    expect(given.or(kept), text, "not an IPv4 address such as 10.0.5.9, or keep")
+}
+
+/// Reads floating addresses. Link-local addresses and 240.0.0.0/4 have uses in the data plane.
+pub(super) fn floating_addresses(text: &str) -> Result<BTreeSet<IpAddr>, String> {
+    let is_unicast = |address: &IpAddr| match address {
+        IpAddr::V4(it) => {
+            (1..224).contains(&it.octets()[0]) && !it.is_loopback() && !it.is_link_local()
+        }
+        IpAddr::V6(it) => (1..0xfe80).contains(&it.segments()[0]),
+    };
+    let expected = "no unicast address, such as 192.0.2.7 or 2001:db8::7";
+    entries(text).map(|it| expect(it.parse().ok().filter(is_unicast), it, expected)).collect()
+}
+
+/// Returns `10.0.0.5` for keepalived's `10.0.0.5/24`. A whole subnet, such as `10.0.0.64/28`, stays.
+pub(super) fn without_prefix_lengths(text: &str) -> String {
+    let is_host = |it: &IpNetwork| it.ip() != it.network() || it.ip() == it.broadcast();
+    let host =
+        |it: &str| it.parse().ok().filter(is_host).map_or(it.into(), |it| it.ip().to_string());
+    Vec::from_iter(entries(&spelling::list(text)).map(host)).join(",")
+}
+
+/// Reads a list of addresses and prefixes.
+///
+/// # Errors
+/// A text with the wrong entry, or with the limit.
+pub fn prefixes(text: &str) -> Result<Vec<IpNetwork>, String> {
+    if entries(text).count() > PREFIXES_PER_RULE_MAX {
+        return Err(format!("at most {PREFIXES_PER_RULE_MAX} addresses and prefixes"));
     }
+    entries(text).map(prefix).collect()
 }
 
-/// Returns the labels whose names begin with `prefix`.
-pub(super) fn with_prefix<'l>(
-    labels: &'l Labels,
-    prefix: &'static str,
-) -> impl Iterator<Item = (&'l String, &'l String)> {
-    let from = labels.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-    from.take_while(move |(label, _)| label.starts_with(prefix))
-}
-
-/// Reads a label with `parse`; `None` without the label. `expected` describes a right value.
-pub(super) fn read<'l, T>(
-    labels: &'l Labels,
-    label: &str,
-    expected: &str,
-    parse: impl FnOnce(&'l str) -> Option<T>,
-) -> Result<Option<T>, BadLabel> {
-    let Some(text) = labels.get(label) else { return Ok(None) };
-    let wrong = || BadLabel::new(label, format!("{text:?} is not {expected}"));
-    parse(text.trim()).map(Some).ok_or_else(wrong)
-}
-
-/// Reads a label that is `true` or `false`.
-pub(super) fn switch(labels: &Labels, label: &str) -> Result<Option<bool>, BadLabel> {
-    read(labels, label, "true or false", |text| text.to_ascii_lowercase().parse().ok())
-}
-
-/// Reads a list with commas between the entries; `None` if `parse` refuses an entry.
-pub(super) fn list<'t, T>(text: &'t str, parse: impl Fn(&'t str) -> Option<T>) -> Option<Vec<T>> {
-    text.split(',').map(str::trim).map(parse).collect()
+/// Reads an address or a prefix; `10.1.2.3/8` means `10.0.0.0/8`.
+pub(super) fn prefix(text: &str) -> Result<IpNetwork, String> {
+    let prefix = text.parse().and_then(|it: IpNetwork| IpNetwork::new(it.network(), it.prefix()));
+    let expected = "no address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32";
+    expect(prefix.ok(), text, expected)
 }

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::Timestamp;
 use crate::document::Document;
 use crate::id::NetworkId;
+use crate::labels::NetworkLabels;
 use crate::network::dual_stack::{DualStack, Ipv6Spec};
 use crate::network::encryption::{ENCRYPTED_OPTION, WIREGUARD_OVERHEAD};
 use crate::network::vni::Vni;
@@ -47,7 +48,7 @@ pub fn encrypted_mtu(clear_mtu: u32) -> u32 {
 #[serde(default)]
 pub struct NetworkSpec {
     pub name: String,
-    pub labels: BTreeMap<String, String>,
+    pub labels: NetworkLabels,
     pub internal: bool,
     pub attachable: bool,
     pub ingress: bool,

@@ -2,7 +2,6 @@
 //!
 //! Managers only check the labels and pass them on. Each node makes the rules for its own endpoints.
 
-pub mod entry;
 pub mod labels;
 pub mod rules;
 pub mod suggest;

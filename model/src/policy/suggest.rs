@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::entry::{Ports, SERVICE, is_public};
-use super::labels::{ALLOW, EGRESS, MODE, can_limit_egress, restricts};
+use super::labels::can_limit_egress;
 use crate::cluster::tables::Tables;
 use crate::diagnostics::flows::{FlowId, Flows, Verdict};
+use crate::labels::policy::{Ports, SERVICE, is_public};
+use crate::labels::{ALLOW, EGRESS, MODE};
 use crate::name::short_list;
 use crate::service::{ServiceSpec, stack_of};
 
@@ -48,9 +49,9 @@ impl<'a> Stack<'a> {
         for id in flows.flows.iter().map(|flow| &flow.id).filter(|id| id.verdict != Verdict::Denied)
         {
             let (label, peer) = match id.callee.parse() {
-                Ok(address) => ((id.caller.as_str(), EGRESS), self.destination(address)),
+                Ok(address) => ((id.caller.as_str(), EGRESS.name), self.destination(address)),
                 Err(_) if id.caller == id.callee || id.caller.starts_with('#') => continue,
-                Err(_) => ((id.callee.as_str(), ALLOW), self.caller(&id.caller)),
+                Err(_) => ((id.callee.as_str(), ALLOW.name), self.caller(&id.caller)),
             };
             observed.entry(label).or_default().entry(peer).or_default().insert(id.port_text());
         }
@@ -60,12 +61,14 @@ impl<'a> Stack<'a> {
                 "  {}:\n    deploy:\n      labels:",
                 self.short(name).unwrap_or(name)
             ));
-            for label in [ALLOW].into_iter().chain(can_limit_egress(spec).then_some(EGRESS)) {
+            for label in
+                [ALLOW.name].into_iter().chain(can_limit_egress(spec).then_some(EGRESS.name))
+            {
                 let list = observed.get(&(name, label)).map_or_else(|| "none".to_owned(), list);
                 lines.push(format!("        {label}: {list:?}"));
             }
             // A suggestion must not switch off a policy that is in force.
-            if !restricts(&spec.labels)
+            if !spec.options().restricts()
                 && !spec.task.networks.iter().any(|it| self.tables.is_isolated(&it.network_id))
             {
                 lines.push(format!("        {MODE}: audit"));

@@ -1,13 +1,14 @@
 //! Tests of policy labels and their rules.
 
-use super::entry::Peer;
-use super::labels::{ALLOW, EGRESS, PREFIX, check_network, entries};
 use super::rules::ingress;
-use crate::labels::Labels;
+use crate::labels::policy::Peer;
+use crate::labels::{ALLOW, EGRESS, Labels, NetworkLabels, POLICY_PREFIX, ServiceLabels};
 use crate::service::STACK_LABEL;
 
 fn labels(text: &str) -> Labels {
-    let full = |key| if key == "stack" { STACK_LABEL.to_owned() } else { format!("{PREFIX}{key}") };
+    let full = |key| {
+        if key == "stack" { STACK_LABEL.to_owned() } else { format!("{POLICY_PREFIX}.{key}") }
+    };
     text.split(' ')
         .filter_map(|it| it.split_once('='))
         .map(|(key, value)| (full(key), value.to_owned()))
@@ -18,25 +19,26 @@ fn labels(text: &str) -> Labels {
 fn entries_are_read_or_refused_by_name() {
     for (label, right, wrong) in [
         (
-            ALLOW,
-            "none a,b:80 stack/a:53/udp container/a.b:icmp a:1-1024/sctp",
-            " a, none,a a:0 a:65536 a:2-1 a:80/icmp a:1-1025 node/a stack/ * 10.0.0.1 10.0.0.0/8",
+            ALLOW.name,
+            "none a, a,b:80 stack/a:53/udp container/a.b:icmp a:1-1024/sctp",
+            " , none,a a:0 a:65536 a:2-1 a:80/icmp a:1-1025 node/a stack/ * 10.0.0.1 10.0.0.0/8",
         ),
         (
-            EGRESS,
+            EGRESS.name,
             "none internet:443 10.1.0.0/16:443 10.1.1.1:53/udp fd00::1 [fd00::1]:80 fd00::/8:80",
             " example.org 10.1/16 10.0.0.0/33 internet: none:80 [::1",
         ),
     ] {
-        let read =
-            |value: &str| entries(&[(label.to_owned(), value.to_owned())].into(), label).map(drop);
+        let read = |value: &str| {
+            ServiceLabels::from(Labels::from([(label.to_owned(), value.to_owned())])).check(label)
+        };
         right.split(' ').for_each(|value| assert_eq!(read(value), Ok(())));
         wrong
             .split(' ')
             .for_each(|value| assert!(read(value).expect_err(value).to_string().contains(label)));
     }
     for wrong in ["isolate=stack", "isolated=stacks", "allow=a", "mode=", "trusted=a:b"] {
-        assert!(check_network(&labels(wrong)).is_err(), "{wrong}");
+        assert!(NetworkLabels::from(labels(wrong)).check("").is_err(), "{wrong}");
     }
 }
 
@@ -52,11 +54,11 @@ fn rules_follow_from_service_and_network() {
         ("stack=shop allow=service/api,new", "", "db api shop_new new container/new"),
         ("allow=none", "mode=audit", "audit db"),
         ("allow=none mode=enforce", "mode=audit", "db"),
-        ("allow=api,, mode=Audit", "", "db"),
+        ("allow=api,a:b mode=watch", "mode=audit", "db"),
         ("stack=shop", "isolate=stack", "db"),
     ] {
         let [of_service, of_network] = [service, network].map(labels);
-        let policy = ingress("db", &of_service, &of_network, &|name| {
+        let policy = ingress("db", &of_service.into(), &of_network.into(), &|name| {
             ["shop_api", "api", "proxy"].contains(&name)
         });
         let text = policy.map_or("open".to_owned(), |policy| {

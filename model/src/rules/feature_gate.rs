@@ -32,6 +32,21 @@ impl Tables {
         self.nodes.values().all(|node| node.manager.is_none() || node.supports(feature))
     }
 
+    /// Checks the features that labels need. An older manager that comes to lead would ignore a label, close
+    /// the ports for an unknown rule, and open them for a rule with IPv6 prefixes.
+    ///
+    /// # Errors
+    /// As [`Self::require`], with the label.
+    pub fn require_for_labels(&self, features: &[(String, Feature)]) -> Result<(), CallError> {
+        features.iter().try_for_each(|(label, feature)| {
+            let named = |it: CallError| CallError {
+                message: format!("label {label}: {}", it.message),
+                ..it
+            };
+            self.require(*feature).map_err(named)
+        })
+    }
+
     /// Checks that all nodes in the scope of a feature have the feature.
     ///
     /// # Errors

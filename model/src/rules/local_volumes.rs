@@ -6,7 +6,6 @@
 use crate::cluster::tables::Tables;
 use crate::cluster::volumes::{MovePhase, VolumeMove};
 use crate::id::NodeId;
-use crate::labels::{self, STICKY_VOLUMES_LABEL};
 use crate::node::Node;
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::task::Task;
@@ -106,7 +105,7 @@ pub fn is_sole_writer(mount: &Mount, mode: ServiceMode) -> bool {
 
 /// Returns the affinity of one of the [`mounts`]. Without a label, only a sole writer waits.
 pub fn affinity(mount: &Mount, spec: &ServiceSpec, tables: &Tables) -> Affinity {
-    match labels::switch(STICKY_VOLUMES_LABEL, &spec.labels, tables) {
+    match spec.options().sticky_volumes.or(tables.swarm_options().sticky_volumes) {
         _ if spec.mode.is_per_node() => Affinity::None,
         Some(false) => Affinity::None,
         Some(true) => Affinity::Required,

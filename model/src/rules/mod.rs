@@ -1,9 +1,11 @@
 //! Pure: rules that judge a service or a task by the state of the cluster.
 
 pub mod databases;
+pub mod failover;
 mod feature_gate;
-pub mod known_labels;
+pub mod fixed_address;
 pub mod local_volumes;
+pub mod service_labels;
 pub mod service_volumes;
 pub mod up_to_date;
 pub mod update_rules;

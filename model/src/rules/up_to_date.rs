@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 
 use crate::cluster::tables::Tables;
-use crate::labels::{self, schedule};
 use crate::network::endpoint::EndpointSpec;
+use crate::rules::service_labels;
 use crate::service::Service;
 use crate::task::container::ContainerSpec;
 use crate::task::{Task, TaskSpec};
@@ -19,14 +19,14 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
         return false;
     }
     // An update of a scheduled job holds from the next task on, and repeats no work.
-    if schedule::is_scheduled(&service.spec) {
+    if service.spec.is_scheduled() {
         return true;
     }
     let wanted = &service.spec.task;
     if task.revisions != service.revisions.current
         || !is_same_endpoint(&task.endpoint_spec, &service.spec.endpoint)
         || !is_same_but_placement(&task.spec, wanted)
-        || !labels::is_same_container(task, &service.spec.labels)
+        || !service_labels::is_same_container(task, &service.spec.labels)
     {
         return false;
     }

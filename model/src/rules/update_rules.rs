@@ -1,23 +1,17 @@
 //! Pure: rules for updates beyond the config: when start-first is not possible, and how long a task
 //! may take until the task runs.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use crate::cluster::tables::Tables;
 use crate::defaults::UPDATE_DEADLINE;
-use crate::labels::address;
-use crate::moment;
 use crate::node::{Availability, Node, NodeState};
 use crate::rules::databases::data_folder;
+use crate::rules::fixed_address;
 use crate::rules::local_volumes::{Affinity, service_affinity};
 use crate::service::{ServiceMode, ServiceSpec};
 use crate::{Protocol, UpdateConfig, UpdateOrder};
-
-/// Label of a service, or of the swarm for all services: the time in which each task of an update
-/// must run (`2m`); `0` waits for ever.
-pub const DEADLINE_LABEL: &str = "swarmnet.update.deadline";
 
 /// Reason why an update stops old tasks first although the service wants new tasks started first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +61,7 @@ pub fn stops_first(
     if let Some(port) = spec.endpoint.host_ports().next() {
         return Some(StopsFirst::HostPort { port: port.published_port, protocol: port.protocol });
     }
-    if address::of_container(spec).or(address::keeping(&spec.labels).next()).is_some() {
+    if fixed_address::of_container(spec).or(fixed_address::keeping(&spec.labels).next()).is_some() {
         return Some(StopsFirst::FixedAddress);
     }
     let database =
@@ -98,60 +92,16 @@ fn nodes(spec: &ServiceSpec, tables: &Tables) -> u64 {
     u64::try_from(tables.nodes.values().filter(takes).count()).unwrap_or(u64::MAX)
 }
 
-/// Error for a deadline label that cannot be read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("label {DEADLINE_LABEL}: {text:?} is neither 0 nor a duration such as 90s or 2m")]
-pub struct BadDeadline {
-    text: String,
-}
-
-/// Reads the deadline label: `None` without the label, zero for "never".
-///
-/// # Errors
-/// `BadDeadline`.
-pub fn deadline_in(labels: &BTreeMap<String, String>) -> Result<Option<Duration>, BadDeadline> {
-    match labels.get(DEADLINE_LABEL).map(String::as_str) {
-        None => Ok(None),
-        Some("0") => Ok(Some(Duration::ZERO)),
-        Some(text) => {
-            moment::duration(text).map(Some).ok_or_else(|| BadDeadline { text: text.to_owned() })
-        }
-    }
-}
-
 /// Returns the time in which a task of the service's update must run; `None`: no limit.
 ///
 /// The start period of the container's health check is added, unless the service itself has a
 /// deadline.
 pub fn deadline(spec: &ServiceSpec, tables: &Tables) -> Option<Duration> {
-    // Labels were checked when they were accepted; invalid labels from older versions count as
-    // absent.
-    let of = |labels| deadline_in(labels).ok().flatten();
-    if let Some(own) = of(&spec.labels) {
+    if let Some(own) = spec.options().update_deadline {
         return (!own.is_zero()).then_some(own);
     }
-    let of_swarm = tables.cluster.as_ref().and_then(|cluster| of(&cluster.spec.labels));
-    let general = of_swarm.unwrap_or(UPDATE_DEADLINE);
+    let general = tables.swarm_options().update_deadline.unwrap_or(UPDATE_DEADLINE);
     let health = spec.task.container.healthcheck.as_ref();
     let start_period = health.and_then(|check| check.start_period).unwrap_or_default();
     (!general.is_zero()).then(|| general.saturating_add(start_period))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_deadline_is_a_duration_or_zero() {
-        let read = |text: &str| {
-            deadline_in(&BTreeMap::from([(DEADLINE_LABEL.to_owned(), text.to_owned())]))
-        };
-        assert_eq!(read("2m"), Ok(Some(Duration::from_secs(120))));
-        assert_eq!(read("0"), Ok(Some(Duration::ZERO)));
-        assert_eq!(deadline_in(&BTreeMap::new()), Ok(None));
-        assert_eq!(
-            read("soon").unwrap_err().to_string(),
-            "label swarmnet.update.deadline: \"soon\" is neither 0 nor a duration such as 90s or 2m"
-        );
-    }
 }

@@ -2,14 +2,14 @@
 //! `swarmnet status`: the docker CLI drops the warnings of `network create` and of a first `stack deploy`.
 
 use crate::cluster::tables::Tables;
-use crate::labels::schedule::is_scheduled;
+use crate::labels::{ADDRESS, PREFIX, PUBLISH_PREFIX, ServiceOptions, with_prefix};
 use crate::network::Network;
 use crate::network::endpoint::PublishMode;
 use crate::network::predefined::PredefinedNetwork;
 use crate::rules::local_volumes::{is_sole_writer, mounts};
+use crate::rules::update_rules;
 use crate::service::update::UpdateOrder;
 use crate::service::{ServiceMode, ServiceSpec};
-use crate::{labels, network::publish, rules::known_labels, rules::update_rules};
 
 pub fn of_service(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
     [order(spec, tables), second_writer(spec, tables), ports(spec), idle_schedule(spec)]
@@ -50,7 +50,7 @@ fn second_writer(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
 /// Warns of a schedule without replicas, as files for swarm-cronjob have it.
 fn idle_schedule(spec: &ServiceSpec) -> Option<String> {
     let is_idle = matches!(spec.mode, ServiceMode::ReplicatedJob { total_completions: 0, .. });
-    (is_idle && is_scheduled(spec))
+    (is_idle && spec.is_scheduled())
         .then(|| "with 0 replicas the scheduled job never runs: give it `replicas: 1`".to_owned())
 }
 
@@ -63,10 +63,13 @@ fn ports(spec: &ServiceSpec) -> Option<String> {
 
 /// Warns of labels without effect: with a typing error, or on the container instead of the service.
 fn idle_labels(spec: &ServiceSpec) -> impl Iterator<Item = String> {
-    let is_known =
-        |label: &&str| known_labels::is_of_service(label) || label.starts_with(publish::PREFIX);
-    let unknown = labels::names(&spec.labels).filter(move |label| !is_known(label));
-    let misplaced = labels::names(&spec.task.container.labels).filter(is_known);
+    let is_known = |label: &&str| {
+        ServiceOptions::LABELS.contains(label)
+            || [ADDRESS.name, PUBLISH_PREFIX].iter().any(|it| label.starts_with(it))
+    };
+    let names = |labels| with_prefix(labels, PREFIX).map(|(name, _)| name.as_str());
+    let misplaced = names(&spec.task.container.labels).filter(is_known);
+    let unknown = names(&spec.labels).filter(move |label| !is_known(label));
     let place = "use --label, or `deploy: labels:` in a stack";
     let unknown = unknown.map(|label| format!("label {label} is unknown and has no effect"));
     unknown

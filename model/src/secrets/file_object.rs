@@ -10,11 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
 use crate::id::FileObjectId;
+use crate::labels::FileLabels;
 use crate::object_version::Version;
 use crate::secrets::secret_bytes::SecretBytes;
-
-/// Label that forbids changes of an object's data.
-pub const IMMUTABLE_LABEL: &str = "swarmnet.immutable";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum FileObjectKind {
@@ -60,7 +58,7 @@ pub struct FileObject {
     pub updated_at: Timestamp,
     pub kind: FileObjectKind,
     pub name: String,
-    pub labels: BTreeMap<String, String>,
+    pub labels: FileLabels,
     /// Revisions by number, from 1: the newest, and older revisions that a service or a task may
     /// still use.
     pub revisions: BTreeMap<u64, FileData>,
@@ -75,7 +73,7 @@ impl FileObject {
 
     /// True if the data of the object may not change.
     pub fn is_immutable(&self) -> bool {
-        self.labels.get(IMMUTABLE_LABEL).is_some_and(|value| value == "true")
+        self.labels.options().immutable == Some(true)
     }
 }
 

@@ -98,7 +98,6 @@ impl Serialize for FileObjects {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
 
     use super::*;
     use crate::clock::Timestamp;
@@ -115,7 +114,7 @@ mod tests {
             updated_at: Timestamp::default(),
             kind: FileObjectKind::Config,
             name: name.to_owned(),
-            labels: BTreeMap::new(),
+            labels: Default::default(),
             revisions: [(1, data)].into(),
         })
     }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock::Timestamp;
 use crate::document::Document;
 use crate::id::{NodeId, ServiceId};
+use crate::labels::{ServiceLabels, ServiceOptions};
 use crate::network::endpoint::{EndpointSpec, ServiceEndpoint};
 use crate::object_version::Version;
 use crate::secrets::file_object::FileRevisions;
@@ -22,7 +23,7 @@ use crate::task::{Task, TaskSpec};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceSpec {
     pub name: String,
-    pub labels: BTreeMap<String, String>,
+    pub labels: ServiceLabels,
     pub task: TaskSpec,
     pub mode: ServiceMode,
     pub update: Option<UpdateConfig>,
@@ -30,6 +31,23 @@ pub struct ServiceSpec {
     pub endpoint: EndpointSpec,
     /// The whole spec as the user wrote it.
     pub document: Document,
+}
+
+impl ServiceSpec {
+    pub fn options(&self) -> &ServiceOptions {
+        self.labels.options()
+    }
+
+    /// True for a job that runs by the clock, and not at each update.
+    pub fn is_scheduled(&self) -> bool {
+        self.mode.is_job() && self.options().schedule.is_some()
+    }
+
+    /// Finds a service by its name in a label: first in the same stack, then by its whole name.
+    pub fn find<T>(&self, name: &str, by_name: impl Fn(&str) -> Option<T>) -> Option<T> {
+        let in_stack = stack_of(&self.labels).and_then(|stack| by_name(&format!("{stack}_{name}")));
+        in_stack.or_else(|| by_name(name))
+    }
 }
 
 /// Label with the stack of a service or network.

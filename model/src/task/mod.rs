@@ -16,6 +16,7 @@ use crate::defaults::STOP_GRACE_PERIOD;
 use crate::document::Document;
 use crate::extensions::Extensions;
 use crate::id::{NetworkId, NodeId, ServiceId, TaskId};
+use crate::labels::ServiceLabels;
 use crate::network::endpoint::{Attachment, EndpointSpec, PublishMode, PublishedPort};
 use crate::network::node_network::NodeNetworkAttachment;
 use crate::network::predefined::PredefinedNetwork;
@@ -74,7 +75,7 @@ pub struct Task {
     pub service_id: ServiceId,
     /// Name and labels of the service when the task was created.
     pub service_name: String,
-    pub service_labels: BTreeMap<String, String>,
+    pub service_labels: ServiceLabels,
     /// Number of the slot: from 1 for replicated services, from 0 for replicated jobs; 0 for
     /// services with a slot per node.
     pub slot: u64,

@@ -19,6 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::clock::Timestamp;
 use crate::defaults::DATA_PATH_PORT;
 use crate::id::{ClusterId, NetworkId, NodeId, ServiceId, TaskId};
+use crate::labels::{NetworkLabels, ServiceLabels};
 use crate::locality::Locality;
 use crate::network::Subnet;
 use crate::network::encryption::{EncryptionScope, TunnelKey};
@@ -151,7 +152,7 @@ pub struct NetworkShown {
     /// As [`crate::Network::pending_delete`]: another network may already have the name.
     pub removed: bool,
     pub created_at: Timestamp,
-    pub labels: BTreeMap<String, String>,
+    pub labels: NetworkLabels,
     pub options: BTreeMap<String, String>,
     /// As [`crate::IpamConfig::auxiliary`].
     pub auxiliary: BTreeMap<String, Ipv4Addr>,
@@ -260,7 +261,7 @@ pub struct AssignedTask {
     pub newest_registry_auth: Option<SecretText>,
     /// Present policy labels and stack label of the service. They come with the task, so no node starts it without them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub policy: BTreeMap<String, String>,
+    pub policy: ServiceLabels,
 }
 
 /// New view, or the difference to the previous view.

@@ -4,13 +4,14 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use swarmnet_model::spelling::bare;
 
 use crate::options;
 
 /// Parses a path like the daemon's options, because both use the same environment variables;
 /// relative paths are allowed, too.
 pub(crate) fn path(text: &str) -> Result<PathBuf, Infallible> {
-    Ok(options::path(options::bare(text)).unwrap_or_else(|| text.into()))
+    Ok(options::path(bare(text)).unwrap_or_else(|| text.into()))
 }
 
 /// Arguments of commands that call the daemon.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use swarmnet_model::moment;
+use swarmnet_model::spelling;
 
 use super::common::{DaemonQuery, DaemonSocket};
 
@@ -70,5 +70,5 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {
-    moment::duration(text).ok_or("write a duration, such as 90s, 10m or 24h")
+    spelling::read_duration(text).ok_or("write a duration, such as 90s, 10m or 24h")
 }

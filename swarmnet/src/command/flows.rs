@@ -8,8 +8,8 @@ use std::time::Duration;
 use ipnetwork::IpNetwork;
 use swarmnet_agent::debug::table;
 use swarmnet_model::diagnostics::flows::{Flow, FlowId, Flows, Verdict};
+use swarmnet_model::labels::policy::STACK;
 use swarmnet_model::name::short_list;
-use swarmnet_model::policy::entry::STACK;
 
 use super::api::ask;
 use super::output::stdout;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use swarmnet_model::policy::labels::PREFIX;
+use swarmnet_model::labels::POLICY_PREFIX;
 
 use super::api::ask_json;
 use super::output::stdout;
@@ -30,8 +30,9 @@ fn change<'a>(
     network: &str,
     labels: impl Iterator<Item = (&'a String, Option<&'a String>)>,
 ) -> anyhow::Result<()> {
+    let prefix = format!("{POLICY_PREFIX}.");
     let labels: BTreeMap<_, _> = labels
-        .map(|(label, value)| (format!("{PREFIX}{}", label.trim_start_matches(PREFIX)), value))
+        .map(|(label, value)| (format!("{prefix}{}", label.trim_start_matches(&prefix)), value))
         .collect();
     ask_json(
         &daemon.socket,

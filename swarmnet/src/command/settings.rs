@@ -6,24 +6,21 @@ use anyhow::Context;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 use swarmnet_agent::debug::table;
-use swarmnet_model::labels::failover::FAILOVER_LABEL;
-use swarmnet_model::labels::{REBALANCE_LABEL, SHARE_LOGINS_LABEL, STICKY_VOLUMES_LABEL};
-use swarmnet_model::rules::update_rules::DEADLINE_LABEL;
+use swarmnet_model::labels;
 
 use super::api::{ask, ask_json};
 use crate::cli::{DaemonSocket, NamedSetting, SettingsAction, SettingsArgs};
 use crate::command::output::stdout;
 
-const LABEL_PREFIX: &str = "swarmnet.";
 const LOG_DRIVER: &str = "log-driver";
 /// Settings with their defaults. All but the log driver are labels of the swarm.
 const SETTINGS: [(&str, &str); 6] = [
-    (FAILOVER_LABEL, "three heartbeat periods"),
+    (labels::FAILOVER_AFTER.name, "three heartbeat periods"),
     (LOG_DRIVER, "that of each engine"),
-    (REBALANCE_LABEL, "false"),
-    (SHARE_LOGINS_LABEL, "false"),
-    (DEADLINE_LABEL, "10m"),
-    (STICKY_VOLUMES_LABEL, "true for a sole writer"),
+    (labels::REBALANCE.name, "false"),
+    (labels::SHARE_LOGINS.name, "false"),
+    (labels::UPDATE_DEADLINE.name, "10m"),
+    (labels::STICKY_VOLUMES.name, "true for a sole writer"),
 ];
 
 pub(super) fn run(args: &SettingsArgs) -> anyhow::Result<()> {
@@ -44,7 +41,7 @@ fn swarm(daemon: &DaemonSocket) -> anyhow::Result<Value> {
 }
 
 fn short(key: &str) -> &str {
-    key.strip_prefix(LABEL_PREFIX).unwrap_or(key)
+    key.strip_prefix(labels::PREFIX).unwrap_or(key)
 }
 
 fn find(name: &str) -> anyhow::Result<&'static str> {

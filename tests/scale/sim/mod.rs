@@ -192,7 +192,7 @@ pub(crate) fn known(
 pub(crate) fn spec(name: &str, replicas: u64) -> ServiceSpec {
     ServiceSpec {
         name: name.to_owned(),
-        labels: BTreeMap::new(),
+        labels: Default::default(),
         task: TaskSpec {
             container: ContainerSpec { image: "nginx".to_owned(), ..ContainerSpec::default() },
             ..TaskSpec::default()

@@ -2,12 +2,13 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use swarmnet_ebpf::abi::{
     EgressKey, EpPolicy, FlowName, Identity, PEER_INTERNET, POLICY_AUDIT, Plain as _, RuleKey,
 };
-use swarmnet_model::labels::Labels;
-use swarmnet_model::policy::entry::{Entry, Peer};
+use swarmnet_model::labels::ServiceLabels;
+use swarmnet_model::labels::policy::{Entry, Peer};
 use swarmnet_model::policy::rules::{self, Policy};
 use swarmnet_model::view::{assigned, network, services, uses_policy};
 use swarmnet_model::{NetworkId, NodeView};
@@ -18,7 +19,7 @@ use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 
 /// Id of a policy without rules.
 const CLOSED: u64 = 2;
-static NO_LABELS: Labels = Labels::new();
+static NO_LABELS: LazyLock<ServiceLabels> = LazyLock::new(ServiceLabels::default);
 
 /// Policies in a view.
 pub struct Policies<'v> {
@@ -40,13 +41,13 @@ impl<'v> Policies<'v> {
         Names::of_own(self.view, &endpoint.task)
     }
 
-    fn labels(&self, endpoint: &Endpoint) -> &'v Labels {
+    fn labels(&self, endpoint: &Endpoint) -> &'v ServiceLabels {
         assigned(self.view, &endpoint.task).map_or(&NO_LABELS, |task| &task.policy)
     }
 
-    pub fn of(&self, endpoint: &Endpoint, names: &Names) -> Option<Policy<'v>> {
+    pub fn of(&self, endpoint: &Endpoint, names: &Names) -> Option<Policy> {
         let NetworkKind::Overlay(id) = &endpoint.network else {
-            return rules::egress(self.labels(endpoint));
+            return rules::egress(self.labels(endpoint).options());
         };
         let all = || {
             services(self.view)
@@ -83,7 +84,7 @@ pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
                 (
                     identity,
                     *of_replicas
-                        .entry((identity.name, endpoint.vni, policies.labels(endpoint)))
+                        .entry((identity.name, endpoint.vni, &**policies.labels(endpoint)))
                         .or_insert_with(add),
                 )
             }
@@ -105,7 +106,7 @@ pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
 }
 
 /// Adds the rules of a policy, and returns its id.
-fn add_rules(policy: &Policy<'_>, rules: &mut BTreeSet<Rule>) -> u64 {
+fn add_rules(policy: &Policy, rules: &mut BTreeSet<Rule>) -> u64 {
     let with_id = |id| policy.rules.iter().flat_map(move |(_, entry)| keys(entry, id));
     let mut bytes = Vec::new();
     for rule in with_id(0).collect::<BTreeSet<_>>() {
@@ -120,7 +121,7 @@ fn add_rules(policy: &Policy<'_>, rules: &mut BTreeSet<Rule>) -> u64 {
     id
 }
 
-fn keys(entry: &Entry<'_>, policy: u64) -> impl Iterator<Item = Rule> {
+fn keys(entry: &Entry, policy: u64) -> impl Iterator<Item = Rule> {
     (entry.ports.first..=entry.ports.last).map(move |port| {
         let (port, proto) = (port.into(), entry.ports.protocol);
         let named = |peer| Rule::Peer(RuleKey { policy, peer, port, proto, ..RuleKey::default() });

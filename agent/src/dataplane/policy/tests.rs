@@ -3,7 +3,7 @@
 use swarmnet_ebpf::abi::RuleKey;
 use swarmnet_ebpf::map::{EpPolicies, MapId, Maps, PolicyRules};
 use swarmnet_ebpf::memory::MemoryMaps;
-use swarmnet_model::policy::labels::ALLOW;
+use swarmnet_model::labels::ALLOW;
 use swarmnet_model::view::{AssignedTask, Settings};
 use swarmnet_model::{Item, NodeView, TaskId, testing};
 
@@ -14,7 +14,7 @@ use crate::endpoint_journal::EndpointJournal;
 /// Returns a view in which the task `t1` allows these callers.
 fn view(allow: &str) -> NodeView {
     let task = AssignedTask {
-        policy: [(ALLOW.to_owned(), allow.to_owned())].into(),
+        policy: testing::labels(&[(ALLOW.name, allow)]),
         ..testing::assigned(testing::task("t1", "db"))
     };
     testing::view([

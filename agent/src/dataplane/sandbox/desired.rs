@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use swarmnet_ebpf::abi::{self, Asker, Be32, Iface, NetnsValue, Subnet};
 use swarmnet_model::PublishMode;
-use swarmnet_model::labels::container::ContainerOptions;
 use swarmnet_model::task::container::has_net_admin;
 
 use super::{GatewayRoute, HostSide, State};
@@ -124,7 +123,7 @@ fn is_router(inputs: &Inputs, endpoint: &Endpoint) -> bool {
     let Some(assigned) = inputs.task(&endpoint.task) else { return endpoint.has_net_admin };
     let container = &assigned.task.spec.container;
     has_net_admin(&container.capability_add, &container.capability_drop)
-        || ContainerOptions::read(&assigned.task.service_labels).is_ok_and(|it| it.privileged)
+        || assigned.task.service_labels.options().privileged == Some(true)
 }
 
 fn publishes(inputs: &Inputs, endpoint: &Endpoint) -> bool {

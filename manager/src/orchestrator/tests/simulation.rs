@@ -46,7 +46,7 @@ pub(super) fn round(world: &mut World) -> bool {
 fn steps_after(world: &World, change: &Change) -> usize {
     if let Change::SetServiceEndpoint { id, .. } = change {
         let mut kept =
-            swarmnet_model::labels::address::keeping(&world.tables.services[id].spec.labels);
+            swarmnet_model::rules::fixed_address::keeping(&world.tables.services[id].spec.labels);
         return kept.next().map_or(0, |_| 2);
     }
     usize::from(matches!(change, Change::PutCluster { .. }))

@@ -35,7 +35,7 @@ impl TableWriter<'_> {
             return Err(conflict(present.kind.as_str(), id));
         }
         let mut changed = FileObject::clone(present);
-        changed.labels.clone_from(labels);
+        changed.labels = labels.clone().into();
         if let Some(data) = data {
             let number = changed.newest().map_or(1, |(number, _)| number + 1);
             self.bring_to_services(id, number);

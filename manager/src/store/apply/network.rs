@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::labels::Labels;
+use swarmnet_model::labels::NetworkLabels;
 use swarmnet_model::{Network, NetworkId, NodeNetwork, Version};
 
 use super::{TableWriter, VersionedObject, conflict, exists, in_use, missing, replace};
@@ -41,7 +41,7 @@ impl TableWriter<'_> {
         &mut self,
         id: &NetworkId,
         expected: Version,
-        labels: &Labels,
+        labels: &NetworkLabels,
     ) -> Result<(), Refused> {
         let mut network =
             Network::clone(self.tables.networks.get(id).ok_or_else(|| missing("network", id))?);

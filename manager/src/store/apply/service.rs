@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use swarmnet_model::labels::schedule::is_scheduled;
 use swarmnet_model::{
     DesiredState, FileObjectId, Service, ServiceEndpoint, ServiceId, ServiceSpec, UpdateStatus,
     Version, Vip,
@@ -46,7 +45,7 @@ impl TableWriter<'_> {
             || changed.job != present.job
             || changed.revisions.current != present.revisions.current
             // The write of the next execution must not bring older credentials back.
-            || is_scheduled(&changed.spec) && service.registry != present.registry
+            || changed.spec.is_scheduled() && service.registry != present.registry
         {
             changed.spec_version = self.version;
         }

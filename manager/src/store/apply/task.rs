@@ -20,10 +20,13 @@ impl TableWriter<'_> {
         if self.tables.tasks.contains_key(&task.id) {
             return Err(exists("task", &task.id));
         }
-        if self.kept_service(&task.service_id).is_none() {
-            return Err(missing("service", &task.service_id));
-        }
+        let id = &task.service_id;
+        let service = self.kept_service(id).ok_or_else(|| missing("service", id))?;
         let mut task = task.clone();
+        if task.service_labels == service.spec.labels {
+            // The clone shares the parsed options.
+            task.service_labels = service.spec.labels.clone();
+        }
         task.created_at = self.now;
         task.stamp(self.version, self.now);
         self.tables.tasks.insert(task.id.clone(), Arc::new(task));

@@ -78,7 +78,7 @@ pub(super) fn service(id: &str, name: &str) -> Service {
         updated_at: Timestamp(99),
         spec: ServiceSpec {
             name: name.to_owned(),
-            labels: BTreeMap::new(),
+            labels: Default::default(),
             task: TaskSpec::default(),
             mode: ServiceMode::Replicated { replicas: 1 },
             update: None,

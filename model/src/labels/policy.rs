@@ -1,11 +1,13 @@
-//! Pure: entries of policy labels, such as `api:5432/tcp` and `10.1.0.0/16:443`.
+//! Pure: values of policy labels, with entries such as `api:5432/tcp` and `10.1.0.0/16:443`.
 
 use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
 
-use crate::network::publish::first_address;
-use crate::protocol::Protocol;
+use super::value::{entries, expect, one_of, prefix};
+use crate::limits::POLICY_ENTRIES_MAX;
+use crate::protocol::{PortRange, Protocol};
+use crate::spelling;
 
 /// Prefixes of names that are no services.
 pub const CONTAINER: &str = "container/";
@@ -14,6 +16,31 @@ pub const STACK: &str = "stack/";
 pub const SERVICE: &str = "service/";
 const ICMP: u8 = 1;
 const NAME_BYTES_MAX: usize = 255;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    Audit,
+    Enforce,
+}
+
+impl Mode {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        one_of(text, [("audit", Self::Audit), ("enforce", Self::Enforce)])
+    }
+}
+
+/// Groups that a network keeps apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    Stacks,
+    Services,
+}
+
+impl Isolation {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        one_of(text, [("stacks", Self::Stacks), ("services", Self::Services)])
+    }
+}
 
 /// Range of ports of an IP protocol. The default stands for all ports of all protocols.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,15 +52,13 @@ pub struct Ports {
 
 impl Ports {
     /// Reads `80`, `53/udp`, `8000-8010/tcp` or `icmp`.
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         if text == "icmp" {
             return Some(Self { protocol: ICMP, ..Self::default() });
         }
-        let (range, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
-        let protocol = Protocol::from_name(protocol)?.number();
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (first, last) = (first.parse().ok()?, last.parse().ok()?);
-        (0 < first && first <= last).then_some(Self { protocol, first, last })
+        let PortRange { ports, protocol } = PortRange::parse(text)?;
+        let (first, last) = ports.into_inner();
+        Some(Self { protocol: protocol.unwrap_or_default().number(), first, last })
     }
 
     pub fn contains(self, protocol: Protocol, port: u16) -> bool {
@@ -58,15 +83,15 @@ pub enum Peer {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry<'l> {
+pub struct Entry {
     /// The entry as the user wrote it.
-    pub text: &'l str,
+    pub text: String,
     pub peer: Peer,
     pub ports: Ports,
 }
 
-impl<'l> Entry<'l> {
-    pub(super) fn caller(text: &'l str) -> Option<Self> {
+impl Entry {
+    fn caller(text: &str) -> Option<Self> {
         Self::parse(text, |full| {
             let name = [CONTAINER, STACK, SERVICE]
                 .iter()
@@ -80,23 +105,52 @@ impl<'l> Entry<'l> {
         })
     }
 
-    pub(super) fn destination(text: &'l str) -> Option<Self> {
+    fn destination(text: &str) -> Option<Self> {
         Self::parse(text, |place| {
             if place == "internet" {
                 return Some(Peer::Internet);
             }
             let bare = place.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(place);
-            bare.parse().ok().map(first_address).map(Peer::Prefix)
+            prefix(bare).ok().map(Peer::Prefix)
         })
     }
 
-    fn parse(text: &'l str, peer: impl Fn(&str) -> Option<Peer>) -> Option<Self> {
+    fn parse(text: &str, peer: impl Fn(&str) -> Option<Peer>) -> Option<Self> {
         if let Some(peer) = peer(text) {
-            return Some(Self { text, peer, ports: Ports::default() });
+            return Some(Self { text: text.into(), peer, ports: Ports::default() });
         }
         let (before, ports) = text.rsplit_once(':')?;
-        Some(Self { text, peer: peer(before)?, ports: Ports::parse(ports)? })
+        Some(Self { text: text.into(), peer: peer(before)?, ports: Ports::parse(ports)? })
     }
+}
+
+pub(super) fn callers(text: &str) -> Result<Vec<Entry>, String> {
+    list(text, Entry::caller, "caller, such as proxy, api:5432/tcp, stack/shop or container/backup")
+}
+
+pub(super) fn destinations(text: &str) -> Result<Vec<Entry>, String> {
+    let what = "destination, such as 10.1.0.0/16, [2001:db8::1]:53/udp or internet:443";
+    list(text, Entry::destination, what)
+}
+
+fn list(text: &str, parse: fn(&str) -> Option<Entry>, what: &str) -> Result<Vec<Entry>, String> {
+    let (expected, mut count) = (format!("no {what}; none stands alone"), 0);
+    let read = |text| {
+        let entry = expect(parse(text), text, &expected)?;
+        count += (entry.ports.first..=entry.ports.last).len();
+        let limit = || format!("at most {POLICY_ENTRIES_MAX} entries; each port of a range counts");
+        (count <= POLICY_ENTRIES_MAX).then_some(entry).ok_or_else(limit)
+    };
+    entries(text).filter(|_| text.trim() != "none").map(read).collect()
+}
+
+/// Returns the usual spelling of a list of callers; names keep their case.
+pub(super) fn respell(text: &str) -> String {
+    let entry = |it: &str| {
+        let (name, ports) = it.split_at(it.find(':').unwrap_or(it.len()));
+        name.to_owned() + &ports.to_lowercase()
+    };
+    Vec::from_iter(entries(&spelling::list(text)).map(entry)).join(",")
 }
 
 /// True for the addresses of [`Peer::Internet`], apart from those of nodes; as in `ebpf/bpf/lib/policy/egress.h`.

@@ -1,0 +1,114 @@
+//! Pure: the meaning of invalid labels, and what follows from several options of a service together.
+//!
+//! Managers refuse an invalid label, but another version may have stored one. It counts as absent, unless that
+//! would open access or run a job: then it counts as the strictest value.
+
+use std::net::IpAddr;
+
+use super::container::Gpus;
+use super::label::{BadLabel, Labels, with_prefix};
+use super::parsed::{Findings, Options, ParsedLabels};
+use super::policy::{Isolation, Mode};
+use super::schedule::Schedule;
+use super::table::*;
+use super::value::NOBODY;
+use crate::clock::Timestamp;
+use crate::gpu::GPU_DEVICE;
+
+pub type ServiceLabels = ParsedLabels<ServiceOptions>;
+pub type NetworkLabels = ParsedLabels<NetworkOptions>;
+pub type SwarmLabels = ParsedLabels<SwarmOptions>;
+/// Labels of a secret or a config.
+pub type FileLabels = ParsedLabels<FileOptions>;
+
+impl Options for ServiceOptions {
+    fn read(labels: &Labels, findings: &mut Findings) -> Self {
+        let mut it = Self::read_valid(labels, findings);
+        for prefix in [PUBLISH_PREFIX, POLICY_PREFIX] {
+            findings.faults.extend(unknown(labels, prefix, "service", Self::LABELS));
+        }
+        let has = |name| labels.contains_key(name);
+        it.allow = has(ALLOW.name).then(|| it.allow.unwrap_or_default());
+        it.egress = has(EGRESS.name).then(|| it.egress.unwrap_or_default());
+        it.mode = has(MODE.name).then(|| it.mode.unwrap_or(Mode::Enforce));
+        if findings.is_invalid(PUBLISH_PREFIX) {
+            (it.publish_allow, it.floating) = (Some(vec![NOBODY]), None);
+        }
+        if OF_CONTAINER.iter().any(|name| findings.is_invalid(name)) {
+            (it.devices, it.gpus, it.privileged, it.shm_size) = Default::default();
+        }
+        if findings.is_invalid(SCHEDULE.name) {
+            it.schedule = has(SCHEDULE.name).then_some(Schedule::Never);
+        }
+        it
+    }
+}
+
+impl Options for NetworkOptions {
+    fn read(labels: &Labels, findings: &mut Findings) -> Self {
+        let it = Self::read_valid(labels, findings);
+        let strictest = findings.is_invalid(ISOLATE.name).then_some(Isolation::Services);
+        findings.faults.extend(unknown(labels, POLICY_PREFIX, "network", Self::LABELS));
+        Self { isolate: it.isolate.or(strictest), ..it }
+    }
+}
+
+impl Options for SwarmOptions {
+    fn read(labels: &Labels, findings: &mut Findings) -> Self {
+        Self::read_valid(labels, findings)
+    }
+}
+
+impl Options for FileOptions {
+    fn read(labels: &Labels, findings: &mut Findings) -> Self {
+        Self::read_valid(labels, findings)
+    }
+}
+
+/// Returns the fault of the first unknown label with a prefix.
+fn unknown(
+    labels: &Labels,
+    prefix: &'static str,
+    object: &str,
+    known: &[&str],
+) -> Option<BadLabel> {
+    let (name, _) =
+        with_prefix(labels, prefix).find(|(name, _)| !known.contains(&name.as_str()))?;
+    let alike = Vec::from_iter(known.iter().copied().filter(|it| it.starts_with(prefix)));
+    Some(BadLabel::new(name, format!("unknown on a {object}, use one of {}", alike.join(", "))))
+}
+
+impl ServiceOptions {
+    /// True if the network policy of the service can deny a packet.
+    pub fn restricts(&self) -> bool {
+        self.allow.is_some() || self.egress.is_some()
+    }
+
+    pub fn floating_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.floating.iter().flatten().copied()
+    }
+
+    /// Returns the node labels by which the service prefers tasks, each after the label that names it.
+    pub fn zones(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let both =
+            [(VIP_PREFER.name, &self.vip_prefer), (PUBLISH_PREFER.name, &self.publish_prefer)];
+        both.into_iter().filter_map(|(label, it)| Some((label, it.as_ref()?.node_label()?)))
+    }
+
+    /// Returns the first run of the schedule after `last`; `None` for a date that does not exist.
+    pub fn next_run(&self, last: Timestamp) -> Option<Timestamp> {
+        self.schedule.as_ref()?.next_after(last, self.timezone.as_ref())
+    }
+
+    /// Returns the devices that a node must have: paths, CDI names, [`GPU_DEVICE`] and a number of such GPUs.
+    pub fn needed_devices(&self) -> Vec<String> {
+        let devices = self.devices.clone().unwrap_or_default();
+        let mut needed = Vec::from_iter(devices.paths.into_iter().map(|it| it.host_path));
+        needed.extend(devices.cdi_names);
+        needed.extend(self.gpus.iter().map(|_| GPU_DEVICE.to_owned()));
+        if let Some(Gpus::Count(count @ 2..)) = self.gpus.as_ref().map(|it| &it.gpus) {
+            needed.push(format!("{count} {GPU_DEVICE}s"));
+        }
+        needed
+    }
+}

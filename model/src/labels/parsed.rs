@@ -1,0 +1,134 @@
+//! Pure: the text of an object's labels together with their typed options.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Arc, OnceLock};
+
+use serde::{Deserialize, Serialize};
+
+use super::label::{BadLabel, Label, Labels, with_prefix};
+use crate::feature::Feature;
+
+/// Typed options of one kind of object.
+pub trait Options: Sized {
+    /// Reads the labels; an invalid value gets its defined result.
+    fn read(labels: &Labels, findings: &mut Findings) -> Self;
+}
+
+/// Results of reading labels, beside the options.
+#[derive(Default)]
+pub struct Findings {
+    pub faults: Vec<BadLabel>,
+    /// Features that the values need, each with its label.
+    pub features: Vec<(String, Feature)>,
+}
+
+impl Findings {
+    /// True if a label that begins with this name is invalid.
+    pub(super) fn is_invalid(&self, name: &str) -> bool {
+        self.faults.iter().any(|fault| fault.label.starts_with(name))
+    }
+
+    fn read<T>(&mut self, label: &Label<T>, name: &str, text: &str) -> Option<T> {
+        let read = label.read(text).map_err(|reason| self.faults.push(BadLabel::new(name, reason)));
+        let (value, features) = read.ok()?;
+        self.features.extend(features.into_iter().map(|it| (name.to_owned(), it)));
+        Some(value)
+    }
+}
+
+/// Field of the options: the value of one label, or the values for several networks.
+pub(super) trait Field<T> {
+    fn read(label: &Label<T>, labels: &Labels, findings: &mut Findings) -> Self;
+}
+
+impl<T> Field<T> for Option<T> {
+    fn read(label: &Label<T>, labels: &Labels, findings: &mut Findings) -> Self {
+        findings.read(label, label.name, labels.get(label.name)?)
+    }
+}
+
+impl<T> Field<T> for BTreeMap<String, T> {
+    fn read(label: &Label<T>, labels: &Labels, findings: &mut Findings) -> Self {
+        let values = with_prefix(labels, label.name).filter_map(|(name, text)| {
+            Some((name[label.name.len()..].to_owned(), findings.read(label, name, text)?))
+        });
+        values.collect()
+    }
+}
+
+/// Labels that are stored and compared as their text. They are parsed at their first use, so the copies in a
+/// hundred thousand ended tasks cost nothing; clones share the result.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(transparent, bound = "")]
+pub struct ParsedLabels<O> {
+    text: Labels,
+    #[serde(skip)]
+    parsed: OnceLock<Arc<(O, Findings)>>,
+}
+
+impl<O: Options> ParsedLabels<O> {
+    pub fn options(&self) -> &O {
+        &self.parsed().0
+    }
+
+    pub fn findings(&self) -> &Findings {
+        &self.parsed().1
+    }
+
+    /// Checks the labels whose names begin with `prefix`.
+    ///
+    /// # Errors
+    /// `BadLabel` for the first fault.
+    pub fn check(&self, prefix: &str) -> Result<(), BadLabel> {
+        self.findings()
+            .faults
+            .iter()
+            .find(|it| it.label.starts_with(prefix))
+            .cloned()
+            .map_or(Ok(()), Err)
+    }
+
+    fn parsed(&self) -> &(O, Findings) {
+        self.parsed.get_or_init(|| {
+            let mut findings = Findings::default();
+            Arc::new((O::read(&self.text, &mut findings), findings))
+        })
+    }
+}
+
+impl<O> From<Labels> for ParsedLabels<O> {
+    fn from(text: Labels) -> Self {
+        Self { text, parsed: OnceLock::new() }
+    }
+}
+
+impl<O> Deref for ParsedLabels<O> {
+    type Target = Labels;
+
+    fn deref(&self) -> &Labels {
+        &self.text
+    }
+}
+
+impl<O> DerefMut for ParsedLabels<O> {
+    fn deref_mut(&mut self) -> &mut Labels {
+        self.parsed.take();
+        &mut self.text
+    }
+}
+
+impl<O> PartialEq for ParsedLabels<O> {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl<O> Eq for ParsedLabels<O> {}
+
+impl<O> fmt::Debug for ParsedLabels<O> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.text.fmt(f)
+    }
+}

@@ -1,0 +1,169 @@
+//! Pure: the table of all labels that users write, and the options of each kind of object.
+//!
+//! Validation, version checks, warnings and `docs/reference/labels.md` follow from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ipnetwork::IpNetwork;
+use jiff::tz::TimeZone;
+
+use super::container::{self, Devices, GpuRequest};
+use super::label::{Label, Labels};
+use super::parsed::{Field, Findings};
+use super::policy::{self, Entry, Isolation, Mode};
+use super::schedule::{self, Schedule};
+use super::value::{self, FixedAddress};
+use crate::constraint::Constraint;
+use crate::feature::Feature::*;
+use crate::locality::Locality;
+use crate::spelling::{duration, joined_at, keyword, list};
+
+pub const PREFIX: &str = "swarmnet.";
+/// Prefixes of the labels that limit access. An unknown label there is invalid: a typing error must open nothing.
+pub const POLICY_PREFIX: &str = "swarmnet.policy";
+pub const PUBLISH_PREFIX: &str = "swarmnet.publish.";
+
+macro_rules! labels {
+    ($($id:ident: $value:ty = $name:literal, $parse:expr, $respell:expr, $feature:expr, $help:expr;)+) => {
+        $(pub const $id: Label<$value> =
+            Label { name: $name, parse: $parse, respell: $respell, feature: $feature, help: $help };)+
+        #[cfg(test)]
+        pub(super) const HELP: &[(&str, [&str; 3])] = &[$(($id.name, $id.help)),+];
+    };
+}
+
+macro_rules! options {
+    ($options:ident: $($field:ident: $value:ty = $label:ident,)+) => {
+        /// Values of the labels of this kind of object; `None` without the label.
+        #[derive(Clone, Debug, Default)]
+        pub struct $options { $(pub $field: $value),+ }
+
+        impl $options {
+            pub const LABELS: &[&str] = &[$($label.name),+];
+
+            pub(super) fn read_valid(labels: &Labels, findings: &mut Findings) -> Self {
+                Self { $($field: Field::read(&$label, labels, findings)),+ }
+            }
+        }
+    };
+}
+
+// The columns are the fields of `Label`. Short failover times and sticky volumes need no feature: users set them
+// before an upgrade, to keep the older version's behaviour.
+labels! {
+    ADDRESS: FixedAddress = "swarmnet.address.", value::fixed_address, keyword,
+        |it| Some(if *it == FixedAddress::Keep { SlotAddresses } else { ContainerOptions }),
+        ["10.0.95.200", "fixed VIP or task address on this network; with `keep`, each slot keeps its address", "services.md#sticky-sessions-and-fixed-addresses"];
+    AFTER: Vec<String> = "swarmnet.after", value::services, list, |_| Some(ServiceLabels),
+        ["db,migrate", "tasks start after these services", "services.md#start-after-other-services"];
+    AFTER_TIMEOUT: Duration = "swarmnet.after.timeout", value::timeout, duration, |_| Some(ServiceLabels),
+        ["30m", "longest wait for these services", "services.md#start-after-other-services"];
+    DEVICES: Devices = "swarmnet.devices", Devices::parse, list,
+        |it| Some(if it.cdi_names.is_empty() { ContainerOptions } else { DeviceRequests }),
+        ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "services.md#devices-gpus-privileges-shared-memory"];
+    FAILOVER_AFTER: Duration = "swarmnet.failover.after", value::failover_time, duration,
+        |it| (*it > Duration::from_secs(2)).then_some(FailoverDelay),
+        ["2s", "time without heartbeats after which the tasks of a node are replaced", "operations.md#a-node-fails"];
+    GPUS: GpuRequest = "swarmnet.gpus", GpuRequest::parse, list,
+        |it| Some(if it.capabilities.is_empty() { ContainerOptions } else { DeviceRequests }),
+        ["all,capabilities=video", "as `docker run --gpus`", "services.md#devices-gpus-privileges-shared-memory"];
+    IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword, |_| None,
+        ["true", "refuses changes of the data", "services.md#secrets-and-configs"];
+    ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell, |_| Some(NetworkPolicy),
+        ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "policy.md#labels"];
+    EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)), |_| Some(NetworkPolicy),
+        ["10.1.0.0/16:443,internet", "destinations outside the swarm that tasks may reach", "policy.md#labels"];
+    ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword, |_| Some(NetworkPolicy),
+        ["stacks", "each stack, or each service, by itself", "policy.md#labels"];
+    MODE: Mode = "swarmnet.policy.mode", Mode::parse, keyword, |_| Some(NetworkPolicy),
+        ["audit", "counts what would be denied, and denies nothing", "policy.md#labels"];
+    TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell, |_| Some(NetworkPolicy),
+        ["traefik", "callers that reach everybody on the network", "policy.md#labels"];
+    PRIVILEGED: bool = "swarmnet.privileged", value::switch, keyword, |_| Some(ContainerOptions),
+        ["true", "as `docker run --privileged`", "services.md#devices-gpus-privileges-shared-memory"];
+    PUBLISH_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address", value::prefixes, list,
+        |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
+        ["10.20.0.0/16", "node addresses at which published ports answer", "ports.md#who-may-reach-a-published-port"];
+    PUBLISH_ALLOW: Vec<IpNetwork> = "swarmnet.publish.allow", value::prefixes, list,
+        |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
+        ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "ports.md#who-may-reach-a-published-port"];
+    FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
+        |_| Some(Floating),
+        ["10.20.20.200", "addresses for published ports that move to another node if theirs fails", "floating.md#floating-addresses"];
+    FLOATING_CONSTRAINTS: Vec<Constraint> = "swarmnet.publish.floating.constraints", value::constraints, |text| list(&joined_at(text, ["==", "!="])),
+        |_| None,
+        ["node.labels.edge==true", "nodes that may hold these addresses", "floating.md#which-node-holds-the-address"];
+    PUBLISH_PREFER: Locality = "swarmnet.publish.prefer", value::locality, value::respell_locality,
+        |it| it.node_label().and(Some(Locality)),
+        ["local", "published ports prefer tasks on the same node, or in the same zone", "networking.md#locality"];
+    PUBLISH_STICKY: () = "swarmnet.publish.sticky", |text| value::one_of(text, [("client", ())]), keyword,
+        |_| Some(ServiceLabels),
+        ["client", "sticky sessions by client address", "services.md#sticky-sessions-and-fixed-addresses"];
+    REBALANCE: bool = "swarmnet.rebalance", value::switch, keyword, |_| Some(ServiceLabels),
+        ["true", "tasks move to emptier nodes", "services.md#rebalancing"];
+    SHARE_LOGINS: bool = "swarmnet.registry.share-logins", value::switch, keyword, |_| None,
+        ["true", "all services may use the newest login of a registry", "services.md#images"];
+    SCHEDULE: Schedule = "swarmnet.schedule", Schedule::parse, Schedule::respell,
+        |it| Some(if it.has_prefix() { SchedulePrefixes } else { ServiceLabels }),
+        ["0 3 * * *", "runs a job by a cron expression", "services.md#cron-jobs"];
+    TIMEZONE: TimeZone = "swarmnet.schedule.timezone", schedule::zone, keyword, |_| Some(ServiceLabels),
+        ["Europe/Berlin", "time zone of the schedule", "services.md#cron-jobs"];
+    SHM_SIZE: i64 = "swarmnet.shm-size", container::size, keyword, |_| Some(ContainerOptions),
+        ["1g", "as `docker run --shm-size`", "services.md#devices-gpus-privileges-shared-memory"];
+    UPDATE_DEADLINE: Duration = "swarmnet.update.deadline", value::deadline, duration, |_| None,
+        ["2m", "time for a new task of a rolling update to run", "services.md#rolling-updates"];
+    VIP_PREFER: Locality = "swarmnet.vip.prefer", |text| value::locality(text.trim()), value::respell_locality,
+        |_| Some(Locality),
+        ["node.labels.zone", "the VIP prefers tasks on the caller's node, or in its zone", "networking.md#locality"];
+    STICKY_VOLUMES: bool = "swarmnet.volumes.sticky", value::switch, keyword, |_| None,
+        ["true", "whether tasks wait for the node with their local volumes", "services.md#volumes"];
+}
+
+options! { ServiceOptions:
+    addresses: BTreeMap<String, FixedAddress> = ADDRESS,
+    after: Option<Vec<String>> = AFTER,
+    after_timeout: Option<Duration> = AFTER_TIMEOUT,
+    devices: Option<Devices> = DEVICES,
+    failover_after: Option<Duration> = FAILOVER_AFTER,
+    gpus: Option<GpuRequest> = GPUS,
+    allow: Option<Vec<Entry>> = ALLOW,
+    egress: Option<Vec<Entry>> = EGRESS,
+    mode: Option<Mode> = MODE,
+    privileged: Option<bool> = PRIVILEGED,
+    publish_address: Option<Vec<IpNetwork>> = PUBLISH_ADDRESS,
+    publish_allow: Option<Vec<IpNetwork>> = PUBLISH_ALLOW,
+    floating: Option<BTreeSet<IpAddr>> = FLOATING,
+    floating_constraints: Option<Vec<Constraint>> = FLOATING_CONSTRAINTS,
+    publish_prefer: Option<Locality> = PUBLISH_PREFER,
+    publish_sticky: Option<()> = PUBLISH_STICKY,
+    rebalance: Option<bool> = REBALANCE,
+    schedule: Option<Schedule> = SCHEDULE,
+    timezone: Option<TimeZone> = TIMEZONE,
+    shm_size: Option<i64> = SHM_SIZE,
+    update_deadline: Option<Duration> = UPDATE_DEADLINE,
+    vip_prefer: Option<Locality> = VIP_PREFER,
+    sticky_volumes: Option<bool> = STICKY_VOLUMES,
+}
+
+options! { NetworkOptions:
+    isolate: Option<Isolation> = ISOLATE,
+    trusted: Option<Vec<Entry>> = TRUSTED,
+    mode: Option<Mode> = MODE,
+}
+
+options! { SwarmOptions:
+    failover_after: Option<Duration> = FAILOVER_AFTER,
+    rebalance: Option<bool> = REBALANCE,
+    share_logins: Option<bool> = SHARE_LOGINS,
+    update_deadline: Option<Duration> = UPDATE_DEADLINE,
+    sticky_volumes: Option<bool> = STICKY_VOLUMES,
+}
+
+options! { FileOptions:
+    immutable: Option<bool> = IMMUTABLE,
+}
+
+/// Labels that go into a container, so that their change replaces it.
+pub const OF_CONTAINER: [&str; 4] = [DEVICES.name, GPUS.name, PRIVILEGED.name, SHM_SIZE.name];

@@ -1,0 +1,65 @@
+//! Pure: checks the labels of a service against the rest of its spec, and compares them with those of a task.
+
+use super::fixed_address;
+use crate::clock::Timestamp;
+use crate::labels::{
+    ADDRESS, BadLabel, FLOATING, FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, SCHEDULE,
+    VIP_PREFER, with_prefix,
+};
+use crate::network::endpoint::EndpointMode::Dnsrr;
+use crate::service::ServiceMode::Replicated;
+use crate::service::ServiceSpec;
+use crate::task::Task;
+
+/// Checks the labels of a service, without the rest of the cluster.
+///
+/// # Errors
+/// `BadLabel` for the first fault.
+pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
+    spec.labels.check(PREFIX)?;
+    let options = spec.options();
+    Err(if options.schedule.is_some() && !spec.mode.is_job() {
+        BadLabel::new(SCHEDULE, "only for the modes replicated-job and global-job")
+    } else if options.schedule.is_some() && options.next_run(Timestamp::UNSET).is_none() {
+        BadLabel::new(SCHEDULE, "this date does not exist")
+    } else if let Some(name) = fixed_address::keeping(&spec.labels).next()
+        && !matches!(spec.mode, Replicated { .. })
+    {
+        fixed_address::fault(name, "only the slots of a replicated service can keep addresses")
+    } else if let Some(name) = fixed_address::of_container(spec)
+        && !matches!(spec.mode, Replicated { replicas: 0 | 1 })
+    {
+        let why =
+            "without a virtual address on this network, the service can have only one replica";
+        fixed_address::fault(name, why)
+    } else if options.vip_prefer.is_some() && spec.endpoint.mode == Dnsrr {
+        BadLabel::new(VIP_PREFER, "a service in endpoint mode dnsrr has no VIP")
+    } else if options.floating_constraints.is_some() && options.floating.is_none() {
+        BadLabel::new(FLOATING_CONSTRAINTS, format!("needs the label {FLOATING}"))
+    } else if options.floating.is_some() && spec.endpoint.ports.is_empty() {
+        BadLabel::new(FLOATING, "the service publishes no port")
+    } else {
+        return Ok(());
+    })
+}
+
+/// Returns the labels that have gone into a task's container. A VIP changes without new containers.
+fn of_container<'l>(
+    all: &'l Labels,
+    task: &Task,
+) -> impl Iterator<Item = (&'l String, &'l String)> {
+    let has_own_address = task.endpoint_spec.mode == Dnsrr || !task.spec.node_networks.is_empty();
+    with_prefix(all, PREFIX).filter(move |(label, _)| {
+        OF_CONTAINER.contains(&label.as_str()) || has_own_address && label.starts_with(ADDRESS.name)
+    })
+}
+
+/// True if the task's container would be the same with these labels. All versions compare the text.
+pub fn is_same_container(task: &Task, labels: &Labels) -> bool {
+    of_container(&task.service_labels, task).eq(of_container(labels, task))
+}
+
+/// True if labels have gone into the task's container.
+pub fn has_container_options(task: &Task) -> bool {
+    of_container(&task.service_labels, task).next().is_some()
+}
