@@ -23,14 +23,6 @@ demo test test-full unit packets case reference lint check: export RUSTC_WORKSPA
 # All features: the lab's static server is behind one.
 TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
-# Scripts that shellcheck reads; add each new script.
-export SCRIPTS := tests/run.sh tests/stages.sh tests/build-previous.sh tests/kernels/guest.sh tests/cluster/runner/state.sh \
-	tests/cluster/differential/*.sh tests/cluster/firewall/vpn.sh \
-	packaging/debian/preinst packaging/activate.sh packaging/check-glibc.sh \
-	packaging/install.sh packaging/release.sh packaging/version.sh tests/fuzz/run.sh tests/fuzz/rustc.sh \
-	vagrant/floating.sh vagrant/setup.sh vagrant/two-releases.sh tests/lints.sh tests/compilers.sh tests/check-machine.sh \
-	tests/container.sh tests/bare.sh tests/lab/fetch-packages.sh tests/lab/fetch-tool.sh \
-	tests/lab/src/images/postgres.sh examples/*.sh
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
 	release test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13

@@ -9,8 +9,19 @@ excuse_lints() { # linter, the project's version of it
     echo "note: lints of $1 do not fail this run, because its version is not $2"
 }
 
-# shellcheck disable=SC2086 # a list, from the Makefile
-lint_scripts() { shellcheck $SCRIPTS || excuse_lints shellcheck $SHELLCHECK_VERSION; }
+# Scripts that are older than the check, and have lints.
+UNCHECKED='packaging/debian/(config|postinst|postrm)|tests/kernels/(init|run-on).sh|tests/lab/src/images/mysql.sh'
+UNCHECKED+='|vagrant/(encryption|move|test|hosts/containers|hosts/machines).sh'
+
+# Prints the files whose name or first line says that they are shell scripts.
+find_scripts() {
+    find . \( -name target -o -name .git -o -name .vagrant \) -prune -o -type f \
+        -exec awk 'FILENAME ~ /\.sh$/ || /^#!.*[\/ ](ba)?sh( |$)/ { print FILENAME } { nextfile }' {} + | cut -c3-
+}
+
+lint_scripts() {
+    find_scripts | grep -Evx "$UNCHECKED" | xargs -d '\n' shellcheck || excuse_lints shellcheck $SHELLCHECK_VERSION
+}
 
 # Runs a cargo command whose warnings are lints. Cargo repeats the warnings of what it has built before.
 without_warnings() {
