@@ -17,9 +17,10 @@ use thiserror::Error;
 use crate::abi::{
     Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
     CtValue, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
-    FragValue, Iface, Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes, Peer, Plain,
-    PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey, Prefix6Key, Probe, RuleKey,
-    Service, SlotRange, SockKey, SockValue, SvcStat, Traffic, TrafficKey, Visitor, VniValue,
+    FragValue, Iface, IntoBytes as _, Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes,
+    Peer, Plain, PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey, Prefix6Key, Probe,
+    RuleKey, Service, SlotRange, SockKey, SockValue, SvcStat, Traffic, TrafficKey, Visitor,
+    VniValue,
 };
 
 /// Failed access to a map.

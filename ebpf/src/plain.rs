@@ -4,18 +4,26 @@
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use zerocopy::{FromBytes, Immutable, IntoBytes};
+
 /// An IPv4 address or mask in network byte order.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, FromBytes, IntoBytes, Immutable,
+)]
 #[repr(transparent)]
 pub struct Be32([u8; 4]);
 
 /// An IPv6 address in network byte order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, FromBytes, IntoBytes, Immutable,
+)]
 #[repr(transparent)]
 pub struct Be128([u8; 16]);
 
 /// A port (or IP id) in network byte order.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, FromBytes, IntoBytes, Immutable,
+)]
 #[repr(transparent)]
 pub struct Be16([u8; 2]);
 
@@ -108,44 +116,16 @@ impl fmt::Display for Be16 {
     }
 }
 
-/// Type with the same bytes in the kernel and in Rust.
-///
-/// # Safety
-/// Every bit pattern of `size_of::<Self>()` bytes is a valid value and there is no padding.
-#[expect(unsafe_code, reason = "a promise about memory layout")]
-pub unsafe trait Plain:
-    Copy + Default + fmt::Debug + PartialEq + Send + Sync + 'static
-{
-    /// Returns the value as bytes, in the kernel's layout.
-    fn as_bytes(&self) -> &[u8] {
-        let start = std::ptr::from_ref(self).cast::<u8>();
-        // SAFETY: `self` is valid for size_of::<Self>() bytes and has no padding (see the trait).
-        unsafe { std::slice::from_raw_parts(start, size_of::<Self>()) }
-    }
-
+/// Type with the same bytes in the kernel and in Rust: it has no padding, and every bit pattern is valid.
+pub trait Plain: FromBytes + IntoBytes + Immutable + Copy + Default + fmt::Debug + Eq {
     /// Returns the value in `bytes`, or `None` if the length is wrong.
     #[must_use]
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        if bytes.len() != size_of::<Self>() {
-            return None;
-        }
-        // SAFETY: the length fits and every bit pattern is valid (see the trait).
-        Some(unsafe { bytes.as_ptr().cast::<Self>().read_unaligned() })
+        Self::read_from_bytes(bytes).ok()
     }
 }
 
-#[expect(unsafe_code, reason = "integers have no padding and no invalid value")]
-// SAFETY: a plain integer.
-unsafe impl Plain for u32 {}
-#[expect(unsafe_code, reason = "integers have no padding and no invalid value")]
-// SAFETY: a plain integer.
-unsafe impl Plain for u64 {}
-#[expect(unsafe_code, reason = "a transparent byte array")]
-// SAFETY: transparent over [u8; 4].
-unsafe impl Plain for Be32 {}
-#[expect(unsafe_code, reason = "a transparent byte array")]
-// SAFETY: transparent over [u8; 16].
-unsafe impl Plain for Be128 {}
+impl<T: FromBytes + IntoBytes + Immutable + Copy + Default + fmt::Debug + Eq> Plain for T {}
 
 /// A range of slots with a debugging tag, packed into one word of [`crate::abi::Service`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -196,15 +176,6 @@ pub struct EnumLayout {
     pub values: &'static [(&'static str, u32)],
 }
 
-pub(crate) const fn field_sum(fields: &[Field]) -> usize {
-    let (mut sum, mut i) = (0, 0);
-    while i < fields.len() {
-        sum += fields[i].2;
-        i += 1;
-    }
-    sum
-}
-
 macro_rules! abi_structs {
     ($($(#[$doc:meta])* $name:ident = $c:literal {
         $($(#[$fdoc:meta])* $field:ident: $type:ty,)*
@@ -212,6 +183,7 @@ macro_rules! abi_structs {
         $(
             $(#[$doc])*
             #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+            #[derive(zerocopy::FromBytes, zerocopy::IntoBytes, zerocopy::Immutable)]
             #[repr(C)]
             pub struct $name { $($(#[$fdoc])* pub $field: $type,)* }
 
@@ -227,15 +199,6 @@ macro_rules! abi_structs {
                     ),)*],
                 };
             }
-
-            const _: () = assert!(
-                field_sum($name::LAYOUT.fields) == size_of::<$name>(),
-                "padding must be explicit"
-            );
-
-            #[expect(unsafe_code, reason = "the assertion above excludes padding")]
-            // SAFETY: repr(C), integers and arrays of such structs only, no padding.
-            unsafe impl Plain for $name {}
         )*
 
         /// Every struct of this file.

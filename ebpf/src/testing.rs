@@ -10,7 +10,7 @@ use std::sync::PoisonError;
 
 use aya::maps::Map;
 
-use crate::abi::{Plain, TestIn, TestOut};
+use crate::abi::{IntoBytes as _, Plain, TestIn, TestOut};
 use crate::hook::Hook;
 use crate::program::Dataplane;
 use crate::sys::{self, TestMode};

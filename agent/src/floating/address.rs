@@ -6,8 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::abi::{
-    Be16, Be32, Floating, NODE_ENCRYPTED, NodeProbes, PORT_OF_HOST, PROBE_QUERY, PROBE_SILENT_MS,
-    Plain as _, PortKey,
+    Be16, Be32, Floating, IntoBytes as _, NODE_ENCRYPTED, NodeProbes, PORT_OF_HOST, PROBE_QUERY,
+    PROBE_SILENT_MS, PortKey,
 };
 use swarmnet_ebpf::map::{FloatingMap, FloatingSeen, MapError, Maps, Peers, Ports, Unanswered};
 use swarmnet_model::Timestamp;

@@ -141,7 +141,7 @@ impl Advertisement {
 
 #[cfg(test)]
 mod tests {
-    use swarmnet_ebpf::abi::Plain as _;
+    use swarmnet_ebpf::abi::{IntoBytes as _, Plain as _};
 
     use super::*;
 

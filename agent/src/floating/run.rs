@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use swarmnet_ebpf::abi::{
-    Be32, Floating, PROBE_ANSWER, PROBE_FLOWS, PROBE_HEARTBEAT, PROBE_QUERY, Plain as _,
+    Be32, Floating, IntoBytes as _, PROBE_ANSWER, PROBE_FLOWS, PROBE_HEARTBEAT, PROBE_QUERY,
+    Plain as _,
 };
 use swarmnet_ebpf::map::{FloatingMap, FloatingSeen, MapError, Maps};
 use swarmnet_model::{NodeView, Timestamp};

@@ -1,6 +1,6 @@
 //! Pure: builds a frame of the connectivity test as the payload of a VXLAN datagram.
 
-use swarmnet_ebpf::abi::{ETH_PROBE, Plain, ProbeHeader, VMAC, VNI_PROBE};
+use swarmnet_ebpf::abi::{ETH_PROBE, IntoBytes as _, ProbeHeader, VMAC, VNI_PROBE};
 
 /// Smallest size of a test packet in bytes.
 pub const SIZE_MIN: u32 = 64;

@@ -1,7 +1,7 @@
 //! Pure: the Rust mirror of `bpf/abi/conntrack.h`: flows, fragments and translated sockets.
 
 use crate::fixed::MAX_SUBNETS;
-use crate::plain::{Be16, Be32, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum};
+use crate::plain::{Be16, Be32, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
     "lflag" as u32 { LFLAG_VIP_FLOWS = 1, }

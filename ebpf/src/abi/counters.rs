@@ -1,6 +1,6 @@
 //! Pure: the Rust mirror of `bpf/abi/counters.h`: drop reasons, counters and rate limits.
 
-use crate::plain::{Be32, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum};
+use crate::plain::{Be32, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
     "drop_reason" as u32 {

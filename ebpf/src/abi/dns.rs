@@ -1,6 +1,6 @@
 //! Pure: the Rust mirror of `bpf/abi/dns.h`: DNS clients.
 
-use crate::plain::{Be32, Layout, Plain, abi_structs, field_sum};
+use crate::plain::{Be32, Layout, abi_structs};
 
 abi_structs! {
     /// Value of map `askers`; the key is an lidx.

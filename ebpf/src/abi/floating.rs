@@ -1,6 +1,6 @@
 //! Pure: the Rust mirror of `bpf/abi/floating.h`: floating addresses.
 
-use crate::plain::{Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum};
+use crate::plain::{Be32, Be128, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
     "floating_role" as u8 {

@@ -1,6 +1,6 @@
 //! Pure: the Rust mirror of `bpf/abi/ipv6.h`: IPv6 clients of published ports.
 
-use crate::plain::{Be128, Layout, Plain, abi_structs, field_sum};
+use crate::plain::{Be128, Layout, abi_structs};
 
 abi_structs! {
     /// Key of the maps `allow_src6` and `routes6` (longest prefix match).

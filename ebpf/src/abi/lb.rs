@@ -1,7 +1,7 @@
 //! Pure: the Rust mirror of `bpf/abi/lb.h`: services, backends and published ports.
 
 use crate::fixed::MAX_SUBNETS;
-use crate::plain::{Be16, Be32, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum};
+use crate::plain::{Be16, Be32, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
     "be_state" as u8 { BE_ACTIVE = 1, BE_DRAINING = 2, BE_DOWN = 3, }

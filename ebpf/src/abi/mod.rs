@@ -23,6 +23,8 @@ pub use self::lb::*;
 pub use self::overlay::*;
 pub use self::policy::*;
 pub use self::trace::*;
+pub use zerocopy::IntoBytes;
+
 pub use crate::fixed::{
     ASKERS, ASKERS_PREFIX, DNAT_ADDR, ETH_FLOOD, ETH_PROBE, GATEWAYS6, GATEWAYS6_PREFIX,
     INJECT_MAC, MAX_DROPS, MAX_SUBNETS, MESH_SELF, NEXT_HOP, RESOLVER, STAND_IN, VMAC, asker,

@@ -1,9 +1,7 @@
 //! Pure: the Rust mirror of `bpf/abi/overlay.h`: nodes, networks and endpoints.
 
 use super::policy::Identity;
-use crate::plain::{
-    Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum,
-};
+use crate::plain::{Be16, Be32, Be128, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
     "reserved_vni" as u32 { VNI_HOST = 0, VNI_MESH_FWD = 1, VNI_MESH_RET = 2, VNI_PROBE = 3, }

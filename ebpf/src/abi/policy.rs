@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use crate::plain::{
-    Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum,
-};
+use zerocopy::IntoBytes as _;
+
+use crate::plain::{Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_structs};
 
 abi_enums! {
     "policy_bit" as u64 { POLICY_AUDIT = 1, }

@@ -1,6 +1,6 @@
 //! Pure: the Rust mirror of `bpf/abi/trace.h`: the connectivity test, packet traces and packet tests.
 
-use crate::plain::{Be32, EnumLayout, Layout, Plain, abi_enums, abi_structs, field_sum};
+use crate::plain::{Be32, EnumLayout, Layout, abi_enums, abi_structs};
 
 abi_enums! {
     "probe_kind" as u8 {

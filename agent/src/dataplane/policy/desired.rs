@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use swarmnet_ebpf::abi::{
-    EgressKey, EpPolicy, FlowName, Identity, PEER_INTERNET, POLICY_AUDIT, Plain as _, RuleKey,
+    EgressKey, EpPolicy, FlowName, Identity, IntoBytes as _, PEER_INTERNET, POLICY_AUDIT, RuleKey,
 };
 use swarmnet_model::labels::ServiceLabels;
 use swarmnet_model::labels::policy::{Entry, Peer};
