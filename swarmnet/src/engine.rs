@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use serde::Deserialize;
-use swarmnet_agent::engine::{EngineError, read};
+use serde_json::Value;
+use swarmnet_agent::http_client::{request, send};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -27,47 +27,31 @@ pub(crate) enum EngineState {
     },
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct EngineInfo {
-    #[serde(default)]
-    server_version: String,
-    #[serde(default)]
-    live_restore_enabled: bool,
-    #[serde(default)]
-    swarm: SwarmInfo,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct SwarmInfo {
-    #[serde(default)]
-    local_node_state: String,
-}
-
 /// Returns the state of the engine at this socket.
 pub(crate) async fn ask(socket: &Path) -> EngineState {
-    match tokio::time::timeout(TIMEOUT, read(socket, "/info")).await {
-        Ok(Ok((_, answer))) => understand(&answer),
-        Ok(Err(EngineError::Away { reason })) => EngineState::Away { reason },
+    let info = async { send(socket, request("GET /info", None)?).await?.json().await };
+    match tokio::time::timeout(TIMEOUT, info).await {
+        Ok(Ok(info)) => understand(&info),
         Ok(Err(error)) => EngineState::Away { reason: error.to_string() },
         Err(_) => EngineState::Away { reason: "it does not answer".to_owned() },
     }
 }
 
-fn understand(answer: &[u8]) -> EngineState {
-    match serde_json::from_slice::<EngineInfo>(answer) {
-        Ok(info) if matches!(info.swarm.local_node_state.as_str(), "" | "inactive") => {
-            let live_restore = info.live_restore_enabled;
-            EngineState::Ready { version: info.server_version, live_restore }
+fn understand(info: &Value) -> EngineState {
+    match info["Swarm"]["LocalNodeState"].as_str() {
+        _ if !info.is_object() => {
+            EngineState::Away { reason: "its answer cannot be read".to_owned() }
         }
-        Ok(_) => EngineState::InSwarm,
-        Err(_) => EngineState::Away { reason: "its answer cannot be read".to_owned() },
+        None | Some("" | "inactive") => EngineState::Ready {
+            version: info["ServerVersion"].as_str().unwrap_or_default().to_owned(),
+            live_restore: info["LiveRestoreEnabled"] == true,
+        },
+        Some(_) => EngineState::InSwarm,
     }
 }
 
 /// Returns the engine's `daemon.json`; null if the file is missing or cannot be read.
-pub(crate) fn settings() -> serde_json::Value {
+pub(crate) fn settings() -> Value {
     let bytes = std::fs::read("/etc/docker/daemon.json").unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()
 }
@@ -97,6 +81,10 @@ pub(crate) fn in_swarm(socket: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn understand(answer: &[u8]) -> EngineState {
+        super::understand(&serde_json::from_slice(answer).unwrap_or_default())
+    }
 
     #[test]
     fn an_engine_is_ready_unless_it_is_in_a_swarm() {

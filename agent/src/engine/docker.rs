@@ -28,7 +28,7 @@ use super::events::{EngineEvent, NODE_ID_LABEL, TASK_ID_LABEL, engine_event};
 use super::facts::{EngineFacts, ExtraFacts, ManagedPlugin, engine_facts};
 use super::image::pull_reference;
 use super::pull::{PullRequest, escaped};
-use super::response::{container_facts, engine_error, engine_network, plain_container, refusal};
+use super::response::{container_facts, engine_error, engine_network, plain_container};
 use super::{
     ContainerFacts, Engine, EngineError, EngineNetwork, EngineVolume, LogBytes, PlainContainer,
     legacy_plugins, raw, unsupported,
@@ -128,18 +128,9 @@ impl DockerEngine {
 
     async fn post(&self, path: &str, body: &Value) -> Result<String, EngineError> {
         let version = self.client().await?.client_version();
-        let path = format!("/v{}.{}{path}", version.major_version, version.minor_version);
-        let (status, answer) = timeout(CHANGE_DEADLINE, raw::post(&self.socket, &path, body))
-            .await
-            .map_err(|_| EngineError::TimedOut { after: CHANGE_DEADLINE })?
-            .map_err(|error| self.noted(error))?;
-        let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
-        let text = |field: &str| answer[field].as_str().unwrap_or_default().to_owned();
-        if (200..300).contains(&status) {
-            Ok(text("Id"))
-        } else {
-            Err(refusal(status, &text("message")))
-        }
+        let line = format!("POST /v{}.{}{path}", version.major_version, version.minor_version);
+        let answer = raw::call(&self.socket, &line, Some(body), CHANGE_DEADLINE).await;
+        Ok(answer.map_err(|error| self.noted(error))?["Id"].as_str().unwrap_or_default().to_owned())
     }
 }
 
@@ -180,12 +171,12 @@ impl DockerEngine {
     ///
     /// Not with `bollard`, which rejects the whole list if a plugin has an option without a value.
     async fn managed_plugins(&self) -> Vec<ManagedPlugin> {
-        match timeout(READ_DEADLINE, raw::read(&self.socket, "/plugins")).await {
-            Ok(Ok((200, list))) => serde_json::from_slice(&list).unwrap_or_else(|error| {
+        match raw::call(&self.socket, "GET /plugins", None, READ_DEADLINE).await {
+            Ok(list) => serde_json::from_value(list).unwrap_or_else(|error| {
                 tracing::warn!(%error, "the engine's list of plugins cannot be read");
                 Vec::new()
             }),
-            Ok(_) | Err(_) => Vec::new(),
+            Err(_) => Vec::new(),
         }
     }
 }
@@ -302,15 +293,11 @@ impl Engine for DockerEngine {
     }
 
     async fn volume(&self, name: &str) -> Result<Option<EngineVolume>, EngineError> {
-        let path = format!("/volumes/{}", escaped(name));
-        let answered = timeout(READ_DEADLINE, raw::read(&self.socket, &path)).await;
-        let (status, answer) = answered
-            .map_err(|_| EngineError::TimedOut { after: READ_DEADLINE })?
-            .map_err(|error| self.noted(error))?;
-        match status {
-            200 => serde_json::from_slice(&answer).map(Some).map_err(raw::away),
-            404 => Ok(None),
-            _ => Err(refusal(status, &String::from_utf8_lossy(&answer))),
+        let line = format!("GET /volumes/{}", escaped(name));
+        match raw::call(&self.socket, &line, None, READ_DEADLINE).await {
+            Ok(volume) => serde_json::from_value(volume).map(Some).map_err(raw::away),
+            Err(EngineError::Missing { .. }) => Ok(None),
+            Err(error) => Err(self.noted(error)),
         }
     }
 
@@ -417,18 +404,11 @@ impl Engine for DockerEngine {
         let version = self.client().await?.client_version();
         let (major, minor) = (version.major_version, version.minor_version);
         let query = log_query(wanted);
-        let path = format!("/v{major}.{minor}/containers/{container}/logs?{query}");
-        let answered = timeout(READ_DEADLINE, raw::get(&self.socket, &path)).await;
-        let (status, answer) = answered
-            .map_err(|_| EngineError::TimedOut { after: READ_DEADLINE })?
-            .map_err(|error| self.noted(error))?;
-        if (200..300).contains(&status) {
-            return Ok(answer.boxed());
-        }
-        let refused = timeout(READ_DEADLINE, answer.refusal()).await;
-        let refused = refused.map_err(|_| EngineError::TimedOut { after: READ_DEADLINE })??;
-        let refused: Value = serde_json::from_slice(&refused).unwrap_or_default();
-        Err(refusal(status, refused["message"].as_str().unwrap_or("no reason given")))
+        let line = format!("GET /v{major}.{minor}/containers/{container}/logs?{query}");
+        let answer =
+            raw::within(READ_DEADLINE, raw::open(&self.socket, raw::request(&line, None)?));
+        let body = answer.await.map_err(|error| self.noted(error))?.body;
+        Ok(body.map(|data| data.map_err(raw::away)).boxed())
     }
 
     async fn events(&self) -> Result<BoxStream<'static, EngineEvent>, EngineError> {

@@ -4,23 +4,18 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::BodyExt;
+use futures::TryStreamExt as _;
 use nix::sys::statvfs::statvfs;
 use serde_json::Value;
 use swarmnet_model::Timestamp;
-use tokio::time::timeout;
 
 use super::pull::escaped;
-use super::response::refusal;
 use super::{EngineError, raw};
 
 /// Deadline of a call: removing an image waits for the disk.
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Folder in which engines with containerd's image store keep images, whatever their own folder is.
 pub(crate) const CONTAINERD_FOLDER: &str = "/var/lib/containerd";
-/// Most bytes of an event, which has the labels of its image.
-const EVENT_BYTES_MAX: usize = 4 << 20;
 
 /// Image in the engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,7 +40,7 @@ impl ImageStore {
     /// Returns the image with this reference or id, or `None`.
     pub(crate) async fn inspect(&self, image: &str) -> Result<Option<EngineImage>, EngineError> {
         let path = format!("/images/{}/json", escaped(image));
-        let found = match call(raw::read(&self.socket, &path)).await {
+        let found = match self.call(&format!("GET {path}")).await {
             Err(EngineError::Missing { .. }) => return Ok(None),
             answer => answer?,
         };
@@ -60,13 +55,13 @@ impl ImageStore {
 
     /// Returns the ids of the images of all containers, including stopped containers.
     pub(crate) async fn used(&self) -> Result<BTreeSet<String>, EngineError> {
-        let containers = call(raw::read(&self.socket, "/containers/json?all=1")).await?;
+        let containers = self.call("GET /containers/json?all=1").await?;
         Ok(elements(&containers).filter_map(|container| text(&container["ImageID"])).collect())
     }
 
     /// Returns the use of the disk with the images in percent, as `df` counts.
     pub(crate) async fn disk_use(&self) -> Result<u64, EngineError> {
-        let info = call(raw::read(&self.socket, "/info")).await?;
+        let info = self.call("GET /info").await?;
         let in_containerd = info["DriverStatus"].to_string().contains("io.containerd.snapshotter");
         let folders = in_containerd
             .then_some(CONTAINERD_FOLDER)
@@ -87,43 +82,23 @@ impl ImageStore {
         pulled: impl Fn(String, Timestamp) -> F,
     ) -> Result<(), EngineError> {
         let filters = escaped(r#"{"type":["image"],"event":["pull"]}"#);
-        let request = raw::get_request(&format!("/events?since=1&filters={filters}"));
-        raw::exchange(&self.socket, async move |mut sender| {
-            let mut body = sender.send_request(request).await.map_err(raw::away)?.into_body();
-            let mut unread: Vec<u8> = Vec::new();
-            while let Some(frame) = body.frame().await {
-                unread.extend(frame.map_err(raw::away)?.data_ref().into_iter().flatten());
-                while let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
-                    let event: Value =
-                        serde_json::from_slice(unread.drain(..=end).as_slice()).unwrap_or_default();
-                    if let Some((image, at)) =
-                        text(&event["Actor"]["ID"]).zip(event["timeNano"].as_i64())
-                    {
-                        pulled(image, Timestamp(at)).await?;
-                    }
-                }
-                unread.truncate(EVENT_BYTES_MAX);
+        let request = raw::request(&format!("GET /events?since=1&filters={filters}"), None)?;
+        let mut events = raw::open(&self.socket, request).await?.json_lines();
+        while let Some(event) = events.try_next().await.map_err(raw::away)? {
+            if let Some((image, at)) = text(&event["Actor"]["ID"]).zip(event["timeNano"].as_i64()) {
+                pulled(image, Timestamp(at)).await?;
             }
-            Ok(())
-        })
-        .await
+        }
+        Ok(())
     }
 
     /// Removes a reference, and the image with its last reference. Never by force.
     pub(crate) async fn remove(&self, image: &str) -> Result<(), EngineError> {
-        call(raw::delete(&self.socket, &format!("/images/{}", escaped(image)))).await.map(drop)
+        self.call(&format!("DELETE /images/{}", escaped(image))).await.map(drop)
     }
-}
 
-async fn call(
-    request: impl Future<Output = Result<(u16, Bytes), EngineError>>,
-) -> Result<Value, EngineError> {
-    let late = |_| EngineError::TimedOut { after: DEADLINE };
-    let (status, body) = timeout(DEADLINE, request).await.map_err(late)??;
-    let answer: Value = serde_json::from_slice(&body).map_err(raw::away)?;
-    match status {
-        200..300 => Ok(answer),
-        _ => Err(refusal(status, answer["message"].as_str().unwrap_or_default())),
+    async fn call(&self, line: &str) -> Result<Value, EngineError> {
+        raw::call(&self.socket, line, None, DEADLINE).await
     }
 }
 

@@ -37,4 +37,3 @@ pub use interface::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineNetwork, EngineVolume, Health,
     LogBytes, PlainContainer, take_down,
 };
-pub use raw::{delete, post, read};

@@ -4,20 +4,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
+use futures::{TryFutureExt as _, TryStreamExt as _};
 use hyper::header::HeaderValue;
-use hyper::{Request, Response};
 use swarmnet_model::SecretText;
-use tokio::time::timeout;
 
 use super::EngineError;
-use super::raw::{away, exchange};
-use super::response::refusal;
-
-/// Most bytes in a line of progress; engines write a few hundred.
-const LINE_MAX: usize = 1 << 20;
+use super::raw::{away, open, request, within};
 
 /// Request to pull an image, with its time limits.
 pub(super) struct PullRequest<'a> {
@@ -35,26 +27,20 @@ impl PullRequest<'_> {
     /// # Errors
     /// `Refused` with the text of the registry or engine, `TimedOut`, `Away`.
     pub(super) async fn run(self, socket: &Path) -> Result<(), EngineError> {
-        let mut request = Request::post(&self.path)
-            .header("Host", "docker")
-            .body(Full::new(Bytes::new()))
-            .map_err(away)?;
+        let mut request = request(&format!("POST {}", self.path), None)?;
         if let Some(credentials) = self.credentials {
             let mut value = HeaderValue::from_str(credentials.expose()).map_err(away)?;
             value.set_sensitive(true);
             request.headers_mut().insert("X-Registry-Auth", value);
         }
-        exchange(socket, async move |mut sender| {
-            let answer = within(self.first, sender.send_request(request)).await?;
-            let status = answer.status();
-            let progress = PullProgress { answer, idle: self.idle, unread: Vec::new() };
-            if status.is_success() {
-                progress.follow().await
-            } else {
-                progress.refused(status.as_u16()).await
+        let mut lines = within(self.first, open(socket, request)).await?.json_lines();
+        while let Some(progress) = within(self.idle, lines.try_next().map_err(away)).await? {
+            let detail = progress["errorDetail"]["message"].as_str();
+            if let Some(message) = detail.or(progress["error"].as_str()) {
+                return Err(EngineError::Refused { message: message.trim().to_owned() });
             }
-        })
-        .await
+        }
+        Ok(())
     }
 }
 
@@ -63,65 +49,6 @@ pub(super) fn escaped(text: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     let escape = |byte| if plain(byte) { char::from(byte).into() } else { format!("%{byte:02X}") };
     text.bytes().map(escape).collect()
-}
-
-async fn within<T>(
-    patience: Duration,
-    call: impl Future<Output = hyper::Result<T>>,
-) -> Result<T, EngineError> {
-    match timeout(patience, call).await {
-        Ok(answer) => answer.map_err(away),
-        Err(_) => Err(EngineError::TimedOut { after: patience }),
-    }
-}
-
-struct PullProgress {
-    answer: Response<Incoming>,
-    idle: Duration,
-    unread: Vec<u8>,
-}
-
-impl PullProgress {
-    async fn refused(mut self, status: u16) -> Result<(), EngineError> {
-        while self.more().await? {}
-        let answer: serde_json::Value = serde_json::from_slice(&self.unread).unwrap_or_default();
-        Err(refusal(status, answer["message"].as_str().unwrap_or_default()))
-    }
-
-    /// Reads the progress: a JSON object per line; a line with an error is the last.
-    async fn follow(mut self) -> Result<(), EngineError> {
-        loop {
-            let more = self.more().await?;
-            while let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
-                let line: Vec<u8> = self.unread.drain(..=end).collect();
-                check(&line)?;
-            }
-            if !more {
-                return check(&self.unread);
-            }
-        }
-    }
-
-    /// Reads the next piece; false at the end.
-    async fn more(&mut self) -> Result<bool, EngineError> {
-        let frame = timeout(self.idle, self.answer.body_mut().frame()).await;
-        let frame = frame.map_err(|_| EngineError::TimedOut { after: self.idle })?;
-        let Some(frame) = frame.transpose().map_err(away)? else { return Ok(false) };
-        self.unread.extend(frame.data_ref().into_iter().flatten());
-        if self.unread.len() > LINE_MAX {
-            return Err(away("a line of progress has no end"));
-        }
-        Ok(true)
-    }
-}
-
-fn check(line: &[u8]) -> Result<(), EngineError> {
-    let progress: serde_json::Value = serde_json::from_slice(line).unwrap_or_default();
-    let detail = progress["errorDetail"]["message"].as_str();
-    match detail.or(progress["error"].as_str()) {
-        Some(message) => Err(EngineError::Refused { message: message.trim().to_owned() }),
-        None => Ok(()),
-    }
 }
 
 #[cfg(test)]

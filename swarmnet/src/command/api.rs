@@ -1,173 +1,122 @@
-//! Sends a request to this node's daemon through the API socket.
+//! Sends a request to this node's daemon through the API socket, and waits for the answer.
 
-use std::io::{self, BufRead as _, BufReader, Read, Write};
-use std::os::unix::net::UnixStream;
+use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, ensure};
+use futures::StreamExt as _;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde_json::{from_value, to_value};
+use swarmnet_agent::http_client::{Request, Response, request, send};
 use swarmnet_model::limits::MEMBERSHIP_CALL;
+use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
 
 /// Time limit for an answer: longer than the daemon needs in any case, including its calls to the
 /// engine.
-const PATIENCE: Duration = MEMBERSHIP_CALL.saturating_add(Duration::from_secs(15));
-/// Most bytes of an answer; all objects of a large cluster take less.
-const ANSWER_BYTES_MAX: u64 = 1 << 30;
-const JSON: &str = "Content-Type: application/json\r\n";
-
-#[derive(Deserialize)]
-struct ErrorAnswer {
-    message: String,
-}
-
+const TIMEOUT: Duration = MEMBERSHIP_CALL.saturating_add(Duration::from_secs(15));
 /// Time limit for a ping, which a working daemon answers at once.
-const PING_PATIENCE: Duration = Duration::from_secs(3);
+const PING_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().build()
+}
 
 /// Checks whether the daemon answers: an open socket is not enough, because a supervisor may hold
 /// it while no daemon runs.
-///
-/// # Errors
-/// No connection, or no answer in time.
 pub(super) fn ping(socket: &Path) -> io::Result<()> {
-    match exchange(socket, "GET /_ping", "", &[], PING_PATIENCE) {
-        Ok(answer) if answer.is_empty() => Err(io::ErrorKind::UnexpectedEof.into()),
-        Ok(_) => Ok(()),
-        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            Err(io::Error::other("its socket is open, but nobody answers"))
-        }
-        Err(error) => Err(error),
-    }
+    runtime()?.block_on(within(PING_TIMEOUT, send(socket, request("GET /_ping", None)?))).map(drop)
 }
 
-/// Sends `request` (method and path) with a body.
+/// Sends a request such as `GET /swarm` with a body.
 ///
 /// # Errors
 /// The daemon's refusal with its own text, or a failed connection.
 pub(super) fn ask<T: DeserializeOwned>(
     socket: &Path,
-    request: &str,
+    line: &str,
     body: &[u8],
 ) -> anyhow::Result<T> {
-    send(socket, request, "", body)
+    let request = request(line, None)?.map(|_| body.to_vec().into());
+    runtime()?.block_on(async { understand(open(socket, request).await?).await })
 }
 
 /// Calls the daemon like [`ask`], with a JSON body.
 pub(super) fn ask_json<T: DeserializeOwned>(
     socket: &Path,
-    request: &str,
+    line: &str,
     body: &impl Serialize,
 ) -> anyhow::Result<T> {
-    send(socket, request, JSON, &serde_json::to_vec(body)?)
+    let request = request(line, Some(&to_value(body)?))?;
+    runtime()?.block_on(async { understand(open(socket, request).await?).await })
 }
 
 /// Calls the daemon like [`ask_json`], and returns each line of the answer as it arrives, without a time limit.
 pub(super) fn follow<T: DeserializeOwned>(
     socket: &Path,
-    request: &str,
+    line: &str,
     body: &impl Serialize,
 ) -> anyhow::Result<impl Iterator<Item = anyhow::Result<T>>> {
-    let body = serde_json::to_vec(body)?;
-    let mut stream =
-        open(socket, request, JSON, body.len(), PATIENCE).with_context(|| asking(socket))?;
-    stream.write_all(&body)?;
-    let (mut answer, mut head) = (BufReader::new(stream.take(ANSWER_BYTES_MAX)), Vec::new());
-    while !head.ends_with(b"\r\n\r\n")
-        && answer.read_until(b'\n', &mut head).with_context(|| asking(socket))? > 0
-    {}
-    if understand::<()>(&head).is_err() {
-        answer.read_to_end(&mut head)?;
-        understand::<()>(&head)?;
-    }
-    answer.get_ref().get_ref().set_read_timeout(None)?;
-    Ok(answer.lines().map_while(Result::ok).map(|line| Ok(serde_json::from_str(&line)?)))
+    let runtime = runtime()?;
+    let response = runtime.block_on(open(socket, request(line, Some(&to_value(body)?))?))?;
+    ensure!(response.status == 200, "{}", runtime.block_on(response.message()));
+    let mut lines = response.json_lines();
+    Ok(std::iter::from_fn(move || runtime.block_on(lines.next())?.ok())
+        .map(|it| Ok(from_value(it)?)))
 }
 
-fn asking(socket: &Path) -> String {
-    format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
+async fn open(socket: &Path, request: Request) -> anyhow::Result<Response> {
+    within(TIMEOUT, send(socket, request)).await.with_context(|| {
+        format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
+    })
 }
 
-fn send<T: DeserializeOwned>(
-    socket: &Path,
-    request: &str,
-    headers: &str,
-    body: &[u8],
-) -> anyhow::Result<T> {
-    let answer =
-        exchange(socket, request, headers, body, PATIENCE).with_context(|| asking(socket))?;
-    understand(&answer)
+async fn within<T>(limit: Duration, call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(limit, call)
+        .await
+        .map_err(|_| io::Error::other("its socket is open, but nobody answers"))?
 }
 
-/// Returns the whole answer to a request. Uses HTTP/1.0, so that the daemon sends no chunks and
-/// closes the connection at the end.
-fn exchange(
-    socket: &Path,
-    request: &str,
-    headers: &str,
-    body: &[u8],
-    patience: Duration,
-) -> io::Result<Vec<u8>> {
-    let mut stream = open(socket, request, headers, body.len(), patience)?;
-    // A daemon that refuses may not read the whole body; its answer counts.
-    let sent = stream.write_all(body);
-    let mut answer = Vec::new();
-    let read = stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer);
-    if answer.is_empty() {
-        sent.and(read)?;
-    }
-    Ok(answer)
-}
-
-/// Connects, and writes the head of a request.
-fn open(
-    socket: &Path,
-    request: &str,
-    headers: &str,
-    length: usize,
-    patience: Duration,
-) -> io::Result<UnixStream> {
-    let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(patience))?;
-    stream.set_write_timeout(Some(patience))?;
-    write!(
-        stream,
-        "{request} HTTP/1.0\r\n{headers}Host: swarmnet\r\nContent-Length: {length}\r\n\r\n"
-    )?;
-    Ok(stream)
-}
-
-/// Returns the JSON body of an HTTP/1.0 answer, or the refusal in it.
-pub(super) fn understand<T: DeserializeOwned>(answer: &[u8]) -> anyhow::Result<T> {
-    let split = answer.windows(4).position(|window| window == b"\r\n\r\n");
-    let (head, body) = answer.split_at(split.map_or(answer.len(), |at| at + 4));
-    let head = String::from_utf8_lossy(head);
-    if head.split_whitespace().nth(1) == Some("200") {
-        let body = if body.is_empty() { b"null" } else { body };
-        return serde_json::from_slice(body).context("the daemon's answer cannot be read");
-    }
-    match serde_json::from_slice::<ErrorAnswer>(body) {
-        Ok(refusal) => bail!("{}", refusal.message),
-        Err(_) => bail!("the daemon answered {:?}", head.lines().next().unwrap_or_default()),
-    }
+/// Returns the JSON body of a response, or the refusal in it.
+pub(super) async fn understand<T: DeserializeOwned>(response: Response) -> anyhow::Result<T> {
+    ensure!(response.status == 200, "{}", response.message().await);
+    within(TIMEOUT, response.json()).await.context("the daemon's answer cannot be read")
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read as _, Write as _};
+    use std::os::unix::net::UnixListener;
+
     use super::*;
+
+    /// Asks a daemon that gives this answer.
+    fn asked(body: &[u8], answer: &str) -> Result<Vec<u8>, String> {
+        let folder = tempfile::tempdir().unwrap();
+        let socket = folder.path().join("socket");
+        let listener = UnixListener::bind(&socket).unwrap();
+        std::thread::scope(|threads| {
+            threads.spawn(|| {
+                let (mut client, _) = listener.accept().unwrap();
+                assert!(client.read(&mut [0; 1024]).unwrap() > 0);
+                client.write_all(answer.as_bytes()).unwrap();
+            });
+            ask(&socket, "POST /swarm", body).map_err(|error| error.to_string())
+        })
+    }
 
     #[test]
     fn the_daemons_refusal_is_told_in_its_words() {
-        let worker =
-            b"HTTP/1.0 503 Service Unavailable\r\nA: b\r\n\r\n{\"message\":\"no manager\"}";
-        let refused = |answer: &[u8]| understand::<Vec<u8>>(answer).unwrap_err().to_string();
+        let refused = |answer| asked(&[], answer).unwrap_err();
+        let worker = "HTTP/1.0 503 Service Unavailable\r\nA: b\r\n\r\n{\"message\":\"no manager\"}";
         assert_eq!(refused(worker), "no manager");
         assert_eq!(
-            refused(b"HTTP/1.0 200 OK\r\n\r\nnonsense"),
+            refused("HTTP/1.0 200 OK\r\n\r\nnonsense"),
             "the daemon's answer cannot be read"
         );
-        assert_eq!(refused(b""), "the daemon answered \"\"");
-        let good = understand::<Vec<u8>>(b"HTTP/1.0 200 OK\r\n\r\n[1,2]");
-        assert_eq!(good.unwrap(), [1, 2]);
+        assert!(refused("").starts_with("asking the daemon at"));
+        assert_eq!(asked(b"a", "HTTP/1.0 200 OK\r\n\r\n[1,2]").unwrap(), [1, 2]);
     }
 }

@@ -9,7 +9,7 @@ use crate::config::Config;
 
 pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {
     let config = Config::load(&DaemonArgs { config: args.config, ..DaemonArgs::default() })?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = super::api::runtime()?;
     let findings = runtime.block_on(check_config::run(&config, args.before_install));
     let mut out = stdout();
     for Finding { mark, what, remedy } in &findings {

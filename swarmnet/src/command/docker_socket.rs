@@ -46,7 +46,7 @@ fn settle(socket: &DockerSocket) -> anyhow::Result<SocketHolder> {
 /// Refuses if the engine is in its own swarm, because docker commands for that swarm would no
 /// longer reach it; or if it has an authorization plugin, which commands about the swarm would pass by.
 fn refuse_obstacles(config: &Config) -> anyhow::Result<()> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = super::api::runtime()?;
     let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).get("/info"));
     if let Some(alert) = info.ok().and_then(|info| engine_setup::authorization(&info, "")) {
         bail!("{}, and keeps its socket: {}. To go on, {}", alert.what, alert.effect, alert.remedy);

@@ -5,7 +5,7 @@ use swarmnet_agent::netlink::snapshot::Snapshot;
 use swarmnet_agent::netlink::{Netlink, forwarding};
 
 pub(super) fn run() -> anyhow::Result<()> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+    super::api::runtime()?.block_on(async {
         let host = Snapshot::read(&Netlink::open()?).await?;
         Ok(forwarding::enable(Family::Ipv4, &host.outer_bridges(None)).await?)
     })

@@ -1,11 +1,13 @@
 //! Client of Docker's API, at the engine's socket or at swarmnet's.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use swarmnet_agent::engine::{EngineError, delete, post, read};
+use swarmnet_agent::engine::EngineError;
+use swarmnet_agent::http_client::{request, send};
 use swarmnet_engine_api::migrate::list;
 pub(crate) use swarmnet_engine_api::migrate::text;
 use swarmnet_model::NodeId;
@@ -21,13 +23,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) struct ApiFailure {
     path: String,
     /// `None` without an answer.
-    pub(super) status: Option<u16>,
-    pub(super) message: String,
+    pub(crate) status: Option<u16>,
+    pub(crate) message: String,
 }
 
 impl ApiFailure {
     /// Returns the failure of an engine whose swarm mode starts, or is locked.
-    pub(super) fn not_active(state: &str) -> Self {
+    pub(crate) fn not_active(state: &str) -> Self {
         let message = format!("Docker Swarm is {state} on this node");
         Self { path: "/info".to_owned(), status: None, message }
     }
@@ -51,12 +53,12 @@ impl Api {
     }
 
     /// Returns a client for calls that take so much longer.
-    pub(super) fn longer_by(&self, more: Duration) -> Self {
+    pub(crate) fn longer_by(&self, more: Duration) -> Self {
         self.within(self.patience.saturating_add(more))
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, ApiFailure> {
-        self.call(path, read(&self.socket, path)).await
+        self.call("GET", path, None).await
     }
 
     /// Reads an object; `None` if the object does not exist.
@@ -72,7 +74,7 @@ impl Api {
     }
 
     pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<(), ApiFailure> {
-        self.call(path, post(&self.socket, path, body)).await.map(drop)
+        self.call("POST", path, Some(body)).await.map(drop)
     }
 
     /// Asks the swarmnet daemon, or through it the daemon of another node.
@@ -82,47 +84,45 @@ impl Api {
         question: &Question,
     ) -> anyhow::Result<T> {
         let path = format!("/swarm/look?node={}", node.map_or("", NodeId::as_str));
-        Ok(serde_json::from_value(
-            self.call(&path, post(&self.socket, &path, &json!(question))).await?,
-        )?)
+        Ok(serde_json::from_value(self.call("POST", &path, Some(&json!(question))).await?)?)
     }
 
     /// Writes the spec of a listed object, unless the object has changed since; `kind` is like `nodes`.
-    pub(super) async fn update(&self, kind: &str, object: &Value) -> Result<(), ApiFailure> {
+    pub(crate) async fn update(&self, kind: &str, object: &Value) -> Result<(), ApiFailure> {
         let (id, version) = (text(&object["ID"]), &object["Version"]["Index"]);
         self.post(&format!("/{kind}/{id}/update?version={version}"), &object["Spec"]).await
     }
 
     /// Removes an object; a missing object is no error.
     pub(crate) async fn delete(&self, path: &str) -> Result<(), ApiFailure> {
-        unless_missing(self.call(path, delete(&self.socket, path)).await.map(drop))
+        unless_missing(self.call("DELETE", path, None).await.map(drop))
     }
 
-    async fn call<Body: AsRef<[u8]>>(
+    async fn call(
         &self,
+        method: &str,
         path: &str,
-        request: impl Future<Output = Result<(u16, Body), EngineError>>,
+        json: Option<&Value>,
     ) -> Result<Value, ApiFailure> {
         let failure = |status, message| ApiFailure { path: path.to_owned(), status, message };
-        let late = Err(EngineError::TimedOut { after: self.patience });
-        let answer = timeout(self.patience, request).await.unwrap_or(late);
-        let (status, body) = answer.map_err(|error| failure(None, error.to_string()))?;
-        let value = match body.as_ref() {
-            [] => Value::Null,
-            body => {
-                serde_json::from_slice(body).map_err(|it| failure(Some(status), it.to_string()))?
+        let silent = |error: EngineError| failure(None, error.to_string());
+        let away = |error: io::Error| silent(EngineError::Away { reason: error.to_string() });
+        let call = async {
+            let request = request(&format!("{method} {path}"), json).map_err(away)?;
+            let response = send(&self.socket, request).await.map_err(away)?;
+            match response.status {
+                ..400 => response.json().await.map_err(away),
+                status => Err(failure(Some(status), response.message().await)),
             }
         };
-        if status < 400 {
-            Ok(value)
-        } else {
-            Err(failure(Some(status), text(&value["message"]).into()))
-        }
+        timeout(self.patience, call)
+            .await
+            .map_err(|_| silent(EngineError::TimedOut { after: self.patience }))?
     }
 }
 
 /// Takes "not found" for success.
-pub(super) fn unless_missing(result: Result<(), ApiFailure>) -> Result<(), ApiFailure> {
+pub(crate) fn unless_missing(result: Result<(), ApiFailure>) -> Result<(), ApiFailure> {
     result.or_else(|failure| if failure.status == Some(404) { Ok(()) } else { Err(failure) })
 }
 

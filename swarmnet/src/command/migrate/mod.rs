@@ -30,7 +30,7 @@ pub(super) fn run(args: &MoveArgs) -> anyhow::Result<()> {
     while !args.forget && ping(&config.engine).is_err() && began.elapsed() < ENGINE_SOCKET_TIME {
         sleep(Duration::from_millis(100));
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = super::api::runtime()?;
     match (args.back, args.forget) {
         (true, _) => runtime.block_on(back::go_back(&config, args)),
         (_, true) => back::forget(&config, args),

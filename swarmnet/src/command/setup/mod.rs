@@ -43,7 +43,7 @@ pub(super) fn run(args: &SetupArgs) -> anyhow::Result<()> {
         Host::new(name, args.ssh_config.as_deref(), sockets.path().join(index.to_string()))
     };
     let hosts: Vec<Host> = args.hosts.iter().enumerate().map(host).collect();
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+    super::api::runtime()?.block_on(async {
         let result = tokio::select! {
             biased;
             Ok(()) = tokio::signal::ctrl_c() => Err(anyhow!("interrupted; the same command goes on from here")),

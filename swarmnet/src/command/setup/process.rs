@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::Command;
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
 /// Most bytes of an output; the largest release file has a tenth.
-const BYTES_MAX: u64 = 200_000_000;
+pub(super) const BYTES_MAX: u64 = 200_000_000;
 
-/// Returns the standard output of a program. Its standard input stays open until the end, because
-/// HTTP servers take a closed input for a client that has gone.
+/// Returns the standard output of a program. Its standard input stays open until the end.
 ///
 /// # Errors
 /// The program's standard error if it fails.
@@ -33,13 +32,8 @@ pub(super) async fn output_with_cause(
     cause: fn(&str) -> String,
 ) -> anyhow::Result<Vec<u8>> {
     let program = command.as_std().get_program().display().to_string();
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    let mut child = command.spawn().with_context(|| format!("running {program}"))?;
-    let (Some(mut stdin), Some(stdout), Some(stderr)) =
-        (child.stdin.take(), child.stdout.take(), child.stderr.take())
-    else {
-        bail!("{program} has no pipes");
-    };
+    let (mut child, mut stdin, stdout, stderr) =
+        spawn(command).with_context(|| format!("running {program}"))?;
     // A program that fails may not read its input; its own message counts.
     let write = async { stdin.write_all(input).await.or(Ok(())) };
     let run = async { tokio::try_join!(write, read(stdout), read(stderr), child.wait()) };
@@ -60,6 +54,17 @@ pub(super) async fn output_with_cause(
         "" => bail!("{program} ended with {status}"),
         message => bail!("{message}"),
     }
+}
+
+/// Starts a program that ends with the returned child.
+pub(super) fn spawn(
+    command: &mut Command,
+) -> io::Result<(Child, ChildStdin, ChildStdout, ChildStderr)> {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut child = command.spawn()?;
+    let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
+    let ((stdin, stdout), stderr) = pipes.expect("all three are piped");
+    Ok((child, stdin, stdout, stderr))
 }
 
 pub(super) async fn read(source: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {

@@ -6,9 +6,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use swarmnet_agent::http_client::{request, send_over};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::Command;
+use tokio::time::timeout;
 
-use super::process;
+use super::process::{self, BYTES_MAX, read};
 use crate::command::api::understand;
 
 /// Time limit of a short command; a person may have to answer a question of ssh.
@@ -53,6 +56,16 @@ impl Host {
         ssh
     }
 
+    fn as_root(&self, script: &str) -> Command {
+        // tcsh, as a login shell, refuses a line break in quotes.
+        let script =
+            format!("PATH=$PATH:/usr/sbin:/sbin; echo {MARKER}; {}", script.replace('\n', "; "));
+        let line = format!("sh -c {} {}", quoted(AS_ROOT), quoted(&script));
+        let mut ssh = self.ssh();
+        ssh.args(["--", &self.name, &line]);
+        ssh
+    }
+
     /// Returns the output of a shell script. Process lists show the script, but not its input.
     pub(super) async fn run(
         &self,
@@ -60,24 +73,16 @@ impl Host {
         input: &[u8],
         limit: Duration,
     ) -> anyhow::Result<String> {
-        // tcsh, as a login shell, refuses a line break in quotes.
-        let script =
-            format!("PATH=$PATH:/usr/sbin:/sbin; echo {MARKER}; {}", script.replace('\n', "; "));
-        let line = format!("sh -c {} {}", quoted(AS_ROOT), quoted(&script));
-        let output = process::output_with_cause(
-            self.ssh().args(["--", &self.name, &line]),
-            input,
-            limit,
-            login_message,
-        )
-        .await?;
+        let output =
+            process::output_with_cause(&mut self.as_root(script), input, limit, login_message)
+                .await?;
         let output = String::from_utf8_lossy(&output);
         let own = output.split_once(&format!("{MARKER}\n")).map(|(_, own)| own.to_owned());
         own.with_context(|| format!("the login runs no commands: {}", output.trim()))
     }
 
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
-        self.call(&format!("GET {path}"), "").await
+        self.call(&format!("GET {path}"), None).await
     }
 
     pub(super) async fn post<T: DeserializeOwned>(
@@ -85,22 +90,33 @@ impl Host {
         path: &str,
         body: &Value,
     ) -> anyhow::Result<T> {
-        self.call(&format!("POST {path}"), &body.to_string()).await
+        self.call(&format!("POST {path}"), Some(body)).await
     }
 
     /// Calls the host's swarmnet daemon as `docker -H ssh://…` does.
-    async fn call<T: DeserializeOwned>(&self, request: &str, body: &str) -> anyhow::Result<T> {
-        let headers = "Host: swarmnet\r\nContent-Type: application/json";
-        let request = format!(
-            "{request} HTTP/1.0\r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}",
-            body.len()
-        );
+    async fn call<T: DeserializeOwned>(
+        &self,
+        line: &str,
+        body: Option<&Value>,
+    ) -> anyhow::Result<T> {
         // systemd holds the socket open also while the daemon cannot start.
         let script = format!(
             "systemctl --quiet is-active swarmnet || {{ echo swarmnet does not run: see journalctl -u swarmnet >&2; exit 1; }}; \
              exec docker -H unix://{DAEMON} system dial-stdio"
         );
-        understand(self.run(&script, request.as_bytes(), SHORT).await?.as_bytes())
+        let (_ssh, stdin, stdout, stderr) = process::spawn(&mut self.as_root(&script))?;
+        let call = async {
+            let (mut stdout, mut login) = (BufReader::new(stdout.take(BYTES_MAX)), Vec::new());
+            while stdout.read_until(b'\n', &mut login).await? > 0
+                && !login.trim_ascii_end().ends_with(MARKER.as_bytes())
+            {}
+            match send_over(tokio::io::join(stdout, stdin), request(line, body)?).await {
+                Ok(response) => understand(response).await,
+                Err(error) => Err(error)
+                    .context(String::from_utf8_lossy(&read(stderr).await?).trim().to_owned()),
+            }
+        };
+        timeout(SHORT, call).await.context("the daemon has not answered")?
     }
 
     pub(super) async fn disconnect(&self) {

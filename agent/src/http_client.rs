@@ -1,0 +1,91 @@
+//! HTTP client for Docker's API, at the socket of an engine or of swarmnet. Callers set the deadlines.
+
+use std::io;
+use std::path::Path;
+
+use bytes::Bytes;
+use futures::stream::{BoxStream, poll_fn};
+use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
+use http_body_util::{BodyExt as _, Full};
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use tokio::net::UnixStream;
+use tokio_util::codec::{FramedRead, LinesCodec};
+use tokio_util::io::StreamReader;
+
+/// Most bytes of a whole body; all objects of a large cluster take less.
+const BODY_BYTES_MAX: u64 = 1 << 30;
+/// Most bytes in a line of a stream; engines write a few hundred.
+const LINE_BYTES_MAX: usize = 1 << 20;
+
+pub type Request = hyper::Request<Full<Bytes>>;
+
+/// Response whose body has yet to arrive; dropping the body closes the connection.
+pub struct Response {
+    pub status: u16,
+    pub body: BoxStream<'static, io::Result<Bytes>>,
+}
+
+/// Returns the request for a line such as `GET /info`.
+pub fn request(line: &str, json: Option<&Value>) -> io::Result<Request> {
+    let (method, path) = line.split_once(' ').unwrap_or_default();
+    let head = hyper::Request::builder().method(method).uri(path).header("Host", "docker");
+    let request = match json {
+        Some(json) => head.header("Content-Type", "application/json").body(json.to_string().into()),
+        None => head.body(Full::default()),
+    };
+    request.map_err(io::Error::other)
+}
+
+/// Sends a request over a new connection to a socket.
+pub async fn send(socket: &Path, request: Request) -> io::Result<Response> {
+    send_over(UnixStream::connect(socket).await?, request).await
+}
+
+pub async fn send_over<S>(stream: S, request: Request) -> io::Result<Response>
+where
+    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+{
+    let (mut sender, connection) =
+        handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    // The connection works only while it is polled. Its failure shows up in the response or in the body.
+    let (mut connection, mut response) =
+        (connection.fuse(), Box::pin(sender.send_request(request)));
+    let response = std::future::poll_fn(|cx| {
+        let _ended = connection.poll_unpin(cx);
+        response.poll_unpin(cx)
+    });
+    let (head, body) = response.await.map_err(io::Error::other)?.into_parts();
+    let mut data = body.into_data_stream().map_err(io::Error::other);
+    let body = poll_fn(move |cx| {
+        let _ended = connection.poll_unpin(cx);
+        data.poll_next_unpin(cx)
+    });
+    Ok(Response { status: head.status.as_u16(), body: body.boxed() })
+}
+
+impl Response {
+    /// Returns the body as JSON; null for an empty one.
+    pub async fn json<T: DeserializeOwned>(self) -> io::Result<T> {
+        let mut bytes = Vec::new();
+        StreamReader::new(self.body).take(BODY_BYTES_MAX).read_to_end(&mut bytes).await?;
+        Ok(serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes })?)
+    }
+
+    /// Returns the message of an error response.
+    pub async fn message(self) -> String {
+        let unnamed = format!("HTTP status {}", self.status);
+        let body: Value = self.json().await.unwrap_or_default();
+        body["message"].as_str().map_or(unnamed, str::to_owned)
+    }
+
+    /// Returns each line as it arrives; null for a line that is no JSON.
+    pub fn json_lines(self) -> impl Stream<Item = io::Result<Value>> + Unpin {
+        let codec = LinesCodec::new_with_max_length(LINE_BYTES_MAX);
+        let lines = FramedRead::new(StreamReader::new(self.body), codec).map_err(io::Error::other);
+        lines.map_ok(|line| serde_json::from_str(&line).unwrap_or_default())
+    }
+}
