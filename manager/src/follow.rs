@@ -6,10 +6,9 @@
 //! same plan as a planner that always reads everything.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::{ServiceId, Tables, Task, TaskId, Timestamp};
+use swarmnet_model::{ServiceId, Tables, Task, Timestamp};
 
 use crate::plan::Plan;
 
@@ -22,8 +21,7 @@ pub(crate) struct Follower {
     /// Returns false if the planner does not depend on a task's change from the first value to the second.
     matters: fn(&Task, &Task) -> bool,
     tables: Tables,
-    /// Tasks of the last snapshot, by service: searching all tasks for each service would cost more than planning.
-    tasks: BTreeMap<ServiceId, BTreeMap<TaskId, Arc<Task>>>,
+
     /// Services to plan, including removed services that tasks still name.
     dirty: BTreeSet<ServiceId>,
     wakes: BTreeMap<ServiceId, Timestamp>,
@@ -32,13 +30,7 @@ pub(crate) struct Follower {
 impl Follower {
     /// Creates a follower for a planner that depends only on task changes for which `matters` is true.
     pub(crate) fn new(matters: fn(&Task, &Task) -> bool) -> Self {
-        Self {
-            matters,
-            tables: Tables::default(),
-            tasks: BTreeMap::new(),
-            dirty: BTreeSet::new(),
-            wakes: BTreeMap::new(),
-        }
+        Self { matters, tables: Tables::default(), dirty: BTreeSet::new(), wakes: BTreeMap::new() }
     }
 
     /// Calls `look`, with the service's tasks sorted by id, for every service that may need changes.
@@ -46,7 +38,7 @@ impl Follower {
         &mut self,
         tables: &Tables,
         now: Timestamp,
-        mut look: impl FnMut(&ServiceId, &[&Arc<Task>], &mut Plan),
+        mut look: impl FnMut(&ServiceId, &[&Task], &mut Plan),
     ) -> Plan {
         self.follow(tables);
         let due = self.wakes.iter().filter(|(_, at)| **at <= now).map(|(id, _)| id.clone());
@@ -57,8 +49,7 @@ impl Follower {
                 self.dirty.insert(id);
                 continue;
             }
-            let tasks: Vec<_> =
-                self.tasks.get(&id).into_iter().flat_map(BTreeMap::values).collect();
+            let tasks = Vec::from_iter(tables.tasks.of(&id));
             let mut service_plan = Plan::default();
             look(&id, &tasks, &mut service_plan);
             match service_plan.wake_at {
@@ -80,39 +71,15 @@ impl Follower {
             self.dirty.insert(key.clone());
         }
         for MapDifference { old, new, .. } in differences(&old.tasks, &tables.tasks) {
-            self.note_task(old, new);
+            if old.zip(new).is_none_or(|(old, new)| (self.matters)(old, new)) {
+                self.dirty.extend(old.or(new).map(|task| task.service_id.clone()));
+            }
         }
         let same = old.nodes.ptr_eq(&tables.nodes)
             && old.networks.ptr_eq(&tables.networks)
             && old.cluster == tables.cluster;
         if !same {
             self.dirty.extend(tables.services.keys().cloned());
-            self.dirty.extend(self.tasks.keys().cloned());
-        }
-    }
-
-    fn note_task(&mut self, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>) {
-        let matters = old.zip(new).is_none_or(|(old, new)| (self.matters)(old, new));
-        if let Some(task) = old.or(new).filter(|_| matters)
-            && !self.dirty.contains(&task.service_id)
-        {
-            self.dirty.insert(task.service_id.clone());
-        }
-        // A task never changes its service.
-        match (old, new) {
-            (_, Some(task)) => {
-                let tasks = self.tasks.entry(task.service_id.clone()).or_default();
-                tasks.insert(task.id.clone(), Arc::clone(task));
-            }
-            (Some(task), None) => {
-                if let Some(tasks) = self.tasks.get_mut(&task.service_id) {
-                    tasks.remove(&task.id);
-                    if tasks.is_empty() {
-                        self.tasks.remove(&task.service_id);
-                    }
-                }
-            }
-            (None, None) => {}
         }
     }
 }

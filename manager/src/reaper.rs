@@ -5,7 +5,6 @@
 //! a deleted task no longer shows.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use swarmnet_model::defaults::{ORPHAN_AFTER, TASK_HISTORY_LIMIT};
 use swarmnet_model::rules::failover::lost_at;
@@ -72,7 +71,7 @@ fn matters(old: &Task, new: &Task) -> bool {
 }
 
 /// Plans for a service, or for the tasks of a deleted service.
-fn service(tables: &Tables, now: Timestamp, id: &ServiceId, tasks: &[&Arc<Task>], plan: &mut Plan) {
+fn service(tables: &Tables, now: Timestamp, id: &ServiceId, tasks: &[&Task], plan: &mut Plan) {
     let mut history: BTreeMap<SlotOf<'_>, Vec<&Task>> = BTreeMap::new();
     for task in tasks {
         let end = end(tables, task, now, plan);

@@ -217,3 +217,10 @@ impl From<AssignedTask> for Item {
 pub fn labels<O>(pairs: &[(&str, &str)]) -> ParsedLabels<O> {
     Labels::from_iter(pairs.iter().map(|(name, text)| ((*name).into(), (*text).into()))).into()
 }
+
+/// Changes a task in the tables.
+pub fn edit_task(tables: &mut crate::Tables, id: &str, edit: impl FnOnce(&mut Task)) {
+    let mut task = Task::clone(&tables.tasks[&TaskId::from_text(id)]);
+    edit(&mut task);
+    tables.tasks.insert(task);
+}

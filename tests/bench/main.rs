@@ -46,6 +46,7 @@ mod services;
 #[path = "../scale/sim/mod.rs"]
 mod sim;
 mod sockets;
+mod stack_rm;
 mod start;
 mod vip;
 mod volume;
@@ -94,6 +95,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("change", Measure::Versions(fanout::cost::cpu)),
     ("instructions", Measure::Versions(fanout::cost::counted)),
     ("idle-versions", Measure::Versions(idle::against_last_release)),
+    ("stack-rm", Measure::Versions(stack_rm::measure)),
     ("commits", Measure::Alone(commits::measure)),
     ("recovery", Measure::Alone(recovery::measure)),
 ];

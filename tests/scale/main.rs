@@ -23,7 +23,7 @@ async fn two_thousand_tasks_run_on_fifty_nodes_and_vanish_with_their_services() 
     let tables = swarm.tables();
     let share = usize::try_from(u64::from(SERVICES) * REPLICAS / u64::from(NODES)).unwrap();
     for node in tables.nodes.keys().filter(|id| tables.nodes[*id].manager.is_none()) {
-        let there = tables.tasks_on(node);
+        let there = tables.tasks.on(node);
         let running = there.filter(|task| task.status.state == TaskState::Running).count();
         assert!(running.abs_diff(share) <= 1, "{node} runs {running} of {share}");
     }

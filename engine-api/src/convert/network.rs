@@ -205,7 +205,7 @@ pub(crate) fn services(of: &Network, tables: &Tables) -> Value {
         let vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.vips);
         let vip = vips.filter(|vip| vip.network_id == of.id).map(|vip| vip.address.ip()).next();
         let tasks: Vec<Value> =
-            tables.tasks_of(&service.id).filter_map(|task| task_on(of, task, tables)).collect();
+            tables.tasks.of(&service.id).filter_map(|task| task_on(of, task, tables)).collect();
         let shown = service_shown(vip.map(|vip| vip.to_string()).unwrap_or_default(), tasks);
         all.insert(service.spec.name.clone(), shown);
     }

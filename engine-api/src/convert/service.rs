@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use swarmnet_model::secrets::file_object::Revisions;
 use swarmnet_model::{
-    Document, NodeState, Service, ServiceId, ServiceMode, ServiceSpec, Tables, Task, TaskState,
-    UpdateStatus,
+    Document, NodeState, Service, ServiceMode, ServiceSpec, Tables, Task, TaskState, UpdateStatus,
 };
 
 use crate::convert::endpoint::{self, EndpointBody};
@@ -187,26 +186,14 @@ fn update_status(status: &UpdateStatus) -> Value {
     value
 }
 
-/// Groups all tasks by service, once for many services.
-pub(crate) fn tasks_by_service(tables: &Tables) -> BTreeMap<&ServiceId, Vec<&Task>> {
-    let mut sorted: BTreeMap<_, Vec<&Task>> = BTreeMap::new();
-    for task in tables.tasks.values() {
-        sorted.entry(&task.service_id).or_default().push(task);
-    }
-    sorted
-}
-
 /// Counts tasks for `docker service ls`. Running tasks count only if they should run, and only on ready nodes; for a
 /// job, only tasks of the present execution count.
-///
-/// `tasks`: tasks of the service, from [`tasks_by_service`].
-pub(crate) fn status(service: &Service, tasks: Option<&Vec<&Task>>, tables: &Tables) -> Value {
+pub(crate) fn status(service: &Service, tables: &Tables) -> Value {
     let iteration = service.job.map(|job| job.iteration);
     let is_job = service.spec.mode.is_job();
     let mut running = 0_u64;
     let (mut wished, mut completed) = (BTreeSet::new(), BTreeSet::new());
-    let tasks = tasks.into_iter().flatten();
-    for task in tasks.filter(|task| task.job_iteration == iteration) {
+    for task in tables.tasks.of(&service.id).filter(|task| task.job_iteration == iteration) {
         let place =
             if service.spec.mode.is_per_node() { (0, &task.node_id) } else { (task.slot, &None) };
         if is_serving(task, tables) {

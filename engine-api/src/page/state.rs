@@ -11,7 +11,7 @@ use swarmnet_model::{
 };
 
 use crate::control_plane::RaftView;
-use crate::convert::service::{status, tasks_by_service};
+use crate::convert::service::status;
 
 /// Largest number of tasks on the page: more tasks would make a browser slow. Tasks that need
 /// attention come first.
@@ -108,7 +108,6 @@ pub(super) fn state(tables: &Tables, raft: &RaftView, source: &PageSource<'_>) -
     let (tasks, hidden_tasks) = tasks(tables);
     let cluster = tables.cluster.as_ref();
     let total = tables.nodes.values().filter(|node| node.manager.is_some()).count();
-    let of_services = tasks_by_service(tables);
     State {
         swarm: Swarm {
             id: cluster.map(|cluster| cluster.id.to_string()).unwrap_or_default(),
@@ -128,7 +127,7 @@ pub(super) fn state(tables: &Tables, raft: &RaftView, source: &PageSource<'_>) -
             .services
             .values()
             .filter(|service| !service.pending_delete)
-            .map(|service| service_row(service, of_services.get(&service.id), tables))
+            .map(|service| service_row(service, tables))
             .collect(),
         tasks,
         hidden_tasks,
@@ -156,8 +155,8 @@ fn node_row(node: &Node, raft: &RaftView) -> NodeRow {
     }
 }
 
-fn service_row(service: &Service, tasks: Option<&Vec<&Task>>, tables: &Tables) -> ServiceRow {
-    let counts = status(service, tasks, tables);
+fn service_row(service: &Service, tables: &Tables) -> ServiceRow {
+    let counts = status(service, tables);
     let count = |name: &str| counts[name].as_u64().unwrap_or_default();
     let networks = service.spec.task.networks.iter();
     let image = service.spec.task.container.image.as_str();

@@ -38,11 +38,10 @@ pub(crate) async fn list(x: Exchange) -> Answer {
     let filters = Filters::parse(x.query.get("filters"), &FILTERS)?;
     let with_status = x.query.truth("status")? && x.version >= ApiVersion::new(1, 41);
     let tables = x.app.tables().await?;
-    let tasks = if with_status { convert::tasks_by_service(&tables) } else { BTreeMap::new() };
     let render = |service: &Service| {
         let mut value = convert::service(service, false);
         if with_status {
-            value["ServiceStatus"] = convert::status(service, tasks.get(&service.id), &tables);
+            value["ServiceStatus"] = convert::status(service, &tables);
         }
         value
     };

@@ -1,5 +1,7 @@
 //! Routes for tasks.
 
+use std::collections::BTreeSet;
+
 use swarmnet_model::rules::up_to_date;
 use swarmnet_model::{
     AttachedContainer, CallError, DesiredState, NodeId, ServiceId, Tables, Task, TaskState,
@@ -20,7 +22,7 @@ pub(crate) async fn list(x: Exchange) -> Answer {
     filters.words("desired-state", &TaskState::ALL.map(TaskState::as_str))?;
     let tables = x.app.tables().await?;
     let wanted = TaskFilter::resolve(&filters, &tables)?;
-    let fitting = tables.tasks.values().filter(|task| wanted.fits(task, &tables));
+    let fitting = wanted.candidates(&tables).into_iter().filter(|task| wanted.fits(task, &tables));
     let tasks = fitting.map(|task| convert::task(task, &tables));
     let attached = tables.attached.values().filter(|container| wanted.fits_attached(container));
     let attached = attached.map(|container| convert::plain_container(container, &tables));
@@ -59,8 +61,8 @@ fn find_attached<'a>(tables: &'a Tables, reference: &str) -> Option<&'a Attached
 /// Task filters with resolved references.
 struct TaskFilter<'a> {
     filters: &'a Filters,
-    services: Vec<ServiceId>,
-    nodes: Vec<NodeId>,
+    services: BTreeSet<ServiceId>,
+    nodes: BTreeSet<NodeId>,
 }
 
 impl<'a> TaskFilter<'a> {
@@ -78,11 +80,21 @@ impl<'a> TaskFilter<'a> {
         })
     }
 
+    /// Returns the tasks of the named services, or else of the named nodes, or else all; by id.
+    fn candidates<'t>(&'t self, tables: &'t Tables) -> Vec<&'t Task> {
+        let mut tasks: Vec<_> = match (self.services.len(), self.nodes.len()) {
+            (0, 0) => tables.tasks.values().map(AsRef::as_ref).collect(),
+            (0, _) => self.nodes.iter().flat_map(|id| tables.tasks.on(id)).collect(),
+            _ => self.services.iter().flat_map(|id| tables.tasks.of(id)).collect(),
+        };
+        tasks.sort_by_key(|task| &task.id);
+        tasks
+    }
+
     fn fits(&self, task: &Task, tables: &Tables) -> bool {
         let filters = self.filters;
-        (!filters.has("service") || self.services.contains(&task.service_id))
-            && (!filters.has("node")
-                || task.node_id.as_ref().is_some_and(|node| self.nodes.contains(node)))
+        (!filters.has("node")
+            || task.node_id.as_ref().is_some_and(|node| self.nodes.contains(node)))
             && filters.prefix("id", task.id.as_str())
             && filters.prefix("name", &task.name())
             && filters.labels("label", &task.service_labels)

@@ -82,8 +82,7 @@ pub(super) fn live_users(tables: &Tables, moved: &VolumeMove) -> Vec<Slot> {
 /// Returns the state of a slot that does not run on the target yet. A slot that has been removed meanwhile is done.
 pub(super) fn not_running(tables: &Tables, slots: &[Slot], target: &NodeId) -> Option<String> {
     slots.iter().find_map(|(service, slot)| {
-        let tasks =
-            tables.tasks.values().filter(|task| task.service_id == *service && task.slot == *slot);
+        let tasks = tables.tasks.of(service).filter(|task| task.slot == *slot);
         let task = tasks.max_by_key(|task| (task.is_live(), task.created_at))?;
         let has_arrived = task.node_id.as_ref() == Some(target)
             && matches!(task.status.state, TaskState::Running | TaskState::Complete);

@@ -157,7 +157,7 @@ impl FakeControl {
         };
         for slot in 1..=replicas {
             let task = task(&format!("t{index:04}x{slot:019}"), &id, &spec, slot, tables.version);
-            tables.tasks.insert(task.id.clone(), Arc::new(task));
+            tables.tasks.insert(task);
         }
         let service = Service {
             id: id.clone(),

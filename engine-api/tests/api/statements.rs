@@ -76,7 +76,7 @@ async fn the_status_of_a_network_counts_the_addresses_of_all_nodes() {
     bed.control.edit(|tables| {
         let mut task = (**tables.tasks.values().next().unwrap()).clone();
         task.status.state = TaskState::Shutdown;
-        tables.tasks.insert(task.id.clone(), task.into());
+        tables.tasks.insert(task);
     });
     assert_eq!(status().await, (used + 1, free - 1), "the task has left");
     assert_eq!(used + free, 256);

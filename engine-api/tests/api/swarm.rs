@@ -324,7 +324,7 @@ async fn replicas_count_only_what_runs_on_nodes_that_are_there() {
     bed.control.edit(|tables| {
         let mut task = (**tables.tasks.values().next().unwrap()).clone();
         task.status.state = TaskState::Failed;
-        tables.tasks.insert(task.id.clone(), task.into());
+        tables.tasks.insert(task);
     });
     assert_eq!(status(bed.client.get(path).await.json()), counts(2));
     bed.control.edit(|tables| {
@@ -351,7 +351,7 @@ async fn a_global_job_that_failed_for_good_is_not_shown_as_done() {
             task.status =
                 TaskStatus { reason, ..TaskStatus::new(now(), TaskState::Rejected, "preparing") };
             task.desired_state = DesiredState::Shutdown;
-            tables.tasks.insert(task.id.clone(), task.into());
+            tables.tasks.insert(task);
         });
     };
     let status = async || {

@@ -190,15 +190,10 @@ impl<'a> AllocationPass<'a> {
     fn slots(&mut self, plan: &mut Plan) -> BTreeSet<ServiceId> {
         let tables = self.tables;
         let keepers = tables.services.values().filter(|it| slot_addresses::concerns(it));
-        let mut tasks: BTreeMap<_, Vec<&Task>> = keepers.map(|it| (&it.id, Vec::new())).collect();
-        if !tasks.is_empty() {
-            for task in tables.tasks.values().filter(|task| task.is_live()) {
-                tasks.entry(&task.service_id).and_modify(|own| own.push(task));
-            }
-        }
         let mut unwritten = BTreeSet::new();
-        for (id, tasks) in tasks {
-            let service = &tables.services[id];
+        for service in keepers {
+            let id = &service.id;
+            let tasks = Vec::from_iter(tables.tasks.of(id).filter(|task| task.is_live()));
             if let Some(present) = service.endpoint.as_ref().filter(|_| is_settled(service, tables))
             {
                 let networks = slot_addresses::networks(tables, service);

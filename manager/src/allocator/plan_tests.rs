@@ -422,7 +422,7 @@ fn aliases_go_with_the_address() {
     let id = TaskId::from_text("t1");
     let mut task = Task::clone(&world.tables.tasks[&id]);
     task.spec.networks[0].aliases = vec!["db".to_owned(), "store".to_owned()];
-    world.tables.tasks.insert(id.clone(), task.into());
+    world.tables.tasks.insert(task);
     world.step(plan);
     assert_eq!(world.tables.tasks[&id].attachments[0].aliases, ["db", "store"]);
 }

@@ -207,7 +207,7 @@ fn chosen<'t>(service: &'t Service, tables: &'t Tables) -> impl Iterator<Item = 
     let endpoint = service.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
     // Only services that can have such ports are searched, because the search reads all tasks.
     let has_any = service.spec.endpoint.ports.iter().chain(endpoint).any(is_open);
-    let tasks = has_any.then(|| tables.tasks_of(&service.id)).into_iter().flatten();
+    let tasks = has_any.then(|| tables.tasks.of(&service.id)).into_iter().flatten();
     tasks.filter(|task| !task.status.state.is_terminal()).flat_map(|task| &task.chosen_ports)
 }
 

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
 use swarmnet_model::task::NetworkAttachmentSpec;
+use swarmnet_model::testing::edit_task;
 use swarmnet_model::view::backends;
 use swarmnet_model::{
     Attachment, ContainerSpec, DesiredState, EndpointSpec, NetworkSpec, Node, NodeDescription,
@@ -145,7 +146,7 @@ impl World {
             ..testing::task(id, service)
         };
         task.spec.container.hostname = Some(hostname);
-        self.0.tasks.insert(task.id.clone(), Arc::new(task));
+        self.0.tasks.insert(task);
     }
 
     /// Changes only the registry credentials of a service, if it exists.
@@ -156,8 +157,7 @@ impl World {
     }
 
     fn wish(&mut self, id: &str, desired: DesiredState) {
-        let task = self.0.tasks.get_mut(&TaskId::from_text(id)).unwrap();
-        Arc::make_mut(task).desired_state = desired;
+        edit_task(&mut self.0, id, |task| task.desired_state = desired);
     }
 
     fn attach(&mut self, id: &str, node: &str, attachment: Attachment) {
@@ -465,8 +465,9 @@ fn an_unhealthy_task_drains_before_its_stop_signal() {
     world.task("t1", "web", "n1", TaskState::Running);
     let id = TaskId::from_text("t1");
     assert!(world.views().stopping().is_empty());
-    let task = Arc::make_mut(world.0.tasks.get_mut(&id).unwrap());
-    task.status = task.status.with_error(TaskReason::Unhealthy, TaskStatus::UNHEALTHY);
+    edit_task(&mut world.0, id.as_str(), |task| {
+        task.status = task.status.with_error(TaskReason::Unhealthy, TaskStatus::UNHEALTHY)
+    });
     assert!(world.views().stopping().contains(&id), "the node waits for the withdrawal");
     world.check(
         "n2",
@@ -540,8 +541,7 @@ fn an_entry_node_learns_which_backends_are_encrypted() {
     }
     let network_id = NetworkId::from_text("net");
     let wanted = NetworkAttachmentSpec { network_id, aliases: vec![], driver_options: [].into() };
-    let safe = world.0.tasks.get_mut(&TaskId::from_text("safe")).unwrap();
-    Arc::make_mut(safe).spec.networks.push(wanted);
+    edit_task(&mut world.0, "safe", |task| task.spec.networks.push(wanted));
     let gateways = |world: &World| -> Vec<_> {
         let view = world.views().of(&NodeId::from_text("n2")).shared;
         backends(&view).map(|it| (it.gateway.is_some(), it.encrypted_gateway.is_some())).collect()

@@ -23,8 +23,6 @@ use crate::registry_logins::RegistryLogins;
 
 /// Networks of a node.
 type NetworkSet = BTreeSet<NetworkId>;
-/// Node and service of an assigned task.
-type Place<'a> = (&'a NodeId, &'a ServiceId);
 
 /// Views of all nodes.
 #[derive(Clone, Debug)]
@@ -34,9 +32,8 @@ pub struct NodeViews {
     scope: EncryptionScope,
     /// Facts that the services of `tables` ask for.
     wanted: WantedFacts,
-    /// Assigned tasks by node and by service.
+    /// Assigned tasks by node.
     by_node: BTreeMap<NodeId, BTreeSet<TaskId>>,
-    by_service: BTreeMap<ServiceId, BTreeSet<TaskId>>,
     /// Plain containers by node.
     attached: BTreeMap<NodeId, BTreeSet<TaskId>>,
     /// Tasks that must stop and have not.
@@ -86,7 +83,7 @@ impl Default for NodeViews {
             scope: EncryptionScope::Nothing,
             wanted: WantedFacts::default(),
             by_node: BTreeMap::new(),
-            by_service: BTreeMap::new(),
+
             attached: BTreeMap::new(),
             stopping: BTreeSet::new(),
             withdrawn: BTreeSet::new(),
@@ -178,7 +175,7 @@ impl NodeViews {
             };
             let has_left = before.is_some() && before != after;
             let networks_differ = has_left || networks(old) != networks(new);
-            for (node, _) in [before, after].into_iter().flatten() {
+            for node in [before, after].into_iter().flatten() {
                 changed.nodes.entry(node.clone()).or_default().insert(id.clone());
                 changed.networks_of.extend(networks_differ.then(|| node.clone()));
             }
@@ -191,14 +188,12 @@ impl NodeViews {
         }
     }
 
-    fn move_task(&mut self, id: &TaskId, from: Option<Place<'_>>, to: Option<Place<'_>>) {
-        if let Some((node, service)) = from {
+    fn move_task(&mut self, id: &TaskId, from: Option<&NodeId>, to: Option<&NodeId>) {
+        if let Some(node) = from {
             remove(&mut self.by_node, node, id);
-            remove(&mut self.by_service, service, id);
         }
-        if let Some((node, service)) = to {
+        if let Some(node) = to {
             self.by_node.entry(node.clone()).or_default().insert(id.clone());
-            self.by_service.entry(service.clone()).or_default().insert(id.clone());
         }
     }
 
@@ -226,7 +221,7 @@ impl NodeViews {
             let publishes =
                 |service: Option<&Arc<Service>>| service.is_some_and(|s| plan::publishes(s));
             if publishes(old) != publishes(new) {
-                let tasks = self.by_service.get(&id).into_iter().flatten().cloned();
+                let tasks = self.tables.tasks.of(&id).map(|task| task.id.clone());
                 changed.items.extend(tasks.map(ItemKey::Backend));
             }
             let devices = |service: Option<&Arc<Service>>| {
@@ -253,10 +248,10 @@ impl NodeViews {
 
     /// Marks the tasks of a service, and their backends.
     fn note_tasks_of(&self, service: &ServiceId, changed: &mut ChangedItems) {
-        for id in self.by_service.get(service).into_iter().flatten() {
-            changed.items.insert(ItemKey::Backend(id.clone()));
-            if let Some((node, _)) = self.tables.tasks.get(id).and_then(|task| place_of(task)) {
-                changed.nodes.entry(node.clone()).or_default().insert(id.clone());
+        for task in self.tables.tasks.of(service) {
+            if let Some(node) = place_of(task) {
+                changed.items.insert(ItemKey::Backend(task.id.clone()));
+                changed.nodes.entry(node.clone()).or_default().insert(task.id.clone());
             }
         }
     }
@@ -269,21 +264,20 @@ impl NodeViews {
             let [before, after] =
                 [old, new].map(|it| it.and_then(|it| it.registry.current.as_ref()));
             if before != after {
-                let own = self.by_service.get(key).into_iter().flatten();
-                tasks.extend(own.filter_map(|id| tables.tasks.get(id)));
+                tasks.extend(tables.tasks.of(key));
             }
             registries.extend(self.logins.follow(old.map(AsRef::as_ref), new.map(AsRef::as_ref)));
         }
         let are_shared = tables.swarm_options().share_logins == Some(true);
         if std::mem::replace(&mut self.logins.are_shared, are_shared) != are_shared {
-            tasks.extend(tables.tasks.values());
+            tasks.extend(tables.tasks.values().map(AsRef::as_ref));
         } else if !registries.is_empty() {
             let is_concerned =
                 |task: &&Arc<Task>| registries.contains(registry(&task.spec.container.image));
-            tasks.extend(tables.tasks.values().filter(is_concerned));
+            tasks.extend(tables.tasks.values().filter(is_concerned).map(AsRef::as_ref));
         }
         for task in tasks {
-            if let Some((node, _)) = place_of(task) {
+            if let Some(node) = place_of(task) {
                 changed.nodes.entry(node.clone()).or_default().insert(task.id.clone());
             }
         }
@@ -338,7 +332,7 @@ impl NodeViews {
         }
         let before = std::mem::replace(&mut self.scope, self.tables.encryption_scope());
         if before != self.scope && [before, self.scope].contains(&EncryptionScope::AllPorts) {
-            changed.items.extend(self.by_service.values().flatten().cloned().map(ItemKey::Backend));
+            changed.items.extend(self.by_node.values().flatten().cloned().map(ItemKey::Backend));
         }
     }
 
@@ -388,7 +382,7 @@ impl NodeViews {
         changed.items.insert(ItemKey::Settings);
         changed.items.extend(networks.iter().cloned().map(ItemKey::Network));
         changed.items.extend(self.tables.services.keys().cloned().map(ItemKey::Service));
-        let tasks = self.by_service.values().flatten();
+        let tasks = self.by_node.values().flatten();
         changed.items.extend(tasks.cloned().map(ItemKey::Backend));
         changed.items.extend(self.tables.attached.keys().cloned().map(ItemKey::Backend));
         let mut view = NodeView::new();
@@ -441,9 +435,8 @@ fn remove<K: Ord>(sets: &mut BTreeMap<K, BTreeSet<TaskId>>, key: &K, task: &Task
 
 /// Returns node and service from `Assigned` on. A global task names a node before the task has
 /// addresses, and the node must not start the task yet.
-fn place_of(task: &Task) -> Option<Place<'_>> {
-    let node = task.node_id.as_ref().filter(|_| task.status.state >= TaskState::Assigned)?;
-    Some((node, &task.service_id))
+fn place_of(task: &Task) -> Option<&NodeId> {
+    task.node_id.as_ref().filter(|_| task.status.state >= TaskState::Assigned)
 }
 
 fn is_stopping(task: &Task) -> bool {

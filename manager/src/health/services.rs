@@ -1,18 +1,17 @@
 //! Pure: finds services that lack containers, and the reasons; repeats the warnings about services and networks.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::{
-    Service, ServiceId, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp, UpdateState,
+    Service, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp, UpdateState,
     UpdateStatus, rules::warnings,
 };
 
 use super::labels;
 use super::volumes::{self, Copies};
-use crate::scheduler::{ServiceTasks, StartGate};
+use crate::scheduler::StartGate;
 
 /// Start time after which a container without an error counts as late.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,20 +19,15 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const REASON_VALID: Duration = Duration::from_secs(120);
 
 pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
-    let mut tasks: BTreeMap<&ServiceId, Vec<&Task>> = BTreeMap::new();
-    for task in tables.tasks.values() {
-        tasks.entry(&task.service_id).or_default().push(task);
-    }
     let kept = tables.services.values().filter(|service| !service.pending_delete);
     let copies = Copies::of(tables);
-    let by_service = ServiceTasks::of(tables);
-    let mut gate = StartGate::new(tables, &by_service);
+    let mut gate = StartGate::new(tables);
     let of_networks = tables.kept_networks().filter_map(|network| {
         let text = warnings::of_network(network, tables)?;
         Some(Alert::warning(&format!("network {}", network.spec.name), &text))
     });
     kept.flat_map(|service| {
-        let own = tasks.remove(&service.id).unwrap_or_default();
+        let own = Vec::from_iter(tables.tasks.of(&service.id));
         let mut alerts = volumes::waits(tables, service, &own);
         if alerts.is_empty() {
             alerts.extend(match service.spec.mode.is_job() {

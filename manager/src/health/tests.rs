@@ -1,3 +1,5 @@
+use swarmnet_model::testing::edit_task;
+
 use super::*;
 use crate::world::World;
 
@@ -29,8 +31,7 @@ fn missing_devices_and_failed_runs_are_named() {
          service backup job=1/1 swarmnet.schedule=@daily
          task backup.0 t1 n1 failed",
     );
-    let failed = world.tables.tasks.get_mut(&swarmnet_model::TaskId::from_text("t1")).unwrap();
-    std::sync::Arc::make_mut(failed).status.err = Some("exit 1".to_owned());
+    edit_task(&mut world.tables, "t1", |task| task.status.err = Some("exit 1".to_owned()));
     let named = |world: &World| {
         let alerts = services::alerts(&world.tables, world.now);
         alerts.into_iter().map(|alert| alert.what).collect::<Vec<_>>()
@@ -142,7 +143,7 @@ fn services_say_why_containers_are_missing() {
             if task.status.state == TaskState::Failed {
                 let mut failed = (*task).clone();
                 failed.status.err = Some("it died".to_owned());
-                world.tables.tasks.insert(failed.id.clone(), failed.into());
+                world.tables.tasks.insert(failed);
             }
         }
         let alerts =

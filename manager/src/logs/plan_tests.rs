@@ -145,7 +145,7 @@ fn following_ends_when_the_service_and_its_tasks_are_gone() {
     scene.note("n1", NodeEvent::Began);
     scene.world.tables.services.remove(&ServiceId::from_text("web"));
     assert!(!scene.plan().finished, "its task still writes");
-    scene.world.tables.tasks.clear();
+    scene.world.tables.tasks = Default::default();
     assert!(scene.plan().finished);
 }
 

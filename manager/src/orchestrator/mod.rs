@@ -29,7 +29,7 @@ mod update;
 mod update_progress;
 mod update_settings;
 
-use swarmnet_model::{IdSource, Tables, Task, Timestamp};
+use swarmnet_model::{IdSource, Tables, Timestamp};
 
 use crate::follow::Follower;
 use crate::plan::Plan;
@@ -64,7 +64,7 @@ impl Orchestrator {
         let leads_since = *self.leads_since.get_or_insert(now);
         self.follower.pass(tables, now, |id, tasks, plan| {
             let Some(service) = tables.services.get(id) else { return };
-            let tasks: Vec<&Task> = tasks.iter().map(|task| task.as_ref()).collect();
+
             let update_policy = UpdatePolicy::of(service, tables);
             let (ids, placeable) = (&mut *ids, None);
             let so_far = std::mem::take(plan);
@@ -77,10 +77,10 @@ impl Orchestrator {
                 ids,
                 plan: so_far,
             };
-            if !scheduled::has_never_run(service, &tasks) {
-                pass.service(service, &tasks);
+            if !scheduled::has_never_run(service, tasks) {
+                pass.service(service, tasks);
             }
-            pass.execute_on_schedule(service, &tasks);
+            pass.execute_on_schedule(service, tasks);
             last_node::pass_on(tables, service, &tasks, &mut pass.plan.changes);
             *plan = pass.plan;
         })

@@ -3,16 +3,15 @@
 //! A move is a second task in the slot, which names its node and the task that it replaces. The
 //! handover is that of an update (`tend`). A service, and a node, take part in one move at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swarmnet_model::rules::local_volumes::Affinity;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::container::MountKind;
 use swarmnet_model::{
-    Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceId, ServiceMode,
-    Tables, Task, TaskId, TaskState, Timestamp, UpdateState, rules::local_volumes,
-    rules::update_rules,
+    Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceMode, Tables,
+    Task, TaskId, TaskState, Timestamp, UpdateState, rules::local_volumes, rules::update_rules,
 };
 
 use super::pass::{ServicePass, new_task};
@@ -50,15 +49,12 @@ impl Rebalancer {
 /// Begins the next moves.
 pub fn rebalance(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Plan {
     let mut plan = Plan::default();
-    let movable = tables.services.values().filter(|service| may_move(service, tables));
-    let mut services: BTreeMap<&ServiceId, Vec<&Task>> =
-        movable.map(|it| (&it.id, Vec::new())).collect();
+    let services = Vec::from_iter(tables.services.values().filter(|it| may_move(it, tables)));
     if services.is_empty() {
         return plan;
     }
     let mut busy: BTreeSet<NodeId> = BTreeSet::new();
     for task in tables.tasks.values() {
-        services.entry(&task.service_id).and_modify(|tasks| tasks.push(task));
         let is_coming = is_move(task) && task.is_live() && task.status.state < TaskState::Running;
         busy.extend(task.node_id.iter().filter(|_| is_coming).cloned());
     }
@@ -67,8 +63,8 @@ pub fn rebalance(tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Pla
         busy.insert(node.id.clone());
     }
     let balance = Balance::of(tables);
-    for (id, tasks) in services {
-        let service = &tables.services[id];
+    for service in services {
+        let tasks = Vec::from_iter(tables.tasks.of(&service.id));
         let Some(rested) = rested_at(service, &tasks, tables) else { continue };
         if now < rested {
             plan.wake_by(rested);

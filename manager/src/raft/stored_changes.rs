@@ -83,7 +83,7 @@ pub(super) fn tables() -> Tables {
         networks: [(network().id, Arc::new(network()))].into_iter().collect(),
         node_networks: [(node_network().id, Arc::new(node_network()))].into_iter().collect(),
         services: [(service().id, Arc::new(service()))].into_iter().collect(),
-        tasks: [(task().id, Arc::new(task()))].into_iter().collect(),
+        tasks: imbl::OrdMap::unit(task().id, Arc::new(task())).into(),
         attached: [(attached().id, Arc::new(attached()))].into_iter().collect(),
         file_objects: [Arc::new(file_object())].into_iter().collect(),
         calls: calls(),

@@ -17,7 +17,6 @@ mod nodes;
 mod plan;
 mod ports;
 mod rank;
-mod service_tasks;
 mod start_order;
 mod volume_home;
 mod volume_records;
@@ -25,7 +24,6 @@ mod volume_records;
 pub(crate) use balance::Balance;
 pub use plan::{Scheduler, plan};
 pub(crate) use ports::open_ports;
-pub(crate) use service_tasks::ServiceTasks;
 pub(crate) use start_order::StartGate;
 pub(crate) use volume_records::is_move_idle;
 

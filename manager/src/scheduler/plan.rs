@@ -16,7 +16,6 @@ use super::filter::{RefusalCounts, TaskNeeds};
 use super::granted::GrantedResources;
 use super::nodes::{NodeLoad, carrier};
 use super::rank::{CandidateNode, NodeRank, PlacementBatch, RankBase, SpreadTree};
-use super::service_tasks::ServiceTasks;
 use super::start_order::StartGate;
 use super::volume_home::VolumeHome;
 use super::volume_records;
@@ -41,7 +40,6 @@ pub struct Scheduler {
     loads: BTreeMap<NodeId, NodeLoad>,
     /// Pending tasks that should run.
     waiting: BTreeSet<TaskId>,
-    by_service: ServiceTasks,
     volumes: VolumeUsers,
 }
 
@@ -60,7 +58,7 @@ impl Scheduler {
         let mut waiting: Vec<&Arc<Task>> =
             self.waiting.iter().filter_map(|id| self.tables.tasks.get(id)).collect();
         waiting.sort_by_key(|task| (task.created_at, &task.service_id, task.slot, &task.id));
-        let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables, &self.by_service));
+        let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables));
         volume_records::update(tables, &self.volumes, now, &mut plan);
         let is_restoring = !waiting.is_empty() && volume_records::awaits_restored_nodes(tables);
         waiting.retain(|task| {
@@ -139,11 +137,6 @@ impl Scheduler {
     }
 
     fn recount(&mut self, old: Option<&Arc<Task>>, new: Option<&Arc<Task>>) {
-        match (old, new) {
-            (None, Some(task)) => self.by_service.add(task),
-            (Some(task), None) => self.by_service.remove(task),
-            _ => {}
-        }
         if let Some(task) = old {
             self.waiting.remove(&task.id);
             if let Some(load) = carrier(task).and_then(|node| self.loads.get_mut(node)) {

@@ -522,7 +522,7 @@ fn round(world: &mut World) {
 /// Returns the number of live tasks of a service on each node, in the order of the nodes.
 fn spread(world: &World, service: &str) -> Vec<usize> {
     let tasks = |node: &NodeId| {
-        let there = world.tables.tasks_on(node).filter(|task| task.is_live());
+        let there = world.tables.tasks.on(node).filter(|task| task.is_live());
         there.filter(|task| task.service_name == service).count()
     };
     world.tables.nodes.keys().map(tasks).collect()

@@ -13,8 +13,6 @@ use swarmnet_model::{
     UpdateState,
 };
 
-use super::service_tasks::ServiceTasks;
-
 /// Time in which a node reports that its containers have ended, and in which `docker stack deploy`
 /// reaches the next service.
 const REPORT_TIME: Duration = Duration::from_secs(3);
@@ -50,15 +48,14 @@ struct Readiness {
 pub(crate) struct StartGate<'t> {
     tables: &'t Tables,
     services: BTreeMap<&'t str, &'t Service>,
-    tasks: &'t ServiceTasks,
     known: BTreeMap<&'t ServiceId, Option<Readiness>>,
     has_old_tasks: BTreeMap<&'t ServiceId, bool>,
 }
 
 impl<'t> StartGate<'t> {
-    pub(crate) fn new(tables: &'t Tables, tasks: &'t ServiceTasks) -> Self {
+    pub(crate) fn new(tables: &'t Tables) -> Self {
         let (services, known, has_old_tasks) = Default::default();
-        Self { tables, services, tasks, known, has_old_tasks }
+        Self { tables, services, known, has_old_tasks }
     }
 
     /// Returns `None` if the task may get a node now.
@@ -131,9 +128,8 @@ impl<'t> StartGate<'t> {
                 Some((UpdateState::Updating | UpdateState::Paused, at)) => at,
                 Some(_) => return None,
             };
-        let is_old =
-            |it: &&Task| self.tables.serves(it) && !is_up_to_date(it, service, self.tables);
-        let any_old = || self.tasks.get(self.tables, &service.id).iter().any(is_old);
+        let is_old = |it: &Task| self.tables.serves(it) && !is_up_to_date(it, service, self.tables);
+        let any_old = || self.tables.tasks.of(&service.id).any(is_old);
         self.has_old_tasks.entry(&service.id).or_insert_with(any_old).then_some(start)
     }
 
@@ -143,7 +139,7 @@ impl<'t> StartGate<'t> {
         if !job.spec.mode.is_job() && !may_be_one_shot(job) {
             return false;
         }
-        let tasks = self.tasks.get(self.tables, &job.id);
+        let tasks = Vec::from_iter(self.tables.tasks.of(&job.id));
         let open = || tasks.iter().filter(|it| it.status.state != TaskState::Complete);
         let has_failed = |it: &&Task| {
             it.status.ended_by_itself()
@@ -163,7 +159,7 @@ impl<'t> StartGate<'t> {
 
     fn readiness(&mut self, service: &'t Service) -> Option<Readiness> {
         *self.known.entry(&service.id).or_insert_with(|| {
-            let tasks = &self.tasks.get(self.tables, &service.id);
+            let tasks = &Vec::from_iter(self.tables.tasks.of(&service.id));
             match service.spec.mode.is_job() {
                 true => completed(self.tables, service, tasks),
                 false => finished(self.tables, service, tasks)

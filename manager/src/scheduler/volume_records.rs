@@ -31,7 +31,7 @@ pub(super) fn awaits_restored_nodes(tables: &Tables) -> bool {
 
 /// True if no task has the volumes of a move at either of its nodes.
 pub(crate) fn is_move_idle(tables: &Tables, moved: &VolumeMove) -> bool {
-    let mut there = [&moved.from, &moved.to].into_iter().flat_map(|node| tables.tasks_on(node));
+    let mut there = [&moved.from, &moved.to].into_iter().flat_map(|node| tables.tasks.on(node));
     there.all(|task| {
         task.status.state.is_terminal()
             || local_volumes::of_task(task).all(|(name, _)| !moved.volumes.contains(&name))

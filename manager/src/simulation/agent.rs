@@ -119,7 +119,9 @@ impl Simulation {
     pub(super) fn work(&mut self, id: &NodeId, all: bool) -> Result<(), String> {
         let agent = self.agents.get_mut(id).expect("every node has one");
         if agent.cut_since.is_none() {
-            agent.receive(self.tables.tasks_on(id).cloned());
+            agent.receive(
+                self.tables.tasks.on(id).map(|task| Arc::clone(&self.tables.tasks[&task.id])),
+            );
         }
         agent.work(self.now);
         if agent.cut_since.is_some() {

@@ -78,7 +78,7 @@ pub(super) fn known(bug: Option<Bug>, planner: &str, tables: &Tables) -> Tables 
             for task in placed {
                 let mut waiting = Task { node_id: None, ..Task::clone(task) };
                 waiting.status.state = TaskState::Pending;
-                known.tasks.insert(task.id.clone(), Arc::new(waiting));
+                known.tasks.insert(waiting);
             }
         }
         (Some(Bug::ExcludesANodeWithoutEngine), "scheduler") => {
@@ -102,7 +102,7 @@ pub(super) fn known(bug: Option<Bug>, planner: &str, tables: &Tables) -> Tables 
             {
                 let mut alive = Task::clone(task);
                 alive.status.state = TaskState::Running;
-                known.tasks.insert(task.id.clone(), Arc::new(alive));
+                known.tasks.insert(alive);
             }
         }
         _ => {}
@@ -154,7 +154,7 @@ pub(super) fn after_apply(bug: Option<Bug>, tables: &mut Tables, entry: &Transac
             _ => None,
         };
         if let Some(task) = changed {
-            tables.tasks.insert(task.id.clone(), Arc::new(task));
+            tables.tasks.insert(task);
         }
     }
 }

@@ -9,7 +9,7 @@ use swarmnet_model::{
 
 /// Checks the laws between two successive states. Tasks in `lost` have replacements, because their node was down.
 pub(super) fn always(before: &Tables, now: &Tables, lost: &BTreeSet<TaskId>) -> Result<(), String> {
-    for (id, old) in &before.tasks {
+    for (id, old) in before.tasks.iter() {
         let Some(new) = now.tasks.get(id) else { continue };
         if std::sync::Arc::ptr_eq(old, new) {
             continue;

@@ -254,7 +254,7 @@ impl Simulation {
     fn note_lost(&mut self) {
         let down = |node: &&Arc<Node>| node.status.state == NodeState::Down;
         for node in self.tables.nodes.values().filter(down) {
-            self.lost.extend(self.tables.tasks_on(&node.id).map(|task| task.id.clone()));
+            self.lost.extend(self.tables.tasks.on(&node.id).map(|task| task.id.clone()));
         }
     }
 

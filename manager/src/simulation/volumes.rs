@@ -38,7 +38,7 @@ impl VolumeLaw {
         let nodes = self.written.entry(name.to_owned()).or_default();
         nodes.remove(from);
         nodes.insert(to.clone());
-        let ended = tables.tasks_on(from).filter(|task| task.status.state.is_terminal());
+        let ended = tables.tasks.on(from).filter(|task| task.status.state.is_terminal());
         self.retired.extend(ended.map(|task| task.id.clone()));
     }
 

@@ -128,7 +128,7 @@ impl World {
         }
         task.updated_at = task.updated_at.max(task.created_at);
         task.status.timestamp = task.updated_at;
-        self.tables.tasks.insert(task.id.clone(), Arc::new(task));
+        self.tables.tasks.insert(task);
     }
 
     /// Returns a copy of a network.

@@ -4,6 +4,7 @@ pub mod attached;
 pub mod call;
 pub mod recent_calls;
 pub mod tables;
+pub mod tasks;
 pub mod volumes;
 
 use std::time::Duration;

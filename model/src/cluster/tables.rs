@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::Cluster;
 use crate::cluster::attached::AttachedContainer;
 use crate::cluster::recent_calls::RecentCalls;
+use crate::cluster::tasks::Tasks;
 use crate::cluster::volumes::VolumeRecords;
 use crate::id::{FileObjectId, NetworkId, NodeId, ServiceId, TaskId};
 use crate::labels::SwarmOptions;
@@ -39,7 +40,7 @@ pub struct Tables {
     pub networks: OrdMap<NetworkId, Arc<Network>>,
     pub node_networks: OrdMap<NetworkId, Arc<NodeNetwork>>,
     pub services: OrdMap<ServiceId, Arc<Service>>,
-    pub tasks: OrdMap<TaskId, Arc<Task>>,
+    pub tasks: Tasks,
     /// Plain containers on swarm networks.
     pub attached: OrdMap<TaskId, Arc<AttachedContainer>>,
     /// Secrets and configs.
@@ -79,16 +80,6 @@ impl fmt::Display for NetworkUser<'_> {
 }
 
 impl Tables {
-    /// Returns the tasks of a service, by task id.
-    pub fn tasks_of<'a>(&'a self, service: &'a ServiceId) -> impl Iterator<Item = &'a Arc<Task>> {
-        self.tasks.values().filter(move |task| task.service_id == *service)
-    }
-
-    /// Returns the tasks placed on a node, by task id.
-    pub fn tasks_on<'a>(&'a self, node: &'a NodeId) -> impl Iterator<Item = &'a Arc<Task>> {
-        self.tasks.values().filter(move |task| task.node_id.as_ref() == Some(node))
-    }
-
     /// True if the task's node cannot carry out orders, because the node is down or was removed.
     pub fn is_lost(&self, task: &Task) -> bool {
         let node = task.node_id.as_ref().map(|id| self.nodes.get(id));

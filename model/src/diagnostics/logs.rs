@@ -28,15 +28,16 @@ impl LogSelector {
 
     /// Returns the selected tasks.
     pub fn tasks<'a>(&'a self, tables: &'a Tables) -> impl Iterator<Item = &'a Task> {
-        tables.tasks.values().map(|task| &**task).filter(|task| self.covers(task))
+        let (service, task) = match self {
+            Self::Service(id) => (Some(id), None),
+            Self::Task(id) => (None, tables.tasks.get(id)),
+        };
+        service.into_iter().flat_map(|id| tables.tasks.of(id)).chain(task.map(AsRef::as_ref))
     }
 
     /// True if no more logs can come: neither the object nor a task of the object is left.
     pub fn is_gone(&self, tables: &Tables) -> bool {
-        let known = match self {
-            Self::Service(service) => tables.services.contains_key(service),
-            Self::Task(task) => tables.tasks.contains_key(task),
-        };
+        let known = matches!(self, Self::Service(id) if tables.services.contains_key(id));
         !known && self.tasks(tables).next().is_none()
     }
 }

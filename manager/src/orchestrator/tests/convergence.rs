@@ -63,7 +63,7 @@ fn a_drain_of_a_start_first_service_has_all_replicas_all_the_time() {
         check_windows(world);
     });
     let drained = NodeId::from_text("n2");
-    assert!(!world.tables.tasks_on(&drained).any(|task| task.is_live()), "{}", world.tasks());
+    assert!(!world.tables.tasks.on(&drained).any(|task| task.is_live()), "{}", world.tasks());
     assert_eq!(running(&world), 3);
 }
 
@@ -119,13 +119,13 @@ fn tasks_of_a_dead_node_run_elsewhere_and_are_stopped_when_it_returns() {
         round(&mut world);
     }
     let gone = NodeId::from_text("n2");
-    assert!(world.tables.tasks_on(&gone).all(|task| task.status.state == TaskState::Running));
+    assert!(world.tables.tasks.on(&gone).all(|task| task.status.state == TaskState::Running));
     assert_eq!(running(&world), 3);
     // Tasks that the returned node still runs exist twice until they are stopped. This cannot be
     // avoided.
     world.set_node("n2", NodeState::Ready);
     run(&mut world, |_| {});
-    assert!(world.tables.tasks_on(&gone).all(|task| task.status.state == TaskState::Shutdown));
+    assert!(world.tables.tasks.on(&gone).all(|task| task.status.state == TaskState::Shutdown));
     assert_eq!(running(&world), 3);
 }
 

@@ -128,7 +128,7 @@ struct Watch {
 
 impl Watch {
     fn look(&mut self, world: &World) {
-        for (id, old) in &self.before.tasks {
+        for (id, old) in self.before.tasks.iter() {
             let Some(new) = world.tables.tasks.get(id) else { continue };
             assert!(new.status.state >= old.status.state, "{id} went back:\n{}", world.tasks());
             assert!(new.desired_state >= old.desired_state, "{id} is wished back");

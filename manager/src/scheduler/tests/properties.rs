@@ -199,10 +199,9 @@ fn offence(before: &Tables, after: &Tables, plan: &Plan) -> Option<String> {
 /// is overcommitted until the enforcer has acted.
 fn over_committed(tables: &Tables, node: &Node, newcomer: &Task) -> bool {
     let description = node.description.as_ref().unwrap();
-    let holds = |task: &&Arc<Task>| {
-        !task.status.state.is_terminal() && task.status.state >= TaskState::Assigned
-    };
-    let there: Vec<_> = tables.tasks_on(&node.id).filter(holds).collect();
+    let holds =
+        |task: &&Task| !task.status.state.is_terminal() && task.status.state >= TaskState::Assigned;
+    let there: Vec<_> = tables.tasks.on(&node.id).filter(holds).collect();
     // A successor gets the resources of its predecessor.
     let age = |task: &Task| (task.created_at, task.id.clone());
     let is_replaced = |task: &Task| {
@@ -284,7 +283,7 @@ proptest! {
         let mut branches: BTreeMap<u8, BTreeMap<NodeId, usize>> = BTreeMap::new();
         for (at, dc) in dcs.iter().enumerate() {
             let node = NodeId::from_text(format!("n{at}"));
-            let there = world.tables.tasks_on(&node).count();
+            let there = world.tables.tasks.on(&node).count();
             branches.entry(*dc).or_default().insert(node, there);
         }
         let even = |counts: Vec<usize>| {

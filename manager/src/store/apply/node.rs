@@ -78,7 +78,8 @@ impl TableWriter<'_> {
         }
         let unfinished: Vec<_> = self
             .tables
-            .tasks_on(id)
+            .tasks
+            .on(id)
             .filter(|task| !task.status.state.is_terminal())
             .map(|task| task.id.clone())
             .collect();

@@ -104,7 +104,7 @@ impl TableWriter<'_> {
         changed.pending_delete = true;
         changed.endpoint = None;
         self.put_service(changed);
-        let tasks: Vec<_> = self.tables.tasks_of(id).map(|task| task.id.clone()).collect();
+        let tasks: Vec<_> = self.tables.tasks.of(id).map(|task| task.id.clone()).collect();
         for task in &tasks {
             self.set_desired_state(task, DesiredState::Remove);
         }
@@ -115,7 +115,7 @@ impl TableWriter<'_> {
         if !self.tables.services.contains_key(id) {
             return Err(missing("service", id));
         }
-        if let Some(task) = self.tables.tasks_of(id).next() {
+        if let Some(task) = self.tables.tasks.of(id).next() {
             return Err(in_use("service", id, format!("task {}", task.id)));
         }
         self.tables.services.remove(id);

@@ -1,13 +1,11 @@
 //! Pure: writes of tasks. A task's state never goes back, and its node never changes once set.
 
-use std::sync::Arc;
-
 use swarmnet_model::{
     Attachment, DesiredState, GenericResource, NodeId, PublishedPort, Task, TaskId, TaskReason,
     TaskState, TaskStatus, compat,
 };
 
-use super::{TableWriter, VersionedObject, exists, missing, replace};
+use super::{TableWriter, VersionedObject, exists, missing};
 use crate::store::Refused;
 
 /// Docker's message for a task that waits for the scheduler.
@@ -29,7 +27,7 @@ impl TableWriter<'_> {
         }
         task.created_at = self.now;
         task.stamp(self.version, self.now);
-        self.tables.tasks.insert(task.id.clone(), Arc::new(task));
+        self.tables.tasks.insert(task);
         Ok(())
     }
 
@@ -131,7 +129,10 @@ impl TableWriter<'_> {
         if changed.status.state != present.status.state {
             changed.history.push((present.status.state, present.status.timestamp));
         }
-        replace(&mut self.tables.tasks, id, changed, (self.version, self.now));
+        if changed != **present {
+            changed.stamp(self.version, self.now);
+            self.tables.tasks.insert(changed);
+        }
     }
 }
 
