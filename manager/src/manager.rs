@@ -31,26 +31,26 @@ use tonic::{Request, Status};
 
 use crate::ca::{self, CaService, CertificateRequest, IsCurrent, IssueError, NodeKey};
 use crate::control;
-use crate::counters::{self, Counters};
 use crate::dispatcher::absences::NodeProbe;
 use crate::dispatcher::connectivity;
 use crate::dispatcher::health_checker::HealthChecker;
 use crate::dispatcher::inbox::Inbox;
 use crate::dispatcher::service::DispatcherService;
+use crate::encryption::autolock::FileLock;
 use crate::events::Feed;
 use crate::events::feed::{self, EventStream};
-use crate::figures::ManagerFigures;
-use crate::file_lock::FileLock;
 use crate::forward;
+use crate::forward::orders::Orders;
+use crate::forward::relay::{RelayService, Relays};
 use crate::ids::OsIds;
+use crate::leader::loops::leader_tasks;
+use crate::leader::manager_address;
 use crate::leader::{self};
-use crate::leader_tasks::leader_tasks;
 use crate::logs::subscription::{LogStream, Subscription};
 use crate::logs::{Broker, orders, service::LogsService};
-use crate::manager_address;
-use crate::orders::Orders;
+use crate::metrics::ManagerFigures;
+use crate::metrics::counters::{self, Counters};
 use crate::raft::{Leader, Member, RaftConfig, RaftGroup, RaftView, StartError, certified_manager};
-use crate::relay::{RelayService, Relays};
 use crate::store::{Change, ProposeError, Store};
 
 /// Longest wait for a leader. A lost leader is replaced within this time; without a quorum, calls are refused after it.

@@ -15,7 +15,7 @@ use swarmnet_engine_api::{
     RestoreRequest, SwarmEvents,
 };
 use swarmnet_manager::Manager;
-use swarmnet_manager::life::life;
+use swarmnet_manager::health::task_history::life;
 use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;

@@ -11,8 +11,8 @@ use prometheus::{
 };
 use swarmnet_agent::debug::load::{Asked, Load};
 use swarmnet_agent::figures::Figures as NodeFigures;
-use swarmnet_manager::figures::ManagerFigures;
-use swarmnet_manager::starts::{BOUNDS, Starts};
+use swarmnet_manager::metrics::ManagerFigures;
+use swarmnet_manager::metrics::starts::{BOUNDS, Starts};
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::flows::Verdict;
 

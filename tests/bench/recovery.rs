@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use swarmnet_manager::file_lock::FileLock;
+use swarmnet_manager::encryption::autolock::FileLock;
 use swarmnet_manager::raft::{self, Leader, Member, RaftConfig, RaftGroup};
 use swarmnet_manager::store::Change;
 use swarmnet_model::node::ManagerMember;

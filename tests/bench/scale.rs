@@ -9,11 +9,11 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use swarmnet_manager::allocator::Allocator;
-use swarmnet_manager::enforcer::Enforcer;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::orchestrator::Orchestrator;
+use swarmnet_manager::orchestrator::enforcer::Enforcer;
+use swarmnet_manager::orchestrator::reaper::Reaper;
 use swarmnet_manager::plan::Plan;
-use swarmnet_manager::reaper::Reaper;
 use swarmnet_manager::scheduler::Scheduler;
 use swarmnet_manager::store::{Change, Transaction, apply};
 use swarmnet_model::limits::CHANGES_PER_TRANSACTION;

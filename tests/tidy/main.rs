@@ -269,7 +269,7 @@ fn each_third_party_crate_has_its_home() {
 fn files_are_small() {
     let offences = sources()
         .into_iter()
-        .filter(|(path, _)| !path.contains("/tests/") && !path.contains("_tests.rs"))
+        .filter(|(path, _)| !["/tests/", "_tests/", "_tests.rs"].iter().any(|it| path.contains(it)))
         // A fake and a list of declarations have one subject at any length.
         .filter(|(path, _)| !path.ends_with("/fake.rs") && !path.contains("/abi/"))
         .map(|(path, text)| (path, product_code(&text).lines().count()))

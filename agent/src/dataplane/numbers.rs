@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn services_above_the_last_number_are_not_lost_when_numbers_begin_anew() {
+    fn services_above_the_last_number_are_not_lost_when_numbers_force_new_cluster() {
         let mut numbers = Numbers { last_service: SERVICES_MAX - 3, ..Numbers::default() };
         assign(&mut numbers, &wanted(&["a", "b"], &[]));
         assign(&mut numbers, &wanted(&["a", "b", "c"], &[]));

@@ -16,8 +16,8 @@ use tonic::{Request, Response, Status};
 use super::failed_joins::FailedJoins;
 use super::token::{self, JoinToken};
 use super::{CertificateRequest, IssueError, Subject, issue};
-use crate::address;
 use crate::ids::OsIds;
+use crate::nodes::address;
 use crate::store::{Change, ProposeError, Store};
 
 /// Metadata key of a refusal, with the leader's `host:port`.

@@ -10,7 +10,7 @@ use swarmnet_model::{
 
 use crate::ca::{self, JoinToken};
 use crate::control::decision::CallDecision;
-use crate::file_lock::UnlockKey;
+use crate::encryption::autolock::UnlockKey;
 use crate::store::Change;
 
 /// Shortest life of a certificate. With a shorter life, nodes would renew certificates all the

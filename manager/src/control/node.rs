@@ -7,7 +7,7 @@ use swarmnet_model::{
 use crate::control::decision::CallDecision;
 use crate::raft::{RaftView, Reachability};
 use crate::store::Change;
-use crate::volume_memory::note_losses;
+use crate::volumes::volume_memory::note_losses;
 
 /// Writes the spec. The role in the spec is a desired state: the node then gets a certificate for
 /// this role, and joins or leaves Raft.

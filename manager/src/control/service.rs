@@ -14,7 +14,7 @@ use super::validate::check_spec;
 use crate::allocator::ports::Sharing;
 use crate::allocator::{own_ports, ports};
 use crate::control::decision::CallDecision;
-use crate::registry_logins::with_origin;
+use crate::discovery::registry_logins::with_origin;
 use crate::store::Change;
 
 /// Creates a service; the orchestrator then creates its tasks.

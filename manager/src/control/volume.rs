@@ -16,7 +16,7 @@ use super::decision::CallDecision;
 use crate::orchestrator::new_task;
 use crate::scheduler::{Scheduler, is_move_idle};
 use crate::store::Change;
-use crate::volume_memory::record_home;
+use crate::volumes::volume_memory::record_home;
 
 pub(super) fn decide(
     tables: &Tables,

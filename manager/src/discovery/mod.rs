@@ -15,4 +15,5 @@
 pub mod node_backends;
 mod peers;
 pub mod plan;
+pub(crate) mod registry_logins;
 pub mod views;

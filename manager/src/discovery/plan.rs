@@ -17,7 +17,7 @@ use swarmnet_model::{
     Task, TaskReason, TaskState, policy,
 };
 
-use crate::registry_logins::RegistryLogins;
+use crate::discovery::registry_logins::RegistryLogins;
 
 /// Length of a short container id, by which users and the engine name the container.
 const SHORT_ID: usize = 12;

@@ -19,7 +19,7 @@ use swarmnet_model::{
 
 use super::peers::{WantedFacts, peers};
 use super::plan;
-use crate::registry_logins::RegistryLogins;
+use crate::discovery::registry_logins::RegistryLogins;
 
 /// Networks of a node.
 type NetworkSet = BTreeSet<NetworkId>;

@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::assess::{TestScope, assess};
 use super::connectivity::{NodeAnswers, NodeQuestion, ask_nodes};
 use super::inbox::Inbox;
-use crate::counters::Counters;
 use crate::health::{HealthInputs, judge};
 use crate::ids::OsIds;
+use crate::metrics::counters::Counters;
 use crate::raft::{RaftGroup, Reachability};
 use crate::store::Store;
 

@@ -10,7 +10,7 @@ use swarmnet_model::{
 use swarmnet_proto::v1::VolumeWriter;
 
 use crate::store::Change;
-use crate::volume_memory::record_home;
+use crate::volumes::volume_memory::record_home;
 
 const REPLACED: &str = "another node has had this task's volume since the backup";
 

@@ -30,8 +30,10 @@ use super::restored;
 use super::run::LoopRequest;
 use super::share::LogShares;
 use super::{split_writes, tunnel_keys};
+use crate::control;
+use crate::nodes::address;
 use crate::store::{Change, ProposeError, Store};
-use crate::{address, control, volume_memory};
+use crate::volumes::volume_memory;
 
 fn late() -> Status {
     Status::deadline_exceeded("too few managers confirmed in time")

@@ -5,6 +5,8 @@
 //! tells whether it was already carried out.
 
 mod join_raft;
+pub(crate) mod orders;
+pub(crate) mod relay;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

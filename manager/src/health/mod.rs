@@ -7,6 +7,7 @@ mod encryption;
 mod labels;
 mod policy;
 mod services;
+pub mod task_history;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use swarmnet_model::{
     Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
 };
 
-use crate::lost_sessions::LostSessions;
+use crate::metrics::lost_sessions::LostSessions;
 
 /// Most alerts in one answer.
 const ALERTS_MAX: usize = 100;

@@ -6,7 +6,7 @@ use swarmnet_proto::document;
 use swarmnet_proto::v1::NodeOrder;
 
 use super::subscription::SendOrders;
-use crate::orders::Orders;
+use crate::forward::orders::Orders;
 
 /// Returns the function that sends log orders. Errors are only logged, because a node that does not
 /// begin to send is asked again.

@@ -6,7 +6,7 @@ use swarmnet_model::node::placement::NodeSelector;
 use swarmnet_model::{Availability, DesiredState, Node, NodeState, Service, TaskState, Timestamp};
 
 use super::slot::{Slot, SlotKey};
-use crate::enforcer::violates_constraints;
+use crate::orchestrator::enforcer::violates_constraints;
 use crate::orchestrator::pass::{ServicePass, goal};
 use crate::store::Change;
 

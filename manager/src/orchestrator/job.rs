@@ -11,8 +11,8 @@ use swarmnet_model::{DesiredState, Service, Task, TaskState};
 
 use super::global::EligibleNodes;
 use super::slot::{Slot, SlotKey};
-use crate::follow::CHANGES_PER_PASS;
 use crate::orchestrator::pass::{ServicePass, goal};
+use crate::plan::follow::CHANGES_PER_PASS;
 
 /// Progress of a slot in the present execution.
 enum JobStage {

@@ -14,10 +14,12 @@
 //! the old one; a slot has one live task, and two only during a replacement.
 
 mod drain;
+pub mod enforcer;
 mod global;
 mod job;
 mod last_node;
 mod pass;
+pub mod reaper;
 mod rebalance;
 mod replicated;
 mod restart;
@@ -31,8 +33,8 @@ mod update_settings;
 
 use swarmnet_model::{IdSource, Tables, Timestamp};
 
-use crate::follow::Follower;
 use crate::plan::Plan;
+use crate::plan::follow::Follower;
 use pass::ServicePass;
 pub(crate) use pass::{goal, new_task};
 pub use rebalance::{Rebalancer, rebalance};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use swarmnet_model::{DesiredState, Service};
 
 use super::slot::{Slot, SlotKey};
-use crate::follow::CHANGES_PER_PASS;
 use crate::orchestrator::pass::ServicePass;
+use crate::plan::follow::CHANGES_PER_PASS;
 
 impl<'a> ServicePass<'a> {
     /// Creates missing slots and removes surplus ones; returns the slots that stay.
@@ -39,8 +39,8 @@ impl<'a> ServicePass<'a> {
 
 #[cfg(test)]
 mod tests {
-    use crate::follow::CHANGES_PER_PASS;
     use crate::orchestrator::plan;
+    use crate::plan::follow::CHANGES_PER_PASS;
     use crate::world::World;
 
     #[test]

@@ -26,7 +26,7 @@ use super::start_error::StartError;
 use super::ticks::TickSwitch;
 use super::types::{LeaderId, LogId, Member, Metrics, Raft, Transactions, is_running, leads_alone};
 use super::{RaftProposer, config, election, membership};
-use crate::file_lock::FileLock;
+use crate::encryption::autolock::FileLock;
 use crate::store::Store;
 
 /// Longest wait for an entry that proves this manager's leadership when the other managers answer slowly.

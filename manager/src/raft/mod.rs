@@ -15,11 +15,11 @@
 //! record stops the start and is named in the error, unless the record may be a last write that a crash has cut off; an
 //! acknowledged write is on the disks of a majority; Raft ids are never reused.
 
-mod begin_anew;
 mod compaction;
 mod config;
 mod election;
 mod facts;
+mod force_new_cluster;
 mod group;
 mod log;
 mod membership;
@@ -51,8 +51,8 @@ mod types;
 #[cfg(test)]
 mod versions_tests;
 
-pub use begin_anew::{begin_anew, lead_alone, restore};
 pub use facts::{RaftView, Reachability};
+pub use force_new_cluster::{force_new_cluster, lead_alone, restore};
 pub use group::{Leader, RaftConfig, RaftGroup, ReadError};
 pub use log::{DamagedRecord, DataKeyError, LogError, RecordKind, relock};
 pub use opening::has_log;

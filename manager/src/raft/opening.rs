@@ -14,7 +14,7 @@ use super::snapshot::{SNAPSHOT, SnapshotFile};
 use super::start_error::StartError;
 use super::state_machine::StateMachine;
 use super::threads::spawn_blocking;
-use crate::file_lock::FileLock;
+use crate::encryption::autolock::FileLock;
 
 /// File name of the log in `raft/`.
 const LOG: &str = "log.redb";

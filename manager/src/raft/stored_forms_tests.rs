@@ -17,7 +17,7 @@ use swarmnet_model::{
 use swarmnet_proto::document::{decode_whole, encode};
 
 use super::stored_objects::{cluster, description, node, node_status, task, task_status};
-use crate::registry_logins::with_origin;
+use crate::discovery::registry_logins::with_origin;
 use crate::store::Change;
 
 /// Returns the stored form of an object, which must decode to the same object.

@@ -23,7 +23,7 @@ use crate::allocator::ports::PortPool;
 use crate::plan::Plan;
 use crate::scheduler::ports::open_ports;
 use crate::store::Change;
-use crate::volume_users::VolumeUsers;
+use crate::volumes::volume_users::VolumeUsers;
 
 const ASSIGNED: &str = "scheduler assigned task to node";
 const CONFIRMED: &str = "scheduler confirmed task can run on preassigned node";

@@ -5,9 +5,10 @@ use expect_test::{Expect, expect};
 use swarmnet_model::{DesiredState, Node, NodeId};
 
 use super::plan;
+use crate::orchestrator::reaper;
 use crate::orchestrator::tests::simulation;
 use crate::world::World;
-use crate::{allocator, orchestrator, reaper};
+use crate::{allocator, orchestrator};
 
 /// Compares the plan for a given state; a second plan must be empty.
 fn check(given: &str, expected: Expect) {

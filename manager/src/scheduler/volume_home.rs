@@ -11,7 +11,7 @@ use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::{Node, NodeId, Tables, Task, TaskReason};
 
-use crate::volume_users::VolumeUsers;
+use crate::volumes::volume_users::VolumeUsers;
 
 /// Nodes on which a task finds its volumes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

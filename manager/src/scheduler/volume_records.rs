@@ -10,7 +10,7 @@ use swarmnet_model::{MovePhase, NodeReason, Tables, Task, Timestamp, VolumeMove}
 
 use crate::plan::Plan;
 use crate::store::Change;
-use crate::volume_users::VolumeUsers;
+use crate::volumes::volume_users::VolumeUsers;
 
 /// Returns why a pending task gets no node for now; `is_restoring` as by [`awaits_restored_nodes`].
 pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<String> {

@@ -24,7 +24,7 @@ use super::clients::Client;
 use super::cluster::{Identities, bootstrap};
 use super::network::{HostId, Network, Stream};
 use super::{HOSTS, TICK};
-use crate::file_lock::FileLock;
+use crate::encryption::autolock::FileLock;
 use crate::forward;
 use crate::raft::has_log;
 use crate::raft::simulated_disk::{self, SimulatedDisk};

@@ -33,7 +33,7 @@ use host::Host;
 use laws::TableLaws;
 use network::Network;
 
-use crate::seeds::Seeds;
+use crate::simulation::seeds::Seeds;
 
 /// Time step of all hosts, and shortest duration of a message.
 const TICK: Duration = Duration::from_millis(TICK_MS);

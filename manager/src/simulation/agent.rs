@@ -13,7 +13,7 @@ use super::bugs::Bug;
 use super::volumes::volume_of;
 use crate::orchestrator::tests::simulation::step;
 use crate::store::Change;
-use crate::volume_memory;
+use crate::volumes::volume_memory;
 
 /// Agent of a node.
 #[derive(Default)]

@@ -9,10 +9,10 @@ use swarmnet_model::{IdSource, NodeReason, NodeState, Tables, Timestamp};
 use super::Simulation;
 use super::bugs::{self, Bug};
 use crate::allocator::Allocator;
-use crate::enforcer::Enforcer;
 use crate::orchestrator::Orchestrator;
+use crate::orchestrator::enforcer::Enforcer;
+use crate::orchestrator::reaper::Reaper;
 use crate::plan::Plan;
-use crate::reaper::Reaper;
 use crate::scheduler::Scheduler;
 use crate::store::Change;
 

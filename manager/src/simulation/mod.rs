@@ -10,6 +10,7 @@ mod bugs;
 mod laws;
 mod leader;
 mod mover;
+pub(crate) mod seeds;
 mod users;
 mod volumes;
 
@@ -22,7 +23,7 @@ use rand::{RngExt, SeedableRng};
 use swarmnet_model::{Node, NodeId, NodeState, Tables, TaskId, Timestamp};
 use swarmnet_proto::document;
 
-use crate::seeds::Seeds;
+use crate::simulation::seeds::Seeds;
 use crate::store::{Change, Refused, Transaction, apply};
 use crate::world::{START, World, show};
 use agent::Agent;

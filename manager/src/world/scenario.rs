@@ -17,8 +17,9 @@ use expect_test::ExpectFile;
 use swarmnet_model::{NodeId, NodeState, Service, ServiceId, UpdateState, UpdateStatus};
 
 use super::{Planner, World, long};
+use crate::orchestrator::reaper;
 use crate::store::Change;
-use crate::{allocator, orchestrator, reaper, scheduler};
+use crate::{allocator, orchestrator, scheduler};
 
 /// Runs every scenario of a file.
 pub(crate) fn check(file: ExpectFile) {

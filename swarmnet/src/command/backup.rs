@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal, Write, stdout};
 use anyhow::{Context, anyhow};
 use swarmnet_agent::replace_file::replace_synced;
 use swarmnet_engine_api::RestoreRequest;
-use swarmnet_manager::backup::{self, BackupKey};
+use swarmnet_manager::encryption::backup::{self, BackupKey};
 use swarmnet_model::{NodeId, Tables};
 
 use super::api::ask;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use swarmnet_manager::ca::given_root;
-use swarmnet_manager::file_lock::UnlockKey;
+use swarmnet_manager::encryption::autolock::UnlockKey;
 use swarmnet_manager::migrate::swarmkit::{self, RaftFiles};
 use swarmnet_model::migrate::DockerStore;
 use swarmnet_model::{Clock, Cluster, JoinTokens, NodeId, RootCa, SecretText};

@@ -73,7 +73,7 @@ async fn change_files(
     let member = raft::Member { node_id: tls.node_id(), addr: addr.to_string() };
     let (state_dir, cluster) = (files.state_dir(), tls.cluster_id());
     let (directory, now) = (state_dir.to_owned(), SystemClock.now());
-    raft::begin_anew(directory, cluster, raft_id, member, now, files.lock()).await?;
+    raft::force_new_cluster(directory, cluster, raft_id, member, now, files.lock()).await?;
     changed.managers = vec![addr.to_string()];
     changed.save(state_dir)?;
     *file = changed;

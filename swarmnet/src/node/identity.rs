@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use swarmnet_manager::ca::{CertificateRequest, NodeKey, Subject, issue, new_root};
-use swarmnet_manager::file_lock::{FileLock, Sealed, UnlockKey, is_sealed};
+use swarmnet_manager::encryption::autolock::{FileLock, Sealed, UnlockKey, is_sealed};
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::raft;
 use swarmnet_model::{Clock, NodeId, Role, SecretText, Version};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use swarmnet_manager::Manager;
-use swarmnet_manager::file_lock::{BadUnlockKey, UnlockKey};
+use swarmnet_manager::encryption::autolock::{BadUnlockKey, UnlockKey};
 use swarmnet_model::{CallError, Code, SecretText};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;

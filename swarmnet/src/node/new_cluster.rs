@@ -8,7 +8,7 @@ use swarmnet_manager::allocator::ipam;
 use swarmnet_manager::ca::{
     CertificateRequest, JoinToken, NodeKey, Subject, given_root, issue, new_root,
 };
-use swarmnet_manager::file_lock::UnlockKey;
+use swarmnet_manager::encryption::autolock::UnlockKey;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::store::Change;
 use swarmnet_model::defaults;

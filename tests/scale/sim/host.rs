@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use swarmnet_manager::file_lock::FileLock;
+use swarmnet_manager::encryption::autolock::FileLock;
 use swarmnet_manager::store::Change;
 use swarmnet_manager::{Manager, ManagerConfig};
 use swarmnet_model::{Cluster, NodeId, Role};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swarmnet_manager::allocator::Allocator;
-use swarmnet_manager::file_lock::FileLock;
+use swarmnet_manager::encryption::autolock::FileLock;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::leader::{self, LeaderTask};
 use swarmnet_manager::orchestrator::Orchestrator;

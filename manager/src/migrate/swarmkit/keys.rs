@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use super::error::DockerFileError;
 use super::messages::EncryptedRecord;
 use crate::ca::read_key;
-use crate::file_lock::UnlockKey;
+use crate::encryption::autolock::UnlockKey;
 
 /// Headers with keys of the log; the second exists while Docker changes the key.
 const KEY_HEADERS: [&str; 2] = ["raft-dek: ", "raft-dek-pending: "];

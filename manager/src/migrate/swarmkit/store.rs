@@ -12,7 +12,7 @@ use super::messages::{
     RaftRequest, Service, ServiceSpec, Snapshot, SnapshotFile, StoreAction, StoreSnapshot,
 };
 use super::raft_log;
-use crate::file_lock::UnlockKey;
+use crate::encryption::autolock::UnlockKey;
 
 /// `LogEntry::kind` of a write; the other kinds change the membership of managers.
 const WRITE: u64 = 0;

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use swarmnet_model::{DesiredState, NodeState, Task, TaskState, TaskStatus, Timestamp};
 
+use crate::orchestrator::enforcer;
 use crate::orchestrator::plan;
+use crate::orchestrator::reaper;
 use crate::store::Change;
 use crate::world::{Planner, World};
-use crate::{allocator, enforcer, reaper, scheduler};
+use crate::{allocator, scheduler};
 
 /// Time that a task needs to stop.
 const STOP_TIME: Duration = Duration::from_secs(2);

@@ -15,7 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use crate::file_lock::{FileLock, Sealed, is_sealed};
+use crate::encryption::autolock::{FileLock, Sealed, is_sealed};
 use crate::ids::fill_random;
 
 /// Largest file that is read; a sealed key has under 200 bytes.
@@ -138,7 +138,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::file_lock::UnlockKey;
+    use crate::encryption::autolock::UnlockKey;
 
     #[test]
     fn the_key_is_made_once_and_kept() {

@@ -7,7 +7,7 @@
 use swarmnet_model::{ClusterId, NodeId};
 use zeroize::Zeroizing;
 
-use crate::seal;
+use crate::encryption::seal;
 
 const VERSION: u8 = 1;
 const HEADER_BYTES: usize = 1 + 8 + 8;

@@ -12,10 +12,10 @@ use swarmnet_model::{
 };
 
 use crate::allocator::{self, Allocator};
-use crate::enforcer::{self, Enforcer};
+use crate::orchestrator::enforcer::{self, Enforcer};
+use crate::orchestrator::reaper::{self, Reaper};
 use crate::orchestrator::{self, Orchestrator};
 use crate::plan::Plan;
-use crate::reaper::{self, Reaper};
 use crate::scheduler::plan::{Scheduler, plan};
 use crate::store::Change;
 use crate::world::World;

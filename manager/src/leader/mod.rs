@@ -3,6 +3,11 @@
 //! A loop consists of a planner and the code here, which waits for new tables or for the planner's wake-up time, plans
 //! on a snapshot, and proposes the changes. After a refusal, the planner plans again from the new tables.
 
+pub(crate) mod loops;
+pub(crate) mod manager_address;
+#[cfg(test)]
+mod tests;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 
 use tokio::sync::watch;
 
-use crate::lost_sessions::LostSessions;
-use crate::starts::Starts;
+use crate::metrics::lost_sessions::LostSessions;
+use crate::metrics::starts::Starts;
 use crate::store::Store;
 
 #[derive(Debug, Default)]

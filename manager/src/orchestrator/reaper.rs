@@ -14,10 +14,10 @@ use swarmnet_model::{
     Timestamp, UpdateState,
 };
 
-use crate::follow::Follower;
 use crate::plan::Plan;
+use crate::plan::follow::Follower;
 use crate::store::Change;
-use crate::volume_memory::VolumeMemory;
+use crate::volumes::volume_memory::VolumeMemory;
 
 const NODE_REMOVED: &str = "Task belonged to a node that has been deleted";
 const NODE_LOST: &str = "Task belonged to a node that has been down for too long";
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn what_decides_is_known_whatever_the_history_limit_is() {
-        check(expect_file!["orchestrator/tests/scenarios/forgotten.txt"]);
+        check(expect_file!["tests/scenarios/forgotten.txt"]);
     }
 
     #[test]

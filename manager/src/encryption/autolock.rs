@@ -16,8 +16,8 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use swarmnet_model::SecretText;
 use zeroize::Zeroizing;
 
+use crate::encryption::seal;
 use crate::ids::fill_random;
-use crate::seal;
 
 const KEY_PREFIX: &str = "SWMKEY-1-";
 /// Start of every sealed file; the rest is base64.

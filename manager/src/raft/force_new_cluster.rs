@@ -21,7 +21,7 @@ use super::log::LogStore;
 use super::opening::{Opened, has_log, open};
 use super::start_error::StartError;
 use super::types::{Entry, LogId, Member, Membership, SnapshotMeta, Vote};
-use crate::file_lock::FileLock;
+use crate::encryption::autolock::FileLock;
 use crate::store::{Change, Transaction, apply};
 
 /// Encoded bytes of entries per read.
@@ -31,7 +31,7 @@ const READ_BYTES_MAX: usize = 8 << 20;
 ///
 /// # Errors
 /// `StartError` if the files cannot be used or hold no swarm. The log keeps its entries, and the call can be repeated.
-pub async fn begin_anew(
+pub async fn force_new_cluster(
     state_dir: PathBuf,
     cluster: ClusterId,
     raft_id: u64,

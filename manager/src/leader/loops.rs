@@ -7,14 +7,16 @@ use swarmnet_model::{NodeId, Tables};
 use crate::allocator::Allocator;
 use crate::dispatcher::absences::NodeProbe;
 use crate::dispatcher::inbox::Inbox;
-use crate::enforcer::Enforcer;
 use crate::ids::OsIds;
 use crate::leader::LeaderTask;
+use crate::leader::manager_address;
+use crate::nodes::rejoin;
+use crate::orchestrator::enforcer::Enforcer;
+use crate::orchestrator::reaper::Reaper;
 use crate::orchestrator::{Orchestrator, Rebalancer};
 use crate::raft::RaftGroup;
-use crate::reaper::Reaper;
 use crate::scheduler::Scheduler;
-use crate::{ca, dispatcher, manager_address, rejoin};
+use crate::{ca, dispatcher};
 
 /// Returns the tasks that run while this manager leads. `own` is its node, `addr` the manager's `host:port`.
 pub(crate) fn leader_tasks(

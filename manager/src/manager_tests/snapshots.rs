@@ -8,7 +8,7 @@ use swarmnet_proto::v1::DescribeRequest;
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 
 use super::*;
-use crate::raft::{Member, StartError, begin_anew, has_log};
+use crate::raft::{Member, StartError, force_new_cluster, has_log};
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
@@ -110,7 +110,14 @@ async fn a_manager_does_not_go_on_alone_without_a_part_of_its_log() {
     let go_on = || {
         let member = Member { node_id: NodeId::from_text(&host.id), addr: host.addr.clone() };
         let (cluster, now) = (ClusterId::from_text("c1"), MachineClock.now());
-        begin_anew(directory.clone(), cluster, host.raft_id, member, now, FileLock::default())
+        force_new_cluster(
+            directory.clone(),
+            cluster,
+            host.raft_id,
+            member,
+            now,
+            FileLock::default(),
+        )
     };
     let error = go_on().await.unwrap_err();
     assert!(matches!(error, StartError::Incomplete { .. }), "{error:?}");

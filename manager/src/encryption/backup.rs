@@ -11,7 +11,7 @@ use swarmnet_model::Tables;
 use swarmnet_proto::document;
 use zeroize::Zeroizing;
 
-use crate::seal;
+use crate::encryption::seal;
 
 const HEAD: &[u8] = b"swarmnet backup 1\n";
 /// Prefix that makes a backup key recognizable.

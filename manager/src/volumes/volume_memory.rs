@@ -8,7 +8,7 @@ use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, VOLUME_RECOR
 use swarmnet_model::{Node, NodeId, Tables, Task, Timestamp, VolumeRecords, rules::local_volumes};
 
 use crate::store::Change;
-use crate::volume_users::VolumeUsers;
+use crate::volumes::volume_users::VolumeUsers;
 
 /// Most bytes of a node's records. Only a node that cannot list all its volumes gets so far.
 const RECORD_BYTES_MAX: usize = 4 * NAME_LIST_BYTES_MAX;

@@ -4,9 +4,9 @@ use swarmnet_proto::v1::IssueRequest;
 use swarmnet_proto::v1::ca_client::CaClient;
 
 use super::*;
-use crate::backup;
-use crate::file_lock::{UnlockKey, is_sealed};
-use crate::raft::{Member, begin_anew, restore};
+use crate::encryption::autolock::{UnlockKey, is_sealed};
+use crate::encryption::backup;
+use crate::raft::{Member, force_new_cluster, restore};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_manager_goes_on_when_the_others_are_lost() {
@@ -72,7 +72,7 @@ async fn go_on_alone(host: &mut Host) {
     let now = MachineClock.now();
     let cluster = ClusterId::from_text("c1");
     let lock = FileLock::default();
-    begin_anew(directory, cluster, host.raft_id, member, now, lock).await.unwrap();
+    force_new_cluster(directory, cluster, host.raft_id, member, now, lock).await.unwrap();
     host.restart().await;
 }
 

@@ -14,7 +14,7 @@ use swarmnet_model::{IdSource, Node, NodeReason, NodeState, Tables, Timestamp};
 
 use crate::plan::Plan;
 use crate::store::Change;
-use crate::volume_memory::note_losses;
+use crate::volumes::volume_memory::note_losses;
 
 /// Time within which the managers notice that a host is lost: three heartbeat periods, or longer with thousands of
 /// nodes. The host may have joined again before.

@@ -1,10 +1,14 @@
 //! Pure: a manager's numbers for metrics.
 
+pub(crate) mod counters;
+pub(crate) mod lost_sessions;
+pub mod starts;
+
 use std::collections::BTreeMap;
 
 use swarmnet_model::{FileObjectKind, NodeState, Tables, TaskState};
 
-use crate::starts::Starts;
+use crate::metrics::starts::Starts;
 
 /// Numbers of nodes, tasks and objects, from this manager's tables. As in Docker Swarm, a state without nodes or tasks
 /// is reported as zero, because an alert rule cannot compare a missing value.

@@ -26,8 +26,8 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::forward::orders::Orders;
 use crate::ids::OsIds;
-use crate::orders::Orders;
 
 /// Longest wait for the connection after the order, and for its first message.
 const ARRIVAL: Duration = Duration::from_secs(5);

@@ -25,7 +25,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 
 use crate::ca::{CertificateRequest, NodeKey, Subject, issue, new_root};
-use crate::file_lock::FileLock;
+use crate::encryption::autolock::FileLock;
 use crate::forward;
 use crate::ids::OsIds;
 use crate::raft::Reachability;
@@ -33,15 +33,10 @@ use crate::raft::storage_tests::forget_commit_mark;
 use crate::store::{Change, ProposeError};
 use crate::{Manager, ManagerConfig, ManagerError};
 
-#[path = "manager_alone_tests.rs"]
 mod alone;
-#[path = "manager_logs_tests.rs"]
 mod logs;
-#[path = "manager_slow_tests.rs"]
 mod slow;
-#[path = "manager_snapshot_tests.rs"]
 mod snapshots;
-#[path = "manager_versions_tests.rs"]
 mod versions;
 
 const PATIENCE: Duration = Duration::from_secs(20);

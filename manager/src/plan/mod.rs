@@ -1,5 +1,7 @@
 //! Pure: result of a planner: changes to propose, and the time of the next pass.
 
+pub(crate) mod follow;
+
 use swarmnet_model::Timestamp;
 
 use crate::store::Change;

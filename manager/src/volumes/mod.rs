@@ -1,0 +1,4 @@
+//! Pure: the nodes that have written local volumes.
+
+pub(crate) mod volume_memory;
+pub(crate) mod volume_users;
