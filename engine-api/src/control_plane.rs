@@ -1,6 +1,6 @@
 //! Interface between the API and the node: cluster state, calls to the managers, local networks.
 //!
-//! `swarmnet/src/control_plane.rs` implements the trait: the local leader answers, or the call is
+//! `swarmnet/src/daemon/control_plane.rs` implements the trait: the local leader answers, or the call is
 //! forwarded to the leader, or refused with "not a manager". Error texts are ready for users; the
 //! API only maps the class of an error to an HTTP status.
 

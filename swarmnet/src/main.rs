@@ -10,40 +10,21 @@
 //!                             └─ engine-api ─► control_plane ─► node, manager
 //! ```
 
-mod agents;
 mod check_config;
-mod cleanup;
 mod cli;
 mod clock;
 mod command;
 mod config;
-mod container_ports;
-mod control_plane;
 mod daemon;
-mod daemon_checks;
-mod dns_sockets;
 mod docker_socket;
 mod engine;
-mod engine_setup;
 mod files;
-mod firewall_mode;
-mod free_memory;
-mod log_queue;
-mod malloc;
-mod metrics;
 mod migrate;
 mod node;
-mod options;
-mod page;
-mod plugin_standby;
-mod preflight;
+mod process;
 mod sockets;
-mod supervisor;
-mod tcp_api;
-mod telemetry;
-mod unix_socket;
+mod tcp;
 mod version;
-mod visitors;
 mod volumes;
 
 use std::process::ExitCode;
@@ -54,7 +35,7 @@ use clap::Parser;
 const WRONG_USAGE: u8 = 125;
 
 fn main() -> ExitCode {
-    malloc::avoid_huge_pages();
+    process::malloc::avoid_huge_pages();
     match cli::Cli::try_parse() {
         Ok(cli) => command::run(cli),
         Err(error) => {

@@ -23,7 +23,7 @@ mod host;
 mod idle;
 mod lost;
 mod machine;
-#[path = "../../swarmnet/src/malloc.rs"]
+#[path = "../../swarmnet/src/process/malloc.rs"]
 mod malloc;
 mod many;
 mod mesh;

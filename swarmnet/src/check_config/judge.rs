@@ -14,9 +14,9 @@ use swarmnet_model::diagnostics::health::{Alert, Severity};
 use swarmnet_model::network::dual_stack::IPV6_MTU_MIN;
 
 use super::firewall::Firewall;
+use crate::check_config::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
 use crate::docker_socket::SocketHolder;
 use crate::engine::{self, EngineState};
-use crate::preflight::{USER_NAMESPACE, USER_NAMESPACE_REMEDY};
 
 /// Bytes that VXLAN adds to a packet.
 const VXLAN_BYTES: u32 = 50;

@@ -8,6 +8,7 @@ mod firewall;
 mod judge;
 mod kernel_options;
 mod observe;
+pub(crate) mod preflight;
 
 use crate::config::Config;
 

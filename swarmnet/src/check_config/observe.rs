@@ -20,11 +20,13 @@ use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 use super::firewall::{Firewall, Peer};
 use super::judge::{MachineFacts, Uplink, UsedPort};
 use super::kernel_options;
+use crate::check_config::preflight;
 use crate::config::Config;
+use crate::config::firewall_mode;
 use crate::docker_socket::DockerSocket;
-use crate::engine_setup::EngineSetup;
-use crate::migrate::api::Api;
-use crate::{engine, firewall_mode, preflight};
+use crate::engine;
+use crate::engine::api::Api;
+use crate::engine::setup::EngineSetup;
 
 /// Files that exist while a time synchronisation program runs.
 const TIME_KEEPERS: [&str; 5] = [

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use super::common::{DaemonQuery, path};
-use crate::options;
+use crate::cli::options;
 
 #[derive(Args, Debug)]
 pub(crate) struct CheckConfigArgs {

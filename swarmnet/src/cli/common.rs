@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use swarmnet_model::spelling::bare;
 
-use crate::options;
+use crate::cli::options;
 
 /// Parses a path like the daemon's options, because both use the same environment variables;
 /// relative paths are allowed, too.

@@ -7,6 +7,7 @@ mod daemon;
 mod debug;
 mod docker_socket;
 mod migrate;
+pub(crate) mod options;
 mod policy;
 mod port;
 #[cfg(test)]

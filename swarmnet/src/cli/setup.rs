@@ -25,7 +25,7 @@ pub(crate) struct SetupArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) ssh_config: Option<PathBuf>,
     /// Time for a node to become healthy
-    #[arg(long, value_name = "SECONDS", default_value_t = 90, value_parser = crate::options::seconds)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 90, value_parser = crate::cli::options::seconds)]
     pub(crate) wait: u64,
     /// Upgrade although `swarmnet status` shows faults; a new fault still stops the upgrade
     #[arg(long)]

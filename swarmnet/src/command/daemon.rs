@@ -4,11 +4,15 @@ use std::os::fd::{AsFd as _, OwnedFd};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
+use crate::check_config::preflight;
 use crate::cli::DaemonArgs;
+use crate::config::firewall_mode;
 use crate::config::{self, Config};
+use crate::daemon::cleanup;
 use crate::docker_socket::{DockerSocket, SocketHolder};
-use crate::plugin_standby::{self, StandbyStart};
-use crate::{cleanup, daemon, files, firewall_mode, preflight, sockets, telemetry};
+use crate::process::telemetry;
+use crate::sockets::plugin_standby::{self, StandbyStart};
+use crate::{daemon, files, sockets};
 
 /// Smallest number of runtime threads: a few may block in the kernel at the same time (on the lock
 /// of all network devices, on a disk) while answers and sessions continue.

@@ -6,9 +6,9 @@ use anyhow::bail;
 use crate::cli::{DaemonArgs, DockerSocketAction, DockerSocketArgs};
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
+use crate::engine::api::Api;
+use crate::engine::setup;
 use crate::engine::{self, EngineState};
-use crate::engine_setup;
-use crate::migrate::api::Api;
 
 pub(super) fn run(action: &DockerSocketAction) -> anyhow::Result<()> {
     let (chosen, args) = match action {
@@ -48,7 +48,7 @@ fn settle(socket: &DockerSocket) -> anyhow::Result<SocketHolder> {
 fn refuse_obstacles(config: &Config) -> anyhow::Result<()> {
     let runtime = super::api::runtime()?;
     let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).get("/info"));
-    if let Some(alert) = info.ok().and_then(|info| engine_setup::authorization(&info, "")) {
+    if let Some(alert) = info.ok().and_then(|info| setup::authorization(&info, "")) {
         bail!("{}, and keeps its socket: {}. To go on, {}", alert.what, alert.effect, alert.remedy);
     }
     match runtime.block_on(engine::ask(&config.engine)) {

@@ -24,7 +24,7 @@ mod volume;
 use std::process::ExitCode;
 
 use crate::cli::{Cli, Command, ConnectivityAction};
-use crate::plugin_standby;
+use crate::sockets::plugin_standby;
 
 /// Runs a command. Errors are printed to standard error with their causes, and give exit status 1.
 pub(crate) fn run(cli: Cli) -> ExitCode {

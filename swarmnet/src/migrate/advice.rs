@@ -5,8 +5,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use swarmnet_model::migrate::ImportedTask;
 
-use super::api::{elements, text};
 use super::replicas::{Replicas, Slot};
+use crate::engine::api::{elements, text};
 
 /// Usual address of `docker_gwbridge`, by which containers of Docker Swarm reach their server.
 const GATEWAY_BRIDGE: &str = "172.18.0.1";

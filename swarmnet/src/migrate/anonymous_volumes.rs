@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_model::rules::local_volumes::is_anonymous;
 
-use super::api::{Api, ApiFailure, elements, text};
+use crate::engine::api::{Api, ApiFailure, elements, text};
 
 const LABEL: &str = "swarmnet.move.keeps-volumes";
 

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::anonymous_volumes;
-use super::api::{Api, ApiFailure, text, unless_missing};
+use crate::engine::api::{Api, ApiFailure, text, unless_missing};
 
 /// Time limit for the setup of the ingress network; the engine waits 30 seconds for a silent peer.
 const INGRESS_SETUP: Duration = Duration::from_secs(40);

@@ -15,9 +15,9 @@ use swarmnet_model::migrate::DockerStore;
 use swarmnet_model::{Clock, Cluster, JoinTokens, NodeId, RootCa, SecretText};
 use swarmnet_proto::transport::{NodeIdentity, PeerIdentity};
 
-use super::api::{Api, ApiFailure, elements, text};
 use super::folder_copy::{CERTIFICATE, KEY, LOGS, ROOT, SETTINGS, SNAPSHOTS, files_in};
 use crate::clock::SystemClock;
+use crate::engine::api::{Api, ApiFailure, elements, text};
 use crate::node::{UserAddresses, manager_identity};
 
 /// Most bytes of Docker's log files, which are read into memory. Docker keeps a few files of 64 MB.

@@ -4,7 +4,7 @@ use serde_json::json;
 use swarmnet_agent::wiring::NETWORK_LABEL;
 use swarmnet_agent::wiring::task_networks::{DRIVER, NETWORK_OPTION};
 
-use super::api::{Api, ApiFailure};
+use crate::engine::api::{Api, ApiFailure};
 
 /// Creates a network, unless the engine has one with this name or id. By the label, the agent and
 /// `daemon --cleanup` find the network.

@@ -17,7 +17,7 @@ use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_model::Protocol;
 use swarmnet_model::migrate::Obstacle;
 
-use super::api::{elements, text};
+use crate::engine::api::{elements, text};
 
 pub(crate) const BRIDGE: &str = "docker_gwbridge";
 /// Most clients from the rules' own addresses that are tried, most ports, and most named rules.

@@ -16,12 +16,12 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::advice::{is_job, task_counts};
-use super::api::{Api, ApiFailure, elements, text};
 use super::inventory::{Container, Inventory, Mount, Verdict};
 use super::plan::Stage;
 use super::record::{MoveFolder, Progress};
 use super::replicas::{Replicas, is_data_path, is_on_node};
 use crate::config::Config;
+use crate::engine::api::{Api, ApiFailure, elements, text};
 
 const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
 const TASK_LABEL: &str = "com.docker.swarm.task.name";

@@ -17,7 +17,6 @@
 
 pub(crate) mod advice;
 mod anonymous_volumes;
-pub(crate) mod api;
 mod containers;
 pub(crate) mod docker_node;
 mod empty_network;

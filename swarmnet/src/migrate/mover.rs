@@ -10,7 +10,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::api::{Api, ApiFailure, text};
 use super::docker_node::{DockerNode, unlock_key};
 use super::folder_copy::OpenFolder;
 use super::inspector::Inspector;
@@ -23,6 +22,7 @@ use super::{
 };
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
+use crate::engine::api::{Api, ApiFailure, text};
 use crate::files;
 use crate::node::{self, Answer, Request, Status};
 

@@ -7,7 +7,7 @@ use anyhow::bail;
 use serde_json::{Value, json};
 use swarmnet_model::NodeId;
 
-use super::api::{Api, ApiFailure, text};
+use crate::engine::api::{Api, ApiFailure, text};
 
 pub(super) const LABEL: &str = "swarmnet.move";
 

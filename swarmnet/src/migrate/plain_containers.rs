@@ -9,8 +9,8 @@ use swarmnet_agent::wiring::task_networks::DRIVER;
 use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
 use swarmnet_model::name::check_dns_name;
 
-use super::api::{Api, ApiFailure, text, unless_missing};
 use super::empty_network;
+use crate::engine::api::{Api, ApiFailure, text, unless_missing};
 
 /// Plain container on a swarm network.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

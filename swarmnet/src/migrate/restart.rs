@@ -12,11 +12,11 @@ use swarmnet_model::name::short_list;
 use tokio::time::{Instant, sleep};
 
 use super::advice::{self, replica_count, scaled};
-use super::api::{Api, ApiFailure, text};
 use super::pause;
 use super::plan::Stage;
 use super::record::{MoveFolder, Progress};
 use super::replicas::Replicas;
+use crate::engine::api::{Api, ApiFailure, text};
 
 /// Time limit for Docker to replace or place tasks. Docker replaces only as many at once as a service's
 /// update may, so the limit can be reached.

@@ -12,10 +12,10 @@ use swarmnet_manager::ids::OsIds;
 use swarmnet_model::migrate::{ImportedTask, Obstacle};
 use swarmnet_model::{Clock, NodeId, Tables};
 
-use super::api::{Api, ApiFailure, text};
 use super::docker_node::{DockerNode, unlock_key};
 use super::{advice, pause, replicas};
 use crate::clock::SystemClock;
+use crate::engine::api::{Api, ApiFailure, text};
 use crate::version::VERSION;
 
 /// Pause before the second reading of a swarm with obstacles: API and files differ for a moment

@@ -13,9 +13,9 @@ use swarmnet_proto::v1::ca_client::CaClient;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::api::{Api, ApiFailure, elements};
 use super::docker_node::DockerNode;
 use super::empty_network;
+use crate::engine::api::{Api, ApiFailure, elements};
 
 const SIGN: &str = "swarmnet_waits";
 /// Pause between two calls to a manager's port.

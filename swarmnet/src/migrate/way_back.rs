@@ -8,7 +8,6 @@ use swarmnet_engine_api::LocalState;
 use swarmnet_model::{Clock, NodeId};
 use tokio::time::Instant;
 
-use super::api::ApiFailure;
 use super::docker_node::DockerNode;
 use super::folder_copy::OpenFolder;
 use super::mover::Mover;
@@ -17,6 +16,7 @@ use super::record::Progress;
 use super::restart::Restart;
 use super::{anonymous_volumes, pause, plain_containers};
 use crate::clock::SystemClock;
+use crate::engine::api::ApiFailure;
 use crate::node::Request;
 
 /// Longest time for which Docker's nodes stay paused while some are not back.

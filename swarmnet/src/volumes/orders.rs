@@ -25,7 +25,7 @@ use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
 use super::send::send;
 use super::signature::Digester;
 use super::walk::{Kind, walk};
-use crate::migrate::api::{Api, elements, text};
+use crate::engine::api::{Api, elements, text};
 
 /// Jobs that read or write volumes at the same time, each in a thread.
 const JOBS_MAX: usize = 32;

@@ -14,7 +14,7 @@ use crate::cli::MoveArgs;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::engine;
-use crate::migrate::api::Api;
+use crate::engine::api::Api;
 use crate::migrate::docker_node::DockerNode;
 use crate::migrate::inspector::Inspector;
 use crate::migrate::inventory::Verdict;

@@ -4,8 +4,8 @@ use serde_json::Value;
 use swarmnet_model::NodeId;
 use swarmnet_model::migrate::Obstacle;
 
+use crate::engine::api::text;
 use crate::migrate::advice::hostname;
-use crate::migrate::api::text;
 use crate::migrate::waiting::is_ready;
 
 /// Servers that are not ready.

@@ -11,8 +11,8 @@ use swarmnet_model::{NodeId, TaskState};
 use tokio::time::{Instant, sleep};
 
 use super::terminal::{print, print_notes};
+use crate::engine::api::{Api, elements, text};
 use crate::migrate::advice::{hostname, task_counts};
-use crate::migrate::api::{Api, elements, text};
 use crate::migrate::inventory::Verdict;
 
 /// Time for all containers to run again, beside their grace period.

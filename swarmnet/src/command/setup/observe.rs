@@ -13,7 +13,7 @@ use super::installer;
 use super::release::Release;
 use super::ssh::{Host, SHORT};
 use super::wait::retry;
-use crate::migrate::api::text;
+use crate::engine::api::text;
 
 /// Prints facts as `key=value`. While swarmnet is installed, the engine answers at a second socket.
 const PROBE: &str = r#"command -v docker >/dev/null || { echo install the Docker Engine and its CLI first >&2; exit 1; }

@@ -9,7 +9,7 @@ use swarmnet_model::{Health, Role};
 use tokio::time::{Instant, sleep};
 
 use super::ssh::{Host, SHORT};
-use crate::migrate::api::{elements, text};
+use crate::engine::api::{elements, text};
 
 const SEE_STATUS: &str = "run `swarmnet status` there";
 const PAUSE: Duration = Duration::from_millis(500);

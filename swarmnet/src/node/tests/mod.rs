@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::control_plane::{NodeControl, NodeDirectories};
+use crate::daemon::control_plane::{NodeControl, NodeDirectories};
 use crate::node::Node;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 

@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use crate::cli::PluginStandbyArgs;
 use crate::config::Config;
 use crate::files;
-use crate::unix_socket::{ROOT_ONLY, bind, listener};
+use crate::sockets::unix_socket::{ROOT_ONLY, bind, listener};
 
 /// Wait for the next daemon after the end of a daemon, so that a restart refuses no container.
 const PATIENCE: Duration = Duration::from_secs(3);

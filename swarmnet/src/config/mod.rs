@@ -1,6 +1,8 @@
 //! Combines flags, environment, file and defaults into a checked configuration. Flags win over
 //! `SWARMNET_*` variables, variables over the file, the file over the defaults.
 
+pub(crate) mod firewall_mode;
+
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,9 +17,9 @@ use swarmnet_agent::firewall::foreign::FirewallMode;
 use swarmnet_model::labels::value::prefixes;
 use swarmnet_model::spelling;
 
+use crate::cli::options;
 use crate::cli::{AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat};
-use crate::options;
-use crate::tcp_api::TcpApi;
+use crate::tcp::api::TcpApi;
 
 const DEFAULT_FILE: &str = "/etc/swarmnet/swarmnet.toml";
 const DEFAULT_SOCKET: &str = "/run/swarmnet/docker.sock";
@@ -502,7 +504,7 @@ mod tests {
 
     #[test]
     fn the_packages_file_shows_every_key_with_a_value_that_is_accepted() {
-        let text = include_str!("../../packaging/swarmnet.toml");
+        let text = include_str!("../../../packaging/swarmnet.toml");
         let shown = text.lines().filter_map(|line| line.strip_prefix('#'));
         let shown: Vec<_> = shown.filter(|line| line.starts_with(char::is_alphabetic)).collect();
         let keys = shown.iter().map(|line| line.split_once(" = ").unwrap().0);

@@ -12,7 +12,7 @@ use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::host_ports::port_owners::Owner;
 use tokio::time::sleep;
 
-use crate::migrate::api::{Api, ApiFailure, elements, text};
+use crate::engine::api::{Api, ApiFailure, elements, text};
 
 /// Time between two looks, which must agree: a container is gone for a moment in `docker restart` and
 /// in `docker compose up`.

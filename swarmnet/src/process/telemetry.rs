@@ -8,7 +8,7 @@ use anyhow::Context;
 use tracing_subscriber::EnvFilter;
 
 use crate::cli::LogFormat;
-use crate::log_queue::LogQueue;
+use crate::process::log_queue::LogQueue;
 
 /// Longest wait for the last lines at the end of the process.
 const DRAIN: Duration = Duration::from_secs(1);

@@ -33,7 +33,7 @@ use tokio::task::spawn_blocking;
 
 use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::metrics;
+use crate::daemon::metrics;
 use crate::migrate::inspector::Inspector;
 use crate::migrate::replicas;
 use crate::node::{LocalAgent, Request, Status, texts};

@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::visitors;
+use crate::tcp::accept;
 
 /// Most connections in their handshake, and most verified ones: local clients keep a share of the socket.
 const CONNECTIONS_MAX: usize = 256;
@@ -70,7 +70,7 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, api_socket: Arc<Pa
     let mut open = JoinSet::new();
     loop {
         while open.try_join_next().is_some() {}
-        let (stream, client) = visitors::accept(&listener).await;
+        let (stream, client) = accept::accept(&listener).await;
         let (slot, acceptor) = (handshakes.enter(client.ip()), acceptor.clone());
         let (verified, api_socket) = (Arc::clone(&verified), Arc::clone(&api_socket));
         let serving = async move {

@@ -8,8 +8,8 @@ use anyhow::{Context, bail};
 use swarmnet_agent::dns;
 use swarmnet_model::NodeId;
 
-use crate::agents::{remove_from_engine, remove_task_files};
 use crate::config::Config;
+use crate::daemon::agents::{remove_from_engine, remove_task_files};
 use crate::daemon::start_plane;
 use crate::docker_socket::DockerSocket;
 use crate::node::IdentityFiles;

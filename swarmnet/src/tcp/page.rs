@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{self, PRIVATE};
-use crate::visitors;
+use crate::tcp::accept;
 
 const PASSWORD_FILE: &str = "page-password";
 const CERTIFICATE_FILE: &str = "page.pem";
@@ -66,7 +66,7 @@ async fn run(addr: SocketAddr, state_dir: &Path, api_socket: PathBuf) -> anyhow:
             }
         }
     };
-    visitors::serve(listener, CONNECTIONS_MAX, answer).await;
+    accept::serve(listener, CONNECTIONS_MAX, answer).await;
     Ok(())
 }
 

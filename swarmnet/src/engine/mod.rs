@@ -1,7 +1,10 @@
 //! Checks the Docker Engine for the daemon: availability, and membership in a swarm of its own.
 //!
 //! Tasks belong to `agent`, pass-through to `engine-api`, and the calls of moves and other checks to
-//! `migrate::api`.
+//! `api.rs`.
+
+pub(crate) mod api;
+pub(crate) mod setup;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -12,7 +12,7 @@ use swarmnet_agent::wiring::task_networks::TASK_OPTION;
 use swarmnet_model::Protocol;
 use swarmnet_model::diagnostics::health::Alert;
 
-use crate::migrate::api::{Api, ApiFailure, elements, text};
+use crate::engine::api::{Api, ApiFailure, elements, text};
 
 /// Usual TCP ports of the engine, which systemd may hold for it.
 const TCP_PORTS: [u16; 2] = [2375, 2376];

@@ -11,8 +11,8 @@ use swarmnet_model::diagnostics::health::Alert;
 use tokio::sync::watch;
 
 use crate::config::Config;
-use crate::engine_setup::EngineSetup;
-use crate::migrate::api::Api;
+use crate::engine::api::Api;
+use crate::engine::setup::EngineSetup;
 
 /// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed.
 pub(crate) fn new(config: &Config, tcp_problem: watch::Receiver<Option<String>>) -> DaemonChecks {

@@ -3,6 +3,13 @@
 //! The data plane and its plugin socket start first and work in every state of the node; stopping
 //! leaves containers, maps and links as they are.
 
+pub(crate) mod agents;
+pub(crate) mod checks;
+pub(crate) mod cleanup;
+pub(crate) mod container_ports;
+pub(crate) mod control_plane;
+pub(crate) mod metrics;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,23 +26,22 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::agents::EngineAgents;
 use crate::cli::AttachMode;
 use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::container_ports;
-use crate::control_plane::{NodeControl, NodeDirectories};
+use crate::daemon::agents::EngineAgents;
+use crate::daemon::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
-use crate::free_memory;
-use crate::migrate::api::Api;
+use crate::engine::api::Api;
 use crate::migrate::mover::Mover;
 use crate::node::Node;
-use crate::page;
+use crate::process::free_memory;
+use crate::process::supervisor::{self, notify};
 use crate::sockets::Sockets;
-use crate::supervisor::{self, notify};
+use crate::tcp::accept;
+use crate::tcp::page;
 use crate::version::VERSION;
-use crate::visitors;
 
 /// Longest wait for all parts to end; manager and agent have shorter limits.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -87,7 +93,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
             Ok(listener) => {
                 let (control, stop) = (control.clone(), stop.clone());
                 let answer = move |stream| serve_metrics(stream, control.clone());
-                let serving = visitors::serve(listener, METRICS_CONNECTIONS_MAX, answer);
+                let serving = accept::serve(listener, METRICS_CONNECTIONS_MAX, answer);
                 tasks.spawn(until(stop, serving));
             }
             // A daemon without metrics is still useful.

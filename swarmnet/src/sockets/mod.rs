@@ -3,6 +3,10 @@
 //! A supervisor (systemd's socket units, the lab) keeps the sockets open while the daemon restarts,
 //! so that the engine waits for its plugin instead of failing after 15 s per call.
 
+pub(crate) mod dns_sockets;
+pub(crate) mod plugin_standby;
+pub(crate) mod unix_socket;
+
 use std::fs;
 use std::os::fd::{AsFd as _, BorrowedFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::FileTypeExt;
@@ -13,10 +17,10 @@ use nix::unistd::{Gid, Group};
 use tokio::net::UnixListener;
 
 use crate::config::Config;
-use crate::dns_sockets::{self, StoredSockets};
 use crate::docker_socket::AtEnd;
-use crate::plugin_standby::{self, StandbyStart};
-use crate::unix_socket::{ROOT_ONLY, bind, listener};
+use crate::sockets::dns_sockets::StoredSockets;
+use crate::sockets::plugin_standby::StandbyStart;
+use crate::sockets::unix_socket::{ROOT_ONLY, bind, listener};
 
 /// Names of the sockets in `LISTEN_FDNAMES`.
 const PLUGIN: &str = "plugin";

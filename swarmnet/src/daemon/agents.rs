@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 
 use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::daemon_checks;
+use crate::daemon::checks;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
 use crate::version::VERSION;
 
@@ -45,7 +45,7 @@ impl EngineAgents {
         tcp_problem: watch::Receiver<Option<String>>,
     ) -> Self {
         Self {
-            checks: daemon_checks::new(config, tcp_problem),
+            checks: checks::new(config, tcp_problem),
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
