@@ -28,7 +28,6 @@ mod manager;
 #[cfg(test)]
 mod manager_tests;
 pub mod metrics;
-pub mod migrate;
 pub mod nodes;
 pub mod orchestrator;
 pub mod plan;

@@ -139,7 +139,7 @@ fn try_out(root: &RootCa, now: Timestamp) -> Result<(), IssueError> {
 }
 
 /// Reads a private key in PKCS #8, SEC 1 or PKCS #1. `openssl ecparam` and older programs write the last two.
-pub(crate) fn read_key(text: &str) -> Option<KeyPair> {
+pub fn read_key(text: &str) -> Option<KeyPair> {
     if let Ok(key) = KeyPair::from_pem(text) {
         return Some(key);
     }

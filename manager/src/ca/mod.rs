@@ -28,7 +28,7 @@ use swarmnet_model::Tables;
 use swarmnet_proto::transport::Members;
 use tokio::sync::watch;
 
-pub(crate) use authority::read_key;
+pub use authority::read_key;
 pub use authority::{bridge, given_root, new_root};
 pub use issue::{CertificateRequest, NodeKey, Subject, issue};
 pub(crate) use service::certificate_of;

@@ -44,7 +44,7 @@ impl UnlockKey {
         Self(random())
     }
 
-    pub(crate) fn bytes(&self) -> &[u8] {
+    pub fn bytes(&self) -> &[u8] {
         &*self.0
     }
 

@@ -8,6 +8,7 @@ mod debug;
 mod docker_socket;
 mod migrate;
 pub(crate) mod options;
+pub(crate) mod output;
 mod policy;
 mod port;
 #[cfg(test)]

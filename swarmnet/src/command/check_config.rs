@@ -3,8 +3,8 @@
 use anyhow::ensure;
 
 use crate::check_config::{self, CheckMark, Finding};
+use crate::cli::output::stdout;
 use crate::cli::{CheckConfigArgs, DaemonArgs};
-use crate::command::output::stdout;
 use crate::config::Config;
 
 pub(super) fn run(args: CheckConfigArgs) -> anyhow::Result<()> {

@@ -9,8 +9,8 @@ use swarmnet_model::Connectivity;
 use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
 
 use super::api::ask;
+use crate::cli::output::stdout;
 use crate::cli::{DaemonQuery, Output};
-use crate::command::output::stdout;
 
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     eprintln!("sending frames between every pair of nodes, which takes up to 16 s …");

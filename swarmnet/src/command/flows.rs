@@ -12,7 +12,7 @@ use swarmnet_model::labels::policy::STACK;
 use swarmnet_model::name::short_list;
 
 use super::api::ask;
-use super::output::stdout;
+use crate::cli::output::stdout;
 use crate::cli::{Output, SwarmFlowsArgs};
 
 const EVERY: Duration = Duration::from_secs(2);

@@ -12,7 +12,6 @@ mod flows;
 mod forwarding;
 mod man_pages;
 mod migrate;
-mod output;
 mod policy;
 mod port;
 mod settings;
@@ -23,6 +22,7 @@ mod volume;
 
 use std::process::ExitCode;
 
+use crate::cli::output;
 use crate::cli::{Cli, Command, ConnectivityAction};
 use crate::sockets::plugin_standby;
 

@@ -6,7 +6,7 @@ use serde_json::json;
 use swarmnet_model::labels::POLICY_PREFIX;
 
 use super::api::ask_json;
-use super::output::stdout;
+use crate::cli::output::stdout;
 use crate::cli::{DaemonSocket, PolicyAction};
 
 pub(super) fn run(action: &PolicyAction) -> anyhow::Result<()> {

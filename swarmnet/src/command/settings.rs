@@ -9,8 +9,8 @@ use swarmnet_agent::debug::table;
 use swarmnet_model::labels;
 
 use super::api::{ask, ask_json};
+use crate::cli::output::stdout;
 use crate::cli::{DaemonSocket, NamedSetting, SettingsAction, SettingsArgs};
-use crate::command::output::stdout;
 
 const LOG_DRIVER: &str = "log-driver";
 /// Settings with their defaults. All but the log driver are labels of the swarm.

@@ -12,6 +12,7 @@ use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::health::{Alert, OWN_HOST, ServerFacts, Severity};
 
 use super::api::{ask, ping};
+use crate::cli::output::plain;
 use crate::cli::{Output, StatusArgs};
 
 /// Pause between two requests with `--wait`.
@@ -77,12 +78,6 @@ impl Display for HealthText<'_> {
         writeln!(f)?;
         table::write(f, &["NODE", "ROLE", "STATE", "TASKS", "ENGINE", "SWARMNET"], &rows)
     }
-}
-
-/// Replaces control characters: texts come from any server of the swarm, and must not control the
-/// terminal or start new lines.
-pub(super) fn plain(text: &str) -> String {
-    text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
 
 fn floating_row(address: &FloatingAddress) -> Vec<String> {

@@ -10,7 +10,7 @@ use swarmnet_model::volume_move::{
 };
 
 use super::api::{ask, ask_json, follow};
-use super::output::stdout;
+use crate::cli::output::stdout;
 use crate::cli::{Output, VolumeAction, VolumeMoveArgs};
 
 pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {

@@ -6,11 +6,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::swarmkit::{self, RaftFiles};
 use anyhow::{Context, ensure};
 use serde_json::Value;
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::encryption::autolock::UnlockKey;
-use swarmnet_manager::migrate::swarmkit::{self, RaftFiles};
 use swarmnet_model::migrate::DockerStore;
 use swarmnet_model::{Clock, Cluster, JoinTokens, NodeId, RootCa, SecretText};
 use swarmnet_proto::transport::{NodeIdentity, PeerIdentity};

@@ -1,7 +1,8 @@
 //! Move of a living Docker swarm to swarmnet, and back.
 //!
-//! Owns: the stages of a move on this server, and all calls to Docker Swarm. Does not own: Docker's file formats
-//! (`manager/src/migrate/swarmkit`), the conversion of objects (`engine-api/src/migrate`, `manager/src/control/migrate.rs`).
+//! Owns: the command, the stages of a move on this node, all calls to Docker Swarm, and its file formats. Does not own
+//! what needs the inside of other crates: the conversion of objects (`engine-api/src/migrate`), and their import
+//! (`manager/src/control/migrate.rs`).
 //!
 //! `swarmnet move` checks, asks, and writes an order. The daemon carries the order out, so a move outlives the
 //! terminal and reboots. `plan.rs` has the stages.
@@ -15,25 +16,27 @@
 //! a server runs tasks of only one swarm; every step can be repeated after a crash; a node records its
 //! containers (`inventory.rs`) and protects their anonymous volumes before it stops any.
 
-pub(crate) mod advice;
+mod advice;
 mod anonymous_volumes;
+pub(crate) mod command;
 mod containers;
-pub(crate) mod docker_node;
+mod docker_node;
 mod empty_network;
-pub(crate) mod firewall;
+mod firewall;
 mod folder_copy;
 pub(crate) mod inspector;
-pub(crate) mod inventory;
-pub(crate) mod liveness;
-pub(crate) mod membership;
+mod inventory;
+mod liveness;
+mod membership;
 pub(crate) mod mover;
 mod order_watch;
 mod pause;
 mod plain_containers;
-pub(crate) mod plan;
-pub(crate) mod record;
+mod plan;
+mod record;
 pub(crate) mod replicas;
 mod restart;
-pub(crate) mod survey;
-pub(crate) mod waiting;
+mod survey;
+mod swarmkit;
+mod waiting;
 mod way_back;

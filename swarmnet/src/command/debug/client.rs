@@ -8,9 +8,9 @@ use swarmnet_agent::debug::{is_visitor_alias, table};
 use swarmnet_model::diagnostics::look::{ClientAnswer, Question, Visitor};
 use swarmnet_model::name::short_list;
 
+use crate::cli::output::stdout;
 use crate::cli::{ClientArgs, Output};
 use crate::command::api::ask_json;
-use crate::command::output::stdout;
 
 struct VisitorTable<'a>(&'a [(String, Visitor)]);
 

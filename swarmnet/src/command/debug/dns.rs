@@ -3,9 +3,9 @@
 use anyhow::ensure;
 use swarmnet_model::diagnostics::look::{NameAnswer, Question};
 
+use crate::cli::output::stdout;
 use crate::cli::{DnsArgs, Output};
 use crate::command::api::ask_json;
-use crate::command::output::stdout;
 
 pub(super) fn run(args: &DnsArgs) -> anyhow::Result<()> {
     let DnsArgs { name, from, query } = args;

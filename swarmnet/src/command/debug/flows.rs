@@ -8,8 +8,8 @@ use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::table;
 use swarmnet_model::diagnostics::look::{Party, Question, Traffic};
 
+use crate::cli::output::stdout;
 use crate::cli::{FlowsArgs, Output};
-use crate::command::output::stdout;
 
 const EVERY: Duration = Duration::from_secs(2);
 

@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use serde::Serialize;
 
+use crate::cli::output::stdout;
 use crate::cli::{Output, ViewArgs};
-use crate::command::output::stdout;
 
 /// Prints a view in the requested format.
 pub(super) fn print(view: &(impl Display + Serialize), args: &ViewArgs) -> anyhow::Result<()> {

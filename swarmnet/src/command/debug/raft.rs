@@ -2,9 +2,9 @@
 
 use swarmnet_model::diagnostics::look::{Question, RaftFacts};
 
+use crate::cli::output::stdout;
 use crate::cli::{DaemonQuery, Output};
 use crate::command::api::ask_json;
-use crate::command::output::stdout;
 
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let facts: RaftFacts = ask_json(&args.daemon.socket, "POST /swarm/look", &Question::Raft)?;

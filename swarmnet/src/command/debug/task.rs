@@ -2,9 +2,9 @@
 
 use swarmnet_model::diagnostics::look::{Life, Question};
 
+use crate::cli::output::stdout;
 use crate::cli::{Output, TaskArgs};
 use crate::command::api::ask_json;
-use crate::command::output::stdout;
 
 pub(super) fn run(args: &TaskArgs) -> anyhow::Result<()> {
     let question = Question::Life { task: args.task.clone() };

@@ -3,9 +3,9 @@
 use anyhow::ensure;
 use swarmnet_model::diagnostics::look::{Loss, Trace, TraceRequest};
 
+use crate::cli::output::stdout;
 use crate::cli::{Output, TraceArgs};
 use crate::command::api::ask_json;
-use crate::command::output::stdout;
 
 pub(super) fn run(args: &TraceArgs) -> anyhow::Result<()> {
     let TraceArgs { from, to, live, query } = args;

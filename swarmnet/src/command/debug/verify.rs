@@ -3,9 +3,9 @@
 use anyhow::ensure;
 use swarmnet_model::diagnostics::health::Difference;
 
+use crate::cli::output::stdout;
 use crate::cli::{DaemonQuery, Output};
 use crate::command::api::ask;
-use crate::command::output::stdout;
 
 pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
     let differences: Vec<Difference> = ask(&args.daemon.socket, "POST /swarm/verify", &[])?;

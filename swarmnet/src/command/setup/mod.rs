@@ -31,8 +31,8 @@ use self::progress::{PARALLEL, Progress};
 use self::release::Release;
 use self::ssh::{Host, SHORT};
 use super::connectivity::ConnectivityText;
-use super::output::stdout;
 use crate::cli::SetupArgs;
+use crate::cli::output::stdout;
 
 /// Time for which a failed connectivity test is repeated: a node is ready before all others know it.
 const CONVERGENCE_SECONDS: u64 = 20;

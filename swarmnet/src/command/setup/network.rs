@@ -15,7 +15,7 @@ use super::plan::Action;
 use super::progress::{PARALLEL, Progress};
 use super::ssh::Host;
 use super::{address, paths};
-use crate::command::output::stdout;
+use crate::cli::output::stdout;
 
 const EXPOSED: &str = "
 ! These nodes would talk at public addresses. Their overlay networks and the routing mesh use VXLAN, which is neither

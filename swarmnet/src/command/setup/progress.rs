@@ -6,7 +6,7 @@ use anyhow::ensure;
 use futures::{StreamExt as _, stream};
 
 use super::ssh::Host;
-use crate::command::output::stdout;
+use crate::cli::output::stdout;
 
 /// Most hosts that work at the same time.
 pub(super) const PARALLEL: usize = 16;

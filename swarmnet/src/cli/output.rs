@@ -4,21 +4,26 @@ use std::fmt;
 use std::io::{self, Write as _};
 
 /// Standard output for `write!`.
-pub(super) struct PlainOutput;
+pub(crate) struct PlainOutput;
 
-pub(super) fn stdout() -> PlainOutput {
+pub(crate) fn stdout() -> PlainOutput {
     PlainOutput
 }
 
 impl PlainOutput {
-    pub(super) fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> io::Result<()> {
+    pub(crate) fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> io::Result<()> {
         io::stdout().write_all(plain_lines(&text.to_string()).as_bytes())
     }
 }
 
 /// Replaces the control characters of a text, except for line ends and tabs.
-pub(super) fn plain_lines(text: &str) -> String {
+pub(crate) fn plain_lines(text: &str) -> String {
     text.replace(|char: char| char.is_control() && !matches!(char, '\n' | '\t'), " ")
+}
+
+/// Replaces all control characters of a text that must not start a new line.
+pub(crate) fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
 
-use super::servers::{UnreadyServers, unready};
+use super::nodes::{UnreadyServers, unready};
 use super::terminal::{confirm, count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
@@ -45,7 +45,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// Usual time from the end of a server's containers to their start.
 const SWITCH_TIME: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
     ensure!(
         folder.order()? != Some(Order::Back),

@@ -10,8 +10,8 @@ use zeroize::Zeroizing;
 
 use super::error::DockerFileError;
 use super::messages::EncryptedRecord;
-use crate::ca::read_key;
-use crate::encryption::autolock::UnlockKey;
+use swarmnet_manager::ca::read_key;
+use swarmnet_manager::encryption::autolock::UnlockKey;
 
 /// Headers with keys of the log; the second exists while Docker changes the key.
 const KEY_HEADERS: [&str; 2] = ["raft-dek: ", "raft-dek-pending: "];
@@ -25,7 +25,7 @@ const FERNET: u64 = 2;
 pub(super) type ClearText = Zeroizing<Vec<u8>>;
 
 /// Returns the node's TLS key in PKCS #8; `None` if autolock has encrypted the key.
-pub fn node_key(key_file: &str) -> Option<SecretText> {
+pub(crate) fn node_key(key_file: &str) -> Option<SecretText> {
     let lines = key_file.lines().filter(|line| !line.is_empty() && !line.contains(':'));
     let bare = Zeroizing::new(lines.flat_map(|line| [line, "\n"]).collect::<String>());
     read_key(&bare).map(|key| SecretText::new(key.serialize_pem()))

@@ -12,7 +12,7 @@ use super::messages::{
     RaftRequest, Service, ServiceSpec, Snapshot, SnapshotFile, StoreAction, StoreSnapshot,
 };
 use super::raft_log;
-use crate::encryption::autolock::UnlockKey;
+use swarmnet_manager::encryption::autolock::UnlockKey;
 
 /// `LogEntry::kind` of a write; the other kinds change the membership of managers.
 const WRITE: u64 = 0;
@@ -21,17 +21,17 @@ const CREATE: u64 = 1;
 const REMOVE: u64 = 3;
 
 /// Contents of a Docker manager's files; lists are ordered by file name.
-pub struct RaftFiles {
-    pub key_file: SecretText,
-    pub snapshots: Vec<Vec<u8>>,
-    pub logs: Vec<Vec<u8>>,
+pub(crate) struct RaftFiles {
+    pub(crate) key_file: SecretText,
+    pub(crate) snapshots: Vec<Vec<u8>>,
+    pub(crate) logs: Vec<Vec<u8>>,
 }
 
 /// Returns the state after the last entry.
 ///
 /// # Errors
 /// The keys cannot be read, the log is damaged, or the files hold no swarm.
-pub fn read_store(
+pub(crate) fn read_store(
     files: &RaftFiles,
     unlock_key: Option<&UnlockKey>,
 ) -> Result<DockerStore, DockerFileError> {

@@ -25,7 +25,9 @@ const BUCKET: usize = 1;
 ///
 /// # Errors
 /// `Format`, also if the engine has changed the file while it was read.
-pub fn grace_periods(database: &[u8]) -> Result<BTreeMap<String, Duration>, DockerFileError> {
+pub(crate) fn grace_periods(
+    database: &[u8],
+) -> Result<BTreeMap<String, Duration>, DockerFileError> {
     let values =
         values_of(database, b"data").ok_or(DockerFileError::Format { file: "tasks.db" })?;
     let period = |task: Task| {

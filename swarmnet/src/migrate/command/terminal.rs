@@ -7,7 +7,7 @@ use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use swarmnet_model::SecretText;
 use swarmnet_model::migrate::Obstacle;
 
-use crate::command::status::plain;
+use crate::cli::output::plain;
 
 /// Prints the obstacles with their remedies.
 ///

@@ -18,7 +18,6 @@ mod raft_log;
 mod store;
 mod task_database;
 
-pub use error::DockerFileError;
-pub use keys::node_key;
-pub use store::{RaftFiles, read_store};
-pub use task_database::grace_periods;
+pub(crate) use keys::node_key;
+pub(crate) use store::{RaftFiles, read_store};
+pub(crate) use task_database::grace_periods;

@@ -2,7 +2,7 @@
 
 /// Reason why a file of Docker Swarm cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DockerFileError {
+pub(crate) enum DockerFileError {
     #[error("{file} of Docker Swarm is damaged, or has a format that swarmnet does not know")]
     Format { file: &'static str },
     #[error(

@@ -1,12 +1,5 @@
 //! `swarmnet move`: checks, asks, and gives the daemon its order (`migrate`).
 
-mod back;
-mod forward;
-mod servers;
-mod terminal;
-mod verify;
-mod watch;
-
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -17,6 +10,7 @@ use super::api::ping;
 use crate::cli::DaemonArgs;
 use crate::cli::MoveArgs;
 use crate::config::Config;
+use crate::migrate::command::{back, forward};
 
 /// Time in which the daemon gives the socket of an engine that has just started its second name.
 const ENGINE_SOCKET_TIME: Duration = Duration::from_secs(5);

@@ -28,7 +28,7 @@ const FIRST_CHECK: Duration = Duration::from_secs(20);
 const AS_BEFORE: &str =
     "This node is in Docker Swarm again, with its containers, mounts and ports.";
 
-pub(super) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
+pub(crate) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
     if folder.inventory_of_way_back()?.is_some()
         && DockerNode::observe(&engine).await?.is_in_swarm()
@@ -141,7 +141,7 @@ fn restart_engine() -> anyhow::Result<bool> {
     Ok(true)
 }
 
-pub(super) fn forget(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
+pub(crate) fn forget(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let folder = MoveFolder::new(&config.state_dir);
     let has_moved =
         folder.progress()?.stage == Stage::Moved && folder.order()? != Some(Order::Back);
