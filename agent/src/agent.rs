@@ -26,7 +26,6 @@ use crate::devices::{self, Devices};
 use crate::engine::facts::DaemonFacts;
 use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
-use crate::figures::Figures;
 use crate::files::{FileStore, ManagerFileSource};
 use crate::floating::FloatingAddresses;
 use crate::health::{Checkup, swarm};
@@ -36,6 +35,7 @@ use crate::logs::run as logs;
 use crate::managers::received_view::{ReceivedView, ViewSource};
 use crate::managers::task_reports::Reporter;
 use crate::managers::{Connect, KnownManagers};
+use crate::metrics::AgentMetrics;
 use crate::relay::{self, RelayParts};
 use crate::session::leave;
 use crate::session::stored::{LocalError, LocalState, keep_written};
@@ -113,7 +113,8 @@ impl Agent {
         let (views, kept) = (begin_with(&config, view.clone()), watch::Sender::new(view.clone()));
         let (learned, ordered, facts, networks, idle) = (new(), new(), new(), new(), new());
         let problem = watch::Sender::new(Some(NO_SESSION.to_owned()));
-        let ((wake_tx, wakes), (plain_tx, plain)) = (mpsc::channel(EVENT_QUEUE), watch::channel(0));
+        let ((wake_tx, wakes), (standalone_tx, standalone)) =
+            (mpsc::channel(EVENT_QUEUE), watch::channel(0));
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
         let agent = Self {
             sessions: CancellationToken::new(),
@@ -132,7 +133,7 @@ impl Agent {
             cleanup: cleanup(&config),
         };
         let (rest, spawn) = (|| agent.rest.clone(), &agent.children);
-        spawn.spawn(follower(&config, attacher.clone(), plain).run(rest()));
+        spawn.spawn(follower(&config, attacher.clone(), standalone).run(rest()));
         let (log_orders, relay_orders) = agent.serve_managers(config.api_socket);
         let runner = Runner::new(RunnerParts {
             engine: Arc::clone(&config.engine),
@@ -172,7 +173,7 @@ impl Agent {
             checkup: agent.checkup.clone(),
         };
         spawn.spawn(keep_written(local, config.node_id, kept.subscribe(), reporter, rest()));
-        spawn.spawn(follow(config.engine, facts, wake_tx, plain_tx, rest(), seed));
+        spawn.spawn(follow(config.engine, facts, wake_tx, standalone_tx, rest(), seed));
         spawn.spawn(runner.run(rest()));
         spawn.spawn(Sessions::new(sessions, (*view).clone()).run(agent.sessions.clone(), seed));
         spawn.close();
@@ -273,7 +274,7 @@ impl Agent {
         self.engine.clone()
     }
 
-    /// Requests addresses on swarm networks for a plain container of this node.
+    /// Requests addresses on swarm networks for a standalone container of this node.
     ///
     /// # Errors
     /// Error with a text for the user; the addresses are then released.
@@ -281,7 +282,7 @@ impl Agent {
         self.attacher.attach(request).await
     }
 
-    /// Detaches a plain container from all swarm networks, or from one.
+    /// Detaches a standalone container from all swarm networks, or from one.
     ///
     /// # Errors
     /// No manager could be reached; the agent repeats the request when the engine shows the change.
@@ -310,12 +311,12 @@ impl Agent {
     }
 
     /// Returns the counters of this node.
-    pub fn figures(&self) -> Figures {
-        Figures {
+    pub fn metrics(&self) -> AgentMetrics {
+        AgentMetrics {
             received: self.views.borrow().generation(),
             engine_answers: self.engine.borrow().is_some(),
             has_session: self.problem.borrow().is_none(),
-            ..self.checkup.wiring.figures()
+            ..self.checkup.wiring.metrics()
         }
     }
 
@@ -395,9 +396,14 @@ fn cleanup(config: &AgentConfig) -> Option<Arc<ImageCleanup>> {
 fn follower(
     config: &AgentConfig,
     attacher: NetworkAttacher,
-    plain: watch::Receiver<u64>,
+    standalone: watch::Receiver<u64>,
 ) -> AttachmentFollower {
-    AttachmentFollower::new(config.node_id.clone(), Arc::clone(&config.engine), attacher, plain)
+    AttachmentFollower::new(
+        config.node_id.clone(),
+        Arc::clone(&config.engine),
+        attacher,
+        standalone,
+    )
 }
 
 fn files(directory: &Path, attacher: &NetworkAttacher) -> Arc<FileStore> {

@@ -1,4 +1,4 @@
-//! Plain containers: the desk and the follower with managers that the test plays.
+//! Standalone containers: the desk and the follower with managers that the test plays.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use swarmnet_model::task::container::DnsConfig;
 use swarmnet_model::view::Backend;
 
 use super::*;
-use crate::engine::PlainContainer;
+use crate::engine::StandaloneContainer;
 use crate::etc_files::{ContainerFiles, FileKind};
 
 const SHORT: &str = "0123456789ab";
@@ -40,8 +40,8 @@ fn known(id: &str, reported: bool) -> (ItemKey, Item) {
     testing::keyed(backend)
 }
 
-fn container() -> PlainContainer {
-    PlainContainer {
+fn container() -> StandaloneContainer {
+    StandaloneContainer {
         id: SHORT.repeat(5),
         name: "c1".to_owned(),
         running: true,
@@ -84,7 +84,7 @@ async fn an_attachment_is_answered_when_the_node_knows_it_and_reported_once_its_
     agent.ready().await;
     let attached = attached(&stage, &agent, &messages, false).await;
     assert!(stage.engine.show().contains("network net"), "the engine network is there");
-    stage.engine.put_plain(container());
+    stage.engine.put_standalone(container());
     drop(attached);
     asked(
         &stage.managers[1],
@@ -138,7 +138,7 @@ async fn a_container_that_is_connected_while_the_engine_lists_containers_stays_c
     let barrier = stage.engine.slow_list();
     let attached = attached(&stage, &agent, &messages, true).await;
     barrier.wait().await;
-    stage.engine.put_plain(PlainContainer { name: "c2".to_owned(), ..container() });
+    stage.engine.put_standalone(StandaloneContainer { name: "c2".to_owned(), ..container() });
     drop(attached);
     barrier.wait().await;
     let renamed = |c: &AttachCall| matches!(c, AttachCall::Report { name, .. } if name == "c2");
@@ -154,7 +154,7 @@ async fn leaving_takes_plain_containers_off_our_networks() {
     let agent = stage.agent();
     let messages = stage.managers[1].session(0).await;
     let items = vec![network(), known("a", true), assigned(DesiredState::Running)];
-    stage.engine.put_plain(PlainContainer {
+    stage.engine.put_standalone(StandaloneContainer {
         endpoints: vec![
             (ENGINE_NETWORK.to_owned(), [10, 0, 1, 5].into()),
             ("net".to_owned(), [10, 0, 1, 6].into()),

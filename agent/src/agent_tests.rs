@@ -40,7 +40,7 @@ struct Heard {
     description: watch::Sender<NodeDescription>,
     left: watch::Sender<bool>,
     found: watch::Sender<Option<Findings>>,
-    /// About plain containers.
+    /// About standalone containers.
     asked: watch::Sender<Vec<AttachCall>>,
 }
 

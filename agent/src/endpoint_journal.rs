@@ -61,7 +61,7 @@ pub struct Endpoint {
     /// at Join; `None` for a gateway.
     #[serde(default)]
     pub resolver_prefix: Option<u8>,
-    /// Name servers that the user of a plain container has set; those of a task are in its spec.
+    /// Name servers that the user of a standalone container has set; those of a task are in its spec.
     #[serde(default)]
     pub upstreams: Vec<IpAddr>,
     /// True for a standalone container with NET_ADMIN; for a task, its spec tells.

@@ -15,7 +15,7 @@
 //! ```text
 //!   agent: starts all parts     debug: answers `swarmnet debug`
 //!   ──────────────────────────────────────────────────────────────────────────────
-//!   session: with a manager     attach: plain containers on swarm networks
+//!   session: with a manager     attach: standalone containers on swarm networks
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   task: runs containers       dataplane: forwards packets     health     logs
 //!   ──────────────────────────────────────────────────────────────────────────────
@@ -41,7 +41,6 @@ pub mod endpoint_journal;
 pub mod engine;
 mod error;
 pub mod etc_files;
-pub mod figures;
 pub mod files;
 pub mod firewall;
 pub mod floating;
@@ -50,6 +49,7 @@ pub mod host_ports;
 pub mod http_client;
 mod logs;
 pub mod managers;
+pub mod metrics;
 pub mod netlink;
 pub mod plugin;
 pub mod probe;

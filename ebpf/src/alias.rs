@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 pub const HOST_ALIASES: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);
 /// Prefix length of [`HOST_ALIASES`].
 pub const ALIAS_PREFIX: u8 = 5;
-const VISITOR_ALIASES: u32 = 0xf800_0000;
+const CLIENT6_ALIASES: u32 = 0xf800_0000;
 
 /// Returns the alias of an address of this host, in 240.0.0.0/5.
 #[must_use]
@@ -27,10 +27,10 @@ pub fn node_alias(addr: IpAddr) -> Ipv4Addr {
     }
 }
 
-/// True for an address of 248.0.0.0/5, which tasks see in place of an IPv6 visitor.
+/// True for an address of 248.0.0.0/5, which tasks see in place of an IPv6 client.
 #[must_use]
-pub const fn is_visitor_alias(addr: Ipv4Addr) -> bool {
-    addr.to_bits() >= VISITOR_ALIASES
+pub const fn is_client6_alias(addr: Ipv4Addr) -> bool {
+    addr.to_bits() >= CLIENT6_ALIASES
 }
 
 #[cfg(test)]

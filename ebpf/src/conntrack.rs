@@ -10,7 +10,7 @@ use crate::abi::{
     CT_BACK_FWD, CT_BACK_REV, CT_ENTRY_FWD, CT_ENTRY_REV, CT_FIN_A, CT_FIN_B, CT_HAIRPIN,
     CT_LOCAL_ENTRY, CT_RST, CT_VIP_FWD, CT_VIP_REV, CtKey, CtValue, EP_LOCAL, EpKey, PolicyCtKey,
 };
-use crate::map::{Askers, Ct, CtNew, EpPolicies, Eps, MapError, Maps, PolicyOpen, Visitors};
+use crate::map::{Ct, CtNew, DnsClients, EpPolicies, Eps, Ipv6Clients, MapError, Maps, PolicyOpen};
 use crate::shares::{TCP, recount};
 
 /// Time that an entry stays after it has expired, because a BPF program may be refreshing it right
@@ -131,10 +131,10 @@ pub fn collect(maps: &Maps, now_s: u32) -> Result<SweepResult, MapError> {
         let still = maps.get::<Ct>(&key)?.is_some_and(|value| is_over(&value, now_s));
         removed += usize::from(still && maps.delete::<Ct>(&key)?);
     }
-    // The programs remove the visitors of flows that close, but not of flows that expire.
-    for key in maps.entries::<Visitors>()?.keys() {
+    // The programs remove the clients of flows that close, but not of flows that expire.
+    for key in maps.entries::<Ipv6Clients>()?.keys() {
         if maps.get::<Ct>(key)?.is_none() {
-            removed += usize::from(maps.delete::<Visitors>(key)?);
+            removed += usize::from(maps.delete::<Ipv6Clients>(key)?);
         }
     }
     recount::<Ct>(maps)?;
@@ -157,7 +157,7 @@ fn has_both_tasks(maps: &Maps, key: &PolicyCtKey) -> Result<bool, MapError> {
     };
     let peer = if peer.kind == EP_LOCAL { identity(peer.lidx)? } else { peer.identity };
     Ok((own.task, peer.task) == (key.task, key.peer_task)
-        && maps.get::<Askers>(&key.lidx.into())?.is_some())
+        && maps.get::<DnsClients>(&key.lidx.into())?.is_some())
 }
 
 /// Removes all TCP flows with this port as source or destination.

@@ -14,10 +14,10 @@ pub const INJECT_MAC: [u8; 6] = [0x02, 0x73, 0x77, 0x6e, 0x00, 0x02];
 pub const NEXT_HOP: Ipv4Addr = Ipv4Addr::new(169, 254, 1, 1);
 /// Address of the resolver as tasks see it.
 pub const RESOLVER: Ipv4Addr = Ipv4Addr::new(169, 254, 77, 53);
-/// Network of the addresses by which the resolver knows tasks, see [`asker`].
-pub const ASKERS: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 0);
-/// Prefix length of [`ASKERS`].
-pub const ASKERS_PREFIX: u8 = 19;
+/// Network of the addresses by which the resolver knows tasks, see [`dns_client`].
+pub const DNS_CLIENTS: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 0);
+/// Prefix length of [`DNS_CLIENTS`].
+pub const DNS_CLIENTS_PREFIX: u8 = 19;
 /// Address of the mesh for processes of the host.
 pub const MESH_SELF: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 1);
 /// Destination of clients in netfilter's forward hook; private, like the address of a container.
@@ -42,8 +42,8 @@ pub const fn task_mac(addr: Ipv4Addr) -> [u8; 6] {
 
 /// Returns the address by which the resolver knows an overlay attachment.
 #[must_use]
-pub const fn asker(lidx: u32) -> Ipv4Addr {
-    Ipv4Addr::from_bits(ASKERS.to_bits() | (lidx & !(u32::MAX << (32 - ASKERS_PREFIX))))
+pub const fn dns_client(lidx: u32) -> Ipv4Addr {
+    Ipv4Addr::from_bits(DNS_CLIENTS.to_bits() | (lidx & !(u32::MAX << (32 - DNS_CLIENTS_PREFIX))))
 }
 
 /// Returns the IPv6 twin of an address on a gateway device.

@@ -15,12 +15,12 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::abi::{
-    Aliased, AllowKey, Asked, Asker, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey,
-    CtValue, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
-    FragValue, Iface, IntoBytes as _, Listener, MeshKey, MeshTarget, NetnsValue, Node, NodeProbes,
-    Peer, Plain, PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey, Prefix6Key, Probe,
-    RuleKey, Service, SlotRange, SockKey, SockValue, SvcStat, Traffic, TrafficKey, Visitor,
-    VniValue,
+    Aliased, AllowKey, Asked, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey, CtValue,
+    DnsClient, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
+    FragValue, Iface, IntoBytes as _, Ipv6Client, Listener, MeshKey, MeshTarget, NetnsValue, Node,
+    NodeProbes, Peer, Plain, PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey,
+    Prefix6Key, Probe, RuleKey, Service, SlotRange, SockKey, SockValue, SvcStat, Traffic,
+    TrafficKey, VniValue,
 };
 
 /// Failed access to a map.
@@ -426,7 +426,7 @@ maps! {
     /// Original destinations of sockets, before socket load balancing.
     SockRev = "sock_rev" LruHash (0) 131_072, SockKey => SockValue;
     /// Overlay attachments by lidx, for answers of the resolver.
-    Askers = "askers" Hash (NO_PREALLOC) 8_192, u32 => Asker;
+    DnsClients = "askers" Hash (NO_PREALLOC) 8_192, u32 => DnsClient;
     /// Sandboxes by network namespace cookie.
     Netns = "netns" Hash (0) 16_384, u64 => NetnsValue;
     /// Flags (`LFLAG_*`) of overlay attachments, by lidx.
@@ -439,13 +439,13 @@ maps! {
     AllowSrc6 = "allow_src6" LpmTrie (NO_PREALLOC) 131_072, Prefix6Key => u32;
     /// IPv6 routes of the uplinks with the length of their prefix, for ports with an allow list.
     Routes6 = "routes6" LpmTrie (NO_PREALLOC) 16_384, Prefix6Key => u32;
-    /// Tasks that can receive IPv6 visitors with their real addresses.
+    /// Tasks that can receive IPv6 clients with their real addresses.
     Listeners6 = "listeners6" Hash (NO_PREALLOC) 16_384, Be32 => Listener;
     /// IPv6 addresses of established flows.
-    Visitors = "visitors" Hash (NO_PREALLOC) 131_072, CtKey => Visitor;
+    Ipv6Clients = "visitors" Hash (NO_PREALLOC) 131_072, CtKey => Ipv6Client;
     /// IPv6 addresses of flows that are not established yet, or have ended.
-    VisitorsNew = "visitors_new" LruHash (0) 16_384, CtKey => Visitor;
-    /// Recent IPv6 visitors, by alias.
+    Ipv6ClientsNew = "visitors_new" LruHash (0) 16_384, CtKey => Ipv6Client;
+    /// Recent IPv6 clients, by alias.
     Aliases = "aliases" LruHash (0) 16_384, Be32 => Aliased;
     /// Floating addresses, by address or alias.
     FloatingMap = "floating" Hash (NO_PREALLOC) 256, Be32 => Floating;

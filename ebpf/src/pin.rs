@@ -309,7 +309,7 @@ pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapI
 /// Flow maps that earlier versions lack. They are no part of the hash, so that the flows of these
 /// versions are found all the same. A map with another layout needs another name.
 const LATER_FLOW_MAPS: [MapId; 4] =
-    [MapId::CtNew, MapId::Visitors, MapId::VisitorsNew, MapId::Aliases];
+    [MapId::CtNew, MapId::Ipv6Clients, MapId::Ipv6ClientsNew, MapId::Aliases];
 
 /// Maps of network policy, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
 const POLICY_MAPS: [MapId; 9] = [
@@ -349,12 +349,14 @@ pub fn abi_hash() -> String {
     hash.text()
 }
 
-/// Returns the name of a field in the hashes: the one that it had in the first release.
-fn stable_name(field: &str) -> &str {
-    match field {
+/// Returns the name of a struct or field in the hashes: the one that it had in the first release.
+fn stable_name(name: &str) -> &str {
+    match name {
+        "client6" => "visitor",
+        "dns_client" => "asker",
         "is_ipv6" => "pad",
         "created_or_ack" => "created",
-        _ => field,
+        _ => name,
     }
 }
 
@@ -379,7 +381,7 @@ impl FnvHash {
                 .iter()
                 .map(|(name, offset, size)| (stable_name(name), offset, size))
                 .collect();
-            let abi::Layout { name, size, .. } = layout;
+            let (name, size) = (stable_name(layout.name), layout.size);
             self.add(&format!("Layout {{ name: {name:?}, size: {size}, fields: {fields:?} }}"));
         }
         for layout in abi::enums().filter(|layout| enums(layout.name)) {

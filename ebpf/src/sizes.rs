@@ -46,7 +46,7 @@ pub fn for_memory(bytes: u64) -> BTreeMap<MapId, u32> {
     [
         (MapId::Ct, flows.max(wanted)),
         (MapId::CtNew, flows),
-        (MapId::Visitors, flows.max(wanted)),
+        (MapId::Ipv6Clients, flows.max(wanted)),
         (MapId::PolicyOpen, flows.max(wanted) / 2),
         (MapId::Eps, places),
         (MapId::Backends, places),
@@ -62,7 +62,7 @@ pub fn for_connections(connections: u32) -> [(MapId, u32); 4] {
     [
         (MapId::Ct, entries),
         (MapId::CtNew, entries),
-        (MapId::Visitors, entries),
+        (MapId::Ipv6Clients, entries),
         (MapId::PolicyOpen, entries / 2),
     ]
 }

@@ -3,7 +3,7 @@
 const WINDOW_SECONDS = 30;
 const MOST_BOXES = 40;
 /** Those who come from outside and what is called there are two boxes, at both sides of the map. */
-export const VISITORS = '(visitors)';
+export const CLIENTS = '(visitors)';
 export const OUTSIDE = '(outside)';
 
 let samples = [];
@@ -44,7 +44,7 @@ function ends(services, from, to) {
     const service = services.get(id);
     return { key: service?.name ?? id, label: service?.label ?? id, name: service?.name ?? id, service };
   };
-  return { from: end(from, VISITORS, 'clients'), to: end(to, OUTSIDE, 'outside') };
+  return { from: end(from, CLIENTS, 'clients'), to: end(to, OUTSIDE, 'outside') };
 }
 
 /** The flows between the busiest boxes, and how many boxes are left out. Those with drops count as the busiest. */

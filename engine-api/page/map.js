@@ -2,7 +2,7 @@
 
 import { find, keyedList, make, makeSvg, setAttribute, setText } from './dom.js';
 import { count, plural, rate } from './format.js';
-import { OUTSIDE, VISITORS } from './flows.js';
+import { OUTSIDE, CLIENTS } from './flows.js';
 import { arrange } from './layout.js';
 import { linkTo } from './route.js';
 
@@ -25,7 +25,7 @@ export function drawMap(flows) {
   const names = flows.map(({ from, to }) => `${from.key} ${to.key}`).sort().join('\n');
   if (names !== arranged.names) {
     const edges = flows.map(({ key, from, to, bytes }) => ({ key, from: from.key, to: to.key, bytes }));
-    arranged = { names, ...arrange(edges, VISITORS, OUTSIDE) };
+    arranged = { names, ...arrange(edges, CLIENTS, OUTSIDE) };
   }
   const plan = measure(arranged.places, map.clientWidth);
   setAttribute(svg, 'width', plan.right);

@@ -200,7 +200,7 @@ pub trait ControlPlane: Send + Sync + 'static {
 
     async fn leave(&self, force: bool) -> Result<(), CallError>;
 
-    /// Gets addresses for a plain container of this node, all or none, and creates the engine's
+    /// Gets addresses for a standalone container of this node, all or none, and creates the engine's
     /// networks for the container.
     ///
     /// # Errors
@@ -208,7 +208,7 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// addresses, if need be as soon as a manager answers again.
     async fn attach(&self, request: AttachRequest) -> Result<AttachedNetworks, CallError>;
 
-    /// Releases the addresses of a plain container, on all networks or on a single network.
+    /// Releases the addresses of a standalone container, on all networks or on a single network.
     async fn detach(&self, id: &TaskId, network: Option<&NetworkId>) -> Result<(), CallError>;
 
     /// Returns the swarm networks that are present on this node's engine.

@@ -130,10 +130,10 @@ impl Engine {
     /// The engine's refusal with its status and text; 503 if the engine cannot be reached.
     pub(crate) async fn get_json(&self, path: &str) -> Result<Value, ApiError> {
         let version = self.version_for(INTERNAL_VERSION);
-        self.get_json_within(format!("/v{version}{path}"), self.patience(ENGINE_ANSWER)).await
+        self.get_json_within(format!("/v{version}{path}"), self.time_limit(ENGINE_ANSWER)).await
     }
 
-    fn patience(&self, usual: Duration) -> Duration {
+    fn time_limit(&self, usual: Duration) -> Duration {
         if self.answers.load(Ordering::Relaxed) { usual } else { ENGINE_ANSWER_AFTER_FAILURE }
     }
 
@@ -172,7 +172,7 @@ impl Engine {
     /// # Errors
     /// As [`Self::get_json`], and 503 for anything but an object.
     pub(crate) async fn get_object(&self, path: String) -> Result<Value, ApiError> {
-        let value = self.get_json_within(path, self.patience(ENGINE_INFO)).await?;
+        let value = self.get_json_within(path, self.time_limit(ENGINE_INFO)).await?;
         if value.is_object() { Ok(value) } else { Err(self.failed(UNREADABLE)) }
     }
 

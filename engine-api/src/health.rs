@@ -16,7 +16,7 @@ const OBJECTS_MAX: usize = 20;
 
 pub(crate) async fn health(app: &App) -> Result<Health, CallError> {
     let mut health = app.control.health().await?;
-    if !health.servers.is_empty()
+    if !health.nodes.is_empty()
         && let Some(tables) = app.control.known_tables()
     {
         health.alerts.extend(

@@ -27,7 +27,7 @@ const HOP_BY_HOP: [HeaderName; 8] = [
     HeaderName::from_static("te"),
     HeaderName::from_static("trailer"),
     HeaderName::from_static("transfer-encoding"),
-    // Answered by swarmnet's own server before the body is read.
+    // Answered by swarmnet's own node before the body is read.
     EXPECT,
 ];
 

@@ -95,7 +95,7 @@ impl FlowEnds {
     /// Returns the caller and the called service of a flow.
     fn of(&self, flow: &Traffic) -> (String, String) {
         let (from, to) = (self.name(&flow.from), self.name(&flow.to));
-        if flow.to == Party::visitors() {
+        if flow.to == Party::clients() {
             return (Party::outside().name, from);
         }
         let back = (to.clone(), from.clone());

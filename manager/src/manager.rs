@@ -36,7 +36,7 @@ use crate::dispatcher::connectivity;
 use crate::dispatcher::health_checker::HealthChecker;
 use crate::dispatcher::inbox::Inbox;
 use crate::dispatcher::service::DispatcherService;
-use crate::encryption::autolock::FileLock;
+use crate::encryption::autolock::Autolock;
 use crate::events::Feed;
 use crate::events::feed::{self, EventStream};
 use crate::forward;
@@ -48,13 +48,13 @@ use crate::leader::manager_address;
 use crate::leader::{self};
 use crate::logs::subscription::{LogStream, Subscription};
 use crate::logs::{Broker, orders, service::LogsService};
-use crate::metrics::ManagerFigures;
+use crate::metrics::ManagerMetrics;
 use crate::metrics::counters::{self, Counters};
 use crate::raft::{Leader, Member, RaftConfig, RaftGroup, RaftView, StartError, certified_manager};
 use crate::store::{Change, ProposeError, Store};
 
 /// Longest wait for a leader. A lost leader is replaced within this time; without a quorum, calls are refused after it.
-const LEADER_PATIENCE: Duration = Duration::from_secs(3);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between attempts while the leadership changes.
 const READ_PAUSE: Duration = Duration::from_millis(50);
 
@@ -70,7 +70,7 @@ pub struct ManagerConfig {
     pub advertise_addr: String,
     pub tls: TlsContext,
     /// Decrypts this manager's data key.
-    pub lock: FileLock,
+    pub lock: Autolock,
     pub clock: Arc<dyn Clock>,
     pub probe: NodeProbe,
     /// Changes for the first entry of a new cluster, `None` for an existing cluster. If the start is cut off before the
@@ -227,7 +227,7 @@ impl Manager {
     /// # Errors
     /// `no_leader` without a quorum, `deadline` if this manager lags too far behind.
     pub async fn read(&self) -> Result<Arc<Tables>, CallError> {
-        let index = match tokio::time::timeout(LEADER_PATIENCE, self.read_index()).await {
+        let index = match tokio::time::timeout(LEADER_TIMEOUT, self.read_index()).await {
             Ok(index) => index,
             Err(_) => return Err(CallError::no_leader()),
         };
@@ -239,7 +239,7 @@ impl Manager {
     /// safely.
     async fn read_index(&self) -> u64 {
         loop {
-            let leader = self.group.await_leader(LEADER_PATIENCE).await;
+            let leader = self.group.await_leader(LEADER_TIMEOUT).await;
             let index = match &leader {
                 Leader::Own => self.group.read_index().await.ok(),
                 Leader::Other(other) => tokio::select! {
@@ -271,14 +271,14 @@ impl Manager {
         Box::pin(self.carry_out(call))
     }
 
-    /// Sends the call, and repeats it until a leader answers or one has not answered for `LEADER_PATIENCE`.
+    /// Sends the call, and repeats it until a leader answers or one has not answered for `LEADER_TIMEOUT`.
     async fn carry_out(&self, call: Call) -> Result<Reply, CallError> {
         let mut sent = SentCall::new(call, &mut OsIds);
         let before = self.store.snapshot().version;
         let (mut asked, mut unanswered_since) = (Leader::Unknown, None);
         let carried_out = async {
             loop {
-                let leader = self.group.await_leader(LEADER_PATIENCE).await;
+                let leader = self.group.await_leader(LEADER_TIMEOUT).await;
                 if leader != asked {
                     (asked, unanswered_since) = (leader.clone(), None);
                 }
@@ -289,7 +289,7 @@ impl Manager {
                 let Err(error) = &answer else { return answer };
                 let is_open = matches!(error.code, Code::NoLeader | Code::DeadlineExceeded);
                 let since = *unanswered_since.get_or_insert_with(Instant::now);
-                if !is_open || leader == Leader::Unknown || since.elapsed() > LEADER_PATIENCE {
+                if !is_open || leader == Leader::Unknown || since.elapsed() > LEADER_TIMEOUT {
                     return answer;
                 }
                 sent.again_since = Some(before);
@@ -314,7 +314,7 @@ impl Manager {
     /// As [`Self::call`]; also if a test is running already.
     pub async fn test_connectivity(&self) -> Result<Connectivity, CallError> {
         let tested = async {
-            match self.group.await_leader(LEADER_PATIENCE).await {
+            match self.group.await_leader(LEADER_TIMEOUT).await {
                 Leader::Own => connectivity::test(&self.inbox, &self.store, &mut OsIds).await,
                 Leader::Other(leader) => forward::test_connectivity(&self.tls, &leader.addr).await,
                 Leader::Unknown => Err(CallError::no_leader()),
@@ -330,15 +330,15 @@ impl Manager {
     }
 
     /// Returns this manager's numbers for metrics.
-    pub fn figures(&self) -> ManagerFigures {
+    pub fn metrics(&self) -> ManagerMetrics {
         let (leader, counters) = (self.group.leader(), self.counters.borrow());
-        ManagerFigures {
+        ManagerMetrics {
             leads: leader == Leader::Own,
             has_leader: leader != Leader::Unknown,
             starts: counters.starts.clone(),
             lost_sessions: counters.lost_sessions.total,
             elections: self.group.term(),
-            ..ManagerFigures::of(&self.store.snapshot())
+            ..ManagerMetrics::of(&self.store.snapshot())
         }
     }
 
@@ -370,7 +370,7 @@ impl Manager {
         let manager = self.tls.node_id();
         let resume = BTreeMap::new();
         let order = LogOrder { subscription, manager, selector, options, resume };
-        let ask = orders::asker(self.orders());
+        let ask = orders::sender(self.orders());
         let (store, stop) = (self.store.clone(), self.cancel.clone());
         Ok(Subscription::new(reading, store, ask, order, stop).stream())
     }
@@ -427,9 +427,9 @@ impl Manager {
         view
     }
 
-    /// Waits until this manager is a voter and so can replace another manager; returns false after `patience`.
-    pub async fn await_vote(&self, patience: Duration) -> bool {
-        self.group.await_vote(patience).await
+    /// Waits until this manager is a voter and so can replace another manager; returns false after `time_limit`.
+    pub async fn await_vote(&self, time_limit: Duration) -> bool {
+        self.group.await_vote(time_limit).await
     }
 
     /// Returns the Raft ids of the voters; none during a membership change.

@@ -84,10 +84,10 @@ pub const FLOATING_STANDBYS_MAX: usize = 8;
 pub const ADDRESSES_PER_NODE_MAX: usize = 128;
 /// Networks of a task.
 pub const NETWORKS_PER_TASK_MAX: usize = 256;
-/// Plain containers of a node on swarm networks: a node that asks without end must not fill the
+/// Standalone containers of a node on swarm networks: a node that asks without end must not fill the
 /// cluster's state.
 pub const ATTACHED_PER_NODE_MAX: usize = 4_096;
-/// Aliases of a plain container on a network.
+/// Aliases of a standalone container on a network.
 pub const ALIASES_PER_ATTACHMENT_MAX: usize = 64;
 /// Bytes of a container's name or alias: a DNS name.
 pub const CONTAINER_NAME_LENGTH_MAX: usize = 253;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use swarmnet_manager::encryption::autolock::FileLock;
+use swarmnet_manager::encryption::autolock::Autolock;
 use swarmnet_manager::raft::{self, Leader, Member, RaftConfig, RaftGroup};
 use swarmnet_manager::store::Change;
 use swarmnet_model::node::ManagerMember;
@@ -54,7 +54,7 @@ fn prepare(files: &Path) -> usize {
     let node = sim::known(MANAGER, Role::Manager, [10, 63, 0, 1].into(), Some(member));
     let Change::CreateNode(node) = node else { unreachable!("a node is created") };
     let restored =
-        raft::restore(files.to_owned(), tables, *node, MachineClock.now(), FileLock::default());
+        raft::restore(files.to_owned(), tables, *node, MachineClock.now(), Autolock::default());
     tokio::runtime::Runtime::new().unwrap().block_on(restored).unwrap();
     objects
 }
@@ -81,7 +81,7 @@ pub(crate) fn start(words: &[String]) -> ExitCode {
     let cluster: Cluster =
         document::decode("cluster", &std::fs::read(files.join("cluster.json")).unwrap()).unwrap();
     let config = RaftConfig {
-        lock: FileLock::default(),
+        lock: Autolock::default(),
         state_dir: files.to_owned(),
         cluster_id: cluster.id.clone(),
         raft_id: RAFT_ID,

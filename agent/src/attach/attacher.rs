@@ -1,4 +1,4 @@
-//! Attaches plain containers to swarm networks for the API: requests addresses and creates the
+//! Attaches standalone containers to swarm networks for the API: requests addresses and creates the
 //! engine networks.
 
 use std::io;
@@ -92,7 +92,7 @@ impl NetworkAttacher {
         Ok(())
     }
 
-    /// Returns the resolv.conf files of plain containers.
+    /// Returns the resolv.conf files of standalone containers.
     pub(super) fn files(&self) -> io::Result<ContainerFiles> {
         ContainerFiles::of(FileKind::ResolvOfContainers, &self.state_dir)
     }
@@ -203,7 +203,7 @@ fn too_late() -> CallError {
     CallError::api(Code::DeadlineExceeded, text)
 }
 
-/// Sends a call about plain containers to the leading manager.
+/// Sends a call about standalone containers to the leading manager.
 ///
 /// # Errors
 /// The leader's refusal; `no_leader` or `deadline` if no manager answered.

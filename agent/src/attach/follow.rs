@@ -17,7 +17,7 @@ use super::plan::{Action, plan};
 use crate::engine::{Engine, EngineError};
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::TaskNetworks;
-use crate::wiring::task_networks::{networks_of_plain_containers, plain_containers};
+use crate::wiring::task_networks::{networks_of_plain_containers, standalone_containers};
 
 /// Period of a full check, even without an event.
 const SAFETY_PERIOD: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ pub(crate) struct AttachmentFollower {
     engine: Arc<dyn Engine>,
     attacher: NetworkAttacher,
     views: watch::Receiver<ReceivedView>,
-    /// Changes with every event of a plain container.
+    /// Changes with every event of a standalone container.
     events: watch::Receiver<u64>,
     /// Time since which each attachment has no container.
     unseen: BTreeMap<TaskId, Instant>,
@@ -73,7 +73,8 @@ impl AttachmentFollower {
         loop {
             // A separate statement, because the borrow is a read lock.
             let view = Arc::clone(&self.views.borrow_and_update().view);
-            let present: Vec<Backend> = plain_containers(&view, &self.node_id).cloned().collect();
+            let present: Vec<Backend> =
+                standalone_containers(&view, &self.node_id).cloned().collect();
             if seen.as_ref() != Some(&present) {
                 if let Err(error) = self.pass(&view).await {
                     debug!(%error, "standalone containers not looked at");
@@ -102,7 +103,7 @@ impl AttachmentFollower {
         // Read after the files: a new request holds its lease before it writes its file.
         let held = self.attacher.leases.ids();
         let view = Arc::clone(&self.views.borrow().view);
-        let attached = plain_containers(&view, &self.node_id).map(|backend| &backend.task_id);
+        let attached = standalone_containers(&view, &self.node_id).map(|backend| &backend.task_id);
         for id in attached.chain(&held) {
             left.remove(&files.path(id.as_str()));
         }
@@ -117,7 +118,7 @@ impl AttachmentFollower {
                 Err(error) => debug!(%error, "files of removed containers not removed"),
             }
         }
-        if plain_containers(view, &self.node_id).next().is_none() {
+        if standalone_containers(view, &self.node_id).next().is_none() {
             self.unseen.clear();
             return Ok(());
         }
@@ -127,7 +128,7 @@ impl AttachmentFollower {
         // Read before asking the engine: a request that ends during the engine's answer may connect
         // its container too late to be in the answer.
         let mut held = self.attacher.leases.ids();
-        let containers = self.engine.plain_containers(&names).await?;
+        let containers = self.engine.standalone_containers(&names).await?;
         // Read again afterwards: a new request may have received an address that a listed container
         // had before.
         held.extend(self.attacher.leases.ids());
@@ -165,7 +166,7 @@ impl AttachmentFollower {
 
     /// Creates engine networks again that were removed while their containers were stopped.
     async fn restore_networks(&self, view: &Arc<NodeView>) {
-        for backend in plain_containers(view, &self.node_id) {
+        for backend in standalone_containers(view, &self.node_id) {
             let (id, attachments) = (&backend.task_id, &backend.attachments);
             let Ok(networks) = self.attacher.wiring.attach(id, attachments, view, false).await
             else {

@@ -1,4 +1,4 @@
-//! Plain containers of this node on swarm networks: `docker run --network NET`.
+//! Standalone containers of this node on swarm networks: `docker run --network NET`.
 //!
 //! Owns: requesting their addresses from the managers ([`attacher`]), reporting their state to the
 //! managers ([`follow`]), their resolv.conf files. Does not own: the containers (API users create and remove them), wiring

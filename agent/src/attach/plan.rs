@@ -7,8 +7,8 @@ use std::net::Ipv4Addr;
 use swarmnet_model::view::{Backend, BackendState, NodeView, network};
 use swarmnet_model::{AttachCall, Attachment, NodeId, TaskId};
 
-use crate::engine::PlainContainer;
-use crate::wiring::task_networks::{engine_name, plain_containers};
+use crate::engine::StandaloneContainer;
+use crate::wiring::task_networks::{engine_name, standalone_containers};
 
 /// Length of the container ids in views.
 const SHORT_ID: usize = 12;
@@ -26,12 +26,14 @@ pub(crate) enum Action {
 pub(crate) fn plan(
     view: &NodeView,
     node: &NodeId,
-    containers: &[PlainContainer],
+    containers: &[StandaloneContainer],
     held: &BTreeSet<TaskId>,
 ) -> Vec<Action> {
     let mut actions = Vec::new();
-    for backend in plain_containers(view, node).filter(|backend| !held.contains(&backend.task_id)) {
-        let has = |container: &PlainContainer, attachment: &Attachment| {
+    for backend in
+        standalone_containers(view, node).filter(|backend| !held.contains(&backend.task_id))
+    {
+        let has = |container: &StandaloneContainer, attachment: &Attachment| {
             let place = place(view, attachment);
             place.is_some_and(|place| container.endpoints.contains(&place))
         };
@@ -69,7 +71,7 @@ fn gone(backend: &Backend) -> Action {
     }
 }
 
-fn news(backend: &Backend, container: &PlainContainer) -> Option<AttachCall> {
+fn news(backend: &Backend, container: &StandaloneContainer) -> Option<AttachCall> {
     let short = container.id.get(..SHORT_ID).unwrap_or(&container.id);
     let known = |a: &Attachment| a.aliases.last().is_some_and(|alias| alias == short);
     // Backends of a node that is down count as not running, but this node is up.

@@ -28,9 +28,9 @@ fn view(backends: impl IntoIterator<Item = Backend>) -> NodeView {
     testing::view(backends.into_iter().map(Item::from).chain(networks.map(Item::from)))
 }
 
-fn container(third: &[u8], running: bool) -> PlainContainer {
+fn container(third: &[u8], running: bool) -> StandaloneContainer {
     let endpoint = |third: &u8| (format!("net{third}.net{third}"), [10, 0, *third, 5].into());
-    PlainContainer {
+    StandaloneContainer {
         id: SHORT.repeat(5),
         name: "c1".to_owned(),
         running,
@@ -38,7 +38,7 @@ fn container(third: &[u8], running: bool) -> PlainContainer {
     }
 }
 
-fn check(backends: &[Backend], containers: &[PlainContainer], expected: Expect) {
+fn check(backends: &[Backend], containers: &[StandaloneContainer], expected: Expect) {
     let view = view(backends.iter().cloned());
     let held = BTreeSet::from([TaskId::from_text("held")]);
     let actions = plan(&view, &NodeId::from_text("n1"), containers, &held);

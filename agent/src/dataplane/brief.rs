@@ -2,9 +2,9 @@
 //! layout.
 
 use swarmnet_ebpf::abi::{
-    Asker, BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, EP_GATEWAY, EP_LOCAL,
-    EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node, Peer,
-    VniValue,
+    BE_ACTIVE, BE_DOWN, BE_DRAINING, BE_MESH, Backend, Be32, Be128, DnsClient, EP_GATEWAY,
+    EP_LOCAL, EP_REMOTE, EP_VIP, Ep, Iface, MeshKey, MeshTarget, NODE_ENCRYPTED, NetnsValue, Node,
+    Peer, VniValue,
 };
 
 /// Value with a short text for the log.
@@ -79,7 +79,7 @@ impl Brief for Iface {
     }
 }
 
-impl Brief for Asker {
+impl Brief for DnsClient {
     fn brief(&self) -> String {
         format!("{} ifindex={}", self.addr, self.ifindex)
     }

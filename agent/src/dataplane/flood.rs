@@ -1,8 +1,8 @@
-//! Broadcasts and multicasts of containers, on their way to other servers.
+//! Broadcasts and multicasts of containers, on their way to other nodes.
 //!
-//! The programs deliver such a packet to the containers of this server, and send a copy here, which
-//! goes to each server with containers of the same network. Only programs that search their peers
-//! send such packets, a few in a second; so the kernel needs no table of servers by network.
+//! The programs deliver such a packet to the containers of this node, and send a copy here, which
+//! goes to each node with containers of the same network. Only programs that search their peers
+//! send such packets, a few in a second; so the kernel needs no table of nodes by network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -34,31 +34,31 @@ const VNI_AT: usize = 8;
 const TAG_PREFIX: [u8; 2] = [0x06, 0x73];
 /// Longest packet: that of a network card with large frames.
 const PACKET_MAX: usize = 9_000;
-/// Most datagrams to all servers in a second; more would cost too much of a processor.
+/// Most datagrams to all nodes in a second; more would cost too much of a processor.
 const SENT_MAX: usize = 10_000;
 /// Pause after a failed reading, so that a lasting failure costs nothing.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Time for which the servers of a network count, although the view may have changed.
+/// Time for which the nodes of a network count, although the view may have changed.
 const SERVERS_VALID: Duration = Duration::from_secs(1);
 
 /// Servers with containers of the same networks.
 #[derive(Debug, Default)]
-struct MemberServers {
+struct MemberNodes {
     by_vni: BTreeMap<u32, Vec<SocketAddr>>,
     read: Option<Instant>,
 }
 
-impl MemberServers {
+impl MemberNodes {
     fn of(&mut self, vni: u32, received: &ReceivedView) -> &[SocketAddr] {
         if self.read.is_none_or(|read| read.elapsed() > SERVERS_VALID) {
             *self = Self { read: Some(Instant::now()), ..Self::default() };
         }
-        self.by_vni.entry(vni).or_insert_with(|| member_servers(vni, received))
+        self.by_vni.entry(vni).or_insert_with(|| member_nodes(vni, received))
     }
 }
 
-/// Returns the data addresses of the other servers with containers on a network.
-fn member_servers(vni: u32, received: &ReceivedView) -> Vec<SocketAddr> {
+/// Returns the data addresses of the other nodes with containers on a network.
+fn member_nodes(vni: u32, received: &ReceivedView) -> Vec<SocketAddr> {
     let view = &received.view;
     let Some(network) = networks(view).find(|network| network.vni.get() == vni) else {
         return Vec::new();
@@ -99,7 +99,7 @@ fn clear_udp_checksum(packet: &mut [u8]) -> Option<()> {
     Some(())
 }
 
-/// Sends broadcasts and multicasts to other servers until `stop` is cancelled.
+/// Sends broadcasts and multicasts to other nodes until `stop` is cancelled.
 pub(super) async fn run(
     resolver: Arc<Namespace>,
     views: watch::Receiver<Option<ReceivedView>>,
@@ -113,7 +113,7 @@ pub(super) async fn run(
             return;
         }
     };
-    let (mut servers, mut sender) = (MemberServers::default(), Sender::default());
+    let (mut nodes, mut sender) = (MemberNodes::default(), Sender::default());
     let mut frame = vec![0; HEADER + PACKET_MAX];
     loop {
         let length = tokio::select! {
@@ -132,14 +132,14 @@ pub(super) async fn run(
         let (Some(received), Some((vni, datagram))) = (received, datagram(&frame[..length])) else {
             continue;
         };
-        let servers = servers.of(vni, &received);
+        let nodes = nodes.of(vni, &received);
         let own = node_addr(&received.view, &received.node_id);
-        let Some(own) = own.filter(|_| !servers.is_empty()) else { continue };
-        sender.send(own, frame[ENCRYPTED_AT] == 1, &datagram, servers).await;
+        let Some(own) = own.filter(|_| !nodes.is_empty()) else { continue };
+        sender.send(own, frame[ENCRYPTED_AT] == 1, &datagram, nodes).await;
     }
 }
 
-/// Socket for datagrams to other servers, with the number of datagrams in this second.
+/// Socket for datagrams to other nodes, with the number of datagrams in this second.
 #[derive(Default)]
 struct Sender {
     socket: Option<(IpAddr, UdpSocket)>,
@@ -151,14 +151,8 @@ struct Sender {
 }
 
 impl Sender {
-    /// Sends a datagram to each server. A lost one is no fault: nobody waits for an answer.
-    async fn send(
-        &mut self,
-        own: IpAddr,
-        encrypted: bool,
-        datagram: &[u8],
-        servers: &[SocketAddr],
-    ) {
+    /// Sends a datagram to each node. A lost one is no fault: nobody waits for an answer.
+    async fn send(&mut self, own: IpAddr, encrypted: bool, datagram: &[u8], nodes: &[SocketAddr]) {
         if self.second.is_none_or(|second| second.elapsed() > Duration::from_secs(1)) {
             (self.second, self.sent, self.encrypted) = (Some(Instant::now()), 0, None);
         }
@@ -171,10 +165,10 @@ impl Sender {
         let Some(socket) = (if encrypted { self.encrypted.as_ref() } else { clear }) else {
             return;
         };
-        for server in servers.iter().take(SENT_MAX - self.sent) {
+        for node in nodes.iter().take(SENT_MAX - self.sent) {
             self.sent += 1;
-            if let Err(error) = socket.send_to(datagram, server).await {
-                tracing::debug!(%error, %server, "sending a broadcast");
+            if let Err(error) = socket.send_to(datagram, node).await {
+                tracing::debug!(%error, %node, "sending a broadcast");
             }
         }
     }

@@ -69,10 +69,10 @@ use crate::endpoint_journal::{EndpointJournal, JOURNAL, JournalFile};
 use crate::error::chain;
 use crate::etc_files::TaskFiles;
 use crate::etc_files::resolv::resolv_conf_here;
-use crate::figures::Figures;
 use crate::floating::{self, FloatingAddresses};
 use crate::host_ports::port_owners::Owner;
 use crate::managers::received_view::ReceivedView;
+use crate::metrics::AgentMetrics;
 use crate::netlink::nft_table::Family;
 use crate::plugin::server;
 use crate::plugin::wire_up::Plugin;
@@ -85,7 +85,7 @@ use crate::wiring::{PrepareError, TaskNetworks, Wiring};
 /// Size of the queue of commands. Few of them wait, because the engine connects the networks of a
 /// container one after the other.
 const COMMANDS_MAX: usize = 64;
-/// Most tasks that are prepared for IPv6 visitors at a time; each takes three threads.
+/// Most tasks that are prepared for IPv6 clients at a time; each takes three threads.
 const ADMISSIONS_MAX: usize = 4;
 
 /// Handle to the running data plane; cheap to clone.
@@ -191,7 +191,7 @@ impl Wiring for DataPlane {
         self.wire(id, attachments, view, gateway)
     }
 
-    async fn admit_visitors(&self, task: &Task) {
+    async fn admit_clients6(&self, task: &Task) {
         let journal = self.inner.journal.read();
         let gateway = journal.gateway_of(&task.id).filter(|_| !task.endpoint_spec.ports.is_empty());
         let Some((maps, (id, gateway))) = self.maps().zip(gateway) else { return };
@@ -236,13 +236,13 @@ impl Wiring for DataPlane {
         reply_rx.await.unwrap_or_else(|_| stopped())
     }
 
-    fn figures(&self) -> Figures {
-        Figures {
+    fn metrics(&self) -> AgentMetrics {
+        AgentMetrics {
             drops: self.maps().map(|maps| look::drops(&maps)).unwrap_or_default(),
             names: self.inner.answered.outcomes(),
             applied: *self.inner.applied.borrow(),
             floating: self.inner.floating.list(),
-            ..Figures::default()
+            ..AgentMetrics::default()
         }
     }
 

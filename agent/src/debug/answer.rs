@@ -8,7 +8,7 @@ use swarmnet_model::diagnostics::look::Question;
 
 use super::evidence::Evidence;
 use super::{
-    DebugError, connect, drops, flows, ingress, lb, names, overlay, port_owners, traffic, visitors,
+    DebugError, clients6, connect, drops, flows, ingress, lb, names, overlay, port_owners, traffic,
     walk,
 };
 
@@ -23,7 +23,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
         Question::Name { task, name } => json(&names::of(&evidence, task, name)?),
         Question::Flows => json(&flows::of(&evidence)?),
         Question::Traffic => json(&traffic::of(&evidence)?),
-        Question::Visitors(address) => json(&visitors::of(&evidence, *address)?),
+        Question::Ipv6Clients(address) => json(&clients6::of(&evidence, *address)?),
         Question::Walk(start) => json(&walk::walk(&evidence, bpffs, start)?),
         Question::Connect { task, to, port } => {
             json(&connect::connect(&evidence, task, *to, *port)?)
@@ -37,7 +37,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
         })),
         // The API or `NodeControl::look` answers these questions, with the running manager or agent.
         Question::Client(_)
-        | Question::Life { .. }
+        | Question::TaskHistory { .. }
         | Question::Raft
         | Question::Floating
         | Question::MoveVerdict

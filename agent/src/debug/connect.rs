@@ -11,7 +11,7 @@ use super::evidence::Evidence;
 use crate::netlink::netns;
 
 /// Longest wait for a connection: the kernel repeats the first packet after a second.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// Connects, and closes the connection at once.
 ///
@@ -28,7 +28,7 @@ pub(super) fn connect(
     let sandbox = endpoints.find(|e| e.task == id).and_then(|e| e.sandbox.as_deref());
     let sandbox = sandbox.ok_or_else(|| DebugError::NoTask { task: task.to_owned() })?;
     let began_at = Instant::now();
-    let connecting = || Ok(TcpStream::connect_timeout(&(to, port).into(), PATIENCE).map(drop));
+    let connecting = || Ok(TcpStream::connect_timeout(&(to, port).into(), TIMEOUT).map(drop));
     let connected = netns::inside(sandbox, connecting).map_err(DebugError::Run)?;
     Ok(outcome(connected, began_at.elapsed()))
 }

@@ -3,9 +3,9 @@
 
 use swarmnet_ebpf::conntrack::{is_open, now_s};
 use swarmnet_ebpf::map::{
-    AllowSrc, AllowSrc6, Askers, Backends, Ct, CtNew, EgressRules, Eps, FlowStats, Ifaces,
-    LocalAddrs, LocalAddrs6, MapError, Maps, MeshLocal, PolicyOpen, PolicyRules, Ports, Routes6,
-    Slots, Svc, TypedMap, Visitors, Vnis,
+    AllowSrc, AllowSrc6, Backends, Ct, CtNew, DnsClients, EgressRules, Eps, FlowStats, Ifaces,
+    Ipv6Clients, LocalAddrs, LocalAddrs6, MapError, Maps, MeshLocal, PolicyOpen, PolicyRules,
+    Ports, Routes6, Slots, Svc, TypedMap, Vnis,
 };
 use swarmnet_ebpf::{abi, shares};
 use swarmnet_model::diagnostics::health::Alert;
@@ -26,7 +26,7 @@ pub fn read(maps: &Maps) -> Result<Vec<(&'static str, f64)>, MapError> {
     let mut tables = vec![
         ("addresses", all::<Eps>(maps)?),
         ("allowed_clients", all::<AllowSrc>(maps)?.max(all::<AllowSrc6>(maps)?)),
-        ("attachments", all::<Askers>(maps)?),
+        ("attachments", all::<DnsClients>(maps)?),
         ("backends", all::<Backends>(maps)?),
         ("devices", all::<Ifaces>(maps)?),
         ("host_addresses", all::<LocalAddrs>(maps)?.max(all::<LocalAddrs6>(maps)?)),
@@ -42,7 +42,7 @@ pub fn read(maps: &Maps) -> Result<Vec<(&'static str, f64)>, MapError> {
         ("tcp_connections", tcp),
         ("udp_connections", udp),
         ("new_connections", counted::<CtNew>(maps, |flow| is_open(flow, now))?),
-        ("ipv6_connections", all::<Visitors>(maps)?),
+        ("ipv6_connections", all::<Ipv6Clients>(maps)?),
         ("policy_connections", policy_tcp.max(policy_udp)),
     ];
     tables.extend(kernel_conntrack().map(|ratio| (CONNTRACK, ratio)));

@@ -11,6 +11,7 @@
 //! ```
 
 pub mod answer;
+pub mod clients6;
 mod connect;
 pub mod drops;
 pub mod evidence;
@@ -30,10 +31,9 @@ mod program;
 pub mod table;
 mod traffic;
 pub mod tunnels;
-pub mod visitors;
 mod walk;
 
-pub use swarmnet_ebpf::alias::is_visitor_alias;
+pub use swarmnet_ebpf::alias::is_client6_alias;
 
 use swarmnet_ebpf::map::MapError;
 use swarmnet_ebpf::program::DataplaneError;

@@ -10,7 +10,7 @@ use super::DebugError;
 use super::evidence::Evidence;
 use super::parties::Parties;
 use crate::dns::name::Name;
-use crate::dns::zone::{Asker, Upstreams, Zone};
+use crate::dns::zone::{DnsClient, Upstreams, Zone};
 
 /// Looks up a name as the resolver does for this task.
 ///
@@ -20,20 +20,20 @@ pub(super) fn of(evidence: &Evidence, task: &str, name: &str) -> Result<NameAnsw
     let zone = Zone::build(&evidence.view, &evidence.journal);
     let id = evidence.task_named(task)?;
     // A task without overlays sees no names of the swarm.
-    let Some(asker) = zone.asker_of(&id) else {
+    let Some(dns_client) = zone.dns_client_of(&id) else {
         let otherwise = "the name servers of the host: the task is on no swarm network".to_owned();
         return Ok(NameAnswer { otherwise, ..NameAnswer::default() });
     };
     let key = Name::from_text(name.trim_end_matches('.'));
     let key = key.ok_or_else(|| DebugError::NoName { name: name.to_owned() })?;
-    let addresses = asker.find(key.as_bytes()).map(|found| found.addresses.to_vec());
+    let addresses = dns_client.find(key.as_bytes()).map(|found| found.addresses.to_vec());
     let addresses = addresses.unwrap_or_default();
     let parties = Parties::of(evidence);
     Ok(NameAnswer {
         holders: addresses.iter().map(|addr| holder(evidence, &parties, *addr)).collect(),
         addresses,
-        networks: asker.network_names(),
-        otherwise: otherwise(asker),
+        networks: dns_client.network_names(),
+        otherwise: otherwise(dns_client),
     })
 }
 
@@ -47,11 +47,11 @@ fn holder(evidence: &Evidence, parties: &Parties, addr: Ipv4Addr) -> String {
     format!("{what}{} on {}", party.name, network.name)
 }
 
-fn otherwise(asker: &Asker) -> String {
+fn otherwise(dns_client: &DnsClient) -> String {
     let servers = |servers: &[std::net::IpAddr]| {
         servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     };
-    match &asker.upstreams {
+    match &dns_client.upstreams {
         Upstreams::Nobody => "nobody: all networks of the task are internal".to_owned(),
         Upstreams::Host => "the name servers of the host".to_owned(),
         Upstreams::Own { servers: own, .. } => format!("{} (named by the user)", servers(own)),

@@ -21,7 +21,7 @@ pub(super) fn of(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
     let mut found = Vec::new();
     for (key, counted) in evidence.maps.entries::<TrafficMap>()? {
         let to = match key.dst.addr() {
-            MESH_SELF => Party::visitors(),
+            MESH_SELF => Party::clients(),
             addr if key.vni == VNI_HOST && addr.is_unspecified() => Party::outside(),
             addr => parties.get(key.vni, addr),
         };

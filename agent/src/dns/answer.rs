@@ -7,7 +7,7 @@ use super::message::{
     A, AAAA, ANY, HEADER, IN, META, PTR, Query, QueryError, Rcode, Reply, SRV, Transport,
 };
 use super::name::labels;
-use super::zone::{Asker, ResolvedName, Upstreams, Zone};
+use super::zone::{DnsClient, ResolvedName, Upstreams, Zone};
 
 /// Outcome of answering a message.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub enum Verdict {
 pub fn answer(
     message: &[u8],
     transport: Transport,
-    (zone, asker): (&Zone, &Asker),
+    (zone, dns_client): (&Zone, &DnsClient),
     turn: u32,
     out: &mut Vec<u8>,
 ) -> Verdict {
@@ -41,13 +41,13 @@ pub fn answer(
     if let Some(code) = refusal(&query) {
         return empty(&query, code, out);
     }
-    if let Some(found) = asker.find(query.name()) {
+    if let Some(found) = dns_client.find(query.name()) {
         return known(&query, found, turn, out);
     }
-    if let Some(verdict) = reverse(&query, zone, asker, out) {
+    if let Some(verdict) = reverse(&query, zone, dns_client, out) {
         return verdict;
     }
-    match (query.kind, &asker.upstreams) {
+    match (query.kind, &dns_client.upstreams) {
         // `ANY` for an unknown name is refused: amplification attacks use such queries, tasks have
         // no need of them.
         (ANY, _) => empty(&query, Rcode::Refused, out),
@@ -104,11 +104,16 @@ fn known(query: &Query, found: ResolvedName<'_>, turn: u32, out: &mut Vec<u8>) -
 }
 
 /// Answers reverse queries. Addresses of this node's overlays are never forwarded, even if hidden
-/// from the asker.
-fn reverse(query: &Query, zone: &Zone, asker: &Asker, out: &mut Vec<u8>) -> Option<Verdict> {
+/// from the DNS client.
+fn reverse(
+    query: &Query,
+    zone: &Zone,
+    dns_client: &DnsClient,
+    out: &mut Vec<u8>,
+) -> Option<Verdict> {
     let name = query.name();
     let addr = asked_ipv4(name).map(IpAddr::V4).or_else(|| asked_ipv6(name).map(IpAddr::V6))?;
-    let Some(name) = asker.name_of(addr) else {
+    let Some(name) = dns_client.name_of(addr) else {
         return zone.owns(addr).then(|| empty(query, Rcode::NoSuchName, out));
     };
     let mut reply = Reply::begin(query, Rcode::Good, out);

@@ -133,7 +133,7 @@ fn the_alias_of_a_link_counts_for_its_own_container_and_before_other_names() {
     assert_eq!(of(102), ["forward to Host", "NoError 10.0.1.2", "NoError 10.0.1.5"]);
 }
 
-/// Answers to the only asker of a world of its own.
+/// Answers to the only DNS client of a world of its own.
 fn check_in(world: &str, names: &[&str], expected: Expect) {
     let zone = World::of(world).zone();
     let lines =
@@ -433,15 +433,15 @@ fn an_answer_without_data_says_how_long_it_may_be_kept() {
         (WEB, "99.1.0.10.in-addr.arpa PTR", "1.0.10.in-addr.arpa."),
     ] {
         let mut out = Vec::new();
-        let asker = zone.asker(lidx).unwrap();
-        answer(&query(question), Transport::Udp, (&zone, asker), 0, &mut out);
+        let dns_client = zone.dns_client(lidx).unwrap();
+        answer(&query(question), Transport::Udp, (&zone, dns_client), 0, &mut out);
         let message = Message::from_vec(&out).unwrap();
         let [record] = message.authorities.as_slice() else { panic!("{question}: {message:?}") };
         let RData::SOA(soa) = &record.data else { panic!("{question}: {record}") };
         assert_eq!((record.name.to_string().as_str(), record.ttl, soa.minimum), (owner, 2, 2));
     }
     let mut out = Vec::new();
-    answer(&query("web A"), Transport::Udp, (&zone, zone.asker(WEB).unwrap()), 0, &mut out);
+    answer(&query("web A"), Transport::Udp, (&zone, zone.dns_client(WEB).unwrap()), 0, &mut out);
     assert!(Message::from_vec(&out).unwrap().authorities.is_empty());
 }
 
@@ -475,10 +475,10 @@ fn an_internal_only_task_is_told_at_once_that_there_is_no_such_name() {
 #[test]
 fn addresses_take_turns_at_coming_first() {
     let zone = World::of(WORLD).zone();
-    let asker = zone.asker(WEB).unwrap();
+    let dns_client = zone.dns_client(WEB).unwrap();
     let first = |turn| {
         let mut out = Vec::new();
-        answer(&query("db A"), Transport::Udp, (&zone, asker), turn, &mut out);
+        answer(&query("db A"), Transport::Udp, (&zone, dns_client), turn, &mut out);
         text_of(&out)
     };
     assert_eq!(first(0), "NoError 10.0.2.11 10.0.2.12");
@@ -501,7 +501,7 @@ fn what_does_not_fit_a_datagram_is_cut_and_said_so() {
     let zone = wide(200);
     let count = |text: &str, transport| {
         let mut out = Vec::new();
-        answer(&query(text), transport, (&zone, zone.asker(1).unwrap()), 0, &mut out);
+        answer(&query(text), transport, (&zone, zone.dns_client(1).unwrap()), 0, &mut out);
         let message = Message::from_vec(&out).unwrap();
         (out.len(), message.answers.len(), message.metadata.truncation)
     };
@@ -523,7 +523,7 @@ fn edns_is_answered_in_kind() {
     let zone = World::of(WORLD).zone();
     let reply = |bytes: &[u8]| {
         let mut out = Vec::new();
-        answer(bytes, Transport::Udp, (&zone, zone.asker(WEB).unwrap()), 0, &mut out);
+        answer(bytes, Transport::Udp, (&zone, zone.dns_client(WEB).unwrap()), 0, &mut out);
         Message::from_vec(&out).unwrap()
     };
     assert!(reply(&query("web A")).edns.is_none());
@@ -593,7 +593,7 @@ fn a_reply_repeats_id_question_and_wish_as_they_were_asked() {
     let zone = World::of(WORLD).zone();
     let asked = query("wEb A");
     let mut out = Vec::new();
-    answer(&asked, Transport::Udp, (&zone, zone.asker(WEB).unwrap()), 0, &mut out);
+    answer(&asked, Transport::Udp, (&zone, zone.dns_client(WEB).unwrap()), 0, &mut out);
     assert_eq!(out[..2], asked[..2]);
     assert_eq!(out[12..asked.len()], asked[12..]);
     assert_eq!(out[2..4], [0x85, 0x80], "a reply, authoritative, recursion desired and available");
@@ -624,8 +624,8 @@ proptest! {
         }
         let transport = if tcp { Transport::Tcp } else { Transport::Udp };
         let mut out = Vec::new();
-        let asker = zone.asker(WEB).unwrap();
-        if let Verdict::Reply(_) = answer(&bytes, transport, (&zone, asker), turn, &mut out) {
+        let dns_client = zone.dns_client(WEB).unwrap();
+        if let Verdict::Reply(_) = answer(&bytes, transport, (&zone, dns_client), turn, &mut out) {
             prop_assert!(Message::from_vec(&out).is_ok(), "{out:?}");
             prop_assert_eq!(&out[..2], &bytes[..2]);
         }
@@ -642,7 +642,7 @@ proptest! {
             1..6,
         ),
         kind in prop::sample::select(vec!["A", "ANY", "SRV", "PTR", "AAAA"]),
-        asker in prop::sample::select(vec![
+        dns_client in prop::sample::select(vec![
             (1_u32, vec!["10.0.1.", "10.0.2."]),
             (302, vec!["10.0.2."]),
             (503, vec!["10.0.3."]),
@@ -653,8 +653,8 @@ proptest! {
         let zone = World::of(WORLD).zone();
         let message = query(&format!("{} {kind}", labels.join(".")));
         let mut out = Vec::new();
-        let (lidx, visible) = asker;
-        let who = zone.asker(lidx).unwrap();
+        let (lidx, visible) = dns_client;
+        let who = zone.dns_client(lidx).unwrap();
         if let Verdict::Reply(_) = answer(&message, Transport::Udp, (&zone, who), 0, &mut out) {
             for addr in addresses(&out) {
                 let text = addr.to_string();
@@ -679,7 +679,7 @@ fn fuzz_dns() {
         let replies = |transport| {
             let mut out = Vec::new();
             let verdict =
-                answer(message, transport, (&zone, zone.asker(WEB).unwrap()), 0, &mut out);
+                answer(message, transport, (&zone, zone.dns_client(WEB).unwrap()), 0, &mut out);
             if matches!(verdict, Verdict::Reply(_)) {
                 assert_eq!(
                     Message::from_vec(&out).unwrap().metadata.id.to_be_bytes(),

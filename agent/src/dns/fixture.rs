@@ -33,7 +33,7 @@ impl World {
     /// service NAME vip|dnsrr [NETWORK=VIP,ALIAS…]… [port:NAME:NUMBER] [stack:NAME]
     /// task SERVICE.SLOT STATE [NETWORK=ADDRESS,ALIAS…]… [host:NAME]
     /// plain NAME STATE [NETWORK=ADDRESS,ALIAS…]…
-    /// asker LIDX TASK NETWORK|gateway… [dns:ADDRESS] [stack:NAME]
+    /// DNS client LIDX TASK NETWORK|gateway… [dns:ADDRESS] [stack:NAME]
     /// ```
     pub(super) fn of(text: &str) -> Self {
         let mut world = Self::default();
@@ -44,7 +44,7 @@ impl World {
                 "network" => world.network(&words),
                 "service" => world.service(&words),
                 "task" | "plain" => world.backend(kind, &words),
-                "asker" => world.asker(&words),
+                "asker" => world.dns_client(&words),
                 _ => panic!("{line}"),
             }
         }
@@ -116,7 +116,7 @@ impl World {
         assert!(self.view.len() > count, "{words:?} is there twice");
     }
 
-    fn asker(&mut self, words: &[&str]) {
+    fn dns_client(&mut self, words: &[&str]) {
         let task_id = TaskId::from_text(words[1]);
         for word in &words[2..] {
             if word.starts_with("dns:") || word.starts_with("stack:") {
@@ -224,11 +224,11 @@ pub(super) fn ask(zone: &Zone, lidx: u32, text: &str) -> String {
 }
 
 pub(super) fn ask_bytes(zone: &Zone, lidx: u32, message: &[u8], transport: Transport) -> String {
-    let Some(asker) = zone.asker(lidx) else { return "stranger".to_owned() };
+    let Some(dns_client) = zone.dns_client(lidx) else { return "stranger".to_owned() };
     let mut out = Vec::new();
-    match answer(message, transport, (zone, asker), 0, &mut out) {
+    match answer(message, transport, (zone, dns_client), 0, &mut out) {
         Verdict::Reply(_) => text_of(&out),
-        Verdict::Forward(_) => format!("forward to {:?}", asker.upstreams),
+        Verdict::Forward(_) => format!("forward to {:?}", dns_client.upstreams),
         Verdict::Drop => "drop".to_owned(),
     }
 }

@@ -10,7 +10,7 @@
 //!                                   └──miss──► forward ──► upstreams
 //! ```
 //!
-//! The source address of a query identifies the attachment that asks (`ASKERS` + index), so a task
+//! The source address of a query identifies the attachment that asks (`DNS_CLIENTS` + index), so a task
 //! sees only the names of its own networks. Names in the zone are answered at once, without waiting
 //! for upstreams.
 

@@ -6,7 +6,7 @@
 //! | `tasks.` service, `tasks.` alias | all serving tasks |
 //! | task (`web.1`), container (`web.1.<id>`, `docker run`'s name) | the task's address, from placement to the end |
 //! | host name of a task (`--hostname`, or the short id) | the task's address, unless a service or an alias has the same name |
-//! | aliases of a plain container | the container's address while running |
+//! | aliases of a standalone container | the container's address while running |
 //! | alias of a link (`docker run --link db:database`) | the target of `db`, for this container alone |
 //! | any name above, `.` network | the same, on that network only |
 //! | `_port._proto.` service | SRV: the port inside the network, and the target |
@@ -385,7 +385,7 @@ impl AddressEntry {
 
 /// Returns target and alias of a link.
 ///
-/// Links are stored among the aliases of a plain container, in Docker's form `db:database`:
+/// Links are stored among the aliases of a standalone container, in Docker's form `db:database`:
 /// managers and nodes of every version pass such aliases on, and host names never contain a colon.
 pub(super) fn link(alias: &str) -> Option<(&str, &str)> {
     alias.split_once(':')

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{ASKERS, ASKERS_PREFIX};
+use swarmnet_ebpf::abi::{DNS_CLIENTS, DNS_CLIENTS_PREFIX};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -18,7 +18,7 @@ use super::peer_limit::{PeerLimit, PeerPermit};
 use super::resolv_conf::UpstreamFiles;
 use super::sockets::PORT;
 use super::table::Table;
-use super::zone::{Asker, Zone};
+use super::zone::{DnsClient, Zone};
 use crate::dns::forward::question::random_id;
 
 /// Settings of the resolver.
@@ -27,7 +27,7 @@ pub struct Settings {
     /// Files that name the upstreams; read again after a change.
     pub upstreams: UpstreamFiles,
     /// Prefix of the source addresses that stand for attachments.
-    pub askers: Ipv4Network,
+    pub dns_clients: Ipv4Network,
     /// Port of all upstreams.
     pub upstream_port: u16,
     pub counters: Arc<Counters>,
@@ -35,8 +35,9 @@ pub struct Settings {
 
 impl Settings {
     pub fn new(upstreams: UpstreamFiles) -> Self {
-        let askers = Ipv4Network::new(ASKERS, ASKERS_PREFIX).expect("a prefix is at most 32 long");
-        Self { upstreams, askers, upstream_port: PORT, counters: Arc::default() }
+        let dns_clients =
+            Ipv4Network::new(DNS_CLIENTS, DNS_CLIENTS_PREFIX).expect("a prefix is at most 32 long");
+        Self { upstreams, dns_clients, upstream_port: PORT, counters: Arc::default() }
     }
 }
 
@@ -52,7 +53,7 @@ pub(super) struct Server {
     pub(super) stop: CancellationToken,
     pub(super) tasks: TaskTracker,
     /// Prefix of the source addresses; the rest of an address is the attachment's index.
-    askers: Ipv4Network,
+    dns_clients: Ipv4Network,
     forwards: Arc<PeerLimit<u32>>,
     runtime: Handle,
 }
@@ -66,7 +67,7 @@ impl Server {
                 settings.upstream_port,
                 Arc::clone(&settings.counters),
             ),
-            askers: settings.askers,
+            dns_clients: settings.dns_clients,
             counters: settings.counters,
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
@@ -77,18 +78,22 @@ impl Server {
 
     /// Returns the task with a source address. Queries from unknown addresses are counted and get
     /// no reply.
-    pub(super) fn asker<'a>(&self, zone: &'a Zone, source: Ipv4Addr) -> Option<&'a Arc<Asker>> {
-        let lidx = u32::from(source).wrapping_sub(u32::from(self.askers.network()));
-        let asker = zone.asker(lidx).filter(|_| self.askers.contains(source));
-        if asker.is_none() {
+    pub(super) fn dns_client<'a>(
+        &self,
+        zone: &'a Zone,
+        source: Ipv4Addr,
+    ) -> Option<&'a Arc<DnsClient>> {
+        let lidx = u32::from(source).wrapping_sub(u32::from(self.dns_clients.network()));
+        let dns_client = zone.dns_client(lidx).filter(|_| self.dns_clients.contains(source));
+        if dns_client.is_none() {
             self.counters.strangers.add(1);
         }
-        asker
+        dns_client
     }
 
     /// Returns a permit to ask upstreams; `None` if the task has reached its limit.
-    pub(super) fn enter_forward(&self, asker: &Asker) -> Option<PeerPermit<u32>> {
-        let permit = self.forwards.acquire(asker.lidx);
+    pub(super) fn enter_forward(&self, dns_client: &DnsClient) -> Option<PeerPermit<u32>> {
+        let permit = self.forwards.acquire(dns_client.lidx);
         match &permit {
             Some(_) => self.counters.forwarded.add(1),
             None => self.counters.over_limit.add(1),

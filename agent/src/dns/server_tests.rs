@@ -31,7 +31,7 @@ const FRONT: u32 = 1;
 const FRONT_GATEWAY: u32 = 101;
 const BACK: u32 = 202;
 /// Longest wait for something that is about to happen.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running resolver and what it answers from.
 struct TestResolver {
@@ -56,7 +56,7 @@ impl TestResolver {
         let at = udp.local_addr().unwrap();
         let table = Arc::new(Table::default());
         let settings = Settings {
-            askers: "127.77.192.0/19".parse().unwrap(),
+            dns_clients: "127.77.192.0/19".parse().unwrap(),
             upstream_port: port,
             ..Settings::new(UpstreamFiles::resolv_conf(resolv_conf))
         };
@@ -109,14 +109,14 @@ fn bind() -> (std::net::UdpSocket, std::net::TcpListener) {
 
 async fn received(socket: &UdpSocket) -> String {
     let mut buffer = vec![0; 4_096];
-    let length = timeout(PATIENCE, socket.recv(&mut buffer)).await.unwrap().unwrap();
+    let length = timeout(TIMEOUT, socket.recv(&mut buffer)).await.unwrap().unwrap();
     text_of(&buffer[..length])
 }
 
 async fn read_reply(stream: &mut TcpStream) -> String {
-    let length = timeout(PATIENCE, stream.read_u16()).await.unwrap().unwrap();
+    let length = timeout(TIMEOUT, stream.read_u16()).await.unwrap().unwrap();
     let mut reply = vec![0; usize::from(length)];
-    timeout(PATIENCE, stream.read_exact(&mut reply)).await.unwrap().unwrap();
+    timeout(TIMEOUT, stream.read_exact(&mut reply)).await.unwrap().unwrap();
     text_of(&reply)
 }
 
@@ -127,7 +127,7 @@ fn framed(text: &str) -> Vec<u8> {
 }
 
 async fn until(what: &str, done: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !done() {
         assert!(Instant::now() < deadline, "{what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -156,7 +156,7 @@ async fn a_stranger_gets_no_answer() {
     assert!(stranger.try_recv(&mut [0; 512]).is_err());
     assert!(outside.try_recv(&mut [0; 512]).is_err());
     let mut stream = bed.stream(77).await;
-    assert_eq!(timeout(PATIENCE, stream.read(&mut [0; 1])).await.unwrap().unwrap_or(0), 0);
+    assert_eq!(timeout(TIMEOUT, stream.read(&mut [0; 1])).await.unwrap().unwrap_or(0), 0);
     bed.resolver.stop().await;
 }
 
@@ -206,7 +206,7 @@ async fn a_connection_carries_several_queries_and_may_be_slow() {
     assert_eq!(read_reply(&mut stream).await, "NoError");
     // What is no query ends it.
     stream.write_all(&[0, 3, 1, 2, 3]).await.unwrap();
-    assert_eq!(timeout(PATIENCE, stream.read(&mut [0; 1])).await.unwrap().unwrap(), 0);
+    assert_eq!(timeout(TIMEOUT, stream.read(&mut [0; 1])).await.unwrap().unwrap(), 0);
     bed.resolver.stop().await;
 }
 
@@ -221,7 +221,7 @@ async fn one_asker_cannot_take_all_connections() {
         held.push(stream);
     }
     let mut more = bed.stream(FRONT).await;
-    assert_eq!(timeout(PATIENCE, more.read(&mut [0; 1])).await.unwrap().unwrap_or(0), 0);
+    assert_eq!(timeout(TIMEOUT, more.read(&mut [0; 1])).await.unwrap().unwrap_or(0), 0);
     let mut other = bed.stream(BACK).await;
     other.write_all(&framed("db A")).await.unwrap();
     assert_eq!(read_reply(&mut other).await, "NoError 10.0.2.11");
@@ -245,7 +245,7 @@ async fn one_asker_cannot_take_all_places_of_questions_to_upstreams() {
     greedy.send(&query("one-more.example A")).await.unwrap();
     assert_eq!(received(&greedy).await, "ServFail");
     assert_eq!(bed.resolver.counters().over_limit.get(), 1);
-    // Names of the zone, and other askers, do not notice.
+    // Names of the zone, and other DNS clients, do not notice.
     assert_eq!(bed.ask(FRONT, "web A").await, "NoError 10.0.1.2");
     let other = bed.socket(BACK).await;
     other.send(&query("other.example A")).await.unwrap();
@@ -281,17 +281,17 @@ async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
         let _upstream =
             AbortOnDropHandle::new(TaskTracker::new().spawn(know_one_name(upstream, note)));
         bed.tell(&(0..=greedy).map(|n| format!("asker 1 t{n} gateway\n")).collect::<String>());
-        let lidx = |asker: u32| 1 + asker * 100;
+        let lidx = |dns_client: u32| 1 + dns_client * 100;
         let mut open = Vec::new();
-        for asker in 0..greedy {
-            let socket = bed.socket(lidx(asker)).await;
+        for dns_client in 0..greedy {
+            let socket = bed.socket(lidx(dns_client)).await;
             for number in 0..64 {
-                let name = format!("n{number}.t{asker}.example A");
+                let name = format!("n{number}.t{dns_client}.example A");
                 socket.send(&query(&name)).await.unwrap();
             }
             open.push(socket);
             // On a busy machine, a backlog of questions would count as the resolver's delay.
-            let last = format!("n63.t{asker}.example.");
+            let last = format!("n63.t{dns_client}.example.");
             until("the upstream is asked", || asked.borrow().contains(&last)).await;
         }
         let all = u64::from(greedy) * 64;
@@ -312,7 +312,7 @@ async fn queries_that_come_while_nobody_answers_wait_in_the_socket() {
     let bed = TestResolver::start(&[], 9);
     let start = |udp, tcp| {
         let settings = Settings {
-            askers: "127.77.192.0/19".parse().unwrap(),
+            dns_clients: "127.77.192.0/19".parse().unwrap(),
             ..Settings::new(UpstreamFiles::resolv_conf("/nowhere"))
         };
         Resolver::start(Sockets { udp, tcp }, Arc::clone(&bed.table), settings).unwrap()

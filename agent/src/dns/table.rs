@@ -129,7 +129,7 @@ mod tests {
         };
         let first = tell(text);
         assert!(Arc::ptr_eq(&first, &tell(&format!("{text}asker 2 u net"))), "a task more");
-        assert!(table.load().asker(102).is_some(), "which asks");
+        assert!(table.load().dns_client(102).is_some(), "which asks");
         for more in ["task web.1 active net=10.0.1.5", "network other 10.0.2.0/24"] {
             let before = Arc::clone(table.load().names());
             let text = format!("{text}{more}");

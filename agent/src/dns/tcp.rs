@@ -37,8 +37,8 @@ pub(super) async fn serve(listener: TcpListener, server: Arc<Server>) {
                 continue;
             }
         };
-        let asker = asker_of(&server, peer);
-        let Some(lidx) = asker else { continue };
+        let dns_client = dns_client_of(&server, peer);
+        let Some(lidx) = dns_client else { continue };
         let Some(place) = connections.acquire(lidx) else {
             server.counters.over_limit.add(1);
             continue;
@@ -52,10 +52,10 @@ pub(super) async fn serve(listener: TcpListener, server: Arc<Server>) {
     }
 }
 
-fn asker_of(server: &Server, peer: SocketAddr) -> Option<u32> {
+fn dns_client_of(server: &Server, peer: SocketAddr) -> Option<u32> {
     let IpAddr::V4(source) = peer.ip() else { return None };
     let zone = server.table.load();
-    server.asker(&zone, source).map(|asker| asker.lidx)
+    server.dns_client(&zone, source).map(|dns_client| dns_client.lidx)
 }
 
 /// Answers the queries of a connection in turn.
@@ -84,13 +84,13 @@ async fn reply_to(
 ) -> Option<Vec<u8>> {
     let IpAddr::V4(source) = peer.ip() else { return None };
     let zone = server.table.load_full();
-    let asker = server.asker(&zone, source)?;
+    let dns_client = server.dns_client(&zone, source)?;
     let mut out = Vec::new();
-    match answer(message, Transport::Tcp, (&zone, asker), turn, &mut out) {
+    match answer(message, Transport::Tcp, (&zone, dns_client), turn, &mut out) {
         Verdict::Reply(_) => server.counters.answered.add(1),
-        Verdict::Forward(query) => match server.enter_forward(asker) {
+        Verdict::Forward(query) => match server.enter_forward(dns_client) {
             Some(_place) => {
-                let (lidx, upstreams) = (asker.lidx, asker.upstreams_for(&query));
+                let (lidx, upstreams) = (dns_client.lidx, dns_client.upstreams_for(&query));
                 server.forwarder.reply(&query, lidx, upstreams, &mut out).await;
             }
             None => server.refuse(&query, &mut out),

@@ -14,7 +14,7 @@ use nix::sys::socket::{MsgFlags, MultiHeaders, SockaddrIn, recvmmsg, sendmmsg};
 use super::answer::{Verdict, answer};
 use super::message::{Query, Transport};
 use super::server::Server;
-use super::zone::Asker;
+use super::zone::DnsClient;
 
 /// Datagrams per system call; larger batches gain no speed. Smaller ones are processed at once.
 const BATCH: usize = 64;
@@ -99,15 +99,15 @@ impl UdpLoop {
     ) {
         let zone = self.server.table.load();
         for (query, (length, from)) in queries.iter().zip(received) {
-            let Some(asker) = self.server.asker(&zone, from.ip()) else { continue };
+            let Some(dns_client) = self.server.dns_client(&zone, from.ip()) else { continue };
             let mut out = spare.pop().unwrap_or_default();
             *turn = next_turn(*turn);
-            match answer(&query[..*length], Transport::Udp, (&zone, asker), *turn, &mut out) {
+            match answer(&query[..*length], Transport::Udp, (&zone, dns_client), *turn, &mut out) {
                 Verdict::Reply(_) => {
                     self.server.counters.answered.add(1);
                     replies.push((out, *from));
                 }
-                Verdict::Forward(query) => self.forward(query, asker, *from, out, replies),
+                Verdict::Forward(query) => self.forward(query, dns_client, *from, out, replies),
                 Verdict::Drop => {
                     self.server.counters.not_queries.add(1);
                     spare.push(out);
@@ -121,18 +121,18 @@ impl UdpLoop {
     fn forward(
         &self,
         query: Box<Query>,
-        asker: &Asker,
+        dns_client: &DnsClient,
         from: SockaddrIn,
         mut out: Vec<u8>,
         replies: &mut Vec<OutgoingReply>,
     ) {
-        let Some(place) = self.server.enter_forward(asker) else {
+        let Some(place) = self.server.enter_forward(dns_client) else {
             self.server.refuse(&query, &mut out);
             replies.push((out, from));
             return;
         };
         let (socket, server) = (Arc::clone(&self.socket), Arc::clone(&self.server));
-        let (lidx, upstreams) = (asker.lidx, asker.upstreams_for(&query).clone());
+        let (lidx, upstreams) = (dns_client.lidx, dns_client.upstreams_for(&query).clone());
         self.server.spawn(async move {
             server.forwarder.reply(&query, lidx, &upstreams, &mut out).await;
             drop(place);

@@ -18,22 +18,22 @@ use super::resolv_conf::{ENGINE_RESOLVER, UPSTREAMS_MAX, is_upstream};
 use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 use crate::wiring::task_networks::{engine_name, leaves_by_node_network};
 
-/// Data for answering queries: names, and askers by index of attachment.
+/// Data for answering queries: names, and DNS clients by index of attachment.
 #[derive(Clone, Debug, Default)]
 pub struct Zone {
     names: Arc<Names>,
-    askers: BTreeMap<u32, Arc<Asker>>,
+    dns_clients: BTreeMap<u32, Arc<DnsClient>>,
 }
 
 /// Task of this node that sends queries, through any of its attachments.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Asker {
+pub struct DnsClient {
     pub task: TaskId,
     /// Lowest index of the task's attachments; limits count all attachments of a task together.
     pub lidx: u32,
     /// Stack whose names are preferred.
     stack: Option<Box<str>>,
-    /// Link aliases of a plain container, with their targets.
+    /// Link aliases of a standalone container, with their targets.
     links: BTreeMap<Name, Name>,
     /// Networks in search order: by name, as in Docker.
     networks: Vec<Arc<Network>>,
@@ -42,7 +42,7 @@ pub struct Asker {
     for_short_names: Option<Upstreams>,
 }
 
-/// Addresses and ports of a name, as seen by an asker.
+/// Addresses and ports of a name, as seen by a DNS client.
 #[derive(Clone, Copy, Debug)]
 pub struct ResolvedName<'a> {
     /// Sorted, without duplicates.
@@ -94,11 +94,11 @@ impl Zone {
             let task = added_to.and_then(|sandbox| sandboxes.get(sandbox)).copied();
             by_task.entry(task.unwrap_or(&endpoint.task)).or_default().push(endpoint);
         }
-        let askers = by_task.into_iter().flat_map(|(task, own)| {
-            let asker = Arc::new(asker(&names, view, &own, task));
-            own.into_iter().map(move |endpoint| (endpoint.lidx, Arc::clone(&asker)))
+        let dns_clients = by_task.into_iter().flat_map(|(task, own)| {
+            let dns_client = Arc::new(dns_client(&names, view, &own, task));
+            own.into_iter().map(move |endpoint| (endpoint.lidx, Arc::clone(&dns_client)))
         });
-        Self { askers: askers.collect(), names }
+        Self { dns_clients: dns_clients.collect(), names }
     }
 
     pub fn names(&self) -> &Arc<Names> {
@@ -106,22 +106,22 @@ impl Zone {
     }
 
     /// Returns the task with an attachment index.
-    pub fn asker(&self, lidx: u32) -> Option<&Arc<Asker>> {
-        self.askers.get(&lidx)
+    pub fn dns_client(&self, lidx: u32) -> Option<&Arc<DnsClient>> {
+        self.dns_clients.get(&lidx)
     }
 
-    /// Returns the asker of a task, for any of its attachments.
-    pub fn asker_of(&self, task: &TaskId) -> Option<&Arc<Asker>> {
-        self.askers.values().find(|asker| asker.task == *task)
+    /// Returns the DNS client of a task, for any of its attachments.
+    pub fn dns_client_of(&self, task: &TaskId) -> Option<&Arc<DnsClient>> {
+        self.dns_clients.values().find(|dns_client| dns_client.task == *task)
     }
 
-    /// True if the address belongs to an overlay of this node, visible to the asker or not.
+    /// True if the address belongs to an overlay of this node, visible to the DNS client or not.
     pub fn owns(&self, addr: IpAddr) -> bool {
         self.names.own(addr)
     }
 }
 
-impl Asker {
+impl DnsClient {
     /// Returns the name servers for a query outside the zone. In a task, a query without `RD` may be our
     /// own, which the engine's resolver passes back.
     pub fn upstreams_for(&self, query: &Query) -> &Upstreams {
@@ -135,14 +135,14 @@ impl Asker {
             .unwrap_or(&self.upstreams)
     }
 
-    /// Returns the addresses and ports of a name for this asker. As in Docker, links are searched
+    /// Returns the addresses and ports of a name for this DNS client. As in Docker, links are searched
     /// first.
     pub fn find(&self, name: &[u8]) -> Option<ResolvedName<'_>> {
         let linked = self.links.get(name).and_then(|target| self.look_up(target.as_bytes()));
         linked.or_else(|| self.look_up(name))
     }
 
-    /// Returns the entry of the first network on which the asker's stack owns the name, else of the
+    /// Returns the entry of the first network on which the DNS client's stack owns the name, else of the
     /// first network with the name.
     fn look_up(&self, name: &[u8]) -> Option<ResolvedName<'_>> {
         self.first(|network| network.find(name))
@@ -164,19 +164,19 @@ impl Asker {
         Some(ResolvedName { addresses, ports: &entry.ports, dual_stack: network.dual_stack() })
     }
 
-    /// Returns the names of the asker's networks, in search order.
+    /// Returns the names of the DNS client's networks, in search order.
     pub fn network_names(&self) -> Vec<String> {
         let names = self.networks.iter().filter_map(|network| network.name());
         names.map(ToString::to_string).collect()
     }
 
-    /// Returns the name of an address on the asker's networks.
+    /// Returns the name of an address on the DNS client's networks.
     pub fn name_of(&self, addr: IpAddr) -> Option<&Name> {
         self.networks.iter().find_map(|network| network.name_of(addr))
     }
 }
 
-fn asker(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> Asker {
+fn dns_client(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> DnsClient {
     // The engine orders a container's devices by its own network names: eth0 is on the first
     // network.
     let networks: BTreeMap<_, _> = own
@@ -208,7 +208,7 @@ fn asker(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) -> As
     let stack = labels.and_then(stack_of).map(Into::into);
     let lidx = own.iter().map(|endpoint| endpoint.lidx).min().unwrap_or_default();
     let networks = networks.into_values().collect();
-    Asker {
+    DnsClient {
         task: task.clone(),
         lidx,
         stack,
@@ -240,7 +240,7 @@ fn container_sandbox(own: &[&Endpoint], is_task: bool) -> Option<ContainerSandbo
     })
 }
 
-/// Returns the name servers set in the task's spec, or by the user of a plain container.
+/// Returns the name servers set in the task's spec, or by the user of a standalone container.
 fn own_servers(view: &NodeView, task: &TaskId, own: &[&Endpoint]) -> Vec<IpAddr> {
     let spec = assigned(view, task).map(|assigned| &assigned.task.spec.container);
     let named = spec.into_iter().flat_map(|spec| &spec.dns.nameservers);
@@ -265,7 +265,7 @@ mod tests {
         world.view.remove(&ItemKey::Task(TaskId::from_text("a")));
         let of_a = |world: &World| {
             let zone = Zone::build(&world.view, &world.journal);
-            let upstreams = zone.asker(1).unwrap().upstreams.clone();
+            let upstreams = zone.dns_client(1).unwrap().upstreams.clone();
             let Upstreams::Engines { container, others } = upstreams else { panic!() };
             assert_eq!(*container.own, [Ipv4Addr::new(10, 0, 0, 1)]);
             Upstreams::clone(&others)
@@ -284,7 +284,7 @@ mod tests {
         let mut world = World::of("network front 10.0.1.0/24\nasker 1 a front");
         world.journal.endpoints.values_mut().for_each(|endpoint| endpoint.internal = true);
         let of_a = |world: &World| {
-            Zone::build(&world.view, &world.journal).asker(1).unwrap().upstreams.clone()
+            Zone::build(&world.view, &world.journal).dns_client(1).unwrap().upstreams.clone()
         };
         assert_eq!(of_a(&world), Upstreams::Nobody);
         for endpoint in world.journal.endpoints.values_mut() {
@@ -300,7 +300,7 @@ mod tests {
              network Traefik 10.0.3.0/24\nasker 1 a front traefik-public Traefik",
         );
         let zone = world.zone();
-        let networks = &zone.asker(1).unwrap().networks;
+        let networks = &zone.dns_client(1).unwrap().networks;
         let names = networks.iter().map(|network| network.name().unwrap().to_string());
         assert_eq!(names.collect::<Vec<_>>(), ["traefik", "front", "traefik-public"]);
     }

@@ -28,10 +28,10 @@ use super::events::{EngineEvent, NODE_ID_LABEL, TASK_ID_LABEL, engine_event};
 use super::facts::{EngineFacts, ExtraFacts, ManagedPlugin, engine_facts};
 use super::image::pull_reference;
 use super::pull::{PullRequest, escaped};
-use super::response::{container_facts, engine_error, engine_network, plain_container};
+use super::response::{container_facts, engine_error, engine_network, standalone_container};
 use super::{
-    ContainerFacts, Engine, EngineError, EngineNetwork, EngineVolume, LogBytes, PlainContainer,
-    legacy_plugins, raw, unsupported,
+    ContainerFacts, Engine, EngineError, EngineNetwork, EngineVolume, LogBytes,
+    StandaloneContainer, legacy_plugins, raw, unsupported,
 };
 use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
 
@@ -212,10 +212,10 @@ impl Engine for DockerEngine {
         Ok(containers.into_iter().filter_map(task).collect())
     }
 
-    async fn plain_containers(
+    async fn standalone_containers(
         &self,
         networks: &[String],
-    ) -> Result<Vec<PlainContainer>, EngineError> {
+    ) -> Result<Vec<StandaloneContainer>, EngineError> {
         if networks.is_empty() {
             return Ok(Vec::new());
         }
@@ -223,7 +223,7 @@ impl Engine for DockerEngine {
         let options = ListContainersOptionsBuilder::new().all(true).filters(&filters).build();
         let call = |docker: Docker| async move { docker.list_containers(Some(options)).await };
         let containers = self.call(READ_DEADLINE, call).await?;
-        Ok(containers.into_iter().filter_map(plain_container).collect())
+        Ok(containers.into_iter().filter_map(standalone_container).collect())
     }
 
     async fn is_network_mode(&self, network: &str) -> Result<bool, EngineError> {

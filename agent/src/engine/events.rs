@@ -15,8 +15,8 @@ pub const NODE_ID_LABEL: &str = "com.docker.swarm.node.id";
 pub enum EngineEvent {
     /// Change of a task's container.
     Task(TaskId),
-    /// Change of a plain container, or of its networks.
-    Plain,
+    /// Change of a standalone container, or of its networks.
+    Standalone,
     /// A named volume was created, removed, or unmounted with new files.
     Volume,
 }
@@ -25,7 +25,7 @@ pub enum EngineEvent {
 pub fn engine_event(message: &EventMessage) -> Option<EngineEvent> {
     let action = message.action.as_deref()?;
     if message.typ == Some(EventMessageTypeEnum::NETWORK) {
-        return matches!(action, "connect" | "disconnect").then_some(EngineEvent::Plain);
+        return matches!(action, "connect" | "disconnect").then_some(EngineEvent::Standalone);
     }
     if message.typ == Some(EventMessageTypeEnum::VOLUME) {
         let is_named = !is_anonymous(message.actor.as_ref()?.id.as_deref()?);
@@ -37,7 +37,7 @@ pub fn engine_event(message: &EventMessage) -> Option<EngineEvent> {
         || action.starts_with("health_status");
     let attributes = message.actor.as_ref()?.attributes.as_ref().filter(|_| concerns)?;
     let task_id = attributes.get(TASK_ID_LABEL);
-    Some(task_id.map_or(EngineEvent::Plain, |id| EngineEvent::Task(TaskId::from_text(id))))
+    Some(task_id.map_or(EngineEvent::Standalone, |id| EngineEvent::Task(TaskId::from_text(id))))
 }
 
 #[cfg(test)]
@@ -64,10 +64,10 @@ mod tests {
             );
         }
         assert_eq!(engine_event(&message("exec_start: sh", TASK_ID_LABEL)), None);
-        assert_eq!(engine_event(&message("die", "other")), Some(EngineEvent::Plain));
+        assert_eq!(engine_event(&message("die", "other")), Some(EngineEvent::Standalone));
         let mut left = message("disconnect", "container");
         assert_eq!(engine_event(&left), None);
         left.typ = Some(EventMessageTypeEnum::NETWORK);
-        assert_eq!(engine_event(&left), Some(EngineEvent::Plain));
+        assert_eq!(engine_event(&left), Some(EngineEvent::Standalone));
     }
 }

@@ -18,7 +18,7 @@ use super::container::{ContainerRequest, EndpointRequest};
 use super::events::{EngineEvent, NODE_ID_LABEL, TASK_ID_LABEL};
 use super::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineFacts, EngineNetwork, EngineVolume,
-    Health, LogBytes, PlainContainer,
+    Health, LogBytes, StandaloneContainer,
 };
 use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
 
@@ -37,11 +37,11 @@ struct FakeContainer {
 #[derive(Default)]
 struct FakeState {
     containers: BTreeMap<String, FakeContainer>,
-    /// Plain containers by id.
-    plain: BTreeMap<String, PlainContainer>,
+    /// Standalone containers by id.
+    standalone: BTreeMap<String, StandaloneContainer>,
     /// Files of the host that containers mount.
     mounted: BTreeSet<PathBuf>,
-    /// Barrier that the next list of plain containers meets twice: once complete, and before
+    /// Barrier that the next list of standalone containers meets twice: once complete, and before
     /// returning.
     slow_list: Option<Arc<Barrier>>,
     networks: BTreeMap<String, EngineNetwork>,
@@ -204,11 +204,11 @@ impl FakeEngine {
         self.state().containers.insert(id.to_owned(), container);
     }
 
-    pub(crate) fn put_plain(&self, container: PlainContainer) {
-        self.state().plain.insert(container.id.clone(), container);
+    pub(crate) fn put_standalone(&self, container: StandaloneContainer) {
+        self.state().standalone.insert(container.id.clone(), container);
     }
 
-    /// Delays the next list of plain containers, so that the list is outdated on arrival.
+    /// Delays the next list of standalone containers, so that the list is outdated on arrival.
     pub(crate) fn slow_list(&self) -> Arc<Barrier> {
         Arc::clone(self.state().slow_list.insert(Arc::new(Barrier::new(2))))
     }
@@ -313,12 +313,13 @@ impl Engine for FakeEngine {
         Ok(own.map(|(id, container)| (id.clone(), container.task.clone())).collect())
     }
 
-    async fn plain_containers(
+    async fn standalone_containers(
         &self,
         networks: &[String],
-    ) -> Result<Vec<PlainContainer>, EngineError> {
-        let on = |c: &&PlainContainer| c.endpoints.iter().any(|(name, _)| networks.contains(name));
-        let found = self.read()?.plain.values().filter(on).cloned().collect();
+    ) -> Result<Vec<StandaloneContainer>, EngineError> {
+        let on =
+            |c: &&StandaloneContainer| c.endpoints.iter().any(|(name, _)| networks.contains(name));
+        let found = self.read()?.standalone.values().filter(on).cloned().collect();
         let slow = self.state().slow_list.take();
         if let Some(barrier) = slow {
             barrier.wait().await;
@@ -424,7 +425,7 @@ impl Engine for FakeEngine {
     async fn disconnect(&self, network: &str, id: &str) -> Result<(), EngineError> {
         self.write(format!("disconnect {id} {network}"), |state| {
             let name = network.strip_prefix("id-").unwrap_or(network);
-            if let Some(container) = state.plain.get_mut(id) {
+            if let Some(container) = state.standalone.get_mut(id) {
                 container.endpoints.retain(|(other, _)| other != name);
             }
             Ok(())
@@ -522,10 +523,10 @@ impl Engine for FakeEngine {
         self.write(format!("remove network {id}"), |state| {
             let running = |name: &String| {
                 let mut all = state.containers.values();
-                let mut plain = state.plain.values().filter(|c| c.running);
+                let mut standalone = state.standalone.values().filter(|c| c.running);
                 all.any(|c| {
                     matches!(c.state, ContainerState::Running { .. }) && c.networks.contains(name)
-                }) || plain.any(|c| c.endpoints.iter().any(|(other, _)| other == name))
+                }) || standalone.any(|c| c.endpoints.iter().any(|(other, _)| other == name))
             };
             if state.networks.iter().any(|(name, network)| network.id == id && running(name)) {
                 return Err(EngineError::Refused { message: "has active endpoints".to_owned() });

@@ -110,7 +110,7 @@ pub struct EngineVolume {
 
 /// Container that belongs to no task, with its networks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlainContainer {
+pub struct StandaloneContainer {
     pub id: String,
     pub name: String,
     /// Also true for a container that is about to start.
@@ -136,11 +136,11 @@ pub trait Engine: Send + Sync + 'static {
     async fn task_containers(&self, node: &NodeId)
     -> Result<BTreeMap<String, TaskId>, EngineError>;
 
-    /// Returns the plain containers on any of these networks, including stopped containers.
-    async fn plain_containers(
+    /// Returns the standalone containers on any of these networks, including stopped containers.
+    async fn standalone_containers(
         &self,
         networks: &[String],
-    ) -> Result<Vec<PlainContainer>, EngineError>;
+    ) -> Result<Vec<StandaloneContainer>, EngineError>;
 
     /// True if a container, also a stopped one, has this network as its `NetworkMode`.
     async fn is_network_mode(&self, network: &str) -> Result<bool, EngineError>;
@@ -224,7 +224,7 @@ pub trait Engine: Send + Sync + 'static {
 /// # Errors
 /// Errors of the engine; a later call finds the remaining network by its label.
 pub async fn take_down(engine: &dyn Engine, network: &EngineNetwork) -> Result<(), EngineError> {
-    for container in engine.plain_containers(std::slice::from_ref(&network.name)).await? {
+    for container in engine.standalone_containers(std::slice::from_ref(&network.name)).await? {
         engine.disconnect(&network.id, &container.id).await?;
     }
     engine.remove_network(&network.id).await

@@ -35,5 +35,5 @@ pub use events::EngineEvent;
 pub use facts::EngineFacts;
 pub use interface::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineNetwork, EngineVolume, Health,
-    LogBytes, PlainContainer, take_down,
+    LogBytes, StandaloneContainer, take_down,
 };

@@ -9,7 +9,9 @@ use bollard::models::{
 use swarmnet_model::TaskId;
 
 use super::events::TASK_ID_LABEL;
-use super::{ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, PlainContainer};
+use super::{
+    ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, StandaloneContainer,
+};
 use crate::wiring::NETWORK_LABEL;
 
 /// Converts an HTTP status with a message to an error.
@@ -80,7 +82,7 @@ fn health(state: &EngineState) -> Health {
 }
 
 /// Converts an entry of the container list; `None` for the container of a task that does not run.
-pub(super) fn plain_container(summary: ContainerSummary) -> Option<PlainContainer> {
+pub(super) fn standalone_container(summary: ContainerSummary) -> Option<StandaloneContainer> {
     // The user may connect a running task to further networks. The addresses of an ended task are free.
     let runs = matches!(summary.state, Some(SummaryState::RUNNING | SummaryState::PAUSED));
     if !runs && summary.labels.is_some_and(|labels| labels.contains_key(TASK_ID_LABEL)) {
@@ -96,7 +98,7 @@ pub(super) fn plain_container(summary: ContainerSummary) -> Option<PlainContaine
     endpoints.sort();
     let name = summary.names.into_iter().flatten().find_map(|name| own_name(&name));
     let over = matches!(summary.state, Some(SummaryState::EXITED | SummaryState::DEAD));
-    Some(PlainContainer {
+    Some(StandaloneContainer {
         id: summary.id?,
         name: name.unwrap_or_default(),
         running: !over,

@@ -28,23 +28,24 @@ pub enum Wake {
     All,
 }
 
-/// Follows the engine until cancelled. `facts` is `None` while the engine does not answer; `plain`
-/// counts events of plain containers.
+/// Follows the engine until cancelled. `facts` is `None` while the engine does not answer; `standalone`
+/// counts events of standalone containers.
 pub async fn follow(
     engine: Arc<dyn Engine>,
     facts: watch::Sender<Option<EngineFacts>>,
     wakes: mpsc::Sender<Wake>,
-    plain: watch::Sender<u64>,
+    standalone: watch::Sender<u64>,
     stop: CancellationToken,
     seed: u64,
 ) {
     let mut backoff = Backoff::new(AWAY_WAITS.0, AWAY_WAITS.1, seed);
     let follow = async {
         loop {
-            let error = match listen(engine.as_ref(), &facts, &wakes, &plain, &mut backoff).await {
-                Ok(()) => EngineError::Away { reason: "its event stream ended".to_owned() },
-                Err(error) => error,
-            };
+            let error =
+                match listen(engine.as_ref(), &facts, &wakes, &standalone, &mut backoff).await {
+                    Ok(()) => EngineError::Away { reason: "its event stream ended".to_owned() },
+                    Err(error) => error,
+                };
             if facts.send_replace(None).is_some() {
                 warn!(%error, "the Docker Engine is away");
             }
@@ -63,7 +64,7 @@ async fn listen(
     engine: &dyn Engine,
     facts: &watch::Sender<Option<EngineFacts>>,
     wakes: &mpsc::Sender<Wake>,
-    plain: &watch::Sender<u64>,
+    standalone: &watch::Sender<u64>,
     backoff: &mut Backoff,
 ) -> Result<(), EngineError> {
     let mut events = engine.events().await?;
@@ -73,8 +74,8 @@ async fn listen(
         let wake = tokio::select! {
             event = events.next() => match event {
                 Some(EngineEvent::Task(task_id)) => Wake::Task(task_id),
-                Some(EngineEvent::Plain) => {
-                    plain.send_modify(|count| *count += 1);
+                Some(EngineEvent::Standalone) => {
+                    standalone.send_modify(|count| *count += 1);
                     continue;
                 }
                 Some(EngineEvent::Volume) => {
@@ -96,7 +97,7 @@ async fn listen(
                 if !std::mem::take(&mut first) {
                     continue;
                 }
-                plain.send_modify(|count| *count += 1);
+                standalone.send_modify(|count| *count += 1);
                 Wake::All
             }
         };

@@ -25,7 +25,7 @@ const MODE: u32 = 0o644;
 pub enum FileKind {
     /// `/etc/resolv.conf` of tasks, by task id.
     ResolvOfTasks,
-    /// `/etc/resolv.conf` of plain containers on attachable networks, by attachment id.
+    /// `/etc/resolv.conf` of standalone containers on attachable networks, by attachment id.
     ResolvOfContainers,
     /// `/etc/hosts` of tasks, by task id.
     HostsOfTasks,

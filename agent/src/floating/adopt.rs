@@ -4,10 +4,10 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
-use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, PortKey, SlotRange, Visitor};
+use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, Ipv6Client, PortKey, SlotRange};
 use swarmnet_ebpf::conntrack::{is_open, now_s, pair_of};
 use swarmnet_ebpf::map::{
-    Backends, Ct, CtNew, FloatingFlows, LocalAddrs, MapError, Maps, Peers, Ports, Svc, Visitors,
+    Backends, Ct, CtNew, FloatingFlows, Ipv6Clients, LocalAddrs, MapError, Maps, Peers, Ports, Svc,
 };
 
 use super::channel::Sender;
@@ -56,7 +56,10 @@ pub(super) fn write_flows(
         }
         if let IpAddr::V6(address) = address {
             flow.flags |= abi::CT_SAME_HOP;
-            maps.set::<Visitors>(&key, &Visitor { src: route.client6, dst: Be128::new(address) })?;
+            maps.set::<Ipv6Clients>(
+                &key,
+                &Ipv6Client { src: route.client6, dst: Be128::new(address) },
+            )?;
         }
         maps.set::<Ct>(&key, &flow)?;
         // If this map is full, the copier reads all flows.

@@ -9,9 +9,9 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use swarmnet_ebpf::abi::{Be32, Be128, CT_TO_HOST, CT_TO_TASK, CtKey, NODE_ENCRYPTED, PROBE_FLOWS};
-use swarmnet_ebpf::alias::is_visitor_alias;
+use swarmnet_ebpf::alias::is_client6_alias;
 use swarmnet_ebpf::conntrack::{is_open, now_s};
-use swarmnet_ebpf::map::{Ct, FloatingFlows, MapError, Maps, Peers, Visitors};
+use swarmnet_ebpf::map::{Ct, FloatingFlows, Ipv6Clients, MapError, Maps, Peers};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -139,8 +139,8 @@ fn routes(
         else {
             return Ok((ends, Route::default()));
         };
-        let client6 = match is_visitor_alias(key.src.addr()) {
-            true => maps.get::<Visitors>(&key)?.unwrap_or_default().src,
+        let client6 = match is_client6_alias(key.src.addr()) {
+            true => maps.get::<Ipv6Clients>(&key)?.unwrap_or_default().src,
             false => Be128::default(),
         };
         // The task's node finds its substitute for a client again by the client's own address and port.

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::dns::host_name_servers;
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Query for the name servers of the root zone: any name server replies, if only with a refusal.
 const QUESTION: [u8; 17] = [0x53, 0x4e, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 1];
 
@@ -22,7 +22,7 @@ pub(super) async fn silent() -> Vec<IpAddr> {
 }
 
 async fn answers(server: IpAddr) -> bool {
-    matches!(timeout(PATIENCE, ask(server)).await, Ok(Ok(())))
+    matches!(timeout(TIMEOUT, ask(server)).await, Ok(Ok(())))
 }
 
 async fn ask(server: IpAddr) -> io::Result<()> {

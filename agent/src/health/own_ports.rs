@@ -12,7 +12,7 @@ use tokio::time::timeout;
 /// Most ports that a check asks.
 const PORTS_MAX: usize = 16;
 /// Longest wait for an answer, in which the SYN is sent three times.
-const PATIENCE: Duration = Duration::from_millis(3500);
+const TIMEOUT: Duration = Duration::from_millis(3500);
 
 /// Returns the TCP ports that the host does not reach, each with the reason. A refusal is an answer.
 pub(super) async fn unreachable(ports: &[u16]) -> Vec<(u16, String)> {
@@ -31,5 +31,5 @@ async fn connect(port: u16) -> io::Result<()> {
     let socket = TcpSocket::new_v4()?;
     SockRef::from(&socket).set_tcp_quickack(false)?;
     SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
-    timeout(PATIENCE, socket.connect((Ipv4Addr::LOCALHOST, port).into())).await?.map(drop)
+    timeout(TIMEOUT, socket.connect((Ipv4Addr::LOCALHOST, port).into())).await?.map(drop)
 }

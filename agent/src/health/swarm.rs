@@ -16,7 +16,7 @@ use super::{Checkup, full_disk};
 use crate::managers::{Client, KnownManagers};
 
 /// Longest wait for the leader, which asks all nodes and may be busy with another test.
-const PATIENCE: Duration = Duration::from_secs(18);
+const TIMEOUT: Duration = Duration::from_secs(18);
 const CONNECT: Duration = Duration::from_secs(1);
 
 /// Asks the leader. Without a leader, returns this node's findings; `problem` is the reason for the
@@ -29,7 +29,7 @@ pub(crate) async fn health(
     let ask = |mut client: Client| async move {
         client.health(v1::HealthRequest {}).await.map(Response::into_inner)
     };
-    match managers.ask(PATIENCE, ask).await {
+    match managers.ask(TIMEOUT, ask).await {
         Ok(answer) => {
             if let Ok(health) = document::decode("health", &answer.health) {
                 return health;

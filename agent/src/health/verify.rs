@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::diagnostics::health::Difference;
+use swarmnet_model::diagnostics::health::{Difference, Sources};
 use swarmnet_model::view::tasks;
 use swarmnet_model::{ItemKey, NodeView, TaskId, TaskState};
 use tokio::time::sleep;
@@ -29,14 +29,14 @@ impl Checkup {
         let mut found = Vec::new();
         if let Some(problem) = self.problem.borrow().as_ref() {
             let what = format!("this node works by what it was told before: {problem}");
-            found.push(Difference::new("managers and server", what));
+            found.push(Difference::new(Sources::ManagersAndNode, what));
         }
         let state = self.wiring.look().await;
         let kernel = state.differences.into_iter();
-        found.extend(kernel.map(|what| Difference::new("server and kernel", what)));
+        found.extend(kernel.map(|what| Difference::new(Sources::NodeAndKernel, what)));
         match self.engine.task_containers(&received.node_id).await {
             Ok(containers) => found.extend(compare(&received.view, &self.reporter, &containers)),
-            Err(error) => found.push(Difference::new("server and containers", chain(&error))),
+            Err(error) => found.push(Difference::new(Sources::NodeAndContainers, chain(&error))),
         }
         found
     }
@@ -59,7 +59,7 @@ fn compare(
     let strange =
         containers.iter().filter(|(_, task)| !view.contains_key(&ItemKey::Task((*task).clone())));
     let left = strange.map(|(id, task)| format!("container {id:.12} is left of task {task}"));
-    missing.chain(left).map(|what| Difference::new("server and containers", what)).collect()
+    missing.chain(left).map(|what| Difference::new(Sources::NodeAndContainers, what)).collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
-//! IPv6 routes of gateway devices: in a task for its visitors, on the host for the way out of tasks.
+//! IPv6 routes of gateway devices: in a task for its clients, on the host for the way out of tasks.
 //!
-//! Visitors must not change how the programs of a task behave. So the visitors' destination is a local route, and no
+//! Clients must not change how the programs of a task behave. So the clients' destination is a local route, and no
 //! address that programs could list or announce. Only replies find a route out, by rules; a program
 //! that calls an IPv6 address is still refused at once. UDP needs a real address, because the kernel
 //! chooses the source of each reply.
@@ -28,12 +28,12 @@ const RULE_FIRST: u32 = 1;
 const RULE_LAST: u32 = 32_767;
 
 impl Netlink {
-    /// Lets the namespace receive visitors at the address `own` of a device, and answer by TCP and from `udp_ports`.
+    /// Lets the namespace receive clients at the address `own` of a device, and answer by TCP and from `udp_ports`.
     /// Idempotent.
     ///
     /// # Errors
     /// The kernel refused, for example because it has no routing rules for IPv6.
-    pub async fn route_visitors(
+    pub async fn route_clients6(
         &self,
         ifindex: u32,
         own: Ipv6Addr,

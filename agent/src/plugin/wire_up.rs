@@ -35,7 +35,7 @@ use crate::wiring::task_networks::{
 const GATEWAY_PREFIX: u8 = 32;
 
 /// Longest wait of a new endpoint for the view, within the time of a call.
-const VIEW_PATIENCE: Duration = Duration::from_secs(5);
+const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Plugin driver of the running daemon.
 #[derive(Debug)]
@@ -80,12 +80,12 @@ impl Driver for Plugin {
 }
 
 impl Plugin {
-    /// Waits for the view: after a boot the engine starts plain containers at once, and the stored
+    /// Waits for the view: after a boot the engine starts standalone containers at once, and the stored
     /// view is read soon after.
     async fn wait_for_view(&self) {
         let mut views = self.views.clone();
         // Without a view, the call itself returns the error.
-        let _view = timeout(VIEW_PATIENCE, views.wait_for(Option::is_some)).await;
+        let _view = timeout(VIEW_TIMEOUT, views.wait_for(Option::is_some)).await;
     }
 
     fn create_network(&self, call: &CreateNetwork) -> Result<Value, PluginError> {
@@ -184,7 +184,7 @@ impl Plugin {
         let view = &views.as_ref().ok_or(PluginError::NoSwarm)?.view;
         let network = network(view, id)
             .ok_or_else(|| PluginError::UnknownNetwork { network: id.to_string() })?;
-        // Only an attachment of a plain container can end while the engine still has the container.
+        // Only an attachment of a standalone container can end while the engine still has the container.
         let known = [ItemKey::Task(task.clone()), ItemKey::Backend(task.clone())];
         if !known.iter().any(|key| view.contains_key(key)) {
             return Err(PluginError::Ended { network: network.name.clone() });

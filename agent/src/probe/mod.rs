@@ -145,15 +145,15 @@ async fn test(settings: Arc<path::TestSettings>, peer: Peer) -> PathFound {
     };
     // WireGuard fails in both directions at once.
     let is_unclear = found.answered == 0 && !settings.encrypted;
-    let patience = if is_unclear { LATE_PEER } else { Duration::ZERO };
-    found.heard = hears(&settings.maps, node, settings.test, patience).await;
+    let time_limit = if is_unclear { LATE_PEER } else { Duration::ZERO };
+    found.heard = hears(&settings.maps, node, settings.test, time_limit).await;
     found
 }
 
 /// Returns whether a frame of this test has arrived from a peer. If answers are missing, this tells
 /// which direction fails.
-async fn hears(maps: &Maps, node: u32, test: u64, patience: Duration) -> bool {
-    let deadline = Instant::now() + patience;
+async fn hears(maps: &Maps, node: u32, test: u64, time_limit: Duration) -> bool {
+    let deadline = Instant::now() + time_limit;
     loop {
         let last = maps.get::<Heard>(&node).ok().flatten().unwrap_or_default();
         if last == test || Instant::now() >= deadline {

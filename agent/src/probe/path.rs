@@ -25,9 +25,9 @@ const SMALL: u32 = 10;
 /// not look like a small MTU.
 const COPIES: u32 = 5;
 /// Time after which an answer counts as lost.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Same limit during the size search, when the round trip time is known.
-const SEARCH_PATIENCE: Duration = Duration::from_millis(250);
+const SEARCH_TIMEOUT: Duration = Duration::from_millis(250);
 /// Frames of a bulk transfer, and those that are under way at a time.
 const BULK: u32 = 512;
 const BULK_WINDOW: u32 = 32;
@@ -68,7 +68,7 @@ struct FrameBurst {
     copies: u32,
     /// Number of answers after which to stop waiting.
     enough: u32,
-    patience: Duration,
+    time_limit: Duration,
 }
 
 #[derive(Default)]
@@ -106,7 +106,7 @@ pub(super) async fn test(
         size: SIZE_MIN,
         copies: SMALL,
         enough: SMALL,
-        patience: PATIENCE,
+        time_limit: TIMEOUT,
     };
     let mut answers = way.burst(small).await?;
     if answers.count == 0 {
@@ -120,7 +120,7 @@ pub(super) async fn test(
     if answers.count > 0 {
         found.largest = way.largest(settings.mtu).await?;
         allow_fragments(way.socket.as_fd(), way.socket.local_addr()?.is_ipv6(), true)?;
-        found.whole = way.passes(PROBE_WHOLE, settings.mtu, PATIENCE).await?;
+        found.whole = way.passes(PROBE_WHOLE, settings.mtu, TIMEOUT).await?;
     }
     if found.whole && found.answered == SMALL && settings.bulk_peers.contains(&peer.node_id) {
         found.bulk_loss_percent = Some(way.bulk_loss_percent(settings.mtu).await?);
@@ -174,13 +174,13 @@ impl<'a> PathProber<'a> {
 
     /// Returns the size of the largest packet, up to `mtu`, that arrives without fragmentation.
     async fn largest(&self, mtu: u32) -> Result<u32, PathError> {
-        if self.passes(PROBE_REQUEST, mtu, PATIENCE).await? {
+        if self.passes(PROBE_REQUEST, mtu, TIMEOUT).await? {
             return Ok(mtu);
         }
         let (mut good, mut bad) = (SIZE_MIN, mtu);
         while bad > good + 1 {
             let size = good.midpoint(bad);
-            match self.passes(PROBE_REQUEST, size, SEARCH_PATIENCE).await? {
+            match self.passes(PROBE_REQUEST, size, SEARCH_TIMEOUT).await? {
                 true => good = size,
                 false => bad = size,
             }
@@ -196,9 +196,9 @@ impl<'a> PathProber<'a> {
             size,
             copies: BULK_WINDOW,
             enough: BULK_WINDOW,
-            patience: PATIENCE,
+            time_limit: TIMEOUT,
         };
-        let (end, mut first_loss) = (Instant::now() + 2 * PATIENCE, None);
+        let (end, mut first_loss) = (Instant::now() + 2 * TIMEOUT, None);
         for _ in (0..BULK / BULK_WINDOW).take_while(|_| Instant::now() < end) {
             let lost = BULK_WINDOW - self.burst(window).await?.count;
             if lost > 0
@@ -210,8 +210,8 @@ impl<'a> PathProber<'a> {
         Ok(0)
     }
 
-    async fn passes(&self, kind: u8, size: u32, patience: Duration) -> Result<bool, PathError> {
-        let burst = FrameBurst { kind, size, copies: COPIES, enough: 1, patience };
+    async fn passes(&self, kind: u8, size: u32, time_limit: Duration) -> Result<bool, PathError> {
+        let burst = FrameBurst { kind, size, copies: COPIES, enough: 1, time_limit };
         Ok(self.burst(burst).await?.count > 0)
     }
 
@@ -239,7 +239,7 @@ impl<'a> PathProber<'a> {
         sent: &[(u64, u64)],
         burst: FrameBurst,
     ) -> Result<BurstAnswers, PathError> {
-        let deadline = Instant::now() + burst.patience;
+        let deadline = Instant::now() + burst.time_limit;
         loop {
             let late = Instant::now() >= deadline;
             let answers = self.answers(sent)?;

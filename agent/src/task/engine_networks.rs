@@ -115,7 +115,7 @@ impl EngineNetworks {
             return Ok(false);
         }
         let names = std::slice::from_ref(&network.name);
-        Ok(!self.engine.plain_containers(names).await?.is_empty())
+        Ok(!self.engine.standalone_containers(names).await?.is_empty())
     }
 
     /// True if a network of the task was missing in the latest list.
@@ -179,7 +179,7 @@ mod tests {
     use swarmnet_model::{NetworkId, NodeNetworkSpec};
 
     use super::*;
-    use crate::engine::PlainContainer;
+    use crate::engine::StandaloneContainer;
     use crate::engine::fake::FakeEngine;
 
     fn lan(name: &str) -> TaskNetworks {
@@ -221,18 +221,18 @@ mod tests {
         let engine = Arc::new(FakeEngine::new());
         let networks = networks(&engine);
         networks.ensure(&lan("lan")).await.unwrap();
-        let mut container = PlainContainer {
+        let mut container = StandaloneContainer {
             id: "c1".to_owned(),
             name: "c1".to_owned(),
             running: true,
             endpoints: vec![("lan".to_owned(), [192, 0, 2, 9].into())],
         };
-        engine.put_plain(container.clone());
+        engine.put_standalone(container.clone());
         let needed = NeededNetworks { gateway: true, ..NeededNetworks::default() };
         networks.remove_unused(&needed).await.unwrap();
         assert!(!networks.is_empty());
         container.endpoints.clear();
-        engine.put_plain(container);
+        engine.put_standalone(container);
         networks.remove_unused(&needed).await.unwrap();
         assert!(networks.is_empty());
     }

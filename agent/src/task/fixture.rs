@@ -16,10 +16,10 @@ use swarmnet_model::{
 };
 use tokio::sync::watch;
 
-use crate::figures::Figures;
 use crate::files::{FileSource, FilesError};
 use crate::floating::FloatingAddresses;
 use crate::managers::received_view::ReceivedView;
+use crate::metrics::AgentMetrics;
 use crate::wiring::plane_state::PlaneState;
 use crate::wiring::{EngineNetworkSpec, PrepareError, TaskNetwork, TaskNetworks, Wiring};
 
@@ -140,7 +140,7 @@ impl Wiring for FakeWiring {
         Ok(wired)
     }
 
-    async fn admit_visitors(&self, _task: &Task) {}
+    async fn admit_clients6(&self, _task: &Task) {}
 
     async fn forget(&self, _task: &TaskId) {}
 
@@ -154,8 +154,8 @@ impl Wiring for FakeWiring {
         Findings { test, ..Findings::default() }
     }
 
-    fn figures(&self) -> Figures {
-        Figures::default()
+    fn metrics(&self) -> AgentMetrics {
+        AgentMetrics::default()
     }
 
     async fn look(&self) -> PlaneState {

@@ -14,12 +14,12 @@ use crate::host_ports::socket_programs::ports_beside;
 use crate::netlink::sock_diag::SockDiag;
 
 /// Longest wait for an open port: the program may never open the port, or start slowly.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// First and longest pause between two checks.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Waits until a container's program listens on a published port, has ended, or `PATIENCE` is over.
+/// Waits until a container's program listens on a published port, has ended, or `TIMEOUT` is over.
 ///
 /// A single port is enough: many images are published with ports that their configuration does not
 /// use.
@@ -32,7 +32,7 @@ pub(super) async fn wait(pid: i64, ports: &[PublishedPort]) {
         }
     };
     // After the time limit the task counts as serving: readiness is then the program's own matter.
-    let _late = timeout_at(Instant::now() + PATIENCE, looks).await;
+    let _late = timeout_at(Instant::now() + TIMEOUT, looks).await;
 }
 
 fn is_awaited(pid: i64, ports: &[PublishedPort]) -> bool {

@@ -14,10 +14,10 @@ use crate::wiring::PrepareError;
 /// Afterwards the task is rejected, and its replacement may run elsewhere. The scheduler avoids a
 /// node after five failures in five minutes, so five such waits must fit into that time, with the
 /// restart delay of 5 s.
-pub(super) const PATIENCE: Duration = Duration::from_secs(40);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(40);
 /// Longest time that a task waits for a container or volume that the engine is still creating:
 /// copying the files of a large image to a slow disk.
-pub(super) const MAKING_PATIENCE: Duration = Duration::from_secs(3600);
+pub(super) const MAKING_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Reason why a task is not ready.
 #[derive(Debug, thiserror::Error)]
@@ -50,15 +50,15 @@ impl Obstacle {
     }
 
     /// Returns how long to retry before the task is rejected; zero if retrying is useless.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn time_limit(&self) -> Duration {
         let is_temporary = match self {
-            Self::Unfinished | Self::VolumeNotFilled => return MAKING_PATIENCE,
+            Self::Unfinished | Self::VolumeNotFilled => return MAKING_TIMEOUT,
             Self::Wiring(error) => error.is_temporary(),
             Self::Files(error) => error.is_temporary(),
             Self::Engine(error) | Self::Image(error) => error.is_temporary(),
             // Rejected at once: the name may be free on another node.
             Self::Container(_) | Self::ForeignNetwork { .. } => false,
         };
-        if is_temporary { PATIENCE } else { Duration::ZERO }
+        if is_temporary { TIMEOUT } else { Duration::ZERO }
     }
 }

@@ -7,7 +7,7 @@ use crate::engine::facts::EngineFacts;
 /// Returns the built-in network for a task's container; `None` if the container uses swarm
 /// networks.
 ///
-/// A task without networks and ports is on the engine's bridge, like a plain container: on any
+/// A task without networks and ports is on the engine's bridge, like a standalone container: on any
 /// other network the engine sets up a resolver in the container, which takes longer than the rest
 /// of the start. Published ports and overlays need the gateway network, which also leads to the
 /// outside.

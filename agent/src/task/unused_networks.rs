@@ -8,7 +8,7 @@ use crate::wiring::GATEWAY_LABEL_VALUE;
 /// Engine networks to keep.
 #[derive(Debug, Default)]
 pub(super) struct NeededNetworks {
-    /// Names of the networks of this node's tasks and plain containers.
+    /// Names of the networks of this node's tasks and standalone containers.
     pub(super) by_tasks: BTreeSet<String>,
     /// True if the gateway network stays without a task: the next task needs the network again, and
     /// creating it costs the engine several runs of iptables.

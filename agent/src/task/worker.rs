@@ -18,7 +18,7 @@ use super::turns::CallLimit;
 use crate::engine::{ContainerFacts, ContainerState, Engine, EngineError, Health};
 use crate::error::chain;
 use crate::managers::task_reports::Reporter;
-use crate::task::obstacle::PATIENCE;
+use crate::task::obstacle::TIMEOUT;
 use crate::task::step_input::{Action, Goal, PreparedTask, StepInput, is_running};
 use crate::wiring::Wiring;
 
@@ -45,7 +45,7 @@ pub(super) struct TaskMemory {
     /// Start of the current series of temporary errors; `None` after a success.
     hindered_since: Option<Instant>,
     listens: bool,
-    admits_visitors: bool,
+    admits_clients6: bool,
     unhealthy: bool,
     released: bool,
 }
@@ -124,8 +124,8 @@ impl Worker {
                 // An error does not fail a task that may run: a running container can outlive its
                 // engine.
                 let may_run = job.memory.has_run || self.status(&job).state >= TaskState::Running;
-                let patience = if may_run { Duration::MAX } else { PATIENCE };
-                self.obstructed(&mut job, &error, None, patience);
+                let time_limit = if may_run { Duration::MAX } else { TIMEOUT };
+                self.obstructed(&mut job, &error, None, time_limit);
                 NextJob::Retry
             }
         };
@@ -138,7 +138,7 @@ impl Worker {
     async fn steps(&self, job: &mut Job) -> Result<NextJob, EngineError> {
         loop {
             let container = self.look(job).await?;
-            self.admit_visitors(job, container.as_ref()).await;
+            self.admit_clients6(job, container.as_ref()).await;
             let action = self.settle(job, container.as_ref());
             match self.act(job, action, container.as_ref()).await? {
                 ActionResult::Look => {}
@@ -166,18 +166,18 @@ impl Worker {
         Ok(None)
     }
 
-    /// Prepares a serving container for IPv6 visitors, before the task is reported as running.
-    async fn admit_visitors(&self, job: &mut Job, container: Option<&ContainerFacts>) {
+    /// Prepares a serving container for IPv6 clients, before the task is reported as running.
+    async fn admit_clients6(&self, job: &mut Job, container: Option<&ContainerFacts>) {
         let Some(ContainerState::Running { health, .. }) = container.map(|it| &it.state) else {
             return;
         };
         let serves = job.memory.listens
             || *health == Health::Healthy
             || self.status(job).state == TaskState::Running;
-        let is_due = serves && !job.memory.admits_visitors && !job.goal.is_end();
+        let is_due = serves && !job.memory.admits_clients6 && !job.goal.is_end();
         if let Some(task) = job.task.as_ref().filter(|_| is_due) {
-            self.wiring.admit_visitors(task).await;
-            job.memory.admits_visitors = true;
+            self.wiring.admit_clients6(task).await;
+            job.memory.admits_clients6 = true;
         }
     }
 
@@ -287,21 +287,21 @@ impl Worker {
                 ActionResult::Look
             }
             Err(obstacle) => {
-                self.obstructed(job, &obstacle, obstacle.reason(), obstacle.patience())
+                self.obstructed(job, &obstacle, obstacle.reason(), obstacle.time_limit())
             }
         }
     }
 
-    /// Retries later, or rejects the task once the errors have lasted for longer than `patience`.
+    /// Retries later, or rejects the task once the errors have lasted for longer than `time_limit`.
     fn obstructed(
         &self,
         job: &mut Job,
         obstacle: &dyn std::error::Error,
         reason: Option<TaskReason>,
-        patience: Duration,
+        time_limit: Duration,
     ) -> ActionResult {
         let since = *job.memory.hindered_since.get_or_insert_with(Instant::now);
-        if job.goal.is_end() || since.elapsed() < patience {
+        if job.goal.is_end() || since.elapsed() < time_limit {
             self.hinder(job, obstacle);
             return ActionResult::End(NextJob::Retry);
         }
@@ -313,8 +313,8 @@ impl Worker {
         match self.starts.run(self.engine.start_container(container)).await {
             Ok(()) => ActionResult::Look,
             Err(error) => {
-                let patience = if error.is_temporary() { PATIENCE } else { Duration::ZERO };
-                self.obstructed(job, &error, None, patience)
+                let time_limit = if error.is_temporary() { TIMEOUT } else { Duration::ZERO };
+                self.obstructed(job, &error, None, time_limit)
             }
         }
     }

@@ -27,9 +27,9 @@ use swarmnet_model::{
 };
 use tokio::sync::watch;
 
-use crate::figures::Figures;
 use crate::floating::FloatingAddresses;
 use crate::managers::received_view::ReceivedView;
+use crate::metrics::AgentMetrics;
 use crate::wiring::plane_state::PlaneState;
 
 /// Engine networks of a task, in the order in which the container is connected.
@@ -93,7 +93,7 @@ pub const NETWORK_LABEL: &str = "swarmnet.network";
 /// Value of [`NETWORK_LABEL`] on the node's gateway network.
 pub const GATEWAY_LABEL_VALUE: &str = "gateway";
 /// Value of [`NETWORK_LABEL`] on a network that only has a name. After a move from Docker Swarm, the
-/// `NetworkMode` of a plain container names a network that is gone. The mode cannot be changed, and
+/// `NetworkMode` of a standalone container names a network that is gone. The mode cannot be changed, and
 /// engines since 24 start or connect a container only while a network of this name exists.
 pub const PLACEHOLDER_LABEL_VALUE: &str = "placeholder";
 
@@ -157,7 +157,7 @@ pub trait Wiring: Send + Sync + 'static {
     /// `PrepareError`; `is_temporary` tells whether to try again.
     async fn prepare(&self, task: &Task, view: &NodeView) -> Result<TaskNetworks, PrepareError>;
 
-    /// Returns the engine networks of a plain container, as [`Self::prepare`] does for a task: the
+    /// Returns the engine networks of a standalone container, as [`Self::prepare`] does for a task: the
     /// container's attachments, then the gateway network if `gateway` is true and an attachment is
     /// not internal.
     ///
@@ -171,9 +171,9 @@ pub trait Wiring: Send + Sync + 'static {
         gateway: bool,
     ) -> Result<TaskNetworks, PrepareError>;
 
-    /// Lets a running task see the real addresses of IPv6 visitors, if it publishes ports. Idempotent.
+    /// Lets a running task see the real addresses of IPv6 clients, if it publishes ports. Idempotent.
     /// After a failure the task sees aliases.
-    async fn admit_visitors(&self, task: &Task);
+    async fn admit_clients6(&self, task: &Task);
 
     /// Releases the reservations of a task whose container is stopped or removed.
     async fn release(&self, task: &TaskId);
@@ -189,7 +189,7 @@ pub trait Wiring: Send + Sync + 'static {
     async fn probe(&self, test: u64) -> Findings;
 
     /// Returns the data plane's counters.
-    fn figures(&self) -> Figures;
+    fn metrics(&self) -> AgentMetrics;
 
     /// Returns the state of the data plane for health checks.
     async fn look(&self) -> PlaneState;

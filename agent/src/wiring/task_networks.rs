@@ -1,4 +1,4 @@
-//! Pure: finds the engine networks that tasks and plain containers need.
+//! Pure: finds the engine networks that tasks and standalone containers need.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -18,7 +18,7 @@ pub const GATEWAY_NETWORK: &str = "swarmnet_gateway";
 pub const NETWORK_OPTION: &str = "swarmnet.network";
 /// Endpoint option that names the task.
 pub const TASK_OPTION: &str = "swarmnet.task";
-/// Endpoint option with the name servers that a plain container's user has set, separated by
+/// Endpoint option with the name servers that a standalone container's user has set, separated by
 /// commas.
 pub const UPSTREAMS_OPTION: &str = "swarmnet.upstreams";
 /// Endpoint option of a standalone container with NET_ADMIN.
@@ -61,7 +61,7 @@ pub fn all_internal(attachments: &[Attachment], view: &NodeView) -> bool {
     !attachments.is_empty() && attachments.iter().all(internal)
 }
 
-/// Returns the overlay attachments of a task or plain container, in their order.
+/// Returns the overlay attachments of a task or standalone container, in their order.
 ///
 /// # Errors
 /// `UnknownNetwork` until the view contains all networks of the attachments.
@@ -99,17 +99,17 @@ pub(crate) fn engine_name(network: &NetworkItem) -> String {
     format!("{}.{}", network.name, id.get(..SHORT_ID).unwrap_or(id))
 }
 
-/// Returns the plain containers of a node: backends without a service.
-pub(crate) fn plain_containers<'a>(
+/// Returns the standalone containers of a node: backends without a service.
+pub(crate) fn standalone_containers<'a>(
     view: &'a NodeView,
     node: &'a NodeId,
 ) -> impl Iterator<Item = &'a Backend> {
     backends(view).filter(move |b| b.service_id.is_none() && b.node_id == *node)
 }
 
-/// Returns the engine networks that this node's plain containers need.
+/// Returns the engine networks that this node's standalone containers need.
 pub(crate) fn networks_of_plain_containers(view: &NodeView, node: &NodeId) -> BTreeSet<String> {
-    let attachments = plain_containers(view, node).flat_map(|backend| &backend.attachments);
+    let attachments = standalone_containers(view, node).flat_map(|backend| &backend.attachments);
     attachments.filter_map(|a| network(view, &a.network_id)).map(engine_name).collect()
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use swarmnet_agent::dns::{Resolver, Settings, Sockets, Table, UpstreamFiles};
 use swarmnet_agent::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 use swarmnet_agent::netlink::netns;
-use swarmnet_ebpf::abi::{ASKERS, RESOLVER};
+use swarmnet_ebpf::abi::{DNS_CLIENTS, RESOLVER};
 use swarmnet_model::{NodeId, Task, TaskId, TaskSpec, TaskState, TaskStatus, Timestamp, testing};
 
 use crate::test_host::{on_a_new_host, run};
@@ -57,7 +57,7 @@ fn serve(socket: UdpSocket, addr: Ipv4Addr) {
 
 /// Asks by the attachment of this index; returns the code and the last four bytes, the address.
 fn ask(lidx: u32, label: &str) -> (u8, [u8; 4]) {
-    let source = Ipv4Addr::from(u32::from(ASKERS) + lidx);
+    let source = Ipv4Addr::from(u32::from(DNS_CLIENTS) + lidx);
     let socket = UdpSocket::bind((source, 0)).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
     let mut query = b"\x12\x34\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00".to_vec();

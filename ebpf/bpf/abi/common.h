@@ -19,7 +19,7 @@
 #define SWN_MAX_DROPS 64
 #define SWN_CLAIM_TRIES 32
 #define SWN_MAX_FLOODED 256 /* attachments of one network on this node that get a broadcast */
-#define SWN_MAX_ASKERS 8192 /* addresses in SWN_ASKERS: one per lidx */
+#define SWN_MAX_DNS_CLIENTS 8192 /* addresses in SWN_ASKERS: one per lidx */
 
 #define SWN_RECENT_DATAGRAMS 4096
 #define SWN_DNS_PORT 53
@@ -30,8 +30,8 @@
 #define SWN_DOCKERS 0x7f00000bu     /* 127.0.0.11, Docker's resolver in each container */
 #define SWN_MESH_SELF 0xa9fe5701u   /* 169.254.87.1, the mesh for processes of the host */
 #define SWN_STAND_IN 0xa9fe5702u    /* 169.254.87.2, for clients that a task could not answer */
-#define SWN_ASKERS 0xa9fec000u      /* 169.254.192.0/19, + lidx: tasks as seen by the resolver */
-#define SWN_ASKERS_MASK 0xffffe000u
+#define SWN_DNS_CLIENTS 0xa9fec000u      /* 169.254.192.0/19, + lidx: tasks as seen by the resolver */
+#define SWN_DNS_CLIENTS_MASK 0xffffe000u
 
 /* 172.31.240.0: destination of clients in the forward hook. Rules for Docker expect a private address. */
 #define SWN_DNAT_ADDR 0xac1ff000u

@@ -5,13 +5,13 @@
 
 #include "abi/common.h"
 
-struct asker { /* attachment, for answers of the resolver */
+struct dns_client { /* attachment, for answers of the resolver */
 	__u32 ifindex;
 	__be32 addr;
 	__u8 mac[6];
 	__u16 pad;
 };
-SWN_SIZE(asker, 16);
+SWN_SIZE(dns_client, 16);
 
 struct asked { /* per attachment, reset each second */
 	__u32 second;

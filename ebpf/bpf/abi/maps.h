@@ -67,14 +67,14 @@ PINNED_MAP(backends, HASH, 262144, LAZY, __u32, struct be);
 PINNED_MAP(ports, HASH, 32768, 0, struct port_key, struct port);
 PINNED_MAP(local_addrs, HASH, 1024, 0, __be32, __u32);
 PINNED_MAP(mesh_local, HASH, 65536, 0, struct mesh_key, struct mesh_target);
-PINNED_MAP(askers, HASH, SWN_MAX_ASKERS, LAZY, __u32, struct asker);
+PINNED_MAP(askers, HASH, SWN_MAX_DNS_CLIENTS, LAZY, __u32, struct dns_client);
 PINNED_MAP(netns, HASH, 16384, 0, __u64, struct netns);
 PINNED_MAP(allow_src, LPM, 131072, LAZY, struct allow_key, __u32);
 PINNED_MAP(local_addrs6, HASH, 1024, LAZY, __be32, struct addr6); /* by alias */
 PINNED_MAP(allow_src6, LPM, 131072, LAZY, struct prefix6_key, __u32);
 PINNED_MAP(routes6, LPM, 16384, LAZY, struct prefix6_key, __u32); /* -> length of the prefix */
 PINNED_MAP(listeners6, HASH, 16384, LAZY, __be32, struct listener);
-PINNED_MAP(ep_policies, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct ep_policy);
+PINNED_MAP(ep_policies, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct ep_policy);
 PINNED_MAP(policy_rules, HASH, 131072, LAZY, struct rule_key, __u32);
 PINNED_MAP(egress_rules, LPM, 131072, LAZY, struct egress_key, __u32);
 PINNED_MAP(flow_names, LRU, 8192, 0, __u64, struct flow_name); /* only for `swarmnet flows` */
@@ -85,8 +85,8 @@ PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 PINNED_MAP(ct, LRU, 131072, 0, struct ct_key, struct ct_val); /* established */
 PINNED_MAP(ct_new, LRU, 131072, 0, struct ct_key, struct ct_val); /* not established yet, or ended */
 PINNED_MAP(ct_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
-PINNED_MAP(visitors, HASH, 131072, LAZY, struct ct_key, struct visitor); /* of established flows */
-PINNED_MAP(visitors_new, LRU, 16384, 0, struct ct_key, struct visitor);
+PINNED_MAP(visitors, HASH, 131072, LAZY, struct ct_key, struct client6); /* of established flows */
+PINNED_MAP(visitors_new, LRU, 16384, 0, struct ct_key, struct client6);
 PINNED_MAP(aliases, LRU, 16384, 0, __be32, struct aliased); /* only for `swarmnet debug client` */
 PINNED_MAP(frags, LRU, 8192, 0, struct frag_key, struct frag_val);
 PINNED_MAP(sock_rev, LRU, 131072, 0, struct sock_key, struct sock_val);
@@ -106,7 +106,7 @@ PINNED_MAP(unanswered, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node_probes);
 PINNED_MAP(floating_seen, HASH, 256, LAZY, __be32, __u64); /* floating address -> MAC that has answered for it */
 PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connections that the agent has yet to copy */
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
-PINNED_MAP(asked, ARRAY, SWN_MAX_ASKERS, 0, __u32, struct asked);
+PINNED_MAP(asked, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct asked);
 
 /*
  * later fragments that wait for the first one; not pinned, because they are useless after a second

@@ -62,7 +62,7 @@ struct conf {
 	__u32 wx_if;       /* VXLAN device of the encrypted tunnel; 0: none */
 	__u16 has_floating; /* 1 if the swarm has a floating address */
 	__u16 netfilter;    /* enum netfilter_family: new clients of published ports pass the firewall */
-	__u64 alias_key[2]; /* for the aliases of IPv6 visitors; the same on all nodes */
+	__u64 alias_key[2]; /* for the aliases of IPv6 clients; the same on all nodes */
 };
 SWN_SIZE(conf, 64);
 

@@ -45,18 +45,18 @@ static __noinline int load_arp(struct __sk_buff *skb, const struct iface *ifc, s
 /* Turns the request into the reply "the target has `mac`", and sends it back. */
 static __noinline int answer_arp(struct __sk_buff *skb, struct arp *a, const __u8 *mac)
 {
-	__u8 asker[6], asker_addr[4];
+	__u8 dns_client[6], dns_client_addr[4];
 
-	__builtin_memcpy(asker, a->sha, 6);
-	__builtin_memcpy(asker_addr, a->spa, 4);
+	__builtin_memcpy(dns_client, a->sha, 6);
+	__builtin_memcpy(dns_client_addr, a->spa, 4);
 	a->op = bpf_htons(2);
 	__builtin_memcpy(a->sha, mac, 6);
 	__builtin_memcpy(a->spa, a->tpa, 4);
-	__builtin_memcpy(a->tha, asker, 6);
-	__builtin_memcpy(a->tpa, asker_addr, 4);
+	__builtin_memcpy(a->tha, dns_client, 6);
+	__builtin_memcpy(a->tpa, dns_client_addr, 4);
 	if (bpf_skb_store_bytes(skb, L3, a, sizeof(*a), BPF_F_RECOMPUTE_CSUM))
 		DROP(DROP_HELPER_FAILED);
-	return send_back(skb, asker, mac);
+	return send_back(skb, dns_client, mac);
 }
 
 /*

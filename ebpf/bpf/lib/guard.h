@@ -156,9 +156,9 @@ static __always_inline int in_gw_pool(const struct conf *c, __be32 addr)
 }
 
 /* True for the address of a task as the resolver sees it. */
-static __always_inline int is_asker(__be32 addr)
+static __always_inline int is_dns_client(__be32 addr)
 {
-	return in_net(addr, bpf_htonl(SWN_ASKERS), bpf_htonl(SWN_ASKERS_MASK));
+	return in_net(addr, bpf_htonl(SWN_DNS_CLIENTS), bpf_htonl(SWN_DNS_CLIENTS_MASK));
 }
 
 /*
@@ -169,7 +169,7 @@ static __always_inline int is_ours(__be32 addr)
 {
 	return in_net(addr, bpf_htonl(SWN_MESH_SELF & 0xffffff00), bpf_htonl(0xffffff00)) ||
 	       addr == bpf_htonl(SWN_RESOLVER) || addr == bpf_htonl(SWN_NEXT_HOP) ||
-	       is_asker(addr);
+	       is_dns_client(addr);
 }
 
 /* True for client addresses that another node may send to this one. */

@@ -356,7 +356,7 @@ static __noinline int mesh_reply(struct __sk_buff *skb, struct pkt *p, const str
 	flags = v->flags;
 	client.ifindex = v->ifindex;
 	__builtin_memcpy(client.mac, v->mac, 6);
-	growth = flags & CT_SAME_HOP && is_for_visitor(&x.saddr) ? ipv6_growth(p->proto) : 0;
+	growth = flags & CT_SAME_HOP && is_for_client6(&x.saddr) ? ipv6_growth(p->proto) : 0;
 	if (p->len + growth > ANY_DEVICE && !(flags & (CT_TO_TASK | CT_TO_HOST | CT_NETFILTER))) {
 		/* A whole datagram needs no fragment header, but the limit leaves room for one. */
 		spare = growth && !p->frag ? growth - IPV6_GROWTH : 0;

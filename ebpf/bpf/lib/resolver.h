@@ -58,21 +58,21 @@ static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *if
 
 	if (!is_dns(p, p->dport))
 		DROP(DROP_RESOLVER_ONLY);
-	if (!c || !c->resolver_if || !ifc->lidx || ifc->lidx >= SWN_MAX_ASKERS)
+	if (!c || !c->resolver_if || !ifc->lidx || ifc->lidx >= SWN_MAX_DNS_CLIENTS)
 		DROP(DROP_NO_IFACE);
 	if (p->proto == IPPROTO_UDP && !may_ask(ifc->lidx))
 		DROP(DROP_ASKER_FLOOD);
-	rc = set_flow_addr(skb, p, IP_SADDR, bpf_htonl(SWN_ASKERS + ifc->lidx));
+	rc = set_flow_addr(skb, p, IP_SADDR, bpf_htonl(SWN_DNS_CLIENTS + ifc->lidx));
 	if (rc)
 		DROP(rc);
 	return to_peer(skb, c->resolver_if, resolver_mac);
 }
 
 /* Sends an answer of the resolver to the task with this stand-in address. */
-static __noinline int answer_asker(struct __sk_buff *skb, struct pkt *p)
+static __noinline int answer_dns_client(struct __sk_buff *skb, struct pkt *p)
 {
-	__u32 lidx = bpf_ntohl(p->odst) - SWN_ASKERS;
-	struct asker *a;
+	__u32 lidx = bpf_ntohl(p->odst) - SWN_DNS_CLIENTS;
+	struct dns_client *a;
 	struct hop h = {};
 	int rc;
 

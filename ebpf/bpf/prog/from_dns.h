@@ -20,7 +20,7 @@ int sn_from_dns(struct __sk_buff *skb)
 	rc = parse(skb, &p);
 	if (rc)
 		DROP(rc);
-	return answer_asker(skb, &p);
+	return answer_dns_client(skb, &p);
 }
 
 #endif /* SWN_FROM_DNS_H */

@@ -93,7 +93,7 @@ CHECKED_ONCE int forget_if_ended(const struct pkt *p)
 		return 0;
 	ct_key_of(&k, p, VNI_HOST, 0, CT_BACK_REV);
 	v = ct_find(&k);
-	return v && !p->err && ct_dead(v) && !is_visitor_alias(p->dst) ? ct_forget(&k, v) : 0;
+	return v && !p->err && ct_dead(v) && !is_client6_alias(p->dst) ? ct_forget(&k, v) : 0;
 }
 
 /*
@@ -173,7 +173,7 @@ int sn_from_gw(struct __sk_buff *skb)
 	}
 	if (rc)
 		DROP(rc);
-	return finish(skb, finish_for_visitor(skb, gw_ip(skb, ifc)));
+	return finish(skb, finish_for_client6(skb, gw_ip(skb, ifc)));
 }
 
 #endif /* SWN_FROM_GW_H */

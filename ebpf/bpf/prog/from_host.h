@@ -20,7 +20,7 @@ static __noinline int fragment_to_node(struct __sk_buff *skb, const struct conf 
 {
 	struct peer *peer = bpf_map_lookup_elem(&peers, &p->odst);
 	struct node *n = peer && peer->ipv6 ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
-	struct visitor ends;
+	struct client6 ends;
 	struct iphdr ip;
 	__u32 uplink;
 	int rc;
@@ -74,7 +74,7 @@ static __always_inline int host_ip(struct __sk_buff *skb, const struct conf *c, 
 
 	if (rc)
 		DROP(rc);
-	if (is_for_visitor(&p.odst) && !has_mark(skb, MARK_FROM_CLIENT6))
+	if (is_for_client6(&p.odst) && !has_mark(skb, MARK_FROM_CLIENT6))
 		return fragment_to_node(skb, c, &p);
 	rc = host_frag_ports(skb, &p);
 	if (rc)
@@ -106,7 +106,7 @@ static __always_inline int host_ip6(struct __sk_buff *skb)
 	if (verdict != PASS_ON)
 		return verdict;
 	add_mark(skb, MARK_NETFILTER);
-	verdict = admit_visitor(skb, L3);
+	verdict = admit_client6(skb, L3);
 	if (verdict == PASS_ON)
 		DROP(DROP_IPV6_OFF);
 	return verdict;
@@ -135,7 +135,7 @@ int sn_from_host(struct __sk_buff *skb)
 	} else if (eth.proto != bpf_htons(ETH_P_IP)) {
 		DROP(DROP_ETHERTYPE);
 	}
-	return finish(skb, finish_for_visitor(skb, host_ip(skb, c, &eth)));
+	return finish(skb, finish_for_client6(skb, host_ip(skb, c, &eth)));
 }
 
 #endif /* SWN_FROM_HOST_H */

@@ -128,7 +128,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 		rc = apply(skb, p, &x);
 	if (rc)
 		DROP(rc);
-	if (is_visitor_alias(x.saddr))
+	if (is_client6_alias(x.saddr))
 		mark_for_ipv6(skb, MARK_TO_LISTENER, x.sport, x.dport);
 	return to_hop(skb, &h, VNI_HOST);
 }
@@ -247,7 +247,7 @@ int sn_from_net(struct __sk_buff *skb)
 
 	start(skb);
 	verdict = admit_from_device(skb, &a);
-	return verdict == DELIVER ? finish_for_visitor(skb, net_ip(skb, a.vni, a.from, a.v6)) : verdict;
+	return verdict == DELIVER ? finish_for_client6(skb, net_ip(skb, a.vni, a.from, a.v6)) : verdict;
 }
 
 #endif /* SWN_FROM_TUNNEL_H */

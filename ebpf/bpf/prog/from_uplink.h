@@ -95,7 +95,7 @@ static __always_inline int find_served_port(struct __sk_buff *skb, const struct 
 static __always_inline int is_forged(const struct conf *c, const struct pkt *p, const struct entry *e)
 {
 	return !is_client(c, p->osrc) || !is_client(c, p->src) ||
-	       (p->ihl == INTRODUCTION_IHL && !(e->flags & ENTRY_IPV6) && is_visitor_alias(p->src));
+	       (p->ihl == INTRODUCTION_IHL && !(e->flags & ENTRY_IPV6) && is_client6_alias(p->src));
 }
 
 static __always_inline int uplink_ip(struct __sk_buff *skb, const struct ether *eth)
@@ -130,7 +130,7 @@ static __always_inline int uplink_ip(struct __sk_buff *skb, const struct ether *
 }
 
 /* Drops a translated packet that the mesh has not taken: the host's stack knows no aliases. */
-static __always_inline int finish_from_visitor(struct __sk_buff *skb, int verdict)
+static __always_inline int finish_from_client6(struct __sk_buff *skb, int verdict)
 {
 	if (verdict == PASS_ON && has_mark(skb, MARK_FROM_CLIENT6))
 		DROP(DROP_CT_INVALID);
@@ -153,7 +153,7 @@ int sn_from_uplink(struct __sk_buff *skb)
 	if (load_ether(skb, &eth) || is_vlan(skb, &eth))
 		return PASS_ON;
 	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
-		verdict = admit_visitor(skb, L3);
+		verdict = admit_client6(skb, L3);
 		if (verdict != TRANSLATED)
 			return verdict;
 	} else if (eth.proto != bpf_htons(ETH_P_IP)) {
@@ -164,9 +164,9 @@ int sn_from_uplink(struct __sk_buff *skb)
 		end_silence(from);
 		verdict = net_ip(skb, vni, from, skb->protocol == bpf_htons(ETH_P_IPV6));
 	} else {
-		verdict = finish(skb, finish_from_visitor(skb, uplink_ip(skb, &eth)));
+		verdict = finish(skb, finish_from_client6(skb, uplink_ip(skb, &eth)));
 	}
-	return finish_for_visitor(skb, verdict);
+	return finish_for_client6(skb, verdict);
 }
 
 /*
@@ -201,7 +201,7 @@ int sn_from_l3(struct __sk_buff *skb)
 	if (skb->pkt_type != PKT_HOST)
 		return PASS_ON;
 	if (skb->protocol == bpf_htons(ETH_P_IPV6)) {
-		verdict = admit_visitor(skb, 0);
+		verdict = admit_client6(skb, 0);
 		if (verdict != TRANSLATED)
 			return verdict;
 	} else if (skb->protocol != bpf_htons(ETH_P_IP) || !may_be_published(skb) || is_from_ipsec(skb)) {
@@ -211,8 +211,8 @@ int sn_from_l3(struct __sk_buff *skb)
 	}
 	if (bpf_skb_store_bytes(skb, 0, &eth, sizeof(eth), 0))
 		DROP(DROP_HELPER_FAILED);
-	verdict = finish_from_visitor(skb, uplink_ip(skb, &eth));
-	return finish_for_visitor(skb, finish_by_vxlan(skb, verdict));
+	verdict = finish_from_client6(skb, uplink_ip(skb, &eth));
+	return finish_for_client6(skb, finish_by_vxlan(skb, verdict));
 }
 
 #endif /* SWN_FROM_UPLINK_H */

@@ -83,7 +83,7 @@ static __noinline int outgoing6(struct __sk_buff *skb)
 	own = own_alias(&p.ip.src) ?: floating_alias(&p.ip.src);
 	if (!own || !published_port(own, head.sport, p.proto))
 		return PASS_ON;
-	return from_published_port(skb, own, visitor_alias(&p.ip.dst), p.proto, &head);
+	return from_published_port(skb, own, client6_alias(&p.ip.dst), p.proto, &head);
 }
 
 SEC("classifier")

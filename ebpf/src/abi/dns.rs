@@ -4,7 +4,7 @@ use crate::plain::{Be32, Layout, abi_structs};
 
 abi_structs! {
     /// Value of map `askers`; the key is an lidx.
-    Asker = "asker" {
+    DnsClient = "dns_client" {
         /// Host side of the overlay attachment.
         ifindex: u32,
         /// Address of the task on this attachment.

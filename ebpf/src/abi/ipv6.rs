@@ -14,7 +14,7 @@ abi_structs! {
     }
     /// Value of map `visitors`: the real addresses in the key of a flow entry. The entry is
     /// `CT_ENTRY_FWD`, or `CT_BACK_REV` of a task that gets the flow as IPv6.
-    Visitor = "visitor" {
+    Ipv6Client = "client6" {
         /// Source.
         src: Be128,
         /// Destination.
@@ -27,9 +27,9 @@ abi_structs! {
         /// 1 if the task can answer by UDP, too.
         udp: u32,
     }
-    /// Value of map `aliases`: the last visitor with an alias.
+    /// Value of map `aliases`: the last client with an alias.
     Aliased = "aliased" {
-        /// Address of the visitor.
+        /// Address of the client.
         addr: Be128,
         /// Start of the last connection, in seconds of `CLOCK_MONOTONIC_COARSE`.
         time: u32,

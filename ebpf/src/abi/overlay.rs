@@ -43,7 +43,7 @@ abi_structs! {
         has_floating: u16,
         /// `NETFILTER_IPV4`, `NETFILTER_IPV6`: new clients of published ports pass the firewall.
         netfilter: u16,
-        /// Key for the aliases of IPv6 visitors; the same on all nodes.
+        /// Key for the aliases of IPv6 clients; the same on all nodes.
         alias_key: [u64; 2],
     }
     /// Value of map `ifaces`: one of our devices or an uplink; the key is the interface index.

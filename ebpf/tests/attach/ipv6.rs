@@ -1,10 +1,10 @@
-//! IPv6 visitors of published ports, on real stacks. The hosts do not forward IPv6.
+//! IPv6 clients of published ports, on real stacks. The hosts do not forward IPv6.
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::alias::{host_alias, is_visitor_alias};
+use swarmnet_ebpf::alias::{host_alias, is_client6_alias};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
 
@@ -20,7 +20,7 @@ pub(crate) fn add_address(lab: &Lab, name: &str, device: &str, addr: &str) {
     must(&format!("ip -n {} addr add {addr}/64 dev {device} nodad", lab.ns(name)));
 }
 
-/// Gives a host an address, and serves visitors there as the agent does.
+/// Gives a host an address, and serves clients there as the agent does.
 fn serve_at(lab: &Lab, host: usize, device: &str, addr: &str) {
     add_address(lab, ["h1", "h2"][host], device, addr);
     let addr: Ipv6Addr = addr.parse().unwrap();
@@ -74,7 +74,7 @@ fn client_seen(lab: &Lab, from: &str, to: &str, backends: [u32; 2]) -> String {
 /// Returns the alias that the tasks which listen on IPv4 see.
 fn alias_seen(lab: &Lab, from: &str, to: &str) -> Ipv4Addr {
     let alias = client_seen(lab, from, to, [1, 3]).parse().unwrap();
-    assert!(is_visitor_alias(alias), "{alias}");
+    assert!(is_client6_alias(alias), "{alias}");
     alias
 }
 
@@ -113,13 +113,13 @@ fn visitors_come_by_devices_without_ethernet_headers() {
     assert_eq!(address_seen(&lab, "c", "[fd08::1]:30000"), "fd08::2");
 }
 
-/// Puts the visitor `t5` behind the router `c`, on a link with the smallest MTU of IPv6.
+/// Puts the client `t5` behind the router `c`, on a link with the smallest MTU of IPv6.
 fn behind_a_narrow_link(lab: &Lab) {
     let (router, visitor) = (lab.ns("c"), lab.ns("t5"));
     must(&format!("ip netns add {visitor}"));
     must(&format!("ip -n {router} link add far type veth peer name eth0 netns {visitor}"));
     must(&format!("ip -n {router} link set far mtu 1280 up"));
-    // The visitor announces long segments, but sends short ones.
+    // The client announces long segments, but sends short ones.
     must(&format!("ip -n {visitor} link set eth0 up"));
     add_address(lab, "c", "far", "fd30::1");
     add_address(lab, "t5", "eth0", "fd30::5");
@@ -193,7 +193,8 @@ fn a_flood_of_new_addresses_takes_nothing_from_an_idle_visitor() {
     let mut visitor = inside(&lab.ns("c"), || TcpStream::connect(PORT).unwrap());
     let mut server = listener.accept().unwrap().0;
     let maps = lab.hosts[0].maps();
-    let key = *maps.entries::<Visitors>().unwrap().keys().next().expect("an established visitor");
+    let key =
+        *maps.entries::<Ipv6Clients>().unwrap().keys().next().expect("an established visitor");
     must(&format!("ip netns exec {} sysctl -qw net.ipv6.ip_nonlocal_bind=1", lab.ns("c")));
     inside(&lab.ns("c"), || {
         for n in 0..50_000 {
@@ -201,10 +202,13 @@ fn a_flood_of_new_addresses_takes_nothing_from_an_idle_visitor() {
             forged.unwrap().send_to(b"flood", PORT).unwrap();
         }
     });
-    assert!(maps.entries::<VisitorsNew>().unwrap().len() > 8_000, "the flood has filled its table");
+    assert!(
+        maps.entries::<Ipv6ClientsNew>().unwrap().len() > 8_000,
+        "the flood has filled its table"
+    );
     // The kernel evicts late what another CPU has written.
-    maps.delete::<VisitorsNew>(&key).unwrap();
-    assert_eq!(maps.entries::<Visitors>().unwrap().len(), 1);
+    maps.delete::<Ipv6ClientsNew>(&key).unwrap();
+    assert_eq!(maps.entries::<Ipv6Clients>().unwrap().len(), 1);
     server.write_all(b"news").unwrap();
     visitor.set_read_timeout(Some(DEADLINE)).unwrap();
     visitor.read_exact(&mut [0; 4]).unwrap();

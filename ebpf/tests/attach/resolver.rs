@@ -4,7 +4,7 @@ use std::path::Path;
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::{Askers, Conf, Netns};
+use swarmnet_ebpf::map::{Conf, DnsClients, Netns};
 use swarmnet_ebpf::netns;
 
 use crate::lab::{Lab, TASKS, attach, must};
@@ -38,8 +38,9 @@ pub(crate) fn prepare(lab: &Lab) {
             [("swo", task.overlay, task.lidx), ("swg", task.gateway, task.lidx + 1)]
         {
             let ifindex = lab.hosts[0].ifindex(&format!("{device}-{}", task.name));
-            let asker = Asker { ifindex, addr: Be32::new(addr), mac: task_mac(addr), pad: 0 };
-            maps.set::<Askers>(&lidx, &asker).unwrap();
+            let dns_client =
+                DnsClient { ifindex, addr: Be32::new(addr), mac: task_mac(addr), pad: 0 };
+            maps.set::<DnsClients>(&lidx, &dns_client).unwrap();
         }
     }
     lab.serve("dns", RESOLVER_ADDR);
@@ -61,7 +62,7 @@ pub(crate) fn works(lab: &Lab) {
 }
 
 fn asks(lab: &Lab, name: &str, lidx: u32) {
-    let known = asker(lidx).to_string();
+    let known = dns_client(lidx).to_string();
     // 1400 bytes fill the task's MTU
     for len in [1, 1400] {
         assert_eq!(lab.udp(name, RESOLVER_ADDR, len).unwrap().0, known);
@@ -75,7 +76,7 @@ pub(crate) fn has_dockers_address(lab: &Lab) {
     prepare(lab);
     let cookie = netns::cookie_of_path(&Path::new("/var/run/netns").join(lab.ns("t2"))).unwrap();
     lab.hosts[0].maps().set::<Netns>(&cookie, &NetnsValue::default()).unwrap();
-    let known = asker(TASKS[1].lidx).to_string();
+    let known = dns_client(TASKS[1].lidx).to_string();
     for to in [DOCKERS, "[::ffff:127.0.0.11]:53"] {
         assert_eq!(lab.tcp("t2", to, 10).unwrap(), (known.clone(), to.to_owned()));
     }

@@ -27,7 +27,7 @@ fn connect_from(port: u16, to: SocketAddrV4) -> std::io::Result<TcpStream> {
     Ok(own.into())
 }
 
-fn visitors_are_served(lab: &Lab) {
+fn clients6_are_served(lab: &Lab) {
     let called = lab.tcp("c", "10.20.20.100:30000", BULK).unwrap();
     assert_eq!(called.0, "10.20.20.50");
     assert_eq!(lab.udp("c", "10.20.20.100:30000", 1400).unwrap().0, "10.20.20.50");
@@ -52,7 +52,7 @@ fn the_host_itself_may_call_from_a_published_port() {
         socket.recv(&mut [0; 100])
     });
     answer.expect("an answer by UDP");
-    visitors_are_served(&lab);
+    clients6_are_served(&lab);
 }
 
 #[test]
@@ -86,5 +86,5 @@ fn open_connections_outlive_that_their_port_is_published() {
     }
     let called = lab.tcp("c", "10.20.20.100:31000", BULK).unwrap();
     assert_eq!(called.0, "10.20.20.50", "a new connection is the service's");
-    visitors_are_served(&lab);
+    clients6_are_served(&lab);
 }

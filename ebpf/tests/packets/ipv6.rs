@@ -1,4 +1,4 @@
-//! IPv6 of visitors and on overlays: translation, guards, and the tables of visitors.
+//! IPv6 of clients and on overlays: translation, guards, and the tables of clients.
 
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 
@@ -14,7 +14,7 @@ use crate::step::{has_checksum_complete, is_linux, reasons};
 use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
 const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
-/// SipHash-1-3 of the visitor with the key zero. Nodes of all versions must compute the same.
+/// SipHash-1-3 of the client with the key zero. Nodes of all versions must compute the same.
 const ALIAS: Ipv4Addr = Ipv4Addr::new(255, 234, 129, 225);
 const HOST: Ipv6Addr = Ipv6Addr::new(0xfd20, 0, 0, 0, 0, 0, 0, 0x100);
 const TASK6: Ipv6Addr = gateway6(Ipv4Addr::new(172, 31, 0, 4));
@@ -85,7 +85,7 @@ fn visit(world: &World, packet: &[u8]) -> String {
     run(world, "up", packet).map_or_else(|verdict| verdict, |frame| frame::text(&frame))
 }
 
-/// Sends a packet of the task, in which `ALIAS` is the visitor; returns the IPv6 packet that leaves.
+/// Sends a packet of the task, in which `ALIAS` is the client; returns the IPv6 packet that leaves.
 fn reply(world: &World, text: &str) -> Result<Vec<u8>, String> {
     let text = text.replace("ALIAS", &ALIAS.to_string());
     let frame = run(world, "bg", &frame::packet(&text))?;
@@ -103,9 +103,9 @@ fn establish(world: &World) {
     assert_arrives(world, &request("tcp 4000 > 30000 S"), "tcp ALIAS:4000 > 172.31.0.4:80 S");
     let answer = reply(world, "tcp 172.31.0.4:80 > ALIAS:4000 SA");
     assert_eq!(answer, Ok(between([HOST, VISITOR], 63, "tcp 30000 > 4000 SA")));
-    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 0, "the address may be forged");
+    assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 0, "the address may be forged");
     assert_arrives(world, &request("tcp 4000 > 30000 A"), "tcp ALIAS:4000 > 172.31.0.4:80 A");
-    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 1);
+    assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 1);
 }
 
 #[test]
@@ -116,15 +116,15 @@ fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
     reply(&world, "tcp 172.31.0.4:80 > ALIAS:4000 FA").unwrap();
     visit(&world, &request("tcp 4000 > 30000 FA"));
     reply(&world, "tcp 172.31.0.4:80 > ALIAS:4000 A").unwrap();
-    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 0);
+    assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 0);
     let remembered = world.maps.get::<Aliases>(&Be32::new(ALIAS)).unwrap();
     assert_eq!(remembered.unwrap().addr.addr(), VISITOR);
 
     establish(&world);
     conntrack::collect(&world.maps, conntrack::now_s()).unwrap();
-    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 1);
+    assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 1);
     conntrack::collect(&world.maps, conntrack::now_s() + 2 * CT_TCP_ESTABLISHED).unwrap();
-    assert_eq!(world.maps.entries::<Visitors>().unwrap().len(), 0);
+    assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 0);
 }
 
 #[test]
@@ -132,9 +132,9 @@ fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
 fn a_visitor_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
     let world = dual_stack();
     establish(&world);
-    let (key, own) = world.maps.entries::<Visitors>().unwrap().pop_first().unwrap();
-    let twin = Visitor { src: Be128::new(HOST), ..own };
-    world.maps.set::<Visitors>(&key, &twin).unwrap();
+    let (key, own) = world.maps.entries::<Ipv6Clients>().unwrap().pop_first().unwrap();
+    let twin = Ipv6Client { src: Be128::new(HOST), ..own };
+    world.maps.set::<Ipv6Clients>(&key, &twin).unwrap();
     assert_eq!(visit(&world, &request("tcp 4000 > 30000 R")), "drop CT_COLLISION");
     assert_arrives(&world, &request("tcp 4001 > 30000 S"), "tcp ALIAS:4001");
 }

@@ -80,7 +80,7 @@ pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
         (M::CtNew, flows),
         (M::Frags, 1024),
         (M::SockRev, 1024),
-        (M::Askers, 64),
+        (M::DnsClients, 64),
         (M::Lflags, 64),
         (M::SvcStats, 16),
     ]
@@ -147,9 +147,9 @@ impl World {
         self.iface(T, OVERLAY, "10.0.1.3", 1, 0);
         self.iface(B, OVERLAY, "10.0.1.4", 2, 0);
         self.iface(T2, OTHER, "10.0.1.3", 5, 0);
-        self.asker(1, T, "10.0.1.3");
-        self.asker(5, T2, "10.0.1.3");
-        self.asker(3, TG, "172.31.0.3");
+        self.dns_client(1, T, "10.0.1.3");
+        self.dns_client(5, T2, "10.0.1.3");
+        self.dns_client(3, TG, "172.31.0.3");
         let published = IFACE_GW | IFACE_PUBLISHES;
         self.iface(TG, 0, "172.31.0.3", 3, published);
         self.iface(BG, 0, "172.31.0.4", 4, published);
@@ -175,9 +175,9 @@ impl World {
         self.maps.set::<Ifaces>(&ifindex, &iface).unwrap();
     }
 
-    pub(crate) fn asker(&self, lidx: u32, ifindex: u32, addr: &str) {
+    pub(crate) fn dns_client(&self, lidx: u32, ifindex: u32, addr: &str) {
         let (addr, mac) = (ip(addr), task_mac(ip(addr).addr()));
-        self.maps.set::<Askers>(&lidx, &Asker { ifindex, addr, mac, pad: 0 }).unwrap();
+        self.maps.set::<DnsClients>(&lidx, &DnsClient { ifindex, addr, mac, pad: 0 }).unwrap();
     }
 
     fn fill_overlay(&self) {

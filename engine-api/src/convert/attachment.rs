@@ -1,4 +1,4 @@
-//! Pure: plain containers on swarm networks: the user's request → the engine's request.
+//! Pure: standalone containers on swarm networks: the user's request → the engine's request.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -9,7 +9,7 @@ use swarmnet_model::{
     AttachedContainer, Network, NodeNetwork, NodeNetworkSpec, Subnet, Tables, Timestamp, Vni,
 };
 
-use crate::convert::network_view::{add_plain, service_shown, task_shown};
+use crate::convert::network_view::{add_standalone, service_shown, task_shown};
 use crate::version::ApiVersion;
 
 /// Driver option that carries the VNI.
@@ -210,15 +210,19 @@ pub(crate) fn services(of: &Network, tables: &Tables) -> Value {
         all.insert(service.spec.name.clone(), shown);
     }
     let running = tables.attached.values().filter(|container| container.running);
-    add_plain(&mut all, running.filter_map(|plain| plain_on(of, plain, tables)).collect());
+    add_standalone(
+        &mut all,
+        running.filter_map(|standalone| standalone_on(of, standalone, tables)).collect(),
+    );
     Value::Object(all)
 }
 
-fn plain_on(of: &Network, plain: &AttachedContainer, tables: &Tables) -> Option<Value> {
-    let attachment = plain.attachments.iter().find(|attachment| attachment.network_id == of.id)?;
-    let node = tables.nodes.get(&plain.node_id)?;
+fn standalone_on(of: &Network, standalone: &AttachedContainer, tables: &Tables) -> Option<Value> {
+    let attachment =
+        standalone.attachments.iter().find(|attachment| attachment.network_id == of.id)?;
+    let node = tables.nodes.get(&standalone.node_id)?;
     let address = attachment.address.ip().to_string();
-    Some(task_shown(&plain.name, address, node.status.addr.to_string()))
+    Some(task_shown(&standalone.name, address, node.status.addr.to_string()))
 }
 
 fn task_on(of: &Network, task: &swarmnet_model::Task, tables: &Tables) -> Option<Value> {

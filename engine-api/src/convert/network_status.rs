@@ -29,8 +29,8 @@ fn in_use(of: &Network, tables: &Tables) -> BTreeSet<Ipv4Addr> {
     let vips = vips.flat_map(|endpoint| &endpoint.vips).filter(|vip| vip.network_id == of.id);
     let tasks = tables.tasks.values().filter(|task| !task.status.state.is_terminal());
     let tasks = tasks.flat_map(|task| task.attachments.iter().chain(&task.mesh));
-    let plain = tables.attached.values().flat_map(|container| &container.attachments);
-    let attached = tasks.chain(plain).filter(|attachment| attachment.network_id == of.id);
+    let standalone = tables.attached.values().flat_map(|container| &container.attachments);
+    let attached = tasks.chain(standalone).filter(|attachment| attachment.network_id == of.id);
     [whole.network(), whole.broadcast(), of.subnet.gateway]
         .into_iter()
         .chain(of.auxiliary().map(|(_, address)| *address))

@@ -17,7 +17,7 @@ pub(crate) fn ingress(view: &NodeView) -> Option<&NetworkItem> {
     }
 }
 
-/// Returns a network on which this node has a task or a plain container.
+/// Returns a network on which this node has a task or a standalone container.
 pub(crate) fn network<'a>(view: &'a NodeView, id: &NetworkId) -> Option<&'a NetworkItem> {
     match view.get(&ItemKey::Network(id.clone())) {
         Some(Item::Network(network)) => Some(network),
@@ -52,14 +52,14 @@ pub(crate) fn services(view: &NodeView, id: &NetworkId) -> Value {
             all.insert(service.name.clone(), service_shown(vip, tasks(view, service, id)));
         }
     }
-    let plain = backends(view).filter(|backend| backend.service_id.is_none());
-    let containers = plain.filter_map(|backend| shown(view, backend, &backend.task_name, id));
-    add_plain(&mut all, containers.collect());
+    let standalone = backends(view).filter(|backend| backend.service_id.is_none());
+    let containers = standalone.filter_map(|backend| shown(view, backend, &backend.task_name, id));
+    add_standalone(&mut all, containers.collect());
     Value::Object(all)
 }
 
-/// Adds the plain containers under an empty service name, as Docker does.
-pub(crate) fn add_plain(services: &mut Map<String, Value>, containers: Vec<Value>) {
+/// Adds the standalone containers under an empty service name, as Docker does.
+pub(crate) fn add_standalone(services: &mut Map<String, Value>, containers: Vec<Value>) {
     if !containers.is_empty() {
         services.insert(String::new(), service_shown(String::new(), containers));
     }
@@ -170,17 +170,20 @@ mod tests {
         );
         assert_eq!(services(&view(), &NetworkId::from_text("other")), json!({}));
         let mut view = view();
-        let plain = Backend {
+        let standalone = Backend {
             service_id: None,
             task_name: "cache".to_owned(),
             ..backend("t3", "node2bbbbbbbbbbbbb", 5, BackendState::Active)
         };
-        view.extend([testing::keyed(plain)]);
+        view.extend([testing::keyed(standalone)]);
         let all = services(&view, &net);
         assert_eq!(all["web"]["Tasks"].as_array().unwrap().len(), 1);
-        let plain = &all[""]["Tasks"][0];
-        assert_eq!((&plain["Name"], &plain["EndpointIP"]), (&json!("cache"), &json!("10.0.1.5")));
-        assert_eq!(plain["Info"]["Host IP"], "10.20.20.2");
+        let standalone = &all[""]["Tasks"][0];
+        assert_eq!(
+            (&standalone["Name"], &standalone["EndpointIP"]),
+            (&json!("cache"), &json!("10.0.1.5"))
+        );
+        assert_eq!(standalone["Info"]["Host IP"], "10.20.20.2");
         assert_eq!(network(&view, &net).map(|found| found.name.as_str()), Some("net"));
     }
 }

@@ -76,9 +76,9 @@ pub(crate) fn task(task: &Task, tables: &Tables) -> Value {
     value
 }
 
-/// Renders a plain container on swarm networks as a task; Docker has such a task for each network
+/// Renders a standalone container on swarm networks as a task; Docker has such a task for each network
 /// of the container.
-pub(crate) fn plain_container(container: &AttachedContainer, tables: &Tables) -> Value {
+pub(crate) fn standalone_container(container: &AttachedContainer, tables: &Tables) -> Value {
     let networks = container.attachments.iter().map(|of| {
         // Aliases with a colon are links.
         let aliases: Vec<_> = of.aliases.iter().filter(|alias| !alias.contains(':')).collect();

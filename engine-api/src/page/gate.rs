@@ -1,7 +1,7 @@
 //! Access to the status page for users without the API socket: with a password, and to the page
 //! only.
 //!
-//! Access to the API socket is root access to this server, so only `GET /ui/…` passes.
+//! Access to the API socket is root access to this node, so only `GET /ui/…` passes.
 
 use std::convert::Infallible;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Plain containers on swarm networks: the managers assign addresses, the engine creates the
+//! Standalone containers on swarm networks: the managers assign addresses, the engine creates the
 //! container.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Warning about servers that cannot take part in a new encrypted network.
+//! Warning about nodes that cannot take part in a new encrypted network.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -48,7 +48,7 @@ pub(super) async fn of_taken_ports(
     texts(answers.collect().await)
 }
 
-/// Returns warnings about ports of a plain container that services publish on every node.
+/// Returns warnings about ports of a standalone container that services publish on every node.
 pub(super) fn of_service_ports(app: &App, wanted: &BTreeSet<NodePort>) -> Vec<String> {
     if wanted.is_empty() {
         return Vec::new();

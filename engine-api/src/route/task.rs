@@ -25,7 +25,7 @@ pub(crate) async fn list(x: Exchange) -> Answer {
     let fitting = wanted.candidates(&tables).into_iter().filter(|task| wanted.fits(task, &tables));
     let tasks = fitting.map(|task| convert::task(task, &tables));
     let attached = tables.attached.values().filter(|container| wanted.fits_attached(container));
-    let attached = attached.map(|container| convert::plain_container(container, &tables));
+    let attached = attached.map(|container| convert::standalone_container(container, &tables));
     reply::ok(&tasks.chain(attached).collect::<Vec<_>>())
 }
 
@@ -35,7 +35,7 @@ pub(crate) async fn inspect(x: Exchange, id: &str) -> Answer {
         Ok(task) => reply::ok(&convert::task(task, &tables)),
         Err(error) => {
             let container = find_attached(&tables, id).ok_or(error)?;
-            reply::ok(&convert::plain_container(container, &tables))
+            reply::ok(&convert::standalone_container(container, &tables))
         }
     }
 }
@@ -51,7 +51,7 @@ pub(crate) fn find<'a>(tables: &'a Tables, reference: &str) -> Result<&'a Task, 
     resolve("task", reference, named, same_only)
 }
 
-/// Returns a plain container on swarm networks, which Docker's users see as a task.
+/// Returns a standalone container on swarm networks, which Docker's users see as a task.
 fn find_attached<'a>(tables: &'a Tables, reference: &str) -> Option<&'a AttachedContainer> {
     let all = tables.attached.values();
     let named = all.map(|of| Named { id: of.id.as_str(), name: "", object: &**of }).collect();
@@ -103,7 +103,7 @@ impl<'a> TaskFilter<'a> {
             && (!filters.has("_up-to-date") || is_up_to_date(task, tables))
     }
 
-    /// True if a plain container passes the filters; a list has plain containers only on request.
+    /// True if a standalone container passes the filters; a list has standalone containers only on request.
     fn fits_attached(&self, container: &AttachedContainer) -> bool {
         let filters = self.filters;
         let of_services = ["service", "label", "_up-to-date"];

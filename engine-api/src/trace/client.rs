@@ -1,28 +1,28 @@
-//! `swarmnet debug client`: asks the nodes about an IPv6 visitor, because only its entry nodes know it.
+//! `swarmnet debug client`: asks the nodes about an IPv6 client, because only its entry nodes know it.
 
 use std::net::IpAddr;
 
 use futures::StreamExt as _;
 use swarmnet_model::NodeState;
-use swarmnet_model::diagnostics::look::{ClientAnswer, Question, Visitor};
+use swarmnet_model::diagnostics::look::{ClientAnswer, Ipv6Client, Question};
 
 use super::ask::ask_each;
 use crate::app::App;
 use crate::error::ApiError;
 
-/// Returns the visitors with this alias or IPv6 address.
+/// Returns the clients with this alias or IPv6 address.
 ///
 /// # Errors
 /// This node is no manager.
 pub(super) async fn find(app: &App, address: IpAddr) -> Result<ClientAnswer, ApiError> {
     let tables = app.tables().await?;
     let up = tables.nodes.values().filter(|node| node.status.state != NodeState::Down);
-    let question = Question::Visitors(address);
-    let mut answers = ask_each::<Vec<Visitor>>(app, up.cloned().collect(), &question);
+    let question = Question::Ipv6Clients(address);
+    let mut answers = ask_each::<Vec<Ipv6Client>>(app, up.cloned().collect(), &question);
     let mut all = ClientAnswer::default();
     while let Some((host, answer)) = answers.next().await {
         match answer {
-            Some(visitors) => all.seen.extend(visitors.into_iter().map(|it| (host.clone(), it))),
+            Some(clients6) => all.seen.extend(clients6.into_iter().map(|it| (host.clone(), it))),
             None => all.silent.push(host),
         }
     }

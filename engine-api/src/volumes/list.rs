@@ -18,7 +18,7 @@ use crate::reply::{self, Answer};
 
 const NODES_ASKED_AT_ONCE: usize = 16;
 /// Time for all nodes to measure their volumes; sizes that are missing then stay unknown.
-const SIZES_PATIENCE: Duration = Duration::from_secs(15);
+const SIZES_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) async fn list(x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
@@ -36,7 +36,7 @@ pub(crate) async fn list(x: Exchange) -> Answer {
     let asks =
         Vec::from_iter(by_node.into_iter().map(|(node, volumes)| measure(&x.app, node, volumes)));
     let _late =
-        timeout(SIZES_PATIENCE, iter(asks).buffer_unordered(NODES_ASKED_AT_ONCE).count()).await;
+        timeout(SIZES_TIMEOUT, iter(asks).buffer_unordered(NODES_ASKED_AT_ONCE).count()).await;
     reply::ok(&volumes)
 }
 

@@ -24,7 +24,7 @@ use crate::reply::created_id;
 const POLL: Duration = Duration::from_millis(50);
 const REPORT_EVERY: Duration = Duration::from_secs(3);
 /// Longest wait for tasks to stop, and to start, which includes the pull of an image.
-const TASKS_PATIENCE: Duration = Duration::from_secs(600);
+const TASKS_TIMEOUT: Duration = Duration::from_secs(600);
 /// Passes after the stop. The first copies, and the second verifies; changed hard links may need a further one.
 const FINAL_PASSES_MAX: usize = 4;
 
@@ -109,8 +109,7 @@ impl Mover<'_> {
         }
         tracing::info!(volumes = names, from, to, "volumes moved");
         self.say(format!("{names} is on {to}; the copy on {from} is kept as outdated"));
-        let waiting =
-            self.wait(TASKS_PATIENCE, |tables| Ok(not_running(tables, &users, &moved.to)));
+        let waiting = self.wait(TASKS_TIMEOUT, |tables| Ok(not_running(tables, &users, &moved.to)));
         tokio::select! {
             started = waiting => started?,
             () = self.lines.closed() => return Err("the command has ended".to_owned()),
@@ -160,7 +159,7 @@ impl Mover<'_> {
         self.pass(moved, 0).await?;
         self.say("stopping the users".to_owned());
         self.call(VolumeCall::Stop(moved.id.clone())).await?;
-        self.wait(TASKS_PATIENCE, |tables| {
+        self.wait(TASKS_TIMEOUT, |tables| {
             Ok((record(tables, &moved.id)?.phase != MovePhase::Stopped)
                 .then(|| "the users have not stopped".to_owned()))
         })
@@ -261,13 +260,13 @@ impl Mover<'_> {
     /// Waits until `obstacle` finds none; after the time limit, the obstacle is the error.
     async fn wait(
         &self,
-        patience: Duration,
+        time_limit: Duration,
         obstacle: impl Fn(&Tables) -> Outcome<Option<String>>,
     ) -> Outcome {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + time_limit;
         while let Some(obstacle) = obstacle(&*self.known()?)? {
             if Instant::now() > deadline {
-                return Err(format!("after {} s, {obstacle}", patience.as_secs()));
+                return Err(format!("after {} s, {obstacle}", time_limit.as_secs()));
             }
             sleep(POLL).await;
         }

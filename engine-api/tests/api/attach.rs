@@ -1,4 +1,4 @@
-//! Plain containers on swarm networks: creation, connection and disconnection.
+//! Standalone containers on swarm networks: creation, connection and disconnection.
 
 use serde_json::{Value, json};
 use swarmnet_model::{AttachedContainer, Attachment, NetworkId, NodeId, TaskId, Version};

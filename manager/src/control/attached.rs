@@ -1,4 +1,4 @@
-//! Calls of nodes about the network attachments of plain containers, decided on the leader.
+//! Calls of nodes about the network attachments of standalone containers, decided on the leader.
 //!
 //! The certificate names the calling node, and a node can change only its own containers.
 

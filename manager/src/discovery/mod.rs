@@ -7,7 +7,7 @@
 //!   Tables ──NodeViews::of(node)──► NodeView ──dispatcher──► agent
 //! ```
 //!
-//! Stays true: a view contains a network only while the node has a task or a plain container in
+//! Stays true: a view contains a network only while the node has a task or a standalone container in
 //! this network; a service only if the service shares a network with the node or publishes ports; a
 //! backend (`Placed`) from the moment the task has a node, so that peers accept the task's address
 //! before the first packet.

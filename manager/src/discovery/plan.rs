@@ -42,7 +42,7 @@ pub(super) fn item(
         }
         ItemKey::Backend(id) => match tables.tasks.get(id) {
             Some(task) => backend(tables, task, networks, scope),
-            None => plain(tables, tables.attached.get(id)?, networks),
+            None => standalone(tables, tables.attached.get(id)?, networks),
         },
         ItemKey::Peer(_) | ItemKey::Task(_) => None,
     }
@@ -69,7 +69,7 @@ fn settings(tables: &Tables) -> Option<Item> {
 }
 
 /// Returns the networks of tasks on a node that have not ended (the containers may still exist),
-/// and of the node's plain containers.
+/// and of the node's standalone containers.
 pub(super) fn networks_of<'a>(
     tasks: impl Iterator<Item = &'a Arc<Task>>,
     attached: impl Iterator<Item = &'a Arc<AttachedContainer>>,
@@ -166,9 +166,9 @@ fn short_id(container_id: &str) -> Option<String> {
     container_id.get(..SHORT_ID).map(str::to_owned)
 }
 
-/// Returns the backend item of a plain container. The short id is an alias, as on any network of an
+/// Returns the backend item of a standalone container. The short id is an alias, as on any network of an
 /// engine.
-fn plain(
+fn standalone(
     tables: &Tables,
     container: &AttachedContainer,
     networks: &BTreeSet<NetworkId>,

@@ -34,7 +34,7 @@ pub struct NodeViews {
     wanted: WantedFacts,
     /// Assigned tasks by node.
     by_node: BTreeMap<NodeId, BTreeSet<TaskId>>,
-    /// Plain containers by node.
+    /// Standalone containers by node.
     attached: BTreeMap<NodeId, BTreeSet<TaskId>>,
     /// Tasks that must stop and have not.
     stopping: BTreeSet<TaskId>,
@@ -350,7 +350,7 @@ impl NodeViews {
         }
     }
 
-    /// Finds the networks of a node, from all its tasks and plain containers.
+    /// Finds the networks of a node, from all its tasks and standalone containers.
     fn refresh_networks(&mut self, node: &NodeId) {
         let own = self.own.entry(node.clone()).or_default();
         let all = self.by_node.get(node).into_iter().flatten();

@@ -35,7 +35,7 @@ pub async fn test(
     }
     let nodes = tables.nodes.len();
     let question =
-        NodeQuestion { now: None, test_paths: true, nodes, patience: CONNECTIVITY_BOUND };
+        NodeQuestion { now: None, test_paths: true, nodes, time_limit: CONNECTIVITY_BOUND };
     let NodeAnswers { asked, found } = ask_nodes(inbox, question, ids).await?;
     Ok(assess(&TestScope { tables: &tables, asked: &asked }, &found))
 }
@@ -47,7 +47,7 @@ pub(super) struct NodeQuestion {
     /// Whether nodes test the paths to each other.
     pub(super) test_paths: bool,
     pub(super) nodes: usize,
-    pub(super) patience: Duration,
+    pub(super) time_limit: Duration,
 }
 
 /// Nodes that were asked, and the findings that arrived in time.
@@ -62,7 +62,7 @@ pub(super) struct NodeAnswers {
 /// Another test is running; this manager does not lead.
 pub(super) async fn ask_nodes(
     inbox: &Inbox,
-    NodeQuestion { now, test_paths, nodes, patience }: NodeQuestion,
+    NodeQuestion { now, test_paths, nodes, time_limit }: NodeQuestion,
     ids: &mut (dyn IdSource + Send),
 ) -> Result<NodeAnswers, CallError> {
     // The lower half of the random number: no two tests have the same number.
@@ -79,7 +79,7 @@ pub(super) async fn ask_nodes(
     let asked = reply_rx.await.map_err(not_leading)?;
     let mut found = BTreeMap::new();
     // After a timeout, the findings received so far are the result.
-    let _ = timeout(patience, collect(&mut findings, &asked, &mut found)).await;
+    let _ = timeout(time_limit, collect(&mut findings, &asked, &mut found)).await;
     Ok(NodeAnswers { asked, found })
 }
 

@@ -96,7 +96,7 @@ impl HealthChecker {
                 now: Some(self.store.now()),
                 test_paths: is_path_tested(&tables),
                 nodes: tables.nodes.len(),
-                patience: ANSWER_TIMEOUT,
+                time_limit: ANSWER_TIMEOUT,
             };
             match ask_nodes(&self.inbox, question, &mut OsIds).await {
                 Err(busy) if busy.code == Code::FailedPrecondition && Instant::now() < end => {

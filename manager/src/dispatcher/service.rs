@@ -155,7 +155,7 @@ fn is_down(tables: &Tables, id: &NodeId) -> bool {
     tables.nodes.get(id).is_none_or(|node| node.status.state == NodeState::Down)
 }
 
-/// Returns changes that take the plain containers of a leaving node off the networks.
+/// Returns changes that take the standalone containers of a leaving node off the networks.
 fn forget_attached(tables: &Tables, node: &NodeId) -> Vec<Change> {
     tables.attached_on(node).map(|c| Change::RemoveAttached { id: c.id.clone() }).collect()
 }

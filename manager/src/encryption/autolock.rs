@@ -73,24 +73,24 @@ impl fmt::Debug for UnlockKey {
 /// Encryption of this node's files: holds the node's random key while autolock is on and the node is unlocked. Clones
 /// share the state.
 #[derive(Clone, Default)]
-pub struct FileLock(Arc<ArcSwapOption<Bytes>>);
+pub struct Autolock(Arc<ArcSwapOption<Bytes>>);
 
-impl FileLock {
+impl Autolock {
     /// Says whether files are encrypted when written.
-    pub fn is_closed(&self) -> bool {
+    pub fn is_enabled(&self) -> bool {
         self.0.load().is_some()
     }
 
     /// Returns a lock with encryption on, and the content of the file `lock` for this unlock key. The new lock also
     /// opens files that this lock has encrypted.
-    pub fn closed_with(&self, unlock_key: &UnlockKey) -> (Self, String) {
+    pub fn enabled_with(&self, unlock_key: &UnlockKey) -> (Self, String) {
         let own = self.0.load_full().unwrap_or_else(|| Arc::new(random()));
         let text = seal(&unlock_key.0, &STANDARD.encode(**own));
         (Self(Arc::new(ArcSwapOption::new(Some(own)))), text)
     }
 
     /// Takes over the state of `other`, in all clones.
-    pub fn become_as(&self, other: &Self) {
+    pub fn set_to(&self, other: &Self) {
         self.0.store(other.0.load_full());
     }
 
@@ -98,7 +98,7 @@ impl FileLock {
     ///
     /// # Errors
     /// `Sealed` for a wrong unlock key.
-    pub fn open(&self, lock: &str, unlock_key: &UnlockKey) -> Result<(), Sealed> {
+    pub fn unlock(&self, lock: &str, unlock_key: &UnlockKey) -> Result<(), Sealed> {
         let text = open(&unlock_key.0, lock)?;
         let own = STANDARD.decode(text.as_bytes()).ok().map(Zeroizing::new).ok_or(Sealed)?;
         let own = <[u8; 32]>::try_from(own.as_slice()).map_err(|_| Sealed)?;
@@ -106,7 +106,7 @@ impl FileLock {
         Ok(())
     }
 
-    /// Returns a text as it should be written to disk: encrypted if the lock is closed.
+    /// Returns a text as it should be written to disk: encrypted if autolock is enabled.
     pub fn write(&self, text: &str) -> Zeroizing<String> {
         match self.0.load_full() {
             Some(own) => Zeroizing::new(seal(&own, text)),
@@ -155,31 +155,31 @@ mod tests {
 
     #[test]
     fn files_open_with_the_unlock_key_alone() {
-        let (running, key) = (FileLock::default(), UnlockKey::generate());
+        let (running, key) = (Autolock::default(), UnlockKey::generate());
         let plain = running.write("text");
         assert_eq!(*plain, "text");
-        let (closed, lock) = running.closed_with(&key);
-        running.become_as(&closed);
+        let (closed, lock) = running.enabled_with(&key);
+        running.set_to(&closed);
         let sealed = running.write("text");
         assert!(is_sealed(&sealed) && !sealed.contains("text"));
 
-        let started = FileLock::default();
+        let started = Autolock::default();
         assert_eq!(started.read(&plain).unwrap().as_str(), "text");
         assert_eq!(started.read(&sealed), Err(Sealed));
-        assert_eq!(started.open(&lock, &UnlockKey::generate()), Err(Sealed));
-        started.open(&lock, &key).unwrap();
+        assert_eq!(started.unlock(&lock, &UnlockKey::generate()), Err(Sealed));
+        started.unlock(&lock, &key).unwrap();
         assert_eq!(started.read(&sealed).unwrap().as_str(), "text");
     }
 
     #[test]
     fn another_unlock_key_leaves_the_files_alone() {
         let [old, new] = [(); 2].map(|()| UnlockKey::generate());
-        let (running, _) = FileLock::default().closed_with(&old);
+        let (running, _) = Autolock::default().enabled_with(&old);
         let sealed = running.write("text");
-        let (_, lock) = running.closed_with(&new);
-        let started = FileLock::default();
-        assert_eq!(started.open(&lock, &old), Err(Sealed));
-        started.open(&lock, &new).unwrap();
+        let (_, lock) = running.enabled_with(&new);
+        let started = Autolock::default();
+        assert_eq!(started.unlock(&lock, &old), Err(Sealed));
+        started.unlock(&lock, &new).unwrap();
         assert_eq!(started.read(&sealed).unwrap().as_str(), "text");
     }
 

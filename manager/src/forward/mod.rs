@@ -258,7 +258,7 @@ pub async fn join_raft(
     let mut asks_left = managers.len() * 2;
     // A manager that hangs must not hold up this manager if more managers can be asked. A repeated
     // request gets the same Raft id.
-    let patience = if managers.len() > 1 { JOIN_TIMEOUT } else { CALL_TIMEOUT };
+    let time_limit = if managers.len() > 1 { JOIN_TIMEOUT } else { CALL_TIMEOUT };
     while let Some(manager) = to_ask.pop() {
         if asks_left == 0 {
             break;
@@ -268,7 +268,7 @@ pub async fn join_raft(
             addr: addr.to_owned(),
             lost_raft_id: lost.unwrap_or_default(),
         });
-        request.set_timeout(patience);
+        request.set_timeout(time_limit);
         match client(tls, &manager).join_raft(request).await {
             Ok(answer) => return Ok(answer.into_inner().raft_id),
             Err(status) => {

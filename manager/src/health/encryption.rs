@@ -12,7 +12,7 @@ const EFFECT: &str = "tasks of encrypted networks do not run there, and their pu
                       refuse clients there";
 const REMEDY: &str = "`swarmnet check-config` on this node";
 
-/// Returns an alert for each server that cannot encrypt: a fault if users notice it already.
+/// Returns an alert for each node that cannot encrypt: a fault if users notice it already.
 pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
     let scope = tables.encryption_scope();
     if scope == EncryptionScope::Nothing {

@@ -13,7 +13,7 @@ mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
-use swarmnet_model::diagnostics::health::{Alert, Health, ServerFacts};
+use swarmnet_model::diagnostics::health::{Alert, Health, NodeFacts};
 use swarmnet_model::{
     Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
 };
@@ -35,7 +35,7 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) found: &'a BTreeMap<NodeId, Findings>,
 }
 
-/// Returns alerts, the worst first, and facts about all servers.
+/// Returns alerts, the worst first, and facts about all nodes.
 pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     let mut alerts = down_alerts(inputs);
     alerts.extend(manager_alert(inputs));
@@ -57,10 +57,10 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
         *running.entry(task.node_id.as_ref().unwrap_or(inputs.leader)).or_default() += 1;
     }
     let nodes = inputs.tables.nodes.values();
-    let mut servers: Vec<_> =
-        nodes.map(|node| server(inputs, node, running.get(&node.id).copied())).collect();
-    servers.sort_by(|a, b| a.hostname.cmp(&b.hostname));
-    Health { alerts, servers, floating: Vec::new() }
+    let mut nodes: Vec<_> =
+        nodes.map(|node| node_facts(inputs, node, running.get(&node.id).copied())).collect();
+    nodes.sort_by(|a, b| a.hostname.cmp(&b.hostname));
+    Health { alerts, nodes, floating: Vec::new() }
 }
 
 /// Returns the alerts that follow from the tables alone, as `severity: what`.
@@ -78,7 +78,7 @@ pub(crate) fn service_remedies(tables: &Tables, now: Timestamp) -> String {
     services::alerts(tables, now).iter().map(|it| format!("to do: {}\n", it.remedy)).collect()
 }
 
-/// Merges equal alerts of several servers.
+/// Merges equal alerts of several nodes.
 fn merge_hosts(alerts: Vec<Alert>) -> Vec<Alert> {
     let mut merged: Vec<Alert> = Vec::new();
     let mut known: BTreeMap<Alert, usize> = BTreeMap::new();
@@ -105,10 +105,10 @@ fn limit(alerts: &mut Vec<Alert>) {
     }
 }
 
-fn server(inputs: &HealthInputs<'_>, node: &Node, running: Option<usize>) -> ServerFacts {
+fn node_facts(inputs: &HealthInputs<'_>, node: &Node, running: Option<usize>) -> NodeFacts {
     let described = node.description.as_ref();
     let role = if node.id == *inputs.leader { "leader" } else { node.spec.role.as_str() };
-    ServerFacts {
+    NodeFacts {
         hostname: node.hostname().to_owned(),
         role: role.to_owned(),
         state: node.status.state.as_str().to_owned(),
@@ -193,7 +193,7 @@ fn path_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
         let effect = "what was started there runs on, but nothing new reaches this node";
         Some((node.problem.as_ref()?, effect))
     });
-    // A busy server may lose a frame of ten.
+    // A busy node may lose a frame of ten.
     let lost_few = |path: &PathTested| {
         path.largest >= path.mtu && path.answered < path.sent && path.answered * 5 >= path.sent * 4
     };

@@ -1,12 +1,12 @@
 //! Pure: history of a task for users: when the task reached each state, and why nodes refuse it.
 
-use swarmnet_model::diagnostics::look::Life;
+use swarmnet_model::diagnostics::look::TaskHistory;
 use swarmnet_model::{Tables, Task, TaskState};
 
 use crate::scheduler::Scheduler;
 
 /// Returns the history of the task with this id, id prefix or name; if several tasks have the name, of the newest.
-pub fn life(tables: &Tables, reference: &str) -> Option<Life> {
+pub fn history(tables: &Tables, reference: &str) -> Option<TaskHistory> {
     let is_named = |task: &&Task| {
         task.id.as_str() == reference
             || task.container_name() == reference
@@ -20,7 +20,7 @@ pub fn life(tables: &Tables, reference: &str) -> Option<Life> {
     states.push((task.status.state, task.status.timestamp));
     let waits = task.is_live() && task.status.state == TaskState::Pending;
     let opinions = if waits { Scheduler::opinions(tables, task) } else { Vec::new() };
-    Some(Life {
+    Some(TaskHistory {
         id: task.id.to_string(),
         name: task.name(),
         node: node.map(|node| node.hostname().to_owned()),
@@ -45,9 +45,9 @@ mod tests {
         let world = World::given(
             "node a cpus=1\nnode b cpus=1\nservice web constraint=node.hostname==c\ntask web.1 t1 - pending",
         );
-        let life = life(&world.tables, "web.1").unwrap();
-        assert_eq!(life.states.last().unwrap().0, TaskState::Pending);
+        let history = history(&world.tables, "web.1").unwrap();
+        assert_eq!(history.states.last().unwrap().0, TaskState::Pending);
         let lacks = "scheduling constraints not satisfied".to_owned();
-        assert_eq!(life.refused_by, [("a".to_owned(), lacks.clone()), ("b".to_owned(), lacks)]);
+        assert_eq!(history.refused_by, [("a".to_owned(), lacks.clone()), ("b".to_owned(), lacks)]);
     }
 }

@@ -10,7 +10,7 @@ use crate::forward::orders::Orders;
 
 /// Returns the function that sends log orders. Errors are only logged, because a node that does not
 /// begin to send is asked again.
-pub(crate) fn asker(sender: Orders) -> SendOrders {
+pub(crate) fn sender(sender: Orders) -> SendOrders {
     Arc::new(move |orders| {
         let sender = sender.clone();
         Box::pin(async move {

@@ -71,7 +71,7 @@ async fn go_on_alone(host: &mut Host) {
     let directory = host.directory.path().to_owned();
     let now = MachineClock.now();
     let cluster = ClusterId::from_text("c1");
-    let lock = FileLock::default();
+    let lock = Autolock::default();
     force_new_cluster(directory, cluster, host.raft_id, member, now, lock).await.unwrap();
     host.restart().await;
 }
@@ -130,7 +130,7 @@ async fn a_new_manager_leads_what_is_in_a_backup() {
     let tables = backup::open(&sealed, &key).unwrap();
     let directory = host.directory.path().to_owned();
     let now = MachineClock.now();
-    restore(directory, tables, *own, now, FileLock::default()).await.unwrap();
+    restore(directory, tables, *own, now, Autolock::default()).await.unwrap();
     host.run(listener, None).await;
     let after = host.manager().read().await.unwrap();
     println!("{NODES} nodes restored in {:?} from {} bytes", started.elapsed(), sealed.len());
@@ -152,7 +152,7 @@ async fn the_data_key_of_a_restored_locked_manager_is_sealed_at_once() {
     lost.kill().await;
     let member = ManagerMember { raft_id: 2, addr: lost.addr.clone() };
     let Change::CreateNode(own) = node("m9", Role::Manager, Some(member)) else { unreachable!() };
-    let (closed, _) = FileLock::default().closed_with(&UnlockKey::generate());
+    let (closed, _) = Autolock::default().enabled_with(&UnlockKey::generate());
     let directory = tempfile::tempdir().unwrap();
     let state_dir = directory.path().to_owned();
     restore(state_dir, swarmnet_model::Tables::clone(&tables), *own, MachineClock.now(), closed)

@@ -23,7 +23,7 @@ async fn session(tls: &TlsContext, leader: &Host) -> Streaming<v1::SessionMessag
         advertise_addr: "127.0.0.77".to_owned(),
     };
     let mut client = DispatcherClient::new(tls.channel(&leader.addr));
-    timeout(PATIENCE, client.session(request)).await.unwrap().unwrap().into_inner()
+    timeout(TIMEOUT, client.session(request)).await.unwrap().unwrap().into_inner()
 }
 
 /// Waits for an order to send logs.
@@ -36,7 +36,7 @@ async fn order(session: &mut Streaming<v1::SessionMessage>) -> LogOrder {
             }
         }
     };
-    timeout(PATIENCE, asked).await.expect("the node is never asked")
+    timeout(TIMEOUT, asked).await.expect("the node is never asked")
 }
 
 /// Opens the node's stream to a reader; returns the sender of lines and the receiver of credit.
@@ -49,7 +49,7 @@ async fn publish(
     let subscription = subscription.to_owned();
     sender.send(v1::LogBatch { subscription, lines: Vec::new() }).await.unwrap();
     let mut client = LogsClient::new(tls.channel(&manager.addr));
-    let call = timeout(PATIENCE, client.publish(ReceiverStream::new(batches))).await.unwrap();
+    let call = timeout(TIMEOUT, client.publish(ReceiverStream::new(batches))).await.unwrap();
     call.map(|answer| (sender, answer.into_inner())).map_err(|status| status.code())
 }
 
@@ -63,7 +63,7 @@ fn line(task: &TaskId, text: &str) -> v1::LogBatch {
 }
 
 async fn next(stream: &mut LogStream) -> Option<String> {
-    let lines = timeout(PATIENCE, stream.next()).await.expect("nothing comes")?.unwrap();
+    let lines = timeout(TIMEOUT, stream.next()).await.expect("nothing comes")?.unwrap();
     Some(lines.iter().map(|line| String::from_utf8(line.text.clone()).unwrap()).collect())
 }
 
@@ -159,7 +159,7 @@ async fn a_node_is_believed_about_its_own_tasks_only() {
         publish(&scene.workers[1], &scene.hosts[1], &order.subscription).await.unwrap();
     credit.message().await.unwrap();
     sender.send(line(&task, "forged\n")).await.unwrap();
-    let refused = timeout(PATIENCE, credit.message()).await.unwrap().unwrap_err();
+    let refused = timeout(TIMEOUT, credit.message()).await.unwrap().unwrap_err();
     assert_eq!(refused.code(), GrpcCode::PermissionDenied);
     let unknown = publish(&scene.workers[0], &scene.hosts[1], "guessed").await;
     assert_eq!(unknown.err(), Some(GrpcCode::NotFound));
@@ -194,6 +194,6 @@ async fn a_node_goes_on_where_it_broke_off_and_stops_when_the_reader_leaves() {
         publish(&scene.workers[0], &scene.hosts[1], &again.subscription).await.unwrap();
     credit.message().await.unwrap();
     drop(stream);
-    assert_eq!(timeout(PATIENCE, credit.message()).await.unwrap().unwrap(), None);
+    assert_eq!(timeout(TIMEOUT, credit.message()).await.unwrap().unwrap(), None);
     scene.end().await;
 }

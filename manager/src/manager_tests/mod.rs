@@ -25,7 +25,7 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 
 use crate::ca::{CertificateRequest, NodeKey, Subject, issue, new_root};
-use crate::encryption::autolock::FileLock;
+use crate::encryption::autolock::Autolock;
 use crate::forward;
 use crate::ids::OsIds;
 use crate::raft::Reachability;
@@ -39,7 +39,7 @@ mod slow;
 mod snapshots;
 mod versions;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Clock of the machine, because certificates are checked against the machine's time.
 struct MachineClock;
@@ -120,7 +120,7 @@ async fn begin_call(channel: Channel, path: &'static str) -> tonic::Code {
     let message = tonic::Request::new(tokio_stream::pending::<RaftMessage>());
     let path = PathAndQuery::from_static(path);
     let answer = client.client_streaming(message, path, codec);
-    timeout(PATIENCE, answer).await.expect("refused unheard").unwrap_err().code()
+    timeout(TIMEOUT, answer).await.expect("refused unheard").unwrap_err().code()
 }
 
 /// Host with a manager, its listener and its files.
@@ -186,7 +186,7 @@ impl Host {
             cluster_id: ClusterId::from_text("c1"),
             advertise_addr: self.addr.clone(),
             tls: self.tls.clone(),
-            lock: FileLock::default(),
+            lock: Autolock::default(),
             clock: Arc::new(MachineClock),
             bootstrap,
         }
@@ -239,7 +239,7 @@ async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    assert!(timeout(PATIENCE, waiting).await.is_ok(), "never came true: {what}");
+    assert!(timeout(TIMEOUT, waiting).await.is_ok(), "never came true: {what}");
 }
 
 async fn three(cluster: &Cluster) -> [Host; 3] {
@@ -453,7 +453,7 @@ async fn a_minority_neither_writes_nor_reads_as_current() {
     // The old leader's loops end, because a new leader may give the nodes other tasks.
     let serves = || forward::order(&hosts[0].tls, &hosts[0].addr, vec![]);
     let ended = async { while serves().await.is_ok() {} };
-    assert!(timeout(PATIENCE, ended).await.is_ok(), "a leader without a majority serves on");
+    assert!(timeout(TIMEOUT, ended).await.is_ok(), "a leader without a majority serves on");
     let remove = Call::RemoveNode { id: NodeId::from_text("m3"), force: true };
     assert_eq!(alone.call(remove).await.unwrap_err(), CallError::no_leader());
 
@@ -461,7 +461,7 @@ async fn a_minority_neither_writes_nor_reads_as_current() {
     eventually("two of three lead", || leader_of(&hosts[..2]).is_some()).await;
     let leader = leader_of(&hosts[..2]).unwrap();
     let begun = async { while forward::order(&leader.tls, &leader.addr, vec![]).await.is_err() {} };
-    assert!(timeout(PATIENCE, begun).await.is_ok(), "the leader does not serve");
+    assert!(timeout(TIMEOUT, begun).await.is_ok(), "the leader does not serve");
     assert!(hosts[0].manager().read().await.unwrap().nodes.contains_key(&NodeId::from_text("m3")));
     hosts[0].kill().await;
     hosts[1].kill().await;

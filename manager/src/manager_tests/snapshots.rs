@@ -95,7 +95,7 @@ async fn a_log_that_begins_behind_its_snapshot_is_given_up_and_joined_anew() {
     let joined = forward::join_raft(&lost.tls, &others, &lost.addr, Some(lost.raft_id)).await;
     lost.raft_id = joined.unwrap();
     lost.run(listener, None).await;
-    assert!(lost.manager().await_vote(PATIENCE).await);
+    assert!(lost.manager().await_vote(TIMEOUT).await);
     assert!(lost.manager().read().await.unwrap().nodes.contains_key(&NodeId::from_text("after")));
     for host in &mut hosts {
         host.kill().await;
@@ -116,7 +116,7 @@ async fn a_manager_does_not_go_on_alone_without_a_part_of_its_log() {
             host.raft_id,
             member,
             now,
-            FileLock::default(),
+            Autolock::default(),
         )
     };
     let error = go_on().await.unwrap_err();

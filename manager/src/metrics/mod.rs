@@ -13,7 +13,7 @@ use crate::metrics::starts::Starts;
 /// Numbers of nodes, tasks and objects, from this manager's tables. As in Docker Swarm, a state without nodes or tasks
 /// is reported as zero, because an alert rule cannot compare a missing value.
 #[derive(Clone, Debug, Default)]
-pub struct ManagerFigures {
+pub struct ManagerMetrics {
     pub nodes: BTreeMap<&'static str, u64>,
     pub tasks: BTreeMap<&'static str, u64>,
     pub services: u64,
@@ -29,9 +29,9 @@ pub struct ManagerFigures {
     pub has_leader: bool,
 }
 
-impl ManagerFigures {
+impl ManagerMetrics {
     pub(crate) fn of(tables: &Tables) -> Self {
-        let mut figures = Self {
+        let mut metrics = Self {
             services: tables.services.len() as u64,
             networks: (tables.networks.len() + tables.node_networks.len()) as u64,
             secrets: tables.file_objects_of(FileObjectKind::Secret).count() as u64,
@@ -42,12 +42,12 @@ impl ManagerFigures {
             ..Self::default()
         };
         for node in tables.nodes.values() {
-            *figures.nodes.entry(node.status.state.as_str()).or_default() += 1;
+            *metrics.nodes.entry(node.status.state.as_str()).or_default() += 1;
         }
         for task in tables.tasks.values() {
-            *figures.tasks.entry(task.status.state.as_str()).or_default() += 1;
+            *metrics.tasks.entry(task.status.state.as_str()).or_default() += 1;
         }
-        figures
+        metrics
     }
 }
 
@@ -60,11 +60,11 @@ mod tests {
     fn everything_is_counted_by_its_state() {
         let text = "node n1 manager\nnode n2 down\nservice web replicas=2\nconfig app\n\
                     task web.1 t1 n1 running\ntask web.2 t2 - pending";
-        let figures = ManagerFigures::of(&World::given(text).tables);
+        let metrics = ManagerMetrics::of(&World::given(text).tables);
         let nodes = [("disconnected", 0), ("down", 1), ("ready", 1), ("unknown", 0)];
-        assert_eq!(figures.nodes, nodes.into());
-        assert_eq!((figures.tasks["pending"], figures.tasks["running"]), (1, 1));
-        assert_eq!((figures.tasks["failed"], figures.tasks.len()), (0, TaskState::ALL.len()));
-        assert_eq!((figures.services, figures.configs), (1, 1));
+        assert_eq!(metrics.nodes, nodes.into());
+        assert_eq!((metrics.tasks["pending"], metrics.tasks["running"]), (1, 1));
+        assert_eq!((metrics.tasks["failed"], metrics.tasks.len()), (0, TaskState::ALL.len()));
+        assert_eq!((metrics.services, metrics.configs), (1, 1));
     }
 }

@@ -21,7 +21,7 @@ use super::log::LogStore;
 use super::opening::{Opened, has_log, open};
 use super::start_error::StartError;
 use super::types::{Entry, LogId, Member, Membership, SnapshotMeta, Vote};
-use crate::encryption::autolock::FileLock;
+use crate::encryption::autolock::Autolock;
 use crate::store::{Change, Transaction, apply};
 
 /// Encoded bytes of entries per read.
@@ -37,7 +37,7 @@ pub async fn force_new_cluster(
     raft_id: u64,
     member: Member,
     now: Timestamp,
-    lock: FileLock,
+    lock: Autolock,
 ) -> Result<(), StartError> {
     // Opening a missing log would create an empty one: the manager would then vote without the entries that it has
     // confirmed.
@@ -66,7 +66,7 @@ pub async fn restore(
     tables: Tables,
     node: Node,
     now: Timestamp,
-    lock: FileLock,
+    lock: Autolock,
 ) -> Result<(), StartError> {
     let (Some(cluster), Some(manager)) = (tables.cluster.clone(), node.manager.clone()) else {
         return Err(StartError::NoSwarm);
@@ -100,7 +100,7 @@ pub async fn restore(
 pub async fn lead_alone(
     state_dir: PathBuf,
     tables: &Tables,
-    lock: FileLock,
+    lock: Autolock,
 ) -> Result<(), StartError> {
     let member = tables.nodes.values().find_map(|node| Some((&node.id, node.manager.as_ref()?)));
     let (Some(cluster), Some((node_id, manager))) = (&tables.cluster, member) else {

@@ -26,7 +26,7 @@ use super::start_error::StartError;
 use super::ticks::TickSwitch;
 use super::types::{LeaderId, LogId, Member, Metrics, Raft, Transactions, is_running, leads_alone};
 use super::{RaftProposer, config, election, membership};
-use crate::encryption::autolock::FileLock;
+use crate::encryption::autolock::Autolock;
 use crate::store::Store;
 
 /// Longest wait for an entry that proves this manager's leadership when the other managers answer slowly.
@@ -41,7 +41,7 @@ const UNHEARD_MAX: Duration = Duration::from_secs(2);
 /// Interval between checks of metrics that change often.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest wait until a new leader has applied its own log.
-const CATCH_UP_PATIENCE: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest wait for the log's file to be closed at the stop.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -53,7 +53,7 @@ pub struct RaftConfig {
     pub raft_id: u64,
     pub member: Member,
     pub tls: TlsContext,
-    pub lock: FileLock,
+    pub lock: Autolock,
 }
 
 /// Reason why a linearizable read is impossible.
@@ -215,19 +215,19 @@ impl RaftGroup {
         metrics.membership_config.membership().voter_ids().all(|id| id == self.raft_id)
     }
 
-    /// Waits for a leader; returns `Unknown` after `patience`.
-    pub async fn await_leader(&self, patience: Duration) -> Leader {
-        self.await_leader_but(&Leader::Unknown, patience).await
+    /// Waits for a leader; returns `Unknown` after `time_limit`.
+    pub async fn await_leader(&self, time_limit: Duration) -> Leader {
+        self.await_leader_but(&Leader::Unknown, time_limit).await
     }
 
     /// Waits for a leader other than `lost`, which did not answer.
-    pub async fn await_leader_but(&self, lost: &Leader, patience: Duration) -> Leader {
+    pub async fn await_leader_but(&self, lost: &Leader, time_limit: Duration) -> Leader {
         let mut metrics = self.raft.metrics();
         let known = metrics.wait_for(|metrics| {
             let leader = self.leader_in(metrics);
             leader != Leader::Unknown && leader != *lost
         });
-        match timeout(patience, known).await {
+        match timeout(time_limit, known).await {
             Ok(Ok(metrics)) => self.leader_in(&metrics),
             Ok(Err(_)) | Err(_) => Leader::Unknown,
         }
@@ -277,14 +277,14 @@ impl RaftGroup {
         (leads && self.own_leadership(metrics) == Leader::Own).then_some(metrics.current_term)
     }
 
-    /// Waits until a majority has confirmed this manager as a voter; returns false after `patience`.
-    pub async fn await_vote(&self, patience: Duration) -> bool {
+    /// Waits until a majority has confirmed this manager as a voter; returns false after `time_limit`.
+    pub async fn await_vote(&self, time_limit: Duration) -> bool {
         let mut metrics = self.raft.metrics();
         let votes = metrics.wait_for(|metrics| {
             let seen = membership::observe(metrics);
             seen.joint.is_none() && seen.confirmed && seen.voters.contains(&self.raft_id)
         });
-        matches!(timeout(patience, votes).await, Ok(Ok(_)))
+        matches!(timeout(time_limit, votes).await, Ok(Ok(_)))
     }
 
     /// Returns the index that a reader must have applied to see all writes acknowledged so far.
@@ -319,7 +319,7 @@ impl RaftGroup {
             return Ok(());
         }
         let index = self.read_index().await?;
-        self.wait_applied(index, CATCH_UP_PATIENCE).await?;
+        self.wait_applied(index, CATCH_UP_TIMEOUT).await?;
         *lock(&self.caught_up) = leadership;
         Ok(())
     }
@@ -327,9 +327,9 @@ impl RaftGroup {
     /// Waits until this manager has applied `index`.
     ///
     /// # Errors
-    /// `Behind` after `patience`.
-    pub async fn wait_applied(&self, index: u64, patience: Duration) -> Result<(), ReadError> {
-        let wait = self.raft.wait(Some(patience));
+    /// `Behind` after `time_limit`.
+    pub async fn wait_applied(&self, index: u64, time_limit: Duration) -> Result<(), ReadError> {
+        let wait = self.raft.wait(Some(time_limit));
         let applied = wait.applied_index_at_least(Some(index), "read").await;
         applied.map(drop).map_err(|_| ReadError::Behind)
     }

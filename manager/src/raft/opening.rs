@@ -14,7 +14,7 @@ use super::snapshot::{SNAPSHOT, SnapshotFile};
 use super::start_error::StartError;
 use super::state_machine::StateMachine;
 use super::threads::spawn_blocking;
-use crate::encryption::autolock::FileLock;
+use crate::encryption::autolock::Autolock;
 
 /// File name of the log in `raft/`.
 const LOG: &str = "log.redb";
@@ -44,7 +44,7 @@ pub(super) async fn open(
     state_dir: &Path,
     cluster: ClusterId,
     node: NodeId,
-    lock: FileLock,
+    lock: Autolock,
 ) -> Result<Opened, StartError> {
     let directory = state_dir.join("raft");
     let (aside, had_log) = (directory.join(ASIDE), has_log(state_dir));
@@ -81,7 +81,7 @@ fn open_files(
     directory: &Path,
     cluster: &ClusterId,
     node: &NodeId,
-    lock: &FileLock,
+    lock: &Autolock,
 ) -> Result<Opened, StartError> {
     DirBuilder::new()
         .recursive(true)

@@ -24,7 +24,7 @@ use super::clients::Client;
 use super::cluster::{Identities, bootstrap};
 use super::network::{HostId, Network, Stream};
 use super::{HOSTS, TICK};
-use crate::encryption::autolock::FileLock;
+use crate::encryption::autolock::Autolock;
 use crate::forward;
 use crate::raft::has_log;
 use crate::raft::simulated_disk::{self, SimulatedDisk};
@@ -235,7 +235,7 @@ impl Daemon {
             cluster_id: self.identities.cluster.id.clone(),
             advertise_addr: addr(self.id),
             tls: tls.clone(),
-            lock: FileLock::default(),
+            lock: Autolock::default(),
             clock: Arc::<HostClock>::clone(&self.clock),
             bootstrap,
         };

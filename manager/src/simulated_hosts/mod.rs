@@ -198,7 +198,7 @@ fn a_leader_that_is_lost_is_replaced_soon() {
 #[test]
 fn elections_back_off_while_all_disks_stall() {
     with_leader(1, |world| {
-        let term = |world: &World| world.hosts[0].manager().as_ref().unwrap().figures().elections;
+        let term = |world: &World| world.hosts[0].manager().as_ref().unwrap().metrics().elections;
         let before = term(world);
         for (hangs, seconds) in [(true, 10), (false, 5)] {
             world.hosts.iter().for_each(|host| host.disk.hangs.store(hangs, Ordering::Relaxed));

@@ -193,7 +193,7 @@ pub enum Change {
         id: TaskId,
     },
 
-    /// Writes a plain container on swarm networks; `expected` `None` creates the object. Refused if the container's
+    /// Writes a standalone container on swarm networks; `expected` `None` creates the object. Refused if the container's
     /// node or a network is gone, or if a new address of the container is in use.
     PutAttached {
         container: Box<AttachedContainer>,

@@ -1,4 +1,4 @@
-//! Pure: plain containers on swarm networks: the managers' records, and the calls of nodes about
+//! Pure: standalone containers on swarm networks: the managers' records, and the calls of nodes about
 //! containers.
 
 use std::any::Any;
@@ -13,7 +13,7 @@ use crate::network::endpoint::Attachment;
 use crate::object_version::Version;
 use crate::task::container::DnsConfig;
 
-/// Plain container that a user of a node has connected to swarm networks. Without a service and
+/// Standalone container that a user of a node has connected to swarm networks. Without a service and
 /// without scheduling: the container holds its addresses from before the creation until the
 /// removal, or until the last network is disconnected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct AttachedContainer {
     pub attachments: Vec<Attachment>,
 }
 
-/// Requested attachment of a plain container to a network.
+/// Requested attachment of a standalone container to a network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WantedAttachment {
     /// Id or name: a worker knows only the networks of its own tasks and containers.
@@ -46,7 +46,7 @@ pub struct WantedAttachment {
     pub aliases: Vec<String>,
 }
 
-/// Calls of a node about its own plain containers. A repeated call changes nothing.
+/// Calls of a node about its own standalone containers. A repeated call changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AttachCall {
     /// Connects a container to networks, all or none; answered with the attachments in the order of
@@ -59,7 +59,7 @@ pub enum AttachCall {
     Report { id: TaskId, name: String, container_id: String, running: bool },
 }
 
-/// Request to connect a plain container of this node to swarm networks.
+/// Request to connect a standalone container of this node to swarm networks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttachRequest {
     /// New id, or the id of a container that is on a swarm network already.
@@ -75,7 +75,7 @@ pub struct AttachRequest {
     pub dns: DnsConfig,
 }
 
-/// Endpoints that a plain container has been given, for the engine to connect.
+/// Endpoints that a standalone container has been given, for the engine to connect.
 pub struct AttachedNetworks {
     pub id: TaskId,
     /// Endpoints in the order of the request.

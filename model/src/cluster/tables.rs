@@ -41,7 +41,7 @@ pub struct Tables {
     pub node_networks: OrdMap<NetworkId, Arc<NodeNetwork>>,
     pub services: OrdMap<ServiceId, Arc<Service>>,
     pub tasks: Tasks,
-    /// Plain containers on swarm networks.
+    /// Standalone containers on swarm networks.
     pub attached: OrdMap<TaskId, Arc<AttachedContainer>>,
     /// Secrets and configs.
     pub file_objects: FileObjects,
@@ -141,7 +141,7 @@ impl Tables {
     }
 
     /// Returns the objects that keep a network from being removed: services, tasks that still take
-    /// part, and plain containers. Services under removal do not count: Docker removes a stack's
+    /// part, and standalone containers. Services under removal do not count: Docker removes a stack's
     /// networks right after the services, whose tasks are stopping by then.
     pub fn users_of_network<'a>(
         &'a self,
@@ -169,7 +169,7 @@ impl Tables {
         there.any(|task| task.attachments.iter().any(|held| held.network_id == *id))
     }
 
-    /// Returns the plain containers of a node that are on swarm networks, by id.
+    /// Returns the standalone containers of a node that are on swarm networks, by id.
     pub fn attached_on<'a>(
         &'a self,
         node: &'a NodeId,

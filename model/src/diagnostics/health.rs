@@ -51,23 +51,43 @@ impl Alert {
     }
 }
 
-/// Difference between a server's actual state and the state that the managers want.
+/// Difference between a node's actual state and the state that the managers want.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Difference {
-    /// The two sources that disagree.
-    pub between: String,
+    pub between: Sources,
     pub what: String,
 }
 
-impl Difference {
-    pub fn new(between: &str, what: impl Into<String>) -> Self {
-        Self { between: between.to_owned(), what: what.into() }
+/// The two sources that disagree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Sources {
+    #[serde(rename = "managers and server")]
+    ManagersAndNode,
+    #[serde(rename = "server and kernel")]
+    NodeAndKernel,
+    #[serde(rename = "server and containers")]
+    NodeAndContainers,
+}
+
+impl Sources {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::ManagersAndNode => "managers and node",
+            Self::NodeAndKernel => "node and kernel",
+            Self::NodeAndContainers => "node and containers",
+        }
     }
 }
 
-/// Facts about a server of the swarm, for people.
+impl Difference {
+    pub fn new(between: Sources, what: impl Into<String>) -> Self {
+        Self { between, what: what.into() }
+    }
+}
+
+/// Facts about a node of the swarm, for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServerFacts {
+pub struct NodeFacts {
     pub hostname: String,
     /// `leader`, `manager` or `worker`.
     pub role: String,
@@ -88,7 +108,8 @@ pub struct Health {
     /// Alerts, the worst first.
     pub alerts: Vec<Alert>,
     /// Servers of the swarm; empty if no manager could be asked.
-    pub servers: Vec<ServerFacts>,
+    #[serde(rename = "servers")]
+    pub nodes: Vec<NodeFacts>,
     /// Floating addresses, as the asked node sees them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub floating: Vec<FloatingAddress>,

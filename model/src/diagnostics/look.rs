@@ -25,14 +25,16 @@ pub enum Question {
     Drops,
     /// Programs of the host that use any of these ports: a list of [`PortOwner`](crate::PortOwner).
     PortOwners(Vec<NodePort>),
-    /// IPv6 visitors of this node with this alias or address: a list of [`Visitor`].
-    Visitors(IpAddr),
+    /// IPv6 clients of this node with this alias or address: a list of [`Ipv6Client`].
+    #[serde(rename = "Visitors")]
+    Ipv6Clients(IpAddr),
     /// The same for all nodes, by a manager: [`ClientAnswer`].
     Client(IpAddr),
     /// All facts of the node about its data plane, by the names of `swarmnet debug`.
     Everything,
-    /// States of a task so far, as this manager knows the task: [`Life`].
-    Life { task: String },
+    /// States of a task so far, as this manager knows the task: [`TaskHistory`].
+    #[serde(rename = "Life")]
+    TaskHistory { task: String },
     /// State of Raft on this manager: [`RaftFacts`].
     Raft,
     /// Test of the tunnels between all nodes, by the leader: [`Connectivity`](crate::Connectivity).
@@ -52,7 +54,7 @@ pub enum Question {
 
 /// States of a task so far, with the reasons for a wait.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Life {
+pub struct TaskHistory {
     pub id: String,
     pub name: String,
     /// Name of the task's node.
@@ -66,9 +68,9 @@ pub struct Life {
     pub refused_by: Vec<(String, String)>,
 }
 
-/// IPv6 visitor of a published port.
+/// IPv6 client of a published port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Visitor {
+pub struct Ipv6Client {
     /// IPv4 address that tasks see.
     pub alias: Ipv4Addr,
     pub address: Ipv6Addr,
@@ -76,11 +78,11 @@ pub struct Visitor {
     pub seconds_ago: Option<u32>,
 }
 
-/// IPv6 visitors with one alias or address.
+/// IPv6 clients with one alias or address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientAnswer {
-    /// Visitors, each with the name of the entry node.
-    pub seen: Vec<(String, Visitor)>,
+    /// Clients, each with the name of the entry node.
+    pub seen: Vec<(String, Ipv6Client)>,
     /// Nodes that have not answered.
     pub silent: Vec<String>,
 }
@@ -139,7 +141,7 @@ pub struct Trace {
     pub lost: Option<Loss>,
 }
 
-/// Decision of a server about the packet.
+/// Decision of a node about the packet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceStep {
     /// Name of the server that decides.
@@ -205,7 +207,7 @@ impl Party {
     }
 
     /// Returns the party for callers of a published port, as counted where the port is answered.
-    pub fn visitors() -> Self {
+    pub fn clients() -> Self {
         Self { name: "visitors".to_owned(), service: None }
     }
 }

@@ -97,7 +97,7 @@ pub struct Peer {
     pub floating: BTreeMap<IpAddr, bool>,
 }
 
-/// Network on which this node has a task or a plain container.
+/// Network on which this node has a task or a standalone container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub struct NetworkItem {
@@ -209,19 +209,19 @@ pub enum BackendState {
     Down,
 }
 
-/// Location and state of a service's task, or of a plain container on a swarm network. A task is a
+/// Location and state of a service's task, or of a standalone container on a swarm network. A task is a
 /// backend from `Assigned` until the task has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backend {
-    /// Id of the task; for a plain container, the id of the attachment.
+    /// Id of the task; for a standalone container, the id of the attachment.
     pub task_id: TaskId,
-    /// Name of the task; for a plain container, the container's name, empty until the name is
+    /// Name of the task; for a standalone container, the container's name, empty until the name is
     /// known.
     pub task_name: String,
     /// Host name inside the container; `None` until the container exists, unless the spec has one.
     #[serde(default)]
     pub hostname: Option<String>,
-    /// Service of the task; `None` for a plain container, which is `Active` while the container
+    /// Service of the task; `None` for a standalone container, which is `Active` while the container
     /// runs.
     pub service_id: Option<ServiceId>,
     pub node_id: NodeId,

@@ -9,7 +9,7 @@ use anyhow::ensure;
 use swarmnet_agent::debug::table;
 use swarmnet_model::Health;
 use swarmnet_model::diagnostics::floating::FloatingAddress;
-use swarmnet_model::diagnostics::health::{Alert, OWN_HOST, ServerFacts, Severity};
+use swarmnet_model::diagnostics::health::{Alert, NodeFacts, OWN_HOST, Severity};
 
 use super::api::{ask, ping};
 use crate::cli::output::plain;
@@ -49,12 +49,12 @@ fn health(args: &StatusArgs) -> anyhow::Result<Health> {
     ask(&args.query.daemon.socket, "POST /swarm/health", &[])
 }
 
-/// Health as text: the alerts, worst first, then the servers.
+/// Health as text: the alerts, worst first, then the nodes.
 struct HealthText<'a>(&'a Health);
 
 impl Display for HealthText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Health { alerts, servers, floating } = self.0;
+        let Health { alerts, nodes, floating } = self.0;
         for Alert { severity, host, what, effect, remedy } in alerts {
             let [host, what, effect, remedy] = [host, what, effect, remedy].map(|text| plain(text));
             let host = if host == OWN_HOST { "this node" } else { &host };
@@ -71,10 +71,10 @@ impl Display for HealthText<'_> {
             writeln!(f)?;
             table::write(f, &header, &Vec::from_iter(floating.iter().map(floating_row)))?;
         }
-        if servers.is_empty() {
+        if nodes.is_empty() {
             return Ok(());
         }
-        let rows: Vec<_> = servers.iter().map(row).collect();
+        let rows: Vec<_> = nodes.iter().map(row).collect();
         writeln!(f)?;
         table::write(f, &["NODE", "ROLE", "STATE", "TASKS", "ENGINE", "SWARMNET"], &rows)
     }
@@ -86,15 +86,15 @@ fn floating_row(address: &FloatingAddress) -> Vec<String> {
     address.row().iter().chain([&standbys]).map(|cell| plain(cell)).collect()
 }
 
-fn row(server: &ServerFacts) -> Vec<String> {
+fn row(node: &NodeFacts) -> Vec<String> {
     let or_dash = |text: &str| if text.is_empty() { "-".to_owned() } else { text.to_owned() };
     vec![
-        plain(&server.hostname),
-        server.role.clone(),
-        server.state.clone(),
-        server.running.to_string(),
-        plain(&or_dash(&server.engine)),
-        plain(&or_dash(&server.swarmnet)),
+        plain(&node.hostname),
+        node.role.clone(),
+        node.state.clone(),
+        node.running.to_string(),
+        plain(&or_dash(&node.engine)),
+        plain(&or_dash(&node.swarmnet)),
     ]
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     fn shown(alerts: Vec<Alert>) -> String {
-        let server = ServerFacts {
+        let node = NodeFacts {
             hostname: "server1".into(),
             role: "leader".into(),
             state: "ready".into(),
@@ -111,7 +111,7 @@ mod tests {
             swarmnet: "0.1.0".into(),
             running: 2,
         };
-        HealthText(&Health { alerts, servers: vec![server], floating: Vec::new() }).to_string()
+        HealthText(&Health { alerts, nodes: vec![node], floating: Vec::new() }).to_string()
     }
 
     #[test]

@@ -15,7 +15,7 @@ use swarmnet_engine_api::{
     RestoreRequest, SwarmEvents,
 };
 use swarmnet_manager::Manager;
-use swarmnet_manager::health::task_history::life;
+use swarmnet_manager::health::task_history::history;
 use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
@@ -209,7 +209,7 @@ impl ControlPlane for NodeControl {
     async fn metrics(&self) -> String {
         let Status { agent, manager, .. } = self.status();
         let (node, manager) =
-            (agent.map(|local| local.agent.figures()), manager.map(|manager| manager.figures()));
+            (agent.map(|local| local.agent.metrics()), manager.map(|manager| manager.metrics()));
         let NodeDirectories { bpffs, state_dir } = self.directories.clone();
         // Outside a swarm, no maps exist.
         let load = spawn_blocking(move || load(&bpffs, &state_dir).unwrap_or_default()).await;
@@ -238,10 +238,11 @@ impl ControlPlane for NodeControl {
     )]
     async fn look(&self, question: Question) -> Result<Value, CallError> {
         match question {
-            Question::Life { task } => {
+            Question::TaskHistory { task } => {
                 let tables = self.manager()?.read().await?;
-                let life = life(&tables, &task).ok_or_else(|| CallError::not_found("task", &task));
-                json(&life?)
+                let history =
+                    history(&tables, &task).ok_or_else(|| CallError::not_found("task", &task));
+                json(&history?)
             }
             Question::Floating => json(&self.agent()?.agent.floating().list()),
             Question::Raft => json(&self.manager()?.raft_facts()),

@@ -10,8 +10,8 @@ use prometheus::{
     TextEncoder,
 };
 use swarmnet_agent::debug::load::{Asked, Load};
-use swarmnet_agent::figures::Figures as NodeFigures;
-use swarmnet_manager::metrics::ManagerFigures;
+use swarmnet_agent::metrics::AgentMetrics;
+use swarmnet_manager::metrics::ManagerMetrics;
 use swarmnet_manager::metrics::starts::{BOUNDS, Starts};
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::flows::Verdict;
@@ -24,9 +24,9 @@ const FLOW_SERIES_MAX: usize = 1_000;
 /// # Errors
 /// A name that Prometheus does not allow: a programming error.
 pub(crate) fn render(
-    node: Option<&NodeFigures>,
+    node: Option<&AgentMetrics>,
     load: &Load,
-    manager: Option<&ManagerFigures>,
+    manager: Option<&ManagerMetrics>,
 ) -> prometheus::Result<String> {
     let metrics = Metrics(Registry::new());
     metrics.gauge(
@@ -78,7 +78,7 @@ fn starts(starts: &Starts) -> MetricFamily {
 struct Metrics(Registry);
 
 impl Metrics {
-    fn of_node(&self, node: &NodeFigures) -> prometheus::Result<()> {
+    fn of_node(&self, node: &AgentMetrics) -> prometheus::Result<()> {
         let (drops, names) = ("Dropped packets", "DNS queries of containers");
         self.counters("swarmnet_dropped_packets_total", drops, "reason", &node.drops)?;
         self.counters("swarmnet_names_total", names, "outcome", &node.names)?;
@@ -169,7 +169,7 @@ impl Metrics {
         self.0.register(Box::new(bytes))
     }
 
-    fn of_manager(&self, manager: &ManagerFigures) -> prometheus::Result<()> {
+    fn of_manager(&self, manager: &ManagerMetrics) -> prometheus::Result<()> {
         self.gauge("swarm_manager_leader", "Whether this manager leads", manager.leads.into())?;
         let leader = "Whether this manager knows a leader";
         self.gauge("swarmnet_has_leader", leader, manager.has_leader.into())?;
@@ -236,13 +236,13 @@ mod tests {
 
     #[test]
     fn node_and_manager_are_told_in_prometheus_format() {
-        let node = NodeFigures {
+        let node = AgentMetrics {
             drops: vec![("NO_ROUTE", 3)],
             engine_answers: true,
-            ..NodeFigures::default()
+            ..AgentMetrics::default()
         };
         let mut manager =
-            ManagerFigures { tasks: [("running", 2)].into(), ..ManagerFigures::default() };
+            ManagerMetrics { tasks: [("running", 2)].into(), ..ManagerMetrics::default() };
         [0.7, 3.0].into_iter().for_each(|seconds| manager.starts.observe(seconds));
         let asked = Asked { connections: 5, bytes: 0, refused: 0 };
         let load = Load {
@@ -275,16 +275,16 @@ mod tests {
             cause: String::new(),
             standbys: Vec::new(),
         }];
-        let node = NodeFigures {
+        let node = AgentMetrics {
             floating,
             drops: vec![("", 0)],
             names: vec![("", 0)],
-            ..NodeFigures::default()
+            ..AgentMetrics::default()
         };
-        let manager = ManagerFigures {
+        let manager = ManagerMetrics {
             nodes: [("", 0)].into(),
             tasks: [("", 0)].into(),
-            ..ManagerFigures::default()
+            ..ManagerMetrics::default()
         };
         let id = FlowId {
             caller: String::new(),

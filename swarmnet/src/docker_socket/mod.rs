@@ -167,7 +167,7 @@ impl DockerSocket {
                 looks = if actions == due { looks + 1 } else { 1 };
                 due = actions;
                 match due.first() {
-                    Some(first) if looks >= patience(*first) => self.settle(holder),
+                    Some(first) if looks >= time_limit(*first) => self.settle(holder),
                     _ => Ok(()),
                 }
             });
@@ -242,7 +242,7 @@ impl DockerSocket {
     }
 }
 
-fn patience(first: Action) -> u32 {
+fn time_limit(first: Action) -> u32 {
     match first {
         Action::LinkEngine(SocketName::Aside, _) => LOOKS_FOR_A_NEW_SOCKET,
         Action::LinkEngine(SocketName::Usual, _) | Action::TakeUsual | Action::Remove(_) => {

@@ -15,7 +15,7 @@ use swarmnet_model::diagnostics::look::Question;
 use tokio::time::timeout;
 
 /// Time limit of a call; Docker's own limit for a call to its managers is 20 seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Failed call.
 #[derive(Debug, thiserror::Error)]
@@ -39,22 +39,22 @@ impl ApiFailure {
 #[derive(Clone, Debug)]
 pub(crate) struct Api {
     socket: PathBuf,
-    patience: Duration,
+    time_limit: Duration,
 }
 
 impl Api {
     pub(crate) fn new(socket: &Path) -> Self {
-        Self { socket: socket.to_owned(), patience: PATIENCE }
+        Self { socket: socket.to_owned(), time_limit: TIMEOUT }
     }
 
     /// Returns a client with another time limit.
-    pub(crate) fn within(&self, patience: Duration) -> Self {
-        Self { patience, ..self.clone() }
+    pub(crate) fn within(&self, time_limit: Duration) -> Self {
+        Self { time_limit, ..self.clone() }
     }
 
     /// Returns a client for calls that take so much longer.
     pub(crate) fn longer_by(&self, more: Duration) -> Self {
-        self.within(self.patience.saturating_add(more))
+        self.within(self.time_limit.saturating_add(more))
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, ApiFailure> {
@@ -115,9 +115,9 @@ impl Api {
                 status => Err(failure(Some(status), response.message().await)),
             }
         };
-        timeout(self.patience, call)
+        timeout(self.time_limit, call)
             .await
-            .map_err(|_| silent(EngineError::TimedOut { after: self.patience }))?
+            .map_err(|_| silent(EngineError::TimedOut { after: self.time_limit }))?
     }
 }
 

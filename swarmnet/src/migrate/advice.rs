@@ -8,7 +8,7 @@ use swarmnet_model::migrate::ImportedTask;
 use super::replicas::{Replicas, Slot};
 use crate::engine::api::{elements, text};
 
-/// Usual address of `docker_gwbridge`, by which containers of Docker Swarm reach their server.
+/// Usual address of `docker_gwbridge`, by which containers of Docker Swarm reach their node.
 const GATEWAY_BRIDGE: &str = "172.18.0.1";
 
 /// Returns the notes that a user reads before the move.

@@ -1,4 +1,4 @@
-//! Containers and networks that Docker Swarm has made in this server's engine.
+//! Containers and networks that Docker Swarm has made in this node's engine.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

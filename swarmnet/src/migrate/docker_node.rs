@@ -1,4 +1,4 @@
-//! This server as a node of Docker Swarm: its state in the engine, and the files in the engine's folder `swarm`.
+//! This host as a node of Docker Swarm: its state in the engine, and the files in the engine's folder `swarm`.
 
 use std::collections::BTreeMap;
 use std::fs;

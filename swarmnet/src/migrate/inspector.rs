@@ -28,7 +28,7 @@ const TASK_LABEL: &str = "com.docker.swarm.task.name";
 const CONNECT_TIME: Duration = Duration::from_secs(1);
 const PORTS_AT_ONCE: usize = 256;
 /// Time limit for answers that may need a manager or a volume plugin.
-const SHORT_PATIENCE: Duration = Duration::from_secs(5);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Ports = BTreeMap<SocketAddr, String>;
 
@@ -68,7 +68,7 @@ impl Inspector {
         if let Some(id) = ingress {
             let network = self
                 .engine
-                .within(SHORT_PATIENCE)
+                .within(SHORT_TIMEOUT)
                 .get(&format!("/networks/{id}?verbose=true"))
                 .await;
             inventory.ports.extend(mesh_ports(&network.unwrap_or_default(), addr));
@@ -83,7 +83,7 @@ impl Inspector {
         inventory.ports = answering(&self.folder.inventory()?.unwrap_or_default().ports).await;
         if self.folder.progress()?.has_paused {
             let services =
-                self.swarmnet.within(SHORT_PATIENCE).list("/v1.41/services?status=true").await;
+                self.swarmnet.within(SHORT_TIMEOUT).list("/v1.41/services?status=true").await;
             let services = services.iter().flatten().filter(|service| !is_job(service));
             inventory.replicas = services
                 .map(|it| (text(&it["Spec"]["Name"]).to_owned(), task_counts(it)[0]))
@@ -165,7 +165,7 @@ impl Inspector {
         let mut services: Vec<Replicas> = self.swarmnet.ask(None, &Question::Replicas).await?;
         let nodes: BTreeSet<_> =
             services.iter().flat_map(|it| &it.slots).map(|it| it.node.clone()).collect();
-        let swarmnet = self.swarmnet.within(SHORT_PATIENCE);
+        let swarmnet = self.swarmnet.within(SHORT_TIMEOUT);
         for node in nodes {
             let found: BTreeMap<String, AnonymousVolumes> =
                 swarmnet.ask(Some(&node), &Question::AnonymousVolumes).await.unwrap_or_default();
@@ -250,7 +250,7 @@ impl Inspector {
             }
             ("volume", name) if mount["Driver"] == "local" => {
                 let volume =
-                    self.engine.within(SHORT_PATIENCE).get(&format!("/volumes/{name}")).await;
+                    self.engine.within(SHORT_TIMEOUT).get(&format!("/volumes/{name}")).await;
                 is_on_node("local", text(&volume.unwrap_or_default()["Options"]["device"]))
             }
             _ => false,

@@ -9,11 +9,11 @@
 //!
 //! ```text
 //!   leading manager: pause all nodes ─► stop containers ─► stage tables, copy ─► leave ─► enter
-//!   other servers:   wait for a swarmnet manager ───────────► copy ─► stop containers, leave ─► enter
+//!   other nodes:   wait for a swarmnet manager ───────────► copy ─► stop containers, leave ─► enter
 //! ```
 //!
 //! Invariants: before the engine leaves Docker Swarm, the new membership and a copy of Docker's folder are on disk;
-//! a server runs tasks of only one swarm; every step can be repeated after a crash; a node records its
+//! a node runs tasks of only one swarm; every step can be repeated after a crash; a node records its
 //! containers (`inventory.rs`) and protects their anonymous volumes before it stops any.
 
 mod advice;
@@ -31,11 +31,11 @@ mod membership;
 pub(crate) mod mover;
 mod order_watch;
 mod pause;
-mod plain_containers;
 mod plan;
 mod record;
 pub(crate) mod replicas;
 mod restart;
+mod standalone_containers;
 mod survey;
 mod swarmkit;
 mod waiting;

@@ -17,8 +17,8 @@ use super::order_watch::OrderWatch;
 use super::plan::{self, Order, Stage, Step};
 use super::record::{MoveFolder, Progress};
 use super::{
-    anonymous_volumes, containers, liveness, membership, pause, plain_containers, replicas, survey,
-    waiting,
+    anonymous_volumes, containers, liveness, membership, pause, replicas, standalone_containers,
+    survey, waiting,
 };
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
@@ -27,12 +27,12 @@ use crate::files;
 use crate::node::{self, Answer, Request, Status};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Period in which a waiting server reads Docker's managers again, and renews its sign.
+/// Period in which a waiting node reads Docker's managers again, and renews its sign.
 const WAIT_ROUND: Duration = Duration::from_secs(30);
-/// Period in which a waiting server looks for rotated keys.
+/// Period in which a waiting node looks for rotated keys.
 const KEY_CHECK: Duration = Duration::from_secs(1);
 /// Time limit for calls that ask Docker's managers, which may have lost their majority by the move.
-const QUORUM_PATIENCE: Duration = Duration::from_secs(2);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Carries out the orders of `swarmnet move`.
 pub(crate) struct Mover {
@@ -115,7 +115,7 @@ impl Mover {
         Ok(())
     }
 
-    /// Returns the next stage; `None` when the server is in Docker Swarm as before.
+    /// Returns the next stage; `None` when the node is in Docker Swarm as before.
     async fn step(
         &mut self,
         step: Step,
@@ -154,7 +154,7 @@ impl Mover {
     async fn observe(&mut self, step: Step) -> Result<DockerNode, ApiFailure> {
         let observed = DockerNode::observe(&self.engine);
         let node = match self.known_node.take().filter(|it| it.is_manager && step == Step::Leave) {
-            Some(known) => timeout(QUORUM_PATIENCE, observed).await.unwrap_or(Ok(known))?,
+            Some(known) => timeout(QUORUM_TIMEOUT, observed).await.unwrap_or(Ok(known))?,
             None => observed.await?,
         };
         self.known_node = (step == Step::AwaitManager).then(|| node.clone());
@@ -164,7 +164,7 @@ impl Mover {
     async fn networks(&mut self) -> Result<Vec<Value>, ApiFailure> {
         let listed = self.engine.list("/networks");
         let networks = match self.known_networks.clone() {
-            Some(known) => timeout(QUORUM_PATIENCE, listed).await.unwrap_or(Ok(known))?,
+            Some(known) => timeout(QUORUM_TIMEOUT, listed).await.unwrap_or(Ok(known))?,
             None => listed.await?,
         };
         Ok(self.known_networks.insert(networks).clone())
@@ -188,7 +188,7 @@ impl Mover {
         }
     }
 
-    /// Undoes a move that cannot go on; the server stays ready.
+    /// Undoes a move that cannot go on; the node stays ready.
     fn give_up(&self, error: &anyhow::Error) -> anyhow::Result<()> {
         tracing::error!(error = format!("{error:#}"), "the move from Docker Swarm is undone");
         // The draft may have filled the disk.
@@ -213,7 +213,7 @@ impl Mover {
     async fn stage_member(&mut self, node: &DockerNode) -> anyhow::Result<()> {
         let (files, mut key) = (node.key_files()?, self.unlock_key.clone());
         if node.has_autolock()? && self.staged_from.as_ref() != Some(&files) {
-            key = unlock_key(&self.engine.within(QUORUM_PATIENCE)).await.unwrap_or(key);
+            key = unlock_key(&self.engine.within(QUORUM_TIMEOUT)).await.unwrap_or(key);
         }
         membership::stage(&self.folder, node, key.as_ref()).await?;
         (self.unlock_key, self.staged_from) = (key, Some(files));
@@ -279,10 +279,10 @@ impl Mover {
 
     async fn keep_for_way_back(&mut self, node: &DockerNode) -> anyhow::Result<Stage> {
         let networks = self.networks().await?;
-        let endpoints = plain_containers::endpoints(&self.engine, &networks).await?;
+        let endpoints = standalone_containers::endpoints(&self.engine, &networks).await?;
         let ingress = networks.iter().find(|network| network["Ingress"] == true);
         let ingress = ingress.map(|network| text(&network["Id"]).to_owned());
-        self.folder.note(|it| (it.plain_endpoints, it.ingress) = (endpoints, ingress))?;
+        self.folder.note(|it| (it.standalone_endpoints, it.ingress) = (endpoints, ingress))?;
         OpenFolder::open(&node.folder)?.save_as(&self.folder.copy())?;
         Ok(Stage::Leaving)
     }
@@ -400,13 +400,13 @@ impl Mover {
         }
         // The list of networks before the move may have lacked a new local one.
         let (mut endpoints, local) = (
-            progress.plain_endpoints.clone(),
-            plain_containers::local_networks(&self.engine).await?,
+            progress.standalone_endpoints.clone(),
+            standalone_containers::local_networks(&self.engine).await?,
         );
         endpoints.retain(|it| local.iter().all(|network| network["Name"] != *it.network));
         let endpoints = &endpoints;
-        let mut warnings = plain_containers::release(&self.engine, endpoints).await?;
-        warnings.extend(plain_containers::connect(&self.swarmnet, endpoints).await?);
+        let mut warnings = standalone_containers::release(&self.engine, endpoints).await?;
+        warnings.extend(standalone_containers::connect(&self.swarmnet, endpoints).await?);
         self.folder.note(|progress| progress.warnings = warnings)?;
         (self.unlock_key, self.staged_from) = (None, None);
         Ok(Stage::Moved)

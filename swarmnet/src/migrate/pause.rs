@@ -1,4 +1,4 @@
-//! Pause of all nodes in Docker Swarm, so that Docker starts no stopped task anew on another server.
+//! Pause of all nodes in Docker Swarm, so that Docker starts no stopped task anew on another node.
 //!
 //! A label on each node names the leading manager and the node's availability before the pause. Nodes are written in
 //! the order of their ids, each with its version: of two managers that begin at the same time, only one goes on.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use swarmnet_model::NodeId;
 
-/// Order of the user to this server.
+/// Order of the user to this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Order {
@@ -16,7 +16,7 @@ pub(crate) enum Order {
     Back,
 }
 
-/// Stage of the move on this server.
+/// Stage of the move on this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Stage {

@@ -12,9 +12,9 @@ use swarmnet_model::{NodeId, Timestamp};
 
 use super::folder_copy::CERTIFICATE;
 use super::inventory::Inventory;
-use super::plain_containers::PlainEndpoint;
 use super::plan::{Order, Stage};
 use super::replicas::Replicas;
+use super::standalone_containers::StandaloneEndpoint;
 use crate::files::{self, PRIVATE, StateError};
 
 const INVENTORY: &str = "inventory.json";
@@ -41,14 +41,15 @@ pub(crate) struct Progress {
     /// Time at which the engine was first seen in Docker Swarm again.
     pub(super) resumed_at: Option<Timestamp>,
     pub(super) has_restored_standalone: bool,
-    pub(super) plain_endpoints: Vec<PlainEndpoint>,
+    #[serde(rename = "plain_endpoints")]
+    pub(super) standalone_endpoints: Vec<StandaloneEndpoint>,
     /// Id of Docker's ingress network.
     pub(super) ingress: Option<String>,
     /// Error of the step that is being repeated.
     pub(crate) error: Option<String>,
-    /// Reason why the last move that this server led was undone.
+    /// Reason why the last move that this node led was undone.
     pub(crate) refusal: Option<String>,
-    /// Plain containers that could not be connected again, or services that an undone move has changed.
+    /// Standalone containers that could not be connected again, or services that an undone move has changed.
     pub(crate) warnings: Vec<String>,
 }
 

@@ -14,7 +14,7 @@ use super::mover::Mover;
 use super::plan::Stage;
 use super::record::Progress;
 use super::restart::Restart;
-use super::{anonymous_volumes, pause, plain_containers};
+use super::{anonymous_volumes, pause, standalone_containers};
 use crate::clock::SystemClock;
 use crate::engine::api::ApiFailure;
 use crate::node::Request;
@@ -22,7 +22,7 @@ use crate::node::Request;
 /// Longest time for which Docker's nodes stay paused while some are not back.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Time limit for a call to swarmnet's managers, which may have gone back already.
-const MANAGERS_PATIENCE: Duration = Duration::from_secs(5);
+const MANAGERS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Duration from which a refusal is a time-out: a paused node gets no address for a container in 20 seconds.
 const TIMED_OUT: Duration = Duration::from_secs(15);
 
@@ -50,23 +50,24 @@ impl Mover {
     /// Records the containers and the nodes of all replicas, which may have changed since the move.
     async fn record_present(&self, id: &NodeId) -> anyhow::Result<()> {
         // Else the remaining managers would start this node's tasks elsewhere, without their files.
-        if let Err(error) = pause::pause(&self.swarmnet.within(MANAGERS_PATIENCE), id).await {
+        if let Err(error) = pause::pause(&self.swarmnet.within(MANAGERS_TIMEOUT), id).await {
             tracing::debug!(%error, "nodes of swarmnet not paused");
         }
         let (progress, inventory) =
             (self.folder.progress()?, self.inspector.before_way_back().await?);
         if progress.stage == Stage::Moved {
-            let mut endpoints = plain_containers::present_endpoints(
+            let mut endpoints = standalone_containers::present_endpoints(
                 &self.engine,
                 &self.swarmnet,
-                &progress.plain_endpoints,
+                &progress.standalone_endpoints,
             )
             .await?;
             endpoints
                 .retain(|it| inventory.bound_to_swarmnet().all(|name| name != it.container_name));
             let replicas = self.inspector.replicas_for_way_back(&progress).await;
             self.folder.note(|it| {
-                (it.plain_endpoints, it.replicas, it.warnings) = (endpoints, replicas, Vec::new())
+                (it.standalone_endpoints, it.replicas, it.warnings) =
+                    (endpoints, replicas, Vec::new())
             })?;
         }
         Ok(self.folder.save_inventory_of_way_back(Some(&inventory))?)
@@ -108,7 +109,7 @@ impl Mover {
     async fn restore_standalone(&self, progress: &Progress, may_wait: bool) -> anyhow::Result<()> {
         let began = Instant::now();
         let mut warnings =
-            plain_containers::connect(&self.engine, &progress.plain_endpoints).await?;
+            standalone_containers::connect(&self.engine, &progress.standalone_endpoints).await?;
         let before = self.folder.inventory_of_way_back()?.unwrap_or_default();
         for container in
             before.containers.iter().filter(|it| it.service.is_none() && !it.needs_swarmnet)
@@ -124,7 +125,7 @@ impl Mover {
         // An engine that has just started in a paused swarm may also refuse at once.
         let lacks_network = |warning: &String| {
             progress
-                .plain_endpoints
+                .standalone_endpoints
                 .iter()
                 .any(|it| warning.contains(&format!("network {} not found", it.network)))
         };

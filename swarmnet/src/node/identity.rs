@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use swarmnet_manager::ca::{CertificateRequest, NodeKey, Subject, issue, new_root};
-use swarmnet_manager::encryption::autolock::{FileLock, Sealed, UnlockKey, is_sealed};
+use swarmnet_manager::encryption::autolock::{Autolock, Sealed, UnlockKey, is_sealed};
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::raft;
 use swarmnet_model::{Clock, NodeId, Role, SecretText, Version};
@@ -25,7 +25,7 @@ const LOCK: &str = "autolock";
 #[derive(Clone)]
 pub(crate) struct IdentityFiles {
     state_dir: PathBuf,
-    lock: FileLock,
+    lock: Autolock,
     /// Held while keys are written, so that no key is encrypted with a lock that is being removed.
     writing: Arc<Mutex<()>>,
 }
@@ -41,7 +41,7 @@ pub(crate) enum UnlockError {
 
 impl IdentityFiles {
     pub(crate) fn new(state_dir: PathBuf) -> Self {
-        Self { state_dir, lock: FileLock::default(), writing: Arc::default() }
+        Self { state_dir, lock: Autolock::default(), writing: Arc::default() }
     }
 
     pub(crate) fn state_dir(&self) -> &Path {
@@ -49,7 +49,7 @@ impl IdentityFiles {
     }
 
     /// Returns the lock that encrypts the manager's data key.
-    pub(crate) fn lock(&self) -> FileLock {
+    pub(crate) fn lock(&self) -> Autolock {
         self.lock.clone()
     }
 
@@ -107,14 +107,14 @@ impl IdentityFiles {
     /// Removes the identity when the node leaves the swarm.
     pub(crate) fn remove(&self) -> Result<(), StateError> {
         let _turn = self.turn();
-        self.lock.become_as(&FileLock::default());
+        self.lock.set_to(&Autolock::default());
         files::remove(&self.state_dir.join("certificates"))
     }
 
     /// Returns whether the node's key cannot be used without the unlock key.
     pub(crate) fn is_locked(&self) -> Result<bool, StateError> {
         let content = files::read(&self.path(KEY), PRIVATE)?;
-        Ok(content.is_some_and(|content| is_sealed(&content)) && !self.lock.is_closed())
+        Ok(content.is_some_and(|content| is_sealed(&content)) && !self.lock.is_enabled())
     }
 
     /// Unlocks the files of a locked manager for this process.
@@ -123,7 +123,7 @@ impl IdentityFiles {
     /// `WrongKey`.
     pub(crate) fn unlock(&self, key: &UnlockKey) -> Result<(), UnlockError> {
         let lock = files::read(&self.path(LOCK), PRIVATE)?.unwrap_or_default();
-        Ok(self.lock.open(&lock, key)?)
+        Ok(self.lock.unlock(&lock, key)?)
     }
 
     /// Encrypts the node's keys with the swarm's unlock key, or decrypts them if `None`. Files in
@@ -136,30 +136,30 @@ impl IdentityFiles {
         let content = files::read(&self.path(LOCK), PRIVATE)?;
         let Some(key) = key else {
             if content.is_some() {
-                let open = FileLock::default();
+                let open = Autolock::default();
                 // The node's key is decrypted last: while encrypted, it needs the lock file.
                 raft::relock(&self.state_dir, &self.lock, &open)?;
                 self.rewrite_keys(&open)?;
-                self.lock.become_as(&open);
+                self.lock.set_to(&open);
                 files::remove(&self.path(LOCK))?;
             }
             return Ok(());
         };
-        let opens = |content: &String| FileLock::default().open(content, key).is_ok();
-        if !(self.lock.is_closed() && content.as_ref().is_some_and(opens)) {
+        let opens = |content: &String| Autolock::default().unlock(content, key).is_ok();
+        if !(self.lock.is_enabled() && content.as_ref().is_some_and(opens)) {
             files::ensure_directory(&self.state_dir.join("certificates"))?;
-            let (closed, content) = self.lock.closed_with(key);
+            let (closed, content) = self.lock.enabled_with(key);
             files::write(&self.path(LOCK), PRIVATE, &content)?;
-            self.lock.become_as(&closed);
+            self.lock.set_to(&closed);
         }
         self.rewrite_keys(&self.lock)?;
         Ok(raft::relock(&self.state_dir, &self.lock, &self.lock)?)
     }
 
-    fn rewrite_keys(&self, new: &FileLock) -> anyhow::Result<()> {
+    fn rewrite_keys(&self, new: &Autolock) -> anyhow::Result<()> {
         for path in [KEY, NEXT_KEY].map(|name| self.path(name)) {
             let Some(content) = files::read(&path, PRIVATE)? else { continue };
-            if is_sealed(&content) != new.is_closed() {
+            if is_sealed(&content) != new.is_enabled() {
                 files::write(&path, PRIVATE, &new.write(&self.lock.read(&content)?))?;
             }
         }

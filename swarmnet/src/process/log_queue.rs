@@ -39,13 +39,11 @@ impl LogQueue {
         Ok(queue)
     }
 
-    /// Waits until all lines are written, at most for `patience`.
-    pub(crate) fn drain(&self, patience: Duration) {
-        drop(
-            self.changed.wait_timeout_while(self.lock(), patience, |it| {
-                it.is_writing || !it.bytes.is_empty()
-            }),
-        );
+    /// Waits until all lines are written, at most for `time_limit`.
+    pub(crate) fn drain(&self, time_limit: Duration) {
+        drop(self.changed.wait_timeout_while(self.lock(), time_limit, |it| {
+            it.is_writing || !it.bytes.is_empty()
+        }));
     }
 
     fn take(&self) -> State {

@@ -1,4 +1,4 @@
-//! Standby process for the network plugin: answers the engine while no daemon runs on this server.
+//! Standby process for the network plugin: answers the engine while no daemon runs on this node.
 //!
 //! ```text
 //! without systemd   each daemon starts one, which sleeps until the daemon has ended and none follows
@@ -33,7 +33,7 @@ use crate::files;
 use crate::sockets::unix_socket::{ROOT_ONLY, bind, listener};
 
 /// Wait for the next daemon after the end of a daemon, so that a restart refuses no container.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest wait for a standby to end, including its calls in progress.
 const END_TIMEOUT: Duration = Duration::from_secs(15);
 /// Period in which an answering standby checks that the engine can still reach the plugin's socket.
@@ -193,7 +193,7 @@ async fn stand_by(args: &PluginStandbyArgs) -> anyhow::Result<()> {
 async fn no_daemon(mut daemon: pipe::Receiver) {
     // The pipe carries no data: the read returns when the daemon ends.
     let _end = daemon.read(&mut [0]).await;
-    tokio::time::sleep(PATIENCE).await;
+    tokio::time::sleep(TIMEOUT).await;
 }
 
 /// Returns the connection of a daemon that takes over, and closes the control socket: that daemon

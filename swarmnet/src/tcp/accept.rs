@@ -59,7 +59,7 @@ mod tests {
         let mut serving = JoinSet::new();
         serving.spawn(serve(listener, 4, |mut stream| async move {
             stream.write_all(b"hello").await.unwrap();
-            // It stays until the visitor leaves.
+            // It stays until the client leaves.
             let _left = stream.read(&mut [0]).await;
         }));
         let visit = async |last: u8| {

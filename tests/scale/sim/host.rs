@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use swarmnet_manager::encryption::autolock::FileLock;
+use swarmnet_manager::encryption::autolock::Autolock;
 use swarmnet_manager::store::Change;
 use swarmnet_manager::{Manager, ManagerConfig};
 use swarmnet_model::{Cluster, NodeId, Role};
@@ -44,7 +44,7 @@ impl Place {
     ) -> Host {
         let manager = Manager::start(ManagerConfig {
             probe: Arc::new(|_| true),
-            lock: FileLock::default(),
+            lock: Autolock::default(),
             state_dir: self.files.path().to_owned(),
             node_id: NodeId::from_text(&self.id),
             raft_id,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use swarmnet_manager::allocator::Allocator;
-use swarmnet_manager::encryption::autolock::FileLock;
+use swarmnet_manager::encryption::autolock::Autolock;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_manager::leader::{self, LeaderTask};
 use swarmnet_manager::orchestrator::Orchestrator;
@@ -29,7 +29,7 @@ pub(crate) async fn place(given: Vec<Change>, wanted: usize) -> Filled {
     let (cluster, files) = (cluster(), tempfile::tempdir().unwrap());
     let node_id = NodeId::from_text(MANAGER);
     let config = RaftConfig {
-        lock: FileLock::default(),
+        lock: Autolock::default(),
         state_dir: files.path().to_owned(),
         cluster_id: cluster.id.clone(),
         raft_id: 1,

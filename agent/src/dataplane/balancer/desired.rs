@@ -87,7 +87,7 @@ fn entry(
             .map(|it| (it.encrypted, has_policy(backend, it).into()))?,
         None => (backend.encrypted_gateway.is_some(), 0),
     };
-    // Without a backend, a node that cannot encrypt refuses visitors at once.
+    // Without a backend, a node that cannot encrypt refuses clients at once.
     let encrypted_gateway = || backend.encrypted_gateway.filter(|_| inputs.has_tunnel_key());
     let place = match (inputs.node_index(&backend.node_id, encrypted)?, attachment) {
         (0, Some(_)) => local(inputs, &backend.task_id, vni).map(place),

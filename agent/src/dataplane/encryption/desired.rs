@@ -8,7 +8,7 @@ use super::{State, Tunnel};
 use crate::dataplane::inputs::Inputs;
 
 /// Returns the desired state; empty in a swarm without encrypted networks. A node without tasks on
-/// such a network needs the tunnel, too: for visitors of their published ports.
+/// such a network needs the tunnel, too: for clients of their published ports.
 pub fn desired(inputs: &Inputs) -> State {
     let Some(own) = inputs.node_addr().filter(|_| inputs.encrypts()) else {
         return State::default();

@@ -9,8 +9,8 @@ use nix::net::if_::if_nametoindex;
 use swarmnet_ebpf::abi::{self, Be16, Be32, CtKey, CtValue, PortKey};
 use swarmnet_ebpf::conntrack::{self, is_open, now_s, pair_of};
 use swarmnet_ebpf::map::{
-    Ct, CtNew, FloatingMap, Ifaces, LocalAddrs, LocalAddrs6, MapError, Maps, Ports, Visitors,
-    VisitorsNew,
+    Ct, CtNew, FloatingMap, Ifaces, Ipv6Clients, Ipv6ClientsNew, LocalAddrs, LocalAddrs6, MapError,
+    Maps, Ports,
 };
 
 use super::served_ports;
@@ -137,7 +137,7 @@ fn tuple_of(maps: &Maps, key: &CtKey, flow: &CtValue) -> Result<Option<Tuple>, M
     let ends: Option<[IpAddr; 2]> = if flow.flags & abi::CT_SAME_HOP == 0 {
         Some([key.src, key.dst].map(|it| it.addr().into()))
     } else {
-        let client = maps.get::<Visitors>(key)?.or(maps.get::<VisitorsNew>(key)?);
+        let client = maps.get::<Ipv6Clients>(key)?.or(maps.get::<Ipv6ClientsNew>(key)?);
         client.map(|it| [it.src, it.dst].map(|it| it.addr().into()))
     };
     Ok(ends.map(|[from, to]| Tuple {

@@ -1,4 +1,4 @@
-//! Pure: map entries for IPv6 visitors: the host's addresses, the key of aliases, and routes.
+//! Pure: map entries for IPv6 clients: the host's addresses, the key of aliases, and routes.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ pub fn local_addrs(host: &Ipv6Config) -> BTreeMap<Be32, Be128> {
     all.take(capacity(MapId::LocalAddrs6)).collect()
 }
 
-/// Returns the key for the aliases of visitors. All nodes know the random id of the network
-/// `ingress`, and no visitor does; the cluster's id is part of every certificate.
+/// Returns the key for the aliases of clients. All nodes know the random id of the network
+/// `ingress`, and no client does; the cluster's id is part of every certificate.
 pub fn alias_key(view: &NodeView) -> [u64; 2] {
     let Some(Item::Settings(settings)) = view.get(&ItemKey::Settings) else { return [0; 2] };
     let id = settings.ingress.as_ref().map_or(settings.cluster_id.as_str(), |net| net.id.as_str());

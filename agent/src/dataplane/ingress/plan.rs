@@ -62,7 +62,7 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pair(pair) => write!(f, "host pair set {pair:?}"),
-            // Visitors must not learn the key, so no log has it.
+            // Clients must not learn the key, so no log has it.
             Self::Conf(conf) => {
                 write!(f, "conf set {:?}", ConfValue { alias_key: [0; 2], ..*conf })
             }

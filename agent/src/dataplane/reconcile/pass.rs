@@ -409,7 +409,7 @@ impl Reconciler {
     }
 
     /// Reports the sandboxes in which the socket programs lead to the resolver, so that the
-    /// engine's DNS rules are not needed there. Sandboxes of plain containers are left out, because
+    /// engine's DNS rules are not needed there. Sandboxes of standalone containers are left out, because
     /// these may leave their swarm networks.
     fn tell_sandboxes(&self, received: &ReceivedView) {
         let journal = self.journal.read();

@@ -2,7 +2,7 @@
 
 use swarmnet_ebpf::abi::NEXT_HOP;
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::{Askers, Ifaces, Netns};
+use swarmnet_ebpf::map::{DnsClients, Ifaces, Netns};
 
 use super::plan::Action;
 use super::resolver::lead_there;
@@ -23,7 +23,7 @@ pub async fn apply(kernel: &Kernel, action: &Action) -> Result<(), ApplyError> {
         Action::Link(Edit::Set(name, side)) => shape(kernel, name, side).await,
         Action::Link(Edit::Remove(name)) => remove(kernel, name).await,
         Action::Iface(edit) => kernel.write::<Ifaces>(edit),
-        Action::Asker(edit) => kernel.write::<Askers>(edit),
+        Action::DnsClient(edit) => kernel.write::<DnsClients>(edit),
         Action::Netns(edit) => kernel.write::<Netns>(edit),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use swarmnet_ebpf::abi::{self, Asker, Be32, Iface, NetnsValue, Subnet};
+use swarmnet_ebpf::abi::{self, Be32, DnsClient, Iface, NetnsValue, Subnet};
 use swarmnet_model::PublishMode;
 use swarmnet_model::task::container::has_net_admin;
 
@@ -22,7 +22,7 @@ pub fn desired(inputs: &Inputs) -> State {
     for (endpoint, link) in inputs.local_endpoints() {
         state.links.insert(link.name.clone(), host_side(inputs, endpoint, link));
         state.ifaces.insert(link.index, iface(inputs, endpoint));
-        state.askers.insert(endpoint.lidx, asker(endpoint, link));
+        state.dns_clients.insert(endpoint.lidx, dns_client(endpoint, link));
         if let Some(sandbox) = &endpoint.sandbox {
             sandboxes.entry(sandbox).or_default().push(endpoint);
         }
@@ -113,9 +113,9 @@ fn iface(inputs: &Inputs, endpoint: &Endpoint) -> Iface {
     }
 }
 
-fn asker(endpoint: &Endpoint, link: &Link) -> Asker {
+fn dns_client(endpoint: &Endpoint, link: &Link) -> DnsClient {
     let addr = Be32::new(endpoint.address.ip());
-    Asker { ifindex: link.index, addr, mac: endpoint.mac, ..Asker::default() }
+    DnsClient { ifindex: link.index, addr, mac: endpoint.mac, ..DnsClient::default() }
 }
 
 /// True if the container has NET_ADMIN, and so may be the next hop of others.

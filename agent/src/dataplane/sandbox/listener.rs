@@ -1,4 +1,4 @@
-//! Prepares a running task for the real addresses of IPv6 visitors, and enters it in map `listeners6`.
+//! Prepares a running task for the real addresses of IPv6 clients, and enters it in map `listeners6`.
 //!
 //! The engine switches IPv6 off on the gateway device while it starts the container. So this step
 //! follows the start, and is repeated for every task by a new daemon. The programs decide for each
@@ -66,7 +66,7 @@ async fn prepare(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None), // a kernel without IPv6
         other => other.map_err(ApplyError::Sysctl)?,
     };
-    netlink.route_visitors(device.index, gateway6(gateway.address.ip()), &udp_ports).await?;
+    netlink.route_clients6(device.index, gateway6(gateway.address.ip()), &udp_ports).await?;
     let netns = Netlink::open()?.peer_namespace(&device_names(id, gateway).0).await?;
     Ok(netns.map(|netns| Listener { netns, udp: (!udp_ports.is_empty()).into() }))
 }

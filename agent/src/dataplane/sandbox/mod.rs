@@ -21,7 +21,7 @@ pub mod tracking;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use swarmnet_ebpf::abi::{Asker, Iface, NetnsValue};
+use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
 use swarmnet_ebpf::hook::Hook;
 
 use crate::dataplane::brief::Brief;
@@ -50,7 +50,7 @@ pub struct State {
     /// Entries of map `ifaces` by interface index, without uplinks.
     pub ifaces: BTreeMap<u32, Iface>,
     /// Attachments by number (`lidx`): the addresses to which answers of the resolver go.
-    pub askers: BTreeMap<u32, Asker>,
+    pub dns_clients: BTreeMap<u32, DnsClient>,
     /// Subnets of sandboxes, by namespace cookie.
     pub netns: BTreeMap<u64, NetnsValue>,
 }

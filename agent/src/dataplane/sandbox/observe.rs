@@ -2,7 +2,7 @@
 
 use swarmnet_ebpf::abi::IFACE_UPLINK;
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::{Askers, Ifaces, MapError, Netns};
+use swarmnet_ebpf::map::{DnsClients, Ifaces, MapError, Netns};
 
 use super::{GatewayRoute, HostSide, State, hook_of};
 use crate::dataplane::kernel::Kernel;
@@ -22,7 +22,7 @@ pub fn observe(kernel: &Kernel) -> Result<State, MapError> {
             .map(|(link, hook)| (link.name.clone(), host_side(kernel, link, hook)))
             .collect(),
         ifaces,
-        askers: kernel.maps.entries::<Askers>()?,
+        dns_clients: kernel.maps.entries::<DnsClients>()?,
         netns: kernel.maps.entries::<Netns>()?,
     })
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use swarmnet_ebpf::abi::{Asker, Iface, NetnsValue};
+use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
 
 use super::{HostSide, State};
 use crate::dataplane::edit::Edit;
@@ -13,7 +13,7 @@ pub enum Action {
     /// Brings an existing device into shape, or removes it.
     Link(Edit<String, HostSide>),
     Iface(Edit<u32, Iface>),
-    Asker(Edit<u32, Asker>),
+    DnsClient(Edit<u32, DnsClient>),
     Netns(Edit<u64, NetnsValue>),
 }
 
@@ -22,7 +22,7 @@ impl Action {
         match self {
             Self::Link(edit) => edit.is_removal(),
             Self::Iface(edit) => edit.is_removal(),
-            Self::Asker(edit) => edit.is_removal(),
+            Self::DnsClient(edit) => edit.is_removal(),
             Self::Netns(edit) => edit.is_removal(),
         }
     }
@@ -33,7 +33,7 @@ impl fmt::Display for Action {
         match self {
             Self::Link(edit) => write!(f, "host side {edit}"),
             Self::Iface(edit) => write!(f, "iface {edit}"),
-            Self::Asker(edit) => write!(f, "asker {edit}"),
+            Self::DnsClient(edit) => write!(f, "asker {edit}"),
             Self::Netns(edit) => write!(f, "netns {edit}"),
         }
     }
@@ -43,10 +43,11 @@ impl fmt::Display for Action {
 /// program finds the entry of its device.
 pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     let ifaces = Edit::between(&desired.ifaces, &observed.ifaces).map(Action::Iface);
-    let askers = Edit::between(&desired.askers, &observed.askers).map(Action::Asker);
+    let dns_clients =
+        Edit::between(&desired.dns_clients, &observed.dns_clients).map(Action::DnsClient);
     let links = Edit::between(&desired.links, &observed.links).map(Action::Link);
     let netns = Edit::between(&desired.netns, &observed.netns).map(Action::Netns);
-    ifaces.chain(askers).chain(links).chain(netns).collect()
+    ifaces.chain(dns_clients).chain(links).chain(netns).collect()
 }
 
 #[cfg(test)]
@@ -79,7 +80,9 @@ mod tests {
             let mut state = State::default();
             state.links.insert("swg00000001".to_owned(), side(variant));
             state.ifaces.insert(7, Iface { lidx: u32::from(variant), ..Iface::default() });
-            state.askers.insert(variant.into(), Asker { ifindex: 7, ..Asker::default() });
+            state
+                .dns_clients
+                .insert(variant.into(), DnsClient { ifindex: 7, ..DnsClient::default() });
             state.netns.insert(9, NetnsValue { n: u32::from(variant), ..NetnsValue::default() });
             states.push(state);
         }
@@ -96,7 +99,7 @@ mod tests {
                     match action {
                         Action::Link(edit) => edit.fold(&mut state.links),
                         Action::Iface(edit) => edit.fold(&mut state.ifaces),
-                        Action::Asker(edit) => edit.fold(&mut state.askers),
+                        Action::DnsClient(edit) => edit.fold(&mut state.dns_clients),
                         Action::Netns(edit) => edit.fold(&mut state.netns),
                     }
                 }

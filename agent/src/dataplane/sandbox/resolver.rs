@@ -6,7 +6,7 @@
 use std::os::fd::AsFd as _;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{ASKERS, ASKERS_PREFIX, NEXT_HOP, RESOLVER, VMAC, task_mac};
+use swarmnet_ebpf::abi::{DNS_CLIENTS, DNS_CLIENTS_PREFIX, NEXT_HOP, RESOLVER, VMAC, task_mac};
 
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::resolver_namespace::Namespace;
@@ -35,7 +35,7 @@ pub(super) async fn lead_there(kernel: &Kernel) -> Result<u32, ApplyError> {
     let ifindex = there.link(FAR).await?.index;
     there.add_address(Address { ifindex, addr: RESOLVER, prefix: 32 }).await?;
     there.set_up(ifindex).await?;
-    let net = Ipv4Network::new(ASKERS, ASKERS_PREFIX).expect("a constant prefix length");
+    let net = Ipv4Network::new(DNS_CLIENTS, DNS_CLIENTS_PREFIX).expect("a constant prefix length");
     there.set_onlink_route(OnlinkRoute { net, via: NEXT_HOP, ifindex, mtu: None }).await?;
     there.set_neighbor(Neighbor { ifindex, addr: NEXT_HOP, mac: VMAC }).await?;
     Ok(kernel.netlink.link(device).await?.index)

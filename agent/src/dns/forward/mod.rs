@@ -48,12 +48,12 @@ impl Forwarder {
         Self { host: HostUpstreams::new(files), upstream_ports, shared: Arc::new(shared), counters }
     }
 
-    /// Writes the upstreams' answer, or a failure if none answers. `asker` is the index of an
+    /// Writes the upstreams' answer, or a failure if none answers. `dns_client` is the index of an
     /// attachment.
     pub(super) async fn reply(
         &self,
         query: &Query,
-        asker: u32,
+        dns_client: u32,
         upstreams: &Upstreams,
         out: &mut Vec<u8>,
     ) {
@@ -73,7 +73,7 @@ impl Forwarder {
             checking_disabled: query.checking_disabled(),
             ports,
         };
-        let found = self.find(Arc::new(question), asker).await;
+        let found = self.find(Arc::new(question), dns_client).await;
         let written = found.is_some_and(|found| reply::write(query, &found, out).is_some());
         if !written {
             empty(query, Rcode::Failed, out);
@@ -100,16 +100,16 @@ impl Forwarder {
         }
     }
 
-    async fn find(&self, question: Arc<Question>, asker: u32) -> Option<Arc<UpstreamAnswer>> {
+    async fn find(&self, question: Arc<Question>, dns_client: u32) -> Option<Arc<UpstreamAnswer>> {
         if let Some(found) = self.shared.cache().get(&question, Instant::now()) {
             return Some(found);
         }
-        self.ask_once(question, asker)?.await
+        self.ask_once(question, dns_client)?.await
     }
 
     /// Joins an equal question that is under way, or starts a new one; `None` if no server is
-    /// known, or the asker has too many questions.
-    fn ask_once(&self, question: Arc<Question>, asker: u32) -> Option<SharedAnswer> {
+    /// known, or the DNS client has too many questions.
+    fn ask_once(&self, question: Arc<Question>, dns_client: u32) -> Option<SharedAnswer> {
         let mut pending = self.shared.pending();
         if let Some(answer) = pending.join(&question) {
             return Some(answer);
@@ -117,7 +117,7 @@ impl Forwarder {
         if question.servers.is_empty() {
             return None;
         }
-        if !pending.make_room(asker) {
+        if !pending.make_room(dns_client) {
             self.counters.over_limit.add(1);
             return None;
         }
@@ -135,7 +135,7 @@ impl Forwarder {
             }
             found
         };
-        Some(pending.add(question, asker, answer))
+        Some(pending.add(question, dns_client, answer))
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) type SharedAnswer = Shared<BoxFuture<'static, Option<Arc<UpstreamAnsw
 pub(super) struct PendingQuestions {
     questions: BTreeMap<Arc<Question>, PendingQuestion>,
     /// Questions by the attachment that asked first, then by their turn.
-    by_asker: BTreeMap<u32, BTreeMap<u64, Arc<Question>>>,
+    by_dns_client: BTreeMap<u32, BTreeMap<u64, Arc<Question>>>,
     /// Number of the latest question; a lower number is an older question.
     turn: u64,
 }
@@ -30,7 +30,7 @@ struct PendingQuestion {
     answer: SharedAnswer,
     end: AbortHandle,
     /// Index of the attachment that asked first.
-    asker: u32,
+    dns_client: u32,
     turn: u64,
 }
 
@@ -41,15 +41,16 @@ impl PendingQuestions {
         self.questions.get(question).map(|waiting| waiting.answer.clone())
     }
 
-    /// Makes room for another question; false if the asker is at its own limit. At the limit for all, the
+    /// Makes room for another question; false if the DNS client is at its own limit. At the limit for all, the
     /// attachment with most questions loses its oldest one, which is the least likely to be answered.
-    pub(super) fn make_room(&mut self, asker: u32) -> bool {
-        while self.oldest_of(asker).is_some_and(|oldest| self.remove_if_abandoned(&oldest)) {}
-        if self.by_asker.get(&asker).is_some_and(|own| own.len() >= QUESTIONS_EACH_MAX) {
+    pub(super) fn make_room(&mut self, dns_client: u32) -> bool {
+        while self.oldest_of(dns_client).is_some_and(|oldest| self.remove_if_abandoned(&oldest)) {}
+        if self.by_dns_client.get(&dns_client).is_some_and(|own| own.len() >= QUESTIONS_EACH_MAX) {
             return false;
         }
         if self.questions.len() >= QUESTIONS_MAX {
-            let busiest = self.by_asker.iter().max_by_key(|(of, own)| (own.len(), **of == asker));
+            let busiest =
+                self.by_dns_client.iter().max_by_key(|(of, own)| (own.len(), **of == dns_client));
             let oldest = busiest.and_then(|(of, _)| self.oldest_of(*of));
             oldest.and_then(|question| self.remove(&question)).iter().for_each(AbortHandle::abort);
         }
@@ -60,25 +61,25 @@ impl PendingQuestions {
     pub(super) fn add(
         &mut self,
         question: Arc<Question>,
-        asker: u32,
+        dns_client: u32,
         answer: impl Future<Output = Option<Arc<UpstreamAnswer>>> + Send + 'static,
     ) -> SharedAnswer {
         let (answer, end) = abortable(answer);
         let answer = answer.map(|found| found.ok().flatten()).boxed().shared();
         self.turn += 1;
-        let waiting = PendingQuestion { answer: answer.clone(), end, asker, turn: self.turn };
-        self.by_asker.entry(asker).or_default().insert(self.turn, Arc::clone(&question));
+        let waiting = PendingQuestion { answer: answer.clone(), end, dns_client, turn: self.turn };
+        self.by_dns_client.entry(dns_client).or_default().insert(self.turn, Arc::clone(&question));
         self.questions.insert(question, waiting);
         answer
     }
 
     /// Removes a question; returns the handle that cancels it.
     pub(super) fn remove(&mut self, question: &Question) -> Option<AbortHandle> {
-        let PendingQuestion { end, asker, turn, .. } = self.questions.remove(question)?;
-        let own = self.by_asker.get_mut(&asker)?;
+        let PendingQuestion { end, dns_client, turn, .. } = self.questions.remove(question)?;
+        let own = self.by_dns_client.get_mut(&dns_client)?;
         own.remove(&turn);
         if own.is_empty() {
-            self.by_asker.remove(&asker);
+            self.by_dns_client.remove(&dns_client);
         }
         Some(end)
     }
@@ -89,8 +90,8 @@ impl PendingQuestions {
             && self.remove(question).is_some()
     }
 
-    fn oldest_of(&self, asker: u32) -> Option<Arc<Question>> {
-        self.by_asker.get(&asker)?.values().next().cloned()
+    fn oldest_of(&self, dns_client: u32) -> Option<Arc<Question>> {
+        self.by_dns_client.get(&dns_client)?.values().next().cloned()
     }
 
     #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::dns::forward::pending::QUESTIONS_MAX;
 use crate::dns::message::Transport;
 
 /// Whose questions these are.
-const ASKER: u32 = 1;
+const DNS_CLIENT: u32 = 1;
 
 /// What an upstream does with a query.
 #[derive(Clone, Copy, Debug)]
@@ -188,7 +188,7 @@ async fn ask_by(
 ) -> Vec<u8> {
     let query = Query::read(&query(text), transport).unwrap();
     let mut out = Vec::new();
-    forwarder.reply(&query, ASKER, upstreams, &mut out).await;
+    forwarder.reply(&query, DNS_CLIENT, upstreams, &mut out).await;
     out
 }
 
@@ -345,14 +345,16 @@ async fn different_questions_at_a_time_are_bounded_and_given_up_in_time() {
     allow_many_sockets();
     let (forwarder, servers, own) = with(&[UpstreamBehaviour::Silent]).await;
     let texts: Vec<_> = (0..QUESTIONS_MAX).map(|n| format!("n{n}.example A")).collect();
-    let ask_as = async |asker: usize, text: &str| {
+    let ask_as = async |dns_client: usize, text: &str| {
         let (query, mut out) = (Query::read(&query(text), Transport::Udp).unwrap(), Vec::new());
-        forwarder.reply(&query, asker.try_into().unwrap(), &own, &mut out).await;
+        forwarder.reply(&query, dns_client.try_into().unwrap(), &own, &mut out).await;
         text_of(&out)
     };
-    let askers = [0, 1, 0, 2].into_iter().cycle();
-    let mut answer: Vec<_> =
-        askers.zip(&texts).map(|(asker, text)| Box::pin(ask_as(asker, text))).collect();
+    let dns_clients = [0, 1, 0, 2].into_iter().cycle();
+    let mut answer: Vec<_> = dns_clients
+        .zip(&texts)
+        .map(|(dns_client, text)| Box::pin(ask_as(dns_client, text)))
+        .collect();
     for one in &mut answer {
         assert!(futures::poll!(one).is_pending());
     }

@@ -36,7 +36,7 @@ struct Scene {
     swarm: Swarm,
     client: Container,
     web: Container,
-    visitor: Container,
+    client6: Container,
 }
 
 /// One test with many steps, because an emulated machine needs many seconds to load the programs.
@@ -47,10 +47,10 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
     assert_no_tunnel(&swarm);
     a_taken_port_is_reported(&mut swarm);
     let [client, web] = ["client", "web"].map(|name| swarm.start_container(name).unwrap());
-    let mut scene = Scene { visitor: swarm.add_visitor(), swarm, client, web };
+    let mut scene = Scene { client6: swarm.add_client6(), swarm, client, web };
     traffic::serve(&scene.web);
     traffic::chatter(&scene.client, &[WEB, VIP, BROADCAST]);
-    traffic::chatter(&scene.visitor, &[PUBLISHED]);
+    traffic::chatter(&scene.client6, &[PUBLISHED]);
     let steps: [(&str, Step); 10] = [
         ("traffic", all_kinds_of_traffic_are_encrypted),
         ("clear network", the_wire_shows_a_clear_network),
@@ -73,7 +73,7 @@ fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
 
 impl Scene {
     fn wait_for_answers(&mut self) {
-        let ways = [(&self.client, WEB), (&self.client, VIP), (&self.visitor, PUBLISHED)];
+        let ways = [(&self.client, WEB), (&self.client, VIP), (&self.client6, PUBLISHED)];
         for (from, to) in ways {
             self.swarm.manage_until(to, |_| is_echoed(from, to, SECRET));
         }
@@ -104,8 +104,8 @@ fn a_taken_port_is_reported(swarm: &mut Swarm) {
 }
 
 fn all_kinds_of_traffic_are_encrypted(scene: &mut Scene) {
-    let Scene { swarm, client, visitor, .. } = &*scene;
-    for (from, to) in [(client, WEB), (client, VIP), (visitor, PUBLISHED)] {
+    let Scene { swarm, client, client6, .. } = &*scene;
+    for (from, to) in [(client, WEB), (client, VIP), (client6, PUBLISHED)] {
         exchange(&connect(from, to));
         wait_for("a datagram in fragments", || is_echoed(from, to, &SECRET.repeat(200)));
     }
@@ -133,7 +133,7 @@ fn the_wire_shows_a_clear_network(scene: &mut Scene) {
 }
 
 fn connections_outlive_restarts_and_upgrades(scene: &mut Scene) {
-    let streams = [connect(&scene.client, VIP), connect(&scene.visitor, PUBLISHED)];
+    let streams = [connect(&scene.client, VIP), connect(&scene.client6, PUBLISHED)];
     let keys = scene.swarm.keys();
     // Pins under another name are those of a version with other layouts.
     for (server, meanwhile) in [(A, "true"), (B, "mv bpffs/swarmnet/* bpffs/swarmnet/earlier")] {
@@ -182,7 +182,7 @@ fn forged_frames_do_not_arrive(scene: &mut Scene) {
     let frame = encapsulated(SECRET_VNI, VMAC, 0x0800, &[&ip[..], &udp, TEXT].concat());
     let [a, b] = &scene.swarm.servers;
     let refused = || {
-        let drops = a.plane.figures().drops;
+        let drops = a.plane.metrics().drops;
         drops.iter().find(|(name, _)| *name == "ENCRYPT_REQUIRED").map_or(0, |(_, count)| *count)
     };
     let (receiver, before) = (scene.client.udp(81), refused());
@@ -230,7 +230,7 @@ fn the_servers_meet_by_ipv6(scene: &mut Scene) {
     scene.wait_for_answers();
     exchange(&connect(&scene.client, VIP));
     wait_for("a datagram in fragments", || {
-        is_echoed(&scene.visitor, PUBLISHED, &SECRET.repeat(200))
+        is_echoed(&scene.client6, PUBLISHED, &SECRET.repeat(200))
     });
 }
 

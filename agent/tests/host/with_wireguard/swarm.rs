@@ -1,7 +1,7 @@
 //! Swarm of two servers on one switch. The test plays the managers.
 //!
 //! ```text
-//!   visitor ── a ── switch ── b         network secret: client (a), web (b), VIP 10.0.1.2, port 30000
+//!   client ── a ── switch ── b         network secret: client (a), web (b), VIP 10.0.1.2, port 30000
 //!                                       network public: left (a), right (b)
 //! ```
 
@@ -118,14 +118,14 @@ impl Swarm {
         swarm
     }
 
-    /// Connects a visitor to a second network card of server `a`, which has 192.168.7.1.
-    pub(super) fn add_visitor(&self) -> Container {
-        let visitor = self.servers[A].add_namespace("visitor");
+    /// Connects a client to a second network card of server `a`, which has 192.168.7.1.
+    pub(super) fn add_client6(&self) -> Container {
+        let client6 = self.servers[A].add_namespace("visitor");
         self.servers[A].shell(
             "ip link add eth1 up type veth peer name eth0 netns visitor; ip address add 192.168.7.1/24 dev eth1
              ip -n visitor address add 192.168.7.2/24 dev eth0; ip -n visitor link set eth0 up",
         );
-        visitor
+        client6
     }
 
     pub(super) fn start_container(&self, name: &str) -> Result<Container, String> {

@@ -1,4 +1,4 @@
-//! Traffic of the containers and of a visitor: every packet has a text that the wire is searched for.
+//! Traffic of the containers and of a client: every packet has a text that the wire is searched for.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -16,8 +16,8 @@ pub(super) const VIP: &str = "10.0.1.2:80";
 pub(super) const BROADCAST: &str = "10.0.1.255:80";
 pub(super) const PUBLISHED: &str = "192.168.7.1:30000";
 /// Longest wait for one answer.
-const PATIENCE: Duration = Duration::from_secs(2);
-const STREAM_PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(2);
+const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends back whatever arrives at port 80, by UDP and TCP, until the process ends.
 pub(super) fn serve(container: &Container) {
@@ -58,15 +58,15 @@ pub(super) fn is_echoed(container: &Container, address: &str, text: &[u8]) -> bo
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let sent = [text, &NUMBER.fetch_add(1, Ordering::Relaxed).to_be_bytes()].concat();
     let socket = broadcasting(container);
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut answer = vec![0; sent.len()];
     socket.send_to(&sent, address).is_ok() && socket.recv(&mut answer).is_ok() && answer == sent
 }
 
 /// True if a socket receives the text soon.
 pub(super) fn arrives(socket: &UdpSocket, text: &[u8]) -> bool {
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let (end, mut datagram) = (Instant::now() + PATIENCE, [0; 100]);
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let (end, mut datagram) = (Instant::now() + TIMEOUT, [0; 100]);
     while Instant::now() < end {
         if socket.recv(&mut datagram).is_ok_and(|length| &datagram[..length] == text) {
             return true;
@@ -78,10 +78,10 @@ pub(super) fn arrives(socket: &UdpSocket, text: &[u8]) -> bool {
 pub(super) fn connect(container: &Container, address: &str) -> TcpStream {
     let address = address.parse().unwrap();
     let stream = netns::inside(&container.namespace, || {
-        TcpStream::connect_timeout(&address, STREAM_PATIENCE)
+        TcpStream::connect_timeout(&address, STREAM_TIMEOUT)
     });
     let stream = stream.unwrap();
-    stream.set_read_timeout(Some(STREAM_PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(STREAM_TIMEOUT)).unwrap();
     stream
 }
 

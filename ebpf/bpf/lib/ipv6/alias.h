@@ -23,7 +23,7 @@ static __always_inline __be32 host_alias(const struct addr6 *addr)
 	return bpf_htonl(SWN_HOST_ALIASES | hash >> 5);
 }
 
-/* Returns the alias of a node. It differs from `host_alias`, which marks the flows of visitors. */
+/* Returns the alias of a node. It differs from `host_alias`, which marks the flows of clients. */
 static __always_inline __be32 node_alias(const struct addr6 *addr)
 {
 	return host_alias(addr) ^ bpf_htonl(1);
@@ -34,9 +34,9 @@ static __always_inline int is_host_alias(__be32 addr)
 	return in_net(addr, bpf_htonl(SWN_HOST_ALIASES), bpf_htonl(SWN_ALIAS_MASK));
 }
 
-static __always_inline int is_visitor_alias(__be32 addr)
+static __always_inline int is_client6_alias(__be32 addr)
 {
-	return in_net(addr, bpf_htonl(SWN_VISITOR_ALIASES), bpf_htonl(SWN_ALIAS_MASK));
+	return in_net(addr, bpf_htonl(SWN_CLIENT6_ALIASES), bpf_htonl(SWN_ALIAS_MASK));
 }
 
 /* Returns the alias of an address if this host has the address, else 0. */
@@ -75,11 +75,11 @@ static __always_inline void sip_word(__u64 *v, __u64 word)
 }
 
 /*
- * Returns the alias of a visitor: SipHash-1-3 of the address. All nodes have the same key, so they
- * choose the same backend. Visitors lack the key, so they cannot compute an address with the alias of
- * another visitor.
+ * Returns the alias of a client: SipHash-1-3 of the address. All nodes have the same key, so they
+ * choose the same backend. Clients lack the key, so they cannot compute an address with the alias of
+ * another client.
  */
-CHECKED_ONCE __u32 visitor_alias(const struct addr6 *addr)
+CHECKED_ONCE __u32 client6_alias(const struct addr6 *addr)
 {
 	__u64 v[4] = { 0x736f6d6570736575, 0x646f72616e646f6d, 0x6c7967656e657261, 0x7465646279746573 };
 	struct conf *c = the_conf();
@@ -98,12 +98,12 @@ CHECKED_ONCE __u32 visitor_alias(const struct addr6 *addr)
 	sip_round(v);
 	sip_round(v);
 	sip_round(v);
-	alias = SWN_VISITOR_ALIASES | (v[0] ^ v[1] ^ v[2] ^ v[3]);
+	alias = SWN_CLIENT6_ALIASES | (v[0] ^ v[1] ^ v[2] ^ v[3]);
 	return bpf_htonl(alias == 0xffffffff ? alias - 1 : alias); /* not the broadcast address */
 }
 
 /*
- * Marks a packet for `finish_for_visitor`. META_PORTS gets its ports, by which a visitor is found:
+ * Marks a packet for `finish_for_client6`. META_PORTS gets its ports, by which a client is found:
  * fragments lack them.
  */
 static __always_inline void mark_for_ipv6(struct __sk_buff *skb, __u32 mark, __be16 sport, __be16 dport)
@@ -114,7 +114,7 @@ static __always_inline void mark_for_ipv6(struct __sk_buff *skb, __u32 mark, __b
 }
 
 /* True if a flow's published address stands for an IPv6 address. Some hosts use 240.0.0.0/4, too. */
-static __always_inline int is_for_visitor(const __be32 *published)
+static __always_inline int is_for_client6(const __be32 *published)
 {
 	return is_host_alias(*published) && !bpf_map_lookup_elem(&local_addrs, published);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * client_ip_option.h: IPv4 option with the real address of an IPv6 visitor, for the node of its task.
+ * client_ip_option.h: IPv4 option with the real address of an IPv6 client, for the node of its task.
  * Tasks on older nodes get the option, and ignore it.
  */
 #ifndef SWN_CLIENT_IP_OPTION_H
@@ -11,7 +11,7 @@
 struct introduction {
 	struct iphdr ip;
 	__be32 option;
-	struct addr6 visitor;
+	struct addr6 client6;
 };
 
 #define INTRODUCTION_IHL (sizeof(struct introduction) / 4)
@@ -34,16 +34,16 @@ static __always_inline int resize_header(struct __sk_buff *skb, struct introduct
 }
 
 /* Adds the introduction to a translated packet; returns 0 or a drop reason. */
-static __noinline int introduce(struct __sk_buff *skb, const struct addr6 *visitor)
+static __noinline int introduce(struct __sk_buff *skb, const struct addr6 *client6)
 {
-	struct introduction head = { .option = INTRODUCTION_OPTION, .visitor = *visitor };
+	struct introduction head = { .option = INTRODUCTION_OPTION, .client6 = *client6 };
 
 	if (bpf_skb_load_bytes(skb, L3, &head.ip, sizeof(head.ip)))
 		return DROP_MALFORMED;
 	return resize_header(skb, &head, INTRODUCTION_BYTES);
 }
 
-/* Removes the introduction from a visitor's packet that is to be refused; returns 0 or a drop reason. */
+/* Removes the introduction from a client's packet that is to be refused; returns 0 or a drop reason. */
 static __noinline int withdraw_introduction(struct __sk_buff *skb, struct pkt *p)
 {
 	struct introduction head;

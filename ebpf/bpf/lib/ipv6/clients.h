@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * clients.h: real addresses of the flows of IPv6 visitors (path `ingress6`).
+ * clients.h: real addresses of the flows of IPv6 clients (path `ingress6`).
  *
- * Like its flow, a visitor begins in a table that evicts (`visitors_new`), and is in `visitors` while
- * the flow is established. So a flood from forged addresses evicts no connected visitor.
+ * Like its flow, a client begins in a table that evicts (`visitors_new`), and is in `visitors` while
+ * the flow is established. So a flood from forged addresses evicts no connected client.
  */
 #ifndef SWN_CLIENTS_H
 #define SWN_CLIENTS_H
@@ -12,30 +12,30 @@
 #include "lib/frag.h"
 #include "lib/ipv6/nat46x64.h"
 
-static __always_inline struct visitor *find_visitor(const struct ct_key *k)
+static __always_inline struct client6 *find_client6(const struct ct_key *k)
 {
-	struct visitor *v = bpf_map_lookup_elem(&visitors, k);
+	struct client6 *v = bpf_map_lookup_elem(&visitors, k);
 
 	return v ? v : bpf_map_lookup_elem(&visitors_new, k);
 }
 
-static __always_inline int same_visitor(const struct visitor *a, const struct visitor *b)
+static __always_inline int same_client6(const struct client6 *a, const struct client6 *b)
 {
 	return same_addr6(&a->src, &b->src) && same_addr6(&a->dst, &b->dst);
 }
 
-enum visitor_step {
-	VISITOR_WAITS,   /* a reply, or a packet that needs no earlier reply */
-	VISITOR_GOES_ON, /* establishes the flow, if the backend has answered */
-	VISITOR_RESETS,
+enum client6_step {
+	CLIENT6_WAITS,   /* a reply, or a packet that needs no earlier reply */
+	CLIENT6_GOES_ON, /* establishes the flow, if the backend has answered */
+	CLIENT6_RESETS,
 };
 
-/* Moves a visitor to the table for the state of its flow. */
-CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, __u32 step)
+/* Moves a client to the table for the state of its flow. */
+CHECKED_ONCE int keep_client6(const struct ct_key *k, const struct client6 *v, __u32 step)
 {
 	struct aliased last;
 	struct ct_val *flow;
-	struct visitor ends;
+	struct client6 ends;
 	struct ct_key key;
 	int is_open;
 
@@ -44,13 +44,13 @@ CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, _
 	key = *k;
 	ends = *v;
 	flow = ct_find(&key);
-	is_open = flow && !ct_closing(flow) && step != VISITOR_RESETS;
+	is_open = flow && !ct_closing(flow) && step != CLIENT6_RESETS;
 	if (bpf_map_lookup_elem(&visitors, &key)) {
 		if (is_open)
 			return 0;
 		bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY);
 		bpf_map_delete_elem(&visitors, &key);
-	} else if (is_open && step == VISITOR_GOES_ON && flow->flags & CT_SEEN_REPLY) {
+	} else if (is_open && step == CLIENT6_GOES_ON && flow->flags & CT_SEEN_REPLY) {
 		last.addr = ends.src;
 		last.time = now_s();
 		if (key.proto == IPPROTO_TCP || bpf_map_lookup_elem(&ct, &key)) /* datagrams only within their share */
@@ -62,12 +62,12 @@ CHECKED_ONCE int keep_visitor(const struct ct_key *k, const struct visitor *v, _
 }
 
 /*
- * Records the addresses of a visitor's packet; returns 0 or a drop reason. Two visitors may have one
+ * Records the addresses of a client's packet; returns 0 or a drop reason. Two clients may have one
  * alias, but not with the same port at the same time.
  */
-CHECKED_ONCE int claim_visitor(const struct ct_key *k, const struct visitor *v)
+CHECKED_ONCE int claim_client6(const struct ct_key *k, const struct client6 *v)
 {
-	struct visitor ends, *known;
+	struct client6 ends, *known;
 	struct ct_val *flow;
 	struct ct_key key;
 
@@ -75,8 +75,8 @@ CHECKED_ONCE int claim_visitor(const struct ct_key *k, const struct visitor *v)
 		return DROP_MALFORMED;
 	key = *k;
 	ends = *v;
-	known = find_visitor(&key);
-	if (known && same_visitor(known, &ends))
+	known = find_client6(&key);
+	if (known && same_client6(known, &ends))
 		return 0;
 	if (known) {
 		flow = ct_find(&key);

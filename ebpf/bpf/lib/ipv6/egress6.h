@@ -48,7 +48,7 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 		DROP(DROP_SPOOF_IP);
 	if (ifc->flags & IFACE_INTERNAL || gateway_twin(&p.ip.dst))
 		DROP(DROP_GW_ISOLATION);
-	/* A visitor's flow was evicted: see `gw_egress`. */
+	/* A client's flow was evicted: see `gw_egress`. */
 	port.port = p.sport;
 	if (p.proto == IPPROTO_TCP && bpf_map_lookup_elem(&mesh_local, &port))
 		DROP(DROP_CT_INVALID);

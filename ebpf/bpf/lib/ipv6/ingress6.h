@@ -24,7 +24,7 @@ static __always_inline int is_client6(const struct addr6 *addr)
  * the device of the packet: an address may be forged. The kernel answers no questions about routes on
  * a host that does not forward IPv6, so the agent keeps a copy of them. `ifindex` 0 stands for any device.
  */
-static __noinline int visitor_allowed(__u32 svc, __u32 ifindex, const struct addr6 *client)
+static __noinline int client6_allowed(__u32 svc, __u32 ifindex, const struct addr6 *client)
 {
 	struct prefix6_key k = { .prefixlen = WHOLE_PREFIX, .owner = svc, .addr = *client };
 	__u32 *best, *here;
@@ -57,22 +57,22 @@ static __always_inline int add_ether(struct __sk_buff *skb, __u32 l3)
 	return !l3 && bpf_skb_change_head(skb, ETH_HLEN, 0) ? DROP_HELPER_FAILED : 0;
 }
 
-/* Translates an ICMPv6 error about a reply to a visitor. */
+/* Translates an ICMPv6 error about a reply to a client. */
 static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct pkt6 *p)
 {
 	struct ct_key k = { .dir = CT_ENTRY_FWD };
-	struct visitor *known;
+	struct client6 *known;
 	struct pkt6 quoted;
 	int rc;
 
 	if (!parse_quoted6(skb, l3, p, &quoted))
 		return PASS_ON;
-	k.src = visitor_alias(&quoted.ip.dst);
+	k.src = client6_alias(&quoted.ip.dst);
 	k.dst = host_alias(&p->ip.dst);
 	k.sport = quoted.dport;
 	k.dport = quoted.sport;
 	k.proto = quoted.proto;
-	known = find_visitor(&k);
+	known = find_client6(&k);
 	if (has_mark(skb, MARK_NETFILTER))
 		k.dst = gateway_twin(&p->ip.dst);
 	else if (!known || !same_addr6(&known->src, &quoted.ip.dst) || !same_addr6(&known->dst, &p->ip.dst))
@@ -86,8 +86,8 @@ static __noinline int admit_error(struct __sk_buff *skb, __u32 l3, const struct 
 static __always_inline __u32 step_of(const struct pkt6 *p)
 {
 	if (p->tcp & TCP_RST)
-		return VISITOR_RESETS;
-	return p->proto != IPPROTO_TCP || p->tcp & TCP_ACK ? VISITOR_GOES_ON : VISITOR_WAITS;
+		return CLIENT6_RESETS;
+	return p->proto != IPPROTO_TCP || p->tcp & TCP_ACK ? CLIENT6_GOES_ON : CLIENT6_WAITS;
 }
 
 /* True if a packet from an uplink, with the flow key `k`, is for the host's stack or for netfilter. */
@@ -112,7 +112,7 @@ static __noinline int is_for_stack6(struct __sk_buff *skb, const struct pkt6 *p,
 static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct pkt6 *p)
 {
 	struct ct_key k = { .sport = p->sport, .dport = p->dport, .proto = p->proto, .dir = CT_ENTRY_FWD };
-	const struct visitor *ends = (const void *)&p->ip.src;
+	const struct client6 *ends = (const void *)&p->ip.src;
 	__be32 own = own_alias(&p->ip.dst);
 	struct port *port;
 	int rc;
@@ -120,7 +120,7 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 	k.dst = own ?: floating_alias(&p->ip.dst);
 	if (!k.dst || !is_client6(&p->ip.src))
 		return PASS_ON;
-	k.src = visitor_alias(&p->ip.src);
+	k.src = client6_alias(&p->ip.src);
 	if (is_later6(p) && !fragment_ports(p, &k))
 		return PASS_ON;
 	port = published_port(k.dst, k.dport, k.proto);
@@ -130,21 +130,21 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 		return PASS_ON;
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
 	if (port->flags & PORT_ALLOWLIST &&
-	    !visitor_allowed(port->svc, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
+	    !client6_allowed(port->svc, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {
 		count_drop(skb, DROP_NOT_ALLOWED);
 		return PASS_ON;
 	}
-	rc = claim_visitor(&k, ends) ?: add_ether(skb, l3) ?: packet_to_ipv4(skb, p, &k);
+	rc = claim_client6(&k, ends) ?: add_ether(skb, l3) ?: packet_to_ipv4(skb, p, &k);
 	if (!rc && needs_introduction(skb, p, &k))
 		rc = introduce(skb, &p->ip.src);
 	if (rc)
 		DROP(rc);
-	keep_visitor(&k, ends, step_of(p));
+	keep_client6(&k, ends, step_of(p));
 	return TRANSLATED;
 }
 
 /* Handles the IPv6 packet at `l3`; returns TRANSLATED or the final verdict. */
-static __noinline int admit_visitor(struct __sk_buff *skb, __u32 l3)
+static __noinline int admit_client6(struct __sk_buff *skb, __u32 l3)
 {
 	struct pkt6 p;
 	int verdict;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
 /*
- * listeners.h: real addresses of IPv6 visitors for tasks that listen on IPv6 (path `client-ip6`).
+ * listeners.h: real addresses of IPv6 clients for tasks that listen on IPv6 (path `client-ip6`).
  *
- * Between nodes a visitor stays IPv4. Its first packets carry the real address (client_ip_option.h). The
+ * Between nodes a client stays IPv4. Its first packets carry the real address (client_ip_option.h). The
  * task's node removes this option, and looks for an IPv6 socket in the task. If there is one, the flow
  * is IPv6 on the task's gateway device.
  */
@@ -27,7 +27,7 @@ static __always_inline int needs_introduction(struct __sk_buff *skb, const struc
  * True if the task has an IPv6 socket for the flow with the entry `k` (BACK_REV). A listening socket
  * counts only for a packet that `begins` a flow.
  */
-static __noinline int task_listens(struct __sk_buff *skb, const struct ct_key *k, const struct visitor *ends,
+static __noinline int task_listens(struct __sk_buff *skb, const struct ct_key *k, const struct client6 *ends,
 				   __u32 begins)
 {
 	struct listener *task = bpf_map_lookup_elem(&listeners6, &k->src);
@@ -54,7 +54,7 @@ static __noinline int task_listens(struct __sk_buff *skb, const struct ct_key *k
 /* Removes the introduction, and decides the IP version of the flow `k`; returns 0 or a drop reason. */
 static __noinline int take_introduction(struct __sk_buff *skb, const struct ct_key *k)
 {
-	struct visitor ends = { .src = GATEWAY6(k->src) }, *known;
+	struct client6 ends = { .src = GATEWAY6(k->src) }, *known;
 	struct introduction head;
 	__u8 tcp = TCP_SYN;
 	int listens;
@@ -63,21 +63,21 @@ static __noinline int take_introduction(struct __sk_buff *skb, const struct ct_k
 		return 0;
 	if (k->proto == IPPROTO_TCP)
 		bpf_skb_load_bytes(skb, L3 + sizeof(head) + 13, &tcp, 1);
-	ends.dst = head.visitor;
+	ends.dst = head.client6;
 	/* Replies find their flow by the alias of their destination. */
-	listens = visitor_alias(&ends.dst) == k->dst && task_listens(skb, k, &ends, tcp & TCP_SYN);
-	known = find_visitor(k);
-	if (known && tcp & TCP_SYN && !(listens && same_visitor(known, &ends))) {
+	listens = client6_alias(&ends.dst) == k->dst && task_listens(skb, k, &ends, tcp & TCP_SYN);
+	known = find_client6(k);
+	if (known && tcp & TCP_SYN && !(listens && same_client6(known, &ends))) {
 		bpf_map_delete_elem(&visitors, k);
 		bpf_map_delete_elem(&visitors_new, k);
 	}
-	return (listens ? claim_visitor(k, &ends) : 0) ?: resize_header(skb, &head, -(int)INTRODUCTION_BYTES);
+	return (listens ? claim_client6(k, &ends) : 0) ?: resize_header(skb, &head, -(int)INTRODUCTION_BYTES);
 }
 
 /* Turns a packet into IPv6 if the flow `k`, in whose other direction it goes, has real addresses. */
 static __noinline int flow_to_ipv6(struct __sk_buff *skb, const struct ct_key *k)
 {
-	struct visitor *known = find_visitor(k), to;
+	struct client6 *known = find_client6(k), to;
 	int for_task = k->dir == CT_BACK_REV;
 	struct error4 head = {};
 
@@ -87,7 +87,7 @@ static __noinline int flow_to_ipv6(struct __sk_buff *skb, const struct ct_key *k
 	if (bpf_skb_load_bytes(skb, L3, &head.ip, sizeof(head.ip)) || head.ip.ihl != 5 || !head.ip.tot_len)
 		return DROP_NOT_FOR_IPV6;
 	if (head.ip.protocol != IPPROTO_ICMP)
-		keep_visitor(k, &to, for_task && bpf_map_lookup_elem(&ct, k) ? VISITOR_GOES_ON : VISITOR_WAITS);
+		keep_client6(k, &to, for_task && bpf_map_lookup_elem(&ct, k) ? CLIENT6_GOES_ON : CLIENT6_WAITS);
 	if (!for_task && has_mark(skb, MARK_NETFILTER))
 		to.dst = (struct addr6)GATEWAY6(bpf_htonl(SWN_DNAT_ADDR));
 	if (head.ip.protocol == IPPROTO_ICMP)
@@ -96,7 +96,7 @@ static __noinline int flow_to_ipv6(struct __sk_buff *skb, const struct ct_key *k
 	return packet_to_ipv6(skb, &head.ip, &to);
 }
 
-/* Fills the key of a marked packet's visitor; returns the length of the IP header in words, 0 for ICMP. */
+/* Fills the key of a marked packet's client; returns the length of the IP header in words, 0 for ICMP. */
 static __noinline int read_mark(struct __sk_buff *skb, struct ct_key *k)
 {
 	struct iphdr ip = {};
@@ -125,10 +125,10 @@ static __noinline int marked_to_ipv6(struct __sk_buff *skb)
 }
 
 /*
- * Last step of a program that may deliver a packet to a visitor or from one. The kernel carries a
+ * Last step of a program that may deliver a packet to a client or from one. The kernel carries a
  * redirect out after the program, so the frame can still change.
  */
-static __always_inline int finish_for_visitor(struct __sk_buff *skb, int verdict)
+static __always_inline int finish_for_client6(struct __sk_buff *skb, int verdict)
 {
 	int rc;
 
@@ -140,7 +140,7 @@ static __always_inline int finish_for_visitor(struct __sk_buff *skb, int verdict
 	return verdict;
 }
 
-/* Turns a task's ICMPv6 error about a visitor's packet into IPv4; returns 0 or a drop reason. */
+/* Turns a task's ICMPv6 error about a client's packet into IPv4; returns 0 or a drop reason. */
 static __noinline int task_error_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p, struct ct_key *k)
 {
 	struct pkt6 quoted;
@@ -155,7 +155,7 @@ static __noinline int task_error_to_ipv4(struct __sk_buff *skb, const struct pkt
 
 /*
  * Turns the reply of the task with the address `gateway` into IPv4; returns 0 or a drop reason. A
- * packet that is no reply to a visitor stays unchanged.
+ * packet that is no reply to a client stays unchanged.
  */
 static __noinline int reply_to_ipv4(struct __sk_buff *skb, __be32 gateway)
 {
@@ -166,7 +166,7 @@ static __noinline int reply_to_ipv4(struct __sk_buff *skb, __be32 gateway)
 		return DROP_IPV6_OFF;
 	if (!is_whole6(skb, L3, &p))
 		return DROP_MALFORMED;
-	k.dst = visitor_alias(&p.ip.dst);
+	k.dst = client6_alias(&p.ip.dst);
 	if (p.proto == NEXT_ICMP6)
 		return task_error_to_ipv4(skb, &p, &k);
 	k.sport = p.sport;
@@ -177,7 +177,7 @@ static __noinline int reply_to_ipv4(struct __sk_buff *skb, __be32 gateway)
 	if (!ct_find(&k))
 		return DROP_CT_INVALID;
 	mark_for_ipv6(skb, MARK_TO_LISTENER, k.dport, k.sport); /* for an ICMP error in place of the reply */
-	return claim_visitor(&k, (const void *)&p.ip.src) ?: packet_to_ipv4(skb, &p, &k);
+	return claim_client6(&k, (const void *)&p.ip.src) ?: packet_to_ipv4(skb, &p, &k);
 }
 
 #endif /* SWN_LISTENERS_H */

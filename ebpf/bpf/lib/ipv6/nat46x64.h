@@ -79,7 +79,7 @@ static __noinline int packet_to_ipv4(struct __sk_buff *skb, const struct pkt6 *p
 }
 
 /* Turns a packet with the header `ip` into IPv6, in reply to the addresses `to`; returns 0 or a drop reason. */
-static __noinline int packet_to_ipv6(struct __sk_buff *skb, const struct iphdr *ip, const struct visitor *to)
+static __noinline int packet_to_ipv6(struct __sk_buff *skb, const struct iphdr *ip, const struct client6 *to)
 {
 	__u16 frag = bpf_ntohs(ip->frag_off) & (IP_MF | IP_OFFSET), check = 1;
 	struct fragment6 fragment = { .next = ip->protocol, .id = bpf_htonl(bpf_ntohs(ip->id)) };
@@ -161,7 +161,7 @@ static __noinline __u32 quoted_option_sum(struct __sk_buff *skb)
 }
 
 /* Turns the ICMP error `was` into ICMPv6, in reply to the addresses `to`; returns 0 or a drop reason. */
-static __noinline int error_to_ipv6(struct __sk_buff *skb, const struct error4 *was, const struct visitor *to)
+static __noinline int error_to_ipv6(struct __sk_buff *skb, const struct error4 *was, const struct client6 *to)
 {
 	struct error6 *e = SCRATCH(SCRATCH_LEAF, struct error6);
 	__u32 option = was->quoted.ihl == INTRODUCTION_IHL ? INTRODUCTION_BYTES : 0;

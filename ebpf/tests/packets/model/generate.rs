@@ -7,7 +7,7 @@ use swarmnet_ebpf::testing::TestFrame;
 
 use super::flows::{Flows, Key, Way};
 use super::node::{
-    ASKERS_AT, INSIDE, MESH_SELF_AT, NEXT_HOP_AT, NODE_AT, RESOLVER_AT, STAND_IN_AT, addr,
+    DNS_CLIENTS_AT, INSIDE, MESH_SELF_AT, NEXT_HOP_AT, NODE_AT, RESOLVER_AT, STAND_IN_AT, addr,
     attachment,
 };
 use super::packet::{ICMP, SCTP, TCP, Tuple, UDP};
@@ -124,7 +124,7 @@ fn tuple(random: &mut Random, at: &At) -> Tuple {
         ),
         Hook::Uplink | Hook::Layer3 | Hook::UplinkEgress => (random.one(&CLIENTS), NODE_AT),
         Hook::HostPair => (NODE_AT, MESH_SELF_AT),
-        Hook::Resolver => (RESOLVER_AT, ASKERS_AT + random.one(&[1, 3, 5, 2])),
+        Hook::Resolver => (RESOLVER_AT, DNS_CLIENTS_AT + random.one(&[1, 3, 5, 2])),
         Hook::Tunnel if at.vni == VNI_MESH_FWD => (random.one(&CLIENTS), random.one(&GATEWAYS)),
         Hook::Tunnel if at.vni == VNI_MESH_RET => (random.one(&GATEWAYS), random.one(&CLIENTS)),
         Hook::Tunnel => (overlay(random), overlay(random)),
@@ -139,7 +139,7 @@ fn tuple(random: &mut Random, at: &At) -> Tuple {
         dst = random.one(&ODD);
     }
     if random.percent(6) {
-        dst = random.one(&[RESOLVER_AT, MESH_SELF_AT, ASKERS_AT + 1, ASKERS_AT + 6]);
+        dst = random.one(&[RESOLVER_AT, MESH_SELF_AT, DNS_CLIENTS_AT + 1, DNS_CLIENTS_AT + 6]);
     }
     let dport = match at.hook {
         Hook::Uplink | Hook::HostPair if random.percent(80) => 30000,
@@ -257,14 +257,14 @@ fn error(random: &mut Random, flow: Tuple, proto: u8) -> Vec<u8> {
 
 fn arp(random: &mut Random, at: &At) -> Vec<u8> {
     let own = attachment(at.device).map_or(addr(10, 0, 1, 3), |attachment| attachment.addr);
-    let asker = random.one(&[own, own, own, 0, addr(10, 0, 1, 5)]);
+    let dns_client = random.one(&[own, own, own, 0, addr(10, 0, 1, 5)]);
     let any = overlay(random);
     let target = random.one(&[any, addr(169, 254, 1, 1), own]);
     let op = random.one(&[1, 1, 1, 1, 2]);
-    let owner = if random.percent(90) { own } else { asker };
+    let owner = if random.percent(90) { own } else { dns_client };
     let mac = [&[2, 0x42][..], &owner.to_be_bytes()].concat();
     let head = [0, 1, 8, 0, 6, 4, 0, op];
-    [&head[..], &mac, &asker.to_be_bytes(), &[0; 6], &target.to_be_bytes()].concat()
+    [&head[..], &mac, &dns_client.to_be_bytes(), &[0; 6], &target.to_be_bytes()].concat()
 }
 
 fn body(random: &mut Random, flow: Tuple, proto: u8) -> Vec<u8> {

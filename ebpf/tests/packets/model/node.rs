@@ -17,7 +17,7 @@ pub(crate) const NODE_AT: u32 = addr(10, 20, 20, 100);
 pub(crate) const RESOLVER_AT: u32 = addr(169, 254, 77, 53);
 pub(crate) const MESH_SELF_AT: u32 = addr(169, 254, 87, 1);
 pub(crate) const STAND_IN_AT: u32 = addr(169, 254, 87, 2);
-pub(crate) const ASKERS_AT: u32 = addr(169, 254, 192, 0);
+pub(crate) const DNS_CLIENTS_AT: u32 = addr(169, 254, 192, 0);
 /// Clients here are inside the overlay of the task behind `bg`.
 pub(crate) const INSIDE: u32 = addr(10, 9, 0, 0);
 /// Longest packet in the tunnel to node 1; for node 2 it is unknown.
@@ -86,8 +86,8 @@ pub(crate) const NEXT_HOP_AT: u32 = addr(169, 254, 1, 1);
 
 /// Link-local addresses that only the host may use.
 pub(crate) const fn is_ours(at: u32) -> bool {
-    let asker = at >> 13 == ASKERS_AT >> 13;
-    at >> 8 == MESH_SELF_AT >> 8 || at == RESOLVER_AT || at == NEXT_HOP_AT || asker
+    let dns_client = at >> 13 == DNS_CLIENTS_AT >> 13;
+    at >> 8 == MESH_SELF_AT >> 8 || at == RESOLVER_AT || at == NEXT_HOP_AT || dns_client
 }
 
 /// Clients that a reply could reach.

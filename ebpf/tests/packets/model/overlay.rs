@@ -25,20 +25,20 @@ fn check_sender(frame: &Frame<'_>, at: &Attachment) -> Result<(), Reason> {
 fn question(frame: &Frame<'_>, at: &Attachment) -> Result<(u32, u32), Reason> {
     let arp = frame.bytes.get(ETHER..ETHER + 28).ok_or(DROP_MALFORMED)?;
     let ip = |from: usize| u32::from_be_bytes(arp[from..from + 4].try_into().unwrap());
-    let (asker, target) = (ip(14), ip(24));
+    let (dns_client, target) = (ip(14), ip(24));
     if arp[..6] != [0, 1, 8, 0, 6, 4] {
         return Err(DROP_MALFORMED);
     }
     let mac = [&[2, 0x42][..], &at.addr.to_be_bytes()].concat();
-    let foreign = asker != 0 && (asker != at.addr || asker == target);
+    let foreign = dns_client != 0 && (dns_client != at.addr || dns_client == target);
     if arp[6..8] != [0, 1] || arp[8..14] != mac || foreign {
         return Err(DROP_SPOOF_ARP);
     }
-    Ok((asker, target))
+    Ok((dns_client, target))
 }
 
 fn arp(frame: &Frame<'_>, at: &Attachment) -> Verdict {
-    let (asker, target) = match question(frame, at) {
+    let (dns_client, target) = match question(frame, at) {
         Ok(both) => both,
         Err(reason) => return Verdict::drop(reason),
     };
@@ -47,7 +47,7 @@ fn arp(frame: &Frame<'_>, at: &Attachment) -> Verdict {
     } else {
         let anyone = target == RESOLVER_AT
             || endpoint(at.vni, target).is_some()
-            || asker != 0 && target >> 8 == at.addr >> 8;
+            || dns_client != 0 && target >> 8 == at.addr >> 8;
         let known = target != at.addr && anyone;
         let [a, b, c, d] = target.to_be_bytes();
         known.then_some([2, 0x42, a, b, c, d])
@@ -213,17 +213,17 @@ fn ask(packet: &Packet, at: &Attachment) -> Verdict {
     if !is_dns(packet, packet.flow.dport) {
         return Verdict::drop(DROP_RESOLVER_ONLY);
     }
-    let flow = Tuple { src: ASKERS_AT + at.lidx, ..packet.flow };
+    let flow = Tuple { src: DNS_CLIENTS_AT + at.lidx, ..packet.flow };
     let sent = Sent::Packet { from: flow.src, to: flow.dst, flow, ttl: packet.ttl };
     Verdict::send(Destination::Task(RESOLVER_IF), sent)
 }
 
-/// Handles an answer of the resolver to an asker's stand-in address.
+/// Handles an answer of the resolver to a DNS client's stand-in address.
 pub(crate) fn answered(packet: &Packet) -> Verdict {
     if packet.from != RESOLVER_AT || !is_dns(packet, packet.flow.sport) {
         return Verdict::drop(DROP_RESOLVER_ONLY);
     }
-    let device = match packet.to.wrapping_sub(ASKERS_AT) {
+    let device = match packet.to.wrapping_sub(DNS_CLIENTS_AT) {
         1 => T,
         3 => crate::world::TG,
         5 => crate::world::T2,

@@ -15,7 +15,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use crate::encryption::autolock::{FileLock, Sealed, is_sealed};
+use crate::encryption::autolock::{Autolock, Sealed, is_sealed};
 use crate::ids::fill_random;
 
 /// Largest file that is read; a sealed key has under 200 bytes.
@@ -48,7 +48,7 @@ pub enum DataKeyError {
 pub(in crate::raft) fn load(
     directory: &Path,
     log_exists: bool,
-    lock: &FileLock,
+    lock: &Autolock,
 ) -> Result<Zeroizing<[u8; 32]>, DataKeyError> {
     let path = directory.join("dek");
     if let Some(content) = read(&path)? {
@@ -74,11 +74,11 @@ pub(in crate::raft) fn load(
 ///
 /// # Errors
 /// `DataKeyError`; the file is unchanged.
-pub fn relock(state_dir: &Path, old: &FileLock, new: &FileLock) -> Result<(), DataKeyError> {
+pub fn relock(state_dir: &Path, old: &Autolock, new: &Autolock) -> Result<(), DataKeyError> {
     let directory = state_dir.join("raft");
     let path = directory.join("dek");
     let Some(content) = read(&path)? else { return Ok(()) };
-    if is_sealed(&content) == new.is_closed() {
+    if is_sealed(&content) == new.is_enabled() {
         return Ok(());
     }
     let text = open(&path, &content, old)?;
@@ -98,7 +98,7 @@ pub(super) fn shut_out_older(directory: &Path) -> Result<(), DataKeyError> {
     write_file(&path, text.as_bytes()).map_err(|source| DataKeyError::Io { path, source })
 }
 
-fn open(path: &Path, content: &str, lock: &FileLock) -> Result<Zeroizing<String>, DataKeyError> {
+fn open(path: &Path, content: &str, lock: &Autolock) -> Result<Zeroizing<String>, DataKeyError> {
     lock.read(content).map_err(|source| DataKeyError::Locked { path: path.to_owned(), source })
 }
 
@@ -143,8 +143,8 @@ mod tests {
     #[test]
     fn the_key_is_made_once_and_kept() {
         let directory = tempfile::tempdir().unwrap();
-        let plain = FileLock::default();
-        let (closed, _) = plain.closed_with(&UnlockKey::generate());
+        let plain = Autolock::default();
+        let (closed, _) = plain.enabled_with(&UnlockKey::generate());
         let state_dir = directory.path();
         let directory = state_dir.join("raft");
         fs::create_dir(&directory).unwrap();
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_lost_exposed_or_short_key_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        let load = |log_exists| load(directory.path(), log_exists, &FileLock::default());
+        let load = |log_exists| load(directory.path(), log_exists, &Autolock::default());
         assert!(matches!(load(true), Err(DataKeyError::Missing { .. })));
         load(false).unwrap();
         let path = directory.path().join("dek");
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn a_key_of_plain_bytes_is_read_and_becomes_text() {
         let directory = tempfile::tempdir().unwrap();
-        let (key, lock) = ([0xf7; KEY_BYTES], FileLock::default());
+        let (key, lock) = ([0xf7; KEY_BYTES], Autolock::default());
         let path = directory.path().join("dek");
         write_file(&path, &key).unwrap();
         assert_eq!(*load(directory.path(), true, &lock).unwrap(), key);
@@ -192,7 +192,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let later = format!("{} 2", STANDARD.encode([7; KEY_BYTES]));
         write_file(&directory.path().join("dek"), later.as_bytes()).unwrap();
-        let error = load(directory.path(), true, &FileLock::default()).unwrap_err();
+        let error = load(directory.path(), true, &Autolock::default()).unwrap_err();
         assert!(error.to_string().starts_with("a newer version of swarmnet"), "{error}");
     }
 }

@@ -18,7 +18,7 @@ use crate::raft::simulated_disk;
 use crate::raft::types::LogId;
 
 /// A disk that needs longer than this for one write hangs, and another manager should lead.
-const DISK_PATIENCE: Duration = Duration::from_secs(1);
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Under steady writes, the next entry arrives within this time and carries the commit index of the last.
 const NEXT_ENTRY_WITHIN: Duration = Duration::from_millis(2);
 
@@ -146,7 +146,7 @@ impl UnwrittenEntries {
     }
 
     pub(in crate::raft) fn is_stuck(&self) -> bool {
-        self.0.borrow().since.is_some_and(|since| since.elapsed() > DISK_PATIENCE)
+        self.0.borrow().since.is_some_and(|since| since.elapsed() > DISK_TIMEOUT)
     }
 }
 

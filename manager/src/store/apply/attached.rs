@@ -1,4 +1,4 @@
-//! Pure: writes of plain containers on swarm networks.
+//! Pure: writes of standalone containers on swarm networks.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl TableWriter<'_> {
         Ok(())
     }
 
-    /// Returns true if a plain container holds the address.
+    /// Returns true if a standalone container holds the address.
     pub(super) fn attached_has(&self, network: &NetworkId, address: Ipv4Addr) -> bool {
         let mut held = self.tables.attached.values().flat_map(|container| &container.attachments);
         held.any(|a| a.network_id == *network && a.address.ip() == address)

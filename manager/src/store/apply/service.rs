@@ -131,7 +131,7 @@ impl TableWriter<'_> {
         let Some(present) = self.kept_service(id) else {
             return;
         };
-        // A plain container may have taken an address since the allocator chose the VIPs.
+        // A standalone container may have taken an address since the allocator chose the VIPs.
         let known = |vip: &&Vip| present.endpoint.as_ref().is_some_and(|e| e.vips.contains(*vip));
         let mut new = endpoint.vips.iter().filter(|vip| !known(vip));
         let taken = new.any(|vip| self.attached_has(&vip.network_id, vip.address.ip()));

@@ -31,7 +31,7 @@ impl TableWriter<'_> {
         Ok(())
     }
 
-    /// Also skipped if a plain container has taken an address since the planning.
+    /// Also skipped if a standalone container has taken an address since the planning.
     pub(super) fn allocate_task(
         &mut self,
         id: &TaskId,

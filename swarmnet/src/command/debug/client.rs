@@ -4,21 +4,21 @@ use std::fmt;
 use std::net::IpAddr;
 
 use anyhow::ensure;
-use swarmnet_agent::debug::{is_visitor_alias, table};
-use swarmnet_model::diagnostics::look::{ClientAnswer, Question, Visitor};
+use swarmnet_agent::debug::{is_client6_alias, table};
+use swarmnet_model::diagnostics::look::{ClientAnswer, Ipv6Client, Question};
 use swarmnet_model::name::short_list;
 
 use crate::cli::output::stdout;
 use crate::cli::{ClientArgs, Output};
 use crate::command::api::ask_json;
 
-struct VisitorTable<'a>(&'a [(String, Visitor)]);
+struct ClientTable<'a>(&'a [(String, Ipv6Client)]);
 
 pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<()> {
     let address = address.to_canonical();
     if let IpAddr::V4(address) = address {
         ensure!(
-            is_visitor_alias(address),
+            is_client6_alias(address),
             "{address} stands for no IPv6 client: aliases begin with 248 to 255"
         );
     }
@@ -27,7 +27,7 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
     match query.output {
         Output::Json => writeln!(stdout(), "{}", serde_json::to_string_pretty(&answer)?)?,
         Output::Table if answer.seen.is_empty() => {}
-        Output::Table => write!(stdout(), "{}", VisitorTable(&answer.seen))?,
+        Output::Table => write!(stdout(), "{}", ClientTable(&answer.seen))?,
     }
     if !answer.silent.is_empty() {
         eprintln!("no answer from {}", short_list(&answer.silent));
@@ -36,11 +36,11 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
     Ok(())
 }
 
-impl fmt::Display for VisitorTable<'_> {
+impl fmt::Display for ClientTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let row = |(host, visitor): &(String, Visitor)| {
-            let last = visitor.seconds_ago.map(|seconds| format!("{seconds} s ago"));
-            let [alias, address] = [visitor.alias.to_string(), visitor.address.to_string()];
+        let row = |(host, client6): &(String, Ipv6Client)| {
+            let last = client6.seconds_ago.map(|seconds| format!("{seconds} s ago"));
+            let [alias, address] = [client6.alias.to_string(), client6.address.to_string()];
             vec![alias, address, host.clone(), last.unwrap_or_default()]
         };
         let rows: Vec<_> = self.0.iter().map(row).collect();

@@ -58,7 +58,7 @@ impl std::fmt::Display for Flows {
         let row = |flow: &Traffic| {
             let why = if flow.dropped > 0 { flow.why.clone() } else { String::new() };
             let numbers = [flow.connections, flow.bytes, flow.dropped].map(|n| n.to_string());
-            let to = if flow.to == Party::visitors() { "clients" } else { &flow.to.name };
+            let to = if flow.to == Party::clients() { "clients" } else { &flow.to.name };
             let mut row = vec![flow.from.name.clone(), to.to_owned()];
             row.extend(numbers);
             row.push(why);

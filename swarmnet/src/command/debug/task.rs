@@ -1,36 +1,36 @@
 //! `swarmnet debug task`.
 
-use swarmnet_model::diagnostics::look::{Life, Question};
+use swarmnet_model::diagnostics::look::{Question, TaskHistory};
 
 use crate::cli::output::stdout;
 use crate::cli::{Output, TaskArgs};
 use crate::command::api::ask_json;
 
 pub(super) fn run(args: &TaskArgs) -> anyhow::Result<()> {
-    let question = Question::Life { task: args.task.clone() };
-    let life: Life = ask_json(&args.query.daemon.socket, "POST /swarm/look", &question)?;
+    let question = Question::TaskHistory { task: args.task.clone() };
+    let history: TaskHistory = ask_json(&args.query.daemon.socket, "POST /swarm/look", &question)?;
     let mut out = stdout();
     match args.query.output {
-        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&life)?)?,
-        Output::Table => write!(out, "{}", text(&life))?,
+        Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&history)?)?,
+        Output::Table => write!(out, "{}", text(&history))?,
     }
     Ok(())
 }
 
 /// Returns the task's states as text, each with its duration.
-fn text(life: &Life) -> String {
-    let node = life.node.as_deref().unwrap_or("no node yet");
-    let mut text = format!("{} ({}) on {node}\n", life.name, life.id);
-    let ends = life.states.iter().skip(1).map(|(_, at)| Some(*at)).chain([None]);
-    for ((state, at), end) in life.states.iter().zip(ends) {
+fn text(history: &TaskHistory) -> String {
+    let node = history.node.as_deref().unwrap_or("no node yet");
+    let mut text = format!("{} ({}) on {node}\n", history.name, history.id);
+    let ends = history.states.iter().skip(1).map(|(_, at)| Some(*at)).chain([None]);
+    for ((state, at), end) in history.states.iter().zip(ends) {
         let took =
             end.map_or_else(String::new, |end| format!("  {:.3} s", end.since(*at).as_secs_f64()));
         text += &format!("  {at}  {:9}{took}\n", state.as_str());
     }
-    for said in [&life.message, &life.error].into_iter().filter(|said| !said.is_empty()) {
+    for said in [&history.message, &history.error].into_iter().filter(|said| !said.is_empty()) {
         text += &format!("{said}\n");
     }
-    for (node, why) in &life.refused_by {
+    for (node, why) in &history.refused_by {
         text += &format!("  {node}: {why}\n");
     }
     text
@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn each_state_stands_with_its_time() {
         let at = |ms: i64| Timestamp(1_700_000_000_000_000_000 + ms * 1_000_000);
-        let life = Life {
+        let history = TaskHistory {
             id: "t1".into(),
             name: "web.1".into(),
             node: None,
@@ -63,6 +63,6 @@ mod tests {
             no suitable node (insufficient resources on 1 node)
               node01: insufficient resources
         "#]]
-        .assert_eq(&text(&life));
+        .assert_eq(&text(&history));
     }
 }

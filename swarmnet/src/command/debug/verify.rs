@@ -14,8 +14,7 @@ pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&differences)?)?,
         Output::Table => {
             for Difference { between, what } in &differences {
-                // The JSON form keeps its word: programs compare it.
-                writeln!(out, "✗ {}: {what}", between.replace("server", "node"))?;
+                writeln!(out, "✗ {}: {what}", between.as_str())?;
             }
             if differences.is_empty() {
                 writeln!(out, "✓ managers, node, kernel and containers agree")?;

@@ -126,7 +126,7 @@ fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Restarts the engine; false on a server without systemd.
+/// Restarts the engine; false on a node without systemd.
 #[expect(clippy::disallowed_methods, reason = "only systemd can restart the engine")]
 fn restart_engine() -> anyhow::Result<bool> {
     if !Path::new("/run/systemd/system").exists() {

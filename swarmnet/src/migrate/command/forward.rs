@@ -16,7 +16,7 @@ use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
 
-use super::nodes::{UnreadyServers, unready};
+use super::nodes::{UnreadyNodes, unready};
 use super::terminal::{confirm, count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
@@ -38,11 +38,11 @@ use crate::migrate::record::{MoveFolder, Progress};
 use crate::migrate::survey::{self, Survey};
 use crate::migrate::waiting::has_manager_moved;
 
-/// Longest time until Docker's managers know that a server is ready: engines report every 20 seconds.
+/// Longest time until Docker's managers know that a node is ready: engines report every 20 seconds.
 const SIGN_TIME: Duration = Duration::from_secs(25);
 /// Time for a manager that has moved to answer.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
-/// Usual time from the end of a server's containers to their start.
+/// Usual time from the end of a node's containers to their start.
 const SWITCH_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
@@ -211,33 +211,30 @@ async fn on_manager(
     local: Vec<Obstacle>,
 ) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
-    let servers = unready_servers(&engine, node, args).await?;
+    let others = unready_nodes(&engine, node, args).await?;
     let tasks = survey::tasks(&engine).await?;
     let Survey { tables, obstacles, notes } =
-        survey::survey(&engine, node, &tasks, &servers.absent).await?;
+        survey::survey(&engine, node, &tasks, &others.absent).await?;
     if obstacles.is_empty() {
         println!("Your Docker swarm: {}", contents(&tables));
     }
     print_notes(&notes);
-    refuse(&[local, obstacles, servers.mistakes].concat())?;
+    refuse(&[local, obstacles, others.mistakes].concat())?;
     if args.check {
-        servers
-            .missing
-            .iter()
-            .for_each(|it| println!("! {}\n    to do: {}", it.problem, it.remedy));
+        others.missing.iter().for_each(|it| println!("! {}\n    to do: {}", it.problem, it.remedy));
         println!("✓ The swarm can move.");
         return Ok(());
     }
     become_ready(&folder).await?;
-    let servers = await_servers(&engine, node, args).await?;
-    if servers.lacks_manager {
-        servers.missing.iter().for_each(|server| println!("! {}", server.problem));
+    let others = await_nodes(&engine, node, args).await?;
+    if others.lacks_manager {
+        others.missing.iter().for_each(|it| println!("! {}", it.problem));
         println!("  Now run \"swarmnet move\" on your other nodes, the managers last.");
         return Ok(());
     }
-    refuse(&servers.missing)?;
-    if !servers.absent.is_empty() {
-        let absent = count(servers.absent.len(), "node");
+    refuse(&others.missing)?;
+    if !others.absent.is_empty() {
+        let absent = count(others.absent.len(), "node");
         println!(
             "! The move leaves out {absent}: containers there run on, and start on other nodes, too, unless they wait for a volume."
         );
@@ -249,7 +246,7 @@ async fn on_manager(
     );
     confirm("Move now?", args.yes)?;
     // The question may have been open for long.
-    let still = await_servers(&engine, node, args).await?;
+    let still = await_nodes(&engine, node, args).await?;
     refuse(&[still.missing, still.mistakes].concat())?;
     let services = engine.list("/services").await?;
     folder.give(&Order::Lead { absent: still.absent })?;
@@ -273,25 +270,25 @@ fn outage(tables: &Tables, own: &NodeId) -> Duration {
         .saturating_add(SWITCH_TIME * u32::from(has_other_managers))
 }
 
-async fn unready_servers(
+async fn unready_nodes(
     engine: &Api,
     node: &DockerNode,
     args: &MoveArgs,
-) -> anyhow::Result<UnreadyServers> {
+) -> anyhow::Result<UnreadyNodes> {
     let alive = LiveDaemons::observe(node).await?;
     Ok(unready(&engine.list("/nodes").await?, &node.id, &args.without, |id| alive.contains(id)))
 }
 
-async fn await_servers(
+async fn await_nodes(
     engine: &Api,
     node: &DockerNode,
     args: &MoveArgs,
-) -> anyhow::Result<UnreadyServers> {
+) -> anyhow::Result<UnreadyNodes> {
     let (deadline, mut has_told) = (Instant::now() + SIGN_TIME, false);
     loop {
-        let servers = unready_servers(engine, node, args).await?;
-        if servers.missing.is_empty() || Instant::now() > deadline {
-            return Ok(servers);
+        let others = unready_nodes(engine, node, args).await?;
+        if others.missing.is_empty() || Instant::now() > deadline {
+            return Ok(others);
         }
         if !std::mem::replace(&mut has_told, true) {
             println!(

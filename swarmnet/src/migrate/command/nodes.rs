@@ -1,4 +1,4 @@
-//! Pure: sorts the servers of a Docker swarm by their readiness for the move.
+//! Pure: sorts the nodes of a Docker swarm by their readiness for the move.
 
 use serde_json::Value;
 use swarmnet_model::NodeId;
@@ -10,7 +10,7 @@ use crate::migrate::waiting::is_ready;
 
 /// Servers that are not ready.
 #[derive(Debug, Default)]
-pub(super) struct UnreadyServers {
+pub(super) struct UnreadyNodes {
     /// Servers that the user leaves out.
     pub(super) absent: Vec<NodeId>,
     /// Servers that the move waits for.
@@ -28,12 +28,12 @@ pub(super) fn unready(
     own: &NodeId,
     without: &[String],
     is_alive: impl Fn(&str) -> bool,
-) -> UnreadyServers {
+) -> UnreadyNodes {
     let is_named = |node: &Value, name: &String| hostname(node) == name || node["ID"] == **name;
     let unknown = without.iter().filter(|name| !nodes.iter().any(|node| is_named(node, name)));
     let mistake = |name| Obstacle::new(format!("--without: {name} is no node"), "docker node ls");
     let mut found =
-        UnreadyServers { mistakes: unknown.map(mistake).collect(), ..UnreadyServers::default() };
+        UnreadyNodes { mistakes: unknown.map(mistake).collect(), ..UnreadyNodes::default() };
     for node in nodes.iter().filter(|node| {
         node["ID"] != own.as_str() && !(is_ready(node) && is_alive(text(&node["ID"])))
     }) {

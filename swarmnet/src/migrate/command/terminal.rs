@@ -36,7 +36,7 @@ pub(super) fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns `1 server` or `3 servers`.
+/// Returns `1 node` or `3 nodes`.
 pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }

@@ -39,7 +39,7 @@ pub(super) async fn until(
     }
 }
 
-/// Waits until this server has moved; `None` if the user has ordered the way back.
+/// Waits until this node has moved; `None` if the user has ordered the way back.
 ///
 /// # Errors
 /// The daemon has undone the move.

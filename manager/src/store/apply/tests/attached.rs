@@ -1,4 +1,4 @@
-//! Tests of writes for plain containers on swarm networks.
+//! Tests of writes for standalone containers on swarm networks.
 
 use swarmnet_model::Vip;
 

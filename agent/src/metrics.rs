@@ -5,7 +5,7 @@ use swarmnet_model::diagnostics::floating::FloatingAddress;
 /// Counters and states of a node. Counters grow from the start of the node (packets) or of the
 /// daemon (names).
 #[derive(Clone, Debug, Default)]
-pub struct Figures {
+pub struct AgentMetrics {
     /// Dropped packets by reason.
     pub drops: Vec<(&'static str, u64)>,
     /// DNS queries of containers by outcome.

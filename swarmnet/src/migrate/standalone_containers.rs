@@ -1,4 +1,4 @@
-//! Plain containers on swarm networks. Leaving a swarm disconnects them, so a move connects them again.
+//! Standalone containers on swarm networks. Leaving a swarm disconnects them, so a move connects them again.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +12,9 @@ use swarmnet_model::name::check_dns_name;
 use super::empty_network;
 use crate::engine::api::{Api, ApiFailure, text, unless_missing};
 
-/// Plain container on a swarm network.
+/// Standalone container on a swarm network.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct PlainEndpoint {
+pub(super) struct StandaloneEndpoint {
     container_id: String,
     pub(super) container_name: String,
     pub(super) network: String,
@@ -27,7 +27,7 @@ pub(super) struct PlainEndpoint {
 pub(super) async fn endpoints(
     engine: &Api,
     networks: &[Value],
-) -> Result<Vec<PlainEndpoint>, ApiFailure> {
+) -> Result<Vec<StandaloneEndpoint>, ApiFailure> {
     let local = networks.iter().filter(|network| network["Scope"] != "swarm");
     let local: BTreeSet<_> = local.flat_map(|it| [text(&it["Name"]), text(&it["Id"])]).collect();
     let is_of_swarm = |(name, _): &(&String, &Value)| {
@@ -42,7 +42,7 @@ pub(super) async fn endpoints(
         }
         // Only an inspection has the aliases.
         let container = engine.get(&format!("/containers/{}/json", text(&listed["Id"]))).await?;
-        found.extend(networks_of(&container).filter(is_of_swarm).map(|(network, endpoint)| PlainEndpoint {
+        found.extend(networks_of(&container).filter(is_of_swarm).map(|(network, endpoint)| StandaloneEndpoint {
             container_id: text(&container["Id"]).to_owned(),
             container_name: text(&container["Name"]).trim_start_matches('/').to_owned(),
             network: network.clone(),
@@ -65,10 +65,10 @@ pub(super) async fn local_networks(engine: &Api) -> Result<Vec<Value>, ApiFailur
 pub(super) async fn present_endpoints(
     engine: &Api,
     swarmnet: &Api,
-    earlier: &[PlainEndpoint],
-) -> Result<Vec<PlainEndpoint>, ApiFailure> {
-    let known = |now: PlainEndpoint| {
-        let same = |old: &&PlainEndpoint| {
+    earlier: &[StandaloneEndpoint],
+) -> Result<Vec<StandaloneEndpoint>, ApiFailure> {
+    let known = |now: StandaloneEndpoint| {
+        let same = |old: &&StandaloneEndpoint| {
             (&old.container_id, &old.network) == (&now.container_id, &now.network)
         };
         earlier.iter().find(same).cloned().unwrap_or(now)
@@ -86,10 +86,10 @@ fn networks_of(container: &Value) -> impl Iterator<Item = (&String, &Value)> {
 /// The swarm does not answer yet.
 pub(super) async fn connect(
     swarm: &Api,
-    endpoints: &[PlainEndpoint],
+    endpoints: &[StandaloneEndpoint],
 ) -> Result<Vec<String>, ApiFailure> {
     let mut warnings = Vec::new();
-    for PlainEndpoint { container_id, container_name, network, settings } in endpoints {
+    for StandaloneEndpoint { container_id, container_name, network, settings } in endpoints {
         let request = json!({"Container": container_id, "EndpointConfig": settings});
         let path = format!("/networks/{network}/connect");
         let Err(failure) = swarm.post(&path, &request).await else { continue };
@@ -115,10 +115,10 @@ pub(super) async fn connect(
 /// The engine does not answer.
 pub(super) async fn release(
     engine: &Api,
-    endpoints: &[PlainEndpoint],
+    endpoints: &[StandaloneEndpoint],
 ) -> Result<Vec<String>, ApiFailure> {
     let (mut modes, mut warnings) = (BTreeSet::new(), Vec::new());
-    for PlainEndpoint { container_id, container_name, network, .. } in endpoints {
+    for StandaloneEndpoint { container_id, container_name, network, .. } in endpoints {
         let path = format!("/containers/{container_id}/json");
         let Some(container) = engine.find(&path).await? else { continue };
         // A stopped container would not start with the old network in its settings.
@@ -193,7 +193,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let socket = folder.path().join("engine.sock");
         let serving = refusing_engine(UnixListener::bind(&socket).unwrap());
-        let endpoints = ["one", "two"].map(|name| PlainEndpoint {
+        let endpoints = ["one", "two"].map(|name| StandaloneEndpoint {
             container_id: name.to_owned(),
             container_name: name.to_owned(),
             network: "db".to_owned(),
