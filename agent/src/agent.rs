@@ -113,8 +113,7 @@ impl Agent {
         let (views, kept) = (begin_with(&config, view.clone()), watch::Sender::new(view.clone()));
         let (learned, ordered, facts, networks, idle) = (new(), new(), new(), new(), new());
         let problem = watch::Sender::new(Some(NO_SESSION.to_owned()));
-        let ((wake_tx, wakes), (standalone_tx, standalone)) =
-            (mpsc::channel(EVENT_QUEUE), watch::channel(0));
+        let ((wake_tx, wakes), standalone) = (mpsc::channel(EVENT_QUEUE), watch::Sender::new(0));
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
         let agent = Self {
             sessions: CancellationToken::new(),
@@ -133,7 +132,7 @@ impl Agent {
             cleanup: cleanup(&config),
         };
         let (rest, spawn) = (|| agent.rest.clone(), &agent.children);
-        spawn.spawn(follower(&config, attacher.clone(), standalone).run(rest()));
+        spawn.spawn(follower(&config, attacher.clone(), standalone.subscribe()).run(rest()));
         let (log_orders, relay_orders) = agent.serve_managers(config.api_socket);
         let runner = Runner::new(RunnerParts {
             engine: Arc::clone(&config.engine),
@@ -173,7 +172,7 @@ impl Agent {
             checkup: agent.checkup.clone(),
         };
         spawn.spawn(keep_written(local, config.node_id, kept.subscribe(), reporter, rest()));
-        spawn.spawn(follow(config.engine, facts, wake_tx, standalone_tx, rest(), seed));
+        spawn.spawn(follow(config.engine, facts, wake_tx, standalone, rest(), seed));
         spawn.spawn(runner.run(rest()));
         spawn.spawn(Sessions::new(sessions, (*view).clone()).run(agent.sessions.clone(), seed));
         spawn.close();

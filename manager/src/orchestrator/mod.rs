@@ -83,7 +83,7 @@ impl Orchestrator {
                 pass.service(service, tasks);
             }
             pass.execute_on_schedule(service, tasks);
-            last_node::pass_on(tables, service, &tasks, &mut pass.plan.changes);
+            last_node::pass_on(tables, service, tasks, &mut pass.plan.changes);
             *plan = pass.plan;
         })
     }
