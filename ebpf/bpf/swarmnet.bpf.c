@@ -30,6 +30,7 @@ struct abi_enums {
 	enum ct_timeout ct_timeout;
 	enum share_rule share_rule;
 	enum policy_bit policy_bit;
+	enum policy_limit policy_limit;
 	enum policy_peer policy_peer;
 	enum flow_side flow_side;
 	enum flow_verdict flow_verdict;

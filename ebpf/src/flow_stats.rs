@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::abi::{FLOW_CALLER, FLOW_SHARE, FlowKey, FlowStat, TOTAL_EVICTED};
+use crate::conntrack::now_s;
 use crate::map::{FlowShares, FlowStats, FlowTotals, MapError, Maps};
 
 /// Entries to remove, and the number of remaining ones for each key of map `flow_shares`.
@@ -53,4 +54,24 @@ pub fn make_room(maps: &Maps) -> Result<(), MapError> {
         }
     }
     Ok(())
+}
+
+/// Counts a call that the agent has judged, within the caller's share, as `count_sample` of the programs does.
+///
+/// # Errors
+/// A map is full, or could not be read.
+pub fn count(maps: &Maps, key: &FlowKey, verdict: u32) -> Result<(), MapError> {
+    let stat = maps.get::<FlowStats>(key)?;
+    if stat.is_none() {
+        let owner = key.caller.wrapping_add(key.side.into());
+        let used = maps.get::<FlowShares>(&owner)?.unwrap_or_default();
+        if used >= FLOW_SHARE {
+            return Ok(());
+        }
+        maps.set::<FlowShares>(&owner, &(used + 1))?;
+    }
+    let mut stat = stat.unwrap_or_default();
+    let count = &mut stat.of[verdict as usize];
+    (count.connections, count.seen) = (count.connections + 1, now_s());
+    maps.set::<FlowStats>(key, &stat)
 }

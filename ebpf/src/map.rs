@@ -19,8 +19,8 @@ use crate::abi::{
     DnsClient, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
     FragValue, Iface, IntoBytes as _, Ipv6Client, Listener, MeshKey, MeshTarget, NetnsValue, Node,
     NodeProbes, Peer, Plain, PolicyCtKey, PolicyCtValue, PolicyOpenValue, Port, PortKey,
-    Prefix6Key, Probe, RuleKey, Service, SlotRange, SockKey, SockValue, SvcStat, Traffic,
-    TrafficKey, VniValue,
+    Prefix6Key, Probe, Resolved, ResolvedKey, RuleKey, Service, SlotRange, SockKey, SockValue,
+    SvcStat, Traffic, TrafficKey, VniValue,
 };
 
 /// Failed access to a map.
@@ -465,6 +465,10 @@ maps! {
     AskedMap = "asked" Array (0) 8_192, u32 => Asked;
     /// Identities and policies of this node's endpoints, by lidx.
     EpPolicies = "ep_policies" Array (0) 8_192, u32 => EpPolicy;
+    /// Outside addresses that services have looked up, with their names.
+    ResolvedMap = "resolved" Hash (NO_PREALLOC) 65_536, ResolvedKey => Resolved;
+    /// Texts of these names, by hash.
+    DnsNames = "dns_names" Hash (NO_PREALLOC) 32_768, u64 => FlowName;
     /// Allowed callers, by policy.
     PolicyRules = "policy_rules" Hash (NO_PREALLOC) 131_072, RuleKey => u32;
     /// Allowed destinations, by policy.

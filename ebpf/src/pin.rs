@@ -311,8 +311,10 @@ pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapI
 const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Ipv6Clients, MapId::Ipv6ClientsNew, MapId::Aliases];
 
-/// Maps of network policy, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
-const POLICY_MAPS: [MapId; 9] = [
+/// Maps of network policy and bans, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
+const POLICY_MAPS: [MapId; 11] = [
+    MapId::ResolvedMap,
+    MapId::DnsNames,
     MapId::EpPolicies,
     MapId::PolicyRules,
     MapId::EgressRules,

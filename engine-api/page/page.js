@@ -2,6 +2,7 @@
 
 import { find } from './dom.js';
 import { closeDetails, focusDetails, showDetails } from './details.js';
+import { showDenied } from './denied.js';
 import { showFloating } from './floating.js';
 import { showConnection, showFacts } from './header.js';
 import { understand } from './model.js';
@@ -63,4 +64,4 @@ addEventListener('keydown', event => {
   }
 });
 
-readEvents('events', { state: showState, faults: showFaults, floating: showFloating, traffic: addTraffic }, showConnection);
+readEvents('events', { state: showState, faults: showFaults, floating: showFloating, denied: showDenied, traffic: addTraffic }, showConnection);

@@ -49,8 +49,9 @@ function serviceItem() {
   const link = make('a', 'service');
   const [name, port] = [make('span'), make('span', 'port soft')];
   const [running, note] = [make('span'), make('small')];
+  const policy = make('small', 'policy');
   name.dir = 'auto';
-  link.append(name, port, running, note);
+  link.append(name, port, running, policy, note);
   node.append(link);
   return {
     node,
@@ -63,9 +64,17 @@ function serviceItem() {
       setText(port, placeOf(service));
       setText(running, text);
       setAttribute(running, 'class', `running ${kind}`);
+      setText(policy, protectionOf(service.policy));
+      setAttribute(policy, 'title', service.policy.why.join('; '));
       setText(note, noteOn(service));
     },
   };
+}
+
+/** The parts of a network policy that are not open: "callers enforced, egress audited". */
+function protectionOf({ callers, egress }) {
+  const parts = Object.entries({ callers, egress }).filter(([, state]) => state !== 'open');
+  return parts.map(part => part.join(' ')).join(', ');
 }
 
 /** Where a service answers, or how it is spread: ":80", ":80 and 2 more", "each node", "job". */

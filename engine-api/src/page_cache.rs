@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use swarmnet_model::Version;
+use swarmnet_model::diagnostics::flows::Flow;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -14,6 +15,7 @@ pub(crate) struct PageCache {
     /// Time of the event, version of the tables, and the event.
     pub(crate) state: Mutex<Option<(Instant, Version, Bytes)>>,
     pub(crate) traffic: Mutex<LastTraffic>,
+    pub(crate) denied: Mutex<(Option<Instant>, Vec<Flow>)>,
 }
 
 #[derive(Default)]

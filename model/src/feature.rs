@@ -81,6 +81,7 @@ features! {
     VolumeMoves:      17, "0.3", AllNodes, false, "the commands of swarmnet volume";
     FloatingPorts:    18, "0.3", AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
     LabelSpellings:   19, "0.3", AllNodes, false, "free spellings of label values";
+    PolicyNames:      20, "0.3", AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
 }
 
 #[cfg(test)]

@@ -131,8 +131,12 @@ pub const EVENTS_KEPT_MAX: usize = 256;
 pub const EVENTS_QUEUED_MAX: usize = 1_024;
 /// Recent calls whose replies are kept, so that a repeated call is not carried out again.
 pub const RECENT_CALLS_MAX: usize = 4_096;
-/// Entries of a policy label, where each port of a range counts: a node has room for 128 full labels.
+/// Addresses that a service has looked up on a node, if its policy has DNS names: object stores have thousands.
+pub const RESOLVED_PER_SERVICE_MAX: usize = 4_096;
+/// Entries of a policy label: a node has room for 128 full labels of single ports.
 pub const POLICY_ENTRIES_MAX: usize = 1_024;
+/// Ranges in a policy label with more ports than that: each takes up to 104 rules of the node.
+pub const POLICY_RANGES_MAX: usize = 64;
 /// Flows in an answer of `swarmnet flows`, about 20 MB.
 pub const FLOWS_MAX: usize = 100_000;
 

@@ -53,6 +53,7 @@ pub fn settings() -> Settings {
         encryption: Default::default(),
         uses_policy: false,
         uses_rendezvous: false,
+        stack_callers: Default::default(),
         devices: Default::default(),
     }
 }
@@ -65,6 +66,7 @@ pub fn peer(id: &str, last: u8) -> Peer {
         addr: [10, 20, 20, last].into(),
         tunnel_key: None,
         zones: Default::default(),
+        own_addresses: Default::default(),
         floating: Default::default(),
     }
 }

@@ -135,12 +135,14 @@ pub(crate) fn few() -> NodeView {
         addr: Ipv4Addr::new(10, 20, 20, last).into(),
         tunnel_key: None,
         zones: Default::default(),
+        own_addresses: Default::default(),
         floating: Default::default(),
     };
     let cluster_id = ClusterId::from_text("cluster1");
     let settings = Settings {
         uses_policy: false,
         uses_rendezvous: true,
+        stack_callers: Default::default(),
         cluster_id,
         data_path_port: 4789,
         ingress: None,

@@ -27,6 +27,8 @@ const SEEN: &[(&str, &str)] = &[
         "denied traffic is drawn",
         "document.querySelector('.flow.denied[data-from=intruder][data-to=web]')",
     ),
+    ("with its port", "text('#denied:not([hidden])').includes('intruder to web, port 80/tcp')"),
+    ("the service is marked", "text('[data-service=web] .policy') === 'callers enforced'"),
     ("and explained", "text('#drops').includes('denied by network policy')"),
     (
         "the holder is named",

@@ -23,6 +23,7 @@ use crate::session::stored::LocalState;
 /// Pinned maps, with the files that give names to their entries.
 pub struct Evidence {
     pub maps: Maps,
+    pub pins: Pins,
     pub node_id: Option<NodeId>,
     pub view: NodeView,
     pub numbers: Numbers,
@@ -46,6 +47,7 @@ impl Evidence {
         let (node_id, view) = stored.map_or((None, NodeView::new()), |(id, view)| (Some(id), view));
         Ok(Self {
             maps: Maps::open_pinned(&pins)?,
+            pins,
             node_id,
             view,
             numbers: numbers_file::read(&directory).map_err(|source| DebugError::File {

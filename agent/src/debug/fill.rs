@@ -5,7 +5,7 @@ use swarmnet_ebpf::conntrack::{is_open, now_s};
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, Backends, Ct, CtNew, DnsClients, EgressRules, Eps, FlowStats, Ifaces,
     Ipv6Clients, LocalAddrs, LocalAddrs6, MapError, Maps, MeshLocal, PolicyOpen, PolicyRules,
-    Ports, Routes6, Slots, Svc, TypedMap, Vnis,
+    Ports, ResolvedMap, Routes6, Slots, Svc, TypedMap, Vnis,
 };
 use swarmnet_ebpf::{abi, shares};
 use swarmnet_model::diagnostics::health::Alert;
@@ -36,6 +36,7 @@ pub fn read(maps: &Maps) -> Result<Vec<(&'static str, f64)>, MapError> {
         ("published_tasks", all::<MeshLocal>(maps)?),
         ("policy_rules", all::<PolicyRules>(maps)?),
         ("egress_rules", all::<EgressRules>(maps)?),
+        ("resolved_addresses", all::<ResolvedMap>(maps)?),
         (FLOWS, all::<FlowStats>(maps)?),
         ("services", services),
         ("slots", slots),

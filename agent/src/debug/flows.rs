@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_ebpf::abi::{FLOW_CALLER, FLOW_EGRESS, TOTAL_EVICTED, TOTAL_UNCOUNTED};
+use swarmnet_ebpf::abi::{FLOW_CALLER, FLOW_EGRESS, FlowName, TOTAL_EVICTED, TOTAL_UNCOUNTED};
 use swarmnet_ebpf::conntrack::now_s;
-use swarmnet_ebpf::map::{FlowNames, FlowStats, FlowTotals};
+use swarmnet_ebpf::map::{DnsNames, FlowNames, FlowStats, FlowTotals, MapId};
 use swarmnet_model::diagnostics::flows::{Flow, FlowId, NodeFlows, Verdict};
 use swarmnet_model::labels::policy::protocol_name;
 use swarmnet_model::view::{backends, services};
@@ -27,7 +27,7 @@ pub(super) fn of(evidence: &Evidence) -> Result<NodeFlows, DebugError> {
     let own_names = names.iter().map(|(hash, name)| (unnamed(*hash), name.clone())).collect();
     names.extend(present.map(|name| (hash(&name), name)));
     let name = |hash: u64| names.get(&hash).cloned().unwrap_or_else(|| unnamed(hash));
-    let mut flows = Vec::new();
+    let (dns_names, mut flows) = (evidence.maps.entries::<DnsNames>()?, Vec::new());
     for (key, stat) in
         evidence.maps.entries::<FlowStats>()?.iter().filter(|(key, _)| key.side != FLOW_CALLER)
     {
@@ -42,6 +42,10 @@ pub(super) fn of(evidence: &Evidence) -> Result<NodeFlows, DebugError> {
             let id = FlowId {
                 caller: name(key.caller),
                 callee,
+                name: dns_names
+                    .get(&key.callee)
+                    .filter(|_| key.side == FLOW_EGRESS)
+                    .map(FlowName::name),
                 port: key.port.port(),
                 protocol: protocol_name(key.proto),
                 verdict,
@@ -49,12 +53,18 @@ pub(super) fn of(evidence: &Evidence) -> Result<NodeFlows, DebugError> {
             flows.push(Flow {
                 id,
                 connections: count.connections,
+                refused: count.refused.into(),
                 bytes: count.bytes,
                 seconds_ago: now.saturating_sub(count.seen),
             });
         }
     }
+    // An upgrade pins the same counters anew.
+    let oldest = flows.iter().map(|flow| u64::from(flow.seconds_ago)).max();
+    let pinned = evidence.pins.map(MapId::FlowStats).metadata().and_then(|it| it.modified());
+    let age = pinned.ok().and_then(|at| at.elapsed().ok()).map(|it| it.as_secs());
     Ok(NodeFlows {
+        counted_seconds: age.max(oldest),
         flows,
         lost: total(evidence, TOTAL_UNCOUNTED)? + total(evidence, TOTAL_EVICTED)?,
         own_names,

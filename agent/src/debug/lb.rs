@@ -259,6 +259,7 @@ mod tests {
         let port = Port { svc: 1, target_port: Be16::new(80), flags: 0 };
         maps.set::<Ports>(&key, &port).unwrap();
         let mut evidence = Evidence {
+            pins: swarmnet_ebpf::pin::Pins::new("/nowhere".as_ref()),
             maps,
             node_id: None,
             view: NodeView::new(),

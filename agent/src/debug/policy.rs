@@ -3,15 +3,18 @@
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::VNI_HOST;
-use swarmnet_model::labels::policy::{Entry, Peer, is_public};
+use swarmnet_ebpf::map::{DnsNames, ResolvedMap};
 use swarmnet_model::labels::{ALLOW, EGRESS, ISOLATE, TRUSTED};
+use swarmnet_model::policy::rules::Party;
 use swarmnet_model::view::backends;
 use swarmnet_model::{Attachment, Protocol};
 
 use super::evidence::Evidence;
 use super::parties::Parties;
-use crate::dataplane::identity::Names;
+use crate::dataplane::identity::{Names, hash};
 use crate::dataplane::policy::desired::Policies;
+use crate::dataplane::policy::lookups::is_of_node;
+use crate::dataplane::policy::resolved;
 
 /// First packet of a connection that has reached an endpoint of this node, has left by a gateway, or was denied.
 pub(super) struct Call {
@@ -45,20 +48,26 @@ pub(super) fn explain(
     } else {
         caller(evidence, call)?
     };
-    let fits = |entry: &Entry| {
-        entry.ports.contains(Protocol::Tcp, port)
-            && match &entry.peer {
-                Peer::Name(name) => *name == peer.name || Some(name) == peer.stack.as_ref(),
-                Peer::Prefix(prefix) => prefix.contains(to.into()),
-                Peer::Internet => is_public(to.into()),
-            }
+    let resolved = evidence
+        .maps
+        .get::<ResolvedMap>(&resolved::key(hash(&names.name), to.into()))
+        .ok()
+        .flatten();
+    let name = resolved.and_then(|it| Some(evidence.maps.get::<DnsNames>(&it.name).ok()??.name()));
+    let party = match vni {
+        VNI_HOST => Party::Destination {
+            address: to.into(),
+            name: name.as_deref(),
+            is_of_node: is_of_node(&evidence.maps, to.into()).ok()?,
+        },
+        _ => Party::Caller(&peer.name, peer.stack.as_deref()),
     };
     let place = |label| match [ISOLATE.name, TRUSTED.name].contains(&label) {
         true => format!("{label} of network {}", evidence.network_name(vni)),
         false => format!("{label} of {}", names.name),
     };
-    let wanted = format!("{}:{port}/tcp", peer.name);
-    let text = match policy.rules.iter().find(|(_, entry)| !is_denied && fits(entry)) {
+    let wanted = format!("{}:{port}/tcp", party.domains().first().unwrap_or(&peer.name));
+    let text = match policy.rule_for(party, Protocol::Tcp, port).filter(|_| !is_denied) {
         Some((label, entry)) => format!("allowed by {}: {}", place(label), entry.text),
         None if is_denied => format!("denied by {}: no rule allows {wanted}", place(policy.label)),
         None if policy.is_audit => format!("audit: {} would deny {wanted}", place(policy.label)),

@@ -16,6 +16,7 @@
 
 pub mod answer;
 pub mod counters;
+pub mod egress;
 pub mod feed;
 #[cfg(test)]
 mod fixture;
@@ -70,13 +71,15 @@ pub async fn serve(
     sockets: Sockets,
     table: Arc<Table>,
     counters: Arc<Counters>,
+    policy: Arc<dyn egress::EgressPolicy>,
     stop: CancellationToken,
 ) {
     let mut fed = table.fed();
     if !matches!(stop.run_until_cancelled(fed.wait_for(|fed| *fed)).await, Some(Ok(_))) {
         return;
     }
-    let settings = Settings { counters, ..Settings::new(UpstreamFiles::here()) };
+    let settings =
+        Settings { counters, policy: Some(policy), ..Settings::new(UpstreamFiles::here()) };
     match Resolver::start(sockets, table, settings) {
         Ok(resolver) => {
             stop.cancelled().await;

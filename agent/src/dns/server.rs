@@ -12,6 +12,7 @@ use tokio_util::task::TaskTracker;
 
 use super::answer::empty;
 use super::counters::Counters;
+use super::egress::EgressPolicy;
 use super::forward::Forwarder;
 use super::message::{Query, Rcode};
 use super::peer_limit::{PeerLimit, PeerPermit};
@@ -31,13 +32,14 @@ pub struct Settings {
     /// Port of all upstreams.
     pub upstream_port: u16,
     pub counters: Arc<Counters>,
+    pub policy: Option<Arc<dyn EgressPolicy>>,
 }
 
 impl Settings {
     pub fn new(upstreams: UpstreamFiles) -> Self {
         let dns_clients =
             Ipv4Network::new(DNS_CLIENTS, DNS_CLIENTS_PREFIX).expect("a prefix is at most 32 long");
-        Self { upstreams, dns_clients, upstream_port: PORT, counters: Arc::default() }
+        Self { upstreams, dns_clients, upstream_port: PORT, counters: Arc::default(), policy: None }
     }
 }
 
@@ -48,7 +50,8 @@ const FORWARDS_EACH_MAX: usize = 4_096;
 /// State of the resolver for answering queries.
 pub(super) struct Server {
     pub(super) table: Arc<Table>,
-    pub(super) forwarder: Forwarder,
+    forwarder: Forwarder,
+    policy: Option<Arc<dyn EgressPolicy>>,
     pub(super) counters: Arc<Counters>,
     pub(super) stop: CancellationToken,
     pub(super) tasks: TaskTracker,
@@ -69,6 +72,7 @@ impl Server {
             ),
             dns_clients: settings.dns_clients,
             counters: settings.counters,
+            policy: settings.policy,
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             forwards: PeerLimit::new(usize::MAX, FORWARDS_EACH_MAX),
@@ -99,6 +103,26 @@ impl Server {
             None => self.counters.over_limit.add(1),
         }
         permit
+    }
+
+    /// Writes the upstreams' answer, as far as the task's policy allows.
+    pub(super) async fn forward(&self, query: &Query, client: &DnsClient, out: &mut Vec<u8>) {
+        if let Some(policy) = &self.policy
+            && policy.refuses(client, query.name()).await
+        {
+            // After the code "refused", musl would not try its next search domain.
+            empty(query, Rcode::NoSuchName, out);
+            return;
+        }
+        let found =
+            self.forwarder.reply(query, client.lidx, client.upstreams_for(query), out).await;
+        let Some((policy, found)) = self.policy.as_ref().zip(found) else { return };
+        if let Some(addresses) = found.addresses_new_to(client.lidx) {
+            match policy.admit(client, query.name(), &addresses).await {
+                true => found.mark_admitted(client.lidx),
+                false => self.refuse(query, out),
+            }
+        }
     }
 
     /// Writes a server failure, so that the client tries again instead of waiting for a timeout.

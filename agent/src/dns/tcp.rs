@@ -89,10 +89,7 @@ async fn reply_to(
     match answer(message, Transport::Tcp, (&zone, dns_client), turn, &mut out) {
         Verdict::Reply(_) => server.counters.answered.add(1),
         Verdict::Forward(query) => match server.enter_forward(dns_client) {
-            Some(_place) => {
-                let (lidx, upstreams) = (dns_client.lidx, dns_client.upstreams_for(&query));
-                server.forwarder.reply(&query, lidx, upstreams, &mut out).await;
-            }
+            Some(_place) => server.forward(&query, dns_client, &mut out).await,
             None => server.refuse(&query, &mut out),
         },
         Verdict::Drop => {

@@ -121,7 +121,7 @@ impl UdpLoop {
     fn forward(
         &self,
         query: Box<Query>,
-        dns_client: &DnsClient,
+        dns_client: &Arc<DnsClient>,
         from: SockaddrIn,
         mut out: Vec<u8>,
         replies: &mut Vec<OutgoingReply>,
@@ -132,9 +132,9 @@ impl UdpLoop {
             return;
         };
         let (socket, server) = (Arc::clone(&self.socket), Arc::clone(&self.server));
-        let (lidx, upstreams) = (dns_client.lidx, dns_client.upstreams_for(&query).clone());
+        let dns_client = Arc::clone(dns_client);
         self.server.spawn(async move {
-            server.forwarder.reply(&query, lidx, &upstreams, &mut out).await;
+            server.forward(&query, &dns_client, &mut out).await;
             drop(place);
             let to = SocketAddrV4::new(from.ip(), from.port());
             if socket.send_to(&out, to).is_err() {

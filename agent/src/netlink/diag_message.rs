@@ -108,6 +108,11 @@ pub fn destroy(socket: &UdpSocket) -> Vec<u8> {
     request(SOCK_DESTROY, NLM_F_ACK, (socket.family, UDP), 0, &socket.id)
 }
 
+/// Returns the request that destroys the TCP socket of an answer.
+pub fn destroy_tcp(body: &[u8]) -> Option<Vec<u8>> {
+    Some(request(SOCK_DESTROY, NLM_F_ACK, (*body.first()?, TCP), 0, &array(body, ID_IN_ANSWER)?))
+}
+
 fn request(
     kind: u16,
     flags: u16,

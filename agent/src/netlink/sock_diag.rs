@@ -4,8 +4,9 @@
 //! All calls work in the namespace of the calling thread ([`super::netns::inside`]) and block for
 //! at most [`CALL_TIMEOUT`] per answer of the kernel.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::Path;
 
 use nix::errno::Errno;
 use nix::sys::socket::{
@@ -14,10 +15,10 @@ use nix::sys::socket::{
 };
 use nix::sys::time::{TimeVal, TimeValLike};
 
-use super::CALL_TIMEOUT;
 use super::diag_message::{
     self, AF_INET, AF_INET6, DiagMessage, Listener, TCP, TcpConnection, UDP, UdpSocket,
 };
+use super::{CALL_TIMEOUT, netns};
 
 /// Buffer for one datagram; the kernel fills datagrams of a dump up to 32 KiB.
 const ANSWER_BYTES: usize = 64 * 1024;
@@ -120,7 +121,25 @@ impl SockDiag {
     /// # Errors
     /// The kernel refused.
     pub fn destroy(&self, socket: &UdpSocket) -> io::Result<bool> {
-        self.send(&diag_message::destroy(socket))?;
+        self.send_destroy(&diag_message::destroy(socket))
+    }
+
+    /// Destroys the chosen TCP connections: their owners get ECONNABORTED, and their peers a reset.
+    ///
+    /// # Errors
+    /// The kernel refused.
+    pub fn destroy_tcp(&self, is_chosen: impl Fn(&TcpConnection) -> bool) -> io::Result<()> {
+        let request = |body: &[u8]| {
+            diag_message::tcp_connection(body)
+                .filter(&is_chosen)
+                .and_then(|_| diag_message::destroy_tcp(body))
+        };
+        let requests = self.of_both_families(diag_message::dump_tcp_connections, request)?;
+        requests.iter().try_for_each(|request| self.send_destroy(request).map(drop))
+    }
+
+    fn send_destroy(&self, request: &[u8]) -> io::Result<bool> {
+        self.send(request)?;
         loop {
             for message in self.receive(diag_message::connected)? {
                 if let DiagMessage::Answer(number) = message {
@@ -151,6 +170,26 @@ impl SockDiag {
                 Err(errno) => return Err(errno.into()),
             }
         }
+    }
+}
+
+/// Works with the sockets of a container; returns the default if its sandbox is gone, or not made yet.
+///
+/// # Errors
+/// The kernel refused.
+pub fn in_sandbox<T: Default + Send>(
+    sandbox: Option<&Path>,
+    work: impl FnOnce(&SockDiag) -> io::Result<T> + Send,
+) -> io::Result<T> {
+    match sandbox.map(|path| netns::inside(path, || Ok(SockDiag::open().and_then(|it| work(&it)))))
+    {
+        Some(Ok(result)) => result,
+        Some(Err(error))
+            if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidInput) =>
+        {
+            Err(error)
+        }
+        Some(Err(_)) | None => Ok(T::default()),
     }
 }
 

@@ -144,6 +144,7 @@ mod tests {
                 addr: [10, 20, 20, 1].into(),
                 tunnel_key: None,
                 zones: Default::default(),
+                own_addresses: Default::default(),
                 floating: Default::default(),
             })
         };

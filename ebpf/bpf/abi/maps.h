@@ -78,6 +78,8 @@ PINNED_MAP(ep_policies, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct ep_policy);
 PINNED_MAP(policy_rules, HASH, 131072, LAZY, struct rule_key, __u32);
 PINNED_MAP(egress_rules, LPM, 131072, LAZY, struct egress_key, __u32);
 PINNED_MAP(flow_names, LRU, 8192, 0, __u64, struct flow_name); /* only for `swarmnet flows` */
+PINNED_MAP(resolved, HASH, 65536, LAZY, struct resolved_key, struct resolved);
+PINNED_MAP(dns_names, HASH, 32768, LAZY, __u64, struct flow_name); /* only for `swarmnet flows` */
 PINNED_MAP(floating, HASH, 256, LAZY, __be32, struct floating);
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
@@ -87,7 +89,7 @@ PINNED_MAP(ct_new, LRU, 131072, 0, struct ct_key, struct ct_val); /* not establi
 PINNED_MAP(ct_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 PINNED_MAP(visitors, HASH, 131072, LAZY, struct ct_key, struct client6); /* of established flows */
 PINNED_MAP(visitors_new, LRU, 16384, 0, struct ct_key, struct client6);
-PINNED_MAP(aliases, LRU, 16384, 0, __be32, struct aliased); /* only for `swarmnet debug client` */
+PINNED_MAP(aliases, LRU, 16384, 0, __be32, struct aliased); /* for `swarmnet debug client`, and bans */
 PINNED_MAP(frags, LRU, 8192, 0, struct frag_key, struct frag_val);
 PINNED_MAP(sock_rev, LRU, 131072, 0, struct sock_key, struct sock_val);
 PINNED_MAP(lflags, ARRAY, 8192, MMAP, __u32, __u32);

@@ -9,8 +9,15 @@ enum policy_bit {
 	POLICY_AUDIT = 1, /* in a policy's id, so that rules and mode change with one word */
 };
 
+enum policy_limit {
+	POLICY_OF_NODES = 1, /* no policy's id: its egress rules are the addresses of the nodes */
+	PORT_SHIFT_STEP = 4, /* a rule is for 1, 16, 256 or 4096 ports */
+	RESOLVED_PEERS = 8,
+};
+
 enum policy_peer {
 	PEER_INTERNET = 1, /* in a rule, in place of a name */
+	PEER_ANYBODY = 2,
 };
 
 enum flow_side {
@@ -56,7 +63,8 @@ struct rule_key { /* port and protocol 0: all */
 	__u64 peer; /* name or stack */
 	__be16 port;
 	__u8 proto;
-	__u8 pad[5];
+	__u8 shift; /* low bits of the port that do not count */
+	__u8 pad[4];
 };
 SWN_SIZE(rule_key, 24);
 
@@ -64,11 +72,25 @@ struct egress_key { /* longest prefix match: prefixlen includes all before `addr
 	__u32 prefixlen;
 	__be16 port;
 	__u8 proto;
-	__u8 is_ipv6;
+	__u8 is_ipv6; /* bit 0; the other bits are as `shift` of rule_key */
 	__u64 policy;
 	struct addr6 addr; /* IPv4 as ::ffff:a.b.c.d */
 };
 SWN_SIZE(egress_key, 32);
+
+struct resolved_key { /* outside address that a service has looked up */
+	__u64 caller;
+	struct addr6 addr; /* as in egress_key */
+};
+SWN_SIZE(resolved_key, 24);
+
+struct resolved {
+	__u64 name;                  /* of the last look-up, for the flow counters */
+	__u64 peers[RESOLVED_PEERS]; /* names and wildcards that lead to the address; 0 ends the list */
+	__u32 used;                  /* seconds, CLOCK_MONOTONIC_COARSE */
+	__u32 pad;
+};
+SWN_SIZE(resolved, 80);
 
 struct policy_ct_key { /* connection as an endpoint of this node sees it */
 	__u32 task, peer_task;
@@ -96,7 +118,7 @@ SWN_SIZE(policy_open, 12);
 
 struct flow_key {
 	__u64 caller;
-	__u64 callee;      /* 0 for egress */
+	__u64 callee;      /* for egress, the DNS name or 0 */
 	struct addr6 addr; /* only for egress, as in egress_key */
 	__be16 port;
 	__u8 proto;
@@ -109,7 +131,7 @@ struct flow_count {
 	__u64 connections;
 	__u64 bytes; /* estimated */
 	__u32 seen;  /* seconds, CLOCK_MONOTONIC_COARSE */
-	__u32 pad;
+	__u32 refused; /* connections to a closed TCP port */
 };
 
 struct flow_stat {

@@ -8,7 +8,8 @@ use crate::plain::{Be16, Be32, Be128, EnumLayout, Layout, Plain, abi_enums, abi_
 
 abi_enums! {
     "policy_bit" as u64 { POLICY_AUDIT = 1, }
-    "policy_peer" as u64 { PEER_INTERNET = 1, }
+    "policy_peer" as u64 { PEER_INTERNET = 1, PEER_ANYBODY = 2, }
+    "policy_limit" as u8 { POLICY_OF_NODES = 1, PORT_SHIFT_STEP = 4, RESOLVED_PEERS = 8, }
     "flow_side" as u8 { FLOW_CALLEE = 0, FLOW_CALLER = 1, FLOW_EGRESS = 2, }
     "flow_verdict" as u32 { FLOW_ALLOWED = 0, FLOW_AUDITED = 1, FLOW_DENIED = 2, FLOW_UNKNOWN = 3, }
     "flow_total" as u32 { TOTAL_UNCOUNTED = 3, TOTAL_EVICTED = 4, }
@@ -48,8 +49,10 @@ abi_structs! {
         port: Be16,
         /// Protocol; 0: all.
         proto: u8,
+        /// Low bits of the port that do not count.
+        shift: u8,
         /// Zero.
-        pad: [u8; 5],
+        pad: [u8; 4],
     }
     /// Key of map `egress_rules`.
     EgressKey = "egress_key" {
@@ -59,12 +62,30 @@ abi_structs! {
         port: Be16,
         /// As in [`RuleKey`].
         proto: u8,
-        /// 1 for IPv6.
+        /// 1 for IPv6, plus [`RuleKey::shift`].
         is_ipv6: u8,
         /// Id of the policy.
         policy: u64,
         /// Prefix; IPv4 as `::ffff:a.b.c.d`.
         addr: Be128,
+    }
+    /// Key of map `resolved`: an outside address that a service has looked up.
+    ResolvedKey = "resolved_key" {
+        /// Name of the service.
+        caller: u64,
+        /// As in [`EgressKey`].
+        addr: Be128,
+    }
+    /// Value of map `resolved`.
+    Resolved = "resolved" {
+        /// Name of the last look-up, for the flow counters.
+        name: u64,
+        /// Names and wildcards that lead to the address; 0 ends the list.
+        peers: [u64; RESOLVED_PEERS as usize],
+        /// Second of the last look-up or packet.
+        used: u32,
+        /// Zero.
+        pad: u32,
     }
     /// Key of map `policy_ct`: a connection as an endpoint of this node sees it.
     PolicyCtKey = "policy_ct_key" {
@@ -107,7 +128,7 @@ abi_structs! {
     FlowKey = "flow_key" {
         /// Name of the caller.
         caller: u64,
-        /// Name of the callee; 0 for egress.
+        /// Name of the callee; for egress, the DNS name or 0.
         callee: u64,
         /// Destination of egress, as in [`EgressKey`].
         addr: Be128,
@@ -128,8 +149,8 @@ abi_structs! {
         bytes: u64,
         /// Second of the last count, `CLOCK_MONOTONIC_COARSE`; 0: none.
         seen: u32,
-        /// Zero.
-        pad: u32,
+        /// Connections to a closed TCP port.
+        refused: u32,
     }
     /// Value of map `flow_stats`.
     FlowStat = "flow_stat" {
@@ -158,6 +179,32 @@ impl EgressKey {
             ..Self::default()
         }
     }
+}
+
+impl RuleKey {
+    /// Returns the keys of all rules that allow a port.
+    pub fn for_port(policy: u64, peer: u64, proto: u8, port: u16) -> impl Iterator<Item = Self> {
+        let all = Self { policy, peer, ..Self::default() };
+        let block =
+            move |shift: u8| Self { port: (port >> shift << shift).into(), proto, shift, ..all };
+        port_shifts().map(block).chain([all])
+    }
+}
+
+fn port_shifts() -> impl Iterator<Item = u8> {
+    (0..16).step_by(PORT_SHIFT_STEP.into())
+}
+
+/// Returns the blocks that make up a range of ports, each as its first port and its shift; at most 104.
+pub fn port_blocks(first: u16, last: u16) -> impl Iterator<Item = (u16, u8)> {
+    let mut next = Some(first);
+    std::iter::from_fn(move || {
+        let port = next.filter(|it| *it <= last)?;
+        let fits = |shift: &u8| port.is_multiple_of(1 << shift) && last - port >= (1 << shift) - 1;
+        let shift = port_shifts().filter(fits).last()?;
+        next = port.checked_add(1 << shift);
+        Some((port, shift))
+    })
 }
 
 impl FlowName {

@@ -48,7 +48,7 @@ impl World {
         for &(peer, proto, port) in rules {
             self.maps
                 .set::<PolicyRules>(
-                    &RuleKey { policy, peer, proto, port: port.into(), pad: [0; 5] },
+                    &RuleKey { policy, peer, proto, port: port.into(), ..RuleKey::default() },
                     &1,
                 )
                 .unwrap();
@@ -371,4 +371,50 @@ fn an_icmp_error_opens_no_connection() {
     world.step("b: udp 10.0.1.4:4000 > 10.0.1.5:53");
     world.step("net 1 4096: unreach 10.0.1.5 > 10.0.1.4 about (udp 10.0.1.4:161 > 10.0.1.5:53)");
     world.check("net 1 4096: udp 10.0.1.5:53 > 10.0.1.4:161 => drop POLICY");
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_long_range_has_exactly_its_ports() {
+    let world = World::identified();
+    world.protect(OF_B.0, 2, &[]);
+    world.protect(OF_TG.0, 4, &[]);
+    for (port, shift) in port_blocks(1_001, 60_000) {
+        let (port, proto) = (port.into(), 17);
+        let rule = RuleKey { policy: 2, peer: PEER_ANYBODY, port, proto, shift, pad: [0; 4] };
+        world.maps.set::<PolicyRules>(&rule, &1).unwrap();
+        let prefix = EgressKey::of_prefix([10, 1, 0, 0].into(), 16);
+        let rule = EgressKey { policy: 4, port, proto, is_ipv6: shift, ..prefix };
+        world.maps.set::<EgressRules>(&rule, &1).unwrap();
+    }
+    for port in (1..65_536).step_by(997).chain(990..1_030).chain(59_980..60_020) {
+        for call in ["t: udp 10.0.1.3:1 > 10.0.1.4", "tg: udp 172.31.0.3:1 > 10.1.0.1"] {
+            let is_denied = world.step(&format!("{call}:{port}")) == "drop POLICY";
+            assert_ne!(is_denied, (1_001..=60_000).contains(&port), "{call}:{port}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_name_allows_only_its_ports_and_the_addresses_that_the_service_has_looked_up() {
+    let world = World::identified();
+    world.protect(OF_TG.0, 2, &[(70, 17, 443), (PEER_INTERNET, 17, 123)]);
+    for (caller, last, peer) in [(OF_TG.1, 1, 70), (OF_TG.1, 2, 71), (FAR, 3, 70)] {
+        let addr = EgressKey::of_prefix([203, 0, 113, last].into(), 32).addr;
+        let names = Resolved { name: 9, peers: [9, 9, 9, 9, 9, 9, 9, peer], used: 0, pad: 0 };
+        world.maps.set::<ResolvedMap>(&ResolvedKey { caller, addr }, &names).unwrap();
+    }
+    world.allow_egress(POLICY_OF_NODES.into(), ("203.0.113.9", 32), 0, 0);
+    world.check(
+        "
+        tg: udp 172.31.0.3:1 > 203.0.113.1:443 => pass
+        tg: udp 172.31.0.3:1 > 203.0.113.1:444 => drop POLICY
+        tg: udp 172.31.0.3:1 > 203.0.113.2:443 => drop POLICY
+        tg: udp 172.31.0.3:1 > 203.0.113.3:443 => drop POLICY
+        tg: udp 172.31.0.3:1 > 203.0.113.8:123 => pass
+        tg: udp 172.31.0.3:1 > 203.0.113.9:123 => drop POLICY
+        ",
+    );
+    assert!(world.counted().contains(&"30>9:443 [1, 0, 0]".to_owned()), "{:?}", world.counted());
 }

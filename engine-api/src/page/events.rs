@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::ready;
-use futures::stream::{BoxStream, StreamExt, once, select, unfold};
+use futures::stream::{BoxStream, StreamExt, once, select, select_all, unfold};
 use http::Response;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http_body_util::{BodyExt, StreamBody};
@@ -49,7 +49,7 @@ pub(super) async fn stream(x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
     let states = states(x.app.clone(), tables).map(Some).chain(once(async { None }));
     let others =
-        select(faults(x.app.clone()), select(floating(x.app.clone()), flows(x.app))).map(Some);
+        select_all([faults, floating, flows, denied].map(|it| it(x.app.clone()))).map(Some);
     let events = select(states, others).take_while(|event| ready(event.is_some()));
     let frames = events.map(|event| Ok::<_, BoxError>(Frame::data(event.unwrap_or_default())));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
@@ -160,6 +160,16 @@ fn floating(app: Arc<App>) -> BoxStream<'static, Bytes> {
                 return Some((event("floating", &addresses), (app, addresses)));
             }
         }
+    })
+    .boxed()
+}
+
+/// Sends the calls that policies have denied or audited lately.
+fn denied(app: Arc<App>) -> BoxStream<'static, Bytes> {
+    unfold(app, |app| async move {
+        sleep(TRAFFIC_EVERY).await;
+        let tables = app.control.known_tables()?;
+        Some((event("denied", &traffic::denied(&app, &tables).await), app))
     })
     .boxed()
 }

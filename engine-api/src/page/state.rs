@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{
@@ -71,6 +72,7 @@ struct ServiceRow {
     image: String,
     ports: Vec<String>,
     networks: Vec<String>,
+    policy: ServicePolicy,
     update: Option<Update>,
 }
 
@@ -176,6 +178,7 @@ fn service_row(service: &Service, tables: &Tables) -> ServiceRow {
         completed: count("CompletedTasks"),
         image: image.split_once('@').map_or(image, |(name, _)| name).to_owned(),
         ports: ports(service),
+        policy: ServicePolicy::of(&service.spec, tables),
         networks: networks.filter_map(|wanted| network(&wanted.network_id)).collect(),
         update: service.update_status.as_ref().map(|update| Update {
             state: update.state.as_str(),

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::iter;
+use swarmnet_model::diagnostics::flows::{Flow, Verdict};
 use swarmnet_model::diagnostics::look::{Question, Traffic};
 use swarmnet_model::{NodeId, NodeState, Tables};
 use tokio::time::{Instant, timeout};
 
 use crate::app::App;
 use crate::page_cache::LastTraffic;
+use crate::route::policy::collect;
 use crate::trace::ask::ask;
 use crate::traffic_rates::{Rates, Sample, rates};
 
@@ -18,14 +20,16 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Limit of questions to nodes: each question is a connection, and the leader has more work to do.
 const NODES_ASKED_PER_SECOND: u32 = 20;
 const NODES_ASKED_AT_ONCE: usize = 8;
+/// Age and number of the denied calls that the page shows.
+const DENIED_SECONDS: u32 = 600;
+const DENIED_MAX: usize = 20;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the traffic between the last two samples; takes a new sample if the last sample is too
 /// old.
 pub(super) async fn latest(app: &App, tables: &Tables) -> Arc<Rates> {
     let mut last = app.page_cache.traffic.lock().await;
-    let nodes = u32::try_from(tables.nodes.len()).unwrap_or(u32::MAX);
-    let pause = SAMPLE_INTERVAL.max(Duration::from_secs(1) * nodes / NODES_ASKED_PER_SECOND);
+    let pause = pause(tables);
     // A request that comes a moment early still gets a new sample.
     let is_fresh = last.taken_at.is_some_and(|at| at.elapsed() < pause * 9 / 10);
     if is_fresh {
@@ -41,6 +45,28 @@ pub(super) async fn latest(app: &App, tables: &Tables) -> Arc<Rates> {
     };
     *last = LastTraffic { taken_at: Some(Instant::now()), sample, rates: Arc::new(rates) };
     Arc::clone(&last.rates)
+}
+
+fn pause(tables: &Tables) -> Duration {
+    let nodes = u32::try_from(tables.nodes.len()).unwrap_or(u32::MAX);
+    SAMPLE_INTERVAL.max(Duration::from_secs(1) * nodes / NODES_ASKED_PER_SECOND)
+}
+
+/// Returns the newest denied and audited calls. Flows are larger than the traffic, so they are read less often.
+pub(super) async fn denied(app: &App, tables: &Tables) -> Vec<Flow> {
+    let (taken_at, calls) = &mut *app.page_cache.denied.lock().await;
+    let is_due = taken_at.is_none_or(|at| at.elapsed() > pause(tables) * 2);
+    if is_due && tables.cluster.as_ref().is_some_and(|it| it.uses_policy) {
+        let mut flows = collect(app, tables).await;
+        flows
+            .flows
+            .retain(|it| it.id.verdict != Verdict::Allowed && it.seconds_ago < DENIED_SECONDS);
+        (*taken_at, *calls) = (Some(Instant::now()), flows.by_name());
+        calls.sort_by_key(|it| it.seconds_ago);
+        calls.truncate(DENIED_MAX);
+        calls.sort_by(|a, b| a.id.cmp(&b.id));
+    }
+    calls.clone()
 }
 
 /// Reads the counters of all ready nodes; a node that does not answer is left out.

@@ -1,4 +1,4 @@
-//! Routes of swarmnet's own for `swarmnet flows` and `swarmnet policy`.
+//! Routes of swarmnet's own for `swarmnet flows`, `swarmnet policy` and `swarmnet ban`.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::policy::suggest::Stack;
 use swarmnet_model::{Call, Feature, Tables};
 
@@ -30,11 +31,22 @@ struct SetRequest {
 #[serde(deny_unknown_fields)]
 struct SuggestRequest {
     stack: String,
+    /// Only flows that were seen within this time count.
+    since_seconds: Option<u64>,
 }
 
 pub(crate) async fn flows(x: Exchange) -> Answer {
-    let tables = x.app.tables().await?;
+    // Without a leader, this node still has its own flows.
+    let tables = x.app.tables().await.or_else(|error| x.app.control.known_tables().ok_or(error))?;
     reply::ok(&collect(&x.app, &tables).await)
+}
+
+pub(crate) async fn list(x: Exchange) -> Answer {
+    let tables = x.app.tables().await?;
+    let services = tables.services.values().filter(|it| !it.pending_delete);
+    let mut rows = Vec::from_iter(services.map(|it| ServicePolicy::of(&it.spec, &tables)));
+    rows.sort_by(|a, b| a.service.cmp(&b.service));
+    reply::ok(&rows)
 }
 
 pub(crate) async fn set(mut x: Exchange) -> Answer {
@@ -48,11 +60,13 @@ pub(crate) async fn set(mut x: Exchange) -> Answer {
 }
 
 pub(crate) async fn suggest(mut x: Exchange) -> Answer {
-    let SuggestRequest { stack } = read(&mut x).await?;
+    let SuggestRequest { stack, since_seconds } = read(&mut x).await?;
     let tables = x.app.tables().await?;
     let stack = Stack::find(&tables, &stack)
         .ok_or_else(|| ApiError::not_found(format!("stack {stack} not found")))?;
-    reply::ok(&stack.suggest(&collect(&x.app, &tables).await))
+    let mut flows = collect(&x.app, &tables).await;
+    flows.flows.retain(|flow| since_seconds.is_none_or(|it| u64::from(flow.seconds_ago) <= it));
+    reply::ok(&stack.suggest(&flows))
 }
 
 async fn read<T: DeserializeOwned>(x: &mut Exchange) -> Result<T, ApiError> {
@@ -62,13 +76,13 @@ async fn read<T: DeserializeOwned>(x: &mut Exchange) -> Result<T, ApiError> {
 }
 
 /// Sums the flows of all nodes, and names the nodes that are down, too old or do not answer.
-async fn collect(app: &App, tables: &Tables) -> Flows {
+pub(crate) async fn collect(app: &App, tables: &Tables) -> Flows {
     let nodes = tables.nodes.values().cloned().collect();
     let mut answers = ask_each::<NodeFlows>(app, nodes, &Question::Flows);
     let (mut sum, mut silent) = (FlowSum::default(), Vec::new());
     while let Some((host, answer)) = answers.next().await {
         match answer {
-            Some(flows) => sum.add(flows),
+            Some(flows) => sum.add(host, flows),
             None => silent.push(host),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use serde_json::{Value, json};
+use swarmnet_model::policy::protection::losses;
 use swarmnet_model::{
     Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
     rules::warnings,
@@ -90,7 +91,7 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
     let tables = x.app.tables().await?;
     let present = find(&tables, id)?;
     let id = present.id.clone();
-    let (spec, warnings) = match x.query.get("rollback") {
+    let (spec, mut warnings) = match x.query.get("rollback") {
         "" | "none" => {
             let mut warnings = service_warnings::of_request(document.unknown, &auth);
             let spec = read_spec(&x, document.value, &tables).await?;
@@ -108,6 +109,9 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
             return Err(ApiError::bad_request(format!("unrecognized rollback option {other}")));
         }
     };
+    let next = spec.as_deref().or(present.previous_spec.as_ref());
+    let lost = next.into_iter().flat_map(|next| losses(&present.spec, next, &tables));
+    warnings.extend(lost.map(|it| format!("this removes {it} of service {}", present.spec.name)));
     x.app.ask(Call::UpdateService { id, version, spec, registry_auth }).await?;
     reply::ok(&json!({"Warnings": (!warnings.is_empty()).then_some(warnings)}))
 }

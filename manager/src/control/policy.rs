@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::labels::{BadLabel, NetworkLabels, POLICY_PREFIX, with_prefix};
+use swarmnet_model::labels::{ALLOW, BadLabel, NetworkLabels, POLICY_PREFIX, TRUSTED, with_prefix};
 use swarmnet_model::policy::labels;
 use swarmnet_model::{
     Attachment, CallError, Cluster, Code, Feature, NetworkId, NodeId, Tables, Task, TaskState,
@@ -66,15 +66,20 @@ pub(super) fn admit(
 fn check(tables: &Tables, change: &Change) -> Result<bool, CallError> {
     if let Change::CreateService(service) | Change::UpdateService { service, .. } = change {
         labels::check_service(&service.spec)?;
+        let stored = tables.services.get(&service.id).map(|it| &it.spec.options().allow);
+        labels::check_callers(ALLOW.name, &service.spec.options().allow, stored)?;
         if service.spec.options().restricts() {
             check_nodes(tables, |task| task.service_id == service.id, |_| false)?;
         }
         Ok(with_prefix(&service.spec.labels, POLICY_PREFIX).next().is_some())
     } else if let Change::CreateNetwork(network) = change {
+        labels::check_callers(TRUSTED.name, &network.spec.labels.options().trusted, None)?;
         check_network(tables, &network.spec.labels, network.spec.ingress)
     } else if let Change::CreateNodeNetwork(network) = change {
         Ok(labels::refuse_all(&network.spec.labels, ONLY_OVERLAYS).map(|()| false)?)
     } else if let Change::SetNetworkLabels { id, labels, .. } = change {
+        let stored = tables.networks.get(id).map(|it| &it.spec.labels.options().trusted);
+        labels::check_callers(TRUSTED.name, &labels.options().trusted, stored)?;
         if labels.options().isolate.is_some() {
             check_nodes(
                 tables,
@@ -171,6 +176,8 @@ mod tests {
         for (words, on_container, reason) in [
             ("swarmnet.policy.alow=a", None, "label swarmnet.policy.alow: unknown on a service"),
             ("swarmnet.policy.isolate=stacks", None, "unknown on a service"),
+            ("swarmnet.policy.allow=all", None, "write *:80 for anybody"),
+            ("swarmnet.policy.allow=api,443", None, "or service/443"),
             ("swarmnet.policy.allow=", None, "\"\" is no caller"),
             ("swarmnet.policy.egress=none", None, "needs a service on an overlay network"),
             ("net=apps", Some("swarmnet.policy.allow"), "no effect on a container"),
@@ -190,26 +197,17 @@ mod tests {
         assert!(create(&tables, right, None).unwrap_err().ends_with("upgrade n1"));
     }
 
-    #[test]
-    fn suggested_labels_are_accepted_and_name_what_they_leave_out() {
-        let given =
-            "network n 10.0.1.0/24\nservice s_db net=n swarmnet.policy.allow=none\nservice s_api";
-        let mut tables = World::given(given).tables;
-        for id in Vec::from_iter(tables.services.keys().cloned()) {
-            Arc::make_mut(&mut tables.services[&id])
-                .spec
-                .labels
-                .insert(STACK_LABEL.into(), "s".into());
-        }
+    fn observed() -> FlowSum {
         let flow = |(caller, callee, port, protocol, verdict): (&str, &str, u16, &str, Verdict)| {
             let id = FlowId {
                 caller: caller.into(),
                 callee: callee.into(),
+                name: None,
                 port,
                 protocol: protocol.into(),
                 verdict,
             };
-            Flow { id, connections: 1, bytes: 0, seconds_ago: 0 }
+            Flow { id, connections: 1, refused: 0, bytes: 0, seconds_ago: 0 }
         };
         let flows = [
             ("s_api", "s_db", 5432, "tcp", Verdict::Audited),
@@ -221,16 +219,44 @@ mod tests {
             ("s_db", "fd00::1", 53, "udp", Verdict::Allowed),
         ];
         let mut sum = FlowSum::default();
-        sum.add(NodeFlows { flows: flows.map(flow).into(), ..NodeFlows::default() });
-        sum.add(NodeFlows {
-            own_names: [("#01".into(), "container/vpn".into())].into(),
-            ..NodeFlows::default()
-        });
-        let text = Stack::find(&tables, "s").unwrap().suggest(&sum.finish(vec!["n2".into()]));
+        sum.add(
+            "n1".into(),
+            NodeFlows {
+                counted_seconds: Some(300_000),
+                flows: flows.map(flow).into(),
+                ..NodeFlows::default()
+            },
+        );
+        sum.add(
+            "n3".into(),
+            NodeFlows {
+                own_names: [("#01".into(), "container/vpn".into())].into(),
+                ..NodeFlows::default()
+            },
+        );
+        sum
+    }
+
+    #[test]
+    fn suggested_labels_are_accepted_and_name_what_they_leave_out() {
+        let given =
+            "network n 10.0.1.0/24\nservice s_db net=n swarmnet.policy.allow=none\nservice s_api";
+        let mut tables = World::given(given).tables;
+        for id in Vec::from_iter(tables.services.keys().cloned()) {
+            Arc::make_mut(&mut tables.services[&id])
+                .spec
+                .labels
+                .insert(STACK_LABEL.into(), "s".into());
+        }
+        let text =
+            Stack::find(&tables, "s").unwrap().suggest(&observed().finish(vec!["n2".into()]));
         expect_test::expect![[r#"
+            # Counted since their boot: n3
+            # Counted for 3 days: n1
             # Missing: the flows of n2
             # Missing: connections that were not counted: 1
             # Left out, because denied: bad to s_db:22/tcp
+            # Containers that need the same --name in each run: vpn
             services:
               api:
                 deploy:
@@ -240,14 +266,20 @@ mod tests {
               db:
                 deploy:
                   labels:
-                    swarmnet.policy.allow: "api:5432/tcp,container/vpn,service/api:icmp"
+                    swarmnet.policy.allow: "none"
+                    # A policy is in force, and stays. The next line would replace it without an audit:
+                    # swarmnet.policy.allow: "api:5432/tcp,container/vpn,service/api:icmp"
                     swarmnet.policy.egress: "[fd00::1]:53/udp,internet:443/tcp"
+                    swarmnet.policy.mode.egress: audit
         "#]]
         .assert_eq(&text);
         for label in text.lines().filter(|line| line.contains(POLICY_PREFIX)) {
             create(
                 &tables,
-                &format!("net=n {}", label.trim().replace(": ", "=").replace('"', "")),
+                &format!(
+                    "net=n {}",
+                    label.trim_matches([' ', '#']).replace(": ", "=").replace('"', "")
+                ),
                 None,
             )
             .unwrap();

@@ -16,6 +16,8 @@ use swarmnet_model::{
 pub(super) struct WantedFacts {
     /// Names of node labels.
     zones: BTreeSet<String>,
+    /// True if a service has an egress policy.
+    own_addresses: bool,
     /// Floating addresses, each with the constraints of all its services.
     floating: BTreeMap<IpAddr, Vec<Constraint>>,
 }
@@ -25,6 +27,7 @@ impl WantedFacts {
         let mut wanted = Self::default();
         for service in services.into_iter().filter(|service| !service.pending_delete) {
             let options = service.spec.options();
+            wanted.own_addresses |= options.egress.is_some();
             wanted.zones.extend(options.zones().map(|(_, name)| name.to_owned()));
             for address in options.floating_addresses() {
                 let constraints = options.floating_constraints.iter().flatten().cloned();
@@ -73,6 +76,7 @@ fn peer(node: &Node, wanted: &WantedFacts) -> Peer {
         hostname: node.hostname().to_owned(),
         addr: node.data_path_addr(),
         tunnel_key: node.tunnel_key(),
+        own_addresses: if wanted.own_addresses { node.own_addresses() } else { BTreeSet::new() },
         zones: wanted.zones.iter().filter_map(zone).collect(),
         floating: BTreeMap::new(),
     }

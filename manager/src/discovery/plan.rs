@@ -58,6 +58,7 @@ fn settings(tables: &Tables) -> Option<Item> {
         ingress: ingress.map(|network| NetworkItem { encrypted: false, ..network_item(network) }),
         encryption: tables.encryption_scope(),
         uses_policy: cluster.uses_policy,
+        stack_callers: if cluster.uses_policy { tables.stack_callers() } else { BTreeSet::new() },
         uses_rendezvous: tables.require(Feature::Rendezvous).is_ok(),
         devices: tables
             .services

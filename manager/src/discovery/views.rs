@@ -234,7 +234,12 @@ impl NodeViews {
                 service.map(|it| policy::labels::for_nodes(&it.spec.labels))
             };
             let differs = WantedFacts::of(old) != WantedFacts::of(new);
-            if differs || policy(old) != policy(new) {
+            let has_other_policy = policy(old) != policy(new);
+            // A new or removed service may change what a name in a policy means.
+            if has_other_policy && self.tables.cluster.as_ref().is_some_and(|it| it.uses_policy) {
+                changed.items.insert(ItemKey::Settings);
+            }
+            if differs || has_other_policy {
                 self.note_tasks_of(&id, changed);
             }
             wants_other_facts |= differs;

@@ -9,6 +9,7 @@ use swarmnet_model::labels::{
 };
 use swarmnet_model::name::short_list;
 use swarmnet_model::policy::labels;
+use swarmnet_model::policy::protection::losses;
 use swarmnet_model::policy::rules::full_names;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{Feature, NetworkId, Service, Tables, TaskState};
@@ -18,6 +19,7 @@ type Members<'t> = BTreeMap<&'t NetworkId, BTreeSet<String>>;
 
 pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
     let (members, mut alerts) = (members(tables), on_old_nodes(tables));
+    let stack_callers = tables.stack_callers();
     let is_on =
         |network, name: &str| members.get(network).is_some_and(|names| names.contains(name));
     for service in tables.services.values().filter(|it| !it.pending_delete) {
@@ -25,14 +27,21 @@ pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
         let is_there = |name: &str| spec.task.networks.iter().any(|it| is_on(&it.network_id, name));
         alerts.extend(labels::check_service(spec).err().map(|error| wrong(&object, &error)));
         let callers = (ALLOW.name, spec.options().allow.as_deref());
-        alerts.extend(unknown_callers(&object, stack_of(&spec.labels), callers, &is_there));
+        alerts.extend(unknown_callers(
+            &object,
+            stack_of(&spec.labels),
+            callers,
+            &stack_callers,
+            &is_there,
+        ));
         alerts.extend(open_ports(tables, service));
+        alerts.extend(removed(tables, service));
     }
     for network in tables.kept_networks() {
         let (own, object) = (&network.spec.labels, format!("network {}", network.spec.name));
         alerts.extend(own.check(POLICY_PREFIX).err().map(|error| wrong(&object, &error)));
         let callers = (TRUSTED.name, own.options().trusted.as_deref());
-        alerts.extend(unknown_callers(&object, stack_of(own), callers, &|name| {
+        alerts.extend(unknown_callers(&object, stack_of(own), callers, &stack_callers, &|name| {
             is_on(&network.id, name)
         }));
     }
@@ -61,6 +70,19 @@ fn members(tables: &Tables) -> Members<'_> {
     members
 }
 
+/// Returns an alert if the last update or rollback has removed a policy or a floating address.
+fn removed(tables: &Tables, service: &Service) -> Option<Alert> {
+    let (name, lost) =
+        (&service.spec.name, losses(service.previous_spec.as_ref()?, &service.spec, tables));
+    let what =
+        format!("the last update or rollback of service {name} has removed {}", short_list(&lost));
+    let remedy = format!(
+        "add the label again. If the loss is wanted, any further change ends this message: docker service update --detach --label-add reviewed={} {name}",
+        service.spec_version.0
+    );
+    (!lost.is_empty()).then(|| Alert::risk("swarm", what, "the service runs without it", &remedy))
+}
+
 fn wrong(object: &str, error: &BadLabel) -> Alert {
     Alert::fault(
         "swarm",
@@ -74,10 +96,16 @@ fn unknown_callers(
     object: &str,
     stack: Option<&str>,
     (label, entries): (&str, Option<&[Entry]>),
+    stack_callers: &BTreeSet<String>,
     is_there: &dyn Fn(&str) -> bool,
 ) -> Option<Alert> {
-    let is_unknown =
-        |entry: &&Entry| !full_names(entry, stack, is_there).iter().any(|name| is_there(name));
+    // A standalone container that is named as one may run only now and then.
+    let is_unknown = |entry: &&Entry| {
+        let names = full_names(entry, stack, stack_callers, is_there);
+        !names.is_empty()
+            && !entry.text.starts_with(CONTAINER)
+            && !names.iter().any(|name| is_there(name))
+    };
     let unknown = short_list(entries?.iter().filter(is_unknown).map(|entry| &entry.text));
     let what =
         format!("{object} allows callers that do not exist, or are on other networks: {unknown}");
@@ -94,7 +122,9 @@ fn open_ports(tables: &Tables, service: &Service) -> Option<Alert> {
     }
     let is_trusted = |network: &NetworkLabels| {
         let mut entries = network.options().trusted.iter().flatten();
-        entries.any(|entry| full_names(entry, stack_of(network), &|_| false).contains(&spec.name))
+        entries.any(|entry| {
+            full_names(entry, stack_of(network), &BTreeSet::new(), &|_| false).contains(&spec.name)
+        })
     };
     let mut networks =
         spec.task.networks.iter().filter_map(|it| tables.networks.get(&it.network_id));

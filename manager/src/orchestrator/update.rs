@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use swarmnet_model::name::short_list;
+use swarmnet_model::policy::protection::losses;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{
     DesiredState, FailureAction, Service, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
@@ -166,6 +167,9 @@ impl<'a> ServicePass<'a> {
     fn roll_back(&mut self, service: &Service, message: String) {
         let mut back = service.clone();
         let Some(previous) = back.previous_spec.take() else { return };
+        // Docker forgets the failed spec. It stays if `swarmnet status` has to name what the rollback removes.
+        back.previous_spec =
+            Some(service.spec.clone()).filter(|it| !losses(it, &previous, self.tables).is_empty());
         back.spec = previous;
         back.registry = back.registry.rolled_back();
         back.revisions = back.revisions.rolled_back();

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::FLOWS_MAX;
 
+/// Callee of DNS queries: the address in a task's `resolv.conf`.
+pub const RESOLVER: &str = "169.254.77.53";
 /// Longest name in a flow; only a broken node sends longer ones.
 const TEXT_BYTES_MAX: usize = 300;
 
@@ -38,6 +40,9 @@ pub struct FlowId {
     pub caller: String,
     /// As the caller, or an address outside.
     pub callee: String,
+    /// DNS name by which the caller has looked this address up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// 0 for a protocol without ports.
     pub port: u16,
     pub protocol: String,
@@ -45,6 +50,16 @@ pub struct FlowId {
 }
 
 impl FlowId {
+    /// True for a DNS query that the policy does not allow.
+    pub fn is_lookup(&self) -> bool {
+        self.callee == RESOLVER
+    }
+
+    /// Returns the callee for people: by its DNS name, if it has one.
+    pub fn destination(&self) -> &str {
+        self.name.as_ref().unwrap_or(&self.callee)
+    }
+
     /// Returns port and protocol, as labels have them.
     pub fn port_text(&self) -> String {
         if self.port == 0 {
@@ -60,6 +75,9 @@ pub struct Flow {
     #[serde(flatten)]
     pub id: FlowId,
     pub connections: u64,
+    /// Those of the connections that have met a closed TCP port.
+    #[serde(default)]
+    pub refused: u64,
     /// Estimated from samples.
     pub bytes: u64,
     /// Time since the last count.
@@ -74,6 +92,8 @@ pub struct NodeFlows {
     pub lost: u64,
     /// Names of the node's present and former endpoints, by the hashes that other nodes show.
     pub own_names: BTreeMap<String, String>,
+    /// Time for which the node has counted, at least; `None` from an older node.
+    pub counted_seconds: Option<u64>,
 }
 
 /// Flows of the swarm.
@@ -84,6 +104,21 @@ pub struct Flows {
     pub lost: u64,
     /// Nodes whose flows are missing.
     pub silent: Vec<String>,
+    /// [`NodeFlows::counted_seconds`] of the other nodes.
+    #[serde(default)]
+    pub counted_seconds: BTreeMap<String, Option<u64>>,
+}
+
+impl Flows {
+    /// Returns the flows with DNS names in place of their addresses, of which a name may have thousands.
+    pub fn by_name(&self) -> Vec<Flow> {
+        let mut sum = FlowSum::default();
+        for mut flow in self.flows.iter().cloned() {
+            flow.id.callee = flow.id.name.take().unwrap_or(flow.id.callee);
+            sum.add_flow(flow);
+        }
+        sum.flows.into_values().collect()
+    }
 }
 
 /// Sum of the nodes' answers so far.
@@ -91,11 +126,13 @@ pub struct Flows {
 pub struct FlowSum {
     flows: BTreeMap<FlowId, Flow>,
     names: BTreeMap<String, String>,
+    counted_seconds: BTreeMap<String, Option<u64>>,
     lost: u64,
 }
 
 impl FlowSum {
-    pub fn add(&mut self, node: NodeFlows) {
+    pub fn add(&mut self, host: String, node: NodeFlows) {
+        self.counted_seconds.insert(host, node.counted_seconds);
         let names = node
             .own_names
             .into_iter()
@@ -106,13 +143,14 @@ impl FlowSum {
     }
 
     fn add_flow(&mut self, flow: Flow) {
-        let FlowId { caller, callee, protocol, .. } = &flow.id;
+        let FlowId { caller, callee, name, protocol, .. } = &flow.id;
         if let Some(sum) = self.flows.get_mut(&flow.id) {
             sum.connections = sum.connections.saturating_add(flow.connections);
+            sum.refused = sum.refused.saturating_add(flow.refused);
             sum.bytes = sum.bytes.saturating_add(flow.bytes);
             sum.seconds_ago = sum.seconds_ago.min(flow.seconds_ago);
         } else if self.flows.len() < FLOWS_MAX
-            && [caller, callee, protocol].into_iter().all(|it| is_word(it))
+            && [caller, callee, protocol].into_iter().chain(name).all(|it| is_word(it))
         {
             self.flows.insert(flow.id.clone(), flow);
         } else {
@@ -128,7 +166,12 @@ impl FlowSum {
             }
             self.add_flow(flow);
         }
-        Flows { flows: self.flows.into_values().collect(), lost: self.lost, silent }
+        Flows {
+            flows: self.flows.into_values().collect(),
+            lost: self.lost,
+            silent,
+            counted_seconds: self.counted_seconds,
+        }
     }
 }
 

@@ -31,6 +31,7 @@ impl Options for ServiceOptions {
         it.allow = has(ALLOW.name).then(|| it.allow.unwrap_or_default());
         it.egress = has(EGRESS.name).then(|| it.egress.unwrap_or_default());
         it.mode = has(MODE.name).then(|| it.mode.unwrap_or(Mode::Enforce));
+        it.egress_mode = has(EGRESS_MODE.name).then(|| it.egress_mode.unwrap_or(Mode::Enforce));
         if findings.is_invalid(PUBLISH_PREFIX) {
             (it.publish_allow, it.floating) = (Some(vec![NOBODY]), None);
         }
@@ -82,6 +83,11 @@ impl ServiceOptions {
     /// True if the network policy of the service can deny a packet.
     pub fn restricts(&self) -> bool {
         self.allow.is_some() || self.egress.is_some()
+    }
+
+    /// Returns the mode of the egress policy, if there is one.
+    pub fn mode_of_egress(&self) -> Option<Mode> {
+        self.egress.as_ref().map(|_| self.egress_mode.or(self.mode).unwrap_or(Mode::Enforce))
     }
 
     pub fn floating_addresses(&self) -> impl Iterator<Item = IpAddr> {

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use ipnetwork::IpNetwork;
 
 use super::value::{entries, expect, one_of, prefix};
-use crate::limits::POLICY_ENTRIES_MAX;
+use crate::feature::Feature;
+use crate::limits::{POLICY_ENTRIES_MAX, POLICY_RANGES_MAX};
 use crate::protocol::{PortRange, Protocol};
 use crate::spelling;
 
@@ -17,7 +18,7 @@ pub const SERVICE: &str = "service/";
 const ICMP: u8 = 1;
 const NAME_BYTES_MAX: usize = 255;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
     Audit,
     Enforce,
@@ -43,7 +44,7 @@ impl Isolation {
 }
 
 /// Range of ports of an IP protocol. The default stands for all ports of all protocols.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ports {
     pub protocol: u8,
     pub first: u16,
@@ -78,7 +79,10 @@ pub fn protocol_name(number: u8) -> String {
 pub enum Peer {
     /// Name of a caller, perhaps with a prefix.
     Name(String),
+    Anybody,
     Prefix(IpNetwork),
+    /// DNS name in lower case, perhaps after `*.`.
+    Domain(String),
     Internet,
 }
 
@@ -88,9 +92,27 @@ pub struct Entry {
     pub text: String,
     pub peer: Peer,
     pub ports: Ports,
+    /// True if the label needs [`Feature::PolicyNames`].
+    pub is_extended: bool,
 }
 
 impl Entry {
+    pub(crate) fn new(text: &str, peer: Peer, ports: Ports) -> Self {
+        Self {
+            text: text.into(),
+            is_extended: matches!(peer, Peer::Anybody | Peer::Domain(_)),
+            peer,
+            ports,
+        }
+    }
+
+    /// Reads further ports of the same peer, as in `api:80,443`.
+    fn continued(&self, ports: &str) -> Option<Self> {
+        let (peer, _) = self.text.rsplit_once(':').filter(|_| self.ports != Ports::default())?;
+        let entry = Self::new(&format!("{peer}:{ports}"), self.peer.clone(), Ports::parse(ports)?);
+        Some(Self { is_extended: true, ..entry })
+    }
+
     fn caller(text: &str) -> Option<Self> {
         Self::parse(text, |full| {
             let name = [CONTAINER, STACK, SERVICE]
@@ -111,16 +133,20 @@ impl Entry {
                 return Some(Peer::Internet);
             }
             let bare = place.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(place);
-            prefix(bare).ok().map(Peer::Prefix)
+            let name = place.strip_suffix('.').unwrap_or(place);
+            let domain = is_domain(name.strip_prefix("*.").unwrap_or(name))
+                .then(|| Peer::Domain(name.into()));
+            prefix(bare).ok().map(Peer::Prefix).or(domain)
         })
     }
 
     fn parse(text: &str, peer: impl Fn(&str) -> Option<Peer>) -> Option<Self> {
         if let Some(peer) = peer(text) {
-            return Some(Self { text: text.into(), peer, ports: Ports::default() });
+            return Some(Self::new(text, peer, Ports::default()));
         }
         let (before, ports) = text.rsplit_once(':')?;
-        Some(Self { text: text.into(), peer: peer(before)?, ports: Ports::parse(ports)? })
+        let peer = if before == "*" { Peer::Anybody } else { peer(before)? };
+        Some(Self::new(text, peer, Ports::parse(ports)?))
     }
 }
 
@@ -129,25 +155,55 @@ pub(super) fn callers(text: &str) -> Result<Vec<Entry>, String> {
 }
 
 pub(super) fn destinations(text: &str) -> Result<Vec<Entry>, String> {
-    let what = "destination, such as 10.1.0.0/16, [2001:db8::1]:53/udp or internet:443";
+    let what = "destination, such as api.example.com:443, 10.1.0.0/16, [2001:db8::1]:53/udp or internet:443";
     list(text, Entry::destination, what)
 }
 
 fn list(text: &str, parse: fn(&str) -> Option<Entry>, what: &str) -> Result<Vec<Entry>, String> {
-    let (expected, mut count) = (format!("no {what}; none stands alone"), 0);
-    let read = |text| {
-        let entry = expect(parse(text), text, &expected)?;
-        count += (entry.ports.first..=entry.ports.last).len();
-        let limit = || format!("at most {POLICY_ENTRIES_MAX} entries; each port of a range counts");
-        (count <= POLICY_ENTRIES_MAX).then_some(entry).ok_or_else(limit)
+    if entries(text).count() > POLICY_ENTRIES_MAX {
+        return Err(format!("at most {POLICY_ENTRIES_MAX} entries"));
+    }
+    let (expected, mut all) = (format!("no {what}; none stands alone"), Vec::<Entry>::new());
+    for word in entries(text).filter(|_| text.trim() != "none") {
+        let entry = all.last().and_then(|last| last.continued(word)).or_else(|| parse(word));
+        all.push(expect(entry, word, &expected)?);
+    }
+    // Earlier versions count each port of a range as an entry.
+    let lengths = || all.iter().map(|it| (it.ports.first..=it.ports.last).len());
+    let is_long = lengths().sum::<usize>() > POLICY_ENTRIES_MAX;
+    if is_long && lengths().filter(|ports| *ports > 1).count() > POLICY_RANGES_MAX {
+        return Err(format!("at most {POLICY_RANGES_MAX} ranges of ports"));
+    }
+    all.iter_mut().for_each(|entry| entry.is_extended |= is_long);
+    Ok(all)
+}
+
+pub(super) fn feature(entries: &[Entry]) -> Feature {
+    if entries.iter().any(|it| it.is_extended) {
+        Feature::PolicyNames
+    } else {
+        Feature::NetworkPolicy
+    }
+}
+
+/// True for a DNS name that an entry can have. A single word or a final number would be a typing error.
+pub fn is_domain(name: &str) -> bool {
+    let is_label = |label: &str| {
+        (1..64).contains(&label.len())
+            && label.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
     };
-    entries(text).filter(|_| text.trim() != "none").map(read).collect()
+    let top = name.rsplit_once('.').map_or("", |(_, top)| top);
+    name.len() < NAME_BYTES_MAX
+        && name.split('.').all(is_label)
+        && top.starts_with(char::is_alphabetic)
 }
 
 /// Returns the usual spelling of a list of callers; names keep their case.
 pub(super) fn respell(text: &str) -> String {
     let entry = |it: &str| {
-        let (name, ports) = it.split_at(it.find(':').unwrap_or(it.len()));
+        let (name, ports) = it.split_at(
+            it.find(':').or(Ports::parse(&it.to_lowercase()).and(Some(0))).unwrap_or(it.len()),
+        );
         name.to_owned() + &ports.to_lowercase()
     };
     Vec::from_iter(entries(&spelling::list(text)).map(entry)).join(",")

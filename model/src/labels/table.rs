@@ -71,15 +71,17 @@ labels! {
         ["all,capabilities=video", "as `docker run --gpus`", "services.md#devices-gpus-privileges-shared-memory"];
     IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword, |_| None,
         ["true", "refuses changes of the data", "services.md#secrets-and-configs"];
-    ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell, |_| Some(NetworkPolicy),
+    ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell, |it| Some(policy::feature(it)),
         ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "policy.md#labels"];
-    EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)), |_| Some(NetworkPolicy),
-        ["10.1.0.0/16:443,internet", "destinations outside the swarm that tasks may reach", "policy.md#labels"];
+    EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)), |it| Some(policy::feature(it)),
+        ["10.1.0.0/16:5432,api.example.com:443", "destinations outside the swarm that tasks may reach", "policy.md#labels"];
     ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword, |_| Some(NetworkPolicy),
         ["stacks", "each stack, or each service, by itself", "policy.md#labels"];
     MODE: Mode = "swarmnet.policy.mode", Mode::parse, keyword, |_| Some(NetworkPolicy),
         ["audit", "counts what would be denied, and denies nothing", "policy.md#labels"];
-    TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell, |_| Some(NetworkPolicy),
+    EGRESS_MODE: Mode = "swarmnet.policy.mode.egress", Mode::parse, keyword, |_| Some(PolicyNames),
+        ["audit", "the same for egress alone", "policy.md#labels"];
+    TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell, |it| Some(policy::feature(it)),
         ["traefik", "callers that reach everybody on the network", "policy.md#labels"];
     PRIVILEGED: bool = "swarmnet.privileged", value::switch, keyword, |_| Some(ContainerOptions),
         ["true", "as `docker run --privileged`", "services.md#devices-gpus-privileges-shared-memory"];
@@ -131,6 +133,7 @@ options! { ServiceOptions:
     allow: Option<Vec<Entry>> = ALLOW,
     egress: Option<Vec<Entry>> = EGRESS,
     mode: Option<Mode> = MODE,
+    egress_mode: Option<Mode> = EGRESS_MODE,
     privileged: Option<bool> = PRIVILEGED,
     publish_address: Option<Vec<IpNetwork>> = PUBLISH_ADDRESS,
     publish_allow: Option<Vec<IpNetwork>> = PUBLISH_ALLOW,

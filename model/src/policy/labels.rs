@@ -1,10 +1,15 @@
 //! Pure: checks the labels `swarmnet.policy.*`.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use crate::cluster::tables::Tables;
 use crate::id::NetworkId;
+use crate::labels::policy::{Entry, Peer, Ports};
 use crate::labels::{BadLabel, EGRESS, Labels, POLICY_PREFIX, ServiceLabels, with_prefix};
 use crate::network::predefined::PredefinedNetwork;
-use crate::service::{STACK_LABEL, ServiceSpec};
+use crate::node::Node;
+use crate::service::{STACK_LABEL, ServiceSpec, stack_of};
 use crate::task::Task;
 
 /// Returns the labels of a service that the nodes of its tasks need: its policy and its stack.
@@ -32,6 +37,33 @@ pub fn check_service(spec: &ServiceSpec) -> Result<(), BadLabel> {
     Ok(())
 }
 
+fn names(callers: &Option<Vec<Entry>>) -> impl Iterator<Item = &str> {
+    let peers = callers.iter().flatten().map(|entry| &entry.peer);
+    peers.filter_map(|peer| if let Peer::Name(name) = peer { Some(name.as_str()) } else { None })
+}
+
+/// True for a name that reads like a keyword or a port.
+pub(super) fn is_keyword(name: &str) -> bool {
+    ["all", "any", "internet", "none"].contains(&&*name.to_lowercase())
+        || Ports::parse(name).is_some()
+}
+
+/// Refuses new callers with such names. Stored ones keep their meaning.
+///
+/// # Errors
+/// `BadLabel` with both ways to write the entry.
+pub fn check_callers(
+    label: &str,
+    new: &Option<Vec<Entry>>,
+    stored: Option<&Option<Vec<Entry>>>,
+) -> Result<(), BadLabel> {
+    let is_new = |name: &&str| stored.into_iter().flat_map(names).all(|it| it != *name);
+    let Some(name) = names(new).filter(|it| is_keyword(it)).find(is_new) else { return Ok(()) };
+    let ways =
+        format!("write *:80 for anybody at a port, or service/{name} for a service of this name");
+    Err(BadLabel::new(label, format!("{name:?} is no caller: {ways}")))
+}
+
 /// Checks an object on which policy labels would have no effect.
 ///
 /// # Errors
@@ -49,12 +81,32 @@ pub(super) fn can_limit_egress(spec: &ServiceSpec) -> bool {
         && !(spec.task.networks.is_empty() && spec.endpoint.ports.is_empty())
 }
 
+impl Node {
+    /// Returns the addresses of the node, to which neither `internet` nor a DNS name leads.
+    pub fn own_addresses(&self) -> BTreeSet<IpAddr> {
+        let on_uplinks = self.host_network().into_iter().flat_map(|host| &host.addresses);
+        on_uplinks.map(|it| it.ip()).chain([self.status.addr, self.data_path_addr()]).collect()
+    }
+}
+
 impl Tables {
     /// Returns the present labels of a task's service.
     pub fn service_labels<'t>(&'t self, task: &'t Task) -> &'t ServiceLabels {
         self.services
             .get(&task.service_id)
             .map_or(&task.service_labels, |service| &service.spec.labels)
+    }
+
+    /// Returns the services that a policy of their own stack names without the stack.
+    pub fn stack_callers(&self) -> BTreeSet<String> {
+        let specs = || self.services.values().map(|it| &it.spec);
+        let allowed = specs().map(|it| (stack_of(&it.labels), &it.options().allow));
+        let networks = self.networks.values().map(|it| &it.spec.labels);
+        let lists = allowed.chain(networks.map(|it| (stack_of(it), &it.options().trusted)));
+        let named = BTreeSet::from_iter(lists.flat_map(|(stack, entries)| {
+            names(entries).filter_map(move |name| Some(format!("{}_{name}", stack?)))
+        }));
+        specs().map(|it| &it.name).filter(|name| named.contains(*name)).cloned().collect()
     }
 
     pub fn is_isolated(&self, network: &NetworkId) -> bool {

@@ -20,13 +20,13 @@ fn entries_are_read_or_refused_by_name() {
     for (label, right, wrong) in [
         (
             ALLOW.name,
-            "none a, a,b:80 stack/a:53/udp container/a.b:icmp a:1-1024/sctp",
-            " , none,a a:0 a:65536 a:2-1 a:80/icmp a:1-1025 node/a stack/ * 10.0.0.1 10.0.0.0/8",
+            "none a, a,b:80 stack/a:53/udp container/a.b:icmp a:1-65535/sctp *:80 a:80,443/UDP",
+            " , none,a a:0 a:65536 a:2-1 a:80/icmp node/a stack/ * 10.0.0.1 10.0.0.0/8",
         ),
         (
             EGRESS.name,
-            "none internet:443 10.1.0.0/16:443 10.1.1.1:53/udp fd00::1 [fd00::1]:80 fd00::/8:80",
-            " example.org 10.1/16 10.0.0.0/33 internet: none:80 [::1",
+            "none internet:443 10.1.0.0/16:443 10.1.1.1:53/udp fd00::1 [fd00::1]:80 fd00::/8:80 Example.org. *.example.org:80,443 *:80",
+            " example *.org a*.example.org https://example.org 10.0.0.256 10.0.0.1,443 10.1/16 10.0.0.0/33 internet: none:80 [::1",
         ),
     ] {
         let read = |value: &str| {
@@ -52,15 +52,20 @@ fn rules_follow_from_service_and_network() {
         ("stack=shop allow=none", "isolate=stacks trusted=proxy", "db proxy"),
         ("stack=shop allow=api,proxy", "", "db shop_api shop_proxy proxy"),
         ("stack=shop allow=service/api,new", "", "db api shop_new new container/new"),
+        ("stack=shop allow=far:80,443,*:22", "", "db shop_far shop_far ?"),
         ("allow=none", "mode=audit", "audit db"),
         ("allow=none mode=enforce", "mode=audit", "db"),
         ("allow=api,a:b mode=watch", "mode=audit", "db"),
         ("stack=shop", "isolate=stack", "db"),
     ] {
         let [of_service, of_network] = [service, network].map(labels);
-        let policy = ingress("db", &of_service.into(), &of_network.into(), &|name| {
-            ["shop_api", "api", "proxy"].contains(&name)
-        });
+        let policy = ingress(
+            "db",
+            &of_service.into(),
+            &of_network.into(),
+            &["shop_far".to_owned()].into(),
+            &|name| ["shop_api", "api", "proxy"].contains(&name),
+        );
         let text = policy.map_or("open".to_owned(), |policy| {
             let names = policy
                 .rules

@@ -16,6 +16,7 @@ pub fn of_service(spec: &ServiceSpec, tables: &Tables) -> Vec<String> {
         .into_iter()
         .flatten()
         .chain(idle_labels(spec))
+        .chain(unknown_zones(spec, tables))
         .collect()
 }
 
@@ -45,6 +46,15 @@ fn second_writer(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
         let volume = &mount.source;
         format!("with start-first, two tasks write volume {volume} at once: use stop-first, unless the program is made for that")
     })
+}
+
+/// Warns of a preference for a node label that no node has.
+fn unknown_zones(spec: &ServiceSpec, tables: &Tables) -> impl Iterator<Item = String> {
+    let is_known =
+        |name: &str| tables.nodes.values().any(|node| node.spec.labels.contains_key(name));
+    let unknown = spec.options().zones().filter(move |(_, name)| !is_known(name));
+    unknown
+        .map(|(label, name)| format!("label {label} has no effect: no node has the label {name}"))
 }
 
 /// Warns of a schedule without replicas, as files for swarm-cronjob have it.

@@ -74,6 +74,9 @@ pub struct Settings {
     /// As [`crate::Cluster::uses_policy`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_policy: bool,
+    /// As [`crate::Tables::stack_callers`].
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub stack_callers: BTreeSet<String>,
     /// True once all nodes can choose backends by rendezvous hashing. Until then, all use Maglev tables.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub uses_rendezvous: bool,
@@ -88,6 +91,9 @@ pub struct Peer {
     /// The node's end of the encrypted tunnel, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel_key: Option<TunnelKey>,
+    /// As [`crate::Node::own_addresses`], while a service has an egress policy.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_addresses: BTreeSet<IpAddr>,
     /// Labels of the node by which services prefer near tasks.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub zones: BTreeMap<String, String>,
@@ -326,6 +332,16 @@ pub fn encryption_scope(view: &NodeView) -> EncryptionScope {
 /// Returns whether the swarm has ever had a network policy.
 pub fn uses_policy(view: &NodeView) -> bool {
     matches!(view.get(&ItemKey::Settings), Some(Item::Settings(settings)) if settings.uses_policy)
+}
+
+/// Returns the services that hide their namesakes in policies.
+pub fn stack_callers(view: &NodeView) -> &BTreeSet<String> {
+    static NONE: BTreeSet<String> = BTreeSet::new();
+    if let Some(Item::Settings(it)) = view.get(&ItemKey::Settings) {
+        &it.stack_callers
+    } else {
+        &NONE
+    }
 }
 
 /// Returns whether published ports choose their backends by rendezvous hashing.

@@ -3,6 +3,11 @@
 use std::fmt;
 use std::io::{self, Write as _};
 
+use serde::Serialize;
+use swarmnet_agent::debug::table;
+
+use super::common::Output;
+
 /// Standard output for `write!`.
 pub(crate) struct PlainOutput;
 
@@ -14,6 +19,26 @@ impl PlainOutput {
     pub(crate) fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> io::Result<()> {
         io::stdout().write_all(plain_lines(&text.to_string()).as_bytes())
     }
+}
+
+/// Prints a list as JSON, or as a table with a row for each item.
+pub(crate) fn print_rows<T: Serialize>(
+    output: Output,
+    items: &[T],
+    head: &[&str],
+    row: impl Fn(&T) -> Vec<String>,
+) -> anyhow::Result<()> {
+    struct Table<'t>(&'t [&'t str], Vec<Vec<String>>);
+    impl fmt::Display for Table<'_> {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            table::write(f, self.0, &self.1)
+        }
+    }
+    match output {
+        Output::Json => writeln!(stdout(), "{}", serde_json::to_string_pretty(items)?)?,
+        Output::Table => write!(stdout(), "{}", Table(head, items.iter().map(row).collect()))?,
+    }
+    Ok(())
 }
 
 /// Replaces the control characters of a text, except for line ends and tabs.

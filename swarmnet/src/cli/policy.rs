@@ -9,6 +9,9 @@ use super::common::{DaemonQuery, DaemonSocket};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyAction {
+    /// Show for each service whether its policy is enforced, audited or open, and why
+    #[command(after_help = "Example:\n  swarmnet policy ls")]
+    Ls(DaemonQuery),
     /// Set policy labels of an overlay network, all at once; `docker network inspect` shows them
     #[command(
         after_help = "Example:\n  swarmnet policy set apps isolate=stacks trusted=traefik mode=audit"
@@ -38,6 +41,9 @@ pub(crate) enum PolicyAction {
     Suggest {
         /// Name of the stack, or of a service outside all stacks
         stack: String,
+        /// Only flows that were seen within this time, such as 7d
+        #[arg(long, value_name = "DURATION", value_parser = duration)]
+        since: Option<Duration>,
         #[command(flatten)]
         daemon: DaemonSocket,
     },
@@ -48,7 +54,7 @@ pub(crate) struct SwarmFlowsArgs {
     /// Only this caller: a service with or without its stack, a stack, or a standalone container
     #[arg(long, value_name = "NAME")]
     pub(crate) from: Option<String>,
-    /// Only this callee, or this address or prefix outside
+    /// Only this callee, or this DNS name, address or prefix outside
     #[arg(long, value_name = "NAME")]
     pub(crate) to: Option<String>,
     /// Only flows that are denied, or would be without the mode audit
@@ -69,6 +75,6 @@ fn assignment(text: &str) -> Result<(String, String), &'static str> {
     Ok((label.to_owned(), value.to_owned()))
 }
 
-fn duration(text: &str) -> Result<Duration, &'static str> {
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
     spelling::read_duration(text).ok_or("write a duration, such as 90s, 10m or 24h")
 }

@@ -50,18 +50,22 @@ fn increase(before: &Flows, now: &Flows) -> Flows {
             flow.connections.saturating_sub(old.connections),
             flow.bytes.saturating_sub(old.bytes),
         );
-        (connections > 0 || bytes > 0).then(|| Flow { connections, bytes, ..flow.clone() })
+        let refused = flow.refused.saturating_sub(old.refused);
+        (connections > 0 || bytes > 0).then(|| Flow { connections, refused, bytes, ..flow.clone() })
     });
     Flows {
         flows: flows.collect(),
         lost: now.lost.saturating_sub(before.lost),
         silent: now.silent.clone(),
+        counted_seconds: now.counted_seconds.clone(),
     }
 }
 
 fn is_wanted(args: &SwarmFlowsArgs, flow: &Flow) -> bool {
     args.from.as_ref().is_none_or(|wanted| is_named(&flow.id.caller, wanted))
-        && args.to.as_ref().is_none_or(|wanted| is_named(&flow.id.callee, wanted))
+        && args.to.as_ref().is_none_or(|wanted| {
+            is_named(&flow.id.callee, wanted) || flow.id.destination() == wanted
+        })
         && !(args.denied && flow.id.verdict == Verdict::Allowed)
         && args.since.is_none_or(|since| u64::from(flow.seconds_ago) <= since.as_secs())
 }
@@ -81,7 +85,7 @@ struct FlowTable<'a>(&'a Flows);
 
 impl fmt::Display for FlowTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let row = |Flow { id, connections, bytes, seconds_ago }: &Flow| {
+        let row = |Flow { id, connections, bytes, seconds_ago, .. }: &Flow| {
             vec![
                 id.caller.clone(),
                 id.callee.clone(),
@@ -92,7 +96,7 @@ impl fmt::Display for FlowTable<'_> {
                 format!("{seconds_ago} s ago"),
             ]
         };
-        let rows: Vec<_> = self.0.flows.iter().map(row).collect();
+        let rows: Vec<_> = self.0.by_name().iter().map(row).collect();
         table::write(
             f,
             &["CALLER", "CALLEE", "PORT", "VERDICT", "CONNECTIONS", "BYTES", "LAST SEEN"],
@@ -145,6 +149,7 @@ mod tests {
     fn follow_prints_only_what_is_new() {
         let flows = |counts: &[(u16, u64)], lost| {
             let id = |port| FlowId {
+                name: None,
                 caller: "a".into(),
                 callee: "b".into(),
                 port,
@@ -152,12 +157,13 @@ mod tests {
                 verdict: Verdict::Denied,
             };
             let flows = counts.iter().map(|&(port, connections)| Flow {
+                refused: 0,
                 id: id(port),
                 connections,
                 bytes: 0,
                 seconds_ago: 0,
             });
-            Flows { flows: flows.collect(), lost, silent: Vec::new() }
+            Flows { flows: flows.collect(), lost, ..Flows::default() }
         };
         assert_eq!(
             increase(&flows(&[(1, 5), (2, 5)], 1), &flows(&[(1, 5), (2, 7), (3, 1)], 4)),

@@ -287,6 +287,7 @@ mod tests {
             ..ManagerMetrics::default()
         };
         let id = FlowId {
+            name: None,
             caller: String::new(),
             callee: String::new(),
             port: 0,
@@ -294,7 +295,7 @@ mod tests {
             verdict: Verdict::Denied,
         };
         let flows = NodeFlows {
-            flows: vec![Flow { id, connections: 0, bytes: 0, seconds_ago: 0 }],
+            flows: vec![Flow { id, connections: 0, refused: 0, bytes: 0, seconds_ago: 0 }],
             ..NodeFlows::default()
         };
         let load = Load {

@@ -67,6 +67,8 @@ pub(super) const CASES: &[Case] = &[
     full("bulk_passes_cards_with_offloads", OwnLab(offloads::bulk_passes_on_every_path)),
     gate("policy_is_written_from_observed_traffic", OwnLab(policy::page::is_written_from_observed_traffic)),
     full("policy_holds_for_every_kind_of_caller", Destructive(policy::rules::hold_for_every_kind_of_caller)),
+    full("policy_labels_mean_what_they_say", Shared(policy::trust::labels_mean_what_they_say)),
+    full("policy_allows_egress_by_name", Destructive(policy::names::allow_egress)),
     full("policy_ends_open_connections_within_a_second", Shared(policy::rules::end_open_connections_within_a_second)).timed(),
     full("policy_has_no_wrong_verdict_under_churn", Destructive(policy::churn::no_verdict_is_wrong)),
 ];

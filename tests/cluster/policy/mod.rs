@@ -1,8 +1,10 @@
 //! Network policy on a swarm.
 
 pub(crate) mod churn;
+pub(crate) mod names;
 pub(crate) mod page;
 pub(crate) mod rules;
+pub(crate) mod trust;
 pub(crate) mod versions;
 
 use swarmnet_model::diagnostics::flows::Flows;

@@ -2,15 +2,18 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::LazyLock;
 
+use ipnetwork::IpNetwork;
 use swarmnet_ebpf::abi::{
-    EgressKey, EpPolicy, FlowName, Identity, IntoBytes as _, PEER_INTERNET, POLICY_AUDIT, RuleKey,
+    EgressKey, EpPolicy, FlowName, Identity, IntoBytes as _, PEER_ANYBODY, PEER_INTERNET,
+    POLICY_AUDIT, POLICY_OF_NODES, RuleKey, port_blocks,
 };
-use swarmnet_model::labels::ServiceLabels;
-use swarmnet_model::labels::policy::{Entry, Peer};
+use swarmnet_model::labels::policy::{Entry, Peer, Ports};
+use swarmnet_model::labels::{EGRESS, ServiceLabels};
 use swarmnet_model::policy::rules::{self, Policy};
-use swarmnet_model::view::{assigned, network, services, uses_policy};
+use swarmnet_model::view::{assigned, network, peers, services, stack_callers, uses_policy};
 use swarmnet_model::{NetworkId, NodeView};
 
 use super::{Rule, State};
@@ -19,6 +22,8 @@ use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 
 /// Id of a policy without rules.
 const CLOSED: u64 = 2;
+/// Most addresses of nodes among the egress rules: half of the map.
+const NODE_ADDRESSES_MAX: usize = 65_536;
 static NO_LABELS: LazyLock<ServiceLabels> = LazyLock::new(ServiceLabels::default);
 
 /// Policies in a view.
@@ -45,9 +50,14 @@ impl<'v> Policies<'v> {
         assigned(self.view, &endpoint.task).map_or(&NO_LABELS, |task| &task.policy)
     }
 
+    fn name_servers(&self, endpoint: &Endpoint) -> &'v [String] {
+        assigned(self.view, &endpoint.task)
+            .map_or(&[], |it| &it.task.spec.container.dns.nameservers)
+    }
+
     pub fn of(&self, endpoint: &Endpoint, names: &Names) -> Option<Policy> {
         let NetworkKind::Overlay(id) = &endpoint.network else {
-            return rules::egress(self.labels(endpoint).options());
+            return rules::egress(self.labels(endpoint).options(), self.name_servers(endpoint));
         };
         let all = || {
             services(self.view)
@@ -61,6 +71,7 @@ impl<'v> Policies<'v> {
             &names.name,
             self.labels(endpoint),
             &network(self.view, id)?.shown.labels,
+            stack_callers(self.view),
             &is_there,
         )
     }
@@ -84,7 +95,12 @@ pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
                 (
                     identity,
                     *of_replicas
-                        .entry((identity.name, endpoint.vni, &**policies.labels(endpoint)))
+                        .entry((
+                            identity.name,
+                            endpoint.vni,
+                            &**policies.labels(endpoint),
+                            policies.name_servers(endpoint),
+                        ))
                         .or_insert_with(add),
                 )
             }
@@ -102,12 +118,25 @@ pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
             .endpoints
             .insert(endpoint.lidx, EpPolicy { identity, policy, tags: uses_policy.into(), pad: 0 });
     }
+    let of_nodes =
+        peers(view).flat_map(|peer| &peer.own_addresses).map(|it| Rule::Prefix(node_key(*it)));
+    state.rules.extend(of_nodes.take(if uses_policy { NODE_ADDRESSES_MAX } else { 0 }));
     state
+}
+
+/// Returns the key of a node's address among the egress rules.
+pub fn node_key(address: IpAddr) -> EgressKey {
+    EgressKey {
+        policy: POLICY_OF_NODES.into(),
+        ..EgressKey::of_prefix(address, IpNetwork::from(address).prefix())
+    }
 }
 
 /// Adds the rules of a policy, and returns its id.
 fn add_rules(policy: &Policy, rules: &mut BTreeSet<Rule>) -> u64 {
-    let with_id = |id| policy.rules.iter().flat_map(move |(_, entry)| keys(entry, id));
+    let with_id = |id| {
+        policy.rules.iter().flat_map(move |(_, entry)| keys(entry, id, policy.label == EGRESS.name))
+    };
     let mut bytes = Vec::new();
     for rule in with_id(0).collect::<BTreeSet<_>>() {
         bytes.extend_from_slice(match &rule {
@@ -121,19 +150,29 @@ fn add_rules(policy: &Policy, rules: &mut BTreeSet<Rule>) -> u64 {
     id
 }
 
-fn keys(entry: &Entry, policy: u64) -> impl Iterator<Item = Rule> {
-    (entry.ports.first..=entry.ports.last).map(move |port| {
-        let (port, proto) = (port.into(), entry.ports.protocol);
-        let named = |peer| Rule::Peer(RuleKey { policy, peer, port, proto, ..RuleKey::default() });
+fn keys(entry: &Entry, policy: u64, is_egress: bool) -> impl Iterator<Item = Rule> {
+    let Ports { protocol: proto, first, last } = entry.ports;
+    // During an upgrade, earlier programs read the rules of the labels that they know, and know no blocks.
+    let blocks: Vec<_> = match entry.is_extended {
+        true => port_blocks(first, last).collect(),
+        false => (first..=last).map(|port| (port, 0)).collect(),
+    };
+    blocks.into_iter().flat_map(move |(port, shift)| {
+        let port = port.into();
+        let named =
+            |peer| vec![Rule::Peer(RuleKey { policy, peer, port, proto, shift, pad: [0; 4] })];
+        let prefix = |address, bits| {
+            let key = EgressKey::of_prefix(address, bits);
+            Rule::Prefix(EgressKey { policy, port, proto, is_ipv6: key.is_ipv6 | shift, ..key })
+        };
         match &entry.peer {
-            Peer::Name(name) => named(hash(name)),
+            Peer::Name(name) | Peer::Domain(name) => named(hash(name)),
+            Peer::Anybody if is_egress => {
+                vec![prefix([0_u8; 4].into(), 0), prefix([0_u8; 16].into(), 0)]
+            }
+            Peer::Anybody => named(PEER_ANYBODY),
             Peer::Internet => named(PEER_INTERNET),
-            Peer::Prefix(prefix) => Rule::Prefix(EgressKey {
-                policy,
-                port,
-                proto,
-                ..EgressKey::of_prefix(prefix.ip(), prefix.prefix())
-            }),
+            Peer::Prefix(it) => vec![prefix(it.ip(), it.prefix())],
         }
     })
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use swarmnet_ebpf::abi::{EpPolicy, FlowName};
+use swarmnet_ebpf::abi::{EpPolicy, FlowName, POLICY_OF_NODES};
 
 use super::{Rule, State};
 
@@ -47,7 +47,11 @@ pub fn plan(desired: &State, observed: &State, is_current: bool) -> Vec<Action> 
     let endpoints: BTreeMap<u32, EpPolicy> =
         desired.endpoints.iter().map(|(lidx, it)| (*lidx, choose(lidx, it))).collect();
     let ids = |endpoints: &BTreeMap<u32, EpPolicy>| {
-        endpoints.values().map(|it| it.policy).collect::<BTreeSet<_>>()
+        endpoints
+            .values()
+            .map(|it| it.policy)
+            .chain([POLICY_OF_NODES.into()])
+            .collect::<BTreeSet<_>>()
     };
     let (used, known) = (ids(&endpoints), ids(&desired.endpoints));
     let is_used = |rule: &&Rule| used.contains(&rule.policy());

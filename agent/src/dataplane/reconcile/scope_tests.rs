@@ -93,6 +93,7 @@ impl World {
                 addr: addr.into(),
                 tunnel_key: None,
                 zones: Default::default(),
+                own_addresses: Default::default(),
                 floating: Default::default(),
             };
             view.insert(ItemKey::Peer(node_id(n)), Item::Peer(peer));

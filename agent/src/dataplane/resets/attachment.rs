@@ -1,7 +1,7 @@
 //! Sends keepalives on the TCP connections of one attachment of a container.
 
 use std::collections::BTreeSet;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use ipnetwork::Ipv6Network;
@@ -16,8 +16,7 @@ use swarmnet_model::network::dual_stack::DualStack;
 use super::causes::Causes;
 use crate::endpoint_journal::{Endpoint, device_names};
 use crate::netlink::diag_message::{TCP, TcpConnection};
-use crate::netlink::netns;
-use crate::netlink::sock_diag::SockDiag;
+use crate::netlink::sock_diag::{SockDiag, in_sandbox};
 use crate::probe::segment::empty_ack;
 
 /// Joined endpoint of this node, with the engine's id for it.
@@ -77,18 +76,7 @@ impl Attachment<'_> {
     /// Returns the connections of the container's sockets on this attachment; none if the sandbox is gone,
     /// or not made yet.
     fn sockets(&self, subnets: DualStack) -> io::Result<BTreeSet<TcpConnection>> {
-        let list = |path| {
-            netns::inside(path, || Ok(SockDiag::open().and_then(|diag| diag.tcp_connections())))
-        };
-        let all = match self.endpoint.sandbox.as_deref().map(list) {
-            Some(Ok(listed)) => listed?,
-            Some(Err(error))
-                if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidInput) =>
-            {
-                return Err(error);
-            }
-            Some(Err(_)) | None => Vec::new(),
-        };
+        let all = in_sandbox(self.endpoint.sandbox.as_deref(), SockDiag::tcp_connections)?;
         let own = self.endpoint.address.ip();
         let own6 =
             if self.endpoint.is_gateway() { abi::gateway6(own) } else { subnets.ipv6_of(own) };
@@ -128,10 +116,9 @@ impl Attachment<'_> {
     /// True if a rule lets a caller reach the port, as in `allows_caller` of the programs.
     fn allows(&self, caller: Identity, port: u16) -> io::Result<bool> {
         let policy = self.get::<EpPolicies>(&self.endpoint.lidx)?.unwrap_or_default().policy;
-        for peer in [caller.name, caller.stack] {
-            let all = RuleKey { policy, peer, ..RuleKey::default() };
-            let one = RuleKey { port: Be16::new(port), proto: TCP, ..all };
-            if self.get::<PolicyRules>(&all)?.or(self.get::<PolicyRules>(&one)?).is_some() {
+        let peers = [caller.name, caller.stack, abi::PEER_ANYBODY].into_iter();
+        for key in peers.flat_map(|peer| RuleKey::for_port(policy, peer, TCP, port)) {
+            if self.get::<PolicyRules>(&key)?.is_some() {
                 return Ok(true);
             }
         }

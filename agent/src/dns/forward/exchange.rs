@@ -151,7 +151,12 @@ fn accept(question: &Question, id: u16, bytes: &[u8]) -> MatchResult {
     if metadata.message_type != MessageType::Response || !(same || refused) {
         return MatchResult::Foreign;
     }
-    MatchResult::Reply(Box::new(UpstreamAnswer { size: bytes.len(), message, at: Instant::now() }))
+    MatchResult::Reply(Box::new(UpstreamAnswer {
+        size: bytes.len(),
+        message,
+        at: Instant::now(),
+        admitted: 0.into(),
+    }))
 }
 
 /// Returns the message if it would be accepted as the reply.

@@ -48,7 +48,7 @@ impl Forwarder {
         Self { host: HostUpstreams::new(files), upstream_ports, shared: Arc::new(shared), counters }
     }
 
-    /// Writes the upstreams' answer, or a failure if none answers. `dns_client` is the index of an
+    /// Writes and returns the upstreams' answer, or a failure if none answers. `dns_client` is the index of an
     /// attachment.
     pub(super) async fn reply(
         &self,
@@ -56,10 +56,10 @@ impl Forwarder {
         dns_client: u32,
         upstreams: &Upstreams,
         out: &mut Vec<u8>,
-    ) {
+    ) -> Option<Arc<UpstreamAnswer>> {
         let Some((servers, sandbox, ports)) = self.whom(upstreams).await else {
             empty(query, Rcode::NoSuchName, out);
-            return;
+            return None;
         };
         let is_of_task =
             matches!(upstreams, Upstreams::Engines { container, .. } if container.is_task);
@@ -74,10 +74,11 @@ impl Forwarder {
             ports,
         };
         let found = self.find(Arc::new(question), dns_client).await;
-        let written = found.is_some_and(|found| reply::write(query, &found, out).is_some());
-        if !written {
+        let written = found.filter(|found| reply::write(query, found, out).is_some());
+        if written.is_none() {
             empty(query, Rcode::Failed, out);
         }
+        written
     }
 
     /// Returns the servers to ask, the namespace to ask from and the ports; `None` if the question

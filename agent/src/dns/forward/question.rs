@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Acquire, Release};
 use std::time::Instant;
 
 use hickory_proto::op::Message;
@@ -43,6 +45,28 @@ pub(in crate::dns) struct UpstreamAnswer {
     /// Length of the message in bytes.
     pub(super) size: usize,
     pub(super) at: Instant,
+    /// Task and second for which network policy has last noted this answer.
+    pub(super) admitted: AtomicU64,
+}
+
+impl UpstreamAnswer {
+    /// Returns the addresses at the end of the CNAME records; `None` for an answer without records, and for a
+    /// cached one that the same task has had in this second.
+    pub(in crate::dns) fn addresses_new_to(&self, lidx: u32) -> Option<Vec<IpAddr>> {
+        let records = &self.message.answers;
+        let is_new = !records.is_empty() && self.admitted.load(Acquire) != self.stamp(lidx);
+        is_new.then(|| {
+            records.iter().filter_map(|it| Some(it.data.ip_addr()?.to_canonical())).collect()
+        })
+    }
+
+    pub(in crate::dns) fn mark_admitted(&self, lidx: u32) {
+        self.admitted.store(self.stamp(lidx), Release);
+    }
+
+    fn stamp(&self, lidx: u32) -> u64 {
+        (self.at.elapsed().as_secs() + 1) << u32::BITS | u64::from(lidx)
+    }
 }
 
 /// Returns an unpredictable message id, so that replies cannot be forged by guessing.

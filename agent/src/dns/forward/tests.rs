@@ -392,7 +392,7 @@ fn kept(name: &str, size: usize, ttl: u32, at: Instant) -> (Arc<Question>, Arc<U
     let mut message = Message::query().into_response();
     let data = RData::A(AData(Ipv4Addr::LOCALHOST));
     message.add_answer(Record::from_rdata(Name::root(), ttl, data));
-    (Arc::new(question), Arc::new(UpstreamAnswer { message, size, at }))
+    (Arc::new(question), Arc::new(UpstreamAnswer { message, size, at, admitted: 0.into() }))
 }
 
 #[test]

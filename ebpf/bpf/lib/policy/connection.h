@@ -118,12 +118,18 @@ static __always_inline __u64 permission(const struct identity *caller, __u64 pol
 CHECKED_ONCE int allows_caller(const struct exchange *x, __u64 policy)
 {
 	__be16 port;
+	__u32 shift;
 
-	if (!x)
-		return 0;
+	if (!x || !policy)
+		return !policy;
 	port = called_port(x->key.proto, x->key.port);
-	return !policy || has_rule(policy, x->peer.name, x->key.proto, port) ||
-	       has_rule(policy, x->peer.stack, x->key.proto, port);
+	for_each_shift(shift) {
+		if (has_rule(policy, x->peer.name, x->key.proto, port, shift) ||
+		    has_rule(policy, x->peer.stack, x->key.proto, port, shift) ||
+		    has_rule(policy, PEER_ANYBODY, x->key.proto, port, shift))
+			return 1;
+	}
+	return 0;
 }
 
 CHECKED_ONCE int count_exchange(const struct exchange *x, __u64 own, __u64 verdict)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
-/* egress.h: network policy for packets that leave by a gateway. It keeps no state: each packet needs a rule. */
+/* egress.h: network policy for packets that leave by a gateway. It tracks no connections: each packet needs a rule. */
 #ifndef SWN_EGRESS_H
 #define SWN_EGRESS_H
 
@@ -29,7 +29,7 @@ static __always_inline int is_internet(const struct egress_key *key)
 	return !bpf_map_lookup_elem(&local_addrs, &addr) && !bpf_map_lookup_elem(&peers, &addr);
 }
 
-CHECKED_ONCE int allows_destination(const struct egress_key *called, __u64 policy)
+CHECKED_ONCE int allows_destination(const struct egress_key *called, __u64 policy, __u32 shift)
 {
 	struct egress_key key;
 
@@ -38,18 +38,82 @@ CHECKED_ONCE int allows_destination(const struct egress_key *called, __u64 polic
 	key = *called;
 	key.prefixlen = 8 * (sizeof(key) - sizeof(key.prefixlen));
 	key.policy = policy;
+	key.port = block_of(key.port, shift);
+	key.is_ipv6 |= shift;
 	if (bpf_map_lookup_elem(&egress_rules, &key))
 		return 1;
 	key.port = 0;
 	key.proto = 0;
-	return bpf_map_lookup_elem(&egress_rules, &key) ||
-	       (has_rule(policy, PEER_INTERNET, called->proto, called->port) && is_internet(called));
+	key.is_ipv6 = called->is_ipv6;
+	if (!shift && bpf_map_lookup_elem(&egress_rules, &key))
+		return 1;
+	key.policy = POLICY_OF_NODES;
+	return has_rule(policy, PEER_INTERNET, called->proto, called->port, shift) &&
+	       !bpf_map_lookup_elem(&egress_rules, &key) && is_internet(called);
+}
+
+/* Returns the names by which a service has looked an address up, and notes the use. */
+static __always_inline struct resolved *find_resolved(const struct egress_key *called, __u64 caller)
+{
+	struct resolved_key key = { .caller = caller, .addr = called->addr };
+	struct resolved *names = bpf_map_lookup_elem(&resolved, &key);
+	__u32 now;
+
+	if (!names)
+		return 0;
+	now = now_s();
+	if (names->used != now)
+		names->used = now;
+	return names;
+}
+
+CHECKED_ONCE int allows_name(const struct egress_key *called, __u64 caller, __u64 policy, __u32 shift)
+{
+	struct resolved *names = called ? find_resolved(called, caller) : 0;
+	int i;
+
+	if (!names)
+		return 0;
+#pragma unroll
+	for (i = 0; i < RESOLVED_PEERS; i++) {
+		if (has_rule(policy, names->peers[i], called->proto, called->port, shift))
+			return 1;
+	}
+	return 0;
+}
+
+CHECKED_ONCE int count_egress(const struct egress *e, __u64 caller, __u64 verdict)
+{
+	struct flow_key *key = SCRATCH(SCRATCH_LEAF, struct flow_key);
+	struct resolved *names;
+
+	if (!e || !key)
+		return 0;
+	names = find_resolved(&e->key, caller);
+	key->caller = caller;
+	key->callee = names ? names->name : 0;
+	key->addr = e->key.addr;
+	key->port = e->key.port;
+	key->proto = e->key.proto;
+	key->side = FLOW_EGRESS;
+	key->pad = 0;
+	return count_sample(key, verdict, &e->sample);
+}
+
+static __always_inline int allows_egress(const struct egress_key *called, __u64 caller, __u64 policy)
+{
+	__u32 shift;
+
+	for_each_shift(shift) {
+		if (allows_destination(called, policy, shift) || allows_name(called, caller, policy, shift))
+			return 1;
+	}
+	return 0;
 }
 
 /* Returns 0 if a packet may leave by the gateway `lidx`, else its verdict; counts the packet. */
 CHECKED_ONCE int judge_egress(const struct egress *e, __u32 lidx)
 {
-	struct flow_key key = { .side = FLOW_EGRESS };
 	struct ep_policy *own = policy_of(lidx);
 	int verdict = FLOW_ALLOWED;
 	__u64 policy;
@@ -57,14 +121,10 @@ CHECKED_ONCE int judge_egress(const struct egress *e, __u32 lidx)
 	if (!e || !own)
 		return FLOW_UNKNOWN;
 	policy = policy_id(own);
-	if (policy && !allows_destination(&e->key, policy))
+	if (policy && !allows_egress(&e->key, own->identity.name, policy))
 		verdict = verdict_without_rule(own, policy);
-	key.caller = own->identity.name;
-	key.addr = e->key.addr;
-	key.port = e->key.port;
-	key.proto = e->key.proto;
-	if (key.caller && e->sample.bytes | e->sample.opens | verdict)
-		count_sample(&key, verdict, &e->sample);
+	if (own->identity.name && e->sample.bytes | e->sample.opens | verdict)
+		count_egress(e, own->identity.name, verdict);
 	return verdict < FLOW_DENIED ? 0 : verdict;
 }
 
@@ -76,6 +136,7 @@ static __noinline int enforce_egress(struct __sk_buff *skb, __u32 lidx, const st
 
 	if (!own)
 		return FLOW_UNKNOWN;
+	e.sample.refuses = 0;
 	e.sample.opens = may_open(p, own->identity.task, p->odst);
 	e.sample.bytes = p->err || p->frag == FRAG_LATER ? 0 : sampled_bytes(skb, p->random, e.sample.opens);
 	if (!(own->policy | e.sample.bytes | e.sample.opens))

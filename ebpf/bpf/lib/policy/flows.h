@@ -11,7 +11,8 @@
 /* Contribution of a packet to the counters. */
 struct sample {
 	__u32 bytes;
-	__u32 opens; /* 1: the packet begins a connection */
+	__u16 opens;   /* 1: the packet begins a connection */
+	__u16 refuses; /* 1: it says that the port is closed */
 };
 
 /* Returns the bytes for which a packet counts. A first packet is counted anyway, so with its own length. */
@@ -46,6 +47,14 @@ static __always_inline int may_open(const struct pkt *p, __u32 task, __be32 dst)
 	if (p->proto == IPPROTO_TCP)
 		return is_syn(p);
 	return !p->err && p->frag != FRAG_LATER && is_new_datagram(task + p->proto, dst, p->sport << 16 | p->dport);
+}
+
+/* True for a reset that answers a SYN: only that one has no sequence number. */
+static __always_inline int is_refusal(struct __sk_buff *skb, __u32 l4)
+{
+	__u32 seq = 1;
+
+	return !bpf_skb_load_bytes(skb, l4 + offsetof(struct tcphdr, seq), &seq, sizeof(seq)) && !seq;
 }
 
 /* Returns the port by which rules and counters know a call: the identifier of an echo is none. */
@@ -107,6 +116,8 @@ static __always_inline int count_sample(const struct flow_key *key, __u64 verdic
 	count->seen = now_s();
 	if (s->opens)
 		__sync_fetch_and_add(&count->connections, 1);
+	if (s->refuses)
+		__sync_fetch_and_add(&count->refused, 1);
 	if (s->bytes)
 		__sync_fetch_and_add(&count->bytes, s->bytes);
 	return 0;

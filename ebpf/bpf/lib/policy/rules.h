@@ -17,16 +17,29 @@ static __always_inline __u64 policy_id(const struct ep_policy *own)
 	return *(volatile const __u64 *)&own->policy;
 }
 
-static __always_inline int has_rule(__u64 policy, __u64 peer, __u8 proto, __be16 port)
+/*
+ * Loop over the sizes of the blocks that make up long ranges of ports, single ports first. Linux 6.1 refuses a
+ * loop that clang enters in its middle, so this one is unrolled.
+ */
+#define for_each_shift(shift) _Pragma("unroll") for (shift = 0; shift < 16; shift += PORT_SHIFT_STEP)
+
+static __always_inline __be16 block_of(__be16 port, __u32 shift)
+{
+	return port & bpf_htons((__u16)(0xffff << (shift & 15)));
+}
+
+/* True if a rule has the port in a block of this size. A rule for all ports counts among the single ports. */
+static __always_inline int has_rule(__u64 policy, __u64 peer, __u32 proto, __u32 port, __u32 shift)
 {
 	struct rule_key key = { .policy = policy, .peer = peer };
 
 	if (!peer)
 		return 0;
-	if (bpf_map_lookup_elem(&policy_rules, &key))
+	if (!shift && bpf_map_lookup_elem(&policy_rules, &key))
 		return 1;
 	key.proto = proto;
-	key.port = port;
+	key.port = block_of(port, shift);
+	key.shift = shift;
 	return !!bpf_map_lookup_elem(&policy_rules, &key);
 }
 

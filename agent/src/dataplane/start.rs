@@ -1,0 +1,194 @@
+//! Start of the data plane: its loops, and the channels between them.
+
+use std::sync::{Arc, OnceLock};
+
+use futures::future::BoxFuture;
+use swarmnet_model::Timestamp;
+use tokio::net::UnixListener;
+use tokio::sync::{Notify, Semaphore, mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::{
+    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, flood, gateway_pool,
+    open_journal, reconcile, resets,
+};
+use crate::dataplane::balancer::conntrack;
+use crate::dataplane::balancer::sockets::{self, SocketSweep};
+use crate::dataplane::ingress::firewall;
+use crate::dataplane::mtu::MTU_AT_FIRST;
+use crate::dataplane::policy::lookups::Lookups;
+use crate::dataplane::reconcile::pass::{Reconciler, ReconcilerParts, ViewChannels};
+use crate::dataplane::resolver_namespace::Namespace;
+use crate::dataplane::sandbox::tracking;
+use crate::dns::feed::{self, NameChannels};
+use crate::dns::{self, Table};
+use crate::etc_files::TaskFiles;
+use crate::floating::{self, FloatingAddresses};
+use crate::netlink::nft_table::Family;
+use crate::plugin::wire_up::Plugin;
+use crate::probe::{self, ProbeInputs, TestRequest};
+use crate::wiring::commands::ReconcileChannels;
+
+/// Size of the queue of commands. Few of them wait, because the engine connects the networks of a
+/// container one after the other.
+const COMMANDS_MAX: usize = 64;
+/// Most tasks that are prepared for IPv6 clients at a time; each takes three threads.
+const ADMISSIONS_MAX: usize = 4;
+
+impl DataPlane {
+    /// Starts the plugin server and the reconcile loop; both run outside a swarm, too.
+    ///
+    /// The plugin answers before the programs are loaded, because a booting engine waits for it.
+    ///
+    /// # Errors
+    /// `DataPlaneError` names the feature or file that is missing on this machine.
+    ///
+    /// The future is boxed, so that the data plane is compiled once, here.
+    pub fn start(config: DataPlaneConfig) -> BoxFuture<'static, Result<Self, DataPlaneError>> {
+        Box::pin(Self::start_parts(config))
+    }
+
+    async fn start_parts(config: DataPlaneConfig) -> Result<Self, DataPlaneError> {
+        let journal =
+            open_journal(&config.state_dir.join("agent")).map_err(DataPlaneError::State)?;
+        let (pool, led) = gateway_pool::open(&journal.read(), config.gateway_pool).await?;
+        let kernel_config = config.kernel_config(pool);
+        let (views_tx, views_rx) = watch::channel(None);
+        let (commands_tx, commands) = mpsc::channel(COMMANDS_MAX);
+        let (orders_tx, orders_rx) = mpsc::channel(1);
+        let (wired_tx, wired_rx) = watch::channel(0);
+        let (applied_tx, applied_rx) = watch::channel(0);
+        let names = Arc::new(Table::default());
+        let resolver = Arc::new(Namespace::of(&config.resolver).map_err(DataPlaneError::Resolver)?);
+        let (mtu_tx, mtu_rx) = watch::channel(MTU_AT_FIRST);
+        // The routes must be known before the first session, because managers choose subnets by
+        // them.
+        let (routes_tx, routes_rx) = watch::channel(led);
+        let inner = Arc::new(Inner {
+            views: views_tx,
+            commands: commands_tx,
+            orders: orders_tx,
+            applied: applied_rx,
+            routes: routes_rx,
+            encryption: watch::Sender::default(),
+            owners: watch::Sender::default(),
+            journal: Arc::clone(&journal),
+            pool,
+            files: TaskFiles::of(&config.state_dir).map_err(DataPlaneError::State)?,
+            floating: FloatingAddresses::default(),
+            answered: Arc::default(),
+            admissions: Semaphore::new(ADMISSIONS_MAX),
+            maps: OnceLock::new(),
+            stop: CancellationToken::new(),
+            tasks: TaskTracker::new(),
+            plugin: PluginServer::default(),
+        });
+        let plane = Self { inner };
+        plane.serve_plugin(config.plugin_listener, mtu_rx.clone(), config.node_rules.ipv6_egress);
+        let Inner { stop, tasks, .. } = &*plane.inner;
+        tasks.spawn(flood::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
+        let host_changed = Arc::new(Notify::new());
+        let parts = ReconcilerParts {
+            channels: ViewChannels { views: views_rx.clone(), wired: wired_tx },
+            journal: Arc::clone(&journal),
+            names: Arc::clone(&names),
+            resolver,
+            foreign_rules: plane.watch_host(&host_changed).await,
+            floating: plane.inner.floating.clone(),
+            mtu: mtu_tx,
+            routes: routes_tx,
+            owners: plane.inner.owners.clone(),
+            encryption: plane.inner.encryption.clone(),
+        };
+        let reconciler = match Reconciler::start(journal.directory(), kernel_config, parts).await {
+            Ok(reconciler) => reconciler,
+            Err(error) => {
+                // Dropping the receiver ends the plugin calls that wait for the loop.
+                drop(commands);
+                plane.shutdown().await;
+                return Err(error);
+            }
+        };
+        plane.age_flows(&reconciler);
+        plane.elect_holders(&reconciler, config.clock);
+        plane.serve_probes(&reconciler, orders_rx, mtu_rx);
+        let fed = NameChannels { views: views_rx.clone(), wired: wired_rx, applied: applied_tx };
+        plane.serve_names(&reconciler, config.resolver, names, fed);
+        let channels = ReconcileChannels { received: views_rx, commands, host_changed };
+        plane.reconcile(reconciler, channels);
+        Ok(plane)
+    }
+
+    /// Starts the server for the engine's plugin calls.
+    fn serve_plugin(&self, listener: UnixListener, mtu: watch::Receiver<u32>, ipv6_egress: bool) {
+        let Inner { journal, views, commands, plugin, .. } = &*self.inner;
+        let (journal, views, commands) = (Arc::clone(journal), views.subscribe(), commands.clone());
+        plugin.start(listener, Plugin { journal, views, commands, mtu, ipv6_egress });
+    }
+
+    /// Starts the loop of the floating addresses.
+    fn elect_holders(&self, reconciler: &Reconciler, clock: fn() -> Timestamp) {
+        let Inner { stop, tasks, floating, .. } = &*self.inner;
+        let elections = floating::run::run(floating.clone(), reconciler.loaded_maps(), clock);
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(elections));
+    }
+
+    /// Starts the loop for connectivity tests.
+    fn serve_probes(
+        &self,
+        reconciler: &Reconciler,
+        orders: mpsc::Receiver<TestRequest>,
+        mtu: watch::Receiver<u32>,
+    ) {
+        let Inner { stop, tasks, maps, views, .. } = &*self.inner;
+        let maps = maps.get_or_init(|| reconciler.loaded_maps()).clone();
+        let inputs = ProbeInputs { maps, views: views.subscribe(), mtu };
+        tasks.spawn(probe::run(orders, inputs, stop.child_token()));
+    }
+
+    /// Starts the DNS server of tasks, and the loop that updates its names from the view.
+    fn serve_names(
+        &self,
+        reconciler: &Reconciler,
+        sockets: dns::Sockets,
+        names: Arc<Table>,
+        fed: NameChannels,
+    ) {
+        let Inner { stop, tasks, answered, journal, .. } = &*self.inner;
+        let (table, counters) = (Arc::clone(&names), Arc::clone(answered));
+        let policy = Lookups::new(fed.views.clone(), reconciler.loaded_maps(), Arc::clone(journal));
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(Arc::clone(&policy).sweep()));
+        tasks.spawn(dns::serve(sockets, table, counters, policy, stop.child_token()));
+        tasks.spawn(feed::run(names, Arc::clone(journal), fed, stop.child_token()));
+    }
+
+    /// Starts the monitors that wake the reconcile loop; returns the IP versions with foreign rules.
+    async fn watch_host(&self, changed: &Arc<Notify>) -> watch::Receiver<Vec<Family>> {
+        let Inner { stop, tasks, .. } = &*self.inner;
+        tasks.spawn(reconcile::host_changes::run(Arc::clone(changed), stop.child_token()));
+        let (families, follow) = firewall::watch_foreign(Arc::clone(changed)).await;
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(follow));
+        families
+    }
+
+    /// Starts the reconcile loop, and the loops that write its rules on the host and in sandboxes.
+    fn reconcile(&self, reconciler: Reconciler, channels: ReconcileChannels) {
+        let Inner { stop, tasks, .. } = &*self.inner;
+        tasks.spawn(tracking::run(reconciler.sandboxes.subscribe(), stop.child_token()));
+        let rules = firewall::keep_own(reconciler.firewall.subscribe(), reconciler.loaded_maps());
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(rules));
+        tasks.spawn(reconcile::run(reconciler, channels, stop.child_token()));
+    }
+
+    /// Starts the sweeps for expired flows, for banned clients and for sockets whose backend is gone.
+    fn age_flows(&self, reconciler: &Reconciler) {
+        let Inner { stop, tasks, journal, .. } = &*self.inner;
+        let maps = || reconciler.loaded_maps();
+        tasks.spawn(conntrack::run(maps(), stop.child_token()));
+        let resets = resets::run(reconciler.resets.clone(), maps(), Arc::clone(journal));
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));
+        let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
+        tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
+    }
+}

@@ -1,0 +1,110 @@
+//! Pure: whether a service is protected, and what an update takes away.
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::mode_of_callers;
+use crate::cluster::tables::Tables;
+use crate::labels::policy::{Entry, Mode};
+use crate::name::short_list;
+use crate::network::NetworkSpec;
+use crate::service::ServiceSpec;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Protection {
+    #[default]
+    Open,
+    Audited,
+    Enforced,
+}
+
+impl Protection {
+    fn of(mode: Option<Mode>) -> Self {
+        mode.map_or(Self::Open, |it| if it == Mode::Audit { Self::Audited } else { Self::Enforced })
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Audited => "audited",
+            Self::Enforced => "enforced",
+        }
+    }
+}
+
+/// Row of `swarmnet policy ls`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServicePolicy {
+    pub service: String,
+    /// Protection on the service's least protected network.
+    pub callers: Protection,
+    pub egress: Protection,
+    pub why: Vec<String>,
+}
+
+impl ServicePolicy {
+    pub fn of(spec: &ServiceSpec, tables: &Tables) -> Self {
+        let own = spec.options();
+        let reason = |(network, protection): (&NetworkSpec, Protection)| {
+            let (name, shared) = (&network.name, network.labels.options());
+            let by = if own.allow.is_some() { "allow" } else { "isolate" };
+            let trusted = shown(", trusted", &shared.trusted).unwrap_or_default();
+            match protection {
+                Protection::Open => format!("{name}: no allow, no isolate"),
+                Protection::Audited if own.mode.is_none() => {
+                    format!("{name}: {by}, network in audit{trusted}")
+                }
+                Protection::Audited => format!("{name}: {by}, service in audit{trusted}"),
+                Protection::Enforced => format!("{name}: {by}{trusted}"),
+            }
+        };
+        let mut why = Vec::from_iter(by_network(spec, tables).map(reason));
+        why.extend(why.is_empty().then(|| "no overlay network".to_owned()));
+        why.extend(shown("allow", &own.allow).into_iter().chain(shown("egress", &own.egress)));
+        let callers = by_network(spec, tables).map(|(_, it)| it).min().unwrap_or_default();
+        Self {
+            service: spec.name.clone(),
+            callers,
+            egress: Protection::of(own.mode_of_egress()),
+            why,
+        }
+    }
+}
+
+fn shown(label: &str, entries: &Option<Vec<Entry>>) -> Option<String> {
+    let list = short_list(entries.as_ref()?.iter().map(|entry| &entry.text));
+    Some(format!("{label}={}", if list.is_empty() { "none" } else { &list }))
+}
+
+/// Returns the protection of a service against callers on each of its overlay networks.
+pub(super) fn by_network<'t>(
+    spec: &'t ServiceSpec,
+    tables: &'t Tables,
+) -> impl Iterator<Item = (&'t NetworkSpec, Protection)> {
+    let networks = spec.task.networks.iter().filter_map(|it| tables.networks.get(&it.network_id));
+    networks.map(|it| {
+        (&it.spec, Protection::of(mode_of_callers(spec.options(), it.spec.labels.options())))
+    })
+}
+
+/// Returns what a service loses with a new spec, such as `the egress policy`.
+pub fn losses(old: &ServiceSpec, new: &ServiceSpec, tables: &Tables) -> Vec<String> {
+    let [before, after] = [old, new].map(ServiceSpec::options);
+    let is_weaker = |(network, now): (&NetworkSpec, Protection)| {
+        now < Protection::of(mode_of_callers(before, network.labels.options()))
+    };
+    let callers =
+        before.allow.is_some() && after.allow.is_none() || by_network(new, tables).any(is_weaker);
+    let lost = [
+        (callers, "the policy for callers"),
+        (after.mode_of_egress() < before.mode_of_egress(), "the egress policy"),
+        (
+            before.publish_allow.is_some() && after.publish_allow.is_none(),
+            "the allow list of the ports",
+        ),
+    ];
+    let floating =
+        before.floating_addresses().filter(|it| after.floating_addresses().all(|kept| kept != *it));
+    let named = lost.into_iter().filter(|(is_lost, _)| *is_lost).map(|(_, what)| what.to_owned());
+    named.chain(floating.map(|it| format!("the floating address {it}"))).collect()
+}
