@@ -33,6 +33,12 @@ pub const fn is_client6_alias(addr: Ipv4Addr) -> bool {
     addr.to_bits() >= CLIENT6_ALIASES
 }
 
+/// Returns the key under which a task's node has a client in map `aliases`; as `introduced` in `bans.h`.
+#[must_use]
+pub const fn introduced(alias: Ipv4Addr) -> Ipv4Addr {
+    Ipv4Addr::from_bits(alias.to_bits() & !CLIENT6_ALIASES)
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -260,6 +260,12 @@ pub const REASONS: &[Reason] = &[
         "a route leads through a container that may not forward packets",
         "give that container the capability NET_ADMIN",
     ),
+    reason(
+        43,
+        "BANNED",
+        "the client is banned on this node, or is in the label swarmnet.publish.deny",
+        "if the client is wanted, see swarmnet ban ls on this node, and the label",
+    ),
 ];
 
 const fn reason(number: u32, name: &'static str, cause: &'static str, fix: &'static str) -> Reason {

@@ -469,6 +469,8 @@ maps! {
     ResolvedMap = "resolved" Hash (NO_PREALLOC) 65_536, ResolvedKey => Resolved;
     /// Texts of these names, by hash.
     DnsNames = "dns_names" Hash (NO_PREALLOC) 32_768, u64 => FlowName;
+    /// Banned clients, each with the second at which its ban ends.
+    Bans = "bans" LpmTrie (NO_PREALLOC) 1_048_576, Prefix6Key => u32;
     /// Allowed callers, by policy.
     PolicyRules = "policy_rules" Hash (NO_PREALLOC) 131_072, RuleKey => u32;
     /// Allowed destinations, by policy.

@@ -312,7 +312,8 @@ const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Ipv6Clients, MapId::Ipv6ClientsNew, MapId::Aliases];
 
 /// Maps of network policy and bans, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
-const POLICY_MAPS: [MapId; 11] = [
+const POLICY_MAPS: [MapId; 12] = [
+    MapId::Bans,
     MapId::ResolvedMap,
     MapId::DnsNames,
     MapId::EpPolicies,

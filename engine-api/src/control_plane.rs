@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::network::bans::{Ban, BanOrder};
 use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Availability, Call, CallError, ClusterSpec, Health,
@@ -147,6 +148,12 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// # Errors
     /// Outside a swarm; the program still listens.
     async fn take_port(&self, port: NodePort) -> Result<(), CallError>;
+
+    /// Lists or changes the bans of this node.
+    ///
+    /// # Errors
+    /// Outside a swarm; the order is refused.
+    async fn bans(&self, order: BanOrder) -> Result<Vec<Ban>, CallError>;
 
     /// Hands the floating addresses of this node over, before a shutdown.
     async fn hand_over(&self);

@@ -113,6 +113,7 @@ async fn swarm_itself(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "port", "take"]) => swarm::take_port(x).await,
         (POST, ["swarm", "port", "hand-over"]) => swarm::hand_over(x).await,
         (GET, ["swarm", "flows"]) => policy::flows(x).await,
+        (POST, ["swarm", "bans"]) => policy::bans(x).await,
         (GET, ["swarm", "policy"]) => policy::list(x).await,
         (POST, ["swarm", "policy", "set"]) => policy::set(x).await,
         (POST, ["swarm", "policy", "suggest"]) => policy::suggest(x).await,

@@ -82,6 +82,7 @@ features! {
     FloatingPorts:    18, "0.3", AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
     LabelSpellings:   19, "0.3", AllNodes, false, "free spellings of label values";
     PolicyNames:      20, "0.3", AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
+    DenyLists:        21, "0.3", AllNodes, false, "deny lists for published ports";
 }
 
 #[cfg(test)]

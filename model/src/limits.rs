@@ -131,6 +131,10 @@ pub const EVENTS_KEPT_MAX: usize = 256;
 pub const EVENTS_QUEUED_MAX: usize = 1_024;
 /// Recent calls whose replies are kept, so that a repeated call is not carried out again.
 pub const RECENT_CALLS_MAX: usize = 4_096;
+/// Banned prefixes of a node: more than the large public block lists have.
+pub const BANS_MAX: usize = 500_000;
+/// Bytes of a list with so many prefixes and their comments.
+pub const BAN_LIST_BYTES_MAX: usize = 32 << 20;
 /// Addresses that a service has looked up on a node, if its policy has DNS names: object stores have thousands.
 pub const RESOLVED_PER_SERVICE_MAX: usize = 4_096;
 /// Entries of a policy label: a node has room for 128 full labels of single ports.

@@ -9,6 +9,7 @@
 //! `KEEP=1` leaves the lab up. Needs root.
 #![expect(clippy::unwrap_used, reason = "a program for developers: a wrong step ends it")]
 
+mod bans;
 mod commits;
 mod dnat;
 mod dns;
@@ -75,6 +76,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("mesh", Measure::Lab(mesh::measure)),
     ("published", Measure::Lab(published::measure)),
     ("firewall", Measure::Lab(firewall::measure)),
+    ("bans", Measure::Lab(bans::measure)),
     ("restart", Measure::Lab(restart::measure)),
     ("bystanders", Measure::Lab(restart::bystanders)),
     ("lost", Measure::Lab(lost::measure)),

@@ -8,6 +8,7 @@
 mod attach;
 mod bad_input;
 mod bad_specs;
+mod bans;
 mod cases;
 mod churn;
 mod client_port;

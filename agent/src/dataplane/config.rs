@@ -7,6 +7,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_model::Timestamp;
 use tokio::net::UnixListener;
 
+use super::bans::BanFile;
 use crate::dataplane::loader::{Attach, Loader};
 use crate::dataplane::node_rules::NodeRules;
 use crate::dns;
@@ -49,6 +50,7 @@ impl DataPlaneConfig {
             loader: Loader {
                 bpffs: self.bpffs.clone(),
                 attach: self.attach,
+                bans: BanFile { path: self.state_dir.join("bans.json"), clock: self.clock },
                 max_connections: self.node_rules.max_connections,
             },
             cgroup2: self.cgroup2.clone(),

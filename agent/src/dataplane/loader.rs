@@ -6,6 +6,9 @@ use std::sync::Arc;
 use swarmnet_ebpf::program::{AttachMode, Dataplane, DataplaneError, Options};
 use swarmnet_ebpf::sizes;
 
+use super::bans::BanFile;
+use crate::error::chain;
+
 /// Attach method for programs on devices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Attach {
@@ -25,6 +28,7 @@ pub struct Loader {
     pub bpffs: PathBuf,
     pub attach: Attach,
     pub max_connections: Option<u32>,
+    pub bans: BanFile,
 }
 
 /// Failed load of the programs.
@@ -56,6 +60,11 @@ impl Loader {
         let plane = tokio::task::spawn_blocking(move || Dataplane::load(&options)).await??;
         for (map, entries) in plane.other_sizes() {
             tracing::info!(?map, entries, "table keeps its size until the next boot");
+        }
+        // After a reboot, the bans hold before the first port opens.
+        let (bans, maps) = (self.bans.clone(), plane.maps());
+        if let Err(error) = tokio::task::spawn_blocking(move || bans.restore(&maps)).await? {
+            tracing::error!(error = chain(&error), "the bans of this node are not restored");
         }
         Ok(Arc::new(plane))
     }

@@ -5,6 +5,7 @@
 //! (the view names them), containers (the engine), the order of a pass (`reconcile`).
 
 pub mod balancer;
+pub mod bans;
 pub mod brief;
 pub mod config;
 pub mod edit;
@@ -94,6 +95,7 @@ struct Inner {
     files: TaskFiles,
     answered: Arc<Counters>,
     admissions: Semaphore,
+    bans: OnceLock<Arc<bans::Bans>>,
     /// Maps in use; set as soon as the programs are loaded.
     maps: OnceLock<watch::Receiver<Option<Maps>>>,
     stop: CancellationToken,
@@ -240,6 +242,11 @@ impl DataPlane {
     /// Returns a function that probes a node, and says whether it is silent.
     pub fn node_probe(&self) -> impl Fn(IpAddr) -> bool + use<> {
         probe::of_silence(self.inner.maps.get().cloned())
+    }
+
+    /// Returns the bans of this node.
+    pub fn bans(&self) -> Arc<bans::Bans> {
+        Arc::clone(self.inner.bans.get().expect("set by `start`"))
     }
 
     /// Returns the programs of the host that have published ports.

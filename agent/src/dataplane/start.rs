@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{
-    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, flood, gateway_pool,
+    DataPlane, DataPlaneConfig, DataPlaneError, Inner, PluginServer, bans, flood, gateway_pool,
     open_journal, reconcile, resets,
 };
 use crate::dataplane::balancer::conntrack;
@@ -80,6 +80,7 @@ impl DataPlane {
             answered: Arc::default(),
             admissions: Semaphore::new(ADMISSIONS_MAX),
             maps: OnceLock::new(),
+            bans: OnceLock::new(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             plugin: PluginServer::default(),
@@ -188,6 +189,10 @@ impl DataPlane {
         tasks.spawn(conntrack::run(maps(), stop.child_token()));
         let resets = resets::run(reconciler.resets.clone(), maps(), Arc::clone(journal));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));
+        let (file, views) = (reconciler.loader.bans.clone(), self.inner.views.subscribe());
+        self.inner
+            .bans
+            .get_or_init(|| bans::Bans::new(file, maps(), views, reconciler.resets.clone()));
         let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD, CT_HAS_ACK};
+use swarmnet_ebpf::alias::is_client6_alias;
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Aliases, Ct, CtNew, Ipv6Clients, Ipv6ClientsNew};
 use swarmnet_model::diagnostics::look::Ipv6Client;
@@ -20,7 +21,7 @@ pub fn of(evidence: &Evidence, wanted: IpAddr) -> Result<Vec<Ipv6Client>, DebugE
     let is_wanted = |alias: Be32, addr: Be128| wanted == alias.addr() || wanted == addr.addr();
     let mut last_start: BTreeMap<_, Option<u32>> = BTreeMap::new();
     for (alias, last) in maps.entries::<Aliases>()? {
-        if is_wanted(alias, last.addr) {
+        if is_client6_alias(alias.addr()) && is_wanted(alias, last.addr) {
             last_start.insert((alias, last.addr), Some(last.time));
         }
     }

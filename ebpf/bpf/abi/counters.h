@@ -48,6 +48,7 @@ enum drop_reason {
 	DROP_NOT_FOR_IPV6 = 40,
 	DROP_POLICY = 41,
 	DROP_NO_ROUTER = 42,
+	DROP_BANNED = 43,
 };
 
 struct counter {

@@ -32,6 +32,12 @@ enum port_flag {
 	PORT_STICKY = 8, /* the address of the client alone chooses the backend */
 	PORT_FLOATING = 16, /* the address is a floating one, which no interface has */
 	PORT_HOST_MODE = 32,
+	PORT_DENYLIST = 64,
+};
+
+enum client_list { /* bits of `owner` in a prefix6_key */
+	LIST_IPV4 = 1 << 29, /* the first word of the address is an IPv4 address */
+	LIST_DENY = 1 << 30, /* in allow_src6: the clients that a service denies */
 };
 
 struct svc { /* sel, mg, mgl: base(32) | count(16) | tag(16), one aligned word each */

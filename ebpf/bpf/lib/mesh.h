@@ -7,7 +7,7 @@
 #ifndef SWN_MESH_H
 #define SWN_MESH_H
 
-#include "lib/ipv6/alias.h"
+#include "lib/bans.h"
 #include "lib/ipv6/client_ip_option.h"
 #include "lib/host_sockets.h"
 #include "lib/netfilter.h"
@@ -71,6 +71,20 @@ static __always_inline int client_allowed(const struct pkt *p, const struct entr
 	if (c && e->flags & CT_TO_TASK)
 		k.addr = c->node_addr;
 	return !!bpf_map_lookup_elem(&allow_src, &k);
+}
+
+/* Returns 0 if a client may use a port, else a drop reason. `admit_packet` has checked the bans of IPv6 clients. */
+CHECKED_ONCE int client_refusal(const struct pkt *p, const struct entry *e)
+{
+	__be32 client;
+
+	if (!p || !e || p->err)
+		return 0;
+	client = p->src;
+	if (!(e->flags & (CT_TO_TASK | ENTRY_IPV6)) && is_banned(client, e->svc, e->port_flags) &&
+	    !bpf_map_lookup_elem(&local_addrs, &client))
+		return DROP_BANNED;
+	return client_allowed(p, e) ? 0 : DROP_NOT_ALLOWED;
 }
 
 /*
@@ -279,10 +293,11 @@ static __noinline int mesh_entry(struct __sk_buff *skb, struct pkt *p, const str
 	struct hop h = {};
 	int rc;
 
-	if (!p->err && !client_allowed(p, e)) {
+	rc = client_refusal(p, e);
+	if (rc) {
 		if (is_external_ipv4(e) && is_of_host(skb, p))
 			return PASS_ON;
-		DROP(DROP_NOT_ALLOWED);
+		DROP(rc);
 	}
 	if (p->ttl <= 1)
 		DROP(DROP_TTL_EXPIRED);

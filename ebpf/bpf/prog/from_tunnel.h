@@ -121,6 +121,8 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 		DROP(DROP_ENCRYPT_REQUIRED);
 	if (!c || !is_client(c, p->osrc) || !is_client(c, p->src))
 		DROP(DROP_MESH_CLIENT);
+	if (is_banned_here(p->src, p->ihl == INTRODUCTION_IHL))
+		DROP(DROP_BANNED);
 	h.ifindex = t->ifindex;
 	__builtin_memcpy(h.mac, t->mac, 6);
 	rc = back_flow(p, from, t->svc, &x);

@@ -1,5 +1,8 @@
 //! Pure: the Rust mirror of `bpf/abi/ipv6.h`: IPv6 clients of published ports.
 
+use std::net::IpAddr;
+
+use super::lb::LIST_IPV4;
 use crate::plain::{Be128, Layout, abi_structs};
 
 abi_structs! {
@@ -33,5 +36,21 @@ abi_structs! {
         addr: Be128,
         /// Start of the last connection, in seconds of `CLOCK_MONOTONIC_COARSE`.
         time: u32,
+    }
+}
+
+impl Prefix6Key {
+    /// Returns the key of banned or denied clients.
+    #[must_use]
+    pub fn of_clients(owner: u32, address: IpAddr, bits: u8) -> Self {
+        let (family, addr) = match address {
+            IpAddr::V4(ipv4) => (LIST_IPV4, (u128::from(ipv4.to_bits()) << 96).into()),
+            IpAddr::V6(ipv6) => (0, ipv6),
+        };
+        Self {
+            prefixlen: u32::BITS + u32::from(bits),
+            owner: owner | family,
+            addr: Be128::new(addr),
+        }
     }
 }

@@ -63,6 +63,7 @@ const NOT_BY_FRAMES: &[&str] = &[
 #[test]
 fn every_drop_reason_has_a_case() {
     let tables = [
+        include_str!("bans.rs"),
         include_str!("checksums.rs"),
         include_str!("encryption.rs"),
         include_str!("fragments.rs"),

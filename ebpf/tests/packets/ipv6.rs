@@ -15,7 +15,7 @@ use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
 const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
 /// SipHash-1-3 of the client with the key zero. Nodes of all versions must compute the same.
-const ALIAS: Ipv4Addr = Ipv4Addr::new(255, 234, 129, 225);
+pub(crate) const ALIAS: Ipv4Addr = Ipv4Addr::new(255, 234, 129, 225);
 const HOST: Ipv6Addr = Ipv6Addr::new(0xfd20, 0, 0, 0, 0, 0, 0, 0x100);
 const TASK6: Ipv6Addr = gateway6(Ipv4Addr::new(172, 31, 0, 4));
 const TCP: u8 = 6;
@@ -23,7 +23,7 @@ const UDP: u8 = 17;
 const ICMP6: u8 = 58;
 
 /// Node with an IPv6 address, and a task of its own behind port 30000.
-fn dual_stack() -> World {
+pub(crate) fn dual_stack() -> World {
     let world = World::new();
     world.maps.set::<LocalAddrs6>(&Be32::new(host_alias(HOST)), &Be128::new(HOST)).unwrap();
     world.mesh_to(&[51]);
@@ -53,7 +53,7 @@ pub(crate) fn between(ends: [Ipv6Addr; 2], hops: u8, text: &str) -> Vec<u8> {
     packet6(ends, hops, four[9], &four[20..])
 }
 
-fn request(text: &str) -> Vec<u8> {
+pub(crate) fn request(text: &str) -> Vec<u8> {
     between([VISITOR, HOST], 64, text)
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, 
 }
 
 /// Sends a packet to the uplink; returns the packet that the task gets as text, or the verdict.
-fn visit(world: &World, packet: &[u8]) -> String {
+pub(crate) fn visit(world: &World, packet: &[u8]) -> String {
     run(world, "up", packet).map_or_else(|verdict| verdict, |frame| frame::text(&frame))
 }
 

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, in its helpers too")]
 #![expect(clippy::cast_possible_truncation, reason = "lengths of test packets")]
 
+mod bans;
 mod budget;
 mod checksums;
 #[path = "../common/mod.rs"]

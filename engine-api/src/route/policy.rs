@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::limits::BAN_LIST_BYTES_MAX;
 use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::policy::suggest::Stack;
 use swarmnet_model::{Call, Feature, Tables};
@@ -47,6 +48,13 @@ pub(crate) async fn list(x: Exchange) -> Answer {
     let mut rows = Vec::from_iter(services.map(|it| ServicePolicy::of(&it.spec, &tables)));
     rows.sort_by(|a, b| a.service.cmp(&b.service));
     reply::ok(&rows)
+}
+
+pub(crate) async fn bans(mut x: Exchange) -> Answer {
+    let bytes = body::read_up_to(&mut x.request, BAN_LIST_BYTES_MAX).await?;
+    let order = serde_json::from_slice(&bytes)
+        .map_err(|error| ApiError::bad_request(format!("invalid request: {error}")))?;
+    reply::ok(&x.app.control.bans(order).await?)
 }
 
 pub(crate) async fn set(mut x: Exchange) -> Answer {

@@ -15,6 +15,7 @@ use swarmnet_engine_api::{
 use swarmnet_model::cluster::{Cluster, JoinTokens, RootCa};
 use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::network::bans::{Ban, BanOrder};
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::view::{Backend, NetworkItem, NetworkShown, Peer};
 use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
@@ -251,6 +252,10 @@ impl ControlPlane for FakeControl {
 
     async fn take_port(&self, _port: NodePort) -> Result<(), CallError> {
         Ok(())
+    }
+
+    async fn bans(&self, _order: BanOrder) -> Result<Vec<Ban>, CallError> {
+        Ok(Vec::new())
     }
 
     async fn hand_over(&self) {}

@@ -91,6 +91,8 @@ labels! {
     PUBLISH_ALLOW: Vec<IpNetwork> = "swarmnet.publish.allow", value::prefixes, list,
         |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
         ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "ports.md#who-may-reach-a-published-port"];
+    PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list, |_| Some(DenyLists),
+        ["192.0.2.0/24", "clients that may not reach published ports", "bans.md#a-fixed-list-for-one-service"];
     FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
         |_| Some(Floating),
         ["10.20.20.200", "addresses for published ports that move to another node if theirs fails", "floating.md#floating-addresses"];
@@ -137,6 +139,7 @@ options! { ServiceOptions:
     privileged: Option<bool> = PRIVILEGED,
     publish_address: Option<Vec<IpNetwork>> = PUBLISH_ADDRESS,
     publish_allow: Option<Vec<IpNetwork>> = PUBLISH_ALLOW,
+    publish_deny: Option<Vec<IpNetwork>> = PUBLISH_DENY,
     floating: Option<BTreeSet<IpAddr>> = FLOATING,
     floating_constraints: Option<Vec<Constraint>> = FLOATING_CONSTRAINTS,
     publish_prefer: Option<Locality> = PUBLISH_PREFER,

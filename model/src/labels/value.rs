@@ -124,7 +124,7 @@ pub fn prefixes(text: &str) -> Result<Vec<IpNetwork>, String> {
 }
 
 /// Reads an address or a prefix; `10.1.2.3/8` means `10.0.0.0/8`.
-pub(super) fn prefix(text: &str) -> Result<IpNetwork, String> {
+pub(crate) fn prefix(text: &str) -> Result<IpNetwork, String> {
     let prefix = text.parse().and_then(|it: IpNetwork| IpNetwork::new(it.network(), it.prefix()));
     let expected = "no address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32";
     expect(prefix.ok(), text, expected)

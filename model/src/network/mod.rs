@@ -1,6 +1,7 @@
 //! Pure: overlay networks.
 
 pub mod address_range;
+pub mod bans;
 pub mod dual_stack;
 pub mod encryption;
 pub mod endpoint;

@@ -16,6 +16,7 @@ use crate::locality::Locality;
 pub struct PublishRules {
     /// Allowed clients; empty: every client.
     pub allow: Vec<IpNetwork>,
+    pub deny: Vec<IpNetwork>,
     /// Node addresses that serve the ports; empty: every address.
     pub addresses: Vec<IpNetwork>,
     pub prefer: Option<Locality>,
@@ -27,6 +28,7 @@ impl PublishRules {
     pub fn of(options: &ServiceOptions) -> Self {
         Self {
             allow: options.publish_allow.clone().unwrap_or_default(),
+            deny: options.publish_deny.clone().unwrap_or_default(),
             addresses: options.publish_address.clone().unwrap_or_default(),
             prefer: options.publish_prefer.clone(),
             sticky: options.publish_sticky.is_some(),
@@ -43,6 +45,8 @@ struct RulesDocument {
     allow: Vec<IpNetwork>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     allow6: Vec<IpNetwork>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    deny: Vec<IpNetwork>,
     addresses: Vec<IpNetwork>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     addresses6: Vec<IpNetwork>,
@@ -56,14 +60,26 @@ struct RulesDocument {
 }
 
 impl From<PublishRules> for RulesDocument {
-    fn from(PublishRules { allow, addresses, prefer, sticky, floating }: PublishRules) -> Self {
+    fn from(
+        PublishRules { allow, deny, addresses, prefer, sticky, floating }: PublishRules,
+    ) -> Self {
         let [(allow, allow6), (addresses, addresses6)] = [allow, addresses].map(|rule| {
             let (four, six): (Vec<_>, Vec<_>) = rule.into_iter().partition(IpNetwork::is_ipv4);
             (if four.is_empty() && !six.is_empty() { vec![NOBODY] } else { four }, six)
         });
         let prefer_local = prefer == Some(Locality::Local);
         let prefer_zone = prefer.and_then(|it| it.node_label().map(str::to_owned));
-        Self { allow, allow6, addresses, addresses6, prefer_local, prefer_zone, sticky, floating }
+        Self {
+            allow,
+            allow6,
+            deny,
+            addresses,
+            addresses6,
+            prefer_local,
+            prefer_zone,
+            sticky,
+            floating,
+        }
     }
 }
 
@@ -72,6 +88,7 @@ impl From<RulesDocument> for PublishRules {
         let RulesDocument {
             allow,
             allow6,
+            deny,
             addresses,
             addresses6,
             prefer_local,
@@ -83,7 +100,7 @@ impl From<RulesDocument> for PublishRules {
             if four == [NOBODY] && !six.is_empty() { six } else { [four, six].concat() }
         });
         let prefer = prefer_zone.map(Locality::Zone).or(prefer_local.then_some(Locality::Local));
-        Self { allow, addresses, prefer, sticky, floating }
+        Self { allow, deny, addresses, prefer, sticky, floating }
     }
 }
 

@@ -102,6 +102,10 @@ pub fn losses(old: &ServiceSpec, new: &ServiceSpec, tables: &Tables) -> Vec<Stri
             before.publish_allow.is_some() && after.publish_allow.is_none(),
             "the allow list of the ports",
         ),
+        (
+            before.publish_deny.is_some() && after.publish_deny.is_none(),
+            "the deny list of the ports",
+        ),
     ];
     let floating =
         before.floating_addresses().filter(|it| after.floating_addresses().all(|kept| kept != *it));

@@ -1,6 +1,7 @@
 //! Command line of swarmnet: the commands here, their arguments in a file each.
 
 mod backup;
+mod ban;
 mod checks;
 mod common;
 mod daemon;
@@ -23,6 +24,7 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
 pub(crate) use backup::{BackupArgs, RestoreArgs};
+pub(crate) use ban::BanCommand;
 pub(crate) use checks::{CheckConfigArgs, ConnectivityAction, ConnectivityArgs, StatusArgs};
 pub(crate) use common::{DaemonQuery, DaemonSocket, Output};
 pub(crate) use daemon::{
@@ -113,7 +115,13 @@ pub(crate) enum Command {
         after_help = "Example:\n  swarmnet flows --to shop_db\n  swarmnet flows --denied --follow"
     )]
     Flows(SwarmFlowsArgs),
-    /// Change the network policy of a network, or get labels for a stack, on a manager
+    /// Keep clients from the published ports and the tasks of this node
+    #[command(after_help = "Example:\n  swarmnet ban add 203.0.113.7 --for 1h")]
+    Ban {
+        #[command(subcommand)]
+        action: BanCommand,
+    },
+    /// List network policies, change that of a network, or get labels for a stack, on a manager
     #[command(
         after_help = "Example:\n  swarmnet policy set apps isolate=stacks trusted=traefik\n  swarmnet policy suggest shop"
     )]

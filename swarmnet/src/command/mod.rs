@@ -2,6 +2,7 @@
 
 mod api;
 mod backup;
+mod ban;
 mod check_config;
 mod completion;
 mod connectivity;
@@ -37,6 +38,7 @@ pub(crate) fn run(cli: Cli) -> ExitCode {
             ConnectivityAction::Test(args) => connectivity::run(args),
         },
         Command::Port { action } => port::run(&action),
+        Command::Ban { action } => ban::run(&action),
         Command::Flows(args) => flows::run(&args),
         Command::Policy { action } => policy::run(&action),
         Command::Volume { action } => volume::run(&action),

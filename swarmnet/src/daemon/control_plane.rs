@@ -20,6 +20,7 @@ use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::network::bans::{Ban, BanOrder};
 use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
@@ -219,6 +220,11 @@ impl ControlPlane for NodeControl {
                 String::new()
             },
         )
+    }
+
+    async fn bans(&self, order: BanOrder) -> Result<Vec<Ban>, CallError> {
+        let bans = self.agent()?.data_plane.bans();
+        spawn_blocking(move || bans.carry_out(&order)).await.map_err(|error| unanswered(&error))?
     }
 
     async fn hand_over(&self) {

@@ -3,8 +3,8 @@
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
-    client_port, connections, fallback, floating, host_ports, ipv6, locality, mesh, neighbours,
-    publish, statements, uplinks,
+    bans, client_port, connections, fallback, floating, host_ports, ipv6, locality, mesh,
+    neighbours, publish, statements, uplinks,
 };
 
 #[rustfmt::skip]
@@ -19,6 +19,8 @@ pub(super) const CASES: &[Case] = &[
     full("ipv6_containers_reach_the_outside_on_request", Shared(ipv6::containers_reach_the_outside_on_request)),
     gate("labels_say_who_may_reach_a_port", Shared(publish::labels_say_who_may_reach_a_port)),
     full("labels_say_where_a_port_answers", Shared(publish::labels_say_where_a_port_answers)),
+    full("bans_hold_at_every_entry_node", Destructive(bans::hold_at_every_entry_node)),
+    full("bans_come_from_fail2ban", Destructive(bans::come_from_fail2ban)).timed(),
     gate("ports_of_programs_stay_with_them", Shared(host_ports::stay_with_their_programs)),
     full("ports_are_shared_by_address", Shared(host_ports::are_shared_by_address)),
     full("ports_are_closed_without_a_manager", Shared(host_ports::are_closed_without_a_manager)),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnetwork::{IpNetwork, Ipv4Network};
 use swarmnet_ebpf::abi::{
     self, AllowKey, Be16, Be32, ConfValue, Iface, MAX_SUBNETS, MeshKey, MeshTarget, Net, Port,
-    PortKey,
+    PortKey, Prefix6Key,
 };
 use swarmnet_ebpf::map::MapId;
 use swarmnet_model::network::publish::{PublishRules, in_both};
@@ -213,6 +213,12 @@ fn add_port(
     }
     if rules.sticky {
         flags |= abi::PORT_STICKY;
+    }
+    for prefix in &rules.deny {
+        flags |= abi::PORT_DENYLIST;
+        state
+            .clients6
+            .insert(Prefix6Key::of_clients(abi::LIST_DENY | svc, prefix.ip(), prefix.prefix()), 1);
     }
     if let Some(clients) = in_both(&rules.allow, &inputs.node_rules.allow) {
         flags |= abi::PORT_ALLOWLIST;

@@ -15,6 +15,7 @@ pub struct Causes {
     /// Endpoints of this node with a new policy, by lidx.
     pub restricted: BTreeSet<u32>,
     pub has_lost_backends: bool,
+    pub has_new_bans: bool,
 }
 
 impl Causes {
@@ -39,6 +40,7 @@ impl Causes {
         }
         self.restricted.extend(more.restricted);
         self.has_lost_backends |= more.has_lost_backends;
+        self.has_new_bans |= more.has_new_bans;
     }
 
     pub(super) fn check_once(&mut self, addresses: BTreeSet<EpKey>) {

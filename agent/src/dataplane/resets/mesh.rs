@@ -41,14 +41,14 @@ pub(super) fn reset_clients(
 
 /// True for the client's entry of a TCP flow that the backend has not closed. After a FIN, a reset could
 /// discard data that the client has yet to read.
-fn awaits_backend(key: &CtKey, flow: &CtValue) -> bool {
+pub(super) fn awaits_backend(key: &CtKey, flow: &CtValue) -> bool {
     let forward = if key.vni == VNI_HOST { CT_ENTRY_FWD } else { CT_VIP_FWD };
     key.proto == TCP && key.dir == forward && flow.flags & (CT_FIN_B | CT_RST) == 0
 }
 
 /// Returns the segments in the backend's name. A flow that was idle since an upgrade or the takeover of a
 /// floating address has no sequence number: its client gets a keepalive, and the reset only closes the flow.
-fn segments(flow: &CtValue) -> impl Iterator<Item = Vec<u8>> {
+pub(super) fn segments(flow: &CtValue) -> impl Iterator<Item = Vec<u8>> {
     let [task, client] = [(flow.xaddr, flow.xport), (flow.caddr, flow.cport)]
         .map(|(addr, port)| SocketAddr::from((addr.addr(), port.port())));
     let keepalive = (flow.flags & CT_HAS_ACK == 0).then(|| empty_ack(task, client));

@@ -1,10 +1,11 @@
-//! Resets for TCP connections whose task has ended, or whose permission was removed.
+//! Resets for TCP connections whose task has ended, whose permission was removed, or whose client was banned.
 //!
 //! The programs answer each segment of such a connection with a reset, but a client that only waits sends none.
 //! Owns: resets for the clients of published ports (`mesh`), and keepalives that make containers send a segment
 //! (`attachment`). A keepalive does no harm to a working connection. Does not own: the verdict on that segment.
 
 mod attachment;
+mod banned;
 pub mod causes;
 mod mesh;
 
@@ -55,6 +56,9 @@ fn sweep(maps: &Maps, journal: &EndpointJournal, mut causes: Causes) -> io::Resu
             endpoint,
         })
     };
+    if std::mem::take(&mut causes.has_new_bans) {
+        banned::reset(maps, &injector, journal).map_err(io::Error::other)?;
+    }
     let restricted = std::mem::take(&mut causes.restricted);
     for attachment in attachments().filter(|it| restricted.contains(&it.endpoint.lidx)) {
         causes.check_once(or_nothing(attachment.check_permissions()));

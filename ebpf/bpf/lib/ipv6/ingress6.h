@@ -11,7 +11,6 @@
 #include "lib/netfilter.h"
 
 #define TRANSLATED 65 /* verdict: the packet is IPv4 now */
-#define WHOLE_PREFIX (32 + 128)
 
 /* True unless the address is multicast, loopback, unspecified or IPv4 in IPv6. */
 static __always_inline int is_client6(const struct addr6 *addr)
@@ -128,6 +127,8 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 		return PASS_ON;
 	if (!has_mark(skb, MARK_NETFILTER) && is_for_stack6(skb, p, &k))
 		return PASS_ON;
+	if (is_banned6(&p->ip.src, port->svc, port->flags))
+		DROP(DROP_BANNED);
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
 	if (port->flags & PORT_ALLOWLIST &&
 	    !client6_allowed(port->svc, has_mark(skb, MARK_NETFILTER) ? 0 : in_dev(skb), &p->ip.src)) {

@@ -9,6 +9,7 @@
 #ifndef SWN_LISTENERS_H
 #define SWN_LISTENERS_H
 
+#include "lib/bans.h"
 #include "lib/host_sockets.h"
 #include "lib/ipv6/clients.h"
 
@@ -64,6 +65,9 @@ static __noinline int take_introduction(struct __sk_buff *skb, const struct ct_k
 	if (k->proto == IPPROTO_TCP)
 		bpf_skb_load_bytes(skb, L3 + sizeof(head) + 13, &tcp, 1);
 	ends.dst = head.client6;
+	note_introduction(k->dst, &ends.dst);
+	if (is_banned6(&ends.dst, 0, 0))
+		return DROP_BANNED;
 	/* Replies find their flow by the alias of their destination. */
 	listens = client6_alias(&ends.dst) == k->dst && task_listens(skb, k, &ends, tcp & TCP_SYN);
 	known = find_client6(k);

@@ -1,0 +1,144 @@
+//! `swarmnet ban`, the label `swarmnet.publish.deny`, and the action for fail2ban.
+
+use std::io::ErrorKind;
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use swarmnet_tests::harness::clients::Client;
+
+use crate::ipv6::{ADDRESSES, VISITOR, change_addresses};
+use crate::lab::{CLIENT, HOSTS, Lab, Ran, address, assert_contains, binaries, wait_for};
+
+/// Runs `swarmnet ban` on the worker that has the task.
+fn ban(lab: &Lab, line: &str) -> Ran {
+    lab.sh("node02", &format!("{}/swarmnet ban {line}", binaries().display()))
+}
+
+/// Returns a client of port 8080 for each node, by IPv4 and then by IPv6.
+fn clients(lab: &Lab) -> Vec<Client> {
+    let ipv4 = HOSTS.iter().map(|host| format!("{}:8080", address(host)));
+    let ipv6 = ADDRESSES[1..].iter().map(|(_, address)| format!("[{address}]:8080"));
+    ipv4.chain(ipv6).map(|to| Client::outside(lab, &to)).collect()
+}
+
+/// Returns the number of clients that can connect now.
+fn served(clients: &[Client]) -> usize {
+    let connects = |to| TcpStream::connect_timeout(&to, Duration::from_millis(500)).is_ok();
+    let all = Vec::from_iter(clients.iter().map(|it| it.spawn(connects)));
+    all.into_iter().map(|it| usize::from(it.join().unwrap())).sum()
+}
+
+pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
+    change_addresses(lab, "add");
+    lab.create("--name who --constraint node.hostname==node02 -p 8080:80 whoami --ipv6");
+    let clients = clients(lab);
+    let serves = |count| wait_for(&format!("{count} served clients"), || served(&clients) == count);
+    serves(6);
+    assert_contains(&ban(lab, "add 10.20.20.104/29").text(), "10.20.20.110 of node node01");
+    assert_contains(&ban(lab, "add 10.20.20.500").text(), "is no address");
+    assert_contains(&ban(lab, "replace < /dev/null").text(), "the list is empty");
+
+    let open = Vec::from_iter(clients.iter().flat_map(|it| it.connect(1)));
+    assert_eq!(ban(lab, &format!("add {CLIENT} {VISITOR} --for 1h")).text(), "");
+    assert_eq!(served(&clients), 0);
+    for mut connection in open {
+        assert_eq!(connection.receive().unwrap_err().kind(), ErrorKind::ConnectionReset);
+    }
+    wait_for("no socket in the task", || {
+        lab.beside("node02", "who", &["ss", "-Ht", "state", "established"]).stdout.is_empty()
+    });
+    outlive_daemon_and_boot(lab, &clients);
+
+    assert!(ban(lab, &format!("rm {VISITOR}")).ok());
+    serves(3);
+    assert!(ban(lab, &format!("replace --for 5s <<END\n{VISITOR} # a comment\nEND")).ok());
+    assert_eq!(served(&clients[3..]), 0);
+    serves(6);
+    for (list, left) in [("10.20.20.48/29", 3), ("10.20.20.50,fd20::50", 0), ("192.0.2.0/24", 6)] {
+        lab.docker(&format!(
+            "service update --detach --label-add swarmnet.publish.deny={list} who"
+        ));
+        serves(left);
+    }
+}
+
+fn outlive_daemon_and_boot(lab: &Lab, clients: &[Client]) {
+    let is_only_client_out = || {
+        lab.await_page("master", "http://node01:8080/");
+        served(clients) == 0
+    };
+    lab.lab_ok(&["kill", "node02", "daemon"]);
+    assert!(is_only_client_out());
+    lab.lab_ok(&["kill", "node02", "host"]);
+    lab.lab_ok(&["start", "node02", "host"]);
+    change_addresses(lab, "replace");
+    assert!(is_only_client_out());
+    let listed = Vec::from_iter(ban(lab, "ls").stdout.split_whitespace()).join(" ");
+    assert_contains(&listed, "10.20.20.50/32 in 3");
+}
+
+/// Debian's configuration with two jails on one log. The short one must not end the ban of the other.
+const JAILS: &str = "
+[DEFAULT]
+banaction = swarmnet
+maxretry = 2
+[sshd]
+enabled = false
+[nginx-botsearch]
+enabled = true
+logpath = /run/bans/access.log
+[short]
+enabled = true
+filter = nginx-botsearch
+logpath = /run/bans/access.log
+bantime = 3
+";
+
+pub(crate) fn come_from_fail2ban(lab: &Lab) {
+    let setup = "mkdir /run/bans; cd /run/bans; cp -r /etc/fail2ban/. .
+        echo \"$0\" > jail.d/test.local; echo \"$1\" > action.d/swarmnet.conf
+        printf '[Definition]\ndbfile = None\nlogtarget = /run/bans/log\n' > fail2ban.local
+        echo 'daemon off; events {} http { server { access_log /run/bans/access.log; return 404 none; } }' > nginx.conf";
+    lab.ok(
+        "node02",
+        &["sh", "-ec", setup, JAILS, include_str!("../../examples/fail2ban-action.conf")],
+    );
+    let mount = "--mount type=bind,src=/run/bans,dst=/run/bans";
+    lab.create(&format!("--name web --constraint node.hostname==node02 -p 8080:80 {mount} nginx nginx -c /run/bans/nginx.conf"));
+    let clients = &clients(lab)[..3];
+    wait_for("nginx", || served(clients) == 3);
+    let fail2ban = |line: &str| {
+        let client = "fail2ban-client -c /run/bans -s /run/bans/socket -p /run/bans/pid";
+        lab.ok(
+            "node02",
+            &["sh", "-c", &format!("PATH={}:$PATH {client} {line}", binaries().display())],
+        )
+    };
+    fail2ban("start");
+    let log = || lab.ok("node02", &["cat", "/run/bans/log"]);
+    let mut before_ban = Instant::now();
+    lab.ok(
+        "client",
+        &["curl", "-s", "http://master:8080/wp-login.php", "http://node01:8080/wp-login.php"],
+    );
+    wait_for("the ban in the log", || {
+        let asked = Instant::now();
+        let is_banned = log().contains("Ban 10.20.20.50");
+        before_ban = if is_banned { before_ban } else { asked };
+        is_banned
+    });
+    let mut took = Duration::ZERO;
+    wait_for("the ban at all nodes", || {
+        took = before_ban.elapsed();
+        served(clients) == 0
+    });
+    println!("the client is out at most {took:?} after the ban");
+    assert!(took < Duration::from_secs(1));
+    wait_for("the end of the short ban", || log().contains("[short] Unban"));
+    fail2ban("stop short");
+    assert_eq!(served(clients), 0);
+    fail2ban("unban 10.20.20.50");
+    wait_for("the end of the ban", || served(clients) == 3);
+    fail2ban("stop");
+    assert!(!log().contains("ERROR"), "{}", log());
+}
