@@ -22,6 +22,7 @@ struct abi_enums {
 	enum svc_flag svc_flag;
 	enum slot_limit slot_limit;
 	enum port_flag port_flag;
+	enum ban_cache ban_cache;
 	enum client_list client_list;
 	enum lflag lflag;
 	enum ct_dir ct_dir;

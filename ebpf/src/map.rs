@@ -471,6 +471,8 @@ maps! {
     DnsNames = "dns_names" Hash (NO_PREALLOC) 32_768, u64 => FlowName;
     /// Banned clients, each with the second at which its ban ends.
     Bans = "bans" LpmTrie (NO_PREALLOC) 1_048_576, Prefix6Key => u32;
+    /// Cache of the IPv4 clients without a ban; a new number at `BANS_VERSION` empties it.
+    Unbanned = "unbanned" Array (0) 4_097, u32 => u64;
     /// Allowed callers, by policy.
     PolicyRules = "policy_rules" Hash (NO_PREALLOC) 131_072, RuleKey => u32;
     /// Allowed destinations, by policy.

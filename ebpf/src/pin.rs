@@ -312,8 +312,9 @@ const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Ipv6Clients, MapId::Ipv6ClientsNew, MapId::Aliases];
 
 /// Maps of network policy and bans, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
-const POLICY_MAPS: [MapId; 12] = [
+const POLICY_MAPS: [MapId; 13] = [
     MapId::Bans,
+    MapId::Unbanned,
     MapId::ResolvedMap,
     MapId::DnsNames,
     MapId::EpPolicies,

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use swarmnet_ebpf::abi::Prefix6Key;
+use swarmnet_ebpf::abi::{BANS_VERSION, Prefix6Key};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{self, LocalAddrs, LocalAddrs6, MapError, Maps};
 use swarmnet_model::network::bans::{Ban, BanAction, BanList, BanOrder, NEVER, with_wider_ends};
@@ -77,7 +77,9 @@ impl BanFile {
         let changed = desired.iter().filter(|(key, end)| observed.get(key) != Some(end));
         maps.set_many::<map::Bans>(changed.map(|(key, end)| (*key, since_boot(end))))?;
         let mut surplus = observed.keys().filter(|key| !desired.contains_key(key));
-        surplus.try_for_each(|key| maps.delete::<map::Bans>(key).map(drop))
+        surplus.try_for_each(|key| maps.delete::<map::Bans>(key).map(drop))?;
+        let version = maps.get::<map::Unbanned>(&BANS_VERSION)?.unwrap_or_default();
+        maps.set::<map::Unbanned>(&BANS_VERSION, &(version + u64::from(!desired.is_empty())))
     }
 }
 

@@ -35,6 +35,11 @@ enum port_flag {
 	PORT_DENYLIST = 64,
 };
 
+enum ban_cache { /* map `unbanned`: version of the bans(32) | IPv4 client(32), by a hash of the client */
+	UNBANNED_BITS = 12,
+	BANS_VERSION = 1 << UNBANNED_BITS, /* index of the present version; 0: there never was a ban */
+};
+
 enum client_list { /* bits of `owner` in a prefix6_key */
 	LIST_IPV4 = 1 << 29, /* the first word of the address is an IPv4 address */
 	LIST_DENY = 1 << 30, /* in allow_src6: the clients that a service denies */

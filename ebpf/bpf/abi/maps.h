@@ -81,6 +81,7 @@ PINNED_MAP(flow_names, LRU, 8192, 0, __u64, struct flow_name); /* only for `swar
 PINNED_MAP(resolved, HASH, 65536, LAZY, struct resolved_key, struct resolved);
 PINNED_MAP(dns_names, HASH, 32768, LAZY, __u64, struct flow_name); /* only for `swarmnet flows` */
 PINNED_MAP(bans, LPM, 1048576, LAZY, struct prefix6_key, __u32); /* -> second of the end */
+PINNED_MAP(unbanned, ARRAY, BANS_VERSION + 1, 0, __u32, __u64);
 PINNED_MAP(floating, HASH, 256, LAZY, __be32, struct floating);
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 

@@ -10,12 +10,36 @@
 
 #define WHOLE_PREFIX (32 + 128)
 
-static __always_inline int is_listed(struct prefix6_key *k, __u32 svc, __u32 port_flags)
+static __always_inline int has_ban(const struct prefix6_key *k)
 {
 	__u32 *end = bpf_map_lookup_elem(&bans, k);
 
-	if (end && *end > now_s())
+	return end && *end > now_s();
+}
+
+/* Like `has_ban`, with a cache: a look-up in a large block list would take 2 % of a request at each node. */
+static __always_inline int has_ban4(const struct prefix6_key *k, __be32 client)
+{
+	__u32 at = BANS_VERSION;
+	volatile __u64 *word = bpf_map_lookup_elem(&unbanned, &at);
+	__u64 entry = word ? *word << 32 : 0;
+
+	if (!entry)
+		return 0;
+	entry |= client;
+	at = bpf_ntohl(client) * 0x9e3779b1 >> (32 - UNBANNED_BITS);
+	word = bpf_map_lookup_elem(&unbanned, &at);
+	if (!word || *word == entry)
+		return 0;
+	if (has_ban(k))
 		return 1;
+	*word = entry;
+	return 0;
+}
+
+static __always_inline int is_denied(struct prefix6_key *k, __u32 svc, __u32 port_flags)
+{
+
 	k->owner |= LIST_DENY | svc;
 	return port_flags & PORT_DENYLIST && bpf_map_lookup_elem(&allow_src6, k);
 }
@@ -25,7 +49,7 @@ CHECKED_ONCE int is_banned(__be32 client, __u32 svc, __u32 port_flags)
 {
 	struct prefix6_key k = { .prefixlen = 64, .owner = LIST_IPV4, .addr = { { client } } };
 
-	return is_listed(&k, svc, port_flags) && !bpf_map_lookup_elem(&peers, &k.addr);
+	return (has_ban4(&k, client) || is_denied(&k, svc, port_flags)) && !bpf_map_lookup_elem(&peers, &k.addr);
 }
 
 CHECKED_ONCE int is_banned6(const struct addr6 *client, __u32 svc, __u32 port_flags)
@@ -35,7 +59,7 @@ CHECKED_ONCE int is_banned6(const struct addr6 *client, __u32 svc, __u32 port_fl
 	if (!client)
 		return 0;
 	k.addr = *client;
-	return is_listed(&k, svc, port_flags);
+	return has_ban(&k) || is_denied(&k, svc, port_flags);
 }
 
 /* Returns the key under which a task's node has a client in `aliases`; the alias itself is for entry nodes. */

@@ -10,6 +10,8 @@ use crate::world::{MESH_SVC, World};
 fn ban(world: &World, address: &str, bits: u8, end: u32) {
     let key = Prefix6Key::of_clients(0, address.parse().unwrap(), bits);
     world.maps.set::<Bans>(&key, &end).unwrap();
+    let version = world.maps.get::<Unbanned>(&BANS_VERSION).unwrap().unwrap();
+    world.maps.set::<Unbanned>(&BANS_VERSION, &(version + 1)).unwrap();
 }
 
 #[test]
