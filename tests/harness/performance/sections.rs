@@ -40,6 +40,8 @@ pub(super) const OTHERS: [Section; 4] = [
         ("HTTP requests of eight connections on them, by `wrk`", "firewall", "HTTP requests, remote task by the firewall / remote task"),
         ("connections to a VIP among 10,000 services / to the task's address", "vip", "connections, VIP / direct, 10,000 services"),
         ("connections with 10,000 policy rules / without a policy", "policy", "connections, policy / no policy, 10,000 rules"),
+        ("requests to a published port with 200,000 bans / without bans", "bans", "requests, local task with bans / local task"),
+        ("load of these bans / an interval set of nftables", "bans", "load of 200,000 prefixes / nftables"),
         ("DNS queries / unbound", "dns", "queries per core, swarmnet / unbound"),
     ]},
     Section { name: "availability", peer: Some("peer"), rows: &[
