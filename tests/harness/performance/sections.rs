@@ -49,7 +49,6 @@ pub(super) const OTHERS: [Section; 4] = [
         ("time until new TCP connections avoid a dead node", "lost", "dead node, until no client is sent there"),
         ("gap at a floating address / keepalived's defaults", "floating", "median gap / keepalived, defaults"),
         ("the same / keepalived with VRRP 3 at 100 ms", "floating", "median gap / keepalived, 100 ms"),
-        ("surviving connections at a floating address / keepalived", "floating", "open connections that survive / keepalived, 100 ms"),
         ("first copy of a volume of 2 GB / `tar` over plain TCP", "volume", "first copy / tar and socat"),
         ("downtime of its writer, with 1 % changed / a restart", "volume", "downtime of the writer / restart"),
         ("growth of a daemon's memory during such moves", "volume", "growth of a daemon's memory"),
