@@ -17,6 +17,7 @@ use crate::labels::{Labels, ParsedLabels};
 use crate::network::Subnet;
 use crate::network::endpoint::{Attachment, EndpointMode, EndpointSpec};
 use crate::network::vni::Vni;
+use crate::node::{Node, NodeState, NodeStatus, Role};
 use crate::object_version::Version;
 use crate::task::state::{DesiredState, TaskState};
 use crate::task::{Task, TaskSpec, TaskStatus};
@@ -68,6 +69,25 @@ pub fn peer(id: &str, last: u8) -> Peer {
         zones: Default::default(),
         own_addresses: Default::default(),
         floating: Default::default(),
+    }
+}
+
+/// Returns a worker without a description.
+pub fn node(id: &str, state: NodeState, addr: [u8; 4]) -> Node {
+    Node {
+        id: NodeId::from_text(id),
+        version: Version::default(),
+        spec_version: Version::default(),
+        created_at: Timestamp::UNSET,
+        updated_at: Timestamp::UNSET,
+        spec: Default::default(),
+        description: None,
+        status: NodeStatus::new(state, "", addr.into()),
+        role: Role::Worker,
+        keys: Vec::new(),
+        manager: None,
+        volume_uses: Default::default(),
+        extensions: Default::default(),
     }
 }
 

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use swarmnet_model::limits::CHANGES_PER_TRANSACTION;
-use swarmnet_model::{
-    Clock, Node, NodeId, NodeSpec, NodeState, NodeStatus, Role, Tables, Timestamp, Version,
-};
+use swarmnet_model::testing;
+use swarmnet_model::{Clock, NodeId, NodeState, Tables, Timestamp, Version};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -32,21 +31,7 @@ fn store() -> Store {
 }
 
 fn create(id: &str) -> Change {
-    Change::CreateNode(Box::new(Node {
-        id: NodeId::from_text(id),
-        version: Version::default(),
-        spec_version: Version::default(),
-        created_at: Timestamp::UNSET,
-        updated_at: Timestamp::UNSET,
-        spec: NodeSpec::default(),
-        description: None,
-        status: NodeStatus::new(NodeState::Ready, "", [10, 0, 0, 1].into()),
-        role: Role::Worker,
-        keys: Vec::new(),
-        manager: None,
-        volume_uses: Default::default(),
-        extensions: Default::default(),
-    }))
+    Change::CreateNode(Box::new(testing::node(id, NodeState::Ready, [10, 0, 0, 1])))
 }
 
 /// Runs a planner in `run_loop`, and counts its passes.

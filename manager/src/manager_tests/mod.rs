@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::node::ManagerMember;
+use swarmnet_model::testing;
 use swarmnet_model::{
-    Availability, Call, CallError, Clock, Cluster, ClusterId, Code, ContainerSpec, Document,
-    EndpointSpec, JoinTokens, Node, NodeId, NodeSpec, NodeState, NodeStatus, Reply, Role,
-    SecretText, ServiceMode, ServiceSpec, TaskSpec, TaskState, Timestamp, Version,
+    Call, CallError, Clock, Cluster, ClusterId, Code, ContainerSpec, Document, EndpointSpec,
+    JoinTokens, Node, NodeId, NodeSpec, NodeState, Reply, Role, SecretText, ServiceMode,
+    ServiceSpec, TaskSpec, TaskState, Timestamp, Version,
 };
 use swarmnet_proto::transport::join::channel_to_pinned_root;
 use swarmnet_proto::transport::{NodeIdentity, TlsContext, serve};
@@ -59,19 +60,10 @@ fn cluster() -> Cluster {
 
 fn node(id: &str, role: Role, manager: Option<ManagerMember>) -> Change {
     Change::CreateNode(Box::new(Node {
-        id: NodeId::from_text(id),
-        version: Version::default(),
-        spec_version: Version::default(),
-        created_at: Timestamp::UNSET,
-        updated_at: Timestamp::UNSET,
-        spec: NodeSpec { role, availability: Availability::Active, ..NodeSpec::default() },
-        description: None,
-        status: NodeStatus::new(NodeState::Down, "", [127, 0, 0, 1].into()),
+        spec: NodeSpec { role, ..NodeSpec::default() },
         role,
-        keys: Vec::new(),
         manager,
-        volume_uses: Default::default(),
-        extensions: Default::default(),
+        ..testing::node(id, NodeState::Down, [127, 0, 0, 1])
     }))
 }
 
