@@ -71,12 +71,14 @@ fn may_hold(node: &Node, address: IpAddr, constraints: &[Constraint]) -> bool {
 
 fn peer(node: &Node, wanted: &WantedFacts) -> Peer {
     let zone = |name: &String| Some((name.clone(), node.spec.labels.get(name)?.clone()));
+    // Bans need only further addresses, so a plain node adds nothing to the views.
+    let addresses = Some(node.own_addresses()).filter(|it| wanted.own_addresses || it.len() > 1);
     Peer {
         node_id: node.id.clone(),
         hostname: node.hostname().to_owned(),
         addr: node.data_path_addr(),
         tunnel_key: node.tunnel_key(),
-        own_addresses: if wanted.own_addresses { node.own_addresses() } else { BTreeSet::new() },
+        own_addresses: addresses.unwrap_or_default(),
         zones: wanted.zones.iter().filter_map(zone).collect(),
         floating: BTreeMap::new(),
     }

@@ -91,7 +91,7 @@ pub struct Peer {
     /// The node's end of the encrypted tunnel, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel_key: Option<TunnelKey>,
-    /// As [`crate::Node::own_addresses`], while a service has an egress policy.
+    /// As [`crate::Node::own_addresses`], if there are several, or a service has an egress policy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_addresses: BTreeSet<IpAddr>,
     /// Labels of the node by which services prefer near tasks.
