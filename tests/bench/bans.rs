@@ -31,6 +31,10 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let paths = [entry, task, both, remote.itself(), remote, local];
     let mut rows = compare(&paths, &[(0, 4), (1, 4), (2, 5), (4, 3)], &[Load::Requests]);
     rows.push(loading);
+    let one_more =
+        millis(lab, &[binaries().join("swarmnet").to_str().unwrap(), "ban", "add", "172.30.0.1"]);
+    println!("one more ban beside the list takes {one_more:.0} ms");
+    assert!(one_more < 1e3, "fail2ban's bans must hold within a second");
     replace(lab, "/dev/null");
     rows
 }

@@ -35,6 +35,9 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
     let serves = |count| wait_for(&format!("{count} served clients"), || served(&clients) == count);
     serves(6);
     assert_contains(&ban(lab, "add 10.20.20.104/29").text(), "10.20.20.110 of node node01");
+    wait_for("the refusal of a further address", || {
+        ban(lab, "add fd20::110 --for 1s").text().contains("of node node01")
+    });
     assert_contains(&ban(lab, "add 10.20.20.500").text(), "is no address");
     assert_contains(&ban(lab, "replace < /dev/null").text(), "the list is empty");
 
@@ -60,6 +63,28 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
         ));
         serves(left);
     }
+}
+
+pub(crate) fn hold_with_a_failing_disk(lab: &Lab) {
+    const FILE: &str = "/var/lib/swarmnet/bans.json";
+    lab.create("--name who --constraint node.hostname==node02 -p 8080:80 whoami");
+    let clients = &clients(lab)[..3];
+    wait_for("the service", || served(clients) == 3);
+    let status = || lab.sh("master", &format!("{}/swarmnet status", binaries().display())).text();
+    lab.sh("node02", &format!("echo damaged > {FILE}"));
+    wait_for("the alert about the file", || status().contains("bans.json cannot be read"));
+    assert!(ban(lab, "replace /dev/null").ok());
+
+    // A mount point cannot be replaced.
+    lab.ok("node02", &["mount", "--bind", FILE, FILE]);
+    for (verb, left) in [("add", 0), ("rm", 3), ("add", 0)] {
+        assert_contains(&ban(lab, &format!("{verb} {CLIENT}")).text(), "the change holds");
+        wait_for("the change", || served(clients) == left);
+    }
+    wait_for("the alert about the disk", || status().contains("bans cannot be written"));
+    lab.ok("node02", &["umount", FILE]);
+    wait_for("the stored ban", || lab.ok("node02", &["cat", FILE]).contains(CLIENT));
+    wait_for("no alert", || !status().contains("bans.json"));
 }
 
 fn outlive_daemon_and_boot(lab: &Lab, clients: &[Client]) {

@@ -4,20 +4,26 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use swarmnet_ebpf::abi::{BANS_VERSION, Prefix6Key};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{self, LocalAddrs, LocalAddrs6, MapError, Maps};
+use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::network::bans::{Ban, BanAction, BanList, BanOrder, NEVER, with_wider_ends};
 use swarmnet_model::view::peers;
 use swarmnet_model::{CallError, Code, Timestamp};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use super::resets::causes::Causes;
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
 use crate::replace_file::replace_synced;
+
+const STORE_AGAIN: Duration = Duration::from_secs(2);
 
 /// Entries of the map, with their ends in seconds since 1970.
 type Entries = BTreeMap<Prefix6Key, u64>;
@@ -26,7 +32,7 @@ type Entries = BTreeMap<Prefix6Key, u64>;
 pub enum BanError {
     #[error("{0} cannot be read; swarmnet ban replace writes it anew")]
     Read(PathBuf, #[source] io::Error),
-    #[error("writing {0}")]
+    #[error("the change holds, but a restart would undo it until there is room to write {0}")]
     Write(PathBuf, #[source] io::Error),
     #[error(transparent)]
     Map(#[from] MapError),
@@ -50,7 +56,11 @@ impl BanFile {
     /// # Errors
     /// The file cannot be read, and the map stays as it is; or the kernel refused.
     pub fn restore(&self, maps: &Maps) -> Result<(), BanError> {
-        Ok(self.apply(maps, &entries(&self.read()?), &observe(maps)?)?)
+        self.enforce(maps, &self.read()?)
+    }
+
+    fn enforce(&self, maps: &Maps, bans: &BanList) -> Result<(), BanError> {
+        Ok(self.apply(maps, &entries(bans), &observe(maps)?)?)
     }
 
     fn now(&self) -> u64 {
@@ -98,7 +108,10 @@ fn observe(maps: &Maps) -> Result<Entries, MapError> {
 /// Handle for `swarmnet ban`.
 #[derive(Debug)]
 pub struct Bans {
-    file: Mutex<BanFile>,
+    file: BanFile,
+    /// List that the disk has refused: an attack that fills the logs must not keep its client from being banned.
+    unstored: Mutex<Option<BanList>>,
+    write_failed: Notify,
     maps: watch::Receiver<Option<Maps>>,
     views: watch::Receiver<Option<ReceivedView>>,
     resets: watch::Sender<Causes>,
@@ -111,25 +124,26 @@ impl Bans {
         views: watch::Receiver<Option<ReceivedView>>,
         resets: watch::Sender<Causes>,
     ) -> Arc<Self> {
-        Arc::new(Self { file: Mutex::new(file), maps, views, resets })
+        let (unstored, write_failed) = Default::default();
+        Arc::new(Self { file, unstored, write_failed, maps, views, resets })
     }
 
     /// Carries an order out, and returns the bans if it asks for them. Blocks for the disk.
     ///
     /// # Errors
-    /// The order is refused, or the disk or the kernel has failed; the bans stay as they were.
+    /// The order is refused, or the kernel has failed, and the bans stay as they were; or the change is not stored yet.
     pub fn carry_out(&self, order: &BanOrder) -> Result<Vec<Ban>, CallError> {
-        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let (file, mut unstored) = (&self.file, self.unstored());
         let maps = self.maps.borrow().clone();
         let maps = maps.ok_or_else(|| {
             CallError::api(Code::FailedPrecondition, "this node has no data plane yet")
         })?;
+        let known = || unstored.clone().map_or_else(|| file.read(), Ok);
         let (observed, old) = match order.action {
+            BanAction::List => (Entries::new(), known()?),
             BanAction::Replace => (observe(&maps).map_err(BanError::Map)?, BanList::new()),
             // Reading a large map back would take most of the second in which a ban is to hold.
-            BanAction::List | BanAction::Add | BanAction::Remove => {
-                file.read().map(|it| (entries(&it), it))?
-            }
+            BanAction::Add | BanAction::Remove => known().map(|it| (entries(&it), it))?,
         };
         let now = file.now();
         let new = order.apply(old, &self.nodes(&maps).map_err(BanError::Map)?, now)?;
@@ -140,13 +154,55 @@ impl Bans {
             };
             return Ok(new.into_iter().map(row).collect());
         }
-        let applied = file.apply(&maps, &entries(&new), &observed).map_err(BanError::Map);
-        applied
-            .and_then(|()| file.write(&new))
-            .or_else(|error| file.restore(&maps).and(Err(error)))?;
+        if let Err(error) = file.apply(&maps, &entries(&new), &observed) {
+            file.enforce(&maps, &known()?)?;
+            return Err(BanError::Map(error).into());
+        }
         self.resets.send_modify(|causes| causes.has_new_bans |= order.action != BanAction::Remove);
         tracing::info!(action = ?order.action, bans = new.len(), "bans changed");
+        *unstored = Some(new);
+        self.store(&mut unstored)?;
         Ok(Vec::new())
+    }
+
+    fn unstored(&self) -> MutexGuard<'_, Option<BanList>> {
+        self.unstored.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn store(&self, unstored: &mut Option<BanList>) -> Result<(), BanError> {
+        let written = unstored.iter().try_for_each(|it| self.file.write(it));
+        written.map(|()| *unstored = None).inspect_err(|_| self.write_failed.notify_one())
+    }
+
+    /// Repeats failed writes; runs until dropped.
+    pub(super) async fn keep_stored(self: Arc<Self>) {
+        loop {
+            self.write_failed.notified().await;
+            sleep(STORE_AGAIN).await;
+            let bans = Arc::clone(&self);
+            let _named_by_alert = spawn_blocking(move || bans.store(&mut bans.unstored())).await;
+        }
+    }
+
+    /// Returns the alert about bans that a reboot would lose, or has lost. Blocks for the disk.
+    pub fn alert(&self, host: &str) -> Option<Alert> {
+        let path = self.file.path.display();
+        if self.unstored().is_some() {
+            let effect = "a restart of the daemon would undo the last changes";
+            return Some(Alert::risk(
+                host,
+                format!("the bans cannot be written to {path}"),
+                effect,
+                "make room: df; docker system prune",
+            ));
+        }
+        let (effect, remedy) = (
+            "bans cannot be added, and none holds after a reboot",
+            "swarmnet ban replace FILE, or /dev/null",
+        );
+        self.file.read().is_err().then(|| {
+            Alert::fault(host, format!("the bans in {path} cannot be read"), effect, remedy)
+        })
     }
 
     /// Returns the addresses of the nodes, with their names.

@@ -190,9 +190,9 @@ impl DataPlane {
         let resets = resets::run(reconciler.resets.clone(), maps(), Arc::clone(journal));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));
         let (file, views) = (reconciler.loader.bans.clone(), self.inner.views.subscribe());
-        self.inner
-            .bans
-            .get_or_init(|| bans::Bans::new(file, maps(), views, reconciler.resets.clone()));
+        let new = || bans::Bans::new(file, maps(), views, reconciler.resets.clone());
+        let storing = Arc::clone(self.inner.bans.get_or_init(new)).keep_stored();
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(storing));
         let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
     }

@@ -39,7 +39,6 @@ static __always_inline int has_ban4(const struct prefix6_key *k, __be32 client)
 
 static __always_inline int is_denied(struct prefix6_key *k, __u32 svc, __u32 port_flags)
 {
-
 	k->owner |= LIST_DENY | svc;
 	return port_flags & PORT_DENYLIST && bpf_map_lookup_elem(&allow_src6, k);
 }

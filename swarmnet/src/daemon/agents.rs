@@ -45,7 +45,7 @@ impl EngineAgents {
         tcp_problem: watch::Receiver<Option<String>>,
     ) -> Self {
         Self {
-            checks: checks::new(config, tcp_problem),
+            checks: checks::new(config, plane.bans(), tcp_problem),
             engine_socket: config.engine.clone(),
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),

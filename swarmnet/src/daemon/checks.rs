@@ -1,7 +1,8 @@
-//! Alerts of `swarmnet status` about the options of the daemon and of its engine, the firewall and full tables.
+//! Alerts of `swarmnet status` about the options of the daemon and of its engine, the firewall, bans and full tables.
 
 use std::sync::Arc;
 
+use swarmnet_agent::dataplane::bans::Bans;
 use swarmnet_agent::debug::evidence::Evidence;
 use swarmnet_agent::debug::fill;
 use swarmnet_agent::debug::firewall::HostFirewall;
@@ -15,17 +16,28 @@ use crate::engine::api::Api;
 use crate::engine::setup::EngineSetup;
 
 /// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed.
-pub(crate) fn new(config: &Config, tcp_problem: watch::Receiver<Option<String>>) -> DaemonChecks {
+pub(crate) fn new(
+    config: &Config,
+    bans: Arc<Bans>,
+    tcp_problem: watch::Receiver<Option<String>>,
+) -> DaemonChecks {
     if let Some(alert) =
         config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, ""))
     {
         tracing::warn!(problem = alert.what, "checking the options");
     }
     let config = Arc::new(config.clone());
-    Arc::new(move |host| Box::pin(alerts(Arc::clone(&config), host, tcp_problem.borrow().clone())))
+    Arc::new(move |host| {
+        Box::pin(alerts(Arc::clone(&config), Arc::clone(&bans), host, tcp_problem.borrow().clone()))
+    })
 }
 
-async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) -> Vec<Alert> {
+async fn alerts(
+    config: Arc<Config>,
+    bans: Arc<Bans>,
+    host: String,
+    tcp_problem: Option<String>,
+) -> Vec<Alert> {
     let remedy = "correct the options in /etc/swarmnet/swarmnet.toml, or free the port";
     let closed = tcp_problem
         .map(|what| Alert::fault(&host, what, "clients by TCP do not reach the swarm", remedy));
@@ -33,7 +45,7 @@ async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) 
     let engine = Api::new(&config.engine);
     let (setup, tables, firewall) = tokio::join!(
         EngineSetup::observe(&engine, &config.socket),
-        tables(Arc::clone(&config), host.clone()),
+        tables(Arc::clone(&config), bans, host.clone()),
         firewall(Arc::clone(&config), host.clone())
     );
     let firewall = firewall.unwrap_or_else(|error| {
@@ -58,10 +70,11 @@ async fn alerts(config: Arc<Config>, host: String, tcp_problem: Option<String>) 
         .collect()
 }
 
-async fn tables(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Alert>> {
+async fn tables(config: Arc<Config>, bans: Arc<Bans>, host: String) -> anyhow::Result<Vec<Alert>> {
     let judge = move || {
         let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
-        Ok(fill::alerts(&fill::read(&evidence.maps)?, &host))
+        let full = fill::alerts(&fill::read(&evidence.maps)?, &host);
+        Ok(full.into_iter().chain(bans.alert(&host)).collect())
     };
     tokio::task::spawn_blocking(judge).await?
 }

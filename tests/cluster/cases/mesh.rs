@@ -20,6 +20,7 @@ pub(super) const CASES: &[Case] = &[
     gate("labels_say_who_may_reach_a_port", Shared(publish::labels_say_who_may_reach_a_port)),
     full("labels_say_where_a_port_answers", Shared(publish::labels_say_where_a_port_answers)),
     full("bans_hold_at_every_entry_node", Destructive(bans::hold_at_every_entry_node)),
+    full("bans_hold_with_a_failing_disk", Destructive(bans::hold_with_a_failing_disk)),
     full("bans_come_from_fail2ban", Destructive(bans::come_from_fail2ban)).timed(),
     gate("ports_of_programs_stay_with_them", Shared(host_ports::stay_with_their_programs)),
     full("ports_are_shared_by_address", Shared(host_ports::are_shared_by_address)),
