@@ -45,6 +45,7 @@ use crate::task::image_cleanup::{ImageCleanup, ImageCleanupConfig};
 use crate::task::inherited_volumes::INHERITED_VOLUMES;
 use crate::task::leases::Leases;
 use crate::task::runner::{self, Runner, RunnerParts};
+use crate::task_streams::TaskStreams;
 use crate::wiring::{GATEWAY_LABEL_VALUE, Wiring};
 
 /// Problem reported until the first session.
@@ -100,6 +101,7 @@ pub struct Agent {
     networks: watch::Receiver<Vec<EngineNetwork>>,
     idle: watch::Receiver<bool>,
     checkup: Checkup,
+    streams: TaskStreams,
     cleanup: Option<Arc<ImageCleanup>>,
 }
 
@@ -129,6 +131,7 @@ impl Agent {
             networks: networks.subscribe(),
             idle: idle.subscribe(),
             checkup: checkup(&config, &reporter, &views, &problem, &facts),
+            streams: streams(&config, &reporter, &views),
             cleanup: cleanup(&config),
         };
         let (rest, spawn) = (|| agent.rest.clone(), &agent.children);
@@ -309,6 +312,11 @@ impl Agent {
         self.checkup.wiring.floating()
     }
 
+    /// Returns the handle for port forwarding and captures.
+    pub fn task_streams(&self) -> &TaskStreams {
+        &self.streams
+    }
+
     /// Returns the counters of this node.
     pub fn metrics(&self) -> AgentMetrics {
         AgentMetrics {
@@ -382,6 +390,21 @@ fn checkup(
         problem: problem.subscribe(),
         facts: facts.subscribe(),
     }
+}
+
+fn streams(
+    config: &AgentConfig,
+    reporter: &Arc<Reporter>,
+    views: &watch::Sender<ReceivedView>,
+) -> TaskStreams {
+    let (engine, clock) = (Arc::clone(&config.engine), Arc::clone(&config.clock));
+    TaskStreams::new(
+        config.daemon.hostname.clone(),
+        engine,
+        clock,
+        Arc::clone(reporter),
+        views.subscribe(),
+    )
 }
 
 fn cleanup(config: &AgentConfig) -> Option<Arc<ImageCleanup>> {

@@ -8,6 +8,7 @@ use futures::stream::{BoxStream, poll_fn};
 use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::handshake;
+use hyper::header::{CONNECTION, HeaderValue, UPGRADE};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,6 +22,7 @@ const BODY_BYTES_MAX: u64 = 1 << 30;
 /// Most bytes in a line of a stream; engines write a few hundred.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
+pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
 pub type Request = hyper::Request<Full<Bytes>>;
 
 /// Response whose body has yet to arrive; dropping the body closes the connection.
@@ -65,6 +67,24 @@ where
         data.poll_next_unpin(cx)
     });
     Ok(Response { status: head.status.as_u16(), body: body.boxed() })
+}
+
+/// Sends a request that turns its connection into a stream of bytes; a refusal becomes the error's text.
+pub async fn upgrade(socket: UnixStream, mut request: Request) -> io::Result<Upgraded> {
+    request.headers_mut().insert(CONNECTION, HeaderValue::from_static("Upgrade"));
+    request.headers_mut().insert(UPGRADE, HeaderValue::from_static("tcp"));
+    let (mut sender, connection) =
+        handshake(TokioIo::new(socket)).await.map_err(io::Error::other)?;
+    let upgraded = async move {
+        let response = sender.send_request(request).await.map_err(io::Error::other)?;
+        let status = response.status().as_u16();
+        if status == 101 {
+            return hyper::upgrade::on(response).await.map(TokioIo::new).map_err(io::Error::other);
+        }
+        let body = response.into_body().into_data_stream().map_err(io::Error::other).boxed();
+        Err(io::Error::other(Response { status, body }.message().await))
+    };
+    tokio::join!(upgraded, connection.with_upgrades()).0
 }
 
 impl Response {

@@ -17,7 +17,7 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   session: with a manager     attach: standalone containers on swarm networks
 //!   ──────────────────────────────────────────────────────────────────────────────
-//!   task: runs containers       dataplane: forwards packets     health     logs
+//!   task: runs containers       dataplane: forwards packets     health     logs     task_streams
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   engine: Docker's API        plugin: Docker's calls about networks     dns
 //!   ──────────────────────────────────────────────────────────────────────────────
@@ -57,6 +57,7 @@ mod relay;
 pub mod replace_file;
 pub mod session;
 pub mod task;
+pub mod task_streams;
 pub mod wiring;
 
 pub use agent::{Agent, AgentConfig, LeaveError};

@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use swarmnet_model::RelayOrder;
-use swarmnet_model::limits::RELAYS_PER_NODE_MAX;
+use swarmnet_model::limits::{RELAYS_PER_NODE_MAX, TASK_STREAMS_PER_NODE_MAX};
+use swarmnet_model::{RelayOrder, RelayShare};
 use swarmnet_proto::relay;
 use swarmnet_proto::v1::RelayPiece;
 use swarmnet_proto::v1::relay_client::RelayClient;
@@ -43,14 +43,20 @@ pub(crate) fn start(
 
 async fn run(parts: RelayParts, mut orders: mpsc::Receiver<RelayOrder>, stop: CancellationToken) {
     let parts = Arc::new(parts);
-    let mut open = JoinSet::new();
+    let (mut commands, mut streams) = (JoinSet::new(), JoinSet::new());
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            Some(_) = open.join_next() => {}
+            Some(_) = commands.join_next() => {}
+            Some(_) = streams.join_next() => {}
             Some(order) = orders.recv() => {
-                if open.len() >= RELAYS_PER_NODE_MAX {
-                    warn!(bound = RELAYS_PER_NODE_MAX, "too many connections of managers");
+                let (open, bound) = match order.share {
+                    RelayShare::Commands => (&mut commands, RELAYS_PER_NODE_MAX),
+                    // Some more, which carry the refusal to the user.
+                    RelayShare::TaskStreams => (&mut streams, TASK_STREAMS_PER_NODE_MAX + ORDERS_QUEUED_MAX),
+                };
+                if open.len() >= bound {
+                    warn!(bound, "too many connections of managers");
                     continue;
                 }
                 let parts = Arc::clone(&parts);

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use http::{Request, StatusCode};
+use serde::de::DeserializeOwned;
 use swarmnet_model::limits::CALL_TIMEOUT;
 use swarmnet_model::{Call, CallError, Reply, Tables};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinError;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -51,6 +52,8 @@ pub(crate) struct App {
     pub(crate) page_cache: PageCache,
     /// Lock held during a trace: two traces at the same time would remove each other's flows.
     pub(crate) trace_lock: Mutex<()>,
+    /// Places for forwarded connections and captured nodes.
+    pub(crate) task_streams: Arc<Semaphore>,
     /// Owns the connections, tunnels and engine connections.
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,
@@ -117,6 +120,17 @@ impl Exchange {
     pub(crate) fn versions(&self) -> Option<Versions> {
         let facts = self.app.engine.facts()?;
         Some(Versions { client: self.version, engine: facts.range })
+    }
+
+    /// Reads the body of a route of swarmnet's own.
+    ///
+    /// # Errors
+    /// As [`Self::document`].
+    pub(crate) async fn order<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+        let bytes = body::read_json(&mut self.request).await?;
+        let read =
+            serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(&bytes));
+        read.map_err(|error| ApiError::bad_request(format!("invalid request: {error}")))
     }
 
     /// Reads the body as JSON of the shape `T`.

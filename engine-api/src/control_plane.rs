@@ -16,12 +16,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::task_stream::StreamOrder;
 use swarmnet_model::network::bans::{Ban, BanOrder};
 use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Availability, Call, CallError, ClusterSpec, Health,
-    LocalNetworks, LogLine, LogOptions, LogSelector, NetworkId, NodeId, NodePort, Reply, RootCa,
-    SecretText, Tables, TaskId, Timestamp,
+    LocalNetworks, LogLine, LogOptions, LogSelector, NetworkId, NodeId, NodePort, RelayShare,
+    Reply, RootCa, SecretText, Tables, TaskId, Timestamp,
 };
 use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
@@ -180,7 +181,14 @@ pub trait ControlPlane: Send + Sync + 'static {
     ///
     /// # Errors
     /// Docker's text on a worker; the node cannot be reached.
-    async fn connect_to(&self, node: &NodeId) -> Result<DuplexStream, CallError>;
+    async fn connect_to(&self, node: &NodeId, share: RelayShare)
+    -> Result<DuplexStream, CallError>;
+
+    /// Connects to a task of this node, or captures the packets of its tasks, until the stream is dropped.
+    ///
+    /// # Errors
+    /// `Unavailable` if the task does not run here; its port is closed; too many streams.
+    async fn task_stream(&self, order: StreamOrder) -> Result<DuplexStream, CallError>;
 
     /// Carries out a manager's order about this node's volumes; the order names the type of the answer.
     async fn volume_order(&self, order: VolumeOrder) -> Result<Value, CallError>;

@@ -50,6 +50,7 @@ mod router;
 mod server;
 mod service_name;
 mod stream;
+mod task_streams;
 mod tls_info;
 mod trace;
 mod traffic_rates;

@@ -4,15 +4,17 @@ use http::header::{CONTENT_TYPE, HOST, HeaderValue};
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use swarmnet_model::NodeId;
+use swarmnet_model::{NodeId, RelayShare};
 
 use crate::app::App;
 use crate::body::{Body, BoxError, collect, full};
 use crate::engine::{EngineAnswer, exchange};
 use crate::error::ApiError;
+use crate::stream::{ByteStream, announce_upgrade};
 
 /// Bytes of an answer; even the traffic of a large node needs less.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
@@ -31,11 +33,33 @@ pub(crate) async fn post(
     path: &'static str,
     body: &impl Serialize,
 ) -> Result<Value, ApiError> {
-    let answer = send(app, node, request(path, body)).await?;
+    let answer = send(app, node, RelayShare::Commands, request(path, body)).await?;
     read(node, answer.response).await
 }
 
-pub(crate) fn request(path: &'static str, body: &impl Serialize) -> Request<Body> {
+/// Posts JSON to a node, and returns the upgraded connection.
+///
+/// # Errors
+/// As [`post`].
+pub(crate) async fn upgrade(
+    app: &App,
+    node: &NodeId,
+    share: RelayShare,
+    path: &'static str,
+    body: &impl Serialize,
+) -> Result<Box<dyn ByteStream>, ApiError> {
+    let mut request = request(path, body);
+    announce_upgrade(request.headers_mut());
+    let mut answer = send(app, node, share, request).await?;
+    if answer.response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        read(node, answer.response).await?;
+        return Err(away(node, "it has not upgraded the connection"));
+    }
+    let upgraded = hyper::upgrade::on(&mut answer.response).await;
+    Ok(Box::new(TokioIo::new(upgraded.map_err(|error| away(node, error))?)))
+}
+
+fn request(path: &'static str, body: &impl Serialize) -> Request<Body> {
     let mut request = Request::new(full(serde_json::json!(body).to_string()));
     *request.method_mut() = Method::POST;
     *request.uri_mut() = Uri::from_static(path);
@@ -44,17 +68,18 @@ pub(crate) fn request(path: &'static str, body: &impl Serialize) -> Request<Body
     request
 }
 
-pub(crate) async fn send(
+async fn send(
     app: &App,
     node: &NodeId,
+    share: RelayShare,
     request: Request<Body>,
 ) -> Result<EngineAnswer, ApiError> {
-    let stream = app.control.connect_to(node).await?;
+    let stream = app.control.connect_to(node, share).await?;
     exchange(stream, request, &app.tracker).await.map_err(|error| away(node, error))
 }
 
 /// Reads an answer; any status but 200 is the node's refusal.
-pub(crate) async fn read(node: &NodeId, response: Response<Incoming>) -> Result<Value, ApiError> {
+async fn read(node: &NodeId, response: Response<Incoming>) -> Result<Value, ApiError> {
     let (status, body) = (response.status(), response.into_body().map_err(BoxError::from));
     let bytes = collect(body, ANSWER_BYTES_MAX).await.map_err(|error| away(node, error))?;
     let answer: Value = serde_json::from_slice(&bytes).map_err(|error| away(node, error))?;

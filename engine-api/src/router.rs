@@ -24,6 +24,7 @@ use crate::route::{
     attach, container, events, file_object, info, logs, network, node, policy, remote_container,
     service, stop, stream_type, swarm, task, volume,
 };
+use crate::task_streams;
 use crate::trace;
 use crate::version::{ApiVersion, negotiate};
 use crate::volumes;
@@ -112,6 +113,9 @@ async fn swarm_itself(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "verify"]) => swarm::verify(x).await,
         (POST, ["swarm", "port", "take"]) => swarm::take_port(x).await,
         (POST, ["swarm", "port", "hand-over"]) => swarm::hand_over(x).await,
+        (POST, ["swarm", "port", "forward"]) => task_streams::forward::answer(x).await,
+        (POST, ["swarm", "capture"]) => task_streams::capture::answer(x).await,
+        (POST, ["swarm", "task-stream"]) => task_streams::node::answer(x).await,
         (GET, ["swarm", "flows"]) => policy::flows(x).await,
         (POST, ["swarm", "bans"]) => policy::bans(x).await,
         (GET, ["swarm", "policy"]) => policy::list(x).await,

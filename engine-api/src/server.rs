@@ -10,6 +10,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use swarmnet_model::limits::TASK_STREAMS_PER_MANAGER_MAX;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
@@ -74,6 +75,7 @@ fn start(
         network_creation: Mutex::new(()),
         page_cache: PageCache::default(),
         trace_lock: Mutex::new(()),
+        task_streams: Arc::new(Semaphore::new(TASK_STREAMS_PER_MANAGER_MAX)),
         tracker: tracker.clone(),
         cancel: cancel.clone(),
     })

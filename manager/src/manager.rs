@@ -12,7 +12,7 @@ use swarmnet_model::id::base36;
 use swarmnet_model::limits::{CALL_TIMEOUT, LOG_READERS_MAX, RPC_MESSAGE_BYTES_MAX};
 use swarmnet_model::{
     Call, CallError, Clock, ClusterId, Code, Connectivity, IdSource, LogOptions, LogOrder,
-    LogSelector, Node, NodeId, Reply, Role, SentCall, Tables, Timestamp,
+    LogSelector, Node, NodeId, RelayShare, Reply, Role, SentCall, Tables, Timestamp,
 };
 use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::ca_server::CaServer;
@@ -351,8 +351,12 @@ impl Manager {
     ///
     /// # Errors
     /// `Unavailable` if the managers do not reach the node now.
-    pub async fn connect_to(&self, node: &NodeId) -> Result<DuplexStream, CallError> {
-        let connected = self.relays.connect(node, &self.orders()).await;
+    pub async fn connect_to(
+        &self,
+        node: &NodeId,
+        share: RelayShare,
+    ) -> Result<DuplexStream, CallError> {
+        let connected = self.relays.connect(node, share, &self.orders()).await;
         connected.map_err(|status| CallError::api(Code::Unavailable, status.message()))
     }
 

@@ -83,6 +83,7 @@ features! {
     LabelSpellings:   19, "0.3", AllNodes, false, "free spellings of label values";
     PolicyNames:      20, "0.3", AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
     DenyLists:        21, "0.3", AllNodes, false, "deny lists for published ports";
+    TaskStreams:      22, "0.3", TaskNode, false, "captures and port forwarding";
 }
 
 #[cfg(test)]

@@ -74,7 +74,7 @@ pub use network::node_port::{NodePort, PortOwner};
 pub use network::predefined::PredefinedNetwork;
 pub use network::vni::Vni;
 pub use network::{IpamConfig, Network, NetworkSpec, Subnet};
-pub use node::relay::RelayOrder;
+pub use node::relay::{RelayOrder, RelayShare};
 pub use node::resources::GenericResource;
 pub use node::{
     Availability, CertificateOrder, Node, NodeCertificate, NodeDescription, NodeSpec, NodeState,

@@ -109,6 +109,10 @@ pub const TEMPLATE_OUTPUT_MAX: usize = 64 << 10;
 pub const LOG_READERS_MAX: usize = 64;
 /// Connections to the API of a node that the node relays for managers at a time.
 pub const RELAYS_PER_NODE_MAX: usize = 64;
+/// Forwarded connections and captured tasks of a node at a time; each may buffer 2 MiB in the kernel.
+pub const TASK_STREAMS_PER_NODE_MAX: usize = 256;
+/// Forwarded connections and captured nodes of a manager at a time; each may buffer 2 MiB for a slow reader.
+pub const TASK_STREAMS_PER_MANAGER_MAX: usize = 1_024;
 /// Log streams that a node sends at a time: enough for a few managers full of readers.
 pub const LOG_STREAMS_PER_NODE_MAX: usize = 256;
 /// Bytes of log lines under way from a node to a reader: the cost of a slow reader for a manager,

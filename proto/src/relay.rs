@@ -18,13 +18,15 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Copies bytes in both directions until both directions have ended. The end of one direction
 /// closes only that direction: `docker exec -i` closes the input and still waits for the output.
 ///
+/// Returns false if the stream has refused a part of the incoming bytes.
+///
 /// # Errors
 /// Either side has broken off.
 pub async fn carry(
     stream: impl AsyncRead + AsyncWrite,
     incoming: &mut Streaming<RelayPiece>,
     outgoing: mpsc::Sender<RelayPiece>,
-) -> io::Result<()> {
+) -> io::Result<bool> {
     let (mut read, mut write) = split(stream);
     let sending = async {
         loop {
@@ -51,16 +53,16 @@ pub async fn carry(
             };
             let Some(piece) = message else { return Err(io::ErrorKind::UnexpectedEof.into()) };
             if piece.end {
-                return write.shutdown().await;
+                return write.shutdown().await.map(|()| true);
             }
             // A program that has ended takes no more input, but its remaining output still has to
             // arrive.
             if write.write_all(&piece.data).await.is_err() {
-                return Ok(());
+                return Ok(false);
             }
         }
     };
-    let both = async { tokio::try_join!(sending, receiving).map(drop) };
+    let both = async { tokio::try_join!(sending, receiving).map(|((), is_whole)| is_whole) };
     tokio::select! {
         carried = both => carried,
         // The remote side has disconnected, although its user had only ended the input before.

@@ -77,6 +77,7 @@ mod states;
 mod status;
 mod status_traffic;
 mod survive;
+mod task_streams;
 mod trace;
 mod trust;
 mod tutorial;

@@ -23,6 +23,10 @@ pub(crate) fn floating_page_works(lab: &Lab) {
     lab.docker("node update --label-rm edge node02");
 }
 
+pub(crate) fn capture_page_works(lab: &Lab) {
+    console::follow(lab, "docs/capture.md");
+}
+
 pub(crate) fn examples_work(engine: Engine) {
     let lab = Lab::on_engine(engine, "examples", &["--swarm"]);
     lab.lab_ok(&["mysql"]);

@@ -48,7 +48,11 @@ pub struct Outcome {
 impl Client {
     /// Returns a client on the host `client`.
     pub fn outside(lab: &Lab, to: &str) -> Self {
-        Self { netns: format!("/run/netns/{}-client", lab.name()), to: to.parse().unwrap() }
+        Self::on_host(lab, "client", to)
+    }
+
+    pub fn on_host(lab: &Lab, host: &str, to: &str) -> Self {
+        Self { netns: format!("/run/netns/{}-{host}", lab.name()), to: to.parse().unwrap() }
     }
 
     /// Returns a client in the task of a service on a host.

@@ -3,7 +3,7 @@
 
 use sha2::{Digest as _, Sha256};
 use swarmnet_ebpf::abi::Identity;
-use swarmnet_model::labels::policy::{CONTAINER, STACK};
+use swarmnet_model::labels::policy::STACK;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{Backend, NetworkItem, assigned};
 use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
@@ -36,15 +36,7 @@ impl Names {
     }
 
     pub fn of_backend(backend: &Backend) -> Self {
-        let name = match backend.task_name.as_str() {
-            // The name of a service has no dot.
-            task if backend.service_id.is_some() => {
-                task.split('.').next().unwrap_or(task).to_owned()
-            }
-            "" => format!("{CONTAINER}{}", backend.task_id),
-            container => format!("{CONTAINER}{container}"),
-        };
-        Self::new(name, backend.stack.as_deref())
+        Self::new(backend.flow_name(), backend.stack.as_deref())
     }
 
     /// Returns the names of a task or standalone container of this node; `None` if the view lacks it.

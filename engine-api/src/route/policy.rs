@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use futures::StreamExt as _;
 use http::StatusCode;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
 use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::limits::BAN_LIST_BYTES_MAX;
@@ -58,7 +57,7 @@ pub(crate) async fn bans(mut x: Exchange) -> Answer {
 }
 
 pub(crate) async fn set(mut x: Exchange) -> Answer {
-    let SetRequest { network, labels } = read(&mut x).await?;
+    let SetRequest { network, labels } = x.order().await?;
     let tables = x.app.tables().await?;
     // An older leader cannot read the call, and would not say why.
     tables.require(Feature::NetworkPolicy)?;
@@ -68,19 +67,13 @@ pub(crate) async fn set(mut x: Exchange) -> Answer {
 }
 
 pub(crate) async fn suggest(mut x: Exchange) -> Answer {
-    let SuggestRequest { stack, since_seconds } = read(&mut x).await?;
+    let SuggestRequest { stack, since_seconds } = x.order().await?;
     let tables = x.app.tables().await?;
     let stack = Stack::find(&tables, &stack)
         .ok_or_else(|| ApiError::not_found(format!("stack {stack} not found")))?;
     let mut flows = collect(&x.app, &tables).await;
     flows.flows.retain(|flow| since_seconds.is_none_or(|it| u64::from(flow.seconds_ago) <= it));
     reply::ok(&stack.suggest(&flows))
-}
-
-async fn read<T: DeserializeOwned>(x: &mut Exchange) -> Result<T, ApiError> {
-    let bytes = body::read_json(&mut x.request).await?;
-    serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::bad_request(format!("invalid request: {error}")))
 }
 
 /// Sums the flows of all nodes, and names the nodes that are down, too old or do not answer.

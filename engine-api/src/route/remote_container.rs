@@ -10,7 +10,7 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarmnet_model::id::ID_LENGTH;
 use swarmnet_model::view::tasks;
-use swarmnet_model::{NodeId, Task, TaskState};
+use swarmnet_model::{NodeId, RelayShare, Task, TaskState};
 
 use crate::app::Exchange;
 use crate::body::collect;
@@ -200,7 +200,10 @@ pub(crate) async fn answer(x: Exchange, node: NodeId) -> Answer {
     let answer = forward_by(x, &path, |mut request| async move {
         let host = http::HeaderValue::from_static("docker");
         request.headers_mut().entry(http::header::HOST).or_insert(host);
-        let stream = control.connect_to(&there).await.map_err(|error| away(&error.message))?;
+        let stream = control
+            .connect_to(&there, RelayShare::Commands)
+            .await
+            .map_err(|error| away(&error.message))?;
         exchange(stream, request, &tracker).await.map_err(|error| away(&error.to_string()))
     });
     let response = answer.await?;

@@ -11,15 +11,16 @@ use tokio::io::{
 };
 use tokio::time::sleep;
 
-use super::node::{BUFFER_BYTES, PassStream};
+use super::node::BUFFER_BYTES;
+use crate::stream::ByteStream;
 
 /// Time without any byte after which a pass fails. The target is silent while it waits for its disk.
 const STALL: Duration = Duration::from_secs(300);
 
 /// Returns the target's outcome. Adds the bytes of the changes to `sent`.
 pub(super) async fn carry(
-    source: impl PassStream,
-    target: impl PassStream,
+    source: impl ByteStream,
+    target: impl ByteStream,
     sent: &AtomicU64,
     [from, to]: [&str; 2],
 ) -> PassOutcome {

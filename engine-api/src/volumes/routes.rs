@@ -14,7 +14,6 @@ use swarmnet_model::{Call, Feature, VolumeCall};
 use tokio::sync::mpsc;
 
 use super::mover::Mover;
-use super::node::read;
 use super::plan::plan;
 use crate::app::Exchange;
 use crate::body::BoxError;
@@ -25,7 +24,7 @@ const LINES_QUEUED_MAX: usize = 256;
 
 /// Moves volumes, and answers with a line of JSON for each step. A client that leaves ends the move.
 pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
-    let request = read(&mut x).await?;
+    let request = x.order().await?;
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMoves)?;
     let plan = plan(&tables, &request)?;
@@ -44,7 +43,7 @@ pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
 
 /// Ends the fault about a volume that was lost with its node. The body is the volume's name.
 pub(crate) async fn accept_loss(mut x: Exchange) -> Answer {
-    let volume = read(&mut x).await?;
+    let volume = x.order().await?;
     x.app.ask(Call::Volume(VolumeCall::AcceptLoss { volume })).await?;
     reply::ok(&json!({}))
 }

@@ -15,6 +15,7 @@ use swarmnet_engine_api::{
 use swarmnet_model::cluster::{Cluster, JoinTokens, RootCa};
 use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::task_stream::StreamOrder;
 use swarmnet_model::network::bans::{Ban, BanOrder};
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::view::{Backend, NetworkItem, NetworkShown, Peer};
@@ -23,9 +24,9 @@ use swarmnet_model::{
     AttachRequest, AttachedEndpoint, AttachedNetworks, Attachment, Call, CallError, ClusterId,
     ClusterSpec, Code, DesiredState, Health, LocalNetwork, LocalNetworks, LogLine, LogOptions,
     LogSelector, Network, NetworkId, NetworkSpec, Node, NodeDescription, NodeId, NodeNetwork,
-    NodePort, NodeSpec, NodeState, NodeStatus, Reply, Role, SecretText, Service, ServiceEndpoint,
-    ServiceId, ServiceMode, ServiceSpec, Subnet, Tables, Task, TaskId, TaskState, TaskStatus,
-    Timestamp, Version, Vip, Vni, testing,
+    NodePort, NodeSpec, NodeState, NodeStatus, RelayShare, Reply, Role, SecretText, Service,
+    ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec, Subnet, Tables, Task, TaskId, TaskState,
+    TaskStatus, Timestamp, Version, Vip, Vni, testing,
 };
 use tokio::io::DuplexStream;
 
@@ -242,7 +243,11 @@ impl ControlPlane for FakeControl {
         Ok(Health::default())
     }
 
-    async fn connect_to(&self, _node: &NodeId) -> Result<DuplexStream, CallError> {
+    async fn connect_to(
+        &self,
+        _node: &NodeId,
+        _share: RelayShare,
+    ) -> Result<DuplexStream, CallError> {
         Err(CallError::no_leader())
     }
 
@@ -252,6 +257,10 @@ impl ControlPlane for FakeControl {
 
     async fn take_port(&self, _port: NodePort) -> Result<(), CallError> {
         Ok(())
+    }
+
+    async fn task_stream(&self, _order: StreamOrder) -> Result<DuplexStream, CallError> {
+        Err(CallError::deadline())
     }
 
     async fn bans(&self, _order: BanOrder) -> Result<Vec<Ban>, CallError> {

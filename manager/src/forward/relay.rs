@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use swarmnet_model::id::base36;
-use swarmnet_model::{IdSource, NodeId, RelayOrder, Role};
+use swarmnet_model::{IdSource, NodeId, RelayOrder, RelayShare, Role};
 use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::relay_server::Relay;
 use swarmnet_proto::v1::{NodeOrder, RelayPiece};
@@ -63,13 +63,14 @@ impl Relays {
     pub(crate) async fn connect(
         &self,
         node: &NodeId,
+        share: RelayShare,
         orders: &Orders,
     ) -> Result<DuplexStream, Status> {
         let id = base36(OsIds.bits());
         let (user_tx, user_rx) = oneshot::channel();
         self.lock().insert(id.clone(), AwaitedConnection { node: node.clone(), user: user_tx });
         let _guard = OrderGuard(self, id.clone());
-        let order = RelayOrder { id, manager: orders.tls.node_id() };
+        let order = RelayOrder { id, manager: orders.tls.node_id(), share };
         let relay = document::encode(&order);
         let order = NodeOrder { node_id: node.to_string(), log: Vec::new(), relay };
         // Repeated, because the node may have no session at the moment. A second connection for the same order is
@@ -132,8 +133,11 @@ impl Relay for RelayService {
             reason = "the call that begins it returns before it ends"
         )]
         tokio::spawn(async move {
-            if let Err(error) = relay::carry(own, &mut incoming, outgoing_tx).await {
-                tracing::debug!(%error, "a connection to a node's API broke off");
+            match relay::carry(own, &mut incoming, outgoing_tx.clone()).await {
+                // The node ends its stream when its user has received everything.
+                Ok(true) => drop(incoming.message().await),
+                Ok(false) => {}
+                Err(error) => tracing::debug!(%error, "a connection to a node's API broke off"),
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(outgoing_rx).map(Ok))))

@@ -7,3 +7,4 @@ pub mod flows;
 pub mod health;
 pub mod logs;
 pub mod look;
+pub mod task_stream;

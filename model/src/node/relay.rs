@@ -11,4 +11,15 @@ pub struct RelayOrder {
     pub id: String,
     /// Manager that waits for the connection.
     pub manager: NodeId,
+    #[serde(default)]
+    pub share: RelayShare,
+}
+
+/// Part of a node's relay that a connection counts against, so that a connection pool blocks no `docker exec`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RelayShare {
+    #[default]
+    Commands,
+    /// Port forwarding and captures.
+    TaskStreams,
 }

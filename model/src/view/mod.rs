@@ -7,6 +7,7 @@
 //! same generation, so that "generation G is applied" has a single meaning.
 
 pub mod local_network;
+pub mod owners;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};

@@ -37,11 +37,11 @@ const HANDSHAKE_TURNS: usize = 4;
 /// their manager does. Tests take up all places.
 pub(super) const UNAUTHENTICATED_MAX: usize = if cfg!(test) { 512 } else { 8_192 };
 /// Connections of nodes: ten thousand workers with a few connections each. A worker has a
-/// connection for its session, for each reader of its logs and for each `docker exec`. A manager
+/// connection for its session, for each reader of its logs and for each relayed connection. A manager
 /// opens a connection for each call that the manager forwards to the leader.
 const CONNECTIONS: Ranks = Ranks {
     unauthenticated: Bounds { each: 0, all: 0 },
-    worker: Bounds { each: if cfg!(test) { 16 } else { 256 }, all: 32_768 },
+    worker: Bounds { each: if cfg!(test) { 16 } else { 640 }, all: 32_768 },
     manager: Bounds { each: 4_096, all: 49_152 },
 };
 /// Longest connection without a certificate; a joiner needs only two calls.

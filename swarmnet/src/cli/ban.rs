@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::common::{DaemonQuery, DaemonSocket};
-use super::policy::duration;
+use super::common::{DaemonQuery, DaemonSocket, duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BanCommand {

@@ -2,8 +2,10 @@
 
 use std::convert::Infallible;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use swarmnet_model::spelling;
 use swarmnet_model::spelling::bare;
 
 use crate::cli::options;
@@ -42,4 +44,8 @@ pub(crate) struct DaemonQuery {
     pub(crate) output: Output,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
+}
+
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
+    spelling::read_duration(text).ok_or("write a duration, such as 90s, 10m or 24h")
 }

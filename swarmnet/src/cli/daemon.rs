@@ -115,7 +115,7 @@ pub(crate) struct DaemonArgs {
     /// Where browsers get the web UI, such as `10.0.0.1:8443` [default: only on the daemon's own socket]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_PAGE_ADDR")]
     pub(crate) page_addr: Option<String>,
-    /// Whether exec, cp, logs and inspect on this manager reach tasks of other nodes [default: true]
+    /// Whether exec, cp, logs, inspect, captures and port forwarding on this manager reach tasks of other nodes [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_REMOTE_CONTAINERS")]
     pub(crate) remote_containers: Option<String>,
     /// Where docker clients with a certificate reach the swarm by TCP, such as `:2376` [default: nowhere]

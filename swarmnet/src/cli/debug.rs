@@ -1,11 +1,13 @@
 //! Command line arguments of `swarmnet debug`.
 
 use std::net::IpAddr;
+use std::num::{NonZeroU16, NonZeroU64};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::common::{DaemonQuery, DaemonSocket, Output, path};
+use super::common::{DaemonQuery, DaemonSocket, Output, duration, path};
 
 #[derive(Args, Debug)]
 pub(crate) struct DebugArgs {
@@ -60,6 +62,36 @@ pub(crate) enum DebugView {
     /// It has names, addresses, labels, errors and counters; no environment, no secrets, no logs.
     #[command(after_help = "Example:\n  swarmnet debug bundle bundle.json")]
     Bundle(BundleArgs),
+    /// Packets of a service's tasks on all nodes, as lines or as a pcapng file
+    ///
+    /// Type it on a manager. It follows new tasks until Ctrl-C. Exits with 1 if no task could be captured.
+    #[command(
+        after_help = "Example:\n  swarmnet debug capture web --peer db --count 20\n  swarmnet debug capture web --port 80 --duration 10s -w web.pcapng"
+    )]
+    Capture(CaptureArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct CaptureArgs {
+    /// Service, or task such as `web.2`
+    pub(crate) service: String,
+    /// Only packets from and to this service, task, address or prefix
+    #[arg(long)]
+    pub(crate) peer: Option<String>,
+    /// Only packets from and to this port
+    #[arg(long)]
+    pub(crate) port: Option<NonZeroU16>,
+    /// End after this number of packets
+    #[arg(short, long, value_name = "N")]
+    pub(crate) count: Option<NonZeroU64>,
+    /// End after this time, such as 10s
+    #[arg(long, value_parser = duration)]
+    pub(crate) duration: Option<Duration>,
+    /// Write a pcapng file; `-` is the standard output
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) write: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) daemon: DaemonSocket,
 }
 
 #[derive(Args, Debug)]

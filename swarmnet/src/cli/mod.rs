@@ -31,12 +31,13 @@ pub(crate) use daemon::{
     AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat, PluginStandbyArgs,
 };
 pub(crate) use debug::{
-    BundleArgs, ClientArgs, DebugArgs, DebugView, DnsArgs, FlowsArgs, TaskArgs, TraceArgs, ViewArgs,
+    BundleArgs, CaptureArgs, ClientArgs, DebugArgs, DebugView, DnsArgs, FlowsArgs, TaskArgs,
+    TraceArgs, ViewArgs,
 };
 pub(crate) use docker_socket::{DockerSocketAction, DockerSocketArgs};
 pub(crate) use migrate::MoveArgs;
 pub(crate) use policy::{PolicyAction, SwarmFlowsArgs};
-pub(crate) use port::PortAction;
+pub(crate) use port::{ForwardArgs, PortAction};
 pub(crate) use settings::{NamedSetting, SettingsAction, SettingsArgs};
 pub(crate) use setup::SetupArgs;
 pub(crate) use volume::{VolumeAction, VolumeMoveArgs};
@@ -102,7 +103,7 @@ pub(crate) enum Command {
     /// Test how the nodes of the cluster reach each other
     #[command(after_help = "Example:\n  swarmnet connectivity test")]
     Connectivity(ConnectivityArgs),
-    /// Choose whether a published port belongs to its service or to a program on this node
+    /// Forward a port to a service, or choose who owns a published port of this node
     #[command(after_help = "Example:\n  swarmnet port take 80")]
     Port {
         #[command(subcommand)]

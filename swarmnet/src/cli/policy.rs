@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use swarmnet_model::spelling;
 
-use super::common::{DaemonQuery, DaemonSocket};
+use super::common::{DaemonQuery, DaemonSocket, duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyAction {
@@ -73,8 +72,4 @@ pub(crate) struct SwarmFlowsArgs {
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
     let (label, value) = text.split_once('=').ok_or("write LABEL=VALUE, such as isolate=stacks")?;
     Ok((label.to_owned(), value.to_owned()))
-}
-
-pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
-    spelling::read_duration(text).ok_or("write a duration, such as 90s, 10m or 24h")
 }

@@ -1,12 +1,23 @@
 //! Command line arguments of `swarmnet port`.
 
-use clap::Subcommand;
+use std::num::NonZeroU16;
+
+use clap::{Args, Subcommand};
 use swarmnet_model::NodePort;
 
 use super::common::DaemonSocket;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PortAction {
+    /// Reach a TCP port of a service from 127.0.0.1 of this manager
+    ///
+    /// The service need not publish the port. Each connection goes to the running task with the lowest slot, on any
+    /// node, and comes from 127.0.0.1 there. Ctrl-C ends the forwarding.
+    #[command(
+        after_help = "Example:\n  swarmnet port forward db 15432:5432\n  swarmnet port forward --stdio db.2 5432"
+    )]
+    Forward(ForwardArgs),
+
     /// Give a port to its service that this node keeps for a program
     ///
     /// A program that listens on a port keeps it when a service publishes the same one, also while the program or the
@@ -28,4 +39,28 @@ pub(crate) enum PortAction {
         #[command(flatten)]
         daemon: DaemonSocket,
     },
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct ForwardArgs {
+    /// Service, or task such as `db.2`
+    pub(crate) service: String,
+    /// Port on this node and port of the task; the local port 0 takes a free one
+    #[arg(value_name = "[LOCAL:]PORT", value_parser = ports)]
+    pub(crate) ports: (u16, NonZeroU16),
+    /// Forward one connection over standard input and output, and listen on no port
+    #[arg(long)]
+    pub(crate) stdio: bool,
+    #[command(flatten)]
+    pub(crate) daemon: DaemonSocket,
+}
+
+fn ports(text: &str) -> Result<(u16, NonZeroU16), &'static str> {
+    let text = text.strip_suffix("/tcp").unwrap_or(text);
+    let (local, remote) = text.split_once(':').unwrap_or((text, text));
+    local
+        .parse()
+        .ok()
+        .zip(remote.parse().ok())
+        .ok_or("expected TCP ports such as 15432:5432, or 5432")
 }

@@ -9,8 +9,9 @@ use futures::StreamExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{from_value, to_value};
-use swarmnet_agent::http_client::{Request, Response, request, send};
+use swarmnet_agent::http_client::{Request, Response, Upgraded, request, send, upgrade};
 use swarmnet_model::limits::MEMBERSHIP_CALL;
+use tokio::net::UnixStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
@@ -67,10 +68,23 @@ pub(super) fn follow<T: DeserializeOwned>(
         .map(|it| Ok(from_value(it)?)))
 }
 
+/// Calls the daemon like [`ask_json`], and returns the connection as a stream of bytes.
+pub(super) async fn stream(
+    socket: &Path,
+    line: &str,
+    body: &impl Serialize,
+) -> anyhow::Result<Upgraded> {
+    let request = request(line, Some(&to_value(body)?))?;
+    let connection = UnixStream::connect(socket).await.with_context(|| asking(socket))?;
+    Ok(within(TIMEOUT, upgrade(connection, request)).await?)
+}
+
 async fn open(socket: &Path, request: Request) -> anyhow::Result<Response> {
-    within(TIMEOUT, send(socket, request)).await.with_context(|| {
-        format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
-    })
+    within(TIMEOUT, send(socket, request)).await.with_context(|| asking(socket))
+}
+
+fn asking(socket: &Path) -> String {
+    format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = io::Result<T>>) -> io::Result<T> {

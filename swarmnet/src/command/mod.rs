@@ -15,6 +15,7 @@ mod man_pages;
 mod migrate;
 mod policy;
 mod port;
+mod port_forward;
 mod settings;
 mod setup;
 mod status;

@@ -8,6 +8,7 @@ use crate::command::api::{ask, ask_json, ping};
 
 pub(super) fn run(action: &PortAction) -> anyhow::Result<()> {
     match action {
+        PortAction::Forward(args) => super::port_forward::run(args)?,
         PortAction::Take { port, daemon } => {
             let _: Value = ask_json(&daemon.socket, "POST /swarm/port/take", port)?;
             println!("This node keeps port {port} for no program any more.");

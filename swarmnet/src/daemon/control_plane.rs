@@ -20,12 +20,13 @@ use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::task_stream::StreamOrder;
 use swarmnet_model::network::bans::{Ban, BanOrder};
 use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
-    LogOptions, LogSelector, NetworkId, NodeId, NodePort, Reply, Role, SecretText, Tables, TaskId,
-    Timestamp,
+    LogOptions, LogSelector, NetworkId, NodeId, NodePort, RelayShare, Reply, Role, SecretText,
+    Tables, TaskId, Timestamp,
 };
 use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
@@ -193,8 +194,16 @@ impl ControlPlane for NodeControl {
         Ok(health)
     }
 
-    async fn connect_to(&self, node: &NodeId) -> Result<DuplexStream, CallError> {
-        self.manager()?.connect_to(node).await
+    async fn connect_to(
+        &self,
+        node: &NodeId,
+        share: RelayShare,
+    ) -> Result<DuplexStream, CallError> {
+        self.manager()?.connect_to(node, share).await
+    }
+
+    async fn task_stream(&self, order: StreamOrder) -> Result<DuplexStream, CallError> {
+        self.agent()?.agent.task_streams().open(order).await
     }
 
     async fn volume_order(&self, order: VolumeOrder) -> Result<Value, CallError> {

@@ -2,6 +2,7 @@
 
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
+use crate::task_streams::{self, capture, forward};
 use crate::{
     connectivity, events, logs, observe, page, pages, runner, setup, status, trace, tutorial,
 };
@@ -12,6 +13,7 @@ pub(super) const CASES: &[Case] = &[
     full("status_names_faults_of_services", Shared(status::names_faults_of_services)).timed(),
     full("pages_have_examples_that_work", OwnLab(tutorial::examples_work)),
     full("pages_show_a_floating_address", Shared(tutorial::floating_page_works)),
+    full("pages_show_a_capture", Shared(tutorial::capture_page_works)),
     full("setup_prefers_the_private_network", OwnLab(setup::prefers_the_private_network)),
     full("pages_have_commands_that_work", Destructive(pages::commands_work)),
     full("the_connectivity_test_names_the_hop", Shared(connectivity::names_the_hop)),
@@ -26,6 +28,13 @@ pub(super) const CASES: &[Case] = &[
     gate("debug_commands_name_what_they_show", Shared(observe::debug_commands)),
     gate("the_page_shows_the_swarm", Shared(page::shows_the_swarm)),
     full("a_trace_tells_where_a_connection_ends", Shared(trace::tells_where_a_connection_ends)),
+    gate("capture_shows_both_directions", Shared(capture::shows_both_directions)),
+    full("capture_follows_tasks_and_daemons", Destructive(capture::follows_tasks_and_daemons)),
+    full("capture_counts_what_a_slow_reader_loses", Shared(capture::counts_what_a_slow_reader_loses)),
+    gate("port_forward_serves_a_pool_beside_exec", Shared(forward::serves_a_pool_beside_exec)),
+    full("port_forward_passes_half_closes_on", Shared(forward::passes_half_closes_on)),
+    full("port_forward_serves_psql_and_pg_dump", Destructive(forward::serves_psql_and_pg_dump)),
+    full("task_streams_are_guarded_and_logged", Destructive(task_streams::are_guarded_and_logged)),
     full("left_state_fails_its_own_case", OwnLab(runner::self_test::left_state_fails_its_own_case)),
     full("status_names_faults_of_servers", Shared(status::names_faults_of_servers)).timed(),
 ];

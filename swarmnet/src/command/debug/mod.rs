@@ -2,6 +2,7 @@
 //! the daemon.
 
 mod bundle;
+mod capture;
 mod client;
 mod dns;
 mod drops;
@@ -31,5 +32,6 @@ pub(super) fn run(view: &DebugView) -> anyhow::Result<()> {
         DebugView::Task(args) => task::run(args),
         DebugView::Raft(args) => raft::run(args),
         DebugView::Bundle(args) => bundle::run(args),
+        DebugView::Capture(args) => capture::run(args),
     }
 }

@@ -1,0 +1,72 @@
+//! Port forwarding and captures: sockets of the daemon inside the network namespaces of this node's tasks.
+//!
+//! Invariant: nothing but these sockets is created, so nothing outlives the client or the daemon.
+
+mod capture;
+mod connect;
+mod packet_socket;
+mod sandboxes;
+
+use std::sync::Arc;
+
+use swarmnet_model::diagnostics::task_stream::StreamOrder;
+use swarmnet_model::limits::TASK_STREAMS_PER_NODE_MAX;
+use swarmnet_model::{CallError, Clock};
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::{Semaphore, watch};
+use tokio_util::task::TaskTracker;
+
+use crate::engine::Engine;
+use crate::managers::received_view::ReceivedView;
+use crate::managers::task_reports::Reporter;
+use sandboxes::Sandboxes;
+
+const BUFFER_BYTES: usize = 64 << 10;
+
+pub struct TaskStreams {
+    sandboxes: Sandboxes,
+    clock: Arc<dyn Clock>,
+    /// Each stream ends when its user drops the other end.
+    streams: TaskTracker,
+}
+
+impl TaskStreams {
+    pub(crate) fn new(
+        hostname: String,
+        engine: Arc<dyn Engine>,
+        clock: Arc<dyn Clock>,
+        reporter: Arc<Reporter>,
+        views: watch::Receiver<ReceivedView>,
+    ) -> Self {
+        let places = Arc::new(Semaphore::new(TASK_STREAMS_PER_NODE_MAX));
+        Self {
+            sandboxes: Sandboxes { hostname, engine, reporter, views, places },
+            clock,
+            streams: TaskTracker::new(),
+        }
+    }
+
+    /// Carries an order out.
+    ///
+    /// # Errors
+    /// `Unavailable` if the task does not run here; its port is closed; too many streams.
+    pub async fn open(&self, order: StreamOrder) -> Result<DuplexStream, CallError> {
+        tracing::info!(?order, "opening a stream into tasks of this node");
+        let (own, theirs) = duplex(BUFFER_BYTES);
+        match order {
+            StreamOrder::Connect { task, port } => {
+                let connection = connect::open(&self.sandboxes, &task, port.get()).await?;
+                self.streams.spawn(connection.carry(own));
+            }
+            StreamOrder::Capture(order) => {
+                self.streams.spawn(capture::run(
+                    self.sandboxes.clone(),
+                    Arc::clone(&self.clock),
+                    order,
+                    own,
+                ));
+            }
+        }
+        Ok(theirs)
+    }
+}

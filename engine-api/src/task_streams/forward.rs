@@ -1,0 +1,73 @@
+//! `POST /swarm/port/forward`: one connection to a running task. Without an upgrade, only the request is checked.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+use http::header::UPGRADE;
+use swarmnet_model::diagnostics::task_stream::{ForwardRequest, StreamOrder};
+use swarmnet_model::{Node, NodeState, TaskId, TaskState};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, sleep};
+
+use super::{node, target};
+use crate::app::{App, Exchange};
+use crate::error::ApiError;
+use crate::reply::{self, Answer};
+use crate::stream::{ByteStream, copy, upgraded};
+
+/// Longest wait for the successor of a task, which takes the usual times for the stop and the restart.
+const SUCCESSOR: Duration = Duration::from_secs(20);
+const TRY_AGAIN: Duration = Duration::from_millis(250);
+
+pub(crate) async fn answer(mut x: Exchange) -> Answer {
+    let request: ForwardRequest = x.order().await?;
+    if !x.request.headers().contains_key(UPGRADE) {
+        choose(&x.app, &request.target).await?;
+        return reply::empty(StatusCode::OK);
+    }
+    let began = Instant::now();
+    let (task, place) = loop {
+        match connect(&x.app, &request).await {
+            Err(error)
+                if error.status() == StatusCode::SERVICE_UNAVAILABLE
+                    && began.elapsed() < SUCCESSOR =>
+            {
+                sleep(TRY_AGAIN).await
+            }
+            other => break other?,
+        }
+    };
+    upgraded(x, |client| async move {
+        let _place = place;
+        copy(client, task).await
+    })
+}
+
+async fn connect(
+    app: &App,
+    request: &ForwardRequest,
+) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
+    let ForwardRequest { target, port } = request;
+    let none = || ApiError::unavailable(format!("{target} has no running task"));
+    let (task, node) = choose(app, target).await?.ok_or_else(none)?;
+    let opened =
+        node::open(app, &node, StreamOrder::Connect { task: task.clone(), port: *port }).await?;
+    tracing::info!(name = target, %task, %port, node = node.hostname(), "forwarding a connection");
+    Ok(opened)
+}
+
+/// Returns the running task with the lowest slot, so that all connections of a client meet the same replica.
+async fn choose(app: &App, name: &str) -> Result<Option<(TaskId, Arc<Node>)>, ApiError> {
+    let tables = app.tables().await?;
+    let selector = target::find(&tables, name)?;
+    let running = target::tasks(&tables, &selector)
+        .filter(|it| it.is_live() && it.status.state == TaskState::Running);
+    let placed = running.filter_map(|task| Some((task, tables.nodes.get(task.node_id.as_ref()?)?)));
+    let first = placed.min_by_key(|(task, at)| {
+        (node::check(app, at).is_err(), at.status.state == NodeState::Down, task.slot, &at.id)
+    });
+    first
+        .map(|(task, at)| node::check(app, at).map(|()| (task.id.clone(), Arc::clone(at))))
+        .transpose()
+}

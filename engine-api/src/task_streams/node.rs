@@ -1,0 +1,62 @@
+//! Order for a stream, from a manager to a node: both ends.
+
+use std::sync::Arc;
+
+use http::StatusCode;
+use swarmnet_model::diagnostics::task_stream::StreamOrder;
+use swarmnet_model::limits::{CALL_TIMEOUT, TASK_STREAMS_PER_MANAGER_MAX};
+use swarmnet_model::{Feature, Node, RelayShare};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+
+use crate::app::{App, Exchange};
+use crate::error::ApiError;
+use crate::other_node;
+use crate::reply::Answer;
+use crate::stream::{ByteStream, copy, upgraded};
+
+/// Checks that this manager may and can order streams from a node.
+pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
+    let host = node.hostname();
+    if other_node::is_other(app, &node.id) && !app.remote_containers {
+        Err(ApiError::forbidden(format!(
+            "the task is on {host}, and this node's option remote-containers is false"
+        )))
+    } else if !node.supports(Feature::TaskStreams) {
+        Err(ApiError::bad_request(format!(
+            "the task is on {host}, whose swarmnet is too old for this: upgrade it"
+        )))
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns a stream, with its place among those of this manager.
+pub(super) async fn open(
+    app: &App,
+    node: &Node,
+    order: StreamOrder,
+) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
+    check(app, node)?;
+    let place = Arc::clone(&app.task_streams).try_acquire_owned().map_err(|_| {
+        let text = format!(
+            "this manager has {TASK_STREAMS_PER_MANAGER_MAX} connections and captures open already"
+        );
+        ApiError::new(StatusCode::TOO_MANY_REQUESTS, text)
+    })?;
+    if !other_node::is_other(app, &node.id) {
+        return Ok((Box::new(app.control.task_stream(order).await?), place));
+    }
+    let opening =
+        other_node::upgrade(app, &node.id, RelayShare::TaskStreams, "/swarm/task-stream", &order);
+    Ok((
+        timeout(CALL_TIMEOUT, opening).await.map_err(|late| other_node::away(&node.id, late))??,
+        place,
+    ))
+}
+
+pub(crate) async fn answer(mut x: Exchange) -> Answer {
+    let order = x.order().await?;
+    let own = x.app.control.task_stream(order).await?;
+    upgraded(x, |manager| copy(manager, own))
+}

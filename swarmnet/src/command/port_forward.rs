@@ -1,0 +1,105 @@
+//! `swarmnet port forward`: a stream through the daemon for each connection, so that no failure ends the listener.
+
+use std::fs::File;
+use std::io;
+use std::net::Ipv4Addr;
+use std::os::fd::AsRawFd as _;
+
+use anyhow::Context as _;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use nix::sys::socket::{Shutdown, shutdown};
+use nix::unistd::{dup2_stderr, dup2_stdout};
+use serde_json::Value;
+use swarmnet_agent::http_client::Upgraded;
+use swarmnet_model::diagnostics::task_stream::ForwardRequest;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, split, stdin, stdout};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+
+use super::api::{ask_json, runtime, stream};
+use crate::cli::ForwardArgs;
+use crate::cli::output::plain;
+use crate::tcp::accept::accept;
+
+const ROUTE: &str = "POST /swarm/port/forward";
+/// Connections that are being opened at a time: a node queues only a few orders.
+const OPENING_MAX: usize = 8;
+/// Connections at a time, with two descriptors each; further ones wait in the backlog.
+const CONNECTIONS_MAX: usize = 500;
+
+pub(super) fn run(args: &ForwardArgs) -> anyhow::Result<()> {
+    let request = ForwardRequest { target: args.service.clone(), port: args.ports.1 };
+    let _: Value = ask_json(&args.daemon.socket, ROUTE, &request)?;
+    let (runtime, opening) = (runtime()?, Semaphore::new(OPENING_MAX));
+    let open = async || {
+        let _turn = opening.acquire().await?;
+        stream(&args.daemon.socket, ROUTE, &request).await
+    };
+    let ended = runtime.block_on(async {
+        if args.stdio { over_stdio(open().await?).await } else { listen(args, open).await }
+    });
+    // A read of the standard input cannot be cancelled.
+    runtime.shutdown_background();
+    ended
+}
+
+async fn listen(
+    args: &ForwardArgs,
+    open: impl AsyncFn() -> anyhow::Result<Upgraded>,
+) -> anyhow::Result<()> {
+    let (local, remote) = args.ports;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, local))
+        .await
+        .with_context(|| format!("listening on 127.0.0.1:{local}"))?;
+    println!(
+        "Forwarding {} to port {remote} of {}. Ctrl-C ends it.",
+        listener.local_addr()?,
+        plain(&args.service)
+    );
+    let serve = async |mut client: TcpStream| {
+        client.set_nodelay(true)?;
+        let ((from_task, to_task), (from_client, to_client)) =
+            (split(open().await?), client.split());
+        // One direction may fail while the other still has data; the client knows how its connection has ended.
+        let _ended = tokio::try_join!(
+            async { Ok(pass_on(from_client, to_task).await) },
+            pass_on(from_task, to_client)
+        );
+        anyhow::Ok(())
+    };
+    let mut connections = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            (client, _) = accept(&listener), if connections.len() < CONNECTIONS_MAX => connections.push(serve(client)),
+            Some(ended) = connections.next() => if let Err(error) = ended {
+                eprintln!("! a connection is not forwarded: {}", plain(&format!("{error:#}")));
+            },
+        }
+    }
+}
+
+/// Copies one direction, and passes its end on.
+async fn pass_on(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+) -> io::Result<()> {
+    let copied = copy(&mut from, &mut to).await;
+    copied.and(to.shutdown().await)
+}
+
+async fn over_stdio(task: Upgraded) -> anyhow::Result<()> {
+    let (from_task, to_task) = split(task);
+    let down = async {
+        pass_on(from_task, stdout()).await?;
+        close_output()
+    };
+    Ok(tokio::try_join!(async { Ok(pass_on(stdin(), to_task).await) }, down)?.0?)
+}
+
+/// Ends the output, whether it is a socket or a pipe. sshd passes the end on only when the error output has ended, too.
+fn close_output() -> io::Result<()> {
+    let _no_socket = shutdown(io::stdout().as_raw_fd(), Shutdown::Write);
+    let null = File::options().write(true).open("/dev/null")?;
+    Ok(dup2_stdout(&null).and(dup2_stderr(&null))?)
+}
