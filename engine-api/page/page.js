@@ -2,6 +2,7 @@
 
 import { find } from './dom.js';
 import { closeDetails, focusDetails, showDetails } from './details.js';
+import { showOpenConnections } from './connections.js';
 import { showDenied } from './denied.js';
 import { showFloating } from './floating.js';
 import { showConnection, showFacts } from './header.js';
@@ -64,4 +65,6 @@ addEventListener('keydown', event => {
   }
 });
 
-readEvents('events', { state: showState, faults: showFaults, floating: showFloating, denied: showDenied, traffic: addTraffic }, showConnection);
+readEvents('events', {
+  state: showState, faults: showFaults, floating: showFloating, denied: showDenied, connections: showOpenConnections, traffic: addTraffic,
+}, showConnection);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use swarmnet_model::Version;
 use swarmnet_model::diagnostics::flows::Flow;
+use swarmnet_model::diagnostics::open_connections::OpenConnections;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -16,6 +17,7 @@ pub(crate) struct PageCache {
     pub(crate) state: Mutex<Option<(Instant, Version, Bytes)>>,
     pub(crate) traffic: Mutex<LastTraffic>,
     pub(crate) denied: Mutex<(Option<Instant>, Vec<Flow>)>,
+    pub(crate) open: Mutex<(Option<Instant>, Vec<OpenConnections>)>,
 }
 
 #[derive(Default)]

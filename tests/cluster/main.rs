@@ -52,6 +52,7 @@ mod networks;
 mod nodes;
 mod observe;
 mod offloads;
+mod open_connections;
 mod outages;
 mod overlay;
 mod own_networks;

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use fantoccini::{Client, ClientBuilder, Locator};
 use serde_json::{Value, json};
+use swarmnet_tests::harness::clients;
 
-use crate::lab::Lab;
+use crate::lab::{HOSTS, Lab};
 use crate::policy::caller_of;
 
 /// First word on the command line that makes this binary the reader of the page.
@@ -28,6 +29,10 @@ const SEEN: &[(&str, &str)] = &[
         "document.querySelector('.flow.denied[data-from=intruder][data-to=web]')",
     ),
     ("with its port", "text('#denied:not([hidden])').includes('intruder to web, port 80/tcp')"),
+    (
+        "an open connection is measured",
+        "text('#connections:not([hidden])').includes('web to web, port 80: 1 open, RTT ')",
+    ),
     ("the service is marked", "text('[data-service=web] .policy') === 'callers enforced'"),
     ("and explained", "text('#drops').includes('denied by network policy')"),
     (
@@ -61,6 +66,9 @@ pub(crate) fn shows_the_swarm(lab: &Lab) {
     let own = std::env::current_exe().unwrap().display().to_string();
     let visits = "while curl -s -m 1 -o /dev/null http://10.20.20.110:8090/; do sleep 0.2; done";
     let mut visitor = lab.spawn("node02", &["timeout", "60", "sh", "-c", visits]);
+    let host = HOSTS.into_iter().find(|it| lab.docker("service ps web").contains(it)).unwrap();
+    let _open =
+        clients::Client::in_task(lab, host, "web", &format!("{}:80", lab.vip("web"))).connect(1);
     let read = lab.on("master", &[&own, VERB]);
     println!("{}", read.text().trim());
     visitor.kill().unwrap();

@@ -8,8 +8,8 @@ use swarmnet_model::diagnostics::look::Question;
 
 use super::evidence::Evidence;
 use super::{
-    DebugError, clients6, connect, drops, flows, ingress, lb, names, overlay, port_owners, traffic,
-    walk,
+    DebugError, clients6, connect, drops, flows, ingress, lb, names, open_connections, overlay,
+    port_owners, traffic, walk,
 };
 
 /// Answers a question; blocks for up to a second.
@@ -22,6 +22,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
         Question::PortOwners(ports) => json(&port_owners::of(&evidence, ports)?),
         Question::Name { task, name } => json(&names::of(&evidence, task, name)?),
         Question::Flows => json(&flows::of(&evidence)?),
+        Question::OpenConnections => json(&open_connections::of(&evidence)?),
         Question::Traffic => json(&traffic::of(&evidence)?),
         Question::Ipv6Clients(address) => json(&clients6::of(&evidence, *address)?),
         Question::Walk(start) => json(&walk::walk(&evidence, bpffs, start)?),

@@ -23,6 +23,7 @@ pub mod ingress;
 pub mod lb;
 pub mod load;
 mod names;
+mod open_connections;
 pub mod overlay;
 mod parties;
 mod policy;

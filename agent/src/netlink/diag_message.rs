@@ -23,7 +23,14 @@ const NLM_F_DUMP: u16 = 0x300;
 /// `struct inet_diag_msg`; attributes follow.
 const ANSWER: usize = 72;
 const INODE_IN_ANSWER: usize = 68;
+const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
+/// Offset of `idiag_ext`, which has a bit for each wanted attribute.
+const EXTENSIONS_IN_REQUEST: usize = 2;
+// Offsets in `struct tcp_info`.
+const TCPI_RTT: usize = 68;
+const TCPI_TOTAL_RETRANS: usize = 100;
+const TCPI_DATA_SEGS_OUT: usize = 156;
 
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
@@ -54,6 +61,15 @@ pub struct UdpSocket {
 pub struct TcpConnection {
     pub local: SocketAddr,
     pub peer: SocketAddr,
+}
+
+/// Measurements of the kernel at one end of a TCP connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TcpInfo {
+    pub ends: TcpConnection,
+    pub rtt_us: u32,
+    pub segments: u32,
+    pub retransmissions: u32,
 }
 
 /// Socket that receives packets to a port: a listening TCP socket, or a UDP socket without a peer.
@@ -94,6 +110,13 @@ pub fn dump_connected(family: u8) -> Vec<u8> {
 /// Returns the request for all TCP sockets of a family that may wait for data.
 pub fn dump_tcp_connections(family: u8) -> Vec<u8> {
     request(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, (family, TCP), ESTABLISHED | FIN_WAIT2, &[0; ID])
+}
+
+/// Returns the same request, with `struct tcp_info` for each socket.
+pub fn dump_tcp_infos(family: u8) -> Vec<u8> {
+    let mut request = dump_tcp_connections(family);
+    request[HEADER + EXTENSIONS_IN_REQUEST] = 1 << (INET_DIAG_INFO - 1);
+    request
 }
 
 /// Returns the request for all listeners of a family and a protocol.
@@ -190,6 +213,18 @@ pub fn tcp_connection(body: &[u8]) -> Option<TcpConnection> {
     Some(TcpConnection { local: end(0, 4)?, peer: end(2, 20)? })
 }
 
+/// Reads a TCP connection with its measurements.
+pub fn tcp_info(body: &[u8]) -> Option<TcpInfo> {
+    let info = attribute(body, INET_DIAG_INFO)?;
+    let field = |at| array(info, at).map(u32::from_ne_bytes);
+    Some(TcpInfo {
+        ends: tcp_connection(body)?,
+        rtt_us: field(TCPI_RTT)?,
+        segments: field(TCPI_DATA_SEGS_OUT)?,
+        retransmissions: field(TCPI_TOTAL_RETRANS)?,
+    })
+}
+
 /// Reads a listener of a protocol; `None` if the socket receives no IPv4 packets.
 pub fn listener(body: &[u8], protocol: u8) -> Option<Listener> {
     let id: [u8; ID] = array(body, ID_IN_ANSWER)?;
@@ -213,16 +248,18 @@ pub fn local_port(body: &[u8]) -> Option<u16> {
 
 /// True if an IPv6 socket also receives IPv4 packets, by the attribute `INET_DIAG_SKV6ONLY`.
 fn takes_ipv4(body: &[u8]) -> bool {
-    let mut attributes = body.get(ANSWER..).unwrap_or_default();
-    while let Some(length) = array(attributes, 0).map(u16::from_ne_bytes) {
-        let value = attributes.get(4).copied();
-        if array(attributes, 2).map(u16::from_ne_bytes) == Some(INET_DIAG_SKV6ONLY) {
-            return value == Some(0);
+    attribute(body, INET_DIAG_SKV6ONLY).is_none_or(|value| value.first() == Some(&0))
+}
+
+fn attribute(body: &[u8], kind: u16) -> Option<&[u8]> {
+    let mut attributes = body.get(ANSWER..)?;
+    loop {
+        let length = usize::from(u16::from_ne_bytes(array(attributes, 0)?).max(4));
+        if u16::from_ne_bytes(array(attributes, 2)?) == kind {
+            return attributes.get(4..length);
         }
-        let next = usize::from(length.max(4)).next_multiple_of(4);
-        attributes = attributes.get(next..).unwrap_or_default();
+        attributes = attributes.get(length.next_multiple_of(4)..)?;
     }
-    true
 }
 
 fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {

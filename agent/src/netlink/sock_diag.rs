@@ -16,7 +16,7 @@ use nix::sys::socket::{
 use nix::sys::time::{TimeVal, TimeValLike};
 
 use super::diag_message::{
-    self, AF_INET, AF_INET6, DiagMessage, Listener, TCP, TcpConnection, UDP, UdpSocket,
+    self, AF_INET, AF_INET6, DiagMessage, Listener, TCP, TcpConnection, TcpInfo, UDP, UdpSocket,
 };
 use super::{CALL_TIMEOUT, netns};
 
@@ -57,6 +57,14 @@ impl SockDiag {
     /// The kernel refused, for example because it cannot list TCP sockets.
     pub fn tcp_connections(&self) -> io::Result<Vec<TcpConnection>> {
         self.of_both_families(diag_message::dump_tcp_connections, diag_message::tcp_connection)
+    }
+
+    /// Returns the same connections with their measurements.
+    ///
+    /// # Errors
+    /// As [`Self::tcp_connections`].
+    pub fn tcp_infos(&self) -> io::Result<Vec<TcpInfo>> {
+        self.of_both_families(diag_message::dump_tcp_infos, diag_message::tcp_info)
     }
 
     /// Returns the sockets that receive IPv4 packets to a port.

@@ -48,8 +48,7 @@ pub(super) async fn stream(x: Exchange) -> Answer {
     // Without a leader, or on a worker, this error tells the browser the reason.
     let tables = x.app.tables().await?;
     let states = states(x.app.clone(), tables).map(Some).chain(once(async { None }));
-    let others =
-        select_all([faults, floating, flows, denied].map(|it| it(x.app.clone()))).map(Some);
+    let others = select_all([faults, floating, flows, calls].map(|it| it(x.app.clone()))).map(Some);
     let events = select(states, others).take_while(|event| ready(event.is_some()));
     let frames = events.map(|event| Ok::<_, BoxError>(Frame::data(event.unwrap_or_default())));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
@@ -164,12 +163,14 @@ fn floating(app: Arc<App>) -> BoxStream<'static, Bytes> {
     .boxed()
 }
 
-/// Sends the calls that policies have denied or audited lately.
-fn denied(app: Arc<App>) -> BoxStream<'static, Bytes> {
+/// Sends the calls that policies have denied or audited lately, and the open connections.
+fn calls(app: Arc<App>) -> BoxStream<'static, Bytes> {
     unfold(app, |app| async move {
         sleep(TRAFFIC_EVERY).await;
         let tables = app.control.known_tables()?;
-        Some((event("denied", &traffic::denied(&app, &tables).await), app))
+        let (denied, open) =
+            tokio::join!(traffic::denied(&app, &tables), traffic::open(&app, &tables));
+        Some(([event("denied", &denied), event("connections", &open)].concat().into(), app))
     })
     .boxed()
 }

@@ -10,6 +10,7 @@ use crate::reply::Answer;
 /// Files by name; the name of the page itself is empty.
 const FILES: &[(&str, &[u8])] = &[
     ("", include_bytes!("../../page/index.html")),
+    ("connections.js", include_bytes!("../../page/connections.js")),
     ("denied.js", include_bytes!("../../page/denied.js")),
     ("details.js", include_bytes!("../../page/details.js")),
     ("dom.js", include_bytes!("../../page/dom.js")),

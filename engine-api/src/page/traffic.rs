@@ -1,5 +1,6 @@
 //! Traffic since the last sample, from the counters of all nodes.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,12 +8,13 @@ use futures::StreamExt;
 use futures::stream::iter;
 use swarmnet_model::diagnostics::flows::{Flow, Verdict};
 use swarmnet_model::diagnostics::look::{Question, Traffic};
+use swarmnet_model::diagnostics::open_connections::OpenConnections;
 use swarmnet_model::{NodeId, NodeState, Tables};
 use tokio::time::{Instant, timeout};
 
 use crate::app::App;
 use crate::page_cache::LastTraffic;
-use crate::route::policy::collect;
+use crate::route::policy::{collect, open_connections};
 use crate::trace::ask::ask;
 use crate::traffic_rates::{Rates, Sample, rates};
 
@@ -23,6 +25,7 @@ const NODES_ASKED_AT_ONCE: usize = 8;
 /// Age and number of the denied calls that the page shows.
 const DENIED_SECONDS: u32 = 600;
 const DENIED_MAX: usize = 20;
+const PAIRS_MAX: usize = 20;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the traffic between the last two samples; takes a new sample if the last sample is too
@@ -67,6 +70,19 @@ pub(super) async fn denied(app: &App, tables: &Tables) -> Vec<Flow> {
         calls.sort_by(|a, b| a.id.cmp(&b.id));
     }
     calls.clone()
+}
+
+/// Returns the pairs of services with the largest part of retransmissions, and then the slowest.
+pub(super) async fn open(app: &App, tables: &Tables) -> Vec<OpenConnections> {
+    let (taken_at, pairs) = &mut *app.page_cache.open.lock().await;
+    if taken_at.is_none_or(|at| at.elapsed() > pause(tables) * 2) {
+        (*pairs, *taken_at) = (open_connections(app, tables).await, Some(Instant::now()));
+        pairs.sort_by_key(|it| {
+            Reverse((it.retransmissions.saturating_mul(1_000) / it.segments.max(1), it.rtt_us))
+        });
+        pairs.truncate(PAIRS_MAX);
+    }
+    pairs.clone()
 }
 
 /// Reads the counters of all ready nodes; a node that does not answer is left out.

@@ -7,6 +7,7 @@ use http::StatusCode;
 use serde::Deserialize;
 use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
 use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::open_connections::{OpenConnections, OpenSum};
 use swarmnet_model::limits::BAN_LIST_BYTES_MAX;
 use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::policy::suggest::Stack;
@@ -38,7 +39,8 @@ struct SuggestRequest {
 pub(crate) async fn flows(x: Exchange) -> Answer {
     // Without a leader, this node still has its own flows.
     let tables = x.app.tables().await.or_else(|error| x.app.control.known_tables().ok_or(error))?;
-    reply::ok(&collect(&x.app, &tables).await)
+    let (counted, open) = tokio::join!(collect(&x.app, &tables), open_connections(&x.app, &tables));
+    reply::ok(&Flows { open, ..counted })
 }
 
 pub(crate) async fn list(x: Exchange) -> Answer {
@@ -88,4 +90,15 @@ pub(crate) async fn collect(app: &App, tables: &Tables) -> Flows {
         }
     }
     sum.finish(silent)
+}
+
+/// Sums the open connections of the nodes that answer.
+pub(crate) async fn open_connections(app: &App, tables: &Tables) -> Vec<OpenConnections> {
+    let nodes = tables.nodes.values().cloned().collect();
+    let (mut answers, mut sum) =
+        (ask_each::<Vec<_>>(app, nodes, &Question::OpenConnections), OpenSum::default());
+    while let Some((_, answer)) = answers.next().await {
+        answer.into_iter().flatten().for_each(|it| sum.add(it));
+    }
+    sum.finish().into_iter().filter(|it| it.connections > 0).collect()
 }

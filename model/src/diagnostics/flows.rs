@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::open_connections::OpenConnections;
 use crate::limits::FLOWS_MAX;
 
 /// Callee of DNS queries: the address in a task's `resolv.conf`.
@@ -107,6 +108,8 @@ pub struct Flows {
     /// [`NodeFlows::counted_seconds`] of the other nodes.
     #[serde(default)]
     pub counted_seconds: BTreeMap<String, Option<u64>>,
+    #[serde(default)]
+    pub open: Vec<OpenConnections>,
 }
 
 impl Flows {
@@ -171,6 +174,7 @@ impl FlowSum {
             lost: self.lost,
             silent,
             counted_seconds: self.counted_seconds,
+            open: Vec::new(),
         }
     }
 }

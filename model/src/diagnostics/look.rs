@@ -17,6 +17,8 @@ pub enum Question {
     Traffic,
     /// Flows that the node has counted: [`NodeFlows`](super::flows::NodeFlows).
     Flows,
+    /// TCP sockets of the node's containers: a list of [`OpenConnections`](super::open_connections::OpenConnections).
+    OpenConnections,
     /// Simulated path of a connection's first packet: [`Walk`].
     Walk(Start),
     /// Real connection from a task: [`Connected`].

@@ -7,4 +7,5 @@ pub mod flows;
 pub mod health;
 pub mod logs;
 pub mod look;
+pub mod open_connections;
 pub mod task_stream;

@@ -1,6 +1,6 @@
 //! `swarmnet flows`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::thread::sleep;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use ipnetwork::IpNetwork;
 use swarmnet_agent::debug::table;
 use swarmnet_model::diagnostics::flows::{Flow, FlowId, Flows, Verdict};
+use swarmnet_model::diagnostics::open_connections::OpenConnections;
 use swarmnet_model::labels::policy::STACK;
 use swarmnet_model::name::short_list;
 
@@ -24,6 +25,8 @@ pub(super) fn run(args: &SwarmFlowsArgs) -> anyhow::Result<()> {
         let mut shown =
             before.as_ref().map_or_else(|| now.clone(), |before| increase(before, &now));
         shown.flows.retain(|flow| is_wanted(args, flow));
+        let pairs = BTreeSet::from_iter(shown.flows.iter().filter_map(|it| pair(&it.id)));
+        shown.open.retain(|it| pairs.contains(&(&it.caller, &it.callee, it.port)));
         if before.is_none_or(|before| before.silent != now.silent)
             || !shown.flows.is_empty()
             || shown.lost > 0
@@ -58,6 +61,7 @@ fn increase(before: &Flows, now: &Flows) -> Flows {
         lost: now.lost.saturating_sub(before.lost),
         silent: now.silent.clone(),
         counted_seconds: now.counted_seconds.clone(),
+        open: now.open.clone(),
     }
 }
 
@@ -81,12 +85,26 @@ fn is_named(name: &str, wanted: &str) -> bool {
             .is_some_and(|rest| rest.starts_with('_'))
 }
 
+/// Returns caller, callee and port of a flow that can have open connections.
+fn pair(id: &FlowId) -> Option<(&String, &String, u16)> {
+    (id.protocol == "tcp" && id.verdict != Verdict::Denied)
+        .then_some((&id.caller, &id.callee, id.port))
+}
+
+fn open_columns(open: &OpenConnections) -> [String; 3] {
+    let rtt = format!("{:.2} ms", f64::from(open.rtt_us) / 1e3);
+    [open.connections.to_string(), rtt, format!("{} of {}", open.retransmissions, open.segments)]
+}
+
 struct FlowTable<'a>(&'a Flows);
 
 impl fmt::Display for FlowTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let open = BTreeMap::from_iter(
+            self.0.open.iter().map(|it| ((&it.caller, &it.callee, it.port), it)),
+        );
         let row = |Flow { id, connections, bytes, seconds_ago, .. }: &Flow| {
-            vec![
+            let mut row = vec![
                 id.caller.clone(),
                 id.callee.clone(),
                 id.port_text(),
@@ -94,14 +112,19 @@ impl fmt::Display for FlowTable<'_> {
                 connections.to_string(),
                 bytes.to_string(),
                 format!("{seconds_ago} s ago"),
-            ]
+            ];
+            row.extend(
+                pair(id).and_then(|it| open.get(&it).copied()).into_iter().flat_map(open_columns),
+            );
+            row
         };
         let rows: Vec<_> = self.0.by_name().iter().map(row).collect();
-        table::write(
-            f,
-            &["CALLER", "CALLEE", "PORT", "VERDICT", "CONNECTIONS", "BYTES", "LAST SEEN"],
-            &rows,
-        )?;
+        let mut head =
+            vec!["CALLER", "CALLEE", "PORT", "VERDICT", "CONNECTIONS", "BYTES", "LAST SEEN"];
+        if !open.is_empty() {
+            head.extend(["OPEN", "RTT", "RETRANSMISSIONS"]);
+        }
+        table::write(f, &head, &rows)?;
         if self.0.lost > 0 {
             writeln!(
                 f,

@@ -4,7 +4,8 @@ use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
 use crate::task_streams::{self, capture, forward};
 use crate::{
-    connectivity, events, logs, observe, page, pages, runner, setup, status, trace, tutorial,
+    connectivity, events, logs, observe, open_connections, page, pages, runner, setup, status,
+    trace, tutorial,
 };
 
 #[rustfmt::skip]
@@ -35,6 +36,7 @@ pub(super) const CASES: &[Case] = &[
     full("port_forward_passes_half_closes_on", Shared(forward::passes_half_closes_on)),
     full("port_forward_serves_psql_and_pg_dump", Destructive(forward::serves_psql_and_pg_dump)),
     full("task_streams_are_guarded_and_logged", Destructive(task_streams::are_guarded_and_logged)),
+    full("flows_show_the_lossy_pair", Destructive(open_connections::show_the_lossy_pair)),
     full("left_state_fails_its_own_case", OwnLab(runner::self_test::left_state_fails_its_own_case)),
     full("status_names_faults_of_servers", Shared(status::names_faults_of_servers)).timed(),
 ];
