@@ -5,8 +5,12 @@ version: "3.8"
 
 services:
   proxy:
-    image: nginx
-    configs: [{source: nginx, target: /etc/nginx/nginx.conf}]
+    image: traefik:v3
+    command:
+      - --providers.swarm.exposedByDefault=false
+      - --entryPoints.web.address=:80
+      - --accessLog
+    read_only: true
     # The proxy sees each client's own address, without host mode or the PROXY protocol.
     ports: ["80:80"]
     deploy:
@@ -16,14 +20,17 @@ services:
       labels:
         # Take a free address in the subnet of your nodes, outside the range of DHCP.
         swarmnet.publish.floating: ${FLOATING_ADDRESS:?name a free address}
-        # nginx does not start unless the name `app` resolves.
-        swarmnet.after: app
+        # Traefik finds the apps through a read-only socket, so it needs neither root's socket nor a manager.
+        swarmnet.api: read
 
   # The app publishes no port, so clients reach it only through the proxy.
   app:
     image: nginx
-    deploy: {replicas: 2}
-
-configs:
-  # After a change of this file, deploy again: the proxies are updated one after the other.
-  nginx: {file: ./floating-proxy.conf}
+    deploy:
+      replicas: 2
+      labels:
+        traefik.enable: "true"
+        traefik.http.routers.app.rule: PathPrefix(`/`)
+        traefik.http.services.app.loadbalancer.server.port: "80"
+        # Traefik calls the service's VIP, which stays the same when its tasks change.
+        traefik.swarm.lbswarm: "true"

@@ -1,7 +1,7 @@
 //! Compiles the protocol between nodes; needs no installed protoc.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = ["dispatcher", "raft", "control", "ca", "logs", "relay"];
+    let files = ["dispatcher", "raft", "control", "ca", "logs", "relay", "task_api"];
     let files = files.map(|name| format!("swarmnet/v1/{name}.proto"));
     for file in &files {
         println!("cargo:rerun-if-changed={file}");
@@ -10,6 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Thousands of messages share these bytes.
     tonic_prost_build::configure()
         .bytes(".swarmnet.v1.SessionMessage.shared_changes")
+        .btree_map(".")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -26,7 +26,7 @@ use crate::devices::{self, Devices};
 use crate::engine::facts::DaemonFacts;
 use crate::engine::watch::{EVENT_QUEUE, follow};
 use crate::engine::{Engine, EngineFacts, EngineNetwork};
-use crate::files::{FileStore, ManagerFileSource};
+use crate::files::{ApiSockets, FileStore, ListenerStore, ManagerFileSource};
 use crate::floating::FloatingAddresses;
 use crate::health::{Checkup, swarm};
 use crate::health::{DaemonChecks, MOVE_FOLDER};
@@ -66,6 +66,8 @@ pub struct AgentConfig {
     pub state_dir: PathBuf,
     /// Directory for the secrets and configs of tasks; a tmpfs is mounted there.
     pub files_dir: PathBuf,
+    /// Keeps the API sockets of tasks.
+    pub listeners: Arc<dyn ListenerStore>,
     /// Socket at which this node serves the Docker API.
     pub api_socket: PathBuf,
     pub engine: Arc<dyn Engine>,
@@ -149,7 +151,7 @@ impl Agent {
             views: views.subscribe(),
             wakes,
             networks: Arc::clone(&attacher.engine_networks),
-            files: files(&config.files_dir, &attacher),
+            files: files(&config.files_dir, config.listeners, &attacher),
             cleanup: agent.start_cleanup(),
             inherited_volumes: Some(config.state_dir.join(MOVE_FOLDER).join(INHERITED_VOLUMES)),
             idle,
@@ -428,9 +430,14 @@ fn follower(
     )
 }
 
-fn files(directory: &Path, attacher: &NetworkAttacher) -> Arc<FileStore> {
+fn files(
+    directory: &Path,
+    listeners: Arc<dyn ListenerStore>,
+    attacher: &NetworkAttacher,
+) -> Arc<FileStore> {
     let source = ManagerFileSource(Arc::clone(&attacher.managers));
-    Arc::new(FileStore::new(directory.to_owned(), Arc::new(source)))
+    let sockets = ApiSockets::new(listeners, Arc::clone(&attacher.managers));
+    Arc::new(FileStore::new(directory.to_owned(), Arc::new(source)).with_sockets(sockets))
 }
 
 /// Returns the stored statuses of tasks that are still assigned to this node.

@@ -1,3 +1,4 @@
+use std::os::unix::net;
 use std::path::Path;
 use std::pin::Pin;
 
@@ -268,6 +269,7 @@ impl Stage {
     fn agent(&self) -> Agent {
         let directory = self.directory.path().to_owned();
         Agent::start(AgentConfig {
+            listeners: Arc::new(NoSupervisor),
             daemon_checks: Arc::new(|_| Box::pin(async { Vec::new() })),
             connect: Arc::new(move |addr| {
                 let socket = directory.join(addr);
@@ -450,4 +452,14 @@ async fn a_node_leaves_although_no_manager_answers() {
     timeout(DEADLINE, agent.leave(DEADLINE)).await.expect("in time").unwrap();
     assert_eq!(stage.engine.show(), "");
     assert!(!*leader.0.left.borrow());
+}
+
+struct NoSupervisor;
+
+impl ListenerStore for NoSupervisor {
+    fn get(&self, _: &TaskId) -> Option<net::UnixListener> {
+        None
+    }
+    fn put(&self, _: &TaskId, _: net::UnixListener) {}
+    fn retain(&self, _: &dyn Fn(&TaskId) -> bool) {}
 }

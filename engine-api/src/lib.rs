@@ -50,6 +50,7 @@ mod router;
 mod server;
 mod service_name;
 mod stream;
+pub mod task_api;
 mod task_streams;
 mod tls_info;
 mod trace;

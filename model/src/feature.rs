@@ -84,6 +84,7 @@ features! {
     PolicyNames:      20, "0.3", AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
     DenyLists:        21, "0.3", AllNodes, false, "deny lists for published ports";
     TaskStreams:      22, "0.3", TaskNode, false, "captures and port forwarding";
+    TaskApi:          23, "0.3", TaskNode, false, "read-only API sockets for tasks";
 }
 
 #[cfg(test)]

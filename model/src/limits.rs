@@ -113,6 +113,10 @@ pub const RELAYS_PER_NODE_MAX: usize = 64;
 pub const TASK_STREAMS_PER_NODE_MAX: usize = 256;
 /// Forwarded connections and captured nodes of a manager at a time; each may buffer 2 MiB for a slow reader.
 pub const TASK_STREAMS_PER_MANAGER_MAX: usize = 1_024;
+/// Tasks of a node with the label `swarmnet.api`; each takes a place in `FileDescriptorStoreMax` of the unit.
+pub const API_TASKS_PER_NODE_MAX: usize = 64;
+/// Connections of such a task at a time; Prometheus keeps one for each job.
+pub const API_CONNECTIONS_PER_TASK_MAX: usize = 64;
 /// Log streams that a node sends at a time: enough for a few managers full of readers.
 pub const LOG_STREAMS_PER_NODE_MAX: usize = 256;
 /// Bytes of log lines under way from a node to a reader: the cost of a slow reader for a manager,

@@ -78,6 +78,7 @@ mod states;
 mod status;
 mod status_traffic;
 mod survive;
+mod task_api;
 mod task_streams;
 mod trace;
 mod trust;

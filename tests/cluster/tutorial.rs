@@ -31,6 +31,7 @@ pub(crate) fn examples_work(engine: Engine) {
     let lab = Lab::on_engine(engine, "examples", &["--swarm"]);
     lab.lab_ok(&["mysql"]);
     lab.lab_ok(&["database", "redis"]);
+    lab.lab_ok(&["image", "traefik"]);
     console::follow_in_place(&lab, "examples/README.md");
     lab.stop();
 }

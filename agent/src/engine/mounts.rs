@@ -11,6 +11,7 @@ use swarmnet_model::task::container::{LogDriver, Mount, MountKind};
 use swarmnet_model::template::{ExpandError, TemplateContext, expand_field};
 
 use crate::etc_files::{hosts, resolv};
+use crate::files::API_SOCKET;
 use crate::wiring::TaskNetworks;
 
 /// Invalid mount; the texts are Docker's.
@@ -46,6 +47,7 @@ pub(super) fn mounts(
         let source = files.join(number.to_string());
         mounts.extend(path.map(|path| file_mount(&source, &path, false)));
     }
+    mounts.extend(context.task.service_labels.options().api.map(|()| api_mount(files)));
     let writable = !container.read_only;
     for (ours, target) in
         [(&networks.resolv_conf, resolv::TARGET), (&networks.hosts, hosts::TARGET)]
@@ -54,6 +56,16 @@ pub(super) fn mounts(
         mounts.extend(ours.map(|source| file_mount(source, target, writable)));
     }
     Ok(mounts)
+}
+
+/// Returns the mount of the task's own API socket; its replacement on the host must propagate.
+fn api_mount(files: &Path) -> EngineMount {
+    let options =
+        MountBindOptions { propagation: bind_propagation("rslave"), ..Default::default() };
+    EngineMount {
+        bind_options: Some(options),
+        ..file_mount(&files.join(API_SOCKET), "/var/run/docker.sock", false)
+    }
 }
 
 /// True if the user mounts a file at this path.

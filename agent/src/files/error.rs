@@ -21,6 +21,8 @@ pub enum FilesError {
     Template { kind: &'static str, name: String, source: TemplateError },
     #[error("the task's secrets and configs cannot be written below {}: {source}", path.display())]
     Write { path: PathBuf, source: io::Error },
+    #[error("the task gets no API socket: {0}")]
+    ApiSocket(io::Error),
 }
 
 impl FilesError {
@@ -29,9 +31,11 @@ impl FilesError {
     pub fn is_temporary(&self) -> bool {
         match self {
             Self::Away(_) => true,
-            Self::Write { .. } | Self::Removed(_) | Self::Damaged(_) | Self::Template { .. } => {
-                false
-            }
+            Self::Write { .. }
+            | Self::ApiSocket(_)
+            | Self::Removed(_)
+            | Self::Damaged(_)
+            | Self::Template { .. } => false,
         }
     }
 }

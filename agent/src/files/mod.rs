@@ -1,10 +1,11 @@
-//! Secrets and configs of this node's tasks.
+//! Secrets, configs and API sockets of this node's tasks.
 //!
 //! Owns: their data on this node, from the managers to the containers. Does not own: the assignment
 //! of secrets and configs to tasks (the task's spec).
 //!
 //! ```text
 //!   <directory>/<task id>/<number of the reference in the task's spec>
+//!   <directory>/<task id>/api
 //! ```
 //!
 //! The directory is a tmpfs without swap; the data is stored nowhere else on this node. Each file
@@ -12,6 +13,8 @@
 //! change: a new revision belongs to a new task. Files are removed soon after the end of their
 //! task, and not before, so that `docker restart` finds them.
 
+mod api_proxy;
+mod api_socket;
 mod content;
 mod error;
 mod source;
@@ -25,6 +28,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use api_socket::ListenerStore;
+pub(crate) use api_socket::{API_SOCKET, ApiSockets};
 use content::content;
 pub use error::FilesError;
 pub use source::{FileSource, ManagerFileSource};
@@ -46,6 +51,7 @@ pub struct FileStore {
     source: Arc<dyn FileSource>,
     /// Mounts a tmpfs at the directory.
     mount: fn(&Path) -> io::Result<()>,
+    sockets: Option<ApiSockets>,
 }
 
 /// First uid and gid of the engine's containers; 0 unless remapped (`userns-remap`).
@@ -54,7 +60,13 @@ pub(crate) type FirstIds = (u32, u32);
 impl FileStore {
     /// Creates no directory and mounts no tmpfs before the first file.
     pub fn new(directory: PathBuf, source: Arc<dyn FileSource>) -> Self {
-        Self { directory, source, mount: tmpfs::ensure }
+        Self { directory, source, mount: tmpfs::ensure, sockets: None }
+    }
+
+    /// Adds API sockets, and serves those of running tasks at once.
+    pub(crate) fn with_sockets(self, sockets: ApiSockets) -> Self {
+        sockets.resume(&self.directory);
+        Self { sockets: Some(sockets), ..self }
     }
 
     /// Returns the directory for a task's files, whether it exists or not.
@@ -73,9 +85,31 @@ impl FileStore {
     ) -> Result<(), FilesError> {
         let task = context.task;
         let has_files = task.spec.container.files.iter().any(|file| file.target.is_some());
-        if !has_files || self.of(&task.id).exists() {
-            return Ok(());
+        if has_files && !self.of(&task.id).exists() {
+            self.fetch(context, first).await?;
         }
+        let Some(sockets) = task.service_labels.options().api.and(self.sockets.as_ref()) else {
+            return Ok(());
+        };
+        let made = (self.mount)(&self.directory)
+            .and_then(|()| self.make_directory(&self.of(&task.id), first));
+        made.and_then(|()| sockets.serve(&self.directory, &task.id)).map_err(FilesError::ApiSocket)
+    }
+
+    fn make_directory(&self, path: &Path, first: FirstIds) -> io::Result<()> {
+        for directory in [&self.directory, path] {
+            DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(directory)?;
+            chown(directory, None, Some(first.1))?;
+        }
+        Ok(())
+    }
+
+    async fn fetch(
+        &self,
+        context: &TemplateContext<'_>,
+        first: FirstIds,
+    ) -> Result<(), FilesError> {
+        let task = context.task;
         let files = match timeout(DELIVERY_BOUND, self.source.files(&task.id)).await {
             Ok(files) => files?,
             Err(_) => {
@@ -102,10 +136,7 @@ impl FileStore {
         let beside = path.with_extension(&INCOMPLETE[1..]);
         remove(&beside)?;
         let write = || {
-            for directory in [&self.directory, &beside] {
-                DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(directory)?;
-                chown(directory, None, Some(first.1))?;
-            }
+            self.make_directory(&beside, first)?;
             for (number, reference) in references.iter().enumerate() {
                 let found = contents.iter().find(|(known, _)| *known == reference);
                 if let (Some((_, bytes)), Some(target)) = (found, &reference.target) {
@@ -119,11 +150,13 @@ impl FileStore {
 
     /// Removes the files of a removed task.
     pub(crate) fn remove(&self, task: &TaskId) {
+        self.sockets.iter().for_each(|it| it.retain(|other| other != task));
         report(remove(&self.of(task)));
     }
 
     /// Removes the files of all tasks except the given ones.
     pub(crate) fn keep(&self, tasks: &BTreeSet<&TaskId>) {
+        self.sockets.iter().for_each(|it| it.retain(|task| tasks.contains(task)));
         report(remove_others(&self.directory, tasks));
     }
 }
@@ -176,6 +209,7 @@ pub fn remove_all(directory: &Path) -> io::Result<()> {
 }
 
 fn remove(directory: &Path) -> io::Result<()> {
+    api_socket::unmount(&directory.join(API_SOCKET));
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

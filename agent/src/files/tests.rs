@@ -50,7 +50,12 @@ fn stage() -> Stage {
 
 impl Stage {
     fn files(&self, source: Arc<dyn FileSource>) -> FileStore {
-        FileStore { directory: self.state.path().join("files"), source, mount: |_| Ok(()) }
+        FileStore {
+            directory: self.state.path().join("files"),
+            source,
+            mount: |_| Ok(()),
+            sockets: None,
+        }
     }
 
     async fn deliver(&self, files: &FileStore) -> Result<(), FilesError> {

@@ -9,6 +9,7 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Request, Response};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
+use swarmnet_model::Timestamp;
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -35,7 +36,11 @@ pub(crate) async fn stream(x: Exchange) -> Answer {
     let incoming = answer.response.into_body();
     let local = local_events(incoming, answer.connection, x.app.clone(), Arc::clone(&wanted));
     let lines = match x.app.control.events(wanted.since) {
-        Some(events) => select(local, swarm_events(events, &x.app, &wanted)).boxed(),
+        Some(events) => select(
+            local,
+            swarm_events(events, x.app.control.now(), &wanted).map(|line| Ok(line.into())),
+        )
+        .boxed(),
         None => local.boxed(),
     };
     let form = EventFormat::choose(x.request.headers(), x.version);
@@ -118,18 +123,18 @@ impl EventReader {
 }
 
 /// Returns the cluster's events: past events at once, then new events until the requested time.
-fn swarm_events(
+pub(crate) fn swarm_events(
     events: SwarmEvents,
-    app: &App,
+    now: Timestamp,
     wanted: &Arc<EventFilter>,
-) -> impl Stream<Item = Result<Bytes, BoxError>> + Send + use<> {
-    let left = wanted.until.map(|until| until.since(app.control.now()));
+) -> impl Stream<Item = Vec<u8>> + Send + use<> {
+    let left = wanted.until.map(|until| until.since(now));
     let next = events.next.take_until(passed(left));
     let wanted = Arc::clone(wanted);
     iter(events.past).chain(next).filter_map(move |event| {
         let in_time = wanted.until.is_none_or(|until| event.time <= until);
         let line = if in_time { swarm::line(&event, &wanted) } else { None };
-        std::future::ready(line.map(|line| Ok(Bytes::from(line))))
+        std::future::ready(line)
     })
 }
 

@@ -5,8 +5,10 @@ use swarmnet_model::{Call, CallError, Node, Role, Tables};
 
 use crate::app::Exchange;
 use crate::convert::node as convert;
+use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::typed;
+use crate::query::Query;
 use crate::reference::{Named, resolve, same_host};
 use crate::reply::{self, Answer};
 use crate::tls_info::TlsInfo;
@@ -14,15 +16,20 @@ use crate::tls_info::TlsInfo;
 const FILTERS: [&str; 6] = ["id", "name", "label", "node.label", "role", "membership"];
 
 pub(crate) async fn list(x: Exchange) -> Answer {
-    let mut filters = Filters::parse(x.query.get("filters"), &FILTERS)?;
-    filters.words("role", &["worker", "manager"])?;
-    filters.words("membership", &["accepted", "pending"])?;
+    let filters = filters(&x.query)?;
     let tables = x.app.tables().await?;
     let raft = x.app.control.raft_view().await;
     let fitting = tables.nodes.values().filter(|node| fits(node, &filters));
     let nodes: Vec<_> =
         fitting.map(|node| convert::node(node, &raft, &tls_info(&tables, node))).collect();
     reply::ok(&nodes)
+}
+
+pub(crate) fn filters(query: &Query) -> Result<Filters, ApiError> {
+    let mut filters = Filters::parse(query.get("filters"), &FILTERS)?;
+    filters.words("role", &["worker", "manager"])?;
+    filters.words("membership", &["accepted", "pending"])?;
+    Ok(filters)
 }
 
 pub(crate) async fn inspect(x: Exchange, id: &str) -> Answer {
@@ -62,7 +69,7 @@ fn tls_info(tables: &Tables, node: &Node) -> TlsInfo {
     tables.cluster.as_ref().map(|cluster| TlsInfo::of_node(cluster, node)).unwrap_or_default()
 }
 
-fn fits(node: &Node, filters: &Filters) -> bool {
+pub(crate) fn fits(node: &Node, filters: &Filters) -> bool {
     let role = match node.spec.role {
         Role::Worker => "worker",
         Role::Manager => "manager",

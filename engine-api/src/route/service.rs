@@ -23,6 +23,7 @@ use crate::filters::Filters;
 use crate::json::typed;
 use crate::network_name::PLUGIN_DRIVER;
 use crate::path::encode;
+use crate::query::Query;
 use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer, created_id};
 use crate::route::network::find_swarm_network;
@@ -36,19 +37,31 @@ const INTERFACE_NAME_LENGTH_MAX: usize = 15;
 const FILTERS: [&str; 5] = ["id", "name", "label", "mode", "runtime"];
 
 pub(crate) async fn list(x: Exchange) -> Answer {
-    let filters = Filters::parse(x.query.get("filters"), &FILTERS)?;
-    let with_status = x.query.truth("status")? && x.version >= ApiVersion::new(1, 41);
-    let tables = x.app.tables().await?;
-    let render = |service: &Service| {
-        let mut value = convert::service(service, false);
+    let wanted = filters(&x.query, x.version)?;
+    reply::ok(&Vec::from_iter(matching(wanted, x.app.tables().await?)))
+}
+
+/// Returns the filters of a list, and whether it has the numbers of tasks.
+pub(crate) fn filters(query: &Query, version: ApiVersion) -> Result<(Filters, bool), ApiError> {
+    Ok((
+        Filters::parse(query.get("filters"), &FILTERS)?,
+        query.truth("status")? && version >= ApiVersion::new(1, 41),
+    ))
+}
+
+/// Returns the services that pass the filters, each rendered when it is read.
+pub(crate) fn matching(
+    (filters, with_status): (Filters, bool),
+    tables: Arc<Tables>,
+) -> impl Iterator<Item = Value> {
+    let fitting = tables.services.values().filter(|it| !it.pending_delete && fits(it, &filters));
+    Vec::from_iter(fitting.cloned()).into_iter().map(move |service| {
+        let mut value = convert::service(&service, false);
         if with_status {
-            value["ServiceStatus"] = convert::status(service, &tables);
+            value["ServiceStatus"] = convert::status(&service, &tables);
         }
         value
-    };
-    let services: Vec<Value> =
-        present(&tables).filter(|service| fits(service, &filters)).map(render).collect();
-    reply::ok(&services)
+    })
 }
 
 pub(crate) async fn inspect(x: Exchange, id: &str) -> Answer {

@@ -59,6 +59,11 @@ impl SwarmNetworks {
         Self { tables, unreadable, local: app.control.local_networks() }
     }
 
+    /// Returns the networks of the swarm, without any fact of this node.
+    pub(crate) fn of(tables: Arc<Tables>) -> Self {
+        Self { tables: Some(tables), unreadable: None, local: LocalNetworks::default() }
+    }
+
     /// Replaces "not found" by the reason why this manager does not know all networks.
     pub(crate) fn unless_unknown(&self, error: ApiError) -> ApiError {
         self.unreadable.clone().filter(|_| error.status() == StatusCode::NOT_FOUND).unwrap_or(error)

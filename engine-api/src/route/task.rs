@@ -1,7 +1,9 @@
 //! Routes for tasks.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use serde_json::Value;
 use swarmnet_model::rules::up_to_date;
 use swarmnet_model::{
     AttachedContainer, CallError, DesiredState, NodeId, ServiceId, Tables, Task, TaskState,
@@ -9,7 +11,9 @@ use swarmnet_model::{
 
 use crate::app::Exchange;
 use crate::convert::task as convert;
+use crate::error::ApiError;
 use crate::filters::Filters;
+use crate::query::Query;
 use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer};
 use crate::route::{node, service};
@@ -18,15 +22,28 @@ const FILTERS: [&str; 8] =
     ["id", "name", "service", "node", "label", "desired-state", "runtime", "_up-to-date"];
 
 pub(crate) async fn list(x: Exchange) -> Answer {
-    let mut filters = Filters::parse(x.query.get("filters"), &FILTERS)?;
+    let filters = filters(&x.query)?;
+    reply::ok(&Vec::from_iter(matching(&filters, x.app.tables().await?)?))
+}
+
+pub(crate) fn filters(query: &Query) -> Result<Filters, ApiError> {
+    let mut filters = Filters::parse(query.get("filters"), &FILTERS)?;
     filters.words("desired-state", &TaskState::ALL.map(TaskState::as_str))?;
-    let tables = x.app.tables().await?;
-    let wanted = TaskFilter::resolve(&filters, &tables)?;
+    Ok(filters)
+}
+
+/// Returns the tasks that pass the filters, each rendered when it is read.
+pub(crate) fn matching(
+    filters: &Filters,
+    tables: Arc<Tables>,
+) -> Result<impl Iterator<Item = Value> + use<>, CallError> {
+    let wanted = TaskFilter::resolve(filters, &tables)?;
     let fitting = wanted.candidates(&tables).into_iter().filter(|task| wanted.fits(task, &tables));
-    let tasks = fitting.map(|task| convert::task(task, &tables));
+    let tasks = Vec::from_iter(fitting.filter_map(|task| tables.tasks.get(&task.id).cloned()));
     let attached = tables.attached.values().filter(|container| wanted.fits_attached(container));
-    let attached = attached.map(|container| convert::standalone_container(container, &tables));
-    reply::ok(&tasks.chain(attached).collect::<Vec<_>>())
+    let attached =
+        Vec::from_iter(attached.map(|container| convert::standalone_container(container, &tables)));
+    Ok(tasks.into_iter().map(move |task| convert::task(&task, &tables)).chain(attached))
 }
 
 pub(crate) async fn inspect(x: Exchange, id: &str) -> Answer {

@@ -255,8 +255,8 @@ impl<'t> TaskNeeds<'t> {
 fn features(tables: &Tables, task: &Task) -> Vec<Feature> {
     let is_mixed = !task.spec.node_networks.is_empty() && !task.spec.networks.is_empty();
     let options = has_container_options(task).then_some(Feature::ContainerOptions);
-    let mut of_labels = task.service_labels.findings().features.iter().map(|(_, it)| *it);
-    let requests = of_labels.find(|it| *it == Feature::DeviceRequests);
+    let of_labels = task.service_labels.findings().features.iter().map(|(_, it)| *it);
+    let requests = of_labels.filter(|it| matches!(it, Feature::DeviceRequests | Feature::TaskApi));
     let policy = tables.has_policy(task).then_some(Feature::NetworkPolicy);
     options
         .into_iter()

@@ -36,7 +36,7 @@ impl Options for ServiceOptions {
             (it.publish_allow, it.floating) = (Some(vec![NOBODY]), None);
         }
         if OF_CONTAINER.iter().any(|name| findings.is_invalid(name)) {
-            (it.devices, it.gpus, it.privileged, it.shm_size) = Default::default();
+            (it.api, it.devices, it.gpus, it.privileged, it.shm_size) = Default::default();
         }
         if findings.is_invalid(SCHEDULE.name) {
             it.schedule = has(SCHEDULE.name).then_some(Schedule::Never);

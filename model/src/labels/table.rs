@@ -60,6 +60,8 @@ labels! {
         ["db,migrate", "tasks start after these services", "services.md#start-after-other-services"];
     AFTER_TIMEOUT: Duration = "swarmnet.after.timeout", value::timeout, duration, |_| Some(ServiceLabels),
         ["30m", "longest wait for these services", "services.md#start-after-other-services"];
+    API: () = "swarmnet.api", |text| value::one_of(text, [("read", ())]), keyword, |_| Some(TaskApi),
+        ["read", "tasks get a read-only Docker API, on any node", "task-api.md#a-read-only-api-for-tasks"];
     DEVICES: Devices = "swarmnet.devices", Devices::parse, list,
         |it| Some(if it.cdi_names.is_empty() { ContainerOptions } else { DeviceRequests }),
         ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "services.md#devices-gpus-privileges-shared-memory"];
@@ -129,6 +131,7 @@ options! { ServiceOptions:
     addresses: BTreeMap<String, FixedAddress> = ADDRESS,
     after: Option<Vec<String>> = AFTER,
     after_timeout: Option<Duration> = AFTER_TIMEOUT,
+    api: Option<()> = API,
     devices: Option<Devices> = DEVICES,
     failover_after: Option<Duration> = FAILOVER_AFTER,
     gpus: Option<GpuRequest> = GPUS,
@@ -172,4 +175,5 @@ options! { FileOptions:
 }
 
 /// Labels that go into a container, so that their change replaces it.
-pub const OF_CONTAINER: [&str; 4] = [DEVICES.name, GPUS.name, PRIVILEGED.name, SHM_SIZE.name];
+pub const OF_CONTAINER: [&str; 5] =
+    [API.name, DEVICES.name, GPUS.name, PRIVILEGED.name, SHM_SIZE.name];

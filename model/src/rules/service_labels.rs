@@ -3,13 +3,14 @@
 use super::fixed_address;
 use crate::clock::Timestamp;
 use crate::labels::{
-    ADDRESS, BadLabel, FLOATING, FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, SCHEDULE,
+    ADDRESS, API, BadLabel, FLOATING, FLOATING_CONSTRAINTS, Labels, OF_CONTAINER, PREFIX, SCHEDULE,
     VIP_PREFER, with_prefix,
 };
 use crate::network::endpoint::EndpointMode::Dnsrr;
 use crate::service::ServiceMode::Replicated;
 use crate::service::ServiceSpec;
 use crate::task::Task;
+use crate::task::container::Mount;
 
 /// Checks the labels of a service, without the rest of the cluster.
 ///
@@ -38,9 +39,25 @@ pub fn check(spec: &ServiceSpec) -> Result<(), BadLabel> {
         BadLabel::new(FLOATING_CONSTRAINTS, format!("needs the label {FLOATING}"))
     } else if options.floating.is_some() && spec.endpoint.ports.is_empty() {
         BadLabel::new(FLOATING, "the service publishes no port")
+    } else if options.api.is_some()
+        && let Some(mount) = spec.task.container.mounts.iter().find(|it| has_docker_socket(it))
+    {
+        BadLabel::new(
+            API,
+            format!(
+                "remove the mount at {}, which has the Docker socket or takes its place",
+                mount.target
+            ),
+        )
     } else {
         return Ok(());
     })
+}
+
+fn has_docker_socket(mount: &Mount) -> bool {
+    [&mount.source, &mount.target].iter().any(|it| it.ends_with("/docker.sock"))
+        || ["/run", "/var/run", "/run/swarmnet", "/var/run/swarmnet"]
+            .contains(&mount.source.trim_end_matches('/'))
 }
 
 /// Returns the labels that have gone into a task's container. A VIP changes without new containers.

@@ -23,6 +23,7 @@ use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::daemon::checks;
 use crate::node::{AgentParts, AgentRole, Agents, LocalAgent, ManagerAddresses};
+use crate::sockets::task_listeners::TaskListeners;
 use crate::version::VERSION;
 
 /// Longest wait for tasks to be stopped and removed; longer than the usual grace period of 10 s.
@@ -35,6 +36,7 @@ pub(crate) struct EngineAgents {
     state_dir: PathBuf,
     image_cleanup: Option<ImageCleanupConfig>,
     plane: DataPlane,
+    listeners: Arc<TaskListeners>,
     checks: DaemonChecks,
 }
 
@@ -42,6 +44,7 @@ impl EngineAgents {
     pub(crate) fn new(
         config: &Config,
         plane: DataPlane,
+        listeners: TaskListeners,
         tcp_problem: watch::Receiver<Option<String>>,
     ) -> Self {
         Self {
@@ -54,6 +57,7 @@ impl EngineAgents {
                 max_age: config.image_max_age,
             }),
             plane,
+            listeners: Arc::new(listeners),
         }
     }
 }
@@ -81,6 +85,7 @@ impl Agents for EngineAgents {
             advertise_addr: advertise,
             state_dir: self.state_dir.clone(),
             files_dir: PathBuf::from(TASK_FILES),
+            listeners: self.listeners.clone(),
             api_socket: self.api_socket.clone(),
             engine: Arc::new(DockerEngine::new(self.engine_socket.clone())),
             image_cleanup: self.image_cleanup.clone(),

@@ -16,7 +16,6 @@ use swarmnet_engine_api::{
 };
 use swarmnet_manager::Manager;
 use swarmnet_manager::health::task_history::history;
-use swarmnet_manager::raft::Reachability;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
 use swarmnet_model::diagnostics::look::Question;
@@ -38,7 +37,7 @@ use crate::config::Config;
 use crate::daemon::metrics;
 use crate::migrate::inspector::Inspector;
 use crate::migrate::replicas;
-use crate::node::{LocalAgent, Request, Status, texts};
+use crate::node::{LocalAgent, Request, Status, raft_view, texts};
 use crate::volumes::Volumes;
 
 /// Directories of the data plane's maps and of the node's state.
@@ -175,13 +174,7 @@ impl ControlPlane for NodeControl {
 
     async fn raft_view(&self) -> RaftView {
         let Ok(manager) = self.manager() else { return RaftView::default() };
-        let view = manager.managers().await;
-        let known = view.managers.into_iter().filter_map(|(id, is)| match is {
-            Reachability::Unknown => None,
-            Reachability::Reachable => Some((id, true)),
-            Reachability::Unreachable => Some((id, false)),
-        });
-        RaftView { leader: view.leader, reachable: known.collect() }
+        raft_view(&manager).await
     }
 
     async fn call(&self, call: Call) -> Result<Reply, CallError> {

@@ -61,7 +61,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     // Ended last, because stopping takes time, too.
     let mut watchdog = JoinSet::new();
     watchdog.spawn(supervisor::keep_watchdog());
-    let Sockets { plugin, api, api_at_end, resolver } = Sockets::open(&config)?;
+    let Sockets { plugin, api, api_at_end, resolver, of_tasks } = Sockets::open(&config)?;
     let docker_socket = DockerSocket::new(&config);
     docker_socket.start();
     // Loading the BPF programs takes far more memory than an idle daemon keeps.
@@ -79,7 +79,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     if let Some(tcp_api) = config.tcp_api.clone() {
         tasks.spawn(until(stop.clone(), tcp_api.serve(config.socket.clone(), tcp_problem_tx)));
     }
-    let agents = Arc::new(EngineAgents::new(&config, plane.clone(), tcp_problem_rx));
+    let agents = Arc::new(EngineAgents::new(&config, plane.clone(), of_tasks, tcp_problem_rx));
     let (mut node, requests, status) =
         Node::new(config.state_dir.clone(), config.engine.clone(), agents);
     node.resume().await;

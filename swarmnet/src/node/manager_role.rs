@@ -14,6 +14,7 @@ use super::calls;
 use super::identity::IdentityFiles;
 use super::locking::keep_locked;
 use super::renewal::{keep_alive, revive};
+use super::task_api;
 
 /// Running manager with its control port.
 pub(crate) struct ManagerRole {
@@ -39,7 +40,8 @@ impl ManagerRole {
         let manager = Arc::new(Manager::start(config).await?);
         revive(&manager, &tls, &files);
         let stop = CancellationToken::new();
-        let served = serve(listener, tls.clone(), manager.routes(), stop.clone());
+        let routes = manager.routes().add_service(task_api::service(&manager, tls.clone()));
+        let served = serve(listener, tls.clone(), routes, stop.clone());
         let mut serving = JoinSet::new();
         serving.spawn(async move {
             if let Err(error) = served.await {

@@ -42,6 +42,7 @@ mod restore;
 mod staged;
 mod state_machine;
 mod status;
+mod task_api;
 #[cfg(test)]
 mod tests;
 pub(crate) mod texts;
@@ -57,3 +58,4 @@ pub(crate) use request::{Answer, Request};
 pub(crate) use staged::{is_staged_member, stage_first_manager, stage_member};
 pub(crate) use state_machine::Node;
 pub(crate) use status::Status;
+pub(crate) use task_api::raft_view;

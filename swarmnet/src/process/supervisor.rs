@@ -1,5 +1,6 @@
 //! Notifies systemd, or another supervisor with sd_notify(3), of the daemon's state.
 
+use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use sd_notify::NotifyState;
@@ -8,6 +9,25 @@ use sd_notify::NotifyState;
 pub(crate) fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(false, &[state]) {
         tracing::warn!(%error, "the supervisor cannot be notified");
+    }
+}
+
+/// Puts a socket into the supervisor's descriptor store, in place of an earlier socket of that name.
+pub(crate) fn store(name: &str, socket: BorrowedFd<'_>) {
+    forget(name);
+    // Keeps the socket in the store even after a socket error.
+    let state = [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
+    if let Err(error) = sd_notify::notify_with_fds(false, &state, &[socket]) {
+        tracing::warn!(%error, name, "the supervisor does not keep a socket");
+    }
+}
+
+/// Removes a socket from the descriptor store.
+pub(crate) fn forget(name: &str) {
+    if let Err(error) =
+        sd_notify::notify(false, &[NotifyState::FdStoreRemove, NotifyState::FdName(name)])
+    {
+        tracing::warn!(%error, name, "the supervisor does not close a socket");
     }
 }
 

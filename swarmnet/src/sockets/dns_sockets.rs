@@ -5,11 +5,12 @@
 //! receives the copies with its listening sockets. Without a store, tasks cannot resolve names
 //! until the next daemon has created new sockets.
 
-use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd as _, OwnedFd};
 
 use anyhow::Context as _;
-use sd_notify::NotifyState;
 use swarmnet_agent::dns::Sockets;
+
+use crate::process::supervisor::store;
 
 /// Names in the descriptor store, and later in `LISTEN_FDNAMES`.
 pub(crate) const UDP: &str = "resolver-udp";
@@ -35,19 +36,5 @@ impl StoredSockets {
         store(UDP, sockets.udp.as_fd());
         store(TCP, sockets.tcp.as_fd());
         Ok(sockets)
-    }
-}
-
-/// Stores a socket, replacing an earlier socket of that name. Without a supervisor, this has no
-/// effect.
-fn store(name: &str, socket: BorrowedFd<'_>) {
-    let named = NotifyState::FdName(name);
-    let removed = sd_notify::notify(false, &[NotifyState::FdStoreRemove, named.clone()]);
-    // Keeps the socket in the store even after a socket error.
-    let unwatched = NotifyState::Custom("FDPOLL=0");
-    let state = [NotifyState::FdStore, named, unwatched];
-    let stored = removed.and_then(|()| sd_notify::notify_with_fds(false, &state, &[socket]));
-    if let Err(error) = stored {
-        tracing::warn!(%error, name, "the supervisor does not keep a socket of the resolver");
     }
 }

@@ -5,6 +5,7 @@
 
 pub(crate) mod dns_sockets;
 pub(crate) mod plugin_standby;
+pub(crate) mod task_listeners;
 pub(crate) mod unix_socket;
 
 use std::fs;
@@ -20,6 +21,7 @@ use crate::config::Config;
 use crate::docker_socket::AtEnd;
 use crate::sockets::dns_sockets::StoredSockets;
 use crate::sockets::plugin_standby::StandbyStart;
+use crate::sockets::task_listeners::TaskListeners;
 use crate::sockets::unix_socket::{ROOT_ONLY, bind, listener};
 
 /// Names of the sockets in `LISTEN_FDNAMES`.
@@ -39,6 +41,7 @@ pub(crate) struct Sockets {
     pub(crate) api_at_end: AtEnd,
     /// Sockets for DNS queries of tasks.
     pub(crate) resolver: swarmnet_agent::dns::Sockets,
+    pub(crate) of_tasks: TaskListeners,
 }
 
 impl Sockets {
@@ -49,13 +52,14 @@ impl Sockets {
     pub(crate) fn open(config: &Config) -> anyhow::Result<Self> {
         plugin_standby::end(config)?;
         let (mut plugin, mut api) = (None, None);
-        let mut stored = StoredSockets::default();
+        let (mut stored, of_tasks) = (StoredSockets::default(), TaskListeners::default());
         for (name, socket) in inherited()? {
             match name.as_str() {
                 PLUGIN => plugin = Some(StdListener::from(socket)),
                 API => api = Some(StdListener::from(socket)),
                 dns_sockets::UDP => stored.udp = Some(socket),
                 dns_sockets::TCP => stored.tcp = Some(socket),
+                name if name.starts_with(task_listeners::PREFIX) => of_tasks.inherit(name, socket),
                 name if OUTDATED.contains(&name) => {
                     tracing::warn!(%name, "the supervisor holds port 53 of this host, which swarmnet needs no more: remove this socket from its configuration");
                 }
@@ -85,6 +89,7 @@ impl Sockets {
             api: listener(api)?,
             api_at_end,
             resolver: stored.or_new()?,
+            of_tasks,
         })
     }
 }

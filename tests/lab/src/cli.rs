@@ -7,7 +7,7 @@ use clap::{Args, Parser, Subcommand};
 
 use crate::clock::Offset;
 use crate::faults::Percent;
-use crate::images::Database;
+use crate::images::Program;
 use crate::release::Release;
 use crate::spec::{DEFAULT_LAB, Nics};
 use crate::status::Log;
@@ -109,9 +109,9 @@ pub(crate) enum Command {
                             MYSQL_ROOT_PASSWORD=secret mysql:5.7\n  swarmnet-lab exec client -- \
                             mysql -h node01 -u root -psecret")]
     Mysql,
-    /// Give every engine the image postgres:15, etcd:3 or redis:7, made of Debian's packages
-    #[command(after_help = "Example:\n  swarmnet-lab database postgres")]
-    Database { name: Database },
+    /// Give every engine the image of a real database, proxy or monitor
+    #[command(visible_alias = "database", after_help = "Example:\n  swarmnet-lab image postgres")]
+    Image { name: Program },
     /// Install the volume plugin trajano/nfs-volume-plugin: the same content on all hosts, without NFS
     #[command(after_help = "Example:\n  swarmnet-lab volume-plugin master node01 node02\n  \
                             swarmnet-lab exec node01 -- docker volume create -d \

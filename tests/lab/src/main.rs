@@ -106,7 +106,7 @@ fn run(cli: Cli) -> Result<i32> {
         }
         Command::Images => status::images(&lab)?,
         Command::Mysql => add_mysql(&lab)?,
-        Command::Database { name } => add_database(&lab, name)?,
+        Command::Image { name } => add_image(&lab, name)?,
         Command::VolumePlugin { hosts } => volume_plugin::install(&lab, &hosts)?,
         Command::Status => status::status(&lab)?,
         Command::Logs { host, log, follow } => {
@@ -151,12 +151,12 @@ fn put_fault(lab: &Lab, ends: (&str, &str), fault: Fault, way: Direction) -> Res
     faults::put(lab, ends, fault, way)
 }
 
-fn add_database(lab: &Lab, database: images::Database) -> Result<()> {
+fn add_image(lab: &Lab, program: images::Program) -> Result<()> {
     let spec = Spec::require(lab)?;
     let _guard = lab.lock()?;
-    database.add(&service::registry_storage(lab), &up::beside_this_program("whoami")?)?;
+    program.add(&service::registry_storage(lab), &up::beside_this_program("whoami")?)?;
     let (nodes, (name, tag)) =
-        (Vec::from_iter(spec.nodes().filter(|_| spec.engines)), database.image());
+        (Vec::from_iter(spec.nodes().filter(|_| spec.engines)), program.image());
     parallel::for_each(&nodes, |node| up::pull(lab, node, &format!("{name}:{tag}")))
 }
 

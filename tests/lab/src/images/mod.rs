@@ -7,9 +7,9 @@
 
 mod blob;
 mod catalog;
-mod databases;
 mod layer;
 mod mysql;
+mod programs;
 mod registry;
 
 use std::fs;
@@ -20,8 +20,8 @@ use nix::fcntl::Flock;
 use sha2::{Digest as _, Sha256};
 
 pub(crate) use catalog::NAMES;
-pub(crate) use databases::Database;
 pub(crate) use mysql::add as add_mysql;
+pub(crate) use programs::Program;
 
 use crate::cache;
 use crate::command::run;

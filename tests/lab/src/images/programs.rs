@@ -1,9 +1,9 @@
-//! The images `postgres:15`, `etcd:3` and `redis:7`: Debian's programs, started like the usual images.
+//! Images of real programs from Debian, and of Traefik from conda-forge, started like the usual images.
 //!
 //! Made only when asked for, because their packages have to be fetched.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
@@ -24,19 +24,23 @@ const LEFT_OUT: &str = ".packages usr/share/doc usr/share/info usr/share/locale 
     usr/lib/postgresql/*/lib/bitcode usr/lib/postgresql/*/lib/llvmjit*";
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum Database {
+pub(crate) enum Program {
     Postgres,
     Etcd,
     Redis,
+    Prometheus,
+    Traefik,
 }
 
-impl Database {
+impl Program {
     /// Returns name and tag of the image.
     pub(crate) fn image(self) -> (&'static str, &'static str) {
         match self {
             Self::Postgres => ("postgres", "15"),
             Self::Etcd => ("etcd", "3"),
             Self::Redis => ("redis", "7"),
+            Self::Prometheus => ("prometheus", "2"),
+            Self::Traefik => ("traefik", "v3"),
         }
     }
 
@@ -45,6 +49,8 @@ impl Database {
             Self::Postgres => &["postgresql-15", "util-linux"],
             Self::Etcd => &["etcd-server", "etcd-client"],
             Self::Redis => &["redis-server", "libc-bin"],
+            Self::Prometheus => &["prometheus"],
+            Self::Traefik => &["libc6"],
         }
     }
 
@@ -58,6 +64,10 @@ impl Database {
             }),
             Self::Etcd => json!({"Cmd": ["etcd"], "Env": [PATH]}),
             Self::Redis => json!({"Cmd": ["redis-server"], "Env": [PATH], "WorkingDir": "/data"}),
+            Self::Prometheus => {
+                json!({"Entrypoint": ["prometheus"], "Env": [PATH], "User": "65534"})
+            }
+            Self::Traefik => json!({"Entrypoint": ["traefik"], "Env": [PATH]}),
         }
     }
 
@@ -82,6 +92,9 @@ impl Database {
         let copy = format!(r#"cp --archive "$0"/. "$1" && cd "$1" && rm -rf {LEFT_OUT}"#);
         run("sh", &["-c".as_ref(), copy.as_ref(), packages.as_os_str(), root.as_os_str()])?;
         stage_base(root, whoami)?;
+        if matches!(self, Self::Traefik) {
+            fs::copy(fetch_traefik(packages)?, root.join("usr/bin/traefik"))?;
+        }
         if matches!(self, Self::Postgres) {
             let users = fs::read_to_string(root.join("etc/passwd"))?;
             fs::write(
@@ -92,4 +105,24 @@ impl Database {
         }
         Ok(())
     }
+}
+
+/// Returns the program, which Debian does not have.
+fn fetch_traefik(beside: &Path) -> Result<PathBuf> {
+    let prefix = beside.with_file_name("conda");
+    let program = prefix.join("bin/traefik");
+    if !program.exists() {
+        run(
+            "micromamba",
+            &[
+                "create",
+                "--yes",
+                "--channel=conda-forge",
+                &format!("--prefix={}", prefix.display()),
+                "traefik=3",
+            ],
+        )
+        .context("getting Traefik from conda-forge, which needs micromamba")?;
+    }
+    Ok(program)
 }

@@ -1,0 +1,238 @@
+//! The manager's service for the API sockets of tasks: checks the right of the task, and keeps it to its share.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Instant;
+
+use futures::stream::{BoxStream, iter, try_unfold};
+use futures::{StreamExt as _, TryStreamExt as _};
+use swarmnet_engine_api::task_api::{self, Body, Context, JsonParts};
+use swarmnet_engine_api::{RaftView, SwarmEvents};
+use swarmnet_manager::Manager;
+use swarmnet_manager::raft::Reachability;
+use swarmnet_model::limits::API_CONNECTIONS_PER_TASK_MAX;
+use swarmnet_model::{Clock as _, NodeId, Role, Tables, TaskId};
+use swarmnet_proto::transport::TlsContext;
+use swarmnet_proto::v1::task_api_server::{TaskApi, TaskApiServer};
+use swarmnet_proto::v1::{TaskApiPiece, TaskApiRequest};
+use tokio::sync::{Mutex as AsyncMutex, Semaphore};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tonic::{Request, Response, Status};
+
+use crate::clock::SystemClock;
+use crate::version::VERSION;
+
+/// Size from which a body goes in several pieces. The node repeats a request only before the first one.
+const PIECE_BYTES: usize = 256 << 10;
+/// Open answers for all tasks together; a node tries another manager beyond that.
+const ANSWERS_MAX: usize = 2_048;
+/// Pause of a task after work for it, as a multiple of that work: a task gets a quarter of a processor.
+const PAUSE_FACTOR: u32 = 3;
+
+type Pieces = BoxStream<'static, Result<TaskApiPiece, Status>>;
+
+pub(super) struct Service {
+    manager: Arc<Manager>,
+    tls: TlsContext,
+    shares: Mutex<BTreeMap<TaskId, Weak<Share>>>,
+    answers: Arc<Semaphore>,
+    processor: Arc<AsyncMutex<()>>,
+}
+
+/// Share of a task, which each of its open answers holds.
+struct Share {
+    turn: Arc<AsyncMutex<()>>,
+    /// Lock of all tasks, so that together they take one processor.
+    processor: Arc<AsyncMutex<()>>,
+}
+
+pub(super) fn service(manager: &Arc<Manager>, tls: TlsContext) -> TaskApiServer<Service> {
+    let (shares, processor) = Default::default();
+    TaskApiServer::new(Service {
+        manager: Arc::clone(manager),
+        tls,
+        shares,
+        answers: Arc::new(Semaphore::new(ANSWERS_MAX)),
+        processor,
+    })
+}
+
+/// Returns the leader, and the managers that answer it.
+pub(crate) async fn raft_view(manager: &Manager) -> RaftView {
+    let view = manager.managers().await;
+    let known = view.managers.into_iter().filter_map(|(id, is)| match is {
+        Reachability::Unknown => None,
+        Reachability::Reachable => Some((id, true)),
+        Reachability::Unreachable => Some((id, false)),
+    });
+    RaftView { leader: view.leader, reachable: known.collect() }
+}
+
+fn may_read(tables: &Tables, node: &NodeId, task: &TaskId) -> bool {
+    tables.tasks.get(task).is_some_and(|it| {
+        it.node_id.as_ref() == Some(node)
+            && !it.status.state.is_terminal()
+            && it.service_labels.options().api.is_some()
+    })
+}
+
+#[tonic::async_trait]
+impl TaskApi for Service {
+    type GetStream = Pieces;
+
+    async fn get(&self, request: Request<TaskApiRequest>) -> Result<Response<Pieces>, Status> {
+        // A manager that has just started may not know the node yet, so the node tries again.
+        let caller = self.tls.require(&request, &[Role::Worker, Role::Manager]);
+        let node = caller.map_err(|it| Status::unauthenticated(it.message()))?.node_id;
+        let TaskApiRequest { task_id, target } = request.into_inner();
+        let task = TaskId::from_text(task_id);
+        let tables = self.manager.read().await.map_err(|it| Status::unavailable(it.message))?;
+        if !may_read(&tables, &node, &task) {
+            return Err(Status::permission_denied(
+                "this node has no such task with access to the API",
+            ));
+        }
+        let place = Arc::clone(&self.answers).try_acquire_owned().ok();
+        let (share, place) = self
+            .share_of(&task)
+            .zip(place)
+            .ok_or_else(|| Status::resource_exhausted("too many requests"))?;
+        let context = self.context(tables, &node, &target).await;
+        let task_api::Answer { status, headers, body } =
+            share.run(move || task_api::answer(&target, &context)).await?;
+        let pieces = match body {
+            Body::Json(parts) => json_pieces(share, parts),
+            Body::Events(lines) => {
+                let store = self.manager.store().clone();
+                let lines = lines.take_while(move |_| {
+                    let _held = &share;
+                    ready(may_read(&store.snapshot(), &node, &task))
+                });
+                iter([Vec::new()])
+                    .chain(lines)
+                    .map(|body| Ok(TaskApiPiece { body, ..TaskApiPiece::default() }))
+                    .boxed()
+            }
+        };
+        let mut head = TaskApiPiece { status: status.into(), headers, ..TaskApiPiece::default() };
+        let with_head = move |TaskApiPiece { body, is_last, .. }| {
+            let _held = &place;
+            TaskApiPiece { body, is_last, ..std::mem::take(&mut head) }
+        };
+        Ok(Response::new(pieces.map_ok(with_head).boxed()))
+    }
+}
+
+impl Service {
+    fn share_of(&self, task: &TaskId) -> Option<Arc<Share>> {
+        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        shares.retain(|_, it| it.strong_count() > 0);
+        let new =
+            || Arc::new(Share { turn: Arc::default(), processor: Arc::clone(&self.processor) });
+        let share = shares.get(task).and_then(Weak::upgrade).unwrap_or_else(new);
+        shares.insert(task.clone(), Arc::downgrade(&share));
+        (Arc::strong_count(&share) <= API_CONNECTIONS_PER_TASK_MAX).then_some(share)
+    }
+
+    async fn context(&self, tables: Arc<Tables>, node: &NodeId, target: &str) -> Context {
+        let manager = Arc::clone(&self.manager);
+        let raft = if task_api::shows_managers(target) {
+            raft_view(&manager).await
+        } else {
+            RaftView::default()
+        };
+        let events = Box::new(move |since| {
+            let (past, next) = manager.events(since);
+            SwarmEvents { past, next }
+        });
+        Context {
+            tables,
+            raft,
+            node: node.clone(),
+            now: SystemClock.now(),
+            swarmnet_version: VERSION,
+            events,
+        }
+    }
+}
+
+impl Share {
+    /// Works in the task's turn. The thread holds the locks, because it goes on when the client leaves.
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let processor = Arc::clone(&self.processor).lock_owned().await;
+        let timed = spawn_blocking(move || {
+            let (_processor, began) = (processor, Instant::now());
+            (work(), began.elapsed(), turn)
+        });
+        let (result, took, _turn) =
+            timed.await.map_err(|error| Status::internal(error.to_string()))?;
+        sleep(took * PAUSE_FACTOR).await;
+        Ok(result)
+    }
+}
+
+/// Renders a body piece by piece, as fast as the task reads it.
+fn json_pieces(share: Arc<Share>, parts: JsonParts) -> Pieces {
+    let render = |mut parts: JsonParts| {
+        let mut body = Vec::new();
+        while body.len() < PIECE_BYTES
+            && let Some(part) = parts.next()
+        {
+            body.extend(part);
+        }
+        let is_last = body.len() < PIECE_BYTES;
+        (TaskApiPiece { body, is_last, ..TaskApiPiece::default() }, (!is_last).then_some(parts))
+    };
+    let next = move |(share, parts): (Arc<Share>, Option<JsonParts>)| async move {
+        let Some(parts) = parts else { return Ok(None) };
+        let (piece, rest) = share.run(move || render(parts)).await?;
+        Ok(Some((piece, (share, rest))))
+    };
+    try_unfold((share, Some(parts)), next).boxed()
+}
+
+#[cfg(test)]
+mod tests {
+    use swarmnet_model::testing::{edit_task, labels, task};
+    use swarmnet_model::{Task, TaskState};
+
+    use super::*;
+
+    #[test]
+    fn only_the_node_of_a_living_task_with_the_label_may_read() {
+        let allowed = |edit: fn(&mut Task)| {
+            let (mut tables, node) = (Tables::default(), NodeId::from_text("n1"));
+            let it = Task {
+                node_id: Some(node.clone()),
+                service_labels: labels(&[("swarmnet.api", "read")]),
+                ..task("t", "s")
+            };
+            tables.tasks.insert(it);
+            edit_task(&mut tables, "t", edit);
+            may_read(&tables, &node, &TaskId::from_text("t"))
+        };
+        assert!(allowed(|_| {}));
+        assert!(!allowed(|it| it.node_id = Some(NodeId::from_text("n2"))));
+        assert!(!allowed(|it| it.status.state = TaskState::Shutdown));
+        assert!(!allowed(|it| it.service_labels = labels(&[])));
+        assert!(!allowed(|it| it.service_labels = labels(&[("swarmnet.api", "write")])));
+    }
+
+    #[tokio::test]
+    async fn a_long_list_comes_whole_in_bounded_pieces() {
+        let share = Arc::new(Share { turn: Arc::default(), processor: Arc::default() });
+        let parts = Box::new(std::iter::repeat_n(vec![0; PIECE_BYTES / 4], 9));
+        let pieces: Vec<_> = json_pieces(share, parts)
+            .map_ok(|it| (it.body.len(), it.is_last))
+            .try_collect()
+            .await
+            .unwrap();
+        assert_eq!(pieces, [(PIECE_BYTES, false), (PIECE_BYTES, false), (PIECE_BYTES / 4, true)]);
+    }
+}
