@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::diagnostics::health::Difference;
-use swarmnet_model::view::{Item, ItemKey, tasks};
+use swarmnet_model::view::{Item, ItemKey};
 use swarmnet_model::{
-    AttachRequest, AttachedNetworks, CallError, CertificateOrder, Clock, Health, LocalNetwork,
-    LocalNetworks, LogOrder, NetworkId, NodeCertificate, NodeId, NodeView, PublishedPort,
-    RelayOrder, TaskId, TaskStatus,
+    AttachRequest, AttachedNetworks, CallError, CertificateOrder, Clock, Health, LocalNetworks,
+    LogOrder, NetworkId, NodeCertificate, NodeId, NodeView, RelayOrder, TaskId, TaskStatus,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -30,6 +29,7 @@ use crate::files::{ApiSockets, FileStore, ListenerStore, ManagerFileSource};
 use crate::floating::FloatingAddresses;
 use crate::health::{Checkup, swarm};
 use crate::health::{DaemonChecks, MOVE_FOLDER};
+use crate::local_networks::local_networks;
 use crate::logs::publish::LogParts;
 use crate::logs::run as logs;
 use crate::managers::received_view::{ReceivedView, ViewSource};
@@ -46,7 +46,7 @@ use crate::task::inherited_volumes::INHERITED_VOLUMES;
 use crate::task::leases::Leases;
 use crate::task::runner::{self, Runner, RunnerParts};
 use crate::task_streams::TaskStreams;
-use crate::wiring::{GATEWAY_LABEL_VALUE, Wiring};
+use crate::wiring::Wiring;
 
 /// Problem reported until the first session.
 const NO_SESSION: &str = "no session with a manager yet";
@@ -99,7 +99,6 @@ pub struct Agent {
     managers: watch::Receiver<Vec<(NodeId, String)>>,
     ordered: watch::Receiver<Option<CertificateOrder>>,
     problem: watch::Receiver<Option<String>>,
-    engine: watch::Receiver<Option<EngineFacts>>,
     networks: watch::Receiver<Vec<EngineNetwork>>,
     idle: watch::Receiver<bool>,
     checkup: Checkup,
@@ -129,7 +128,6 @@ impl Agent {
             managers: learned.subscribe(),
             ordered: ordered.subscribe(),
             problem: problem.subscribe(),
-            engine: facts.subscribe(),
             networks: networks.subscribe(),
             idle: idle.subscribe(),
             checkup: checkup(&config, &reporter, &views, &problem, &facts),
@@ -275,7 +273,7 @@ impl Agent {
 
     /// Returns facts about the engine; `None` while the engine does not answer.
     pub fn engine(&self) -> watch::Receiver<Option<EngineFacts>> {
-        self.engine.clone()
+        self.checkup.facts.clone()
     }
 
     /// Requests addresses on swarm networks for a standalone container of this node.
@@ -323,7 +321,7 @@ impl Agent {
     pub fn metrics(&self) -> AgentMetrics {
         AgentMetrics {
             received: self.views.borrow().generation(),
-            engine_answers: self.engine.borrow().is_some(),
+            engine_answers: self.checkup.facts.borrow().is_some(),
             has_session: self.problem.borrow().is_none(),
             ..self.checkup.wiring.metrics()
         }
@@ -452,45 +450,6 @@ fn begin_with(config: &AgentConfig, view: Arc<NodeView>) -> watch::Sender<Receiv
     let received = ReceivedView::new(config.node_id.clone(), ViewSource::Disk, view);
     config.wiring.set_view(received.clone());
     watch::Sender::new(received)
-}
-
-fn local_networks(present: &[EngineNetwork], view: &NodeView) -> LocalNetworks {
-    let mut local = LocalNetworks {
-        view: view.clone(),
-        host_ports: host_ports(view),
-        ..LocalNetworks::default()
-    };
-    for network in present {
-        if network.label == GATEWAY_LABEL_VALUE {
-            local.gateway_engine_name.clone_from(&network.name);
-            continue;
-        }
-        let key = ItemKey::Network(NetworkId::from_text(&network.label));
-        if let Some(Item::Network(item)) = view.get(&key) {
-            local.networks.push(LocalNetwork {
-                id: item.id.clone(),
-                name: item.name.clone(),
-                internal: item.internal,
-                attachable: item.attachable,
-                subnet: item.subnet.subnet,
-                gateway: item.subnet.gateway,
-                vni: item.vni.get(),
-                engine_id: network.id.clone(),
-                engine_name: network.name.clone(),
-            });
-        }
-    }
-    local
-}
-
-/// Returns the host-mode ports by task. A port is withdrawn as soon as its task should end.
-fn host_ports(view: &NodeView) -> BTreeMap<TaskId, Vec<PublishedPort>> {
-    let wanted = tasks(view).filter(|assigned| !assigned.task.desired_state.is_terminal());
-    let ports = wanted.map(|assigned| {
-        let ports = assigned.task.host_ports().cloned().collect::<Vec<_>>();
-        (assigned.task.id.clone(), ports)
-    });
-    ports.filter(|(_, ports)| !ports.is_empty()).collect()
 }
 
 /// Returns the stored state, or an empty state if unusable: the managers soon send a new one.

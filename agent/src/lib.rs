@@ -47,6 +47,7 @@ pub mod floating;
 pub mod health;
 pub mod host_ports;
 pub mod http_client;
+mod local_networks;
 mod logs;
 pub mod managers;
 pub mod metrics;
