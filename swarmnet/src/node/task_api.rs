@@ -16,9 +16,8 @@ use swarmnet_model::{Clock as _, NodeId, Role, Tables, TaskId};
 use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::task_api_server::{TaskApi, TaskApiServer};
 use swarmnet_proto::v1::{TaskApiPiece, TaskApiRequest};
-use tokio::sync::{Mutex as AsyncMutex, Semaphore};
+use tokio::sync::{Mutex as AsyncMutex, Semaphore, oneshot};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 use tonic::{Request, Response, Status};
 
 use crate::clock::SystemClock;
@@ -31,17 +30,19 @@ const ANSWERS_MAX: usize = 2_048;
 /// Pause of a task after work for it, as a multiple of that work: a task gets a quarter of a processor.
 const PAUSE_FACTOR: u32 = 3;
 
+/// Owner of a share. All requests of a node for tasks without the right have one together.
+type Caller = (NodeId, Option<TaskId>);
 type Pieces = BoxStream<'static, Result<TaskApiPiece, Status>>;
 
 pub(super) struct Service {
     manager: Arc<Manager>,
     tls: TlsContext,
-    shares: Mutex<BTreeMap<TaskId, Weak<Share>>>,
+    shares: Mutex<BTreeMap<Caller, Weak<Share>>>,
     answers: Arc<Semaphore>,
     processor: Arc<AsyncMutex<()>>,
 }
 
-/// Share of a task, which each of its open answers holds.
+/// Share of a task, which each of its open answers holds, and its last work during the pause.
 struct Share {
     turn: Arc<AsyncMutex<()>>,
     /// Lock of all tasks, so that together they take one processor.
@@ -88,18 +89,16 @@ impl TaskApi for Service {
         let node = caller.map_err(|it| Status::unauthenticated(it.message()))?.node_id;
         let TaskApiRequest { task_id, target } = request.into_inner();
         let task = TaskId::from_text(task_id);
-        let tables = self.manager.read().await.map_err(|it| Status::unavailable(it.message))?;
-        if !may_read(&tables, &node, &task) {
-            return Err(Status::permission_denied(
-                "this node has no such task with access to the API",
-            ));
-        }
         let place = Arc::clone(&self.answers).try_acquire_owned().ok();
         let (share, place) = self
-            .share_of(&task)
+            .share_of(&node, &task)
             .zip(place)
             .ok_or_else(|| Status::resource_exhausted("too many requests"))?;
-        let context = self.context(tables, &node, &target).await;
+        let context = {
+            // Each context costs calls to the leader.
+            let _turn = share.turn.lock().await;
+            self.context(&node, &task, &target).await?
+        };
         let task_api::Answer { status, headers, body } =
             share.run(move || task_api::answer(&target, &context)).await?;
         let pieces = match body {
@@ -126,17 +125,27 @@ impl TaskApi for Service {
 }
 
 impl Service {
-    fn share_of(&self, task: &TaskId) -> Option<Arc<Share>> {
+    fn share_of(&self, node: &NodeId, task: &TaskId) -> Option<Arc<Share>> {
+        let caller = (
+            node.clone(),
+            may_read(&self.manager.store().snapshot(), node, task).then(|| task.clone()),
+        );
         let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
         shares.retain(|_, it| it.strong_count() > 0);
         let new =
             || Arc::new(Share { turn: Arc::default(), processor: Arc::clone(&self.processor) });
-        let share = shares.get(task).and_then(Weak::upgrade).unwrap_or_else(new);
-        shares.insert(task.clone(), Arc::downgrade(&share));
+        let share = shares.get(&caller).and_then(Weak::upgrade).unwrap_or_else(new);
+        shares.insert(caller, Arc::downgrade(&share));
         (Arc::strong_count(&share) <= API_CONNECTIONS_PER_TASK_MAX).then_some(share)
     }
 
-    async fn context(&self, tables: Arc<Tables>, node: &NodeId, target: &str) -> Context {
+    async fn context(&self, node: &NodeId, task: &TaskId, target: &str) -> Result<Context, Status> {
+        let tables = self.manager.read().await.map_err(|it| Status::unavailable(it.message))?;
+        if !may_read(&tables, node, task) {
+            return Err(Status::permission_denied(
+                "this node has no such task with access to the API",
+            ));
+        }
         let manager = Arc::clone(&self.manager);
         let raft = if task_api::shows_managers(target) {
             raft_view(&manager).await
@@ -147,33 +156,33 @@ impl Service {
             let (past, next) = manager.events(since);
             SwarmEvents { past, next }
         });
-        Context {
+        Ok(Context {
             tables,
             raft,
             node: node.clone(),
             now: SystemClock.now(),
             swarmnet_version: VERSION,
             events,
-        }
+        })
     }
 }
 
 impl Share {
-    /// Works in the task's turn. The thread holds the locks, because it goes on when the client leaves.
+    /// Works in the task's turn. The thread holds the locks, so that a client that leaves skips no pause.
     async fn run<T: Send + 'static>(
-        &self,
+        self: &Arc<Self>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
-        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let turn = (Arc::clone(&self.turn).lock_owned().await, Arc::clone(self));
         let processor = Arc::clone(&self.processor).lock_owned().await;
-        let timed = spawn_blocking(move || {
-            let (_processor, began) = (processor, Instant::now());
-            (work(), began.elapsed(), turn)
+        let (result_tx, result_rx) = oneshot::channel();
+        spawn_blocking(move || {
+            let (_turn, began) = (turn, Instant::now());
+            let _client_has_left = result_tx.send(work());
+            drop(processor);
+            std::thread::sleep(began.elapsed() * PAUSE_FACTOR);
         });
-        let (result, took, _turn) =
-            timed.await.map_err(|error| Status::internal(error.to_string()))?;
-        sleep(took * PAUSE_FACTOR).await;
-        Ok(result)
+        result_rx.await.map_err(|_| Status::internal("the answer could not be rendered"))
     }
 }
 
