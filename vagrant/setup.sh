@@ -102,12 +102,29 @@ upgrade_loses_no_request() {
     title "an upgrade under load"
     local host before
     for host in "${HOSTS[@]}"; do import_page "$host"; done
-    on master docker service create --quiet --no-resolve-image --name web --replicas 3 --stop-signal KILL --publish 8080:80 page
+    on master docker service create --quiet --no-resolve-image --name web --replicas 3 --stop-signal KILL --publish 8080:80 \
+        --label swarmnet.api=read page
     wait_for "every node answers" all_answer
     before=$(containers)
     with_visitors "${SETUP[@]}" --from "$NEW" "${TARGETS[@]}"
     [ "$(containers)" = "$before" ] || fail "a container was started again"
     for host in "${HOSTS[@]}"; do runs "$host" "$NEW"; done
+}
+
+# shellcheck disable=SC2016 # the host expands it
+task_socket_answers() {
+    on node02 sh -c 'docker -H "unix:///proc/$(docker inspect -f {{.State.Pid}} "$(docker ps -q)")/root/var/run/docker.sock" service ls'
+}
+
+tasks_are_reached_under_the_unit() {
+    title "a task's API socket, a capture and port forwarding under the limits of the unit"
+    task_socket_answers
+    ! on node02 grep /api /proc/1/mountinfo || fail "systemd has not kept the socket in the upgrade"
+    on node02 sh -c 'systemctl stop swarmnet; systemctl start swarmnet'
+    wait_for "the task's socket answers after a stop" task_socket_answers
+    on node02 grep /api /proc/1/mountinfo
+    on master swarmnet debug capture web --duration 2s
+    printf 'GET / HTTP/1.0\r\n\r\n' | on master swarmnet port forward --stdio web 80 | grep " 200 "
 }
 
 purge() { on "$1" sh -c 'docker swarm leave --force && apt-get purge --yes swarmnet' >/dev/null 2>&1; }
@@ -187,6 +204,7 @@ test_setup() {
     fresh_hosts_become_a_swarm
     upgrade_stops_at_a_fault
     upgrade_loses_no_request
+    tasks_are_reached_under_the_unit
     interrupted_setup_goes_on
     every_format_installs
     docker_swarm_is_left_to_move

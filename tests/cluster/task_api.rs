@@ -116,6 +116,9 @@ pub(crate) fn shows_only_allowed_fields(lab: &Lab) {
     );
     lab.docker("service update --quiet --label-rm swarmnet.api reader");
     lab.docker("exec reader.1 test ! -e /var/run/docker.sock");
+    lab.remove_all_services();
+    lab.docker("secret rm marker");
+    lab.docker("config rm marker");
 }
 
 pub(crate) fn outlives_its_listener(lab: &Lab) {
@@ -198,7 +201,7 @@ pub(crate) fn serves_traefik_and_prometheus(engine: Engine) {
     );
     ["traefik", "prometheus"].iter().for_each(|it| drop(lab.lab_ok(&["image", it])));
     deploy_readers(lab);
-    let all = |tasks| (tasks, [tasks, 4, 7]);
+    let all = |tasks| (tasks, [tasks, 4, 4]);
     wait_for("all routes and targets", || discovered(lab) == all(2));
     let containers = || ["proxy", "monitor"].map(|it| lab.pid_of("node02", it));
     let (before, load) = (containers(), Client::outside(lab, "10.20.20.120:80").load());

@@ -145,7 +145,7 @@ impl Connection {
 
     /// Sends a request that the task answers after `delay`.
     pub fn send(&mut self, delay: Duration) -> io::Result<()> {
-        let request = format!("GET /?delay={} HTTP/1.1\r\n\r\n", delay.as_millis());
+        let request = format!("GET /?delay={} HTTP/1.1\r\nHost: lab\r\n\r\n", delay.as_millis());
         self.stream.get_mut().write_all(request.as_bytes())
     }
 

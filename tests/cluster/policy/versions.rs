@@ -41,6 +41,7 @@ pub(crate) fn keeps_off_older_nodes(engine: Engine) {
     );
     assert_contains(&swarmnet(&lab, "policy set apps isolate=stacks"), refusal);
     assert_contains(&swarmnet(&lab, "flows"), "the flows of node02 are missing");
+    newer_features_keep_off(&lab);
 
     let addresses = ["master", "node01"].map(|host| lab.address_in(host, "db", "eth0"));
     lab.lab_ok(&["stop", "master", "daemon"]);
@@ -56,4 +57,17 @@ pub(crate) fn keeps_off_older_nodes(engine: Engine) {
         assert!(!lab.beside("node02", "bad", &["curl", "-sm3", &url]).ok(), "{address} is open");
     }
     lab.stop();
+}
+
+fn newer_features_keep_off(lab: &Lab) {
+    lab.docker("exec good.1 true");
+    for command in ["debug capture good", "port forward good 80"] {
+        assert_contains(&swarmnet(lab, command), "node02, whose swarmnet is too old");
+    }
+    lab.create(
+        "--detach --name reader --label swarmnet.api=read --constraint node.hostname==node02 nginx",
+    );
+    wait_for("the reason", || {
+        lab.docker("service ps --no-trunc reader").contains("swarmnet too old")
+    });
 }

@@ -66,7 +66,7 @@ pub(crate) fn are_guarded_and_logged(lab: &Lab) {
         ("master", "capturing packets"),
         ("node02", "opening a stream"),
     ] {
-        assert_contains(&lab.lab_ok(&["logs", host]), text);
+        assert_contains(&lab.lab_ok(&["logs", host, "daemon"]), text);
     }
     for path in ["capture", "port/forward", "task-stream"] {
         assert_eq!(lab.api("master", &format!("GET /swarm/{path}"), "").0, 404);
