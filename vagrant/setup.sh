@@ -124,7 +124,7 @@ tasks_are_reached_under_the_unit() {
     wait_for "the task's socket answers after a stop" task_socket_answers
     on node02 grep /api /proc/1/mountinfo
     on master swarmnet debug capture web --duration 2s
-    printf 'GET / HTTP/1.0\r\n\r\n' | on master swarmnet port forward --stdio web 80 | grep " 200 "
+    printf 'GET /hostname HTTP/1.0\r\n\r\n' | on master swarmnet port forward --stdio web 80 | grep " 200 "
 }
 
 purge() { on "$1" sh -c 'docker swarm leave --force && apt-get purge --yes swarmnet' >/dev/null 2>&1; }
