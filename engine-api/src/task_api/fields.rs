@@ -1,10 +1,12 @@
 //! Pure: the fields that tasks may read. They are copied, so a new or unknown field stays hidden.
 
 use serde_json::{Map, Value};
+use swarmnet_model::secrets::file_object::is_revision_label;
 
 /// Allowed members of an object, or of each object in a list.
 pub(super) struct Fields {
-    /// Names of the members whose values have no objects in them; `*` is any name.
+    /// Names of the members whose values have no objects in them; `*` is any label but those that
+    /// swarmnet adds for a rotated secret or config, which have its name.
     plain: &'static str,
     nested: &'static [(&'static str, Self)],
 }
@@ -97,7 +99,10 @@ impl Fields {
     fn member(&self, name: &str, value: &Value) -> Option<Value> {
         let nested =
             self.nested.iter().find(|(known, _)| *known == name).map(|(_, it)| it.of(value));
-        let is_named = self.plain.split_whitespace().any(|it| it == name || it == "*");
+        let is_named = self
+            .plain
+            .split_whitespace()
+            .any(|it| it == name || it == "*" && !is_revision_label(name));
         nested.or_else(|| (is_named && is_plain(value)).then(|| value.clone()))
     }
 }
@@ -111,6 +116,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_rotation_shows_no_name_of_a_secret_or_config() {
+        let task = |labels| json!({"Spec": {"ContainerSpec": {"Labels": labels}}});
+        let rotated = json!({"a": "b", "swarmnet.secret.key": "2", "swarmnet.config.site": "3"});
+        assert_eq!(TASK.of(&task(rotated)), task(json!({"a": "b"})));
+    }
 
     #[test]
     fn nothing_hides_in_or_beside_an_allowed_field() {
