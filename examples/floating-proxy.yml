@@ -10,6 +10,11 @@ services:
       - --providers.swarm.exposedByDefault=false
       - --entryPoints.web.address=:80
       - --accessLog
+      - --ping
+    # Traefik answers 404 until it has read its routes. A new task gets clients only after its first check.
+    healthcheck:
+      test: [CMD, traefik, healthcheck, --ping]
+      interval: 5s
     read_only: true
     # The proxy sees each client's own address, without host mode or the PROXY protocol.
     ports: ["80:80"]
