@@ -31,6 +31,7 @@ struct abi_enums {
 	enum netfilter_family netfilter_family;
 	enum ct_timeout ct_timeout;
 	enum share_rule share_rule;
+	enum table_growth table_growth;
 	enum policy_bit policy_bit;
 	enum policy_limit policy_limit;
 	enum policy_peer policy_peer;

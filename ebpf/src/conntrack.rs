@@ -94,6 +94,17 @@ pub fn dump(maps: &Maps) -> Result<BTreeMap<CtKey, CtValue>, MapError> {
     Ok(flows)
 }
 
+/// Adds the entry of an established flow; to `ct_new` if there is no other room, as the programs do.
+///
+/// # Errors
+/// A map could not be written.
+pub fn add(maps: &Maps, key: &CtKey, value: &CtValue) -> Result<(), MapError> {
+    match maps.set::<Ct>(key, value) {
+        Err(MapError::Full { .. }) => maps.set::<CtNew>(key, value),
+        added => added,
+    }
+}
+
 /// True unless the flow has ended or has expired at `now_s`.
 #[must_use]
 pub const fn is_open(value: &CtValue, now_s: u32) -> bool {

@@ -108,7 +108,7 @@ pub const REASONS: &[Reason] = &[
         "a published port has no running, healthy task",
         "`docker service ps` shows why no task runs",
     ),
-    reason(15, "CT_FULL", "the flow table refused an entry", "raise the size of map `ct`"),
+    reason(15, "CT_FULL", "the flow table refused an entry", "raise the size of map `ct_open`"),
     reason(
         16,
         "CT_COLLISION",

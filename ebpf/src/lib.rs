@@ -39,6 +39,7 @@ pub mod probe;
 pub mod program;
 pub mod refusal;
 pub mod run_time;
+mod shared_memory;
 pub mod shares;
 pub mod sizes;
 mod sys;

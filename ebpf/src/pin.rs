@@ -21,7 +21,7 @@ use thiserror::Error;
 
 use crate::abi;
 use crate::hook::Hook;
-use crate::map::MapId;
+use crate::map::{MapId, MapSpec, MapType};
 use crate::sys;
 
 /// Failed access to pins.
@@ -93,6 +93,18 @@ impl Pins {
     #[must_use]
     pub fn map(&self, map: MapId) -> PathBuf {
         self.maps().join(map.name())
+    }
+
+    /// Returns the pin of the map in which the programs find a growing table.
+    #[must_use]
+    pub fn outer_map(&self, map: MapId) -> PathBuf {
+        self.maps().join(format!("{}_outer", map.name()))
+    }
+
+    /// Returns the pin of the larger map while a table grows.
+    #[must_use]
+    pub fn next_map(&self, map: MapId) -> PathBuf {
+        self.maps().join(format!("{}_next", map.name()))
     }
 
     /// Returns the directory whose name contains the hash of the flow maps' layouts.
@@ -213,9 +225,13 @@ impl Pins {
             }
             let shared = FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS).chain(POLICY_MAPS);
             // The holder of a floating address stays the holder.
-            for map in shared.chain([MapId::FloatingMap]) {
-                let path = self.map(map);
-                pin_also(&other.map(map), &path).map_err(|source| PinError::Kernel {
+            let same = shared.chain([MapId::FloatingMap]).map(|map| (map.name(), map.name()));
+            // The table keeps its former name, too, for a downgrade.
+            for (theirs, ours) in
+                same.chain([(LRU_CT.name, MapId::Ct.name()), (LRU_CT.name, LRU_CT.name)])
+            {
+                let path = self.maps().join(ours);
+                pin_also(&other.maps().join(theirs), &path).map_err(|source| PinError::Kernel {
                     call: "adopting",
                     path,
                     source,
@@ -247,7 +263,8 @@ impl Pins {
                 source,
             })?;
             compare(&path, map, &info)?;
-            if info.max_entries != size_of_map(map) {
+            let can_grow = map.spec().growth.is_some() && info.max_entries < size_of_map(map);
+            if info.max_entries != size_of_map(map) && !can_grow {
                 other_size.push((map, info.max_entries));
             }
         }
@@ -275,7 +292,8 @@ impl Pins {
 }
 
 fn compare(path: &Path, map: MapId, info: &sys::MapInfo) -> Result<(), PinError> {
-    let spec = map.spec();
+    let spec =
+        if map == MapId::Ct && info.kind == LRU_CT.kind as u32 { LRU_CT } else { map.spec() };
     let pairs = [
         ("type", info.kind, spec.kind as u32),
         ("key size", info.key_size, spec.key_size),
@@ -305,6 +323,10 @@ fn pin_also(map: &Path, pin: &Path) -> io::Result<()> {
 /// Maps that packets fill: flows, and the attachments that have some. Flows contain numbers of
 /// nodes, services and backends, which all versions keep until the next boot.
 pub const FLOW_MAPS: [MapId; 4] = [MapId::Ct, MapId::Frags, MapId::SockRev, MapId::Lflags];
+
+/// Table of established flows as earlier versions make it. The programs work with it, too.
+const LRU_CT: MapSpec =
+    MapSpec { name: "ct", kind: MapType::LruHash, flags: 0, ..MapId::Ct.spec() };
 
 /// Flow maps that earlier versions lack. They are no part of the hash, so that the flows of these
 /// versions are found all the same. A map with another layout needs another name.
@@ -336,7 +358,9 @@ const FLOW_ENUMS: [&str; 4] = ["ct_dir", "ct_flag", "lflag", "reserved_vni"];
 pub fn flow_hash() -> String {
     let mut hash = FnvHash::new();
     hash.add_layouts(|name| FLOW_STRUCTS.contains(&name), |name| FLOW_ENUMS.contains(&name));
-    FLOW_MAPS.iter().for_each(|map| hash.add_map(*map));
+    for map in FLOW_MAPS {
+        hash.add_map(if map == MapId::Ct { LRU_CT } else { map.spec() });
+    }
     hash.text()
 }
 
@@ -349,7 +373,7 @@ pub fn abi_hash() -> String {
     let is_real = |name: &str| !name.starts_with("test_");
     let mut hash = FnvHash::new();
     hash.add_layouts(is_real, |name| is_real(name) && name != "drop_reason");
-    MapId::ALL.iter().for_each(|map| hash.add_map(*map));
+    MapId::ALL.iter().for_each(|map| hash.add_map(map.spec()));
     hash.text()
 }
 
@@ -394,8 +418,7 @@ impl FnvHash {
         }
     }
 
-    fn add_map(&mut self, map: MapId) {
-        let spec = map.spec();
+    fn add_map(&mut self, spec: MapSpec) {
         let (kind, flags) = (spec.kind as u32, spec.flags);
         self.add(&format!("{} {kind} {flags} {} {}", spec.name, spec.key_size, spec.value_size));
     }

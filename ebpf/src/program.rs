@@ -22,11 +22,13 @@ use thiserror::Error;
 
 use crate::abi::{RUN_REAL, RUN_TEST, RUN_TRACE};
 use crate::hook::Hook;
-use crate::kernel::KernelMaps;
+use crate::kernel::maps::KernelMaps;
+use crate::kernel::reports::ReportReader;
 use crate::map::{Ct, MapError, MapId, Maps, PolicyOpen};
 use crate::pin::{PinError, Pins};
 use crate::refusal::Refusal;
 use crate::shares;
+use crate::sizes::TableSize;
 
 /// The compiled object.
 pub static OBJECT: &[u8] = aya::include_bytes_aligned!(concat!(env!("OUT_DIR"), "/swarmnet.bpf.o"));
@@ -67,8 +69,10 @@ pub struct Options {
     pub bpffs: PathBuf,
     /// Attach method.
     pub mode: AttachMode,
-    /// Map sizes that differ from the defaults; used only for maps that are not pinned yet.
+    /// Full sizes that differ from the defaults; a pinned map keeps its size unless it can grow.
     pub sizes: BTreeMap<MapId, u32>,
+    /// Gives new tables their full size at once.
+    pub preallocate: bool,
     /// Builds the programs' test variant: redirects are recorded in `test_out`, device and tunnel
     /// key come from `test_in`. Never for real traffic.
     pub test: bool,
@@ -104,6 +108,9 @@ pub enum DataplaneError {
     /// A map could not be opened or mapped.
     #[error("opening the maps")]
     Maps(#[from] MapError),
+    /// The thread that lets tables grow could not start.
+    #[error("watching the fill of the tables")]
+    Reports(#[source] io::Error),
     /// The kernel refused to attach.
     #[error("attaching {program} to {target}")]
     Attach {
@@ -157,6 +164,7 @@ pub struct Dataplane {
     /// Handles of aya, which only clsact needs.
     pub(crate) ebpf: Mutex<Ebpf>,
     other_sizes: Vec<(MapId, u32)>,
+    _reports: Option<ReportReader>,
 }
 
 impl std::fmt::Debug for Dataplane {
@@ -192,11 +200,28 @@ impl Dataplane {
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
         let mut ebpf = load_object(object, &pins, run_mode, &size)?;
         let programs = load_programs(object, &mut ebpf, |_| true)?;
-        let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
+        let tables = Arc::new(KernelMaps::own(&pins, |map| {
+            let limit = size(map);
+            if options.preallocate {
+                TableSize { initial: limit, limit }
+            } else {
+                TableSize::small(map, limit)
+            }
+        })?);
+        let reports =
+            ReportReader::start(&mut ebpf, Arc::clone(&tables)).map_err(DataplaneError::Reports)?;
+        let maps = Maps::new(tables);
         shares::initialize::<Ct>(&maps)?;
         shares::initialize::<PolicyOpen>(&maps)?;
-        let plane =
-            Self { maps, pins, mode: options.mode, programs, ebpf: Mutex::new(ebpf), other_sizes };
+        let plane = Self {
+            maps,
+            pins,
+            mode: options.mode,
+            programs,
+            ebpf: Mutex::new(ebpf),
+            other_sizes,
+            _reports: Some(reports),
+        };
         plane.replace_pinned()?;
         Ok(plane)
     }
@@ -211,7 +236,7 @@ impl Dataplane {
         let maps = Maps::new(Arc::new(KernelMaps::open(&pins)?));
         let ebpf = load_object(OBJECT, &pins, RUN_TRACE, &|map| map.spec().max_entries)?;
         let (mode, programs, other_sizes) = (AttachMode::Auto, BTreeMap::new(), Vec::new());
-        Ok(Self { maps, pins, mode, programs, ebpf: Mutex::new(ebpf), other_sizes })
+        Ok(Self { maps, pins, mode, programs, ebpf: Mutex::new(ebpf), other_sizes, _reports: None })
     }
 
     /// Loads the program of a hook, unless it is loaded. The verifier takes its time for each program,

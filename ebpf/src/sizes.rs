@@ -1,9 +1,9 @@
 //! Table sizes that depend on the machine's memory. All other sizes are fixed: see the table in
-//! `map.rs`.
+//! `map/specs.rs`.
 
 use std::collections::BTreeMap;
 
-use crate::map::MapId;
+use crate::map::{MapId, MapType};
 
 /// Share (1/n) of the memory for each of the two flow tables: established flows, and flows that
 /// begin or have ended. The second table remembers for a minute which client ports a task refuses.
@@ -32,6 +32,26 @@ const PLACES_MAX: u64 = 1 << 20;
 /// 262,144, 142.6 MB for 1,048,576.
 const FLOW_BYTES: u64 = 136;
 const PLACE_BYTES: u64 = 112;
+
+/// Entries of a small LRU table for each CPU, which keeps up to 128 of them free.
+const LRU_PER_CPU: u32 = 512;
+
+/// Numbers of entries with which a table starts, and to which it grows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TableSize {
+    pub(crate) initial: u32,
+    pub(crate) limit: u32,
+}
+
+impl TableSize {
+    /// Returns the sizes of a table that starts as small as it may.
+    pub(crate) fn small(map: MapId, limit: u32) -> Self {
+        let spec = map.spec();
+        let cpus = || aya::util::online_cpus().map_or(1, |it| u32::try_from(it.len()).unwrap_or(1));
+        let least = if spec.kind == MapType::LruHash { LRU_PER_CPU * cpus() } else { 0 };
+        Self { initial: spec.growth.map_or(limit, |it| it.initial.max(least).min(limit)), limit }
+    }
+}
 
 /// Returns the table sizes for a machine with this much memory.
 #[must_use]

@@ -1,9 +1,7 @@
 //! System calls of bpf(2) that aya does not offer: map batches, links that outlive the process,
 //! test runs.
-//!
-//! This file has all unsafe code of the loader that calls the kernel.
 
-#![expect(unsafe_code, reason = "bpf(2) and mmap(2) take raw pointers")]
+#![expect(unsafe_code, reason = "bpf(2) takes raw pointers")]
 
 use std::ffi::CString;
 use std::io;
@@ -11,6 +9,9 @@ use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd, FromRawFd as _, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
+use crate::map::MapSpec;
+
+const MAP_CREATE: u32 = 0;
 const MAP_LOOKUP: u32 = 1;
 const MAP_UPDATE: u32 = 2;
 const MAP_DELETE: u32 = 3;
@@ -21,6 +22,7 @@ const PROG_TEST_RUN: u32 = 10;
 /// `BPF_F_TEST_SKB_CHECKSUM_COMPLETE`, Linux 6.15.
 const TEST_RUN_CHECKSUM_COMPLETE: u32 = 4;
 const PROG_GET_FD_BY_ID: u32 = 13;
+const MAP_GET_FD_BY_ID: u32 = 14;
 const OBJ_GET_INFO: u32 = 15;
 const MAP_LOOKUP_BATCH: u32 = 24;
 const MAP_UPDATE_BATCH: u32 = 26;
@@ -35,6 +37,19 @@ pub(crate) const LINK_TCX: u32 = 11;
 pub(crate) const TCX_INGRESS: u32 = 46;
 /// BPF_TCX_EGRESS.
 pub(crate) const TCX_EGRESS: u32 = 47;
+
+#[repr(C)]
+#[derive(Default)]
+struct CreateAttr {
+    kind: u32,
+    key_size: u32,
+    value_size: u32,
+    max_entries: u32,
+    flags: u32,
+    inner_map_fd: u32,
+    numa_node: u32,
+    name: [u8; 16],
+}
 
 #[repr(C)]
 #[derive(Default)]
@@ -213,6 +228,16 @@ fn path_bytes(path: &Path) -> io::Result<CString> {
     CString::new(path.as_os_str().as_bytes()).map_err(io::Error::other)
 }
 
+/// Creates a map.
+pub(crate) fn map_create(spec: &MapSpec) -> io::Result<OwnedFd> {
+    let MapSpec { key_size, value_size, max_entries, flags, .. } = *spec;
+    let kind = spec.kind as u32;
+    let mut attr =
+        CreateAttr { kind, key_size, value_size, max_entries, flags, ..Default::default() };
+    attr.name.iter_mut().zip(spec.name.bytes()).for_each(|(to, byte)| *to = byte);
+    new_fd(MAP_CREATE, &mut attr)
+}
+
 /// Reads one element; the length of `value` must be the kernel's value size (all CPUs for per-CPU
 /// maps).
 pub(crate) fn map_lookup(map: BorrowedFd<'_>, key: &[u8], value: &mut [u8]) -> io::Result<()> {
@@ -225,6 +250,14 @@ pub(crate) fn map_lookup(map: BorrowedFd<'_>, key: &[u8], value: &mut [u8]) -> i
 pub(crate) fn map_update(map: BorrowedFd<'_>, key: &[u8], value: &[u8]) -> io::Result<()> {
     let (key, value) = (addr(key), addr(value));
     bpf(MAP_UPDATE, &mut ElemAttr { map_fd: raw(map), key, value, ..Default::default() })?;
+    Ok(())
+}
+
+/// Creates an element; fails with `AlreadyExists` if the map has the key.
+pub(crate) fn map_insert(map: BorrowedFd<'_>, key: &[u8], value: &[u8]) -> io::Result<()> {
+    const NOEXIST: u64 = 1;
+    let (key, value) = (addr(key), addr(value));
+    bpf(MAP_UPDATE, &mut ElemAttr { map_fd: raw(map), key, value, flags: NOEXIST, pad: 0 })?;
     Ok(())
 }
 
@@ -323,6 +356,17 @@ pub(crate) fn map_info(map: BorrowedFd<'_>) -> io::Result<MapInfo> {
     info(map)
 }
 
+/// Returns the kernel's id of the map at an element of an array of maps.
+pub(crate) fn inner_map_id(outer: BorrowedFd<'_>, element: u32) -> io::Result<u32> {
+    let mut id = [0; 4];
+    map_lookup(outer, &element.to_ne_bytes(), &mut id).map(|()| u32::from_ne_bytes(id))
+}
+
+/// Opens the map with an id.
+pub(crate) fn map_by_id(id: u32) -> io::Result<OwnedFd> {
+    new_fd(MAP_GET_FD_BY_ID, &mut ObjGetAttr { id, ..Default::default() })
+}
+
 /// Returns the kernel's description of a link.
 pub(crate) fn link_info(link: BorrowedFd<'_>) -> io::Result<LinkInfo> {
     info(link)
@@ -409,77 +453,4 @@ pub(crate) fn test_run(prog: BorrowedFd<'_>, frame: &[u8], mode: TestMode) -> io
     bpf(PROG_TEST_RUN, &mut attr)?;
     data.truncate(attr.size_out as usize);
     Ok(TestRun { retval: attr.retval, data })
-}
-
-/// A shared mapping of an MMAPABLE array.
-#[derive(Debug)]
-pub(crate) struct SharedMemory {
-    start: *mut u8,
-    len: usize,
-}
-
-// SAFETY: the mapping is plain shared memory; all access goes through the bounds-checked methods
-// below, single words atomically.
-unsafe impl Send for SharedMemory {}
-// SAFETY: as above.
-unsafe impl Sync for SharedMemory {}
-
-impl SharedMemory {
-    /// Maps `len` bytes (rounded up to pages) of an array.
-    pub(crate) fn new(map: BorrowedFd<'_>, len: usize) -> io::Result<Self> {
-        let len = len.next_multiple_of(4096);
-        // SAFETY: a fresh shared mapping chosen by the kernel; no memory of ours is touched.
-        let start = unsafe {
-            libc::mmap(
-                std::ptr::null_mut(),
-                len,
-                libc::PROT_READ | libc::PROT_WRITE,
-                libc::MAP_SHARED,
-                map.as_raw_fd(),
-                0,
-            )
-        };
-        if start == libc::MAP_FAILED {
-            return Err(io::Error::last_os_error());
-        }
-        Ok(Self { start: start.cast(), len })
-    }
-
-    fn word(&self, offset: usize) -> &std::sync::atomic::AtomicU32 {
-        assert!(offset.is_multiple_of(4) && offset + 4 <= self.len, "offset inside the mapping");
-        // SAFETY: inside the mapping and aligned (checked above); shared memory that BPF and
-        // other processes write, therefore atomic.
-        unsafe { &*self.start.add(offset).cast() }
-    }
-
-    /// Copies `out.len()` bytes (a multiple of 4) at `offset` into `out`.
-    pub(crate) fn read(&self, offset: usize, out: &mut [u8]) {
-        for (i, chunk) in out.chunks_exact_mut(4).enumerate() {
-            let word = self.word(offset + 4 * i).load(std::sync::atomic::Ordering::Acquire);
-            chunk.copy_from_slice(&word.to_ne_bytes());
-        }
-    }
-
-    /// Copies `bytes` (a multiple of 4 long) to `offset`, 4 bytes at a time.
-    pub(crate) fn write(&self, offset: usize, bytes: &[u8]) {
-        for (i, chunk) in bytes.chunks_exact(4).enumerate() {
-            let word = u32::from_ne_bytes([chunk[0], chunk[1], chunk[2], chunk[3]]);
-            self.word(offset + 4 * i).store(word, std::sync::atomic::Ordering::Relaxed);
-        }
-    }
-
-    /// Stores one aligned u64; BPF programs see all earlier writes before it.
-    pub(crate) fn store(&self, offset: usize, word: u64) {
-        assert!(offset.is_multiple_of(8) && offset + 8 <= self.len, "offset inside the mapping");
-        // SAFETY: inside the mapping and aligned (checked above).
-        let target: &std::sync::atomic::AtomicU64 = unsafe { &*self.start.add(offset).cast() };
-        target.store(word, std::sync::atomic::Ordering::Release);
-    }
-}
-
-impl Drop for SharedMemory {
-    fn drop(&mut self) {
-        // SAFETY: start and length are those of the mapping, and no reference outlives `self`.
-        unsafe { libc::munmap(self.start.cast(), self.len) };
-    }
 }

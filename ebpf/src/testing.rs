@@ -12,6 +12,7 @@ use aya::maps::Map;
 
 use crate::abi::{IntoBytes as _, Plain, TestIn, TestOut};
 use crate::hook::Hook;
+use crate::map::MapType;
 use crate::program::Dataplane;
 use crate::sys::{self, TestMode};
 
@@ -86,7 +87,7 @@ impl Dataplane {
         self.programs.iter().map(cost).collect()
     }
 
-    /// Empties all maps, as after the first load. Loading again would take the verifier far longer.
+    /// Empties all maps of a preallocated data plane. Loading again would take the verifier far longer.
     ///
     /// # Errors
     /// The kernel refused.
@@ -99,6 +100,11 @@ impl Dataplane {
                 zero_array(data.fd().as_fd(), cpus)
             } else if let Map::HashMap(data) | Map::LruHashMap(data) | Map::LpmTrie(data) = map {
                 delete_all(data.fd().as_fd())
+            } else if let Map::ArrayOfMaps(outer) = map {
+                let table =
+                    sys::map_by_id(sys::inner_map_id(outer.fd().as_fd(), crate::abi::OUTER_MAIN)?)?;
+                let is_array = sys::map_info(table.as_fd())?.kind == MapType::Array as u32;
+                if is_array { zero_array(table.as_fd(), 1) } else { delete_all(table.as_fd()) }
             } else {
                 Err(io::ErrorKind::Unsupported.into())
             }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use object::{Object as _, ObjectSection as _, ObjectSymbol as _};
 use swarmnet_ebpf::abi::{enums, structs};
 use swarmnet_ebpf::hook::Hook;
-use swarmnet_ebpf::map::MapId;
+use swarmnet_ebpf::map::{MapId, Trigger};
 use swarmnet_ebpf::pin::abi_hash;
 use swarmnet_ebpf::program::OBJECT;
 
@@ -125,9 +125,14 @@ impl Btf {
 
     /// The attributes of a map definition: member → number, or type id for key and value.
     fn map(&self, name: &str) -> BTreeMap<String, u32> {
-        let var = self.named(VAR, name);
-        let members = self.members(self.get(var.size_or_type));
+        self.attributes(self.named(VAR, name).size_or_type)
+    }
+
+    fn attributes(&self, definition: u32) -> BTreeMap<String, u32> {
+        let members = self.members(self.get(definition));
         let value = |(name, _, ptr): (String, usize, u32)| {
+            // The definition of inner maps is an array of pointers.
+            let ptr = if name == "values" { self.get(ptr).extra[0] } else { ptr };
             let target = self.get(ptr).size_or_type;
             let ty = self.get(target);
             (name, if ty.kind == ARRAY { ty.extra[2] } else { target })
@@ -168,7 +173,7 @@ fn every_enum_has_the_same_constants() {
 #[test]
 fn every_map_has_the_same_type_and_sizes() {
     let btf = Btf::of_object();
-    for map in MapId::ALL {
+    for map in MapId::ALL.iter().filter(|map| map.spec().growth.is_none()) {
         let (spec, theirs) = (map.spec(), btf.map(map.name()));
         assert_eq!(theirs["type"], spec.kind as u32, "type of {}", spec.name);
         assert_eq!(theirs["map_flags"], spec.flags, "flags of {}", spec.name);
@@ -181,13 +186,33 @@ fn every_map_has_the_same_type_and_sizes() {
 }
 
 #[test]
+fn every_growing_table_fits_its_outer_map() {
+    let btf = Btf::of_object();
+    for (spec, growth) in MapId::ALL.iter().filter_map(|map| Some((map.spec(), map.spec().growth?)))
+    {
+        let outer = btf.map(&format!("{}_outer", spec.name));
+        let elements = if growth.trigger == Trigger::BeforeWrite { 1 } else { 2 };
+        assert_eq!((outer["max_entries"], outer["pinning"]), (elements, 1), "{}", spec.name);
+        let inner = btf.attributes(outer["values"]);
+        let theirs = ["type", "map_flags", "key_size", "value_size"].map(|field| inner[field]);
+        assert_eq!(
+            theirs,
+            [spec.kind as u32, spec.flags, spec.key_size, spec.value_size],
+            "{}",
+            spec.name
+        );
+    }
+    assert!(MapId::ALL.len() <= MapId::Capacities.spec().max_entries as usize);
+}
+
+#[test]
 fn no_map_of_the_object_is_unknown_to_rust() {
     let btf = Btf::of_object();
     let maps = btf.named(DATASEC, ".maps");
     let mut theirs: Vec<&str> =
-        maps.extra.chunks(3).map(|var| btf.get(var[0]).name.as_str()).collect();
+        maps.extra.chunks(3).map(|var| btf.get(var[0]).name.trim_end_matches("_outer")).collect();
     let mut ours: Vec<&str> = MapId::ALL.iter().map(|map| map.name()).collect();
-    ours.extend(["held", "held_frame", "origins", "scratch", "test_in", "test_out"]);
+    ours.extend(["held", "held_frame", "inserts", "scratch", "test_in", "test_out"]);
     theirs.sort_unstable();
     ours.sort_unstable();
     assert_eq!(theirs, ours);

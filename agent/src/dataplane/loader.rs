@@ -54,7 +54,8 @@ impl Loader {
         };
         let mut sizes = sizes::for_memory(sizes::memory_bytes());
         sizes.extend(self.max_connections.into_iter().flat_map(sizes::for_connections));
-        let options = Options { bpffs: self.bpffs.clone(), mode, sizes, ..Options::default() };
+        let preallocate = self.max_connections.is_some();
+        let options = Options { bpffs: self.bpffs.clone(), mode, sizes, preallocate, test: false };
         // The kernel's verifier takes seconds, and far longer in an emulated machine.
         tracing::info!("loading the eBPF programs");
         let plane = tokio::task::spawn_blocking(move || Dataplane::load(&options)).await??;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 use swarmnet_ebpf::abi::{self, Be32, Be128, CtKey, CtValue, Ipv6Client, PortKey, SlotRange};
-use swarmnet_ebpf::conntrack::{is_open, now_s, pair_of};
+use swarmnet_ebpf::conntrack::{self, is_open, now_s, pair_of};
 use swarmnet_ebpf::map::{
     Backends, Ct, CtNew, FloatingFlows, Ipv6Clients, LocalAddrs, MapError, Maps, Peers, Ports, Svc,
 };
@@ -61,7 +61,7 @@ pub(super) fn write_flows(
                 &Ipv6Client { src: route.client6, dst: Be128::new(address) },
             )?;
         }
-        maps.set::<Ct>(&key, &flow)?;
+        conntrack::add(maps, &key, &flow)?;
         // If this map is full, the copier reads all flows.
         let _is_full = maps.set::<FloatingFlows>(&key, &flow.svc);
         adopted.push((key, route.node));

@@ -7,7 +7,7 @@
 //! ```text
 //!   reconciler ──Desired──► run ── every 50 ms ──► election ──Action──► map, channel, link, ping, hook
 //!   other nodes ──advertisements, answers, beacons──► members ──► election
-//!   holder: copier ──connections──► standbys: copies ── at a takeover ──► map `ct`
+//!   holder: copier ──connections──► standbys: copies ── at a takeover ──► map `ct_open`
 //! ```
 //!
 //! Stays true: no timer and no socket without a floating address. Inspect: `swarmnet debug ingress`.

@@ -141,4 +141,22 @@ struct netns {
 };
 SWN_SIZE(netns, 104);
 
+struct origin_key { /* a client's connection after the DNAT */
+	__be32 client;
+	__be16 sport, dport;
+	__u32 proto;
+};
+
+struct origin { /* its destination before the DNAT */
+	__be32 addr;
+	__be16 port;
+	__u16 pad;
+};
+
+enum table_growth {
+	OUTER_MAIN = 0, /* elements of an outer map */
+	OUTER_SMALL = 1,
+	INSERTS_PER_REPORT = 64,
+};
+
 #endif /* SWN_ABI_CONNTRACK_H */

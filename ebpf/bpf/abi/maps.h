@@ -24,6 +24,34 @@
 		__uint(pinning, LIBBPF_PIN_BY_NAME);                        \
 	} name_ SEC(".maps")
 
+/*
+ * Table that starts small (lib/table.h). The loader makes it, and puts it into an outer map. Only through
+ * `_info` does every clang describe key and value in BTF.
+ */
+#define GROWING_MAP(name_, type_, elements_, flags_, key_, value_)          \
+	volatile const struct {                                             \
+		char name[BPF_OBJ_NAME_LEN];                                \
+		key_ key;                                                   \
+		value_ value;                                               \
+	} name_##_info = { .name = #name_ };                                \
+	struct {                                                            \
+		__uint(type, BPF_MAP_TYPE_ARRAY_OF_MAPS);                   \
+		__uint(max_entries, elements_);                             \
+		__uint(key_size, sizeof(__u32));                            \
+		__uint(pinning, LIBBPF_PIN_BY_NAME);                        \
+		__array(values, struct {                                    \
+			__uint(type, type_);                                \
+			__uint(max_entries, 1);                             \
+			__uint(map_flags, flags_);                          \
+			__uint(key_size, sizeof(key_));                     \
+			__uint(value_size, sizeof(value_));                 \
+		});                                                         \
+	} name_##_outer SEC(".maps")
+
+/* Elements of an outer map, by the writer of the table. */
+#define OF_AGENT 1
+#define OF_PROGRAMS 2
+
 #define HASH BPF_MAP_TYPE_HASH
 #define ARRAY BPF_MAP_TYPE_ARRAY
 #define LRU BPF_MAP_TYPE_LRU_HASH
@@ -43,63 +71,55 @@ struct held { /* a frame */
 	__u32 len;
 	__u8 frame[SWN_HELD_LEN + 1];
 };
-struct origin_key { /* a client's connection after the DNAT */
-	__be32 client;
-	__be16 sport, dport;
-	__u32 proto;
-};
-struct origin { /* its destination before the DNAT */
-	__be32 addr;
-	__be16 port;
-	__u16 pad;
-};
 
 /* maps that the agent writes */
 PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
 PINNED_MAP(ifaces, HASH, 16384, LAZY, __u32, struct iface);
-PINNED_MAP(eps, HASH, 262144, LAZY, struct ep_key, struct ep);
-PINNED_MAP(peers, HASH, 16384, 0, __be32, struct peer);
+GROWING_MAP(eps, HASH, OF_AGENT, LAZY, struct ep_key, struct ep);
+PINNED_MAP(peers, HASH, 16384, LAZY, __be32, struct peer);
 PINNED_MAP(nodes, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node);
-PINNED_MAP(vnis, HASH, 16384, 0, __u32, struct vni);
+PINNED_MAP(vnis, HASH, 16384, LAZY, __u32, struct vni);
 PINNED_MAP(svc, ARRAY, 16384, MMAP, __u32, struct svc);
-PINNED_MAP(slots, ARRAY, 1048576, MMAP, __u32, __u32);
-PINNED_MAP(backends, HASH, 262144, LAZY, __u32, struct be);
-PINNED_MAP(ports, HASH, 32768, 0, struct port_key, struct port);
+GROWING_MAP(slots, ARRAY, OF_AGENT, MMAP | BPF_F_INNER_MAP, __u32, __u32);
+GROWING_MAP(backends, HASH, OF_AGENT, LAZY, __u32, struct be);
+PINNED_MAP(ports, HASH, 32768, LAZY, struct port_key, struct port);
 PINNED_MAP(local_addrs, HASH, 1024, 0, __be32, __u32);
-PINNED_MAP(mesh_local, HASH, 65536, 0, struct mesh_key, struct mesh_target);
+GROWING_MAP(mesh_local, HASH, OF_AGENT, LAZY, struct mesh_key, struct mesh_target);
 PINNED_MAP(askers, HASH, SWN_MAX_DNS_CLIENTS, LAZY, __u32, struct dns_client);
-PINNED_MAP(netns, HASH, 16384, 0, __u64, struct netns);
+PINNED_MAP(netns, HASH, 16384, LAZY, __u64, struct netns);
 PINNED_MAP(allow_src, LPM, 131072, LAZY, struct allow_key, __u32);
 PINNED_MAP(local_addrs6, HASH, 1024, LAZY, __be32, struct addr6); /* by alias */
 PINNED_MAP(allow_src6, LPM, 131072, LAZY, struct prefix6_key, __u32);
 PINNED_MAP(routes6, LPM, 16384, LAZY, struct prefix6_key, __u32); /* -> length of the prefix */
 PINNED_MAP(listeners6, HASH, 16384, LAZY, __be32, struct listener);
 PINNED_MAP(ep_policies, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct ep_policy);
-PINNED_MAP(policy_rules, HASH, 131072, LAZY, struct rule_key, __u32);
+GROWING_MAP(policy_rules, HASH, OF_AGENT, LAZY, struct rule_key, __u32);
 PINNED_MAP(egress_rules, LPM, 131072, LAZY, struct egress_key, __u32);
-PINNED_MAP(flow_names, LRU, 8192, 0, __u64, struct flow_name); /* only for `swarmnet flows` */
-PINNED_MAP(resolved, HASH, 65536, LAZY, struct resolved_key, struct resolved);
-PINNED_MAP(dns_names, HASH, 32768, LAZY, __u64, struct flow_name); /* only for `swarmnet flows` */
+GROWING_MAP(flow_names, LRU, OF_AGENT, 0, __u64, struct flow_name); /* only for `swarmnet flows` */
+GROWING_MAP(resolved, HASH, OF_AGENT, LAZY, struct resolved_key, struct resolved);
+GROWING_MAP(dns_names, HASH, OF_AGENT, LAZY, __u64, struct flow_name); /* only for `swarmnet flows` */
 PINNED_MAP(bans, LPM, 1048576, LAZY, struct prefix6_key, __u32); /* -> second of the end */
 PINNED_MAP(unbanned, ARRAY, BANS_VERSION + 1, 0, __u32, __u64);
 PINNED_MAP(floating, HASH, 256, LAZY, __be32, struct floating);
+PINNED_MAP(capacities, ARRAY, 64, 0, __u32, __u32); /* only for diagnosis */
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
-PINNED_MAP(ct, LRU, 131072, 0, struct ct_key, struct ct_val); /* established */
-PINNED_MAP(ct_new, LRU, 131072, 0, struct ct_key, struct ct_val); /* not established yet, or ended */
+PINNED_MAP(ct_open, HASH, 131072, LAZY, struct ct_key, struct ct_val); /* established */
+GROWING_MAP(ct_new, LRU, OF_PROGRAMS, 0, struct ct_key, struct ct_val); /* not established yet, or ended */
 PINNED_MAP(ct_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
-PINNED_MAP(visitors, HASH, 131072, LAZY, struct ct_key, struct client6); /* of established flows */
-PINNED_MAP(visitors_new, LRU, 16384, 0, struct ct_key, struct client6);
-PINNED_MAP(aliases, LRU, 16384, 0, __be32, struct aliased); /* for `swarmnet debug client`, and bans */
+GROWING_MAP(visitors, HASH, OF_PROGRAMS, LAZY, struct ct_key, struct client6); /* of established flows */
+GROWING_MAP(visitors_new, LRU, OF_PROGRAMS, 0, struct ct_key, struct client6);
+GROWING_MAP(aliases, LRU, OF_PROGRAMS, 0, __be32, struct aliased); /* for `swarmnet debug client`, and bans */
 PINNED_MAP(frags, LRU, 8192, 0, struct frag_key, struct frag_val);
-PINNED_MAP(sock_rev, LRU, 131072, 0, struct sock_key, struct sock_val);
+GROWING_MAP(sock_rev, LRU, OF_PROGRAMS, 0, struct sock_key, struct sock_val);
+GROWING_MAP(origins, LRU, OF_PROGRAMS, 0, struct origin_key, struct origin); /* of recent long replies through netfilter */
 PINNED_MAP(lflags, ARRAY, 8192, MMAP, __u32, __u32);
 PINNED_MAP(drops, PERCPU, SWN_MAX_DROPS, 0, __u32, struct counter);
 PINNED_MAP(svc_stats, PERCPU, 16384, 0, __u32, struct svc_stat);
-PINNED_MAP(traffic, LRU, 16384, 0, struct traffic_key, struct traffic);
-PINNED_MAP(policy_ct, LRU, 32768, 0, struct policy_ct_key, struct policy_ct);
-PINNED_MAP(policy_open, HASH, 131072, LAZY, struct policy_ct_key, struct policy_open);
+GROWING_MAP(traffic, LRU, OF_PROGRAMS, 0, struct traffic_key, struct traffic);
+GROWING_MAP(policy_ct, LRU, OF_PROGRAMS, 0, struct policy_ct_key, struct policy_ct);
+GROWING_MAP(policy_open, HASH, OF_PROGRAMS, LAZY, struct policy_ct_key, struct policy_open);
 PINNED_MAP(policy_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 PINNED_MAP(flow_stats, HASH, 32768, LAZY, struct flow_key, struct flow_stat);
 PINNED_MAP(flow_shares, HASH, 32768, LAZY, __u64, __u32); /* caller + side -> entries of flow_stats */
@@ -129,13 +149,11 @@ struct {
 	__type(value, struct held);
 } held_frame SEC(".maps"); /* too large for the stack */
 
-/* connections with recent long replies through netfilter; not pinned, because each such reply writes its entry */
+/* names of small tables, one for every INSERTS_PER_REPORT inserts; each daemon has its own */
 struct {
-	__uint(type, LRU);
+	__uint(type, BPF_MAP_TYPE_RINGBUF);
 	__uint(max_entries, 16384);
-	__type(key, struct origin_key);
-	__type(value, struct origin);
-} origins SEC(".maps");
+} inserts SEC(".maps");
 
 /* tests only, never pinned */
 struct {

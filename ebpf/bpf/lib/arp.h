@@ -77,7 +77,7 @@ static __noinline int arp_overlay(struct __sk_buff *skb, const struct iface *ifc
 	key.addr = addr_of(a.tpa);
 	if (key.addr != bpf_htonl(SWN_RESOLVER) &&
 	    (key.addr == ifc->addr || (key.addr ^ ifc->addr) & ifc->mask ||
-	     (!addr_of(a.spa) && !bpf_map_lookup_elem(&eps, &key))))
+	     (!addr_of(a.spa) && !table_lookup(eps, &key))))
 		DROP(DROP_ARP_UNKNOWN);
 	__builtin_memcpy(mac + 2, a.tpa, 4);
 	return answer_arp(skb, &a, mac);

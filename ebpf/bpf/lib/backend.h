@@ -35,14 +35,14 @@ static __always_inline __u32 slot_count(__u64 range)
 
 static __always_inline __u32 read_slot(__u32 index)
 {
-	__u32 *slot = bpf_map_lookup_elem(&slots, &index);
+	__u32 *slot = table_lookup(slots, &index);
 
 	return slot ? *slot : 0;
 }
 
 static __always_inline int is_on_silent_node(__u32 id)
 {
-	struct be *b = bpf_map_lookup_elem(&backends, &id);
+	struct be *b = table_lookup(backends, &id);
 
 	return b && health_of(b->node) != NODE_ANSWERS;
 }

@@ -71,12 +71,12 @@ static __always_inline __be32 introduced(__be32 alias)
 CHECKED_ONCE int note_introduction(__be32 alias, const struct addr6 *client)
 {
 	__be32 key = introduced(alias);
-	struct aliased now = {}, *known = bpf_map_lookup_elem(&aliases, &key);
+	struct aliased now = {}, *known = table_lookup(aliases, &key);
 
 	if (!client || (known && same_addr6(&known->addr, client)))
 		return 0;
 	now.addr = *client;
-	return bpf_map_update_elem(&aliases, &key, &now, BPF_ANY);
+	return table_update(aliases, &key, &now, BPF_ANY);
 }
 
 /* True for a banned client of another entry node. `take_introduction` checks a packet that has the real address. */
@@ -87,7 +87,7 @@ CHECKED_ONCE int is_banned_here(__be32 client, __u32 is_introduction)
 
 	if (!is_client6_alias(client))
 		return is_banned(client, 0, 0);
-	known = is_introduction ? 0 : bpf_map_lookup_elem(&aliases, &key);
+	known = is_introduction ? 0 : table_lookup(aliases, &key);
 	return known && is_banned6(&known->addr, 0, 0);
 }
 

@@ -5,7 +5,7 @@
  * tuple is free.
  *
  * A new flow is in `ct_new`. When the backend has answered and the client has sent again, the flow
- * is also in `ct` until it ends, and that entry counts. So an idle connection is never evicted by
+ * is also in `ct_open` until it ends, and that entry counts. So an idle connection is never evicted by
  * many short connections, or by connections from forged addresses. A forged address cannot reach
  * this state: a server answers its segments with a reset, or silently drops segments without ACK,
  * which do not count here. A flow beyond the share of its service stays in `ct_new`.
@@ -46,7 +46,7 @@ static __always_inline struct ct_flow *ct_new_flow(const struct ct_key *k)
 /* Adds the forward entry of a new flow; returns 0 or a drop reason. */
 static __always_inline int ct_add(const struct ct_flow *flow)
 {
-	return bpf_map_update_elem(&ct_new, &flow->key, &flow->val, BPF_ANY) ? DROP_CT_FULL : 0;
+	return table_update(ct_new, &flow->key, &flow->val, BPF_ANY) ? DROP_CT_FULL : 0;
 }
 
 static __always_inline void ct_key_of(struct ct_key *k, const struct pkt *p, __u32 vni, __u32 node,
@@ -66,20 +66,20 @@ static __always_inline void ct_key_of(struct ct_key *k, const struct pkt *p, __u
 
 static __always_inline struct ct_val *ct_find(const struct ct_key *k)
 {
-	struct ct_val *v = bpf_map_lookup_elem(&ct, k);
+	struct ct_val *v = bpf_map_lookup_elem(&ct_open, k);
 
-	return v ? v : bpf_map_lookup_elem(&ct_new, k);
+	return v ? v : table_lookup(ct_new, k);
 }
 
-/* Removes an entry from `ct`, if it is there. */
+/* Removes an entry from `ct_open`, if it is there. */
 static __always_inline void ct_remove(const struct ct_key *k)
 {
-	struct ct_val *v = bpf_map_lookup_elem(&ct, k);
+	struct ct_val *v = bpf_map_lookup_elem(&ct_open, k);
 
 	if (!v)
 		return;
 	charge_share(&ct_shares, share_of(v->svc, k->proto), -1);
-	bpf_map_delete_elem(&ct, k);
+	bpf_map_delete_elem(&ct_open, k);
 }
 
 static __always_inline int same_key(const struct ct_key *a, const struct ct_key *b)
@@ -227,12 +227,12 @@ static __always_inline int ct_moved(const struct ct_val *old, const struct ct_va
 /* Moves an entry back to `ct_new`, where the first copy usually still exists. */
 static __always_inline void ct_leave(const struct ct_key *k, const struct ct_val *v)
 {
-	struct ct_val *old = bpf_map_lookup_elem(&ct_new, k);
+	struct ct_val *old = table_lookup(ct_new, k);
 
 	if (old)
 		*old = *v;
 	else
-		bpf_map_update_elem(&ct_new, k, v, BPF_ANY);
+		table_update(ct_new, k, v, BPF_ANY);
 	ct_remove(k);
 }
 
@@ -266,12 +266,12 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 	flow->key = *k;
 	flow->val = *v;
 	o = ct_other(&flow->key, &flow->val, &flow->other);
-	known = !!bpf_map_lookup_elem(&ct, &flow->key);
+	known = !!bpf_map_lookup_elem(&ct_open, &flow->key);
 	established = !ct_closing(&flow->val) &&
 		      (known || (goes_on && charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), 2)));
 	if (o) {
 		ct_note(o, flow->val.flags, flow->val.expires);
-		if (established ? known && bpf_map_lookup_elem(&ct, &flow->other) : !known)
+		if (established ? known && bpf_map_lookup_elem(&ct_open, &flow->other) : !known)
 			return 0;
 	}
 	ct_mirror(&flow->key, &flow->val, &flow->mirror);
@@ -284,8 +284,8 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 			return 0;
 	}
 	if (established) {
-		bpf_map_update_elem(&ct, &flow->other, &flow->mirror, BPF_ANY);
-		bpf_map_update_elem(&ct, &flow->key, &flow->val, BPF_ANY);
+		bpf_map_update_elem(&ct_open, &flow->other, &flow->mirror, BPF_ANY);
+		bpf_map_update_elem(&ct_open, &flow->key, &flow->val, BPF_ANY);
 	} else {
 		ct_leave(&flow->other, &flow->mirror);
 		if (!known)
@@ -336,10 +336,10 @@ CHECKED_ONCE int ct_forget(const struct ct_key *k, const struct ct_val *v)
 	if ((flow->key.dir == CT_VIP_FWD || flow->key.dir == CT_BACK_REV || !ct_closing(v)) &&
 	    ct_other(&flow->key, v, &flow->other)) {
 		ct_remove(&flow->other);
-		bpf_map_delete_elem(&ct_new, &flow->other);
+		table_delete(ct_new, &flow->other);
 	}
 	ct_remove(&flow->key);
-	bpf_map_delete_elem(&ct_new, &flow->key);
+	table_delete(ct_new, &flow->key);
 	return 0;
 }
 
@@ -367,7 +367,7 @@ CHECKED_ONCE int ct_find_client(struct ct_key *rev, __be32 client, __u32 port)
 	for (n = 0; n <= KNOWN_SUBSTITUTES; n++) {
 		BARRIER(client); /* clang would compute the hash ahead, and keep its parts on the stack */
 		key->dport = n ? substitute_port(client, port, n - 1) : port;
-		v = bpf_map_lookup_elem(&ct, key);
+		v = bpf_map_lookup_elem(&ct_open, key);
 		if (v && v->caddr == client && v->cport == port) {
 			rev->dport = key->dport;
 			return 1;
@@ -389,7 +389,7 @@ static __always_inline int ct_superseded(const struct ct_key *k, const struct ct
 	    v->expires + CT_IN_FLIGHT >= now_s() + CT_TCP_CLOSING)
 		return 0;
 	ct_pair(k, v, rev);
-	later = ct_find_client(rev, k->src, k->sport) ? bpf_map_lookup_elem(&ct, rev) : 0;
+	later = ct_find_client(rev, k->src, k->sport) ? bpf_map_lookup_elem(&ct_open, rev) : 0;
 	return later && later->node != v->node;
 }
 
@@ -422,7 +422,7 @@ CHECKED_ONCE int ct_usable(const struct ct_key *k, const struct ct_val *v, const
 		return RESELECT;
 	id = v->be;
 	stream = p->proto == IPPROTO_TCP && !is_syn(p);
-	b = bpf_map_lookup_elem(&backends, &id);
+	b = table_lookup(backends, &id);
 	if (p->err)
 		return b ? USE : RESELECT;
 	if (!ct_goes_on(k, v, p))

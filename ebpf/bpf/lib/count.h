@@ -56,10 +56,10 @@ CHECKED_ONCE int add_traffic(const struct traffic_key *key, const struct pkt *p,
 		reason = 0;
 	if (is_traced() || !(reason || syn || sampled))
 		return 0;
-	t = bpf_map_lookup_elem(&traffic, &k);
+	t = table_lookup(traffic, &k);
 	if (!t) {
-		bpf_map_update_elem(&traffic, &k, &first, BPF_NOEXIST);
-		t = bpf_map_lookup_elem(&traffic, &k);
+		table_update(traffic, &k, &first, BPF_NOEXIST);
+		t = table_lookup(traffic, &k);
 	}
 	if (!t)
 		return 0;

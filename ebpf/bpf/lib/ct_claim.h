@@ -27,7 +27,7 @@ static __always_inline int ct_same_flow(const struct ct_val *a, const struct ct_
 static __always_inline int ct_rests(const struct ct_key *k, const struct ct_val *v)
 {
 	return k->proto != IPPROTO_TCP && k->proto != IPPROTO_ICMP &&
-	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !bpf_map_lookup_elem(&ct, k);
+	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !bpf_map_lookup_elem(&ct_open, k);
 }
 
 /*
@@ -56,11 +56,11 @@ CHECKED_ONCE int ct_claim(const struct ct_key *k, struct ct_val *v, __u32 how)
 			return DROP_CT_COLLISION;
 		v->flags = copy->val.flags;
 	}
-	rc = bpf_map_update_elem(&ct_new, &copy->key, &copy->val, old ? BPF_ANY : BPF_NOEXIST);
+	rc = table_update(ct_new, &copy->key, &copy->val, old ? BPF_ANY : BPF_NOEXIST);
 	if (rc)
 		return rc == -EEXIST ? DROP_CT_COLLISION : DROP_CT_FULL;
 	/* A full LRU map evicts entries that were never looked up first, even the newest. */
-	bpf_map_lookup_elem(&ct_new, &copy->key);
+	table_lookup(ct_new, &copy->key);
 	if (old)
 		ct_remove(&copy->key);
 	return 0;

@@ -4,6 +4,7 @@
 #define SWN_GUARD_H
 
 #include "lib/packet.h"
+#include "lib/table.h"
 
 #define MAX_REPLIES 1000 /* generated RST and ICMP packets per second and CPU */
 

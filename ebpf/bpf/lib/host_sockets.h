@@ -38,12 +38,12 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 	v->flags = (known ? known->flags : 0) | (tcp & (TCP_FIN | TCP_RST) ? CT_RST : 0);
 	v->expires = now_s() + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
 	if (!known) {
-		bpf_map_update_elem(&ct_new, &flow->key, v, BPF_ANY);
+		table_update(ct_new, &flow->key, v, BPF_ANY);
 		ct_remove(&flow->key); /* the entry of an earlier connection would hide the new one */
 	} else if (known->expires != v->expires) {
 		*known = *v;
-		if (!bpf_map_lookup_elem(&ct, &flow->key) && charge_share(&ct_shares, share_of(0, inbound->proto), 1))
-			bpf_map_update_elem(&ct, &flow->key, v, BPF_ANY);
+		if (!bpf_map_lookup_elem(&ct_open, &flow->key) && charge_share(&ct_shares, share_of(0, inbound->proto), 1))
+			bpf_map_update_elem(&ct_open, &flow->key, v, BPF_ANY);
 	}
 	return 1;
 }

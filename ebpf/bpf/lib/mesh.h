@@ -108,7 +108,7 @@ static __always_inline int client_is_inside(const struct mesh_target *t, __be32 
 CHECKED_ONCE __be32 client_for(__be32 gw_addr, __u32 port, __u32 proto, __be32 client)
 {
 	struct mesh_key mk = { .gw_addr = gw_addr, .port = port, .proto = proto, .pad = 0 };
-	struct mesh_target *t = bpf_map_lookup_elem(&mesh_local, &mk);
+	struct mesh_target *t = table_lookup(mesh_local, &mk);
 
 	return t && client_is_inside(t, client) ? bpf_htonl(SWN_STAND_IN) : client;
 }
@@ -172,7 +172,7 @@ static __noinline int entry_create(struct __sk_buff *skb, const struct ct_key *k
 	if (!s)
 		return DROP_PORT_NO_BACKEND;
 	v->be = mesh_pick(s, e->port_flags, k);
-	b = bpf_map_lookup_elem(&backends, &v->be);
+	b = table_lookup(backends, &v->be);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
 	v->node = b->node;
@@ -263,7 +263,7 @@ static __always_inline int entry_flow(struct __sk_buff *skb, const struct pkt *p
 	if (!v)
 		return DROP_CT_FULL;
 	id = v->be;
-	b = bpf_map_lookup_elem(&backends, &id);
+	b = table_lookup(backends, &id);
 	if (!b)
 		return DROP_PORT_NO_BACKEND;
 	hop_of_be(h, b);

@@ -56,9 +56,9 @@ CHECKED_ONCE int record_origin(const struct xlate *x, __u32 port, __u32 proto)
 	k.sport = x->dport;
 	origin.addr = x->saddr;
 	origin.port = x->sport;
-	known = bpf_map_lookup_elem(&origins, &k);
+	known = table_lookup(origins, &k);
 	if (!known || known->addr != origin.addr || known->port != origin.port)
-		bpf_map_update_elem(&origins, &k, &origin, BPF_ANY);
+		table_update(origins, &k, &origin, BPF_ANY);
 	return 0;
 }
 
@@ -90,7 +90,7 @@ static __always_inline int set_destination(struct __sk_buff *skb, struct pkt *p,
 static __always_inline int restore_origin(struct __sk_buff *skb, struct pkt *p)
 {
 	struct origin_key k = { .client = p->src, .sport = p->sport, .dport = p->dport, .proto = p->proto };
-	struct origin *origin = bpf_map_lookup_elem(&origins, &k);
+	struct origin *origin = table_lookup(origins, &k);
 
 	return origin ? set_destination(skb, p, origin->addr, origin->port) : DROP_ICMP_BAD_INNER;
 }

@@ -81,7 +81,7 @@ static __noinline int route_from_task(struct __sk_buff *skb, const struct iface 
 
 	if (!p->v6 && is_routable(ifc, p->odst))
 		bpf_skb_load_bytes(skb, ETH_ALEN - sizeof(next.addr), &next.addr, sizeof(next.addr));
-	ep = bpf_map_lookup_elem(&eps, &next);
+	ep = table_lookup(eps, &next);
 	if (!ep || (ep->kind != EP_LOCAL && ep->kind != EP_REMOTE) ||
 	    (ifc->addr | next.addr) & ~ifc->mask & ~bpf_htonl(HOP_MASK))
 		DROP(DROP_NO_ENDPOINT);
@@ -111,7 +111,7 @@ static __noinline int route_from_net(struct __sk_buff *skb, struct pkt *p, __u32
 		return 0;
 	next.vni = ifc->vni;
 	next.addr = p->odst = hop_address(ifc, load_meta(skb, META_NEXT_HOP));
-	return is_local_router(bpf_map_lookup_elem(&eps, &next)) ? 0 : DROP_NO_ROUTER;
+	return is_local_router(table_lookup(eps, &next)) ? 0 : DROP_NO_ROUTER;
 }
 
 #endif /* SWN_ROUTER_H */

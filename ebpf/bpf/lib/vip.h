@@ -34,7 +34,7 @@ static __noinline int vip_claim_hairpin(const struct ct_key *k, struct ct_val *v
 
 	v->flags |= CT_HAIRPIN | CT_HAIRPIN_BACK;
 	ct_pair(k, v, &back);
-	rc = bpf_map_update_elem(&ct_new, &back, v, BPF_ANY);
+	rc = table_update(ct_new, &back, v, BPF_ANY);
 	ct_remove(&back);
 	v->flags &= ~CT_HAIRPIN_BACK;
 	return rc ? DROP_CT_FULL : 0;
@@ -53,7 +53,7 @@ CHECKED_ONCE int vip_create(const struct ct_key *k, __u32 index, const struct pk
 		return DROP_VIP_NO_BACKEND;
 	v = &flow->val;
 	v->be = vip_pick(s, flow_hash(k));
-	b = bpf_map_lookup_elem(&backends, &v->be);
+	b = table_lookup(backends, &v->be);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
 	v->svc = index;
@@ -100,7 +100,7 @@ static __noinline int vip_flow(struct pkt *p, __u32 vni, __u32 index, struct xla
 	if (!v)
 		return DROP_CT_FULL;
 	id = v->be;
-	b = bpf_map_lookup_elem(&backends, &id);
+	b = table_lookup(backends, &id);
 	if (!b)
 		return DROP_VIP_NO_BACKEND;
 	hop_of_be(h, b);

@@ -40,7 +40,7 @@ static __always_inline int is_served(const struct iface *ifc, const struct pkt *
 	};
 
 	return ifc->flags & IFACE_PUBLISHES && p->proto == IPPROTO_TCP && !p->err &&
-	       p->frag != FRAG_LATER && bpf_map_lookup_elem(&mesh_local, &port);
+	       p->frag != FRAG_LATER && table_lookup(mesh_local, &port);
 }
 
 /*

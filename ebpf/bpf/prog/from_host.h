@@ -58,7 +58,7 @@ static __noinline int admit_from_netfilter(struct __sk_buff *skb, const struct c
 CHECKED_ONCE int find_called_port(__u64 cookie, __u32 number, __u32 proto, struct entry *e)
 {
 	struct sock_key k = { .cookie = cookie, .addr = bpf_htonl(SWN_MESH_SELF), .port = number, .proto = proto };
-	struct sock_val *called = bpf_map_lookup_elem(&sock_rev, &k);
+	struct sock_val *called = table_lookup(sock_rev, &k);
 	struct port *port = called ? published_port(called->addr, number, proto) : 0;
 
 	if (e && port)

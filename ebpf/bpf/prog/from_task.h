@@ -47,7 +47,7 @@ static __noinline int to_endpoint(struct __sk_buff *skb, const struct iface *ifc
 static __always_inline int route_task(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
 	struct ep_key k = { .vni = ifc->vni, .addr = p->odst };
-	struct ep *ep = bpf_map_lookup_elem(&eps, &k);
+	struct ep *ep = table_lookup(eps, &k);
 
 	if (ep && ep->addr != k.addr)
 		DROP(DROP_NO_ENDPOINT);

@@ -59,11 +59,11 @@ static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u
 	if (has_mark(skb, MARK_ROUTED) && route_from_net(skb, p, net->first))
 		DROP(DROP_NO_ROUTER);
 	k.addr = p->osrc;
-	sender = bpf_map_lookup_elem(&eps, &k);
+	sender = table_lookup(eps, &k);
 	if (!sender || sender->kind != EP_REMOTE || sender->node != from || is_of_other_task(skb, &sender->identity))
 		DROP(DROP_VTEP_SRC);
 	k.addr = p->odst;
-	ep = bpf_map_lookup_elem(&eps, &k);
+	ep = table_lookup(eps, &k);
 	if (!ep && p->tcp & TCP_ACK && !is_mcast_bcast(p->odst))
 		return reset_from_net(skb, p, vni, from, drop(skb, DROP_ENDPOINT_GONE));
 	if (!ep)
@@ -114,7 +114,7 @@ static __noinline int net_mesh_forward(struct __sk_buff *skb, struct pkt *p, __u
 		return net_early_fragment(skb, p, from);
 	k.port = p->dport;
 	k.proto = p->proto;
-	t = bpf_map_lookup_elem(&mesh_local, &k);
+	t = table_lookup(mesh_local, &k);
 	if (!t)
 		DROP(DROP_MESH_NOT_PUBLISHED);
 	if (t->encrypted && !is_encrypted(from))

@@ -96,7 +96,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 	if (!own)
 		return 0;
 	k.vni = own->vni;
-	ep = bpf_map_lookup_elem(&eps, &k);
+	ep = table_lookup(eps, &k);
 	if (!ep || ep->kind != EP_VIP || (d->proto == IPPROTO_UDP && sock_has_flow(ctx, own, d)))
 		return 0;
 	d->svc = ep->svc;
@@ -104,7 +104,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 	if (!s)
 		return 0;
 	id = vip_pick(s, sock_hash(ctx, d->proto));
-	b = bpf_map_lookup_elem(&backends, &id);
+	b = table_lookup(backends, &id);
 	if (!b)
 		return 0;
 	if (d->proto == IPPROTO_TCP) /* this hook runs for every datagram */
@@ -165,11 +165,11 @@ static __always_inline void sock_remember(struct bpf_sock_addr *ctx, const struc
 			      .port = to->port, .proto = to->proto, .pad = 0 };
 	struct sock_val v = { .addr = asked->addr, .port = asked->port, .pad = 0,
 			      .svc = to->svc };
-	struct sock_val *old = bpf_map_lookup_elem(&sock_rev, &k);
+	struct sock_val *old = table_lookup(sock_rev, &k);
 
 	if (old && old->addr == v.addr && old->port == v.port && old->svc == v.svc)
 		return;
-	bpf_map_update_elem(&sock_rev, &k, &v, BPF_ANY);
+	table_update(sock_rev, &k, &v, BPF_ANY);
 }
 
 /*
@@ -213,7 +213,7 @@ static __noinline int sock_reverse(struct bpf_sock_addr *ctx, struct sock_dst *d
 {
 	struct sock_key k = { .cookie = bpf_get_socket_cookie(ctx), .addr = d->addr,
 			      .port = d->port, .proto = d->proto, .pad = 0 };
-	struct sock_val *v = bpf_map_lookup_elem(&sock_rev, &k);
+	struct sock_val *v = table_lookup(sock_rev, &k);
 	struct svc *s;
 	__u32 index;
 
@@ -442,7 +442,7 @@ int sn_sock_release(struct bpf_sock *sk)
 	if (sk->family == ADDRESS_FAMILY_V6)
 		k.addr = READ_CTX(sk, dst_ip6[3]);
 	if (k.addr)
-		bpf_map_delete_elem(&sock_rev, &k);
+		table_delete(sock_rev, &k);
 	return 1;
 }
 

@@ -16,6 +16,7 @@ abi_enums! {
     }
     "ct_path" as u16 { CT_NETFILTER = 2048, CT_TARGET_PORT = 4096, CT_HAS_ACK = 8192, }
     "share_rule" as u32 { SHARE_OWNERS = 1024, SHARE_TCP_HALVES = 16, SHARE_OTHER_HALVES = 1, }
+    "table_growth" as u32 { OUTER_MAIN = 0, OUTER_SMALL = 1, INSERTS_PER_REPORT = 64, }
     "ct_timeout" as u32 {
         CT_TCP_ESTABLISHED = 21600, CT_TCP_NEW = 60, CT_TCP_CLOSING = 65, CT_OTHER = 120,
         CT_REQUEST = 30, CT_ICMP = 30,
@@ -23,7 +24,7 @@ abi_enums! {
 }
 
 abi_structs! {
-    /// Key of map `ct`.
+    /// Key of map `ct_open`.
     CtKey = "ct_key" {
         /// Network, 0 for the mesh.
         vni: u32,
@@ -44,7 +45,7 @@ abi_structs! {
         /// 1 if the flow is IPv6 on an overlay; the addresses are then the IPv4 twins.
         is_ipv6: u16,
     }
-    /// Value of map `ct`; the meaning of x and c per direction is in `bpf/abi/conntrack.h`.
+    /// Value of map `ct_open`; the meaning of x and c per direction is in `bpf/abi/conntrack.h`.
     CtValue = "ct_val" {
         /// Backend id.
         be: u32,
@@ -94,6 +95,26 @@ abi_structs! {
         dport: Be16,
         /// Seconds of `CLOCK_MONOTONIC_COARSE`.
         time: u32,
+    }
+    /// Key of map `origins`: a client's connection after the DNAT.
+    OriginKey = "origin_key" {
+        /// Address of the client.
+        client: Be32,
+        /// Port of the client.
+        sport: Be16,
+        /// Translated port.
+        dport: Be16,
+        /// IP protocol number.
+        proto: u32,
+    }
+    /// Value of map `origins`: destination before the DNAT.
+    Origin = "origin" {
+        /// Published address.
+        addr: Be32,
+        /// Published port.
+        port: Be16,
+        /// Zero.
+        pad: u16,
     }
     /// Key of map `sock_rev`.
     SockKey = "sock_key" {

@@ -190,7 +190,7 @@ impl Host {
 }
 
 fn sizes() -> std::collections::BTreeMap<MapId, u32> {
-    [(MapId::Slots, 4096), (MapId::Ct, 8192), (MapId::SockRev, 1024), (MapId::Lflags, 64)].into()
+    [(MapId::Ct, 8192), (MapId::SockRev, 1024), (MapId::Lflags, 64)].into()
 }
 
 impl Lab {

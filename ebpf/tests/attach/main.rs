@@ -7,6 +7,7 @@ mod allowed;
 mod broadcasts;
 mod encap;
 mod fragments;
+mod growth;
 mod ipv6;
 mod ipv6_overlay;
 mod lab;

@@ -95,6 +95,7 @@ pub(crate) fn try_load(object: &[u8], flows: u32, test: bool) -> Result<Dataplan
         bpffs: dir.path().to_owned(),
         sizes: small_sizes(flows),
         test,
+        preallocate: true,
         ..Options::default()
     };
     let plane = Dataplane::load_from(object, &options);

@@ -1,7 +1,7 @@
 //! Services and their backends: VIPs, mesh tables, and the ageing of flows.
 //!
 //! Owns: the maps `svc`, `slots`, `backends`; the socket programs on the root of cgroup2; expired
-//! flows in `ct`; sockets that an earlier version has connected to a backend that is gone. Does not
+//! flows in `ct_open`; sockets that an earlier version has connected to a backend that is gone. Does not
 //! own: which address is a VIP (`overlay`), which port is published (`ingress`).
 //!
 //! A change writes a new range of slots and then one word of the service; a packet sees the old or

@@ -46,7 +46,8 @@ pub fn keep_outgoing(maps: &Maps, ports: &BTreeSet<PortId>) -> Result<(), Connec
             [reply.to, reply.from].map(|end| (address_key(end.ip()), Be16::new(end.port())));
         let (proto, dir) = (reply.protocol, abi::CT_VIP_FWD);
         let expires = now_s().saturating_add(seconds_left);
-        maps.set::<Ct>(
+        conntrack::add(
+            maps,
             &CtKey { src, dst, sport, dport, proto, dir, ..CtKey::default() },
             &CtValue { expires, ..CtValue::default() },
         )?;

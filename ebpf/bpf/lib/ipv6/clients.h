@@ -14,9 +14,9 @@
 
 static __always_inline struct client6 *find_client6(const struct ct_key *k)
 {
-	struct client6 *v = bpf_map_lookup_elem(&visitors, k);
+	struct client6 *v = table_lookup(visitors, k);
 
-	return v ? v : bpf_map_lookup_elem(&visitors_new, k);
+	return v ? v : table_lookup(visitors_new, k);
 }
 
 static __always_inline int same_client6(const struct client6 *a, const struct client6 *b)
@@ -45,18 +45,18 @@ CHECKED_ONCE int keep_client6(const struct ct_key *k, const struct client6 *v, _
 	ends = *v;
 	flow = ct_find(&key);
 	is_open = flow && !ct_closing(flow) && step != CLIENT6_RESETS;
-	if (bpf_map_lookup_elem(&visitors, &key)) {
+	if (table_lookup(visitors, &key)) {
 		if (is_open)
 			return 0;
-		bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY);
-		bpf_map_delete_elem(&visitors, &key);
+		table_update(visitors_new, &key, &ends, BPF_ANY);
+		table_delete(visitors, &key);
 	} else if (is_open && step == CLIENT6_GOES_ON && flow->flags & CT_SEEN_REPLY) {
 		last.addr = ends.src;
 		last.time = now_s();
-		if (key.proto == IPPROTO_TCP || bpf_map_lookup_elem(&ct, &key)) /* datagrams only within their share */
-			bpf_map_update_elem(&visitors, &key, &ends, BPF_ANY);
+		if (key.proto == IPPROTO_TCP || bpf_map_lookup_elem(&ct_open, &key)) /* datagrams only within their share */
+			table_update(visitors, &key, &ends, BPF_ANY);
 		if (key.dir == CT_ENTRY_FWD)
-			bpf_map_update_elem(&aliases, &key.src, &last, BPF_ANY);
+			table_update(aliases, &key.src, &last, BPF_ANY);
 	}
 	return 0;
 }
@@ -82,9 +82,9 @@ CHECKED_ONCE int claim_client6(const struct ct_key *k, const struct client6 *v)
 		flow = ct_find(&key);
 		if (flow && !ct_dead(flow))
 			return DROP_CT_COLLISION;
-		bpf_map_delete_elem(&visitors, &key);
+		table_delete(visitors, &key);
 	}
-	return bpf_map_update_elem(&visitors_new, &key, &ends, BPF_ANY) ? DROP_CT_FULL : 0;
+	return table_update(visitors_new, &key, &ends, BPF_ANY) ? DROP_CT_FULL : 0;
 }
 
 /* Fills the ports of a later fragment; returns 0 unless the first one was for a published port. */

@@ -50,7 +50,7 @@ static __noinline int egress6(struct __sk_buff *skb, const struct iface *ifc)
 		DROP(DROP_GW_ISOLATION);
 	/* A client's flow was evicted: see `gw_egress`. */
 	port.port = p.sport;
-	if (p.proto == IPPROTO_TCP && bpf_map_lookup_elem(&mesh_local, &port))
+	if (p.proto == IPPROTO_TCP && table_lookup(mesh_local, &port))
 		DROP(DROP_CT_INVALID);
 	describe_egress6(&p, &flow);
 	rc = enforce_egress(skb, ifc->lidx, &flow, &p.ip.dst);

@@ -61,7 +61,7 @@ CHECKED_ONCE int open_side(const struct exchange *x)
 	if (!x || !key || (x->key.proto == IPPROTO_TCP && x->sample.opens))
 		return -1;
 	*key = x->key;
-	open = bpf_map_lookup_elem(&policy_open, key);
+	open = table_lookup(policy_open, key);
 	return open && (key->proto == IPPROTO_TCP || open->expires >= now_s()) ? open->side : -1;
 }
 
@@ -80,9 +80,9 @@ CHECKED_ONCE int track_open(const struct exchange *x, struct policy_ct *known, _
 	if (x->tcp & (TCP_FIN | TCP_RST)) {
 		if (known) /* the last ACK must not add the connection again */
 			known->expires = 0;
-		open = bpf_map_lookup_elem(&policy_open, key);
+		open = table_lookup(policy_open, key);
 		if (open && charge_share(&policy_shares, open->share, -1))
-			bpf_map_delete_elem(&policy_open, key);
+			table_delete(policy_open, key);
 		return 0;
 	}
 	if (!known || !known->expires || (key->proto != IPPROTO_TCP && verdict >= FLOW_DENIED))
@@ -92,12 +92,12 @@ CHECKED_ONCE int track_open(const struct exchange *x, struct policy_ct *known, _
 	entry.share = share_of(x->side == FLOW_CALLEE ? x->peer.name : own, key->proto);
 	if (key->proto == IPPROTO_TCP)
 		known->expires = 0;
-	open = bpf_map_lookup_elem(&policy_open, key);
+	open = table_lookup(policy_open, key);
 	if (open)
 		*open = entry;
 	else if ((key->proto == IPPROTO_TCP || x->inbound == (x->side == FLOW_CALLER)) && /* UDP: by a reply */
 		 charge_share(&policy_shares, entry.share, 1))
-		bpf_map_update_elem(&policy_open, key, &entry, BPF_ANY);
+		table_update(policy_open, key, &entry, BPF_ANY);
 	return 0;
 }
 
@@ -188,7 +188,7 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 	entry.allowed_by = verdict == FLOW_ALLOWED ? permission(&x->peer, policy) : 0;
 	entry.expires = now_s() + CT_OTHER;
 	if (!x->is_error)
-		bpf_map_update_elem(&policy_ct, key, &entry, BPF_ANY);
+		table_update(policy_ct, key, &entry, BPF_ANY);
 	return verdict;
 }
 
@@ -207,7 +207,7 @@ static __always_inline int judge(struct exchange *x)
 		return FLOW_ALLOWED;
 	x->key.task = own->identity.task;
 	if (x->key.proto != IPPROTO_TCP || !x->sample.opens)
-		known = bpf_map_lookup_elem(&policy_ct, &x->key);
+		known = table_lookup(policy_ct, &x->key);
 	/* Without a policy, too few datagrams come here to keep an entry alive. */
 	if (known && x->key.proto != IPPROTO_TCP && policy && known->expires < now_s())
 		known = 0;

@@ -56,7 +56,7 @@ CHECKED_ONCE int allows_destination(const struct egress_key *called, __u64 polic
 static __always_inline struct resolved *find_resolved(const struct egress_key *called, __u64 caller)
 {
 	struct resolved_key key = { .caller = caller, .addr = called->addr };
-	struct resolved *names = bpf_map_lookup_elem(&resolved, &key);
+	struct resolved *names = table_lookup(resolved, &key);
 	__u32 now;
 
 	if (!names)

@@ -46,7 +46,7 @@ static __always_inline void identify_peer(struct exchange *x, __u32 lidx, __u32 
 	if (!local)
 		return;
 	key.addr = x->key.peer;
-	remote = lidx ? 0 : bpf_map_lookup_elem(&eps, &key);
+	remote = lidx ? 0 : table_lookup(eps, &key);
 	x->peer = local->identity;
 	if (remote)
 		x->peer = remote->identity;
@@ -100,7 +100,7 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	key.task = own->identity.task;
 	key.peer_task = remote->identity.task;
 	fill_key(&key, p, e, !e->from);
-	known = bpf_map_lookup_elem(&policy_ct, &key);
+	known = table_lookup(policy_ct, &key);
 	if (!known || known->expires || p->tcp & (TCP_FIN | TCP_RST) ||
 	    (known->side == FLOW_CALLEE && known->allowed_by != permission(&remote->identity, policy_id(own))))
 		return 0;

@@ -35,12 +35,12 @@ static __always_inline int has_rule(__u64 policy, __u64 peer, __u32 proto, __u32
 
 	if (!peer)
 		return 0;
-	if (!shift && bpf_map_lookup_elem(&policy_rules, &key))
+	if (!shift && table_lookup(policy_rules, &key))
 		return 1;
 	key.proto = proto;
 	key.port = block_of(port, shift);
 	key.shift = shift;
-	return !!bpf_map_lookup_elem(&policy_rules, &key);
+	return !!table_lookup(policy_rules, &key);
 }
 
 /* Returns the verdict for a packet without a rule. The rules of a policy that was just replaced may be gone. */
