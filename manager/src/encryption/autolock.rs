@@ -138,7 +138,7 @@ fn random() -> Bytes {
 }
 
 fn seal(key: &Bytes, text: &str) -> String {
-    let sealed = seal::seal(&[], key, HEAD.as_bytes(), text.as_bytes());
+    let sealed = seal::seal(&[], key, HEAD.as_bytes(), &[text.as_bytes()]);
     format!("{HEAD}{}\n", STANDARD.encode(sealed))
 }
 

@@ -79,7 +79,7 @@ impl FromStr for BackupKey {
 pub fn seal(tables: &Tables) -> Result<(Vec<u8>, BackupKey), BackupError> {
     let key = BackupKey::of(tables)?;
     let text = Zeroizing::new(serde_json::to_vec(tables)?);
-    Ok((seal::seal(HEAD, &key.0, HEAD, &text), key))
+    Ok((seal::seal(HEAD, &key.0, HEAD, &[&text]), key))
 }
 
 /// Decrypts a backup and returns its tables.

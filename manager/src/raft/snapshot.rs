@@ -93,11 +93,8 @@ impl SnapshotFile {
         }
         let meta = document::encode(&stored.meta);
         let length = u32::try_from(meta.len()).expect("a membership has far less than 4 GiB");
-        let mut plaintext = Vec::with_capacity(4 + meta.len() + stored.tables.len());
-        plaintext.extend(length.to_le_bytes());
-        plaintext.extend(meta);
-        plaintext.extend(&stored.tables);
-        let record = self.sealer.seal(position_of(&stored.meta), &plaintext);
+        let parts = [&length.to_le_bytes()[..], &meta, &stored.tables];
+        let record = self.sealer.seal_parts(position_of(&stored.meta), &parts);
         write_file(&self.path, &record).map_err(|source| self.io(source))?;
         *covers = stored.meta.last_log_id;
         Ok(())

@@ -71,9 +71,14 @@ impl Sealer {
 
     /// Encrypts `plaintext` as the record at `position`.
     pub(in crate::raft) fn seal(&self, position: RecordPosition, plaintext: &[u8]) -> Vec<u8> {
+        self.seal_parts(position, &[plaintext])
+    }
+
+    /// Encrypts the concatenation of `parts` as the record at `position`.
+    pub(in crate::raft) fn seal_parts(&self, position: RecordPosition, parts: &[&[u8]]) -> Vec<u8> {
         let (index, term) = (position.index.to_le_bytes(), position.term.to_le_bytes());
         let header = [&[VERSION], index.as_slice(), &term].concat();
-        seal::seal(&header, &self.data_key, &self.context(position), plaintext)
+        seal::seal(&header, &self.data_key, &self.context(position), parts)
     }
 
     /// Opens a record that claims to be `kind` at `index`; returns its term and content.
