@@ -37,10 +37,7 @@ struct NamesUpdate<'a> {
 
 /// Returns the names of `after` from the names of `before`; `None` if all names must be rebuilt.
 pub fn updated_names(names: &Names, before: &NodeView, after: &NodeView) -> Option<Names> {
-    if differences(before, after).take(FOLLOWED_MAX + 1).count() > FOLLOWED_MAX {
-        return None;
-    }
-    let change = OwnerChange::between(before, after);
+    let change = OwnerChange::between(before, after)?;
     let concerned = concerned(names, before, &change);
     if change.networks || concerned.len() > FOLLOWED_MAX {
         return None;
@@ -74,20 +71,19 @@ impl NamesUpdate<'_> {
     /// addresses.
     fn dependent(&self, view: &NodeView, touched: &Keys) -> Keys {
         let owners = touched.iter().flat_map(|(network, keys)| self.owners(network, keys));
-        keys(&draw(view, &owners.filter(|it| matches!(it, NameOwner::Service(_))).collect()))
+        let services = BTreeSet::from_iter(owners.filter(|it| matches!(it, NameOwner::Service(_))));
+        if services.is_empty() { Keys::new() } else { keys(&draw(view, &services)) }
     }
 
     /// Returns the current owners of the given names and addresses.
     fn owners(&self, network: &NetworkId, keys: &BTreeSet<Key>) -> BTreeSet<NameOwner> {
-        let of = |names: &Names| {
-            let network = names.network(network).cloned();
-            let owners_of = |key| network.as_ref().map_or(&[][..], |network| network.owners(key));
-            keys.iter().flat_map(|key| owners_of(key).to_vec()).collect::<BTreeSet<_>>()
-        };
-        let mut owners = of(self.names);
-        owners.retain(|owner| !self.concerned.contains(owner));
-        owners.extend(of(&self.now));
-        owners
+        let [before, now] = [self.names, &self.now].map(|names| {
+            names
+                .network(network)
+                .into_iter()
+                .flat_map(|network| keys.iter().flat_map(|key| network.owners(key)))
+        });
+        before.filter(|owner| !self.concerned.contains(owner)).chain(now).cloned().collect()
     }
 
     fn redraw(self, view: &NodeView, touched: &Keys) -> Names {
@@ -107,12 +103,11 @@ impl NamesUpdate<'_> {
 }
 
 impl OwnerChange {
-    fn between(before: &NodeView, after: &NodeView) -> Self {
-        let mut change = Self::default();
-        for difference in differences(before, after) {
-            change.note(difference.key);
-        }
-        change
+    /// Returns `None` for more than [`FOLLOWED_MAX`] differences.
+    fn between(before: &NodeView, after: &NodeView) -> Option<Self> {
+        let (mut change, mut differences) = (Self::default(), differences(before, after));
+        differences.by_ref().take(FOLLOWED_MAX).for_each(|difference| change.note(difference.key));
+        differences.next().is_none().then_some(change)
     }
 
     fn note(&mut self, key: &ItemKey) {
