@@ -35,6 +35,10 @@ impl Namespace {
     /// Moves the calling thread, and those it starts, into namespaces of their own.
     pub(crate) fn enter(directory: PathBuf) -> Self {
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).expect("namespaces need root");
+        // The kernel refuses a route through a next hop while it has no local address.
+        #[expect(clippy::disallowed_methods, reason = "a step of the setup")]
+        let loopback = std::process::Command::new("ip").args(["link", "set", "lo", "up"]).status();
+        assert!(loopback.unwrap().success());
         let nothing: Option<&str> = None;
         let private = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
         mount(nothing, "/", nothing, private, nothing).unwrap();
@@ -83,8 +87,13 @@ impl Drop for Namespace {
 pub(crate) async fn applied(plane: &DataPlane, generation: u64) {
     let mut applied = plane.applied();
     let wait = applied.wait_for(|applied| *applied == generation);
-    let limit = std::time::Duration::from_secs(120);
-    tokio::time::timeout(limit, wait).await.expect("it is written in time").unwrap();
+    let limit = std::time::Duration::from_secs(30);
+    if !matches!(tokio::time::timeout(limit, wait).await, Ok(Ok(_))) {
+        panic!(
+            "generation {generation} is not written: {:?}",
+            plane.pending().await.unwrap().first()
+        );
+    }
 }
 
 /// Returns a view as it is handed over.
