@@ -1,8 +1,8 @@
 //! Traffic of the hosts themselves, which passes our program on the network card: between two servers
 //! of a swarm with a published port, against two servers with a Docker Engine alone, and two of a
-//! Docker swarm. Then swarmnet's parts are removed one after the other.
+//! Docker swarm. Then the hosts get into the states in which swarmnet hooks more nft chains.
 
-use swarmnet_tests::harness::lab::{HOSTS, Lab};
+use swarmnet_tests::harness::lab::{HOSTS, Lab, wait_for};
 
 use crate::own_lab::OwnLab;
 use crate::path::{Path, compare};
@@ -11,11 +11,14 @@ use crate::report::Row;
 use crate::sockets::Load;
 
 const PAIRS: [(usize, usize); 2] = [(0, 1), (1, 2)];
-/// Name of what is left, and the command that removes one more part.
-const PARTS: [(&str, &str); 3] = [
-    ("less the nft table", "nft delete table ip swarmnet"),
-    ("less the uplink's program, too", "rm /sys/fs/bpf/swarmnet/*/links/uplink-*"),
-    ("less the socket programs, too", "rm /sys/fs/bpf/swarmnet/*/links/cgroup/*"),
+/// Name of a state, the command that brings a host into it, and the chain that swarmnet then has.
+const STATES: [(&str, &str, &str); 2] = [
+    (
+        "with a container on docker0",
+        "docker -H unix:///run/docker.sock run --detach whoami",
+        "input",
+    ),
+    ("with a firewall rule, too", "iptables -I DOCKER-USER -s 192.0.2.1 -j DROP", "output"),
 ];
 
 pub(crate) fn measure() -> Vec<Row> {
@@ -32,12 +35,15 @@ pub(crate) fn measure() -> Vec<Row> {
         Path::between_hosts("with Docker Swarm", &docker.lab),
     ];
     let mut rows = compare(&paths, &[(0, 3), PAIRS[0], PAIRS[1]], &Load::ALL);
-    // A running daemon would put the parts back.
-    HOSTS.iter().for_each(|host| drop(ours.lab_ok(&["stop", host, "daemon"])));
-    for (name, removal) in PARTS {
-        HOSTS.iter().for_each(|host| drop(ours.ok(host, &["sh", "-c", removal])));
+    for (name, command, chain) in STATES {
+        for host in HOSTS {
+            [&ours, &peer, &control]
+                .iter()
+                .for_each(|lab| drop(lab.ok(host, &["sh", "-c", command])));
+            wait_for(chain, || ours.sh(host, &format!("nft list chain ip swarmnet {chain}")).ok());
+        }
         paths[0].name = name;
-        rows.extend(compare(&paths[..3], &PAIRS, &[Load::Connections]));
+        rows.extend(compare(&paths[..3], &PAIRS, &[Load::Requests]));
     }
     rows
 }

@@ -80,14 +80,17 @@ pub(crate) fn cannot_speak_as_a_node(lab: &Lab) {
     let route = inside("ip route show default");
     let gateway = route.split_whitespace().nth(2).expect("a default gateway");
     let node = address("node02");
-    inside(&format!("ip address add {node}/32 dev lo"));
-    inside(&format!("ip route replace default via {gateway} src {node}"));
     let [src, dst] = ["10.77.0.3", "10.77.0.4"].map(|addr| addr.parse().unwrap());
     let frame = ethernet(mac_of(dst), mac_of(src), IPV4, &udp(src, dst, (1, 81)));
     let datagram = vxlan(UNUSED, &frame);
     let size = datagram.len() / "\\x00".len();
     let join = format!("dd bs={size} count=1 iflag=fullblock status=none");
-    let send = format!("printf '{datagram}' | {join} > /dev/udp/{}/4789", address("node01"));
+    let send_to = |host| format!("printf '{datagram}' | {join} > /dev/udp/{}/4789", address(host));
+    // Masquerading must not give the frame the address of its node.
+    counts(lab, "node02", "VTEP_PEER", || _ = inside(&send_to("node02")));
+    inside(&format!("ip address add {node}/32 dev lo"));
+    inside(&format!("ip route replace default via {gateway} src {node}"));
+    let send = send_to("node01");
     let arrived = dropped(lab, "node01", "VTEP_VNI");
     counts(lab, "node01", "VTEP_PEER", || _ = inside(&send));
     // A frame to all is not the program's to judge: the firewall drops it.

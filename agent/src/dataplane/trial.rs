@@ -94,6 +94,8 @@ pub fn try_firewall() -> Result<(), TrialError> {
         filtered: Default::default(),
         outer_bridges: Default::default(),
         node_bridges: Default::default(),
+        has_bridge_ports: true,
+        is_conntrack_busy: true,
         protected: false,
         forwards_ipv6: false,
         ipv6_underlay: false,

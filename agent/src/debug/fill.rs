@@ -10,6 +10,8 @@ use swarmnet_ebpf::map::{
 use swarmnet_ebpf::{abi, shares};
 use swarmnet_model::diagnostics::health::Alert;
 
+use crate::netlink::sysctl;
+
 /// Used part from which `swarmnet status` names a table.
 const NEARLY_FULL: f64 = 0.8;
 const FLOWS: &str = "flow_counters";
@@ -46,7 +48,7 @@ pub fn read(maps: &Maps) -> Result<Vec<(&'static str, f64)>, MapError> {
         ("ipv6_connections", all::<Ipv6Clients>(maps)?),
         ("policy_connections", policy_tcp.max(policy_udp)),
     ];
-    tables.extend(kernel_conntrack().map(|ratio| (CONNTRACK, ratio)));
+    tables.extend(sysctl::conntrack_fill().map(|ratio| (CONNTRACK, ratio)));
     Ok(tables)
 }
 
@@ -103,15 +105,6 @@ fn services_and_slots(maps: &Maps) -> Result<[f64; 2], MapError> {
 
 fn ratio<M: TypedMap>(maps: &Maps, used: u32) -> f64 {
     (f64::from(used) / f64::from(maps.capacity::<M>())).min(1.0)
-}
-
-/// Returns the used part of netfilter's table; `None` without the module, or without a limit.
-fn kernel_conntrack() -> Option<f64> {
-    let number = |name| {
-        let text = std::fs::read_to_string(format!("/proc/sys/net/netfilter/nf_conntrack_{name}"));
-        text.ok()?.trim().parse::<f64>().ok()
-    };
-    Some(number("count")? / number("max").filter(|max| *max > 0.0)?)
 }
 
 #[cfg(test)]

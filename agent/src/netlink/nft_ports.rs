@@ -45,6 +45,11 @@ pub fn dnat_address(family: Family) -> IpAddr {
 }
 
 impl PortRules<'_> {
+    /// True if clients pass netfilter as a rule. Elsewhere, only those of a new interface do, and open connections.
+    pub(super) fn has_clients(self) -> bool {
+        self.is_filtered || self.has_ipsec
+    }
+
     /// Returns the chains; `of_containers` matches the packets from bridges of the engine.
     pub(super) fn chains(self, of_containers: &str) -> [Chain; 4] {
         let (ip, address) = (self.family.name(), dnat_address(self.family));
@@ -59,16 +64,21 @@ impl PortRules<'_> {
             Chain {
                 // The first SNAT decides, so no rule that masquerades a VPN or a bridge hides a client.
                 name: "client_addresses",
-                hook: "type nat hook postrouting priority srcnat - 10",
+                hook: "type nat hook postrouting priority -190",
                 rules: vec![
                     // Engine 28 drops packets to a container's address from other interfaces, even replies.
-                    format!("{ip} daddr {address} {of_containers} masquerade"),
-                    format!("{ip} daddr {address} snat to {ip} saddr"),
+                    format!("ct reply {ip} saddr {address} {of_containers} masquerade"),
+                    format!("ct reply {ip} saddr {address} snat to {ip} saddr"),
                 ],
             },
             Chain {
                 name: "original_destination",
-                hook: "type filter hook postrouting priority 1000",
+                // This comes after all rules of the operator. The host's own packets do not pass `forward`.
+                hook: if self.has_clients() {
+                    "type filter hook postrouting priority 1000"
+                } else {
+                    "type filter hook forward priority 1000"
+                },
                 rules: self.restoration(),
             },
         ]

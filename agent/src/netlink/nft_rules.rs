@@ -1,4 +1,7 @@
 //! Pure: the rules of swarmnet's nft tables.
+//!
+//! A filter chain at a hook of the host's own traffic costs each small request about 1 %. So such chains exist
+//! only in the states that need them; a nat chain sees only the first packet of a connection.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -9,7 +12,7 @@ use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, NEXT_HOP};
 
 use super::nft_ports::{PortRules, ServedPort, dnat_address};
 use super::nft_table::{Chain, Family, Table, set_of};
-use super::protocol::protocol_name;
+use super::protocol::{port_texts, protocol_name};
 
 /// Name of our table; rules in other tables are never touched.
 pub const TABLE: &str = "swarmnet";
@@ -33,6 +36,10 @@ pub struct TableSpec {
     pub guest_bridges: BTreeSet<String>,
     /// Bridges by which this node reaches other nodes.
     pub node_bridges: BTreeSet<String>,
+    /// True if a bridge of the host has a port.
+    pub has_bridge_ports: bool,
+    /// True if the kernel's conntrack may soon have no room for the flows of the tunnel.
+    pub is_conntrack_busy: bool,
     /// True if the host has IPsec policies for incoming packets.
     pub protected: bool,
     /// True if the host forwards IPv6 for tasks or for clients.
@@ -83,45 +90,62 @@ impl TableSpec {
         }
         if self.ipv6_underlay {
             // No BPF program knows VXLAN frames of IPv6 on bridges.
-            chains.extend(self.tunnel_chains(Vec::new(), true));
+            chains.push(self.input(Vec::new()));
+            chains.extend(self.raw_chains(true));
         }
         chains
     }
 
     fn chains4(&self) -> Vec<Chain> {
-        let Self { pool, host, .. } = self;
+        let Self { pool, vxlan_port, .. } = self;
         let ports = self.port_rules(Family::Ipv4);
-        let to_host = |host| format!("iifname \"swg*\" ip daddr {NEXT_HOP} dnat to {host}");
         let mut chains = vec![
-            Chain {
-                // nft has no quoted names, and each version reserves other words, such as `gateway`.
-                name: "nat_prerouting",
-                hook: "type nat hook prerouting priority dstnat + 10",
-                rules: host.iter().map(to_host).collect(),
-            },
             masquerading(&[
                 format!("ip saddr {pool} oifname != \"swg*\""),
                 format!("ip saddr {}", dnat_address(Family::Ipv4)),
             ]),
             self.isolation(Family::Ipv4),
         ];
-        chains.extend(ports.chains(&self.engine_bridges("iif")));
-        chains.extend(self.tunnel_chains(ports.input(), self.protected));
+        let [mut published, clients, mut addresses, restoration] =
+            ports.chains(&self.engine_bridges("iif"));
+        let has_raw_chains = ports.has_clients() || self.is_conntrack_busy;
+        let has_input = has_raw_chains || self.has_bridge_ports;
+        published.rules.splice(..0, self.before_clients(has_input));
+        // Other nodes know a VXLAN frame by its source: masquerading must neither change that of this
+        // node, nor give its address to the frames of a container.
+        addresses.rules.push(format!("ip protocol udp udp dport {vxlan_port} snat to ip saddr"));
+        chains.extend([published, clients, addresses, restoration]);
+        chains.extend(has_input.then(|| self.input(ports.input())));
+        if has_raw_chains {
+            chains.extend(self.raw_chains(self.protected));
+        }
         chains
     }
 
-    /// Returns the chains for VXLAN frames, with further rules for `input`. `forwarded`: no BPF program
+    /// Returns the first rules of the nat chain `published`; the host's own connections leave it there.
+    fn before_clients(&self, has_input: bool) -> impl Iterator<Item = String> {
+        let to_host =
+            self.host.map(|host| format!("ip daddr {NEXT_HOP} iifname \"swg*\" dnat to {host}"));
+        let ports = self.published.iter().map(|it| it.port).chain([self.vxlan_port]).collect();
+        let others = format!("th dport != {} return", set_of(port_texts(&ports)));
+        // This rule stands in for `input` until the daemon has seen the first port of a bridge.
+        let guard = format!("{} fib daddr type != unicast drop", self.foreign_vxlan_frames());
+        [to_host, Some(others), (!has_input).then_some(guard)].into_iter().flatten()
+    }
+
+    /// Returns the chain for packets to the host, with further rules.
+    fn input(&self, rules: Vec<String>) -> Chain {
+        let rules = [vec![self.foreign_vxlan_input()], rules].concat();
+        Chain { name: "input", hook: "type filter hook input priority filter", rules }
+    }
+
+    /// Returns the chains that keep VXLAN frames out of conntrack. `forwarded`: no BPF program
     /// drops the frames that containers send to other hosts with the address of a node.
-    fn tunnel_chains(&self, input: Vec<String>, forwarded: bool) -> [Chain; 3] {
+    fn raw_chains(&self, forwarded: bool) -> [Chain; 2] {
         let notrack = vec![format!("udp dport {} notrack", self.vxlan_port)];
         let frames = self.foreign_vxlan_frames();
         let forged = forwarded.then(|| format!("{frames} fib saddr . iif oif missing drop"));
         [
-            Chain {
-                name: "input",
-                hook: "type filter hook input priority filter",
-                rules: [vec![self.foreign_vxlan_input()], input].concat(),
-            },
             Chain {
                 name: "prerouting",
                 hook: "type filter hook prerouting priority raw",
@@ -235,6 +259,8 @@ mod tests {
             filtered: Vec::new(),
             outer_bridges: BTreeSet::new(),
             node_bridges: BTreeSet::new(),
+            has_bridge_ports: false,
+            is_conntrack_busy: false,
             protected: false,
             guest_bridges: BTreeSet::new(),
             forwards_ipv6: false,
@@ -249,10 +275,6 @@ mod tests {
             add table ip swarmnet
             delete table ip swarmnet
             table ip swarmnet {
-              chain nat_prerouting {
-                type nat hook prerouting priority dstnat + 10; policy accept;
-                iifname "swg*" ip daddr 169.254.1.1 dnat to 10.20.20.100 comment "swarmnet fdae83d39a3faa06"
-              }
               chain postrouting {
                 type nat hook postrouting priority srcnat + 10; policy accept;
                 ip saddr 172.31.240.0/20 oifname != "swg*" masquerade comment "swarmnet dc1619a03e3d51b1"
@@ -270,6 +292,9 @@ mod tests {
               }
               chain published {
                 type nat hook prerouting priority dstnat + 10; policy accept;
+                ip daddr 169.254.1.1 iifname "swg*" dnat to 10.20.20.100 comment "swarmnet c0e016d72d3095d4"
+                th dport != { 4789 } return comment "swarmnet 4612d34a7f526834"
+                meta iifkind "bridge" udp dport 4789 fib daddr type != unicast drop comment "swarmnet 966fd5fb10c87965"
                 iifname "swg*" return comment "swarmnet cd7ca9a235ac1115"
                 iifname "swn-host" return comment "swarmnet 7ab432548630f37f"
                 ip daddr 127.0.0.0/8 return comment "swarmnet 077617087f1cabb8"
@@ -279,12 +304,13 @@ mod tests {
                 dnat to 172.31.240.0 comment "swarmnet 8be0e0b81ccd7703"
               }
               chain client_addresses {
-                type nat hook postrouting priority srcnat - 10; policy accept;
-                ip daddr 172.31.240.0 meta iifkind "bridge" masquerade comment "swarmnet 836e1f3c70a4cf49"
-                ip daddr 172.31.240.0 snat to ip saddr comment "swarmnet 42e4bd88ee7c0ed1"
+                type nat hook postrouting priority -190; policy accept;
+                ct reply ip saddr 172.31.240.0 meta iifkind "bridge" masquerade comment "swarmnet 8a19956537bb745b"
+                ct reply ip saddr 172.31.240.0 snat to ip saddr comment "swarmnet 5ece733c6b4384bf"
+                ip protocol udp udp dport 4789 snat to ip saddr comment "swarmnet 97ce556f3e3ef66d"
               }
               chain original_destination {
-                type filter hook postrouting priority 1000; policy accept;
+                type filter hook forward priority 1000; policy accept;
                 ip daddr != 172.31.240.0 accept comment "swarmnet cf974c375a2f2709"
                 meta l4proto tcp tcp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet d832317cbc1e5fb7"
                 meta l4proto udp ct direction reply ip daddr set ct reply ip daddr accept comment "swarmnet 05c4cb6a1c889972"
@@ -292,21 +318,28 @@ mod tests {
                 meta l4proto udp udp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet a8f851da2397eb77"
                 meta l4proto sctp ip daddr set ct original ip daddr accept comment "swarmnet c44f7cf744e25fe6"
               }
-              chain input {
-                type filter hook input priority filter; policy accept;
-                meta iifkind "bridge" udp dport 4789 drop comment "swarmnet 89d1ae6bbd9824c6"
-              }
-              chain prerouting {
-                type filter hook prerouting priority raw; policy accept;
-                udp dport 4789 notrack comment "swarmnet f1072edcac34525d"
-              }
-              chain output {
-                type filter hook output priority raw; policy accept;
-                udp dport 4789 notrack comment "swarmnet f1072edcac34525d"
-              }
             }
         "#]]
         .assert_eq(&spec(&[]).table(Family::Ipv4).script());
+    }
+
+    #[test]
+    fn the_hosts_packets_pass_a_filter_chain_only_in_states_that_need_it() {
+        let hooks = |spec: TableSpec| {
+            let chains = spec.table(Family::Ipv4).chains.into_iter();
+            let hooks = chains
+                .filter_map(|it| it.hook.strip_prefix("type filter hook ")?.split(' ').next());
+            Vec::from_iter(hooks.filter(|hook| *hook != "forward")).join(" ")
+        };
+        assert_eq!(hooks(spec(&[80])), "");
+        assert_eq!(hooks(TableSpec { has_bridge_ports: true, ..spec(&[80]) }), "input");
+        assert_eq!(
+            hooks(TableSpec { is_conntrack_busy: true, ..spec(&[80]) }),
+            "input prerouting output"
+        );
+        let all = "postrouting input prerouting output";
+        assert_eq!(hooks(TableSpec { filtered: vec![Family::Ipv4], ..spec(&[80]) }), all);
+        assert_eq!(hooks(TableSpec { protected: true, ..spec(&[80]) }), all);
     }
 
     #[test]
@@ -320,7 +353,9 @@ mod tests {
     #[test]
     fn other_nodes_come_by_their_bridges_alone() {
         let node_bridges = ["br0".to_owned()].into();
-        let script = TableSpec { node_bridges, ..spec(&[]) }.table(Family::Ipv4).script();
+        let script = TableSpec { node_bridges, has_bridge_ports: true, ..spec(&[]) }
+            .table(Family::Ipv4)
+            .script();
         let rule = r#"meta iifkind "bridge" iifname != { "br0" } udp dport 4789 drop"#;
         assert!(script.contains(rule), "{script}");
     }
@@ -330,7 +365,9 @@ mod tests {
         let at = |last, port| ServedPort { address: Some([10, 0, 0, last].into()), ..tcp(port) };
         let published =
             [tcp(80), tcp(443), at(1, 53), ServedPort { is_of_host: true, ..at(2, 443) }].into();
-        let script = TableSpec { published, ..spec(&[]) }.table(Family::Ipv4).script();
+        let script = TableSpec { published, has_bridge_ports: true, ..spec(&[]) }
+            .table(Family::Ipv4)
+            .script();
         let script = script.split_once("chain input").unwrap().1;
         let rules = [
             "ip daddr . tcp dport { 10.0.0.2 . 443 } return",

@@ -53,6 +53,7 @@ impl Family {
 }
 
 pub(super) struct Chain {
+    /// nft has no quoted names, and each version reserves other words, such as `gateway`.
     pub(super) name: &'static str,
     /// Empty for a chain that only other chains call.
     pub(super) hook: &'static str,

@@ -15,6 +15,13 @@ pub fn ensure_forwarding() -> io::Result<bool> {
     ensure("net/ipv4/ip_forward", "1")
 }
 
+/// Returns the used part of netfilter's table; `None` without the module, or without a limit.
+pub fn conntrack_fill() -> Option<f64> {
+    let number =
+        |name| read(&format!("net/netfilter/nf_conntrack_{name}")).ok()?.parse::<f64>().ok();
+    Some(number("count")? / number("max").filter(|max| *max > 0.0)?)
+}
+
 /// True if the host forwards packets.
 ///
 /// # Errors

@@ -83,6 +83,7 @@ PINNED_MAP(svc, ARRAY, 16384, MMAP, __u32, struct svc);
 GROWING_MAP(slots, ARRAY, OF_AGENT, MMAP | BPF_F_INNER_MAP, __u32, __u32);
 GROWING_MAP(backends, HASH, OF_AGENT, LAZY, __u32, struct be);
 PINNED_MAP(ports, HASH, 32768, LAZY, struct port_key, struct port);
+PINNED_MAP(port_bitmap, ARRAY, 65536 / 64, 0, __u32, __u64);
 PINNED_MAP(local_addrs, HASH, 1024, 0, __be32, __u32);
 GROWING_MAP(mesh_local, HASH, OF_AGENT, LAZY, struct mesh_key, struct mesh_target);
 PINNED_MAP(askers, HASH, SWN_MAX_DNS_CLIENTS, LAZY, __u32, struct dns_client);

@@ -22,7 +22,7 @@
 
 static __always_inline __be16 source_port(struct __sk_buff *skb)
 {
-	__u32 hash = bpf_get_hash_recalc(skb);
+	__u32 hash = tunnel_hash(skb);
 
 	hash ^= hash << 16;
 	return bpf_htons(SOURCE_PORT_MIN + ((__u64)hash * (SOURCE_PORT_MAX - SOURCE_PORT_MIN) >> 32));

@@ -104,6 +104,15 @@ static __noinline int flood_allowed(__u32 lidx)
 	return a && ++a->floods <= MAX_FLOODS;
 }
 
+/* False if no published port has this number. Unlike a lookup in `ports`, this needs no call. */
+static __always_inline int is_in_port_bitmap(__be16 number)
+{
+	__u32 index = number / 64;
+	__u64 *word = bpf_map_lookup_elem(&port_bitmap, &index);
+
+	return word && *word >> number % 64 & 1;
+}
+
 /* Returns a published port, or null. An entry for one address goes before the entry for all addresses. */
 static __always_inline struct port *published_port(__be32 addr, __be16 number, __u8 proto)
 {

@@ -5,13 +5,26 @@
  * Programs of the host, and clients behind its masquerading, may have a published port as source
  * port: since before the port was published, or because they have asked for it. For a packet without a
  * known flow, but never for a client's SYN, the programs look for a socket, and for an entry that
- * to_uplink.h has made. The host's stack gets such a packet. If conntrack does not know it after all, it
+ * `open_of_stack` has made. The host's stack gets such a packet. If conntrack does not know it after all, it
  * comes back as a client's, by the path `netfilter`.
  */
 #ifndef SWN_HOST_SOCKETS_H
 #define SWN_HOST_SOCKETS_H
 
 #include "lib/conntrack.h"
+
+/* Value of `opens` for a SYN+ACK, which may be forged. Its entry gets the flag CT_SEEN_REPLY. */
+#define OPENS_UNCONFIRMED 2
+/* Most such entries in `ct_open`; further ones stay in `ct_new`. */
+#define UNCONFIRMED_MAX 2048
+
+static __always_inline int charge_stack_share(const struct ct_flow *flow)
+{
+	__u32 share = share_of(0, flow->key.proto);
+	__s64 *used = share_count(&ct_shares, share);
+
+	return used && (!(flow->val.flags & CT_SEEN_REPLY) || *used < UNCONFIRMED_MAX) && charge_share(&ct_shares, share, 1);
+}
 
 /*
  * Updates the entry of a connection of the host's stack for one of its packets; returns 0 if there is
@@ -38,27 +51,54 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 	v->flags = (known ? known->flags : 0) | (tcp & (TCP_FIN | TCP_RST) ? CT_RST : 0);
 	v->expires = now_s() + ct_timeout(inbound->proto, v->flags, !(tcp & TCP_SYN));
 	if (!known) {
+		v->flags |= opens == OPENS_UNCONFIRMED ? CT_SEEN_REPLY : 0;
 		table_update(ct_new, &flow->key, v, BPF_ANY);
 		ct_remove(&flow->key); /* the entry of an earlier connection would hide the new one */
 	} else if (known->expires != v->expires) {
 		*known = *v;
-		if (!bpf_map_lookup_elem(&ct_open, &flow->key) && charge_share(&ct_shares, share_of(0, inbound->proto), 1))
+		if (!bpf_map_lookup_elem(&ct_open, &flow->key) && charge_stack_share(flow))
 			bpf_map_update_elem(&ct_open, &flow->key, v, BPF_ANY);
 	}
 	return 1;
 }
 
+static __always_inline int is_syn_ack(__u8 tcp)
+{
+	return (tcp & (TCP_SYN | TCP_ACK)) == (TCP_SYN | TCP_ACK);
+}
+
 /*
- * True if the host has the packet's TCP connection. A SYN+ACK answers a connection that began here;
- * a listening socket has no connection yet.
+ * Records a connection that began in the host's stack, unless a client has its tuple; returns 1 if it did.
+ * `inbound` is the tuple towards the published port.
  */
+static __noinline int open_of_stack(const struct ct_key *inbound, __u32 tcp)
+{
+	struct ct_val *flow = ct_find(inbound);
+
+	if (flow && !ct_dead(flow))
+		return 0;
+	if (flow)
+		ct_forget(inbound, flow);
+	return track_of_stack(inbound, tcp, is_syn_ack(tcp) ? OPENS_UNCONFIRMED : 1);
+}
+
+/* Records the connection that a SYN+ACK answers; returns 1 if the segment is for the host's stack. */
+static __noinline int accept_syn_ack(const struct pkt *p)
+{
+	struct ct_key k;
+
+	ct_key_of(&k, p, VNI_HOST, 0, CT_ENTRY_FWD);
+	return open_of_stack(&k, p->tcp);
+}
+
+/* True if the host has the packet's TCP connection; a listening socket has no connection yet. */
 static __always_inline int has_tcp(struct __sk_buff *skb, const struct pkt *p, struct bpf_sock_tuple *t)
 {
 	struct bpf_sock *sk;
 	int found;
 
 	if (p->tcp & TCP_SYN)
-		return !!(p->tcp & TCP_ACK);
+		return 0;
 	sk = bpf_skc_lookup_tcp(skb, t, sizeof(t->ipv4), BPF_F_CURRENT_NETNS, 0);
 	if (!sk)
 		return 0;
@@ -78,7 +118,7 @@ static __always_inline int has_udp(struct __sk_buff *skb, struct bpf_sock_tuple 
 
 	if (!sk)
 		return 0;
-	found = !!sk->dst_ip4;
+	found = !!READ_CTX(sk, dst_ip4);
 	bpf_sk_release(sk);
 	return found;
 }

@@ -120,6 +120,15 @@ struct tunnel_key {
 /* 1 in tests that let the kernel refuse the long key, as Linux 5.15 does. Set at load and frozen. */
 volatile const __u32 swn_short_key = 0;
 
+/*
+ * Returns the hash from which a frame gets its outer source port. It has 256 values: enough for ECMP and
+ * RSS, and a bound for the conntrack entries of frames that pass a host's stack.
+ */
+static __always_inline __u32 tunnel_hash(struct __sk_buff *skb)
+{
+	return (bpf_get_hash_recalc(skb) >> 24) * 0x01000001 | 0x10000;
+}
+
 /* Sends the frame to a node through the VXLAN device of its tunnel. */
 static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vni)
 {
@@ -150,6 +159,7 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 	if (bpf_skb_set_tunnel_key(skb, (void *)&key, swn_short_key ? sizeof(key) - 4 : sizeof(key), flags) &&
 	    bpf_skb_set_tunnel_key(skb, (void *)&key, SHORT_KEY, flags))
 		DROP(DROP_HELPER_FAILED);
+	bpf_set_hash(skb, tunnel_hash(skb));
 	note(ACT_TUNNEL, device, vni, n->addr);
 	return bpf_redirect(device, 0);
 }

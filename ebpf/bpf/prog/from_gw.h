@@ -54,7 +54,7 @@ static __noinline int is_of_stack(const struct pkt *p)
 	struct ct_key inbound = { .src = p->dst, .dst = p->src, .sport = p->dport, .dport = p->sport, .proto = p->proto };
 
 	/* A reset for a closed port passes: the stack makes no connection of it. */
-	return track_of_stack(&inbound, p->tcp, p->tcp & TCP_SYN) || p->tcp & TCP_RST;
+	return track_of_stack(&inbound, p->tcp, !!(p->tcp & TCP_SYN)) || p->tcp & TCP_RST;
 }
 
 /*

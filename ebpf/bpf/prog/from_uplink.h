@@ -60,7 +60,7 @@ struct plain_head6 {
  * to a port that is neither published nor the tunnel's. Backups and NFS pay for every instruction
  * here, so the headers are read in place, without a helper. All other frames take the long way.
  */
-static __noinline int is_plainly_of_host(struct __sk_buff *skb)
+static __always_inline int is_plainly_of_host(struct __sk_buff *skb)
 {
 	const struct ether *eth = (void *)(long)skb->data;
 	const struct plain_head *h = (void *)(eth + 1);
@@ -73,12 +73,12 @@ static __noinline int is_plainly_of_host(struct __sk_buff *skb)
 	if (eth->proto != bpf_htons(ETH_P_IP))
 		return eth->proto == bpf_htons(ETH_P_IPV6) && (void *)(h6 + 1) <= end &&
 		       (h6->ip.next == IPPROTO_TCP || h6->ip.next == IPPROTO_UDP) &&
-		       !published_port(host_alias(&h6->ip.dst), h6->dport, h6->ip.next);
+		       !is_in_port_bitmap(h6->dport);
 	if (h->ip.ihl != 5 || h->ip.frag_off & bpf_htons(0x3fff))
 		return 0;
 	if (h->ip.protocol != IPPROTO_TCP && (h->ip.protocol != IPPROTO_UDP || h->dport == c->vxlan_port))
 		return 0;
-	return !published_port(h->ip.daddr, h->dport, h->ip.protocol);
+	return !is_in_port_bitmap(h->dport);
 }
 
 /* Finds the published port of a client's packet; returns 0 if this node does not serve it at that address. */
@@ -124,6 +124,8 @@ static __always_inline int uplink_ip(struct __sk_buff *skb, const struct ether *
 		DROP(DROP_MESH_CLIENT);
 	if (p.frag == FRAG_FIRST)
 		first_frag_ports(skb, &p);
+	if (is_syn_ack(p.tcp) && !p.err && is_external_ipv4(&e) && accept_syn_ack(&p))
+		return PASS_ON;
 	__builtin_memcpy(e.mac, eth->src, 6);
 	remove_priority(skb);
 	return mesh_entry(skb, &p, &e);

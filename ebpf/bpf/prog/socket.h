@@ -195,7 +195,7 @@ static __noinline int sock_forward(struct bpf_sock_addr *ctx, struct sock_dst *d
 		d->addr = LOCALHOST;
 	asked = *d;
 	if (!ns)
-		done = sock_host(d);
+		done = is_in_port_bitmap(d->port) && sock_host(d);
 	else if (d->proto == IPPROTO_UDP && call == SOCK_CONNECT)
 		done = sock_resolver(d);
 	else

@@ -2,6 +2,7 @@
 /*
  * to_uplink.h: program at the egress of an uplink. It runs after all NAT rules, and records the
  * connections that leave with a published port as their source, so that their replies are no clients.
+ * A node needs it only for UDP and SCTP ports, and while clients pass netfilter.
  */
 #ifndef SWN_TO_UPLINK_H
 #define SWN_TO_UPLINK_H
@@ -36,18 +37,16 @@ static __noinline int from_published_port(struct __sk_buff *skb, __be32 own, __b
 	struct ct_key k = {
 		.src = peer, .dst = own, .sport = head->dport, .dport = head->sport, .proto = proto, .dir = CT_ENTRY_FWD,
 	};
-	struct ct_val *flow = ct_find(&k);
-	int has_client = flow && !ct_dead(flow);
+	struct ct_val *flow;
 
-	if (head->tcp & TCP_RST) {
-		/* After `nft flush ruleset`, the host's stack gets the client's segments until the table is back. */
-		if (has_client && flow->flags & CT_NETFILTER && !skb->ingress_ifindex)
-			DROP(DROP_CT_INVALID);
-	} else if (!has_client) {
-		if (flow)
-			ct_forget(&k, flow);
-		track_of_stack(&k, head->tcp, 1);
+	if (!(head->tcp & TCP_RST)) {
+		open_of_stack(&k, head->tcp);
+		return PASS_ON;
 	}
+	/* After `nft flush ruleset`, the host's stack gets the client's segments until the table is back. */
+	flow = ct_find(&k);
+	if (flow && !ct_dead(flow) && flow->flags & CT_NETFILTER && !skb->ingress_ifindex)
+		DROP(DROP_CT_INVALID);
 	return PASS_ON;
 }
 

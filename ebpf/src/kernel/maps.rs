@@ -4,7 +4,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use super::table::Table;
-use crate::abi::{IntoBytes as _, Plain as _};
+use crate::abi::{IntoBytes as _, Plain as _, PortKey};
 use crate::map::{Elements, MapBackend, MapError, MapId, Maps};
 use crate::pin::Pins;
 use crate::sizes::TableSize;
@@ -57,6 +57,15 @@ impl KernelMaps {
         self.table(MapId::Capacities).map().update((id as u32).as_bytes(), entries.as_bytes())
     }
 
+    /// Lets the programs look for a port in `ports`. A bit that outlives its port only costs a lookup.
+    fn add_to_port_bitmap(&self, key: PortKey) -> Result<(), MapError> {
+        let (bitmap, number) =
+            (self.table(MapId::PortBitmap).map(), u32::from(key.port.port().to_be()));
+        let (index, bit) = (number / u64::BITS, 1_u64 << (number % u64::BITS));
+        let word = bitmap.lookup(index.as_bytes())?.and_then(|bytes| u64::from_bytes(&bytes));
+        bitmap.update(index.as_bytes(), (word.unwrap_or(0) | bit).as_bytes())
+    }
+
     /// Gives a table its full size. After a failure, diagnosis compares its fill with the small size.
     pub(super) fn grow(&self, id: MapId) {
         let table = self.table(id);
@@ -76,6 +85,11 @@ impl MapBackend for KernelMaps {
     }
 
     fn update(&self, map: MapId, keys: &[u8], values: &[u8]) -> Result<(), MapError> {
+        if map == MapId::Ports {
+            keys.chunks(size_of::<PortKey>())
+                .filter_map(PortKey::from_bytes)
+                .try_for_each(|key| self.add_to_port_bitmap(key))?;
+        }
         if self.table(map).needs_room_for(keys.len() / map.spec().key_size as usize) {
             self.grow(map);
         }
@@ -99,7 +113,7 @@ impl MapBackend for KernelMaps {
     fn write_range(&self, map: MapId, first: u32, bytes: &[u8]) -> Result<(), MapError> {
         let (table, end) =
             (self.table(map), first as usize + bytes.len() / map.spec().value_size as usize);
-        if table.is_small() && end > table.map().size as usize {
+        if table.may_grow() && end > table.map().size as usize {
             self.grow(map);
         }
         table.map().write_range(first, bytes)

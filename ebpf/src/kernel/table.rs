@@ -6,6 +6,8 @@
 use std::io::{self, ErrorKind};
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 use std::path::Path;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use super::demand::{Demand, is_filled};
@@ -17,6 +19,9 @@ use crate::pin::Pins;
 use crate::sizes::TableSize;
 use crate::sys;
 
+/// Seconds between two tries to let a table grow, while the kernel has no memory for it.
+const RETRY_S: u32 = 10;
+
 pub(super) struct Table {
     pub(super) id: MapId,
     /// Size to which this handle lets the table grow; 0 if it does not.
@@ -24,13 +29,22 @@ pub(super) struct Table {
     pins: Pins,
     map: RwLock<Arc<OpenMap>>,
     demand: Mutex<Demand>,
+    /// Second of the next try.
+    retry_at: AtomicU32,
 }
 
 impl Table {
     pub(super) fn open(pins: &Pins, id: MapId) -> Result<Self, MapError> {
         let map = sys::obj_get(&pins.map(id)).and_then(|fd| OpenMap::new(id, fd));
         let map = RwLock::new(Arc::new(map.map_err(|error| failure(id, "open", error))?));
-        Ok(Self { id, limit: 0, pins: pins.clone(), map, demand: Mutex::default() })
+        Ok(Self {
+            id,
+            limit: 0,
+            pins: pins.clone(),
+            map,
+            demand: Mutex::default(),
+            retry_at: AtomicU32::new(0),
+        })
     }
 
     /// Opens a table as its owner; creates a growing table if it is missing.
@@ -48,7 +62,11 @@ impl Table {
         self.map.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn is_small(&self) -> bool {
+    pub(super) fn may_grow(&self) -> bool {
+        self.is_small() && now_s() >= self.retry_at.load(Relaxed)
+    }
+
+    fn is_small(&self) -> bool {
         self.map().size < self.limit
     }
 
@@ -58,7 +76,7 @@ impl Table {
 
     /// Notes inserts; returns true if the table must grow.
     pub(super) fn needs_room_for(&self, inserts: usize) -> bool {
-        let Some(trigger) = self.trigger().filter(|_| self.is_small()) else { return false };
+        let Some(trigger) = self.trigger().filter(|_| self.may_grow()) else { return false };
         let size = self.map().size as usize;
         let mut demand = self.demand.lock().unwrap_or_else(PoisonError::into_inner);
         demand.add(inserts, trigger, size, now_s(), || self.entries())
@@ -96,7 +114,9 @@ impl Table {
     pub(super) fn grow(&self) -> Result<(), MapError> {
         let mut map = self.map.write().unwrap_or_else(PoisonError::into_inner);
         if map.size < self.limit || self.pins.next_map(self.id).exists() {
-            *map = Arc::new(self.replace(&map).map_err(|error| failure(self.id, "grow", error))?);
+            let large =
+                self.replace(&map).inspect_err(|_| self.retry_at.store(now_s() + RETRY_S, Relaxed));
+            *map = Arc::new(large.map_err(|error| failure(self.id, "grow", error))?);
         }
         Ok(())
     }

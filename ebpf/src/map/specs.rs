@@ -156,6 +156,8 @@ maps! {
     Backends = "backends" Hash (NO_PREALLOC) 262_144 from 4_096 BeforeWrite, u32 => Backend;
     /// Published ports.
     Ports = "ports" Hash (NO_PREALLOC) 32_768, PortKey => Port;
+    /// Port numbers that `ports` has had since the boot; each write to `ports` keeps them up to date.
+    PortBitmap = "port_bitmap" Array (0) 1_024, u32 => u64;
     /// Addresses of this host and their interface index.
     LocalAddrs = "local_addrs" Hash (0) 1_024, Be32 => u32;
     /// Published tasks of this node, which entry nodes may send clients to.

@@ -89,3 +89,37 @@ fn replies_to_outgoing_connections_are_no_clients() {
         ",
     );
 }
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn an_outgoing_tcp_connection_is_known_without_the_program_at_the_egress() {
+    let world = World::new();
+    world.mesh_to(&[51]);
+    world.check(
+        "
+        up: tcp 10.20.20.50:443 > 10.20.20.100:30000 SA => pass
+        up: tcp 10.20.20.50:443 > 10.20.20.100:30000 A => pass
+        # A client may have the tuple next, and then another outgoing connection.
+        up: tcp 10.20.20.50:443 > 10.20.20.100:30000 S => peer bg: tcp 10.20.20.50:443 > 172.31.0.4:80 S ttl=63
+        up: tcp 10.20.20.50:443 > 10.20.20.100:30000 R => peer bg: tcp 10.20.20.50:443 > 172.31.0.4:80 R ttl=63
+        up: tcp 10.20.20.50:443 > 10.20.20.100:30000 SA => pass
+        up: tcp 10.20.20.50:443 > 10.20.20.100:30000 A => pass
+        ",
+    );
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn forged_answers_take_few_places_of_established_connections() {
+    let world = World::new();
+    world.mesh_to(&[51]);
+    for port in 1..=2_100 {
+        for flags in ["SA", "A"] {
+            assert_eq!(
+                world.step(&format!("up: tcp 10.20.20.50:{port} > 10.20.20.100:30000 {flags}")),
+                "pass"
+            );
+        }
+    }
+    assert_eq!(world.maps.entries::<Ct>().unwrap().len(), 2_048);
+}

@@ -2,6 +2,7 @@
 
 pub(crate) mod bans;
 pub(crate) mod diagnosis;
+pub(crate) mod hooks;
 pub(crate) mod nat;
 pub(crate) mod ports;
 pub(crate) mod upgrade;

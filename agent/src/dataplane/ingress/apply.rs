@@ -134,7 +134,7 @@ async fn set_alias(
 /// device is no error.
 fn watch_uplink(kernel: &Kernel, index: u32, uplink: &Uplink) -> Result<(), ApplyError> {
     let name = uplink.name.as_str();
-    match uplink.hooks().iter().try_for_each(|it| kernel.plane.attach(*it, name, index).map(drop)) {
+    match uplink.hooks().try_for_each(|it| kernel.plane.attach(it, name, index).map(drop)) {
         Ok(()) => Ok(()),
         Err(_) if nix::net::if_::if_nametoindex(name) != Ok(index) => Ok(()),
         Err(source) => Err(ApplyError::Uplink { name: name.to_owned(), source }),
@@ -143,10 +143,9 @@ fn watch_uplink(kernel: &Kernel, index: u32, uplink: &Uplink) -> Result<(), Appl
 
 fn drop_uplink(kernel: &Kernel, index: u32) -> Result<(), ApplyError> {
     match observe::uplinks(kernel).get(&index) {
-        Some(uplink) => Ok(uplink
-            .hooks()
-            .iter()
-            .try_for_each(|it| kernel.plane.detach(*it, &uplink.name, index))?),
+        Some(uplink) => {
+            Ok(uplink.hooks().try_for_each(|it| kernel.plane.detach(it, &uplink.name, index))?)
+        }
         None => Ok(()),
     }
 }

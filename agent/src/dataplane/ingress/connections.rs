@@ -55,12 +55,12 @@ pub fn keep_outgoing(maps: &Maps, ports: &BTreeSet<PortId>) -> Result<(), Connec
     Ok(())
 }
 
-/// Deletes the entries of conntrack that contradict the published ports. NAT rules see only a first
-/// packet, so a steady UDP client would never reach a new port.
+/// Deletes the entries of conntrack that contradict the published ports, or change the source of the tunnel.
+/// NAT rules see only a first packet, so a steady UDP client would never reach a new port.
 ///
 /// # Errors
 /// `ConnectionError`.
-pub fn delete_stale(maps: &Maps) -> Result<(), ConnectionError> {
+pub fn delete_stale(maps: &Maps, vxlan_port: u16) -> Result<(), ConnectionError> {
     let mut own: BTreeSet<Be32> = maps.entries::<LocalAddrs>()?.into_keys().collect();
     own.extend(maps.entries::<LocalAddrs6>()?.into_keys());
     own.extend(maps.entries::<FloatingMap>()?.into_keys());
@@ -70,6 +70,9 @@ pub fn delete_stale(maps: &Maps) -> Result<(), ConnectionError> {
         let (addr, port) = (address_key(original.to.ip()), Be16::new(original.to.port()));
         let served =
             || served_ports::find(maps, PortKey { addr, port, proto: original.protocol, pad: 0 });
+        if (original.protocol, port.port()) == (UDP, vxlan_port) && original.to.is_ipv4() {
+            return reply.to.ip() != original.from.ip();
+        }
         if reply.from.ip() == dnat_address(Family::of(reply.from.ip())) {
             // A rule resets the connections of a removed port, and needs their entries for that.
             let awaits_reset = original.protocol == TCP && !published.contains(&(TCP, port));

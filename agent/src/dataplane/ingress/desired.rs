@@ -21,6 +21,7 @@ use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::Endpoint;
 use crate::floating::desired::address_key;
 use crate::host_ports::port_owners::PortId;
+use crate::netlink::diag_message::TCP;
 use crate::netlink::link::{Link, LinkKind};
 use crate::netlink::nft_ports::ServedPort;
 use crate::netlink::nft_rules::TableSpec;
@@ -42,18 +43,17 @@ pub fn desired(inputs: &Inputs) -> State {
     // The engine sets the forward policy to drop only if it finds forwarding switched off. A container
     // shows that the engine has had its turn.
     state.forwarding = inputs.local_endpoints().next().is_some();
-    let outer = inputs.snapshot.outer_bridges(source);
+    state.local_addrs = local_addrs(inputs);
+    state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
+    add_ports(inputs, &mut state);
+    let (outer, has_egress) =
+        (inputs.snapshot.outer_bridges(source), needs_egress_program(inputs, &state));
     for (link, hook) in uplinks(&inputs.snapshot) {
-        state
-            .uplinks
-            .insert(link.index, Uplink { name: link.name.clone(), hook, has_egress: true });
+        state.uplinks.insert(link.index, Uplink { name: link.name.clone(), hook, has_egress });
         let local = if is_local(inputs, link, &outer) { abi::IFACE_LOCAL } else { 0 };
         let (mac, flags) = (link.mac, abi::IFACE_UPLINK | local);
         state.uplink_ifaces.insert(link.index, Iface { mac, flags, ..Iface::default() });
     }
-    state.local_addrs = local_addrs(inputs);
-    state.local_addrs6 = ipv6::local_addrs(&inputs.snapshot.ipv6);
-    add_ports(inputs, &mut state);
     state.reserved = state.reserved.into_iter().take(RESERVED_MAX).collect();
     if !state.clients6.is_empty() {
         let routes = inputs.routes6.iter().flat_map(|routes| routes.iter());
@@ -67,9 +67,13 @@ pub fn desired(inputs: &Inputs) -> State {
 /// Returns the inputs of swarmnet's firewall rules.
 pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
     let outer_bridges = inputs.snapshot.outer_bridges(inputs.host_addr());
-    let bridges =
-        uplinks(&inputs.snapshot).map(|(link, _)| link).filter(|it| it.kind == LinkKind::Bridge);
-    let node_bridges = bridges.filter(|bridge| !is_local(inputs, bridge, &outer_bridges));
+    let bridges: Vec<_> = uplinks(&inputs.snapshot)
+        .map(|(link, _)| link)
+        .filter(|it| it.kind == LinkKind::Bridge)
+        .collect();
+    let indexes = BTreeSet::from_iter(bridges.iter().map(|bridge| bridge.index));
+    let mut masters = inputs.snapshot.links.values().filter_map(|link| link.master);
+    let node_bridges = bridges.iter().filter(|bridge| !is_local(inputs, bridge, &outer_bridges));
     TableSpec {
         pool: inputs.pool,
         host: inputs.host_addr(),
@@ -77,6 +81,9 @@ pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
         published,
         filtered: filtered(inputs).collect(),
         guest_bridges: inputs.snapshot.guest_bridges(),
+        has_bridge_ports: masters.any(|master| indexes.contains(&master)),
+        // The firewall loop watches conntrack.
+        is_conntrack_busy: false,
         node_bridges: node_bridges.map(|bridge| bridge.name.clone()).collect(),
         outer_bridges,
         protected: inputs.snapshot.protected,
@@ -84,6 +91,13 @@ pub fn table(inputs: &Inputs, published: BTreeSet<ServedPort>) -> TableSpec {
         has_endpoints: inputs.local_endpoints().next().is_some(),
         ipv6_underlay: inputs.has_ipv6_underlay(),
     }
+}
+
+/// True if the uplinks need a program at their egress, which costs the host's small requests more than 1 %.
+/// An outgoing TCP connection is also known by its SYN+ACK.
+fn needs_egress_program(inputs: &Inputs, state: &State) -> bool {
+    let has_netfilter_clients = inputs.snapshot.protected || filtered(inputs).next().is_some();
+    state.ports.keys().any(|port| has_netfilter_clients || port.proto != TCP)
 }
 
 fn filtered(inputs: &Inputs) -> impl Iterator<Item = Family> {

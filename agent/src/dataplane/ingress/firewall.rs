@@ -31,6 +31,8 @@ const POLL_PERIOD: Duration = Duration::from_secs(3);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Pause after a check, as a multiple of its duration: a ban list may be long, and change all the time.
 const REST_FACTOR: u32 = 4;
+/// Used part of conntrack from which it counts as busy, until half of that is left.
+const CONNTRACK_BUSY: f64 = 0.25;
 
 /// Reports of the kernel about rules and blackhole routes; `None` if it has refused a socket.
 struct RuleChanges(Option<[ChangeSignal; 2]>);
@@ -97,9 +99,11 @@ pub async fn keep_own(
     maps: watch::Receiver<Option<Maps>>,
 ) {
     let (changes, mut no_routing) = (RuleChanges::open(), NoRoutingTables::default());
-    let (mut last_failure, mut has_table6) = (None, true);
+    let (mut last_failure, mut has_table6, mut is_conntrack_busy) = (None, true, false);
     loop {
         let (spec, began) = (wanted.borrow_and_update().clone(), Instant::now());
+        is_conntrack_busy = conntrack_is_busy(is_conntrack_busy);
+        let spec = spec.map(|spec| TableSpec { is_conntrack_busy, ..spec });
         let maps = maps.borrow().clone();
         let mut failure = None;
         if let Some((spec, maps)) = spec.as_ref().zip(maps) {
@@ -122,7 +126,20 @@ pub async fn keep_own(
         tokio::select! {
             changed = wanted.changed() => if changed.is_err() { return },
             () = due => {}
+            () = conntrack_change(is_conntrack_busy), if spec.is_some() => {}
         }
+    }
+}
+
+fn conntrack_is_busy(was_busy: bool) -> bool {
+    let threshold = if was_busy { CONNTRACK_BUSY / 2.0 } else { CONNTRACK_BUSY };
+    sysctl::conntrack_fill().is_some_and(|fill| fill >= threshold)
+}
+
+async fn conntrack_change(is_busy: bool) {
+    sleep(POLL_PERIOD).await;
+    while conntrack_is_busy(is_busy) == is_busy {
+        sleep(POLL_PERIOD).await;
     }
 }
 
@@ -140,7 +157,7 @@ async fn ensure(
                 tracing::info!(connections, "open connections pass the firewall from now on");
             }
         }
-        if is_written { connections::delete_stale(&maps) } else { Ok(()) }
+        if is_written { connections::delete_stale(&maps, spec.vxlan_port) } else { Ok(()) }
     };
     spawn_blocking(adjust).await.map_err(|error| chain(&error))?.map_err(|error| chain(&error))
 }

@@ -87,8 +87,8 @@ pub struct Uplink {
 }
 
 impl Uplink {
-    pub fn hooks(&self) -> [Hook; 2] {
-        [self.hook, Hook::UplinkEgress]
+    pub fn hooks(&self) -> impl Iterator<Item = Hook> {
+        std::iter::once(self.hook).chain(self.has_egress.then_some(Hook::UplinkEgress))
     }
 }
 

@@ -121,7 +121,12 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
     actions.extend(edits.map(Action::LocalAddr6));
     let edits = Edit::between(&desired.uplink_ifaces, &observed.uplink_ifaces);
     actions.extend(edits.map(Action::UplinkIface));
-    let edits = Edit::between(&desired.uplinks, &observed.uplinks);
+    // A program at the egress stays: open connections may still pass netfilter.
+    let mut uplinks = desired.uplinks.clone();
+    for (index, uplink) in &mut uplinks {
+        uplink.has_egress |= observed.uplinks.get(index).is_some_and(|it| it.has_egress);
+    }
+    let edits = Edit::between(&uplinks, &observed.uplinks);
     actions.extend(edits.map(Action::Uplink));
     let edits = Edit::between(&desired.mesh_local, &observed.mesh_local);
     actions.extend(edits.map(Action::MeshTarget));

@@ -42,8 +42,6 @@ static __always_inline int has_socket6(struct __sk_buff *skb, const struct pkt6 
 {
 	struct bpf_sock_tuple t;
 
-	if (p->tcp & TCP_SYN && p->tcp & TCP_ACK) /* may also answer a client behind the host */
-		return 1;
 	__builtin_memcpy(t.ipv6.saddr, &p->ip.src, 32);
 	t.ipv6.sport = p->sport;
 	t.ipv6.dport = p->dport;
@@ -125,7 +123,8 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 	port = published_port(k.dst, k.dport, k.proto);
 	if (!port || !(own || port->flags & PORT_FLOATING))
 		return PASS_ON;
-	if (!has_mark(skb, MARK_NETFILTER) && is_for_stack6(skb, p, &k))
+	if (!has_mark(skb, MARK_NETFILTER) &&
+	    ((is_syn_ack(p->tcp) && open_of_stack(&k, p->tcp)) || is_for_stack6(skb, p, &k)))
 		return PASS_ON;
 	if (is_banned6(&p->ip.src, port->svc, port->flags))
 		DROP(DROP_BANNED);

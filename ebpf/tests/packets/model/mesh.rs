@@ -104,6 +104,13 @@ impl Model {
             return Verdict::drop(DROP_MESH_CLIENT);
         }
         self.ports_of_fragment(&mut p, 0);
+        let key = Key { way: Way::Entry, vni: 0, node: 0, proto: p.proto, flow: p.flow };
+        let known = self.flows.0.get(&key).copied();
+        if p.is_syn_answer() && known.as_ref().is_none_or(Half::is_over) {
+            known.inspect(|half| self.flows.forget(&key, half));
+            self.of_the_stack.insert(p.flow.reversed());
+            return Verdict::pass();
+        }
         let arrived = Arrived { device: UP, kind: Client::Outside };
         self.entry(frame, &p, arrived).unwrap_or_else(|nobody| match nobody {
             Nobody::Foreign => Verdict::pass(),
@@ -238,7 +245,12 @@ impl Model {
             (Use::Reset, _) => return Err(DROP_ENDPOINT_GONE),
             (Use::Stay, Some(half)) => return Ok(half),
             _ if p.error => return Err(DROP_ICMP_BAD_INNER),
-            (_, None) if by.kind == Client::Outside && p.is_syn_answer() => {
+            (_, None)
+                if by.kind == Client::Outside
+                    && p.proto == TCP
+                    && !p.has(2)
+                    && self.of_the_stack.contains(&p.flow.reversed()) =>
+            {
                 return Err(DROP_ICMP_BAD_INNER);
             }
             (_, Some(half)) => {

@@ -1,0 +1,55 @@
+//! Hooks on the way of the host's own packets, which a node has only in the states that need them.
+
+use super::run;
+use crate::lab::{Lab, address, assert_contains, wait_for};
+
+/// Returns the filter chains of swarmnet that see the host's own packets, and the word `egress` for the program there.
+fn hooks(lab: &Lab) -> String {
+    let chains = "nft list table ip swarmnet | sed -n 's/.*type filter hook \\([a-z]*\\).*/\\1/p' | grep -v forward";
+    let program = "(ls /sys/fs/bpf/swarmnet/*/links/egress; tc filter show dev eth0 egress) | grep -q uplink && echo egress";
+    lab.sh("node01", &format!("({chains}; {program}) | xargs")).stdout.trim().to_owned()
+}
+
+pub(crate) fn follow_the_state_of_the_node(lab: &Lab) {
+    let after = |line: &str, wanted: &str| {
+        lab.ok("node01", &["bash", "-ec", line]);
+        wait_for(&format!("the hooks {wanted:?} after {line}"), || hooks(lab) == wanted);
+        lab.await_page("client", "http://node01:8080/");
+    };
+    lab.form();
+    lab.create("--name who --constraint node.hostname==node01 -p 8080:80 whoami");
+    after("nft list table ip swarmnet", "");
+    after("docker run -d --name guest whoami", "input");
+    after("docker rm -f guest", "");
+    let fill = "sysctl -w net.netfilter.nf_conntrack_udp_timeout=20; \
+        for n in $(seq $(($(sysctl -n net.netfilter.nf_conntrack_max) * 3 / 10))); do echo > /dev/udp/127.0.0.1/$((n % 5000 + 10000)); done";
+    after(fill, "input prerouting output");
+    lab.docker("service update --detach --publish-add 8080:80/udp who");
+    // The entries of conntrack expire meanwhile.
+    after("true", "egress");
+    after(
+        "iptables -I DOCKER-USER -s 192.0.2.1 -j DROP",
+        "postrouting input prerouting output egress",
+    );
+}
+
+/// Other nodes would drop the frames of a node whose masquerading has given them another source.
+pub(crate) fn keep_the_source_of_the_tunnel(lab: &Lab) {
+    const OTHER: &str = "10.20.20.111";
+    run(lab, "node01", &format!("ip address add {OTHER}/24 dev eth0"));
+    run(
+        lab,
+        "node01",
+        &format!(
+            "iptables -t nat -A POSTROUTING -p udp -s {} -j SNAT --to {OTHER}",
+            address("node01")
+        ),
+    );
+    lab.form();
+    lab.set_options("node01", "encapsulation = \"kernel\"");
+    lab.create("--name who --constraint node.hostname==node02 -p 8080:80 whoami");
+    lab.await_page("client", "http://node01:8080/");
+    assert_eq!(hooks(lab), "");
+    (0..20).for_each(|_| assert_contains(&lab.curl("client", "http://node01:8080/"), "Hostname"));
+    lab.ok("master", &["swarmnet", "status", "--wait", "20"]);
+}
