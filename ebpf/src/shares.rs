@@ -6,7 +6,8 @@ use crate::abi::{SHARE_OTHER_HALVES, SHARE_OWNERS, SHARE_TCP_HALVES};
 use crate::map::{Ct, CtShares, MapError, Maps, PolicyOpen, PolicyShares, TypedMap};
 
 pub(crate) const TCP: u8 = 6;
-/// Part (1/n) of a table that stays free: an LRU map evicts while each CPU still keeps free entries.
+/// Part (1/n) of a table that stays free: for the agent's entries, and because the LRU map of an earlier
+/// version evicts while each CPU still keeps free entries.
 const SPARE: u32 = 16;
 
 /// Table whose entries belong to shares.

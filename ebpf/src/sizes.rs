@@ -1,4 +1,4 @@
-//! Table sizes that depend on the machine's memory. All other sizes are fixed: see the table in
+//! Full sizes of the tables that depend on the machine's memory. All other sizes are fixed: see the table in
 //! `map/specs.rs`.
 
 use std::collections::BTreeMap;
