@@ -105,7 +105,7 @@ test-setup: ## swarmnet setup and install.sh on three hosts with systemd and ssh
 	@$(SUDO) vagrant/test.sh containers setup
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
-	@$(INSTALL) bench
+	@$(INSTALL) bench kernels
 	@tests/build-previous.sh release
 	$(CARGO) build --profile dist --package swarmnet
 	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench --workspace --all-features --bench figures -- $(TABLES)

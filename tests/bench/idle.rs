@@ -157,7 +157,7 @@ fn started_ns(pid: u32) -> u64 {
     [13, 14].map(|at: usize| fields[at].parse::<u64>().unwrap() * TICK_NS).iter().sum()
 }
 
-fn memory_mib(pid: u32) -> f64 {
+pub(crate) fn memory_mib(pid: u32) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix("Anonymous:")).unwrap();
     let kib: u32 = line.trim().trim_end_matches(" kB").parse().unwrap();
@@ -165,7 +165,7 @@ fn memory_mib(pid: u32) -> f64 {
 }
 
 /// Returns the kernel's memory for the BPF maps that a process has open.
-fn maps_mib(pid: u32) -> f64 {
+pub(crate) fn maps_mib(pid: u32) -> f64 {
     let map = |file: std::io::Result<fs::DirEntry>| {
         let text = fs::read_to_string(file.ok()?.path()).ok()?;
         let field = |key| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);

@@ -13,6 +13,7 @@ mod bans;
 mod commits;
 mod dnat;
 mod dns;
+mod emulated;
 mod engines;
 mod etcd;
 mod etcd_tls;
@@ -30,6 +31,7 @@ mod many;
 mod mesh;
 mod names;
 mod namespace;
+mod open;
 mod overlay;
 mod own_lab;
 mod packets;
@@ -66,13 +68,16 @@ enum Measure {
     Lab(fn(&Lab) -> Vec<Row>),
     /// In networks of its own.
     Alone(fn() -> Vec<Row>),
+    /// Like `Alone`, with results that do not depend on the load of the machine.
+    Counted(fn() -> Vec<Row>),
     /// Like `Alone`, against the last release. The results stay in `target`.
     Versions(fn() -> Vec<Row>),
 }
 
 const ROWS: &[(&str, Measure)] = &[
-    ("start", Measure::Lab(start::measure)),
+    // This table comes first, because the load of others lets the kernel tables grow.
     ("idle", Measure::Lab(idle::measure)),
+    ("start", Measure::Lab(start::measure)),
     ("mesh", Measure::Lab(mesh::measure)),
     ("published", Measure::Lab(published::measure)),
     ("firewall", Measure::Lab(firewall::measure)),
@@ -83,6 +88,8 @@ const ROWS: &[(&str, Measure)] = &[
     ("floating", Measure::Lab(floating::measure)),
     ("volume", Measure::Lab(volume::measure)),
     ("host", Measure::Alone(host::measure)),
+    ("open", Measure::Alone(open::measure)),
+    ("emulated", Measure::Counted(emulated::measure)),
     ("failover", Measure::Alone(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
     ("ipv6", Measure::Lab(overlay::ipv6)),
@@ -109,6 +116,7 @@ fn main() -> ExitCode {
     if let Some((word, words)) = words.split_first() {
         match word.as_str() {
             "probe" => return probe::run(words),
+            emulated::GUEST => return emulated::guest(),
             scale::NODES => return scale::nodes(words),
             recovery::MANAGER => return recovery::start(words),
             _ => {}
@@ -135,7 +143,10 @@ fn main() -> ExitCode {
         report.line(&format!("\n{name} ({})", machine::activity()));
         let rows = || match (measure, &lab) {
             (Measure::Lab(measure), Some(lab)) => measure(lab),
-            (Measure::Alone(measure) | Measure::Versions(measure), _) => measure(),
+            (
+                Measure::Alone(measure) | Measure::Counted(measure) | Measure::Versions(measure),
+                _,
+            ) => measure(),
             (Measure::Lab(_), None) => unreachable!("a row on a lab has started one"),
         };
         match catch_unwind(AssertUnwindSafe(rows)) {
@@ -143,6 +154,7 @@ fn main() -> ExitCode {
                 report.rows(&rows);
                 let run = Run { table: name, date: &date, machine: &described };
                 match measure {
+                    Measure::Counted(_) => report.publish(run, &rows),
                     _ if warning.is_some() => {}
                     Measure::Versions(_) => report.keep_in_target(run, &rows),
                     Measure::Lab(_) | Measure::Alone(_) => report.publish(run, &rows),

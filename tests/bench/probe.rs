@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use swarmnet_tests::harness::probe::answer;
 
-use crate::{names, services, sockets};
+use crate::{names, open, services, sockets};
 
 /// Pause between two looks. Short against what is measured, long against what a look costs.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -37,6 +37,8 @@ pub(crate) fn run(words: &[String]) -> ExitCode {
             last_failure(entry, Duration::from_millis(millis.parse().unwrap()))
         }
         ["serve", port] => sockets::serve(port.parse().unwrap()),
+        ["queue", port] => open::queue(port.parse().unwrap()).map_err(|error| error.to_string()),
+        ["hold", target] => open::hold(target).map_err(|error| error.to_string()),
         ["load", kind, target] => sockets::load(kind, target),
         ["ask", target, millis, prefix, count] => {
             let length = Duration::from_millis(millis.parse().unwrap());

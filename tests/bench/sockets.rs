@@ -65,7 +65,7 @@ impl Load {
 pub(crate) struct Turn {
     /// Answers, or bytes.
     pub(crate) count: f64,
-    seconds: f64,
+    pub(crate) seconds: f64,
 }
 
 impl Turn {

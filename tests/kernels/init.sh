@@ -1,14 +1,40 @@
 #!/bin/busybox sh
 # First process of the emulated machine: mounts what Debian mounts, runs the program, switches off.
-/bin/busybox --install -s /bin
-ln -s /bin/modprobe /sbin/modprobe # the kernel calls it for devices and filters
-export PATH=/usr/sbin:/usr/bin:/sbin:/bin
+export PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+# Starts this script again on an overlay of the host's files.
+switch_to_host_files() {
+    modprobe overlay
+    mkdir /host /changes /new
+    mount -t virtiofs -o ro host /host
+    mount -t tmpfs changes /changes
+    mkdir /changes/upper /changes/work
+    mount -t overlay -o lowerdir=/host,upperdir=/changes/upper,workdir=/changes/work root /new
+    for folder in /new/run /new/var/lib/swarmnet-lab /new/usr/lib/modules; do
+        mkdir -p $folder && mount -t tmpfs empty $folder
+    done
+    cp -a /lib/modules/* /new/usr/lib/modules
+    cp /etc/command /etc/environment /etc/host-directory /new/etc
+    cp /init /new/init
+    ln -sf /bin/busybox /new/usr/sbin/modprobe
+    exec switch_root /new /init switched
+}
+
+if [ "${1:-}" = switched ]; then
+    cd "$(cat /etc/host-directory)" || exit
+else
+    /bin/busybox --install -s /bin
+    ln -s /bin/modprobe /sbin/modprobe # the kernel calls it for devices and filters
+    [ ! -e /etc/host-directory ] || switch_to_host_files
+fi
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t devtmpfs dev /dev
 mount -t bpf bpf /sys/fs/bpf
 mount -t cgroup2 cgroup /sys/fs/cgroup
 ip link set lo up
+# Docker's load balancers inherit this setting from the first namespace, where no engine of a lab runs.
+[ "${1:-}" != switched ] || echo 1 >/proc/sys/net/ipv4/ip_forward
 # Tests run side by side: of two that want the first device of a kind, one would not wait for its module.
 for module in veth bridge vxlan sch_ingress cls_bpf; do modprobe "$module"; done
 exec >/dev/ttyS1 2>&1
@@ -17,4 +43,4 @@ echo "== Linux $(uname -r)"
 while read -r setting; do export "${setting?}"; done </etc/environment
 eval "$(cat /etc/command)"
 echo $? >/dev/ttyS2
-poweroff -f
+busybox poweroff -f

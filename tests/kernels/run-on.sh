@@ -7,6 +7,8 @@
 #        ARCH=arm64 tests/kernels/run-on.sh trixie target/aarch64-unknown-linux-gnu/release/swarmnet --version
 # The machine has the program, the libraries it needs, sh, busybox, ip, ethtool, nft, and the commands or
 # files that WITH names; no disk and no way out.
+# HOST_FILES=1 gives it 4 GiB and this machine's root file system and project, for a lab; writes stay in its memory.
+# ICOUNT=1 lets its clock advance by one nanosecond for each instruction.
 # Prints what the program prints, and if it fails what the kernel said; ends with the program's status.
 set -euo pipefail
 
@@ -96,6 +98,23 @@ fill_root() { # folder
     install "$here/init.sh" "$root/init"
 }
 
+# Starts virtiofsd, which ends with the machine, and adds its options to `qemu`.
+share_files() {
+    mkdir "$work/host"
+    # shellcheck disable=SC2016 # the inner shell expands its arguments
+    PATH=$PATH:/usr/lib/qemu:/usr/libexec unshare --mount sh -ec '
+        mount -o bind,ro / "$1/host"
+        mount -o bind,ro "$2" "$1/host$2"
+        exec virtiofsd "--socket-path=$1/files" -o "source=$1/host" -o sandbox=chroot -o cache=always
+    ' sh "$work" "$(realpath "$here/../..")" >"$work/virtiofsd" 2>&1 &
+    until [ -S "$work/files" ]; do
+        kill -0 $! || { cat "$work/virtiofsd" >&2; exit 1; }
+        sleep 0.1
+    done
+    qemu+=(-m 4G -object 'memory-backend-memfd,id=memory,size=4G,share=on' -numa 'node,memdev=memory'
+        -chardev "socket,id=files,path=$work/files" -device 'vhost-user-fs-pci,chardev=files,tag=host')
+}
+
 export PATH="/usr/sbin:/usr/bin:$PATH"
 exec 9>"$kernel.lock"
 flock 9
@@ -108,16 +127,19 @@ fi
 exec 9>&-
 
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'jobs -p | xargs -r kill 2>/dev/null || true; rm -rf "$work"' EXIT
 fill_root "$work/root"
 printf '%q ' "$program" "$@" >"$work/root/etc/command"
 # The tests ask the environment for what is to be run.
 env | grep -E '^(RUST_|SWARMNET_)' >"$work/root/etc/environment" || true
+[ -z "${HOST_FILES:-}" ] || pwd >"$work/root/etc/host-directory"
 { cat "${archives[@]}"; pack "$work/root"; } >"$work/initrd"
 
 # Three serial lines: what the kernel says, what the program prints, how it ended.
-qemu=(-m 2048 -kernel "$kernel/kernel" -initrd "$work/initrd" -nic none -no-reboot -display none
+qemu=(-kernel "$kernel/kernel" -initrd "$work/initrd" -nic none -no-reboot -display none
     -monitor none -serial "file:$work/kernel")
+if [ -n "${HOST_FILES:-}" ]; then share_files; else qemu+=(-m 2048); fi
+[ -z "${ICOUNT:-}" ] || qemu+=(-icount shift=0)
 case $suite-$ARCH in
     no-btf-*)
         machine=("$kernel/kernel" mem=2048M "initrd=$work/initrd" panic=-1

@@ -80,6 +80,8 @@ need_group() {
             need unbound unbound
             need etcd-server etcd
             need keepalived keepalived
+            # Debian 12 has it in a package of QEMU.
+            [ ! -e /etc/debian_version ] || grep -q '^12' /etc/debian_version || need virtiofsd /usr/libexec/virtiofsd
             ;;
         kernels)
             need_emulator "$(dpkg --print-architecture)"
