@@ -15,7 +15,8 @@ pub(super) const SUMMARY: Section = Section { name: "summary", peer: Some("Docke
     ("requests on an overlay network", "overlay", "requests, swarmnet / Docker overlay"),
     ("connections on an overlay network", "overlay", "connections, swarmnet / Docker overlay"),
     ("throughput on an overlay network", "overlay", "bulk, swarmnet / Docker overlay"),
-    ("requests to a published port at the task's node", "published", "requests, local task / Docker host mode"),
+    ("instructions for a request to a VIP", "emulated", "requests, VIP"),
+    ("instructions for a request through the routing mesh", "emulated", "requests, mesh, remote task"),
     ("connections between the hosts themselves", "host", "connections, hosts with swarmnet / with Docker Swarm"),
     ("DNS queries", "dns", "queries per core, swarmnet / Docker 127.0.0.11"),
     ("start of 3 tasks with a published port", "start", "start of 3 tasks --publish 8082:80 / Docker Swarm"),
@@ -28,16 +29,24 @@ pub(super) const SUMMARY: Section = Section { name: "summary", peer: Some("Docke
 ]};
 
 #[rustfmt::skip]
-pub(super) const OTHERS: [Section; 4] = [
+pub(super) const OTHERS: [Section; 5] = [
+    Section { name: "instructions", peer: Some("Docker Swarm"), rows: &[
+        ("request on an overlay network", "emulated", "requests, overlay"),
+        ("request on an encrypted network", "emulated", "requests, encrypted overlay"),
+        ("request through the routing mesh, at the task's node", "emulated", "requests, mesh, local task"),
+        ("connection to a VIP", "emulated", "connections, VIP"),
+        ("connection through the routing mesh", "emulated", "connections, mesh, remote task"),
+    ]},
     Section { name: "network", peer: Some("peer"), rows: &[
         ("p99 latency on an overlay network / Docker Swarm", "overlay", "p99 latency, swarmnet / Docker overlay"),
         ("requests on an overlay network / between the hosts", "overlay", "requests, swarmnet / underlay"),
         ("requests on an overlay network by IPv6 / by IPv4", "ipv6", "requests, IPv6 / IPv4"),
         ("requests through the routing mesh to another node / DNAT on both nodes", "published", "requests, remote task / remote DNAT"),
-        ("the same / DNAT on the task's node, one hop less", "published", "requests, remote task / local DNAT"),
+        ("connections to a published port on two CPUs, with 100,000 open / with none", "open", "connections, 100,000 open / none"),
+        ("the same / DNAT with 100,000 open", "open", "connections, 100,000 open / DNAT with as many"),
+        ("requests between the hosts / hosts without swarmnet", "host", "requests, hosts with swarmnet / without"),
+        ("the same with a container on `docker0` and a firewall rule", "host", "requests, with a firewall rule, too / without"),
         ("requests to a published port through the firewall / on the fast path", "firewall", "requests, remote task by the firewall / remote task"),
-        ("connections on the same two paths", "firewall", "connections, remote task by the firewall / remote task"),
-        ("HTTP requests of eight connections on them, by `wrk`", "firewall", "HTTP requests, remote task by the firewall / remote task"),
         ("connections to a VIP among 10,000 services / to the task's address", "vip", "connections, VIP / direct, 10,000 services"),
         ("connections with 10,000 policy rules / without a policy", "policy", "connections, policy / no policy, 10,000 rules"),
         ("requests to a published port with 200,000 bans / without bans", "bans", "requests, local task with bans / local task"),
@@ -51,7 +60,6 @@ pub(super) const OTHERS: [Section; 4] = [
         ("the same / keepalived with VRRP 3 at 100 ms", "floating", "median gap / keepalived, 100 ms"),
         ("first copy of a volume of 2 GB / `tar` over plain TCP", "volume", "first copy / tar and socat"),
         ("downtime of its writer, with 1 % changed / a restart", "volume", "downtime of the writer / restart"),
-        ("growth of a daemon's memory during such moves", "volume", "growth of a daemon's memory"),
     ]},
     Section { name: "control", peer: Some("peer"), rows: &[
         ("start of 30 tasks without a network / Docker Swarm", "start", "start of 30 tasks / Docker Swarm"),
@@ -64,7 +72,8 @@ pub(super) const OTHERS: [Section; 4] = [
         ("time until a restarted manager with 100,000 tasks leads", "recovery", "manager with 100000 tasks, from its start until it leads"),
     ]},
     Section { name: "node", peer: None, rows: &[
-        ("memory of the BPF maps alone", "idle", "idle memory: BPF maps of a worker"),
+        ("memory of a worker's daemon and maps, on a node with 4 GiB that has just started two tasks", "emulated", "memory of a worker's daemon and maps"),
+        ("memory of the BPF maps alone, on this machine", "idle", "idle memory: BPF maps of a worker"),
         ("memory of a worker's daemon, with its maps", "idle", "idle memory: daemon of a worker"),
         ("the same with 100 containers", "idle", "idle memory: daemon with 100 containers"),
         ("memory of a manager's daemon, with its maps", "idle", "idle memory: daemon of a manager"),
