@@ -202,6 +202,8 @@ pub(crate) fn table() -> TableSpec {
         filtered: Vec::new(),
         outer_bridges: ["br0".to_owned()].into(),
         node_bridges: ["br0".to_owned()].into(),
+        has_bridge_ports: false,
+        is_conntrack_busy: false,
         protected: true,
         guest_bridges: ["lxdbr0".to_owned()].into(),
         forwards_ipv6: false,

@@ -77,6 +77,8 @@ fn takes_all_tables(tool: &str) {
     let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/lab/fetch-tool.sh"), &[tool]);
     on_a_new_host(|host| async move {
         replace_nft(&host, program.trim());
+        let with_fewest_hooks = TableSpec { protected: false, ..table() };
+        assert!(nft::ensure_table(&with_fewest_hooks).await.unwrap());
         assert!(nft::ensure_table(&with_every_rule()).await.unwrap());
         assert!(!nft::ensure_table(&with_every_rule()).await.unwrap(), "the tables are read back");
         assert_eq!(read().await.foreign(Family::Ipv4), [""; 0]);
@@ -113,7 +115,7 @@ fn an_upgrade_replaces_the_chain_named_gateway() {
         let rules = run("nft", &["list", "ruleset"]);
         // In JSON, no word is reserved.
         let rename = r#"{"nftables": [{"rename": {"chain":
-            {"family": "ip", "table": "swarmnet", "name": "nat_prerouting", "newname": "gateway"}}}]}"#;
+            {"family": "ip", "table": "swarmnet", "name": "published", "newname": "gateway"}}}]}"#;
         run("nft", &["--json", rename]);
         assert!(nft::ensure_table(&table()).await.unwrap());
         assert_eq!(run("nft", &["list", "ruleset"]), rules);
