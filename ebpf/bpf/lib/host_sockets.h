@@ -41,8 +41,12 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 		.src = inbound->dst, .dst = inbound->src, .sport = inbound->dport, .dport = inbound->sport,
 		.proto = inbound->proto, .dir = CT_VIP_FWD,
 	};
-	known = tcp & TCP_SYN ? 0 : ct_find(&flow->key);
+	known = ct_find(&flow->key);
 	if (known && known->expires < now_s())
+		known = 0;
+	if (opens && known && !(known->flags & CT_SEEN_REPLY))
+		opens = 1; /* the program at the egress has seen the SYN */
+	if (tcp & TCP_SYN)
 		known = 0;
 	if (!known && !opens)
 		return 0;

@@ -122,4 +122,8 @@ fn forged_answers_take_few_places_of_established_connections() {
         }
     }
     assert_eq!(world.maps.entries::<Ct>().unwrap().len(), 2_048);
+    world.step("egress: tcp 10.20.20.100:30000 > 10.20.20.50:4443 S");
+    world.step("up: tcp 10.20.20.50:4443 > 10.20.20.100:30000 SA");
+    world.step("up: tcp 10.20.20.50:4443 > 10.20.20.100:30000 A");
+    assert_eq!(world.maps.entries::<Ct>().unwrap().len(), 2_049, "the host's SYN was seen");
 }
