@@ -1,6 +1,7 @@
 //! Shares of the tables of established connections.
 
 use swarmnet_ebpf::abi::*;
+use swarmnet_ebpf::abi::{PolicyCtKey, PolicyOpenValue};
 use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::shares::{fill, recount};
 
@@ -73,4 +74,21 @@ fn connections_of_a_protected_task_outlast_the_flows_of_another_caller() {
     world.step("net 1 4096: tcp 10.0.1.5:80 > 10.0.1.4:4000 FA");
     world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 A");
     assert_eq!(open(), 81);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_protected_connection_gets_its_place_once_the_table_has_room() {
+    let world = World::identified();
+    world.protect(2, 2, &[]);
+    let others = (0..256).map(|task| PolicyCtKey { task, ..PolicyCtKey::default() });
+    world
+        .maps
+        .set_many::<PolicyOpen>(others.clone().map(|key| (key, PolicyOpenValue::default())))
+        .unwrap();
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 S");
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 A");
+    others.for_each(|key| assert!(world.maps.delete::<PolicyOpen>(&key).unwrap()));
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 A");
+    assert_eq!(world.maps.entries::<PolicyOpen>().unwrap().len(), 1);
 }

@@ -93,11 +93,13 @@ CHECKED_ONCE int track_open(const struct exchange *x, struct policy_ct *known, _
 	if (key->proto == IPPROTO_TCP)
 		known->expires = 0;
 	open = table_lookup(policy_open, key);
-	if (open)
+	if (open) {
 		*open = entry;
-	else if ((key->proto == IPPROTO_TCP || x->inbound == (x->side == FLOW_CALLER)) && /* UDP: by a reply */
-		 charge_share(&policy_shares, entry.share, 1))
-		table_update(policy_open, key, &entry, BPF_ANY);
+	} else if ((key->proto == IPPROTO_TCP || x->inbound == (x->side == FLOW_CALLER)) && /* UDP: by a reply */
+		   charge_share(&policy_shares, entry.share, 1) && table_update(policy_open, key, &entry, BPF_ANY)) {
+		charge_share(&policy_shares, entry.share, -1);
+		known->expires = entry.expires; /* the next packet tries again: the table may not have grown yet */
+	}
 	return 0;
 }
 
