@@ -225,13 +225,17 @@ impl Pins {
             }
             let shared = FLOW_MAPS.into_iter().chain(LATER_FLOW_MAPS).chain(POLICY_MAPS);
             // The holder of a floating address stays the holder.
-            let same = shared.chain([MapId::FloatingMap]).map(|map| (map.name(), map.name()));
+            let shared = shared.chain([MapId::FloatingMap]);
+            // With the same outer map, the earlier programs follow a table that grows before the takeover.
+            let same = shared.flat_map(|map| {
+                [Self::map, Self::outer_map, Self::next_map]
+                    .map(|pin| (pin(&other, map), pin(self, map)))
+            });
             // The table keeps its former name, too, for a downgrade.
-            for (theirs, ours) in
-                same.chain([(LRU_CT.name, MapId::Ct.name()), (LRU_CT.name, LRU_CT.name)])
-            {
-                let path = self.maps().join(ours);
-                pin_also(&other.maps().join(theirs), &path).map_err(|source| PinError::Kernel {
+            let renamed = [MapId::Ct.name(), LRU_CT.name]
+                .map(|name| (other.maps().join(LRU_CT.name), self.maps().join(name)));
+            for (theirs, path) in same.chain(renamed) {
+                pin_also(&theirs, &path).map_err(|source| PinError::Kernel {
                     call: "adopting",
                     path,
                     source,
