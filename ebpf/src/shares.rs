@@ -3,23 +3,28 @@
 use std::collections::BTreeMap;
 
 use crate::abi::{SHARE_OTHER_HALVES, SHARE_OWNERS, SHARE_TCP_HALVES};
-use crate::map::{Ct, CtShares, MapError, Maps, PolicyOpen, PolicyShares, TypedMap};
+use crate::map::{Ct, CtShares, MapError, MapId, Maps, PolicyOpen, PolicyShares, TypedMap};
 
 pub(crate) const TCP: u8 = 6;
 /// Part (1/n) of a table that stays free: for the agent's entries, and because the LRU map of an earlier
 /// version evicts while each CPU still keeps free entries.
 const SPARE: u32 = 16;
+/// Part (1/n) of a table below whose fill no share is full.
+const CROWDED: u32 = 4;
 
 /// Table whose entries belong to shares.
 pub trait SharedTable: TypedMap {
     /// Map with the counts.
     type Shares: TypedMap<Key = u32, Value = u64>;
+    /// Maps that keep the connections beyond a share.
+    const OVERFLOW: &[MapId];
     /// Returns the index of an entry's share.
     fn share(key: &Self::Key, value: &Self::Value) -> u32;
 }
 
 impl SharedTable for Ct {
     type Shares = CtShares;
+    const OVERFLOW: &[MapId] = &[MapId::CtNew, MapId::Ipv6ClientsNew];
 
     fn share(key: &Self::Key, flow: &Self::Value) -> u32 {
         2 * (flow.svc % SHARE_OWNERS) + if key.proto == TCP { 1 } else { 2 }
@@ -28,6 +33,7 @@ impl SharedTable for Ct {
 
 impl SharedTable for PolicyOpen {
     type Shares = PolicyShares;
+    const OVERFLOW: &[MapId] = &[MapId::PolicyCt];
 
     fn share(_: &Self::Key, connection: &Self::Value) -> u32 {
         connection.share
@@ -35,7 +41,7 @@ impl SharedTable for PolicyOpen {
 }
 
 /// Counts the entries of each share. The programs' counts miss what the agent
-/// and earlier versions add or remove.
+/// and earlier versions add or remove. Before a share is full, this makes room for its further connections.
 ///
 /// # Errors
 /// A map could not be read or written.
@@ -52,6 +58,9 @@ pub fn recount<T: SharedTable>(maps: &Maps) -> Result<(), MapError> {
         total += used;
     }
     let capacity = maps.capacity::<T>();
+    if total >= i64::from(capacity / CROWDED) {
+        T::OVERFLOW.iter().for_each(|map| maps.reserve(*map));
+    }
     maps.store_count::<T::Shares>(0, i64::from(capacity - capacity / SPARE) - total)
 }
 

@@ -113,14 +113,20 @@ impl MapBackend for KernelMaps {
     fn write_range(&self, map: MapId, first: u32, bytes: &[u8]) -> Result<(), MapError> {
         let (table, end) =
             (self.table(map), first as usize + bytes.len() / map.spec().value_size as usize);
-        if table.may_grow() && end > table.map().size as usize {
-            self.grow(map);
+        if end > table.map().size as usize {
+            self.reserve(map);
         }
         table.map().write_range(first, bytes)
     }
 
     fn read_range(&self, map: MapId, first: u32, count: u32) -> Result<Vec<u8>, MapError> {
         self.table(map).map().read_range(first, count)
+    }
+
+    fn reserve(&self, map: MapId) {
+        if self.table(map).may_grow() {
+            self.grow(map);
+        }
     }
 
     fn capacity(&self, map: MapId) -> u32 {

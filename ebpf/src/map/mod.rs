@@ -89,6 +89,8 @@ pub trait MapBackend: Send + Sync {
     fn write_range(&self, map: MapId, first: u32, bytes: &[u8]) -> Result<(), MapError>;
     /// Returns `count` consecutive elements of an array.
     fn read_range(&self, map: MapId, first: u32, count: u32) -> Result<Vec<u8>, MapError>;
+    /// Gives a map that starts small its full size.
+    fn reserve(&self, _map: MapId) {}
     /// Returns the highest number of elements in the map.
     fn capacity(&self, map: MapId) -> u32;
 }
@@ -207,6 +209,11 @@ impl Maps {
     pub fn per_cpu<M: TypedMap>(&self, key: &M::Key) -> Result<Vec<M::Value>, MapError> {
         let bytes = self.0.lookup(M::ID, key.as_bytes())?.unwrap_or_default();
         bytes.chunks(size_of::<M::Value>()).map(value::<M>).collect()
+    }
+
+    /// Gives a map that starts small its full size.
+    pub(crate) fn reserve(&self, map: MapId) {
+        self.0.reserve(map);
     }
 
     /// Returns the highest number of elements in a map.
