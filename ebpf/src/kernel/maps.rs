@@ -36,6 +36,11 @@ impl KernelMaps {
     pub(crate) fn own(pins: &Pins, size: impl Fn(MapId) -> TableSize) -> Result<Self, MapError> {
         let tables = MapId::ALL.iter().map(|id| Table::own(pins, *id, size(*id)));
         let maps = Self { tables: tables.collect::<Result<_, _>>()? };
+        maps.tables.iter().try_for_each(|table| maps.set_capacity(table.id, table.limit))?;
+        maps.tables
+            .iter()
+            .filter(|table| table.was_growing())
+            .for_each(|table| maps.grow(table.id));
         // Each change of an outer map waits for an RCU grace period; threads share that wait.
         std::thread::scope(|scope| {
             let growing = maps.tables.iter().filter(|table| table.id.spec().growth.is_some());
@@ -44,7 +49,6 @@ impl KernelMaps {
                 .into_iter()
                 .try_for_each(|it| it.join().unwrap_or_else(|panic| resume_unwind(panic)))
         })?;
-        maps.tables.iter().try_for_each(|table| maps.set_capacity(table.id, table.limit))?;
         maps.tables.iter().filter(|table| table.is_overdue()).for_each(|table| maps.grow(table.id));
         Ok(maps)
     }
@@ -73,7 +77,12 @@ impl KernelMaps {
         match grown.and(self.set_capacity(id, entries)) {
             Ok(()) => tracing::info!(table = id.name(), entries, "kernel table has grown"),
             Err(error) => {
-                tracing::warn!(table = id.name(), entries, ?error, "kernel table cannot grow")
+                tracing::warn!(
+                    table = id.name(),
+                    entries,
+                    ?error,
+                    "kernel table cannot grow; free memory on this node"
+                )
             }
         }
     }

@@ -89,6 +89,11 @@ impl Table {
         is_counted && self.is_small() && is_filled(self.entries(), self.map().size as usize)
     }
 
+    /// True if a growth has begun and not ended.
+    pub(super) fn was_growing(&self) -> bool {
+        self.pins.next_map(self.id).exists()
+    }
+
     /// Counts the entries; a table that cannot be read counts as full.
     fn entries(&self) -> usize {
         let map = self.map();
@@ -97,9 +102,6 @@ impl Table {
 
     /// Shows a growing table to the programs.
     pub(super) fn install(&self) -> Result<(), MapError> {
-        if self.pins.next_map(self.id).exists() {
-            self.grow()?;
-        }
         let reports = self.is_small() && self.trigger() != Some(Trigger::BeforeWrite);
         let [used, unused] =
             if reports { [OUTER_SMALL, OUTER_MAIN] } else { [OUTER_MAIN, OUTER_SMALL] };
@@ -113,7 +115,7 @@ impl Table {
     /// Replaces the map by one of full size, with the same entries.
     pub(super) fn grow(&self) -> Result<(), MapError> {
         let mut map = self.map.write().unwrap_or_else(PoisonError::into_inner);
-        if map.size < self.limit || self.pins.next_map(self.id).exists() {
+        if map.size < self.limit || self.was_growing() {
             let large =
                 self.replace(&map).inspect_err(|_| self.retry_at.store(now_s() + RETRY_S, Relaxed));
             *map = Arc::new(large.map_err(|error| failure(self.id, "grow", error))?);
@@ -128,6 +130,8 @@ impl Table {
             small
                 .all()
                 .and_then(|all| large.update(&all.keys, &all.values))
+                // The next try must not bring back the entries that the agent deletes until then.
+                .inspect_err(|_| _ = std::fs::remove_file(&next))
                 .map_err(io::Error::other)?;
             outer.set(OUTER_MAIN, &large)?;
         } else {
@@ -139,7 +143,7 @@ impl Table {
                 tracing::warn!(
                     table = self.id.name(),
                     lost,
-                    "kernel table grows without some entries"
+                    "kernel table grows without some entries; free memory on this node"
                 );
             }
             // This waits for the programs that have missed an entry in the large map.
