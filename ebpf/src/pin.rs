@@ -368,7 +368,7 @@ pub fn flow_hash() -> String {
     hash.text()
 }
 
-/// Returns the hash of all layouts, enums and map types, 16 hexadecimal digits.
+/// Returns the hash of all layouts, enums, map types and growing tables, 16 hexadecimal digits.
 ///
 /// Enums are part of the hash, too: an old program and a new daemon must agree on the meaning of a
 /// number in a map. Drop reasons are not, because they are append-only.
@@ -378,6 +378,10 @@ pub fn abi_hash() -> String {
     let mut hash = FnvHash::new();
     hash.add_layouts(is_real, |name| is_real(name) && name != "drop_reason");
     MapId::ALL.iter().for_each(|map| hash.add_map(map.spec()));
+    MapId::ALL
+        .iter()
+        .filter(|map| map.spec().growth.is_some())
+        .for_each(|map| hash.add(map.name()));
     hash.text()
 }
 

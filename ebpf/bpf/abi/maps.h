@@ -78,21 +78,21 @@ PINNED_MAP(ifaces, HASH, 16384, LAZY, __u32, struct iface);
 GROWING_MAP(eps, HASH, OF_AGENT, LAZY, struct ep_key, struct ep);
 PINNED_MAP(peers, HASH, 16384, LAZY, __be32, struct peer);
 PINNED_MAP(nodes, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node);
-PINNED_MAP(vnis, HASH, 16384, LAZY, __u32, struct vni);
+GROWING_MAP(vnis, HASH, OF_AGENT, LAZY, __u32, struct vni);
 PINNED_MAP(svc, ARRAY, 16384, MMAP, __u32, struct svc);
 GROWING_MAP(slots, ARRAY, OF_AGENT, MMAP | BPF_F_INNER_MAP, __u32, __u32);
 GROWING_MAP(backends, HASH, OF_AGENT, LAZY, __u32, struct be);
-PINNED_MAP(ports, HASH, 32768, LAZY, struct port_key, struct port);
+GROWING_MAP(ports, HASH, OF_AGENT, LAZY, struct port_key, struct port);
 PINNED_MAP(port_bitmap, ARRAY, 65536 / 64, 0, __u32, __u64);
 PINNED_MAP(local_addrs, HASH, 1024, 0, __be32, __u32);
 GROWING_MAP(mesh_local, HASH, OF_AGENT, LAZY, struct mesh_key, struct mesh_target);
 PINNED_MAP(askers, HASH, SWN_MAX_DNS_CLIENTS, LAZY, __u32, struct dns_client);
-PINNED_MAP(netns, HASH, 16384, LAZY, __u64, struct netns);
+GROWING_MAP(netns, HASH, OF_AGENT, LAZY, __u64, struct netns);
 PINNED_MAP(allow_src, LPM, 131072, LAZY, struct allow_key, __u32);
 PINNED_MAP(local_addrs6, HASH, 1024, LAZY, __be32, struct addr6); /* by alias */
 PINNED_MAP(allow_src6, LPM, 131072, LAZY, struct prefix6_key, __u32);
 PINNED_MAP(routes6, LPM, 16384, LAZY, struct prefix6_key, __u32); /* -> length of the prefix */
-PINNED_MAP(listeners6, HASH, 16384, LAZY, __be32, struct listener);
+GROWING_MAP(listeners6, HASH, OF_AGENT, LAZY, __be32, struct listener);
 PINNED_MAP(ep_policies, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct ep_policy);
 GROWING_MAP(policy_rules, HASH, OF_AGENT, LAZY, struct rule_key, __u32);
 PINNED_MAP(egress_rules, LPM, 131072, LAZY, struct egress_key, __u32);
@@ -102,7 +102,7 @@ GROWING_MAP(dns_names, HASH, OF_AGENT, LAZY, __u64, struct flow_name); /* only f
 PINNED_MAP(bans, LPM, 1048576, LAZY, struct prefix6_key, __u32); /* -> second of the end */
 PINNED_MAP(unbanned, ARRAY, BANS_VERSION + 1, 0, __u32, __u64);
 PINNED_MAP(floating, HASH, 256, LAZY, __be32, struct floating);
-PINNED_MAP(capacities, ARRAY, 64, 0, __u32, __u32); /* only for diagnosis */
+PINNED_MAP(capacities, ARRAY, 64, 0, __u32, __u32); /* no program reads it */
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
@@ -112,7 +112,7 @@ PINNED_MAP(ct_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 GROWING_MAP(visitors, HASH, OF_PROGRAMS, LAZY, struct ct_key, struct client6); /* of established flows */
 GROWING_MAP(visitors_new, LRU, OF_PROGRAMS, 0, struct ct_key, struct client6);
 GROWING_MAP(aliases, LRU, OF_PROGRAMS, 0, __be32, struct aliased); /* for `swarmnet debug client`, and bans */
-PINNED_MAP(frags, LRU, 8192, 0, struct frag_key, struct frag_val);
+GROWING_MAP(frags, LRU, OF_PROGRAMS, 0, struct frag_key, struct frag_val);
 GROWING_MAP(sock_rev, LRU, OF_PROGRAMS, 0, struct sock_key, struct sock_val);
 GROWING_MAP(origins, LRU, OF_PROGRAMS, 0, struct origin_key, struct origin); /* of recent long replies through netfilter */
 PINNED_MAP(lflags, ARRAY, 8192, MMAP, __u32, __u32);
@@ -122,8 +122,8 @@ GROWING_MAP(traffic, LRU, OF_PROGRAMS, 0, struct traffic_key, struct traffic);
 GROWING_MAP(policy_ct, LRU, OF_PROGRAMS, 0, struct policy_ct_key, struct policy_ct);
 GROWING_MAP(policy_open, HASH, OF_PROGRAMS, LAZY, struct policy_ct_key, struct policy_open);
 PINNED_MAP(policy_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
-PINNED_MAP(flow_stats, HASH, 32768, LAZY, struct flow_key, struct flow_stat);
-PINNED_MAP(flow_shares, HASH, 32768, LAZY, __u64, __u32); /* caller + side -> entries of flow_stats */
+GROWING_MAP(flow_stats, HASH, OF_PROGRAMS, LAZY, struct flow_key, struct flow_stat);
+GROWING_MAP(flow_shares, HASH, OF_PROGRAMS, LAZY, __u64, __u32); /* caller + side -> entries of flow_stats */
 PINNED_MAP(flow_totals, ARRAY, TOTAL_EVICTED + 1, 0, __u32, __u64);
 PINNED_MAP(datagrams, ARRAY, SWN_RECENT_DATAGRAMS, 0, __u32, __u64);
 PINNED_MAP(heard, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, __u64); /* node -> test of its last probe; 0 -> last call */

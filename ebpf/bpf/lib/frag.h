@@ -94,7 +94,7 @@ static __noinline int release(struct __sk_buff *skb, const struct frag_key *k)
 /* Fills the ports that the first fragment of a datagram had; returns 0 if they are not known. */
 static __always_inline int recall_ports(const struct frag_key *key, __be16 *sport, __be16 *dport)
 {
-	struct frag_val *first = bpf_map_lookup_elem(&frags, key);
+	struct frag_val *first = table_lookup(frags, key);
 
 	if (!first || first->time + FRAG_SECONDS < now_s())
 		return 0;
@@ -114,7 +114,7 @@ static __always_inline void record_ports(const struct frag_key *key, const struc
 {
 	struct frag_val val = { .sport = p->sport, .dport = p->dport, .time = now_s() };
 
-	bpf_map_update_elem(&frags, key, &val, BPF_ANY);
+	table_update(frags, key, &val, BPF_ANY);
 }
 
 /*
@@ -154,7 +154,7 @@ static __noinline int later_frag_ports(struct __sk_buff *skb, struct pkt *p)
 
 	frag_key_of(&key, p, VNI_HOST);
 	/* While the copy is made, another CPU may meet the first fragment. */
-	if (!bpf_map_lookup_elem(&frags, &key) && !hold(skb, p, &key))
+	if (!table_lookup(frags, &key) && !hold(skb, p, &key))
 		return DROP_FRAG_NO_FIRST;
 	return recall_ports(&key, &p->sport, &p->dport) ? 0 : DROP_FRAG_NO_FIRST;
 }

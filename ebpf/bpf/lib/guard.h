@@ -105,9 +105,9 @@ static __noinline int flood_allowed(__u32 lidx)
 }
 
 /* False if no published port has this number. Unlike a lookup in `ports`, this needs no call. */
-static __always_inline int is_in_port_bitmap(__be16 number)
+static __always_inline int is_in_port_bitmap(__be16 port)
 {
-	__u32 index = number / 64;
+	__u32 number = bpf_ntohs(port), index = number / 64; /* successive ephemeral ports share a cache line */
 	__u64 *word = bpf_map_lookup_elem(&port_bitmap, &index);
 
 	return word && *word >> number % 64 & 1;
@@ -117,11 +117,11 @@ static __always_inline int is_in_port_bitmap(__be16 number)
 static __always_inline struct port *published_port(__be32 addr, __be16 number, __u8 proto)
 {
 	struct port_key k = { .addr = addr, .port = number, .proto = proto, .pad = 0 };
-	struct port *port = bpf_map_lookup_elem(&ports, &k);
+	struct port *port = table_lookup(ports, &k);
 
 	if (!port) {
 		k.addr = 0;
-		port = bpf_map_lookup_elem(&ports, &k);
+		port = table_lookup(ports, &k);
 	}
 	return port && !(port->flags & PORT_OF_HOST) ? port : 0;
 }

@@ -48,7 +48,7 @@ static __noinline int net_to_task(struct __sk_buff *skb, struct pkt *p, const st
 static __always_inline int net_overlay(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 from)
 {
 	struct ep_key k = { .vni = vni };
-	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
+	struct vni *net = table_lookup(vnis, &vni);
 	struct ep *sender, *ep;
 	struct hop h = {};
 

@@ -188,7 +188,7 @@ static __noinline int sock_forward(struct bpf_sock_addr *ctx, struct sock_dst *d
 	if (d->proto != IPPROTO_TCP && d->proto != IPPROTO_UDP)
 		return 0;
 	cookie = bpf_get_netns_cookie(ctx);
-	ns = bpf_map_lookup_elem(&netns, &cookie);
+	ns = table_lookup(netns, &cookie);
 	if (!ns && (!c || c->host_netns_cookie != cookie))
 		return 0;
 	if (!ns && !d->addr) /* 0.0.0.0 means localhost, but the kernel replaces it only after this hook */
@@ -310,7 +310,7 @@ static __noinline int sock_vip6(struct bpf_sock_addr *ctx)
 	volatile __u32 *word = ctx->user_ip6;
 	struct addr6 addr = { { word[0], word[1], word[2], word[3] } };
 	__u64 cookie = bpf_get_netns_cookie(ctx);
-	struct netns *ns = bpf_map_lookup_elem(&netns, &cookie);
+	struct netns *ns = table_lookup(netns, &cookie);
 	const struct subnet *own = 0;
 	__be32 vip = 0;
 	int i;

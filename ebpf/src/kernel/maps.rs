@@ -63,8 +63,7 @@ impl KernelMaps {
 
     /// Lets the programs look for a port in `ports`. A bit that outlives its port only costs a lookup.
     fn add_to_port_bitmap(&self, key: PortKey) -> Result<(), MapError> {
-        let (bitmap, number) =
-            (self.table(MapId::PortBitmap).map(), u32::from(key.port.port().to_be()));
+        let (bitmap, number) = (self.table(MapId::PortBitmap).map(), u32::from(key.port.port()));
         let (index, bit) = (number / u64::BITS, 1_u64 << (number % u64::BITS));
         let word = bitmap.lookup(index.as_bytes())?.and_then(|bytes| u64::from_bytes(&bytes));
         bitmap.update(index.as_bytes(), (word.unwrap_or(0) | bit).as_bytes())

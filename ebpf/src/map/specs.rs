@@ -147,7 +147,7 @@ maps! {
     /// Nodes by index; element 0 is this node.
     Nodes = "nodes" Array (0) 8_192, u32 => Node;
     /// Networks in use on this node.
-    Vnis = "vnis" Hash (NO_PREALLOC) 16_384, u32 => VniValue;
+    Vnis = "vnis" Hash (NO_PREALLOC) 16_384 from 1_024 BeforeWrite, u32 => VniValue;
     /// Services by index.
     Svc = "svc" Array (MMAPABLE) 16_384, u32 => Service;
     /// Backend ids; ranges belong to services.
@@ -155,7 +155,7 @@ maps! {
     /// Backends by id.
     Backends = "backends" Hash (NO_PREALLOC) 262_144 from 4_096 BeforeWrite, u32 => Backend;
     /// Published ports.
-    Ports = "ports" Hash (NO_PREALLOC) 32_768, PortKey => Port;
+    Ports = "ports" Hash (NO_PREALLOC) 32_768 from 2_048 BeforeWrite, PortKey => Port;
     /// Port numbers that `ports` has had since the boot; each write to `ports` keeps them up to date.
     PortBitmap = "port_bitmap" Array (0) 1_024, u32 => u64;
     /// Addresses of this host and their interface index.
@@ -177,7 +177,7 @@ maps! {
     /// Free entries of `ct_open`, then the used ones of each share.
     CtShares = "ct_shares" Array (MMAPABLE) 2_049, u32 => u64;
     /// Ports of fragmented datagrams.
-    Frags = "frags" LruHash (0) 8_192, FragKey => FragValue;
+    Frags = "frags" LruHash (0) 8_192 from 2_048 WhenBusy, FragKey => FragValue;
     /// Original destinations of sockets, before socket load balancing.
     SockRev = "sock_rev" LruHash (0) 131_072 from 4_096 WhenFilled, SockKey => SockValue;
     /// Published addresses of connections with recent long replies through netfilter.
@@ -185,7 +185,7 @@ maps! {
     /// Overlay attachments by lidx, for answers of the resolver.
     DnsClients = "askers" Hash (NO_PREALLOC) 8_192, u32 => DnsClient;
     /// Sandboxes by network namespace cookie.
-    Netns = "netns" Hash (NO_PREALLOC) 16_384, u64 => NetnsValue;
+    Netns = "netns" Hash (NO_PREALLOC) 16_384 from 1_024 BeforeWrite, u64 => NetnsValue;
     /// Flags (`LFLAG_*`) of overlay attachments, by lidx.
     Lflags = "lflags" Array (MMAPABLE) 8_192, u32 => u32;
     /// Clients allowed to use a port with an allow list.
@@ -197,7 +197,7 @@ maps! {
     /// IPv6 routes of the uplinks with the length of their prefix, for ports with an allow list.
     Routes6 = "routes6" LpmTrie (NO_PREALLOC) 16_384, Prefix6Key => u32;
     /// Tasks that can receive IPv6 clients with their real addresses.
-    Listeners6 = "listeners6" Hash (NO_PREALLOC) 16_384, Be32 => Listener;
+    Listeners6 = "listeners6" Hash (NO_PREALLOC) 16_384 from 1_024 BeforeWrite, Be32 => Listener;
     /// IPv6 addresses of established flows.
     Ipv6Clients = "visitors" Hash (NO_PREALLOC) 131_072 from 8_192 WhenFilled, CtKey => Ipv6Client;
     /// IPv6 addresses of flows that are not established yet, or have ended.
@@ -241,9 +241,9 @@ maps! {
     /// Free entries of `policy_open`, then the used ones of each share.
     PolicyShares = "policy_shares" Array (MMAPABLE) 2_049, u32 => u64;
     /// Counters by caller, callee and port.
-    FlowStats = "flow_stats" Hash (NO_PREALLOC) 32_768, FlowKey => FlowStat;
+    FlowStats = "flow_stats" Hash (NO_PREALLOC) 32_768 from 4_096 WhenFilled, FlowKey => FlowStat;
     /// Number of entries in `flow_stats`, by the sum of caller and side.
-    FlowShares = "flow_shares" Hash (NO_PREALLOC) 32_768, u64 => u32;
+    FlowShares = "flow_shares" Hash (NO_PREALLOC) 32_768 from 4_096 WhenFilled, u64 => u32;
     /// Connections by verdict, then `TOTAL_*`.
     FlowTotals = "flow_totals" Array (0) 5, u32 => u64;
     /// Names of present and former endpoints of this node, by hash.

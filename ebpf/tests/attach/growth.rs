@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use aya::maps::MapData;
-use swarmnet_ebpf::abi::{CT_ENTRY_FWD, Ep, EpKey};
-use swarmnet_ebpf::map::{CtNew, Eps, MapError, MapId, Maps};
+use swarmnet_ebpf::abi::{CT_ENTRY_FWD, CtKey, CtValue, Ep, EpKey};
+use swarmnet_ebpf::map::{Ct, CtNew, Eps, MapError, MapId, Maps};
 use swarmnet_ebpf::pin::Pins;
 use swarmnet_ebpf::program::{AttachMode, Dataplane, Options};
-use swarmnet_ebpf::sizes;
+use swarmnet_ebpf::{conntrack, sizes};
 
 use crate::lab::{Lab, TASKS, inside};
 use crate::traffic::DEADLINE;
@@ -52,6 +52,10 @@ fn begin_flows(lab: &Lab, ports: Range<u16>) {
     });
 }
 
+fn key(number: u32) -> EpKey {
+    EpKey { vni: 1_000_000 + number, ..EpKey::default() }
+}
+
 fn flows(lab: &Lab) -> usize {
     lab.hosts[0].maps().select::<CtNew>(|key, _| key.dir == CT_ENTRY_FWD).unwrap().len()
 }
@@ -69,7 +73,7 @@ fn the_maps_of_an_idle_node_with_4_gib_are_small() {
         maps.map(|pin| fdinfo(pin.unwrap().path(), "memlock:")).sum()
     });
     let cpus = u32::try_from(aya::util::nr_cpus().unwrap()).unwrap();
-    assert!(bytes < 14_000_000 + cpus * 1_100_000, "{bytes} bytes with {cpus} CPUs");
+    assert!(bytes < 11_000_000 + cpus * 1_200_000, "{bytes} bytes with {cpus} CPUs");
 }
 
 #[test]
@@ -80,7 +84,6 @@ fn tables_of_the_agent_grow_up_to_their_limit() {
     assert!(!has_grown(&lab, MapId::Eps) && !has_grown(&lab, MapId::Slots));
     assert_eq!(lab.hosts[0].run(|_| Maps::open_pinned(&pins()).unwrap().capacity::<Eps>()), limit);
     lab.hosts[0].run(move |_| {
-        let key = |number| EpKey { vni: 1_000_000 + number, ..EpKey::default() };
         let used = u32::try_from(maps.entries::<Eps>().unwrap().len()).unwrap();
         (used..5_000).for_each(|number| maps.set::<Eps>(&key(number), &Ep::default()).unwrap());
         maps.set_many::<Eps>((5_000..limit).map(|number| (key(number), Ep::default()))).unwrap();
@@ -131,4 +134,61 @@ fn the_next_daemon_completes_an_interrupted_growth() {
     assert!(GROWING.into_iter().all(|map| has_grown(&lab, map)));
     begin_flows(&lab, 2_100..2_200);
     assert_eq!(flows(&lab), 200);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_table_that_cannot_grow_serves_with_its_small_size() {
+    let lab = serving("gc");
+    lab.hosts[0].run(|plane| {
+        *plane = None;
+        std::fs::create_dir(pins().next_map(MapId::Eps)).unwrap();
+    });
+    lab.hosts[0].load(AttachMode::Auto);
+    let maps = lab.hosts[0].maps();
+    lab.hosts[0].run(move |_| {
+        let written = maps.set_many::<Eps>((0..5_000).map(|number| (key(number), Ep::default())));
+        assert!(matches!(written, Err(MapError::Full { .. })));
+        assert_eq!(maps.capacity::<Eps>(), 4_096, "status sees a full table");
+        std::fs::remove_dir(pins().next_map(MapId::Eps)).unwrap();
+    });
+    overlay_works(&lab);
+    lab.hosts[0].run(|plane| *plane = None);
+    lab.hosts[0].load(AttachMode::Auto);
+    assert!(has_grown(&lab, MapId::Eps));
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn connections_that_gather_slowly_let_the_table_of_new_ones_grow() {
+    let lab = serving("gs");
+    let limit = lab.hosts[0].maps().capacity::<Ct>();
+    for (entries, grows) in [(limit / 5, false), (limit / 4, true)] {
+        let maps = lab.hosts[0].maps();
+        lab.hosts[0].run(move |_| {
+            let flow = |vni| (CtKey { vni, ..CtKey::default() }, CtValue::default());
+            maps.set_many::<Ct>((0..entries).map(flow)).unwrap();
+            conntrack::collect(&maps, 0).unwrap();
+        });
+        assert_eq!(has_grown(&lab, MapId::CtNew), grows);
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn programs_of_the_earlier_version_follow_a_growth_before_the_takeover() {
+    let lab = serving("gu");
+    lab.hosts[0].run(|plane| {
+        *plane = None;
+        std::fs::rename(pins().root(), pins().root().with_file_name("earlier")).unwrap();
+        let options = Options { bpffs: "/sys/fs/bpf".into(), ..Options::default() };
+        let maps = plane.insert(Dataplane::load(&options).unwrap()).maps();
+        let small = fdinfo(pins().map(MapId::CtNew), "max_entries:");
+        let flow =
+            |vni| (CtKey { vni, dir: !CT_ENTRY_FWD, ..CtKey::default() }, CtValue::default());
+        maps.set_many::<CtNew>((0..small).map(flow)).unwrap();
+    });
+    assert!(has_grown(&lab, MapId::CtNew));
+    begin_flows(&lab, 2_000..2_100);
+    assert_eq!(flows(&lab), 100);
 }

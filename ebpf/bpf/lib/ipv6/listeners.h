@@ -31,7 +31,7 @@ static __always_inline int needs_introduction(struct __sk_buff *skb, const struc
 static __noinline int task_listens(struct __sk_buff *skb, const struct ct_key *k, const struct client6 *ends,
 				   __u32 begins)
 {
-	struct listener *task = bpf_map_lookup_elem(&listeners6, &k->src);
+	struct listener *task = table_lookup(listeners6, &k->src);
 	struct bpf_sock_tuple t;
 	struct bpf_sock *sk;
 	int found;

@@ -16,7 +16,7 @@ enum { ICMP6_ECHO = 128, ICMP6_ECHO_REPLY = 129 };
 /* Returns the network `vni` if it has IPv6, else null. */
 static __always_inline struct vni *dual_stack(__u32 vni)
 {
-	struct vni *net = bpf_map_lookup_elem(&vnis, &vni);
+	struct vni *net = table_lookup(vnis, &vni);
 
 	return net && net->prefix.word[0] ? net : 0;
 }

@@ -46,10 +46,10 @@ CHECKED_ONCE int recall_side(const struct exchange *x, __u64 own)
 	if (!x || !key)
 		return -1;
 	flow_key_of(key, own, x, FLOW_CALLEE);
-	if (bpf_map_lookup_elem(&flow_stats, key))
+	if (table_lookup(flow_stats, key))
 		return FLOW_CALLEE;
 	flow_key_of(key, own, x, FLOW_CALLER);
-	return bpf_map_lookup_elem(&flow_stats, key) ? FLOW_CALLER : -1;
+	return table_lookup(flow_stats, key) ? FLOW_CALLER : -1;
 }
 
 /* Returns the side of a connection in `policy_open`; -1 if it is not there. */

@@ -76,14 +76,14 @@ static __always_inline void add_flow_stat(const struct flow_key *key)
 {
 	static const struct flow_stat empty = {};
 	__u64 owner = key->caller + key->side;
-	__u32 *used = bpf_map_lookup_elem(&flow_shares, &owner), first = 1;
+	__u32 *used = table_lookup(flow_shares, &owner), first = 1;
 
-	if ((used && *used >= FLOW_SHARE) || bpf_map_update_elem(&flow_stats, key, &empty, BPF_NOEXIST))
+	if ((used && *used >= FLOW_SHARE) || table_update(flow_stats, key, &empty, BPF_NOEXIST))
 		return;
 	if (used)
 		__sync_fetch_and_add(used, 1);
 	else
-		bpf_map_update_elem(&flow_shares, &owner, &first, BPF_NOEXIST);
+		table_update(flow_shares, &owner, &first, BPF_NOEXIST);
 }
 
 /*
@@ -98,10 +98,10 @@ static __always_inline int count_sample(const struct flow_key *key, __u64 verdic
 
 	if (is_traced() || verdict > FLOW_DENIED)
 		return 0;
-	stat = bpf_map_lookup_elem(&flow_stats, key);
+	stat = table_lookup(flow_stats, key);
 	if (!stat) {
 		add_flow_stat(key);
-		stat = bpf_map_lookup_elem(&flow_stats, key);
+		stat = table_lookup(flow_stats, key);
 	}
 	if (is_shown)
 		add_total(verdict);
