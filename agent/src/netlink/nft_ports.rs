@@ -63,6 +63,7 @@ impl PortRules<'_> {
             Chain { name: "clients", hook: "", rules: self.translation() },
             Chain {
                 // The first SNAT decides, so no rule that masquerades a VPN or a bridge hides a client.
+                // The kernel refuses a nat chain at -200 or below.
                 name: "client_addresses",
                 hook: "type nat hook postrouting priority -190",
                 rules: vec![
@@ -96,12 +97,19 @@ impl PortRules<'_> {
     /// Returns the rule that resets the connections of ports that are no longer published.
     pub(super) fn reset_of_removed(self) -> String {
         let (ip, address) = (self.family.name(), dnat_address(self.family));
-        let ports = port_texts(&self.of(Protocol::Tcp).map(|it| it.port).collect());
-        let but =
-            (!ports.is_empty()).then(|| format!(" ct original proto-dst != {}", set_of(ports)));
+        // In a listing, nft would leave out `meta l4proto tcp`, and then refuse to load the rule again.
         format!(
-            "{ip} daddr {address} meta l4proto tcp{} reject with tcp reset",
-            but.unwrap_or_default()
+            "{ip} daddr {address} tcp dport != 0 ct original proto-dst != @tcp_ports reject with tcp reset"
+        )
+    }
+
+    /// Returns the set for [`Self::reset_of_removed`]. nft 1.0.6 would list an anonymous one with a syntax error.
+    pub(super) fn set_of_tcp_ports(self) -> String {
+        let ports = port_texts(&self.of(Protocol::Tcp).map(|it| it.port).collect());
+        let elements = (!ports.is_empty()).then(|| format!(" elements = {};", set_of(ports)));
+        format!(
+            "  set tcp_ports {{ type inet_service; flags interval;{} }}\n",
+            elements.unwrap_or_default()
         )
     }
 

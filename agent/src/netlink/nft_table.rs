@@ -63,6 +63,8 @@ pub(super) struct Chain {
 pub(super) struct Table {
     pub(super) family: Family,
     pub(super) name: &'static str,
+    /// Lines that declare named sets.
+    pub(super) sets: String,
     pub(super) chains: Vec<Chain>,
 }
 
@@ -76,13 +78,14 @@ impl Table {
     pub(super) fn script(&self) -> String {
         let mut text = self.family.removal(self.name);
         let _ = writeln!(text, "{} {{", self.title());
+        text.push_str(&self.sets);
         for chain in &self.chains {
             let _ = writeln!(text, "  chain {} {{", chain.name);
             if !chain.hook.is_empty() {
                 let _ = writeln!(text, "    {}; policy accept;", chain.hook);
             }
             for rule in &chain.rules {
-                let _ = writeln!(text, "    {rule} comment \"{}\"", comment(rule));
+                let _ = writeln!(text, "    {rule} comment \"{}\"", comment(&self.sets, rule));
             }
             text.push_str("  }\n");
         }
@@ -94,7 +97,7 @@ impl Table {
     pub(super) fn fingerprint(&self) -> Fingerprint {
         let rules =
             self.chains.iter().flat_map(|chain| chain.rules.iter().map(|rule| (chain.name, rule)));
-        rules.map(|(chain, rule)| (chain.to_owned(), comment(rule))).collect()
+        rules.map(|(chain, rule)| (chain.to_owned(), comment(&self.sets, rule))).collect()
     }
 }
 
@@ -120,10 +123,10 @@ pub(super) fn set_of<T: Display>(elements: impl IntoIterator<Item = T>) -> Strin
     format!("{{ {} }}", elements.join(", "))
 }
 
-/// Returns the comment of a rule: the FNV-1a hash of its text, which is stable over restarts and
-/// versions.
-fn comment(rule: &str) -> String {
-    let hash = rule.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+/// Returns the comment of a rule: the FNV-1a hash of its text and of the table's sets, which is stable
+/// over restarts and versions.
+fn comment(sets: &str, rule: &str) -> String {
+    let hash = sets.bytes().chain(rule.bytes()).fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
     format!("swarmnet {hash:016x}")

@@ -73,15 +73,22 @@ async fn reads_foreign_rules() {
     }
 }
 
+/// Operators save `nft list ruleset` for the next boot, where one error would leave the host without any rule.
+fn loads_its_own_listing() {
+    run("sh", &["-c", "(echo flush ruleset; nft list ruleset) | nft --check --file -"]);
+}
+
 fn takes_all_tables(tool: &str) {
     let program = run(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/lab/fetch-tool.sh"), &[tool]);
     on_a_new_host(|host| async move {
         replace_nft(&host, program.trim());
         let with_fewest_hooks = TableSpec { protected: false, ..table() };
         assert!(nft::ensure_table(&with_fewest_hooks).await.unwrap());
+        loads_its_own_listing();
         assert!(nft::ensure_table(&with_every_rule()).await.unwrap());
         assert!(!nft::ensure_table(&with_every_rule()).await.unwrap(), "the tables are read back");
         assert_eq!(read().await.foreign(Family::Ipv4), [""; 0]);
+        loads_its_own_listing();
         reads_foreign_rules().await;
         run("sysctl", &["net.ipv4.ip_forward=0", "net.ipv6.conf.all.forwarding=0"]);
         for family in [Family::Ipv4, Family::Ipv6] {
@@ -119,5 +126,16 @@ fn an_upgrade_replaces_the_chain_named_gateway() {
         run("nft", &["--json", rename]);
         assert!(nft::ensure_table(&table()).await.unwrap());
         assert_eq!(run("nft", &["list", "ruleset"]), rules);
+    });
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn the_nft_of_this_machine_loads_a_saved_ruleset() {
+    on_a_new_host(|_host| async {
+        let mut spec = with_every_rule();
+        spec.published.extend((1..20).map(|number| published_at(number * 1_000)));
+        nft::ensure_table(&spec).await.unwrap();
+        loads_its_own_listing();
     });
 }
