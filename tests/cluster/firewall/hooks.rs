@@ -1,5 +1,8 @@
 //! Hooks on the way of the host's own packets, which a node has only in the states that need them.
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
 use super::run;
 use crate::lab::{Lab, address, assert_contains, wait_for};
 
@@ -52,4 +55,26 @@ pub(crate) fn keep_the_source_of_the_tunnel(lab: &Lab) {
     assert_eq!(hooks(lab), "");
     (0..20).for_each(|_| assert_contains(&lab.curl("client", "http://node01:8080/"), "Hostname"));
     lab.ok("master", &["swarmnet", "status", "--wait", "20"]);
+}
+
+/// A bridge gets its first port while the daemon hangs, so there is no chain `input`.
+pub(crate) fn guard_the_tunnel_before_a_bridge_port_is_seen(lab: &Lab) {
+    const GUEST: &str = "ip netns add guest
+        ip link add guest up master docker0 type veth peer eth0 netns guest
+        ip -n guest link set eth0 up
+        ip -n guest address add 172.17.0.99/16 dev eth0
+        ip -n guest neighbour add 172.17.0.1 lladdr ff:ff:ff:ff:ff:ff dev eth0
+        nft 'table ip seen { chain seen { type filter hook input priority 9;
+            iifname docker0 udp dport 4789 counter; iifname docker0 udp dport 4790 counter; }; }'";
+    const SEND: &str = "ip netns exec guest bash -c 'for port in 4789 4790; do echo > /dev/udp/172.17.0.1/$port; done'";
+    lab.form();
+    wait_for("the table", || lab.sh("node01", "nft list table ip swarmnet").ok());
+    let daemon = Pid::from_raw(lab.daemon_pid("node01").try_into().unwrap());
+    kill(daemon, Signal::SIGSTOP).unwrap();
+    lab.ok("node01", &["sh", "-ec", GUEST]);
+    let seen = || lab.ok("node01", &["sh", "-ec", &format!("{SEND}; nft list table ip seen")]);
+    wait_for("a datagram to another port", || !seen().contains("4790 counter packets 0"));
+    assert_eq!(hooks(lab), "");
+    assert_contains(&seen(), "4789 counter packets 0");
+    kill(daemon, Signal::SIGCONT).unwrap();
 }
