@@ -1,5 +1,5 @@
 //! Instructions for a request and for a connection, against Docker Swarm with IPVS and IPsec; and the memory
-//! of a node with 4 GiB. Both swarms run on Debian's kernel in one emulated machine.
+//! of an idle node with 4 GiB. Both swarms run on Debian's kernel in one emulated machine.
 //!
 //! QEMU advances that machine's clock by one nanosecond for each instruction, so the time of a turn without
 //! its idle time is a count. It includes client, server and the lab's switch, and leaves out caches, the
@@ -13,13 +13,14 @@ use swarmnet_tests::harness::lab::{Lab, address, wait_for};
 use swarmnet_tests::harness::place::Place;
 
 use crate::figures::Samples;
-use crate::idle::{maps_mib, memory_mib};
+use crate::idle::{ROUND, maps_mib, memory_mib};
 use crate::path::{PORT, Path, Round};
 use crate::report::{Row, Unit};
 use crate::sockets::Load;
 
-/// The word by which this program starts itself in the machine.
+/// The words by which this program starts itself in the machine.
 pub(crate) const GUEST: &str = "emulated-guest";
+pub(crate) const IDLE_GUEST: &str = "emulated-idle-guest";
 const RUN_ON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kernels/run-on.sh");
 /// Beginning of the guest's lines with a sample: name, then our value, then the peer's.
 const SAMPLE: &str = "sample\t";
@@ -30,10 +31,18 @@ const PUBLISHED: u16 = 7001;
 /// Manager, then worker.
 const NODES: [&str; 2] = ["node01", "node02"];
 
-#[expect(clippy::disallowed_methods, reason = "the machine is a program")]
 pub(crate) fn measure() -> Vec<Row> {
+    run_machine(GUEST)
+}
+
+pub(crate) fn measure_memory() -> Vec<Row> {
+    run_machine(IDLE_GUEST)
+}
+
+#[expect(clippy::disallowed_methods, reason = "the machine is a program")]
+fn run_machine(guest: &str) -> Vec<Row> {
     let mut machine = Command::new(RUN_ON);
-    machine.arg("trixie").arg(std::env::current_exe().unwrap()).arg(GUEST);
+    machine.arg("trixie").arg(std::env::current_exe().unwrap()).arg(guest);
     let settings = [("HOST_FILES", "1"), ("ICOUNT", "1"), ("SECONDS_MAX", "3600")];
     let mut machine = machine.envs(settings).stdout(Stdio::piped()).spawn().unwrap();
     let mut rows = BTreeMap::new();
@@ -56,6 +65,21 @@ pub(crate) fn measure() -> Vec<Row> {
         .collect()
 }
 
+pub(crate) fn idle_guest() -> ExitCode {
+    let lab = Lab::start("small", &["--swarm", "--hosts", &NODES.join(",")]);
+    for _ in 0..3 {
+        std::thread::sleep(ROUND);
+        for (role, host) in ["manager", "worker"].into_iter().zip(NODES) {
+            let pid = lab.daemon_pid(host);
+            println!(
+                "{SAMPLE}memory of a {role}'s daemon and maps\t{}",
+                memory_mib(pid) + maps_mib(pid)
+            );
+        }
+    }
+    ExitCode::SUCCESS
+}
+
 pub(crate) fn guest() -> ExitCode {
     let hosts = NODES.join(",");
     let labs = [
@@ -63,13 +87,6 @@ pub(crate) fn guest() -> ExitCode {
         Lab::start("counted-docker", &["--docker-swarm", "--no-daemon", "--hosts", &hosts]),
     ];
     let [ours, docker] = labs.each_ref().map(paths);
-    for (role, host) in ["manager", "worker"].into_iter().zip(NODES) {
-        let pid = labs[0].daemon_pid(host);
-        println!(
-            "{SAMPLE}memory of a {role}'s daemon and maps\t{}",
-            memory_mib(pid) + maps_mib(pid)
-        );
-    }
     let count = ours.len();
     let paths = [&ours[..], &docker, &docker[..1]].concat();
     for load in [Load::Requests, Load::Connections] {

@@ -21,7 +21,21 @@ const STATES: [(&str, &str, &str); 2] = [
     ("with a firewall rule, too", "iptables -I DOCKER-USER -s 192.0.2.1 -j DROP", "output"),
 ];
 
+/// Sets of new labs. The cost is about 2 %, and the rounds of one set tell it only to within 1 %.
+const PASSES: usize = 6;
+
 pub(crate) fn measure() -> Vec<Row> {
+    let mut rows = pass(&STATES);
+    for _ in 1..PASSES {
+        for (row, more) in rows.iter_mut().zip(pass(&[])) {
+            more.ours.all().iter().for_each(|sample| row.ours.push(*sample));
+            more.peer.all().iter().for_each(|sample| row.peer.push(*sample));
+        }
+    }
+    rows
+}
+
+fn pass(states: &[(&'static str, &str, &str)]) -> Vec<Row> {
     // Labs of their own: other tables leave rules and routes on the hosts.
     let ours = OwnLab(Lab::start("bench-host", &["--swarm"]));
     ours.create("--name beside --publish 8080:80 whoami");
@@ -35,7 +49,7 @@ pub(crate) fn measure() -> Vec<Row> {
         Path::between_hosts("with Docker Swarm", &docker.lab),
     ];
     let mut rows = compare(&paths, &[(0, 3), PAIRS[0], PAIRS[1]], &Load::ALL);
-    for (name, command, chain) in STATES {
+    for (name, command, chain) in states {
         for host in HOSTS {
             [&ours, &peer, &control]
                 .iter()

@@ -26,7 +26,7 @@ const ROUNDS: usize = 3;
 const SWARMS: usize = 6;
 const CONTAINERS: usize = 100;
 /// As long as the pause between two readings of all maps.
-const ROUND: Duration = Duration::from_secs(60);
+pub(crate) const ROUND: Duration = Duration::from_secs(60);
 /// What forming the swarms has begun is done by then.
 const SETTLE: Duration = Duration::from_secs(20);
 

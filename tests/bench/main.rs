@@ -90,6 +90,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("host", Measure::Alone(host::measure)),
     ("open", Measure::Alone(open::measure)),
     ("emulated", Measure::Counted(emulated::measure)),
+    ("small", Measure::Counted(emulated::measure_memory)),
     ("failover", Measure::Alone(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
     ("ipv6", Measure::Lab(overlay::ipv6)),
@@ -117,6 +118,7 @@ fn main() -> ExitCode {
         match word.as_str() {
             "probe" => return probe::run(words),
             emulated::GUEST => return emulated::guest(),
+            emulated::IDLE_GUEST => return emulated::idle_guest(),
             scale::NODES => return scale::nodes(words),
             recovery::MANAGER => return recovery::start(words),
             _ => {}

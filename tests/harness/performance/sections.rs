@@ -72,7 +72,7 @@ pub(super) const OTHERS: [Section; 5] = [
         ("time until a restarted manager with 100,000 tasks leads", "recovery", "manager with 100000 tasks, from its start until it leads"),
     ]},
     Section { name: "node", peer: None, rows: &[
-        ("memory of a worker's daemon and maps, on a node with 4 GiB that has just started two tasks", "emulated", "memory of a worker's daemon and maps"),
+        ("memory of a worker's daemon and maps, on an emulated node with 4 GiB", "small", "memory of a worker's daemon and maps"),
         ("memory of the BPF maps alone, on this machine", "idle", "idle memory: BPF maps of a worker"),
         ("memory of a worker's daemon, with its maps", "idle", "idle memory: daemon of a worker"),
         ("the same with 100 containers", "idle", "idle memory: daemon with 100 containers"),
