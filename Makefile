@@ -25,7 +25,7 @@ TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
 
 .PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
-	release test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
+	release test-mesh test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
 
 help: ## list the commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
@@ -80,6 +80,10 @@ case: test-deps ## cluster cases by a part of their name, with the present daemo
 
 kernels: build ## the eBPF tests on the kernels of Debian 12, 13 and sid, and on one without BTF, in emulated machines
 	@tests/kernels/test.sh
+
+test-mesh: test-deps ## the same steps with VIPs and ingress ports on Docker Swarm and on swarmnet, in an emulated machine
+	@$(INSTALL) bench
+	@PROFILE=release tests/run.sh mesh
 
 package: ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
 	@$(INSTALL) build

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs a tier of tests, or single tests, and keeps a report in target/test-report. docs/developing.md has the tiers.
-# usage, from make: tests/run.sh lint | check | gate | full [AREA] | unit CRATE [NAME…] | packets [NAME…] | case NAME…
+# usage, from make: tests/run.sh lint | check | gate | full [AREA] | unit CRATE [NAME…] | packets [NAME…] | case NAME… | mesh
 # shellcheck disable=SC2119,SC2120,SC2317,SC2329 # `stage` calls functions by their names
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -223,6 +223,11 @@ named_cases() {
     stage "cluster cases" cluster "$@"
 }
 
+differential_with_ipvs() {
+    # shellcheck disable=SC2086 # a command with options, from the Makefile
+    (cd tests && ${SUDO:-} env HOST_FILES=1 ICOUNT=1 SECONDS_MAX=5400 kernels/run-on.sh trixie "$cases_program" same-as-docker-with-ipvs)
+}
+
 refuse() { echo "$1" >&2; exit 2; }
 
 mode=$1
@@ -236,6 +241,7 @@ case $mode in
     full) if [ $# = 0 ]; then full; else area "$1"; fi ;;
     unit) unit "$@" ;;
     packets) stage "packet tests" cargo_test --test layout --test stack --test packets --test attach -- --include-ignored "$@" ;;
+    mesh) build_daemon; build_cases; stage "differential test with IPVS" differential_with_ipvs ;;
     case) named_cases "$@" ;;
     *) refuse "no tests are named $mode" ;;
 esac

@@ -109,6 +109,7 @@ fn main() -> ExitCode {
         Some((first, _)) if first == names_client::SERVE => names_client::serve(),
         Some((first, rest)) if first == names_client::FLOOD => names_client::flood(rest),
         Some((first, rest)) if first == faults_client::VERB => faults_client::run(rest),
+        Some((first, _)) if first == differential::VERB => differential::with_ipvs(),
         Some((first, _)) if first == page::VERB => page::run(),
         Some((first, rest)) if first == screenshot::VERB => screenshot::run(rest),
         Some((first, rest)) if first == "probe" => churn::probe(rest),

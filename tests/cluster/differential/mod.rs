@@ -1,21 +1,33 @@
 //! Differential test: the same steps on a real Docker swarm and on swarmnet, with the same engine.
 //!
 //! After each step, both swarms must show the same facts, except for the differences in
-//! `differences.txt`. The lab's kernel may lack IPVS, so services use `dnsrr` and host-mode ports.
+//! `differences.txt`. The lab's kernel may lack IPVS, so services use `dnsrr` and host-mode ports;
+//! `make test-mesh` compares VIPs and ingress ports in an emulated machine.
 //! `SEED=7 make case T=same_as_docker` tries other sequences.
 
 mod facts;
 mod known;
 mod lifecycle;
+mod mesh;
 mod pair;
 mod profiles;
 mod specs;
 mod standalone;
 mod swarm;
 
+use std::process::ExitCode;
+
 use swarmnet_tests::harness::engine::Engine;
 
 use pair::Pair;
+
+/// Word that starts [`with_ipvs`].
+pub(crate) const VERB: &str = "same-as-docker-with-ipvs";
+
+pub(crate) fn with_ipvs() -> ExitCode {
+    Pair::judge(Engine::V28, "mesh", mesh::run);
+    ExitCode::SUCCESS
+}
 
 pub(crate) fn service_specs(engine: Engine) {
     Pair::judge(engine, "specs", specs::run);

@@ -40,11 +40,11 @@ impl Pair {
     /// Runs the sequences; fails if a difference is not listed.
     pub(super) fn judge(engine: Engine, name: &str, sequences: fn(&mut Self)) {
         let seed = std::env::var("SEED").map_or(1, |seed| seed.parse().unwrap());
-        let start = |(letter, kind): (char, &str)| {
-            Swarm(Lab::on_engine(engine, &format!("diff-{letter}{name}"), &[kind]))
+        let start = |(letter, options): (char, &[&str])| {
+            Swarm(Lab::on_engine(engine, &format!("diff-{letter}{name}"), options))
         };
         let mut pair = Self {
-            swarms: [('d', "--docker-swarm"), ('s', "--swarm")].map(start),
+            swarms: [('d', &["--docker-swarm", "--no-daemon"][..]), ('s', &["--swarm"])].map(start),
             random: StdRng::seed_from_u64(seed),
             known: KnownDifferences::read(),
             steps: Vec::new(),
