@@ -24,12 +24,16 @@ pub(crate) fn follow_the_state_of_the_node(lab: &Lab) {
     after("nft list table ip swarmnet", "");
     after("docker run -d --name guest whoami", "input");
     after("docker rm -f guest", "");
-    let fill = "sysctl -w net.netfilter.nf_conntrack_udp_timeout=20; \
-        for n in $(seq $(($(sysctl -n net.netfilter.nf_conntrack_max) * 3 / 10))); do echo > /dev/udp/127.0.0.1/$((n % 5000 + 10000)); done";
+    let fill = "sysctl -w net.netfilter.nf_conntrack_udp_timeout=600
+        ip link add fill up arp off type veth peer fill-peer
+        ip link set fill-peer up
+        ip address add 198.51.100.1/24 dev fill
+        iptables -t nat -A POSTROUTING -o fill -j MASQUERADE
+        for n in $(seq $(($(sysctl -n net.netfilter.nf_conntrack_max) * 3 / 10))); do echo > /dev/udp/198.51.100.2/$((n % 5000 + 10000)); done";
     after(fill, "input prerouting output");
     lab.docker("service update --detach --publish-add 8080:80/udp who");
-    // The entries of conntrack expire meanwhile.
-    after("true", "egress");
+    // Masqueraded entries leave conntrack with their interface.
+    after("ip link delete fill", "egress");
     after(
         "iptables -I DOCKER-USER -s 192.0.2.1 -j DROP",
         "postrouting input prerouting output egress",
