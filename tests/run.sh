@@ -225,7 +225,8 @@ named_cases() {
 
 differential_with_ipvs() {
     # shellcheck disable=SC2086 # a command with options, from the Makefile
-    (cd tests && ${SUDO:-} env HOST_FILES=1 ICOUNT=1 SECONDS_MAX=5400 kernels/run-on.sh trixie "$cases_program" same-as-docker-with-ipvs)
+    (cd tests && ${SUDO:-} env HOST_FILES=1 ICOUNT=1 SECONDS_MAX=5400 kernels/run-on.sh trixie "$cases_program" same-as-docker-with-ipvs) &&
+        echo "test result: ok. 1 passed; 0 failed; 0 ignored" # the summary counts such lines
 }
 
 refuse() { echo "$1" >&2; exit 2; }
