@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use swarmnet_ebpf::abi::{DNAT_ADDR, gateway6};
 use swarmnet_model::Protocol;
 
-use super::nft_table::{Chain, Family, set_of};
+use super::nft_table::{Chain, Family, PortSet, set_of};
 use super::protocol::port_texts;
 
 const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
@@ -104,13 +104,8 @@ impl PortRules<'_> {
     }
 
     /// Returns the set for [`Self::reset_of_removed`]. nft 1.0.6 would list an anonymous one with a syntax error.
-    pub(super) fn set_of_tcp_ports(self) -> String {
-        let ports = port_texts(&self.of(Protocol::Tcp).map(|it| it.port).collect());
-        let elements = (!ports.is_empty()).then(|| format!(" elements = {};", set_of(ports)));
-        format!(
-            "  set tcp_ports {{ type inet_service; flags interval;{} }}\n",
-            elements.unwrap_or_default()
-        )
+    pub(super) fn set_of_tcp_ports(self) -> PortSet {
+        ("tcp_ports".to_owned(), self.of(Protocol::Tcp).map(|it| it.port).collect())
     }
 
     fn selection(self) -> Vec<String> {

@@ -207,7 +207,12 @@ impl TableSpec {
 
     pub(super) fn table(&self, family: Family) -> Table {
         let chains = if family == Family::Ipv4 { self.chains4() } else { self.chains6() };
-        Table { family, name: TABLE, sets: self.port_rules(family).set_of_tcp_ports(), chains }
+        Table {
+            family,
+            name: TABLE,
+            sets: vec![self.port_rules(family).set_of_tcp_ports()],
+            chains,
+        }
     }
 }
 
@@ -228,7 +233,7 @@ pub(super) fn no_routing_table(family: Family, outer_bridges: &BTreeSet<String>)
         .extend(outer_bridges.iter().map(|it| format!("iifname \"{it}\" oifname \"{it}\" accept")));
     rules.push("counter drop".to_owned());
     let chain = Chain { name: "forward", hook: "type filter hook forward priority filter", rules };
-    Table { family, name: "swarmnet-no-routing", sets: String::new(), chains: vec![chain] }
+    Table { family, name: "swarmnet-no-routing", sets: Vec::new(), chains: vec![chain] }
 }
 
 /// Returns the chain that masquerades the packets with these matches, unless the operator's SNAT has
@@ -290,47 +295,47 @@ mod tests {
               set tcp_ports { type inet_service; flags interval; }
               chain postrouting {
                 type nat hook postrouting priority srcnat + 10; policy accept;
-                ip saddr 172.31.240.0/20 oifname != "swg*" masquerade comment "swarmnet f18076e24409a943"
-                ip saddr 172.31.240.0 masquerade comment "swarmnet e17f49414e1b4430"
+                ip saddr 172.31.240.0/20 oifname != "swg*" masquerade comment "swarmnet dc1619a03e3d51b1"
+                ip saddr 172.31.240.0 masquerade comment "swarmnet 4c1d873e20c4d896"
               }
               chain forward {
                 type filter hook forward priority filter; policy accept;
-                ip daddr 172.31.240.0 tcp dport != 0 ct original proto-dst != @tcp_ports reject with tcp reset comment "swarmnet e4f86f59e0f90b50"
-                ct state { established, related } accept comment "swarmnet 801916fc9b747de2"
-                ct status dnat accept comment "swarmnet eddf531f9c80b45f"
-                oifname "swg*" drop comment "swarmnet d8505d643b0794ce"
-                oifname "swn-host" drop comment "swarmnet 4972743de040b75c"
-                ip saddr 172.31.240.0 meta l4proto != udp drop comment "swarmnet 44ef33e5f566547f"
-                iifname "swg*" meta oifkind "bridge" drop comment "swarmnet 61db9ab1fa9425e8"
+                ip daddr 172.31.240.0 tcp dport != 0 ct original proto-dst != @tcp_ports reject with tcp reset comment "swarmnet 2bf70962037ef1ea"
+                ct state { established, related } accept comment "swarmnet 1b1c58bf6a7ed188"
+                ct status dnat accept comment "swarmnet 2f8203e34bf0c625"
+                oifname "swg*" drop comment "swarmnet a7e28ed1837c7bb0"
+                oifname "swn-host" drop comment "swarmnet 77b9024f2316f6c2"
+                ip saddr 172.31.240.0 meta l4proto != udp drop comment "swarmnet 43b5adbb0baa12f1"
+                iifname "swg*" meta oifkind "bridge" drop comment "swarmnet 8a7cdcb85fcd3a92"
               }
               chain published {
                 type nat hook prerouting priority dstnat + 10; policy accept;
-                ip daddr 169.254.1.1 iifname "swg*" dnat to 10.20.20.100 comment "swarmnet 53a9abc45ee04386"
-                th dport != 4789 return comment "swarmnet 5e66e1a5e5dc6152"
-                meta iifkind "bridge" udp dport 4789 fib daddr type != unicast drop comment "swarmnet b9d0d3d6f022e483"
-                iifname "swg*" return comment "swarmnet 5ca2b620de40b733"
-                iifname "swn-host" return comment "swarmnet c4c768998c1f0439"
-                ip daddr 127.0.0.0/8 return comment "swarmnet adb1a4d32f6ffb02"
-                meta iifkind "bridge" return comment "swarmnet 4e2cfbd1f930781b"
+                ip daddr 169.254.1.1 iifname "swg*" dnat to 10.20.20.100 comment "swarmnet c0e016d72d3095d4"
+                th dport != 4789 return comment "swarmnet c6c5f2dfcf5caf98"
+                meta iifkind "bridge" udp dport 4789 fib daddr type != unicast drop comment "swarmnet 966fd5fb10c87965"
+                iifname "swg*" return comment "swarmnet cd7ca9a235ac1115"
+                iifname "swn-host" return comment "swarmnet 7ab432548630f37f"
+                ip daddr 127.0.0.0/8 return comment "swarmnet 077617087f1cabb8"
+                meta iifkind "bridge" return comment "swarmnet 20a787f806b0c789"
               }
               chain clients {
-                dnat to 172.31.240.0 comment "swarmnet 07730435e28c020d"
+                dnat to 172.31.240.0 comment "swarmnet 8be0e0b81ccd7703"
               }
               chain client_addresses {
                 type nat hook postrouting priority -190; policy accept;
-                th dport != 4789 return comment "swarmnet 5e66e1a5e5dc6152"
-                ct reply ip saddr 172.31.240.0 meta iifkind "bridge" masquerade comment "swarmnet 71519d7be2b24af9"
-                ct reply ip saddr 172.31.240.0 snat to ip saddr comment "swarmnet fd2c6ae84cda29c1"
-                ip protocol udp udp dport 4789 snat to ip saddr comment "swarmnet 102dd43637824c83"
+                th dport != 4789 return comment "swarmnet c6c5f2dfcf5caf98"
+                ct reply ip saddr 172.31.240.0 meta iifkind "bridge" masquerade comment "swarmnet 8a19956537bb745b"
+                ct reply ip saddr 172.31.240.0 snat to ip saddr comment "swarmnet 5ece733c6b4384bf"
+                ip protocol udp udp dport 4789 snat to ip saddr comment "swarmnet 97ce556f3e3ef66d"
               }
               chain original_destination {
                 type filter hook forward priority 1000; policy accept;
-                ip daddr != 172.31.240.0 accept comment "swarmnet 3582d51cbbbc66fb"
-                meta l4proto tcp tcp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet 4e9c8a109b3925e5"
-                meta l4proto udp ct direction reply ip daddr set ct reply ip daddr accept comment "swarmnet 644922b5559112dc"
-                udp checksum 0 udp dport set ct original proto-dst udp checksum set 0 ip daddr set ct original ip daddr accept comment "swarmnet fb55bd51bac2803f"
-                meta l4proto udp udp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet 40b9251237e3ce95"
-                meta l4proto sctp ip daddr set ct original ip daddr accept comment "swarmnet 621db9deea56cbc8"
+                ip daddr != 172.31.240.0 accept comment "swarmnet cf974c375a2f2709"
+                meta l4proto tcp tcp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet d832317cbc1e5fb7"
+                meta l4proto udp ct direction reply ip daddr set ct reply ip daddr accept comment "swarmnet 05c4cb6a1c889972"
+                udp checksum 0 udp dport set ct original proto-dst udp checksum set 0 ip daddr set ct original ip daddr accept comment "swarmnet 1b01adf1d76f644d"
+                meta l4proto udp udp dport set ct original proto-dst ip daddr set ct original ip daddr accept comment "swarmnet a8f851da2397eb77"
+                meta l4proto sctp ip daddr set ct original ip daddr accept comment "swarmnet c44f7cf744e25fe6"
               }
             }
         "#]]
@@ -412,10 +417,12 @@ mod tests {
         );
         let listing = serde_json::json!({"nftables": [
             {"metainfo": {}}, {"table": {"name": "swarmnet"}},
+            {"set": {"name": "tcp_ports", "elem": [22, {"range": [80, 82]}]}},
             {"rule": {"chain": "output", "comment": "swarmnet 1"}}, {"rule": {"chain": "x"}},
         ]});
         let want = [("output", "swarmnet 1"), ("x", "")];
-        let want: Fingerprint = want.map(|(a, b)| (a.to_owned(), b.to_owned())).into();
-        assert_eq!(fingerprint_of(&listing), want);
+        let rules = want.map(|(a, b)| (a.to_owned(), b.to_owned())).into();
+        let sets = vec![("tcp_ports".to_owned(), [22, 80, 81, 82].into())];
+        assert_eq!(fingerprint_of(&listing), Fingerprint { sets, rules });
     }
 }

@@ -3,13 +3,25 @@
 //! Each rule carries a comment made of its own text, so a listing is compared by comments: nft
 //! prints rules in another form than the written text.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Write as _};
 use std::net::IpAddr;
 
-use super::diag_message::{AF_INET, AF_INET6};
+use serde_json::Value;
 
-/// Chain name and comment of each rule, in order.
-pub type Fingerprint = Vec<(String, String)>;
+use super::diag_message::{AF_INET, AF_INET6};
+use super::protocol::port_texts;
+
+/// Name and elements of a set of ports.
+pub(super) type PortSet = (String, BTreeSet<u16>);
+
+/// Parts of a table that are compared with the kernel's.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    pub(super) sets: Vec<PortSet>,
+    /// Chain name and comment of each rule, in order.
+    pub(super) rules: Vec<(String, String)>,
+}
 
 /// Version of IP; each has a table of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,8 +75,7 @@ pub(super) struct Chain {
 pub(super) struct Table {
     pub(super) family: Family,
     pub(super) name: &'static str,
-    /// Lines that declare named sets.
-    pub(super) sets: String,
+    pub(super) sets: Vec<PortSet>,
     pub(super) chains: Vec<Chain>,
 }
 
@@ -78,14 +89,14 @@ impl Table {
     pub(super) fn script(&self) -> String {
         let mut text = self.family.removal(self.name);
         let _ = writeln!(text, "{} {{", self.title());
-        text.push_str(&self.sets);
+        text.extend(self.sets.iter().map(declaration));
         for chain in &self.chains {
             let _ = writeln!(text, "  chain {} {{", chain.name);
             if !chain.hook.is_empty() {
                 let _ = writeln!(text, "    {}; policy accept;", chain.hook);
             }
             for rule in &chain.rules {
-                let _ = writeln!(text, "    {rule} comment \"{}\"", comment(&self.sets, rule));
+                let _ = writeln!(text, "    {rule} comment \"{}\"", comment(rule));
             }
             text.push_str("  }\n");
         }
@@ -97,24 +108,42 @@ impl Table {
     pub(super) fn fingerprint(&self) -> Fingerprint {
         let rules =
             self.chains.iter().flat_map(|chain| chain.rules.iter().map(|rule| (chain.name, rule)));
-        rules.map(|(chain, rule)| (chain.to_owned(), comment(&self.sets, rule))).collect()
+        let rules = rules.map(|(chain, rule)| (chain.to_owned(), comment(rule))).collect();
+        Fingerprint { sets: self.sets.clone(), rules }
     }
 }
 
 /// Returns the fingerprint of the output of `nft -j list table`; rules of other programs have no
 /// comment.
-pub fn fingerprint_of(listing: &serde_json::Value) -> Fingerprint {
-    let Some(items) = listing.get("nftables").and_then(serde_json::Value::as_array) else {
-        return Fingerprint::new();
+pub(super) fn fingerprint_of(listing: &Value) -> Fingerprint {
+    let all = |kind| items(&listing["nftables"]).filter_map(move |item| item.get(kind));
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    Fingerprint {
+        sets: all("set").map(|set| (text(&set["name"]), listed_ports(set))).collect(),
+        rules: all("rule").map(|rule| (text(&rule["chain"]), text(&rule["comment"]))).collect(),
+    }
+}
+
+fn items(array: &Value) -> impl Iterator<Item = &Value> {
+    array.as_array().into_iter().flatten()
+}
+
+fn listed_ports(set: &Value) -> BTreeSet<u16> {
+    let port = |value: &Value| u16::try_from(value.as_u64()?).ok();
+    let range = |element: &Value| {
+        let (first, last) = element.get("range").map_or((element, element), |it| (&it[0], &it[1]));
+        Some(port(first)?..=port(last)?)
     };
-    let text = |rule: &serde_json::Value, key: &str| {
-        rule.get(key).and_then(serde_json::Value::as_str).unwrap_or_default().to_owned()
-    };
-    items
-        .iter()
-        .filter_map(|item| item.get("rule"))
-        .map(|rule| (text(rule, "chain"), text(rule, "comment")))
-        .collect()
+    items(&set["elem"]).filter_map(range).flatten().collect()
+}
+
+fn declaration((name, ports): &PortSet) -> String {
+    let elements =
+        (!ports.is_empty()).then(|| format!(" elements = {};", set_of(port_texts(ports))));
+    format!(
+        "  set {name} {{ type inet_service; flags interval;{} }}\n",
+        elements.unwrap_or_default()
+    )
 }
 
 /// Returns an anonymous set or map.
@@ -123,10 +152,9 @@ pub(super) fn set_of<T: Display>(elements: impl IntoIterator<Item = T>) -> Strin
     format!("{{ {} }}", elements.join(", "))
 }
 
-/// Returns the comment of a rule: the FNV-1a hash of its text and of the table's sets, which is stable
-/// over restarts and versions.
-fn comment(sets: &str, rule: &str) -> String {
-    let hash = sets.bytes().chain(rule.bytes()).fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+/// Returns the comment of a rule: the FNV-1a hash of its text, which is stable over restarts and versions.
+fn comment(rule: &str) -> String {
+    let hash = rule.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
     format!("swarmnet {hash:016x}")

@@ -223,6 +223,11 @@ fn the_nft_table_is_written_once_and_again_after_a_flush() {
         assert!(nft::ensure_table(&spec).await.unwrap(), "a missing rule is noticed");
         spec.published.insert(published_at(50_000));
         assert!(nft::ensure_table(&spec).await.unwrap(), "another port is noticed");
+        for change in ["flush set ip swarmnet tcp_ports", "add element ip swarmnet tcp_ports { 9 }"]
+        {
+            run("nft", &[change]);
+            assert!(nft::ensure_table(&spec).await.unwrap(), "{change}");
+        }
         run("nft", &["flush", "ruleset"]);
         assert!(nft::ensure_table(&spec).await.unwrap(), "a flush is noticed");
         nft::remove_table().await.unwrap();

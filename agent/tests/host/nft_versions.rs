@@ -25,7 +25,9 @@ fn replace_nft(host: &Host, program: &str) {
 }
 
 fn with_every_rule() -> TableSpec {
-    let mut published = BTreeSet::new();
+    // These ranges touch both ends of the port numbers, and two of them could be listed as a prefix.
+    let ranges = [1..=1, 1_024..=1_279, 65_532..=65_535];
+    let mut published: BTreeSet<_> = ranges.into_iter().flatten().map(published_at).collect();
     for protocol in [Protocol::Tcp, Protocol::Udp, Protocol::Sctp] {
         let port = |number| ServedPort { protocol, ..published_at(number) };
         published
@@ -136,6 +138,7 @@ fn the_nft_of_this_machine_loads_a_saved_ruleset() {
         let mut spec = with_every_rule();
         spec.published.extend((1..20).map(|number| published_at(number * 1_000)));
         nft::ensure_table(&spec).await.unwrap();
+        assert!(!nft::ensure_table(&spec).await.unwrap(), "the tables are read back");
         loads_its_own_listing();
     });
 }
