@@ -13,7 +13,7 @@ use swarmnet_tests::harness::lab::{Lab, address, wait_for};
 use swarmnet_tests::harness::place::Place;
 
 use crate::figures::Samples;
-use crate::idle::{ROUND, maps_mib, memory_mib};
+use crate::idle::{self, ROUND, maps_mib, memory_mib};
 use crate::path::{PORT, Path, Round};
 use crate::report::{Row, Unit};
 use crate::sockets::Load;
@@ -67,7 +67,7 @@ fn run_machine(guest: &str) -> Vec<Row> {
 
 pub(crate) fn idle_guest() -> ExitCode {
     let lab = Lab::start("small", &["--swarm", "--hosts", &NODES.join(",")]);
-    for _ in 0..3 {
+    for _ in 0..idle::ROUNDS {
         std::thread::sleep(ROUND);
         for (role, host) in ["manager", "worker"].into_iter().zip(NODES) {
             let pid = lab.daemon_pid(host);

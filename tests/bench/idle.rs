@@ -20,7 +20,7 @@ use crate::report::{Row, Unit};
 
 const MANAGER: &str = "master";
 const WORKER: &str = "node01";
-const ROUNDS: usize = 3;
+pub(crate) const ROUNDS: usize = 3;
 /// Swarms of each version. A daemon keeps its memory from round to round, but the next daemon needs a tenth
 /// more or less.
 const SWARMS: usize = 6;
