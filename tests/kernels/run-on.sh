@@ -98,6 +98,17 @@ fill_root() { # folder
     install "$here/init.sh" "$root/init"
 }
 
+# Lets the lab of the test program's build fetch its engine, because the machine cannot.
+prepare_lab() {
+    local lab=("${program%/deps/*}/swarmnet-lab" --name "fetch-$$") docker engine status=0
+    docker=$("$here/../lab/fetch-tool.sh" docker)
+    for engine in sid ${SWARMNET_LAB_ENGINE:-}; do
+        SWARMNET_LAB_DOCKER=$docker "${lab[@]}" up --engine "$engine" --hosts node01 --no-daemon || status=$?
+        "${lab[@]}" down
+    done
+    return "$status"
+}
+
 # Starts virtiofsd, which ends with the machine, and adds its options to `qemu`.
 share_files() {
     mkdir "$work/host"
@@ -125,6 +136,7 @@ if [ "$ARCH" != "$own" ]; then
     archives+=("$tools.cpio")
 fi
 exec 9>&-
+[ -z "${HOST_FILES:-}" ] || prepare_lab >/dev/null
 
 work=$(mktemp -d)
 trap 'jobs -p | xargs -r kill 2>/dev/null || true; rm -rf "$work"' EXIT
