@@ -100,13 +100,8 @@ fill_root() { # folder
 
 # Lets the lab of the test program's build fetch its engine, because the machine cannot.
 prepare_lab() {
-    local lab=("${program%/deps/*}/swarmnet-lab" --name "fetch-$$") docker engine status=0
-    docker=$("$here/../lab/fetch-tool.sh" docker)
-    for engine in sid ${SWARMNET_LAB_ENGINE:-}; do
-        SWARMNET_LAB_DOCKER=$docker "${lab[@]}" up --engine "$engine" --hosts node01 --no-daemon || status=$?
-        "${lab[@]}" down
-    done
-    return "$status"
+    "$here/../lab/fetch-tool.sh" docker
+    "${program%/deps/*}/swarmnet-lab" fetch --engine "sid${SWARMNET_LAB_ENGINE:+,$SWARMNET_LAB_ENGINE}"
 }
 
 # Starts virtiofsd, which ends with the machine, and adds its options to `qemu`.

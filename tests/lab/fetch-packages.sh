@@ -38,7 +38,9 @@ options=(-qq -o APT::Architecture="$arch" -o APT::Architectures="$arch" -o APT::
     -o Acquire::Languages=none -o Acquire::Retries=3
     -o Dir::Etc::SourceList="$state/sources.list" -o Dir::Etc::SourceParts=/dev/null
     -o Dir::State::Lists="$state/lists" -o Dir::State::Status="$state/status"
-    -o Dir::Cache="$state/cache" -o Dir::Cache::Archives="$state/cache")
+    -o Dir::Cache="$state/cache" -o Dir::Cache::Archives="$state/cache"
+    # Container images disable this cache, and each call of apt would parse the index again.
+    -o Dir::Cache::pkgcache=pkgcache.bin)
 
 read_index() { # suite
     local mirror

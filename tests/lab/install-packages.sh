@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, bench, fuzz, kernels, bare, machines, release, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, full, bench, fuzz, kernels, bare, machines, release, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -72,6 +72,7 @@ need_group() {
             need libcap2-bin setcap
             need chromium-driver chromedriver
             ;;
+        full) need python3-pip /usr/share/doc/python3-pip ;;
         bench)
             need wrk wrk
             need valgrind vgdb
@@ -181,8 +182,14 @@ if [ ! -e $policy ]; then
     trap '"${as_root[@]}" rm -f $policy; disable_new_units' EXIT
 fi
 
+# Prints the output of a command only if it fails.
+quietly() {
+    local output
+    output=$("$@" 2>&1 </dev/null) || { echo "$output" >&2; return 1; }
+}
+
 # Another source of the machine may be broken; the installation tells whether that matters.
-"${as_root[@]}" apt-get update -qq || true
+quietly "${as_root[@]}" apt-get update -qq || true
 # Before Debian 13, and in Ubuntu, the CLI is a part of the engine's package.
 [[ $(apt-cache show docker-cli 2>/dev/null) = *Version:* ]] || missing=("${missing[@]/#docker-cli/docker.io}")
-"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${missing[@]}"
+quietly "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "${missing[@]}"

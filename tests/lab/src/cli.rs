@@ -112,6 +112,11 @@ pub(crate) enum Command {
     /// Give every engine the image of a real database, proxy or monitor
     #[command(visible_alias = "database", after_help = "Example:\n  swarmnet-lab image postgres")]
     Image { name: Program },
+    /// Download engines and the programs of images now, instead of at their first use; starts no lab
+    #[command(
+        after_help = "Example:\n  swarmnet-lab fetch --engine sid --image postgres,traefik --mysql"
+    )]
+    Fetch(Fetch),
     /// Install the volume plugin trajano/nfs-volume-plugin: the same content on all hosts, without NFS
     #[command(after_help = "Example:\n  swarmnet-lab volume-plugin master node01 node02\n  \
                             swarmnet-lab exec node01 -- docker volume create -d \
@@ -188,6 +193,20 @@ pub(crate) struct Up {
     /// Start the daemons only: many hosts without containers
     #[arg(long, hide = true, conflicts_with = "no_daemon")]
     pub(crate) no_engine: bool,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true)]
+pub(crate) struct Fetch {
+    /// The Docker Engines of these Debian releases
+    #[arg(long = "engine", value_name = "RELEASE", value_delimiter = ',')]
+    pub(crate) engines: Vec<Release>,
+    /// The programs for the command `image`
+    #[arg(long = "image", value_name = "NAME", value_delimiter = ',')]
+    pub(crate) images: Vec<Program>,
+    /// The programs for the command `mysql`
+    #[arg(long)]
+    pub(crate) mysql: bool,
 }
 
 #[derive(Debug, Args)]

@@ -6,6 +6,14 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
+/// Returns a command that runs the text of a bash script.
+pub(crate) fn script(name: &str, text: &str) -> Command {
+    let mut bash = Command::new("bash");
+    // The script is in a variable, because an error shows the whole command line.
+    bash.env("SCRIPT", text).args(["-c", r#"eval "$SCRIPT""#, name]);
+    bash
+}
+
 /// Runs a program to its end and returns what it printed.
 ///
 /// # Errors

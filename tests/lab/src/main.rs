@@ -107,6 +107,7 @@ fn run(cli: Cli) -> Result<i32> {
         Command::Images => status::images(&lab)?,
         Command::Mysql => add_mysql(&lab)?,
         Command::Image { name } => add_image(&lab, name)?,
+        Command::Fetch(wanted) => fetch(&wanted)?,
         Command::VolumePlugin { hosts } => volume_plugin::install(&lab, &hosts)?,
         Command::Status => status::status(&lab)?,
         Command::Logs { host, log, follow } => {
@@ -149,6 +150,19 @@ fn put_fault(lab: &Lab, ends: (&str, &str), fault: Fault, way: Direction) -> Res
     spec.host(ends.1)?;
     let _guard = lab.lock()?;
     faults::put(lab, ends, fault, way)
+}
+
+fn fetch(wanted: &cli::Fetch) -> Result<()> {
+    for engine in &wanted.engines {
+        release::usr(*engine)?;
+    }
+    for program in &wanted.images {
+        program.fetch()?;
+    }
+    if wanted.mysql {
+        images::fetch_mysql()?;
+    }
+    Ok(())
 }
 
 fn add_image(lab: &Lab, program: images::Program) -> Result<()> {

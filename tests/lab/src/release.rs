@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 
 use crate::cache;
-use crate::command::output_of;
+use crate::command::{output_of, script};
 use crate::spec::lock_file;
 
 const FETCH_PACKAGES: &str = include_str!("../fetch-packages.sh");
@@ -95,10 +95,8 @@ fn other_version(release: Release, versions: &str) -> Option<String> {
 
 /// Unpacks packages of a release, and all they need, into a folder; does nothing if they are there.
 pub(crate) fn unpack(release: Release, packages: &[&str], root: &Path) -> Result<()> {
-    let mut fetch = Command::new("bash");
-    // The script is in a variable, because an error shows the whole command line.
-    fetch.env("SCRIPT", FETCH_PACKAGES);
-    fetch.args(["-c", r#"eval "$SCRIPT""#, "fetch-packages.sh", "--with-dependencies"]);
+    let mut fetch = script("fetch-packages.sh", FETCH_PACKAGES);
+    fetch.arg("--with-dependencies");
     fetch.arg(release.suites()).arg(root).args(packages);
     eprint!("{}", output_of(&mut fetch)?);
     Ok(())

@@ -20,7 +20,7 @@ use nix::fcntl::Flock;
 use sha2::{Digest as _, Sha256};
 
 pub(crate) use catalog::NAMES;
-pub(crate) use mysql::add as add_mysql;
+pub(crate) use mysql::{add as add_mysql, fetch as fetch_mysql};
 pub(crate) use programs::Program;
 
 use crate::cache;

@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
@@ -30,12 +30,18 @@ lib=$(echo ROOT/usr/lib/*-linux-gnu)
 exec "$lib"/ld-linux-*.so.* --library-path "$lib" ROOT/usr/bin/mariadb "$@"
 "#;
 
+/// Returns the directory with the unpacked packages, and downloads them if necessary.
+pub(crate) fn fetch() -> Result<PathBuf> {
+    let packages = cache::dir("mysql")?.join("packages");
+    release::unpack(RELEASE, &PACKAGES, &packages).context("getting MariaDB")?;
+    Ok(packages)
+}
+
 /// Puts the image into a registry's storage and the client into a directory of tools.
 pub(crate) fn add(storage: &Path, tools: &Path, whoami: &Path) -> Result<()> {
     let cache = cache::dir("mysql")?;
     let _guard = lock_file(&cache.join("lock"), "another lab that makes mysql:5.7")?;
-    let packages = cache.join("packages");
-    release::unpack(RELEASE, &PACKAGES, &packages).context("getting MariaDB")?;
+    let packages = fetch()?;
     let _left_by_a_failure = fs::remove_dir_all(cache.join("layers"));
     let layer = layer::pack(&cache, "mysql", |root| stage(root, &packages, whoami))?;
     for (name, tag) in [("mysql", "5.7"), ("mariadb", "10.11")] {

@@ -14,10 +14,11 @@ use super::layer;
 use super::mysql::write_program;
 use super::registry::{self, Image};
 use crate::cache;
-use crate::command::run;
+use crate::command::{output_of, run, script};
 use crate::release::{self, Release};
 use crate::spec::lock_file;
 
+const FETCH_TRAEFIK: &str = include_str!("../../fetch-traefik.sh");
 /// Most of the packages' size, and nothing that runs reads it.
 const LEFT_OUT: &str = ".packages usr/share/doc usr/share/info usr/share/locale usr/share/man usr/share/i18n \
     usr/share/perl usr/lib/*/perl* usr/lib/*/gconv usr/lib/*/libperl* usr/lib/*/libLLVM* usr/lib/*/libz3* \
@@ -71,14 +72,26 @@ impl Program {
         }
     }
 
+    /// Returns the directory with the program's files, and downloads them if necessary.
+    pub(crate) fn fetch(self) -> Result<PathBuf> {
+        let (name, _) = self.image();
+        let packages = cache::dir(name)?.join("packages");
+        release::unpack(Release::Bookworm, self.packages(), &packages)
+            .with_context(|| format!("getting {name}"))?;
+        if matches!(self, Self::Traefik) {
+            let mut fetch = script("fetch-traefik.sh", FETCH_TRAEFIK);
+            output_of(fetch.arg(packages.join("usr/bin")))
+                .context("getting Traefik from conda-forge")?;
+        }
+        Ok(packages)
+    }
+
     /// Puts the image into a registry's storage.
     pub(crate) fn add(self, storage: &Path, whoami: &Path) -> Result<()> {
         let (name, tag) = self.image();
         let cache = cache::dir(name)?;
         let _guard = lock_file(&cache.join("lock"), "another lab that makes this image")?;
-        let packages = cache.join("packages");
-        release::unpack(Release::Bookworm, self.packages(), &packages)
-            .with_context(|| format!("getting {name}"))?;
+        let packages = self.fetch()?;
         let _left_by_a_failure = fs::remove_dir_all(cache.join("layers"));
         let layer = layer::pack(&cache, name, |root| self.stage(root, &packages, whoami))?;
         registry::store(
@@ -92,9 +105,6 @@ impl Program {
         let copy = format!(r#"cp --archive "$0"/. "$1" && cd "$1" && rm -rf {LEFT_OUT}"#);
         run("sh", &["-c".as_ref(), copy.as_ref(), packages.as_os_str(), root.as_os_str()])?;
         stage_base(root, whoami)?;
-        if matches!(self, Self::Traefik) {
-            fs::copy(fetch_traefik(packages)?, root.join("usr/bin/traefik"))?;
-        }
         if matches!(self, Self::Postgres) {
             let users = fs::read_to_string(root.join("etc/passwd"))?;
             fs::write(
@@ -105,24 +115,4 @@ impl Program {
         }
         Ok(())
     }
-}
-
-/// Returns the program, which Debian does not have.
-fn fetch_traefik(beside: &Path) -> Result<PathBuf> {
-    let prefix = beside.with_file_name("conda");
-    let program = prefix.join("bin/traefik");
-    if !program.exists() {
-        run(
-            "micromamba",
-            &[
-                "create",
-                "--yes",
-                "--channel=conda-forge",
-                &format!("--prefix={}", prefix.display()),
-                "traefik=3",
-            ],
-        )
-        .context("getting Traefik from conda-forge, which needs micromamba")?;
-    }
-    Ok(program)
 }
