@@ -23,7 +23,12 @@ on() { # host, command: shows and runs it there
     local host=$1
     shift
     printf '\n%s$ %s\n' "$host" "$*"
-    "$LAB" exec "$host" -- "$@"
+    "$LAB" exec "$host" -- "$@" | without_progress
+}
+
+# Outside a terminal, the docker CLI repeats its progress five times a second. Its last line has the result.
+without_progress() {
+    sed --unbuffered -E '/^(overall progress:|verify: Waiting |[0-9]+\/[0-9]+:)/d'
 }
 
 capture() { # like `on`, and keeps what it printed in $shown
@@ -88,14 +93,22 @@ finish() {
     if [ -n "${KEEP:-}" ]; then
         cat <<END
 
-The cluster stays up.
-  look around:  $LAB status
+The cluster stays up. What to try next, as root:
+  look around:  $LAB exec master -- swarmnet status
   use it:       $LAB exec master -- docker node ls
                 $LAB exec client -- curl http://node01:30000
   remove it:    $LAB down
 END
-    else
-        "$LAB" down || status=1
+    elif ! "$LAB" down; then
+        status=1
+    elif [ "$status" -eq 0 ]; then
+        cat <<END
+
+The cluster is removed. What to try next:
+  keep it up for your own commands:  make demo KEEP=1
+  follow the tutorial:               docs/tutorial.md
+  install swarmnet on your servers:  docs/install.md
+END
     fi
     exit "$status"
 }
