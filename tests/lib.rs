@@ -5,6 +5,7 @@
 
 pub mod harness {
     pub mod clients;
+    mod convergence;
     pub mod engine;
     pub mod firewall;
     pub mod floating;

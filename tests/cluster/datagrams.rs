@@ -92,11 +92,11 @@ pub(crate) fn reach_each_next_task_from_one_socket(lab: &Lab) {
         }
     };
     all_reach("at first");
-    lab.docker("service update --quiet --force metrics");
+    lab.converge("service update --force metrics");
     all_reach("after an update");
     lab.docker("service scale --detach metrics=0");
     wait_for("no task", || lab.task_containers("node01").is_empty());
-    lab.docker("service scale metrics=1");
+    lab.converge("service scale metrics=1");
     all_reach("after a time without tasks");
 }
 

@@ -6,11 +6,10 @@ pub(crate) fn containers_are_at_hand(lab: &Lab) {
     lab.form();
     for (service, host) in [("far", "node02"), ("near", "master")] {
         let place = format!("--constraint node.hostname=={host} --hostname {service}-host");
-        let create =
-            format!("docker service create --quiet --name {service} {place} --stop-signal KILL");
-        let created =
-            lab.sh("master", &format!("{create} busybox sh -c 'echo hello; sleep 10000'"));
-        assert!(created.ok(), "{}", created.text());
+        let create = format!("docker service create --name {service} {place} --stop-signal KILL");
+        let mut words: Vec<&str> = create.split(' ').collect();
+        words.extend(["busybox", "sh", "-c", "echo hello; sleep 10000"]);
+        lab.converge_command(&words);
     }
     for service in ["far", "near"] {
         let (task, host) = (format!("{service}.1"), format!("{service}-host\n"));

@@ -86,7 +86,7 @@ pub(crate) fn are_shared_by_address(lab: &Lab) {
     assert!(lab.sh("node01", &format!("ip addr add {other}/24 dev {device}")).ok());
     start_program(lab, "node01", &format!("{other}:"));
     start_program(lab, "node01", "127.0.0.1:");
-    lab.docker(&format!("service create --name who --publish {PORT}:80 whoami"));
+    lab.create(&format!("--name who --publish {PORT}:80 whoami"));
     let at = |from: &str, address: &str| is_programs(lab, from, address);
     wait_for("the service answers", || at("client", "node01") == Some(false));
     assert_eq!(at("client", other), Some(true));

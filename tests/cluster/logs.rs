@@ -12,8 +12,8 @@ const SAY: &str = "echo one; echo two; echo oops >&2; sleep 1; echo three; sleep
 
 /// Creates a service of busybox that runs a shell line, and ends at once when it is to stop.
 fn create(lab: &Lab, options: &[&str], script: &str) {
-    let create = ["docker", "service", "create", "--quiet", "--stop-signal", "KILL"];
-    lab.ok("master", &[&create[..], options, &["busybox", "sh", "-c", script]].concat());
+    let create = ["docker", "service", "create", "--stop-signal", "KILL"];
+    lab.converge_command(&[&create[..], options, &["busybox", "sh", "-c", script]].concat());
 }
 
 fn logs(lab: &Lab, line: &str) -> String {

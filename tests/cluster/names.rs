@@ -66,7 +66,7 @@ pub(crate) fn services_and_tasks_are_found_by_name(lab: &Lab) {
     let page =
         crate::overlay::inside(lab, "node02", "caller", "timeout 5 wget -q -O - http://server/");
     assert_contains(&page, "Hostname");
-    lab.docker("service scale server=1");
+    lab.converge("service scale server=1");
     wait_for("a task that is gone is not named", || {
         let answer = ask(lab, "node02", "caller", "tasks.server");
         answer == tasks_of(lab, "server") && answer.split(' ').count() == 2

@@ -181,11 +181,10 @@ pub(crate) fn in_use_stay_and_name_their_users(lab: &Lab) {
     lab.docker("network create -d overlay spare");
     let id = id_on(lab, "master", "front");
     let stubborn = "--stop-grace-period 20s busybox sh -c";
-    let words =
-        format!("service create --quiet --name web --network front --replicas 3 {stubborn}");
+    let words = format!("service create --name web --network front --replicas 3 {stubborn}");
     let mut words: Vec<&str> = std::iter::once("docker").chain(words.split(' ')).collect();
     words.push("trap '' TERM; while :; do sleep 1; done");
-    lab.ok("master", &words);
+    lab.converge_command(&words);
     let service = lab.docker("service inspect web --format {{.ID}}");
     let refusal = docker(lab, "master", "network rm front nosuch spare");
     assert!(!refusal.ok());
@@ -251,7 +250,7 @@ pub(crate) fn of_a_service_can_change(lab: &Lab) {
     lab.create("--name web --network first whoami");
     let kept = vips(lab, "web");
     assert_eq!(kept.len(), 1);
-    lab.docker("service update --quiet --network-add name=second,alias=shop web");
+    lab.converge("service update --network-add name=second,alias=shop web");
     let both = vips(lab, "web");
     assert_eq!(both.len(), 2);
     assert!(both.contains(&kept[0]), "{both:?} without {kept:?}");
@@ -261,16 +260,16 @@ pub(crate) fn of_a_service_can_change(lab: &Lab) {
     assert!(held.contains(&first) && held.contains(&second), "{held}");
     let spec = shown(lab, "service inspect web", "{{json .Spec.TaskTemplate.Networks}}");
     assert_contains(&spec, "\"Aliases\":[\"shop\"]");
-    lab.docker("service update --quiet --env-add A=1 web");
+    lab.converge("service update --env-add A=1 web");
     assert_eq!(vips(lab, "web"), both, "VIPs stay over updates");
 
-    lab.docker("service update --quiet --network-rm first web");
+    lab.converge("service update --network-rm first web");
     let left = vips(lab, "web");
     assert!(left.len() == 1 && left[0].0 == second && both.contains(&left[0]), "{left:?}");
     wait_for("the network is free", || docker(lab, "master", "network rm first").ok());
-    lab.docker("service update --quiet --endpoint-mode dnsrr web");
+    lab.converge("service update --endpoint-mode dnsrr web");
     assert_eq!(vips(lab, "web"), []);
-    lab.docker("service update --quiet --endpoint-mode vip web");
+    lab.converge("service update --endpoint-mode vip web");
     assert_eq!(vips(lab, "web").len(), 1);
 }
 

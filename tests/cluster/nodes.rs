@@ -28,7 +28,7 @@ pub(crate) fn drain_without_a_lost_request(lab: &Lab) {
     let on_node01 = || lab.docker("node ps node01 --filter desired-state=running -q");
     let before = on_node01();
     lab.docker("node update --availability pause node01");
-    lab.docker("service scale moved=6");
+    lab.converge("service scale moved=6");
     assert_eq!(on_node01(), before, "a paused node keeps its tasks and gets no other");
     lab.docker("node update --availability active node01");
     lab.docker("node update --label-add disk=ssd node01");

@@ -48,8 +48,8 @@ const CHANGED: (&str, &str) = ("the change", "text('[data-service=web]').include
 pub(crate) fn shows_the_swarm(lab: &Lab) {
     lab.form();
     lab.docker("network create --driver overlay --label swarmnet.policy.isolate=services apart");
-    lab.docker(
-        "service create --quiet --name web --network apart --replicas 2 --publish 8090:80 \
+    lab.create(
+        "--name web --network apart --replicas 2 --publish 8090:80 \
          --label swarmnet.publish.floating=10.20.20.200 \
          --label swarmnet.publish.floating.constraints=node.hostname==node01 whoami",
     );

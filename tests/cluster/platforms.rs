@@ -141,7 +141,7 @@ pub(crate) fn a_task_is_connected_by_hand(lab: &Lab) {
     lab.docker(&format!("network disconnect added {task}"));
     assert_contains(&lab.curl("client", "http://master:8080"), "Hostname");
     lab.docker(&format!("network connect added {task}"));
-    lab.docker("service update --quiet --force proxy");
+    lab.converge("service update --force proxy");
     lab.docker("service rm app");
     wait_for("the address has ended with its task", || {
         lab.sh("master", "docker network rm added").ok()

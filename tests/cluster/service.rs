@@ -76,7 +76,7 @@ pub(crate) fn scaling_spreads_tasks_over_nodes(lab: &Lab) {
         let url = format!("http://{host}:8080/");
         wait_for("answers from three tasks", || answering(lab, "client", &url).len() == 3);
     }
-    lab.docker("service scale web=1");
+    lab.converge("service scale web=1");
     wait_for("answers from one task", || {
         answering(lab, "client", "http://node01:8080/").len() == 1
     });

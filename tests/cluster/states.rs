@@ -87,7 +87,7 @@ pub(crate) fn of_ended_tasks_are_shown(lab: &Lab) {
     let rejected = shows(lab, "wrong", "Shutdown", "Rejected");
     assert_contains(&rejected, "bind source path does not exist: /nosuch");
     lab.create("--name renewed whoami");
-    lab.docker("service update --quiet --force renewed");
+    lab.converge("service update --force renewed");
     shows(lab, "renewed", "Shutdown", "Shutdown");
     // It stops for as long as it may, and is listed meanwhile.
     lab.create("--name slow --replicas 2 --stop-grace-period 8s busybox sleep 100000");

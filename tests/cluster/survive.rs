@@ -29,7 +29,7 @@ pub(crate) fn a_restarted_manager_keeps_its_state(lab: &Lab) {
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
     wait_for("three tasks", || lab.docker("service ls --format {{.Replicas}}").trim() == "3/3");
     assert_eq!(lab.docker("service ps -q kept"), before, "no task was replaced");
-    lab.docker("service scale kept=4");
+    lab.converge("service scale kept=4");
 }
 
 /// Its containers have run all the time, and nothing runs in their place yet.
@@ -86,7 +86,7 @@ pub(crate) fn an_upgrade_with_other_layouts_cuts_nothing(lab: &Lab) {
             let asked = exec("timeout 10 wget -qO- http://who/");
             assert_contains(&asked.stdout, "Hostname");
         }
-        lab.docker("service scale who=5");
+        lab.converge("service scale who=5");
         lab.docker("service scale who=3");
         let asked = exec("for i in 1 2 3 4 5 6; do timeout 10 wget -qO- http://who/; done");
         assert_eq!(asked.stdout.matches("Hostname").count(), 6, "{}", asked.text());

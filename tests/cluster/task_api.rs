@@ -114,7 +114,7 @@ pub(crate) fn shows_only_allowed_fields(lab: &Lab) {
         &lab.refused("master", "service update --label-add swarmnet.api=write reader"),
         "label swarmnet.api",
     );
-    lab.docker("service update --quiet --label-rm swarmnet.api reader");
+    lab.converge("service update --label-rm swarmnet.api reader");
     lab.docker("exec reader.1 test ! -e /var/run/docker.sock");
     lab.remove_all_services();
     lab.docker("secret rm marker");

@@ -36,7 +36,7 @@ pub(crate) fn tells_where_a_connection_ends(lab: &Lab) {
     let swarmnet = binaries().join("swarmnet").display().to_string();
     lab.docker("network create --driver overlay front");
     lab.docker("network create --driver overlay --internal back");
-    let create = |words: &str| lab.docker(&format!("service create --quiet --name {words}"));
+    let create = |words: &str| lab.converge(&format!("service create --name {words}"));
     create("db --network front --constraint node.hostname==node02 whoami");
     create("web --network front --publish 8091:80 --constraint node.hostname==node01 whoami");
     create("inner --network back whoami");

@@ -11,7 +11,7 @@ fn create_checked(lab: &Lab, name: &str, check: &str, options: &str) {
     let health = ["--health-cmd", check, "--health-interval", "1s", "--health-retries", "1"];
     let words: Vec<&str> = options.split(' ').collect();
     let args = [&["docker", "service", "create", "--name", name], &health[..], &words].concat();
-    lab.ok("master", &args);
+    lab.converge_command(&args);
 }
 
 fn state(lab: &Lab, name: &str) -> String {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::engine::Engine;
-use super::{packages, report};
+use super::{convergence, packages, report};
 
 /// Longest wait for any state. Generous: the machine may be busy, and nothing is timed here.
 pub const DEADLINE: Duration = Duration::from_secs(90);
@@ -25,6 +25,9 @@ pub const SLEEPER: &str = "--stop-signal KILL busybox sleep 100000";
 
 /// Address of the client host.
 pub const CLIENT: &str = "10.20.20.50";
+
+/// The socket of a host that always leads to its engine.
+const ENGINE_SOCKET: &str = "/run/lab-engine.sock";
 
 /// Names of the labs that this program has started and not removed.
 static STARTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -247,7 +250,22 @@ impl Lab {
 
     /// Creates a service that must converge.
     pub fn create(&self, line: &str) {
-        self.docker(&format!("service create --quiet {line}"));
+        self.converge(&format!("service create {line}"));
+    }
+
+    /// Like [`Self::docker`] for a command that changes one service, but returns when all its tasks run.
+    ///
+    /// Use `docker` if the case needs the CLI's output, the end of the old tasks, or a completed update.
+    pub fn converge(&self, line: &str) {
+        let words: Vec<&str> = std::iter::once("docker").chain(line.split(' ')).collect();
+        self.converge_command(&words);
+    }
+
+    /// Like [`Self::converge`] for a whole command, which must not have `--quiet`.
+    pub fn converge_command(&self, args: &[&str]) {
+        if let Err(printed) = convergence::wait(self.spawn("master", args)) {
+            panic!("{args:?} on master failed: {printed}");
+        }
     }
 
     /// Asks for a page; an empty text if there is no answer.
@@ -311,7 +329,7 @@ impl Lab {
     /// to stop is for cases to try, and many here ignore it.
     pub fn remove_all_services(&self) {
         self.sh("master", "docker service rm $(docker service ls -q)");
-        let none = || self.sh("master", "docker service ls -q").stdout.trim().is_empty();
+        let none = || self.api("master", "GET /services", "").1 == "[]";
         let gone = || {
             HOSTS.iter().all(|host| {
                 let left = self.task_containers(host);
@@ -328,9 +346,23 @@ impl Lab {
 
     /// Names of all containers of tasks on a host's engine, stopped ones too.
     pub fn task_containers(&self, host: &str) -> Vec<String> {
-        let filter = "label=com.docker.swarm.task.id";
-        let list = ["engine", host, "--", "ps", "-a", "--filter", filter, "--format", "{{.Names}}"];
-        self.lab(&list).stdout.lines().map(str::to_owned).collect()
+        // Cases poll this, and curl starts several times faster than the docker CLI.
+        let url =
+            r#"http://d/containers/json?all=1&filters={"label":["com.docker.swarm.task.id"]}"#;
+        let answer =
+            self.on(host, &["curl", "--silent", "--globoff", "--unix-socket", ENGINE_SOCKET, url]);
+        if !answer.ok() {
+            // The engine or its host is stopped.
+            return Vec::new();
+        }
+        let containers: Vec<serde_json::Value> = serde_json::from_str(&answer.stdout)
+            .unwrap_or_else(|_| {
+                panic!("the engine of {host} lists no containers: {}", answer.stdout)
+            });
+        // A container loses its name during its removal.
+        let names =
+            containers.iter().map(|container| container["Names"][0].as_str().unwrap_or_default());
+        names.map(|name| name.trim_start_matches('/').to_owned()).collect()
     }
 
     /// Returns the process of a host's engine.

@@ -5,8 +5,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
 
+/// Release and name of each package. The full tier and the matrix fetch these before the first case.
+const PACKAGES: &str = include_str!("../cluster/packages.txt");
+
 /// Returns the folder with the files of a package, which is fetched at its first use.
 pub fn unpacked(release: &str, package: &str) -> PathBuf {
+    let wanted = format!("{release} {package}");
+    assert!(
+        PACKAGES.lines().any(|line| line == wanted),
+        "add {wanted:?} to tests/cluster/packages.txt"
+    );
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     let folder = tests.with_file_name("target").join("packages").join(package);
     let mut fetch = Command::new(tests.join("lab/fetch-packages.sh"));

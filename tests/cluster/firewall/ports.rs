@@ -152,7 +152,7 @@ pub(crate) fn may_be_a_long_range(lab: &Lab) {
     await_answer();
     run(lab, "node01", "iptables -I DOCKER-USER -s 192.0.2.1 -j DROP");
     await_filtered(lab, "node01", true);
-    lab.docker("service update --quiet --force turn");
+    lab.converge("service update --force turn");
     await_answer();
     assert_contains(&page(lab, ("node02", "turn"), "10.20.20.50:8090"), "Remote: 10.20.20.120:");
     run(lab, "master", "swarmnet status --wait 60");

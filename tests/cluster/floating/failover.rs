@@ -20,7 +20,7 @@ pub(crate) fn keeps_connections_without_the_only_manager(lab: &Lab) {
         [PORT, PORT6].iter().flat_map(|port| Client::outside(lab, port).connect(60)).collect();
     open.retain(|connection| connection.task != "master");
     assert!(open.len() > 40);
-    lab.docker("service scale web=6");
+    lab.converge("service scale web=6");
     open.iter_mut().step_by(2).for_each(|it| it.send(Duration::from_secs(3)).unwrap());
     // The tasks acknowledge the requests, so that the clients have nothing to repeat.
     sleep(Duration::from_millis(500));

@@ -26,7 +26,7 @@ pub(crate) fn one_broken_path_leaves_one_holder(lab: &Lab) {
 /// The holder of the address of `web` loses its path to the only task, in one direction and in both.
 pub(super) fn one_broken_path(lab: &Lab, floating: &str) {
     let port = format!("{floating}:8080");
-    lab.docker("service update --constraint-add node.hostname==node02 web");
+    lab.converge("service update --constraint-add node.hostname==node02 web");
     for way in [&["--one-way"][..], &[]] {
         move_to(lab, "node01", &[floating]);
         await_status(lab, "master, node02");

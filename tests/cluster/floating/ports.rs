@@ -62,7 +62,7 @@ pub(super) fn in_host_mode(lab: &Lab, address: &str) {
     lab.create(&format!("--name edge {name} {port} --constraint node.hostname==node01 --label {LABEL}={address} whoami"));
     for host in ["node01", "node02"] {
         if host == "node02" {
-            lab.docker("service update --constraint-rm node.hostname==node01 --constraint-add node.hostname==node02 edge");
+            lab.converge("service update --constraint-rm node.hostname==node01 --constraint-add node.hostname==node02 edge");
         }
         await_answer(lab, &format!("{address}:8089"), host);
         assert_eq!(holder(lab, &HOSTS, address), host);

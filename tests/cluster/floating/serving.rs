@@ -86,7 +86,7 @@ pub(crate) fn is_left_to_a_foreign_host(lab: &Lab) {
     change_addresses(lab, "add");
     foreign("add");
     create(lab, "fd20::201", "--replicas 1");
-    lab.docker(&format!("service update --label-add {LABEL}={ADDRESS},{ADDRESS6} web"));
+    lab.converge(&format!("service update --label-add {LABEL}={ADDRESS},{ADDRESS6} web"));
     wait_for("the foreign MAC in status", is_named);
     assert!([ADDRESS, ADDRESS6].iter().all(|it| holders(lab, &HOSTS, it).is_empty()));
     foreign("del");

@@ -44,7 +44,7 @@ pub(crate) fn idle_connections_get_every_push(lab: &Lab) {
         scope.spawn(|| quic.flood()).join().unwrap();
         let (fill, told) = (lab.api("node01", "GET /metrics", "").1, status(lab));
         fill.lines().filter(|it| it.contains("_connections\"}")).for_each(|it| println!("  {it}"));
-        lab.docker("service scale chat=3");
+        lab.converge("service scale chat=3");
         ["node01", "node02"].into_iter().for_each(|host| lab.restart_daemon(host));
         waiting.iter().for_each(|push| push.send(()).unwrap());
         assert_contains(&told, "the table udp_connections is");

@@ -14,10 +14,14 @@ ss --no-header --listening --numeric --tcp | awk '{ print "listener", $4 }'
 grep -s . /etc/swarmnet/* /etc/docker/lab.json /etc/resolv.conf /etc/hosts
 
 [ "$0" != client ] || exit 0
-engine() { docker --host unix:///run/lab-engine.sock "$@"; }
-engine ps --all --format 'container {{.Names}}'
-engine volume ls --format 'volume {{.Name}}'
-engine network ls --format 'engine network {{.Name}}' | grep -v swarmnet_gateway
+# curl starts several times faster than the docker CLI.
+engine_names() { # kind of object, path
+    curl --silent --show-error --fail --unix-socket /run/lab-engine.sock "http://d/$2" |
+        grep -oE '"Names?":\[?"[^"]+' | sed -E "s,.*\"/?,$1 ,"
+}
+engine_names container 'containers/json?all=1'
+engine_names volume volumes
+engine_names 'engine network' networks | grep -v swarmnet_gateway
 curl --silent --head --unix-socket /run/docker.sock http://d/_ping | sed -n 's/^Server: \([A-Za-z]*\).*/docker.sock of \1/p'
 
 [ "$0" = master ] || exit 0

@@ -76,9 +76,9 @@ pub(crate) fn follows_tasks_and_daemons(lab: &Lab) {
         lab.await_page("client", &format!("http://master:8080/{path}"));
     };
     sees("node02", 1, "first");
-    lab.docker("service update --quiet --force web");
+    lab.converge("service update --force web");
     sees("node02", 2, "updated");
-    lab.docker("service update --quiet --constraint-rm node.hostname==node02 --constraint-add node.hostname==node01 web");
+    lab.converge("service update --constraint-rm node.hostname==node02 --constraint-add node.hostname==node01 web");
     sees("node01", 1, "moved");
     wait_for("no socket in ended tasks", || !has_capture_threads(lab, "node02"));
     lab.restart_daemon("node01");

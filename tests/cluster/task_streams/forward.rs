@@ -110,7 +110,7 @@ pub(crate) fn serves_psql_and_pg_dump(lab: &Lab) {
             .ok()
     });
     dumps_all();
-    lab.docker("service update --quiet --force db");
+    lab.converge("service update --force db");
     dumps_all();
     lab.restart_daemon("master");
     dumps_all();
