@@ -9,7 +9,7 @@ export CARGO ?= cargo
 INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
 KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,UPDATE_EXPECT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
-KEPT := $(KEPT),RUST_TEST_THREADS,VERSION_0_2,SWARMNET_TEST_OBJECT,SWARMNET_MODEL_FRAMES,DEBIAN_MIRROR,DEBIAN_KEYRING
+KEPT := $(KEPT),RUST_TEST_THREADS,SWARMNET_TEST_OBJECT,SWARMNET_MODEL_FRAMES,DEBIAN_MIRROR,DEBIAN_KEYRING
 export SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
 # Tests that need root are started by sudo as well; cargo itself is not.
 HOST := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_' || true)
@@ -19,12 +19,12 @@ export $(RUNNER_VARIABLE) := $(SUDO)
 endif
 # Unoptimized builds compile with clippy, so that the lints need no build of their own.
 LINTING_COMPILER := $(shell clippy-driver --version >/dev/null 2>&1 && echo clippy-driver)
-demo test test-full unit packets case reference lint check: export RUSTC_WORKSPACE_WRAPPER := $(LINTING_COMPILER)
+demo test test-full test-matrix unit packets case reference lint check: export RUSTC_WORKSPACE_WRAPPER := $(LINTING_COMPILER)
 # All features: the lab's static server is behind one.
 TEST := $(CARGO) test --release --workspace --all-features
-CLIPPY := $(CARGO) clippy --workspace --all-targets --all-features
+CLIPPY := $(CARGO) clippy --workspace --all-features
 
-.PHONY: help deps test-deps programs build demo test test-full unit packets case kernels package test-vm bench soak \
+.PHONY: help deps test-deps programs build demo test test-full test-matrix unit packets case kernels package test-vm bench soak \
 	release test-mesh test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
 
 help: ## list the commands
@@ -36,7 +36,7 @@ deps: ## install the Debian packages that the build and the lab lack (it names t
 
 test-deps:
 	@tests/check-machine.sh build test lab
-	@$(INSTALL) build lint lab test kernels
+	@$(INSTALL) build lint lab test full kernels
 
 programs:
 	$(CARGO) build --profile $(PROFILE) --workspace
@@ -50,15 +50,25 @@ build: deps ## build everything in release mode, the lab included
 demo: ## a cluster of three hosts on this machine, step by step (KEEP=1 leaves it up)
 	@tests/check-machine.sh build lab
 	@$(INSTALL) build lab
-	@$(MAKE) programs PROFILE=dev
+	@echo "Building swarmnet and its lab. The first build takes about 5 minutes on two cores."
+	@CARGO_TERM_QUIET=$$([ -t 2 ] && echo false || echo true) $(MAKE) --silent programs PROFILE=dev
 	@$(SUDO) tests/demo.sh target/debug/swarmnet-lab
 
-test: ## the gate: lints, unit and packet tests, Linux 6.1, cluster cases for every subject
+test: ## the gate: lints, unit and packet tests, cluster cases for every subject
 	@tests/check-machine.sh build test
 	@tests/run.sh gate
 
-test-full: test-deps ## every test, seed, engine and kernel, in release mode (AREA=raft runs a part)
+test-full test-matrix: export PROFILE ?= release
+
+test-full: ## all unit tests, and all cluster cases on the newest engine (AREA=raft runs a part; RESUME=1 continues)
+	@tests/check-machine.sh build test lab history
+	@$(INSTALL) build lint lab test full
 	@tests/run.sh full $(AREA)
+
+test-matrix: ## the same tests with other kernels, compilers, engines and releases (AREA=kernels; RESUME=1 continues)
+	@tests/check-machine.sh build test lab history
+	@$(INSTALL) build lab test kernels
+	@tests/run.sh matrix $(AREA)
 
 in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)
 	@tests/container.sh $(or $(DO),demo)
@@ -140,7 +150,8 @@ check: ## what needs no root: formatting, lints, unit tests; changes no source
 		else echo "skipped: cargo deny (install it with: cargo install cargo-deny)"; fi
 
 fix: ## format, and apply what clippy can mend
-	$(CLIPPY) --fix --allow-dirty
+	$(CLIPPY) --all-targets --fix --allow-dirty
+	$(CLIPPY) --test cluster --fix --allow-dirty
 	$(CARGO) fmt --all
 
 clean-lab: LAB = $(firstword $(wildcard target/release/swarmnet-lab target/debug/swarmnet-lab))

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Names what this machine lacks for a make target, each with its remedy. It installs and compiles nothing.
 # usage: tests/check-machine.sh PART…
-#        build: Rust, disk and memory; test: linters and apt; lab: root's rights, and features of the kernel
+#        build: Rust, disk and memory; test: linters and apt; lab: root's rights, and features of the kernel;
+#        history: the commits of the earlier releases
 # shellcheck disable=SC2317,SC2329 # functions are called by their names
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export PATH=$PATH:/usr/sbin:/sbin
+PROFILE=${PROFILE:-dev}
 MEMORY_GB=3
 CONTAINER='make in-container DO="demo test"'
 
@@ -22,7 +24,7 @@ in_namespaces() { as_root unshare --net --mount "$@" >/dev/null 2>&1; }
 check_disk() { # gigabytes for a first build; a later one needs one
     local wanted=$1 folder=. free
     [ ! -d target ] || folder=target/
-    [ ! -d target/debug/deps ] || wanted=1
+    [ ! -d "target/${PROFILE/dev/debug}/deps" ] || wanted=1
     free=$(df -Pk "$folder" | awk 'NR == 2 { print int($4 / 1048576) }')
     [ "$free" -ge "$wanted" ] || lacks "the disk of this clone has $free GB free" "make room for $wanted GB"
 }
@@ -45,6 +47,16 @@ check_test() {
         lacks "clippy or rustfmt is missing" "rustup component add clippy rustfmt"
     command -v apt-get >/dev/null || lacks "the tests fetch Debian packages, and this system has no apt" "$CONTAINER"
     check_disk 12
+}
+
+check_history() {
+    local commit
+    . tests/releases.sh
+    for commit in "${RELEASES[@]}"; do
+        ! git cat-file -e "$commit" 2>/dev/null || continue
+        lacks "the upgrade cases need the commit ${commit:0:8}" "use a git clone, and run git fetch --unshallow"
+        return
+    done
 }
 
 # True unless the kernel's configuration is readable and lacks the option.

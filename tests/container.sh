@@ -24,7 +24,7 @@ if [ -z "${UNPRIVILEGED:-}" ] && [ "$*" != release ]; then
     [ ! -d /lib/modules ] || options+=(--volume /lib/modules:/lib/modules:ro)
 fi
 # shellcheck disable=SC2016 # for the shell of the container
-exec docker run "${options[@]}" ${NETWORK:+--network "$NETWORK"} --env STRICT --env DEBIAN_MIRROR \
+exec docker run "${options[@]}" ${NETWORK:+--network "$NETWORK"} --env STRICT --env RESUME --env DEBIAN_MIRROR \
     --volume "$PWD:$PWD" --workdir "$PWD" --volume "$folder:$PWD/target" \
     --volume "$PWD/target/release-files:$PWD/target/release-files" \
     --volume "$PWD/target/container/cargo:/root/.cargo" --env CARGO_HOME=/root/.cargo \

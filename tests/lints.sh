@@ -29,11 +29,3 @@ without_warnings() {
     "$@" --color never 2>&1 | tee "$log" || return 1
     ! grep -E '^warning: .* generated [0-9]+ warning' "$log" || excuse_lints clippy-driver $CLIPPY_VERSION
 }
-
-build_and_lint() {
-    export RUSTC_WORKSPACE_WRAPPER=clippy-driver
-    without_warnings "$CARGO" build --profile "$PROFILE" --workspace &&
-        without_warnings cargo_test --no-run --tests --benches
-}
-
-lint_only() { without_warnings "$CARGO" clippy --workspace --all-targets --all-features; }

@@ -2,7 +2,9 @@
 # Wrapper of rustc that builds test programs without optimization, which takes far longer than
 # their tests. Libraries and the daemon are built as always.
 # usage: RUSTC_WRAPPER=tests/quick-rustc.sh cargo test …, from tests/run.sh
+#        UNOPTIMIZED=all: every crate that is not built yet
 set -euo pipefail
+[ "${UNOPTIMIZED:-}" != all ] || exec "$@" -C opt-level=0 -C debug-assertions=off
 case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case $CARGO_CRATE_NAME in
     # The simulations of manager and agent would lose more time than their build saves.

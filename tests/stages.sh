@@ -1,21 +1,60 @@
 # shellcheck shell=bash
 # Stages of a test run and their report, for tests/run.sh.
 
-begin_report() { # name of the run
-    export TEST_REPORT
-    TEST_REPORT=$PWD/target/test-report/$(date +%Y%m%d-%H%M%S)-$1${LAB_SUFFIX:+-$LAB_SUFFIX}
+# Prints what the results of a run depend on: the commit, uncommitted changes, and settings.
+describe_sources() {
+    git rev-parse HEAD || return 1
+    git diff --binary HEAD | sha256sum
+    git ls-files -z --others --exclude-standard | xargs -0 --no-run-if-empty sha256sum --
+    env | grep -E '^(PROFILE|PREVIOUS|CLANG|SEED|SEEDS_PERCENT|SWARMNET_[A-Z_]+)=' | sort || true
+}
+
+refuse() { echo "$1" >&2; exit 2; }
+
+new_report() { # name of the run
+    TEST_REPORT=$PWD/target/test-report/$(date +%Y%m%d-%H%M%S)-$1
     mkdir -p "$TEST_REPORT"
     # Cargo tags only a folder that it has made itself. The lab finds its cache by this tag.
     [ -e target/CACHEDIR.TAG ] || echo 'Signature: 8a477f597d28d172789f06886806bc55' >target/CACHEDIR.TAG
-    touch "$TEST_REPORT"/{stages,cases}.tsv
+    truncate --size=0 "$TEST_REPORT"/{stages.tsv,cases.tsv,repeated.txt}
+    # A copy without git can run tests, but cannot resume them.
+    describe_sources >"$TEST_REPORT/sources.txt" 2>/dev/null || rm "$TEST_REPORT/sources.txt"
+}
+
+resume_report() { # name of the run
+    local reports=("$PWD"/target/test-report/????????-??????-"$1")
+    TEST_REPORT=${reports[-1]}
+    [ -e "$TEST_REPORT/sources.txt" ] || refuse "RESUME=1: there is no run to continue. Start without RESUME."
+    [ "$(describe_sources)" = "$(cat "$TEST_REPORT/sources.txt")" ] ||
+        refuse "RESUME=1: the commit, its uncommitted changes or the settings differ from the last run. Start without RESUME."
+    echo "Continuing the run in $TEST_REPORT"
+    # An interruption makes tests fail, so failed tests run again. The summary lists them.
+    awk -F '\t' '$2 == "FAILED" { print $NF }' "$TEST_REPORT"/{stages,cases}.tsv >>"$TEST_REPORT/repeated.txt"
+    sed -i '/\tok\t/!d' "$TEST_REPORT"/{stages,cases}.tsv
+}
+
+begin_report() { # name of the run
+    local name=$1${LAB_SUFFIX:+-$LAB_SUFFIX}
+    export TEST_REPORT
+    if is_resumed; then resume_report "$name"; else new_report "$name"; fi
     ln -sfn "$(basename "$TEST_REPORT")" target/test-report/latest
 }
+
+is_resumed() { [ "${RESUME:-0}" != 0 ]; }
 
 log_of() { echo "$TEST_REPORT/${1// /-}.log"; }
 
 has_failed() { grep -q FAILED "$TEST_REPORT/stages.tsv"; }
 
-stage() { # name, command: the run goes on if the command fails
+has_passed() { # name of a stage
+    cut -f2- "$TEST_REPORT/stages.tsv" | grep -Fx "ok"$'\t'"$1" >/dev/null
+}
+
+stage() { # name, command: the run continues if the command fails
+    if has_passed "$1"; then printf '\n== %s: passed before the run was resumed\n' "$1"; else run_stage "$@"; fi
+}
+
+run_stage() { # name, command
     local name=$1 began=$SECONDS result=ok
     shift
     printf '\n== %s\n' "$name"
@@ -35,8 +74,9 @@ leave_out() { # reason, names of stages
     ! has_failed || end_report
 }
 
+# For builds and downloads. A resumed run repeats them, because their files may be gone.
 must() { # name, command: the run ends if the command fails
-    stage "$@"
+    run_stage "$@"
     ! has_failed || end_report
 }
 
@@ -69,6 +109,7 @@ summary() {
         tail -n 12 "$(log_of "$name")" | cut -c1-160
     done <"$TEST_REPORT/stages.tsv"
     printf '\nThe report: %s\n' "$TEST_REPORT"
+    sort -u "$TEST_REPORT/repeated.txt" | sed 's/^/failed before the run was resumed: /'
     awk -v failed=$failed -v seconds=$SECONDS '
         /^test result:/ { passed += $4; wrong += $6; ignored += $8 }
         /^test .* ignored, .*; run by make/ { next }

@@ -1,4 +1,4 @@
-# The gate for each change, the full tier each night, and a draft release for a tag such as v1.2.3.
+# The gate for each change, all tiers each night, and a draft release for a tag such as v1.2.3.
 name: ci
 
 on:
@@ -21,12 +21,16 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test", "test-full", "test-matrix"]' || '["test"]') }}
     env:
-      TIER: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && 'test-full' || 'test' }}
+      TIER: ${{ matrix.tier }}
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # the full tier upgrades from an earlier commit
+          fetch-depth: 0 # the upgrade cases build earlier commits
           persist-credentials: false
       - name: Load the kernel modules of the lab
         run: sudo modprobe --all vxlan veth tun macvlan ipvlan br_netfilter nf_tables
@@ -42,7 +46,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: test-report
+          name: report-${{ matrix.tier }}
           path: target/test-report
 
   oldest-rust:

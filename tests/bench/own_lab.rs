@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use swarmnet_tests::harness::lab::{Lab, binaries};
 
 /// Name of the last release in rows.
-pub(crate) const PREVIOUS: &str = "e6861bed";
+pub(crate) const PREVIOUS: &str = "6fca3235";
 
 /// Lab that goes down with its scope, also when a step has failed.
 pub(crate) struct OwnLab(pub(crate) Lab);

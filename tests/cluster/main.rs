@@ -63,6 +63,7 @@ mod policy;
 mod publish;
 mod quorum;
 mod registry;
+mod releases;
 mod restart;
 mod routing;
 mod runner;

@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
 # Runs the eBPF tests on the kernels that README promises, each in an emulated machine.
-# usage: tests/kernels/test.sh [--short | --packets] [SUITE…]        SUITE as for run-on.sh; without one: all
-# One boot per kernel runs the checks of guest.sh; with --short only some packet tables and the daemon's start,
-# with --packets only the packet tests. Root is not needed.
+# usage: tests/kernels/test.sh [--packets] [SUITE…]        SUITE as for run-on.sh; without one: all
+# One boot per kernel runs the checks of guest.sh; with --packets only the packet tests. Root is not needed.
 # Needs what `make build` builds; PROFILE=dev takes the gate's build.
 # ARCH=arm64: on a kernel for this processor, with what `ARCH=arm64 packaging/build.sh release` builds.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 part=
-case ${1:-} in --short | --packets) part=${1#--}; shift ;; esac
+case ${1:-} in --packets) part=${1#--}; shift ;; esac
 [ $# -gt 0 ] || set -- no-btf bookworm trixie sid
 tests/lab/install-packages.sh kernels
 
@@ -26,7 +25,7 @@ trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$logs"' EXIT
 export SWARMNET_TEST_DAEMON=$PWD/$built/swarmnet
 export WITH=$PWD/tests/kernels/guest.sh
 if [ "$part" != packets ]; then
-    SWARMNET_TEST_OTHER_OBJECTS=$(tests/compilers.sh "$([ -n "$part" ] && echo one || echo all)" | xargs)
+    SWARMNET_TEST_OTHER_OBJECTS=$(tests/compilers.sh | xargs)
     export SWARMNET_TEST_OTHER_OBJECTS
     WITH+=" $SWARMNET_TEST_DAEMON $SWARMNET_TEST_OTHER_OBJECTS"
 fi
@@ -47,7 +46,6 @@ on_kernel() { # suite
     case $1,$part in
         *,packets) checks=(all_packets) ;;
         no-btf,*) checks=(serve) ;; # BTF decides only whether the programs load
-        *,short) checks=(short_packets compilers serve) ;;
         bookworm,) checks=(all_packets compilers encryption clsact short_key serve without_modules) ;;
         trixie,) checks=(packets compilers encryption tcx stacked serve) ;;
         *) checks=(packets compilers encryption tcx serve) ;;

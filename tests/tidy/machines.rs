@@ -3,11 +3,14 @@
 use std::process::Command;
 
 /// Runs lines of bash in an empty folder; `$0` is the clone. Returns their success and their output.
-fn run(script: &str) -> (bool, String) {
+pub(crate) fn run(script: &str) -> (bool, String) {
     let folder = tempfile::tempdir().unwrap();
     let mut shell = Command::new("bash");
     shell.args(["-aeo", "pipefail", "-c", &format!("exec 2>&1; {script}")]).arg(super::root());
-    let ran = shell.current_dir(&folder).env_remove("STRICT").env_remove("CARGO").output().unwrap();
+    for variable in ["STRICT", "CARGO", "RESUME"] {
+        shell.env_remove(variable);
+    }
+    let ran = shell.current_dir(&folder).output().unwrap();
     (ran.status.success(), String::from_utf8(ran.stdout).unwrap())
 }
 
@@ -19,6 +22,7 @@ fn the_check_of_the_machine_names_the_remedy() {
         ("cargo() { echo cargo 1.63.0; }", "build", "rustup update"),
         ("df() { echo; echo disk 9 9 0; }", "build", "make room"),
         ("rustfmt() { return 1; }", "test", "rustup component add"),
+        ("git() { return 1; }", "history", "git fetch --unshallow"),
         ("id() { echo 1000; }; sudo() { return 1; }", "lab", "may use sudo"),
         ("id() { echo 0; }; unshare() { return 1; }", "lab", "container"),
     ] {

@@ -7,6 +7,7 @@ mod differences;
 mod machines;
 mod manual;
 mod packages;
+mod runs;
 mod statements;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -193,16 +194,14 @@ fn a_circle_is_found_through_names_that_are_passed_on() {
 }
 
 #[test]
-fn only_the_cluster_tests_have_a_name_with_c() {
-    let mut names = BTreeSet::new();
+fn cargo_test_runs_every_test_program_except_the_cluster_cases() {
+    let mut excluded = BTreeSet::new();
     for package in metadata()["packages"].as_array().unwrap() {
         let targets = package["targets"].as_array().unwrap().iter();
-        let tests = targets.filter(|target| target["kind"][0] == "test");
-        names.extend(tests.map(|target| target["name"].as_str().unwrap().to_owned()));
+        let tests = targets.filter(|target| target["kind"][0] == "test" && target["test"] == false);
+        excluded.extend(tests.map(|target| target["name"].as_str().unwrap().to_owned()));
     }
-    names.retain(|name| name.starts_with('c'));
-    // `tests/run.sh` runs the others by the pattern `[!c]*`.
-    assert_eq!(names, BTreeSet::from(["cluster".to_owned()]));
+    assert_eq!(excluded, BTreeSet::from(["cluster".to_owned()]));
 }
 
 #[test]

@@ -50,9 +50,9 @@ fn is_a_test(case: &str) -> bool {
     if let Some(file) = path.strip_prefix("tests/cluster/") {
         let module = file.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::");
         let mut areas = fs::read_dir(super::root().join("tests/cluster/cases")).unwrap();
-        let named = format!("({module}::{function})");
-        return areas
-            .any(|area| fs::read_to_string(area.unwrap().path()).unwrap().contains(&named));
+        let mentions = [')', ','].map(|end| format!("({module}::{function}{end}"));
+        let has_case = |list: String| mentions.iter().any(|mention| list.contains(mention));
+        return areas.any(|area| has_case(fs::read_to_string(area.unwrap().path()).unwrap()));
     }
     let text = fs::read_to_string(super::root().join(path)).unwrap_or_default();
     let Some((before, _)) = text.split_once(&format!("fn {function}(")) else { return false };

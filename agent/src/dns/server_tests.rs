@@ -270,37 +270,41 @@ async fn know_one_name(socket: UdpSocket, asked: tokio::sync::watch::Sender<BTre
     }
 }
 
-#[tokio::test]
-#[ignore = "needs an idle machine; run by make test"]
-async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
-    allow_many_sockets();
-    for greedy in [4, 40] {
-        let upstream = wide(UdpSocket::bind(("127.77.0.1", 0)).await.unwrap());
-        let bed = TestResolver::start(&["127.77.0.1"], upstream.local_addr().unwrap().port());
-        let (note, asked) = tokio::sync::watch::channel(BTreeSet::new());
-        let _upstream =
-            AbortOnDropHandle::new(TaskTracker::new().spawn(know_one_name(upstream, note)));
-        bed.tell(&(0..=greedy).map(|n| format!("asker 1 t{n} gateway\n")).collect::<String>());
-        let lidx = |dns_client: u32| 1 + dns_client * 100;
-        let mut open = Vec::new();
-        for dns_client in 0..greedy {
-            let socket = bed.socket(lidx(dns_client)).await;
-            for number in 0..64 {
-                let name = format!("n{number}.t{dns_client}.example A");
-                socket.send(&query(&name)).await.unwrap();
+mod timed {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "needs an idle machine; run by make test"]
+    async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
+        allow_many_sockets();
+        for greedy in [4, 40] {
+            let upstream = wide(UdpSocket::bind(("127.77.0.1", 0)).await.unwrap());
+            let bed = TestResolver::start(&["127.77.0.1"], upstream.local_addr().unwrap().port());
+            let (note, asked) = tokio::sync::watch::channel(BTreeSet::new());
+            let _upstream =
+                AbortOnDropHandle::new(TaskTracker::new().spawn(know_one_name(upstream, note)));
+            bed.tell(&(0..=greedy).map(|n| format!("asker 1 t{n} gateway\n")).collect::<String>());
+            let lidx = |dns_client: u32| 1 + dns_client * 100;
+            let mut open = Vec::new();
+            for dns_client in 0..greedy {
+                let socket = bed.socket(lidx(dns_client)).await;
+                for number in 0..64 {
+                    let name = format!("n{number}.t{dns_client}.example A");
+                    socket.send(&query(&name)).await.unwrap();
+                }
+                open.push(socket);
+                // On a busy machine, a backlog of questions would count as the resolver's delay.
+                let last = format!("n63.t{dns_client}.example.");
+                until("the upstream is asked", || asked.borrow().contains(&last)).await;
             }
-            open.push(socket);
-            // On a busy machine, a backlog of questions would count as the resolver's delay.
-            let last = format!("n63.t{dns_client}.example.");
-            until("the upstream is asked", || asked.borrow().contains(&last)).await;
+            let all = u64::from(greedy) * 64;
+            until("all are forwarded", || bed.resolver.counters().forwarded.get() == all).await;
+            let began = Instant::now();
+            assert_eq!(bed.ask(lidx(greedy), "known.example A").await, "NoError 192.0.2.1");
+            assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+            assert_eq!(bed.resolver.counters().over_limit.get(), 0);
+            bed.resolver.stop().await;
         }
-        let all = u64::from(greedy) * 64;
-        until("all are forwarded", || bed.resolver.counters().forwarded.get() == all).await;
-        let began = Instant::now();
-        assert_eq!(bed.ask(lidx(greedy), "known.example A").await, "NoError 192.0.2.1");
-        assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
-        assert_eq!(bed.resolver.counters().over_limit.get(), 0);
-        bed.resolver.stop().await;
     }
 }
 

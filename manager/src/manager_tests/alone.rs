@@ -108,41 +108,47 @@ async fn nodes_whose_certificate_has_ended_come_back_to_a_manager_that_went_on_a
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-async fn a_new_manager_leads_what_is_in_a_backup() {
-    const NODES: usize = 10_000;
-    let cluster = cluster();
-    let mut lost = Host::found(&cluster).await;
-    for batch in (0..NODES).collect::<Vec<_>>().chunks(1_000) {
-        let changes = batch.iter().map(|index| node(&format!("w{index}"), Role::Worker, None));
-        lost.manager().store().propose(changes.collect::<Vec<_>>()).await.unwrap();
-    }
-    let before = lost.manager().read().await.unwrap();
-    let (sealed, key) = backup::seal(&before).unwrap();
-    lost.kill().await;
+mod slow {
+    use super::*;
 
-    let started = Instant::now();
-    let (mut host, listener) = Host::new(&cluster, "m9").await;
-    host.raft_id = 2;
-    let member = ManagerMember { raft_id: host.raft_id, addr: host.addr.clone() };
-    let Change::CreateNode(own) = node("m9", Role::Manager, Some(member)) else { unreachable!() };
-    let tables = backup::open(&sealed, &key).unwrap();
-    let directory = host.directory.path().to_owned();
-    let now = MachineClock.now();
-    restore(directory, tables, *own, now, Autolock::default()).await.unwrap();
-    host.run(listener, None).await;
-    let after = host.manager().read().await.unwrap();
-    println!("{NODES} nodes restored in {:?} from {} bytes", started.elapsed(), sealed.len());
-    assert_eq!(after.nodes.len(), before.nodes.len() + 1);
-    assert_eq!(after.nodes[&NodeId::from_text("m1")].spec.role, Role::Worker);
-    assert_eq!(after.nodes[&NodeId::from_text("w77")], before.nodes[&NodeId::from_text("w77")]);
-    write(&host, "new").await;
-    // The restored state survives a restart.
-    host.kill().await;
-    host.restart().await;
-    assert_eq!(host.manager().read().await.unwrap().nodes.len(), NODES + 3);
-    host.kill().await;
+    #[tokio::test(flavor = "multi_thread")]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    async fn a_new_manager_leads_what_is_in_a_backup() {
+        const NODES: usize = 10_000;
+        let cluster = cluster();
+        let mut lost = Host::found(&cluster).await;
+        for batch in (0..NODES).collect::<Vec<_>>().chunks(1_000) {
+            let changes = batch.iter().map(|index| node(&format!("w{index}"), Role::Worker, None));
+            lost.manager().store().propose(changes.collect::<Vec<_>>()).await.unwrap();
+        }
+        let before = lost.manager().read().await.unwrap();
+        let (sealed, key) = backup::seal(&before).unwrap();
+        lost.kill().await;
+
+        let started = Instant::now();
+        let (mut host, listener) = Host::new(&cluster, "m9").await;
+        host.raft_id = 2;
+        let member = ManagerMember { raft_id: host.raft_id, addr: host.addr.clone() };
+        let Change::CreateNode(own) = node("m9", Role::Manager, Some(member)) else {
+            unreachable!()
+        };
+        let tables = backup::open(&sealed, &key).unwrap();
+        let directory = host.directory.path().to_owned();
+        let now = MachineClock.now();
+        restore(directory, tables, *own, now, Autolock::default()).await.unwrap();
+        host.run(listener, None).await;
+        let after = host.manager().read().await.unwrap();
+        println!("{NODES} nodes restored in {:?} from {} bytes", started.elapsed(), sealed.len());
+        assert_eq!(after.nodes.len(), before.nodes.len() + 1);
+        assert_eq!(after.nodes[&NodeId::from_text("m1")].spec.role, Role::Worker);
+        assert_eq!(after.nodes[&NodeId::from_text("w77")], before.nodes[&NodeId::from_text("w77")]);
+        write(&host, "new").await;
+        // The restored state survives a restart.
+        host.kill().await;
+        host.restart().await;
+        assert_eq!(host.manager().read().await.unwrap().nodes.len(), NODES + 3);
+        host.kill().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -253,28 +253,6 @@ fn leader_of<'a>(hosts: impl IntoIterator<Item = &'a Host>) -> Option<&'a Host> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an idle machine; run by make test"]
-async fn a_single_manager_keeps_its_state_over_a_restart_and_leads_at_once() {
-    let cluster = cluster();
-    let started = Instant::now();
-    let mut host = Host::found(&cluster).await;
-    assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
-    host.manager().store().propose(vec![node("w1", Role::Worker, None)]).await.unwrap();
-    let before = host.manager().read().await.unwrap();
-    host.kill().await;
-
-    let started = Instant::now();
-    host.restart().await;
-    let after = host.manager().read().await.unwrap();
-    assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
-    println!("led and read {:?} after the restart", started.elapsed());
-    assert_eq!(after, before);
-    host.manager().store().propose(vec![node("w2", Role::Worker, None)]).await.unwrap();
-    assert_eq!(host.manager().read().await.unwrap().nodes.len(), 3);
-    host.kill().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_crash_before_the_commit_mark_loses_nothing() {
     let mut host = Host::found(&cluster()).await;
     for index in 0..10 {
@@ -397,39 +375,65 @@ async fn managers_join_and_what_one_writes_all_read() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an idle machine; run by make test"]
-async fn another_manager_leads_soon_and_nothing_acknowledged_is_lost() {
-    let cluster = cluster();
-    let mut hosts = three(&cluster).await;
-    for index in 0..50 {
-        let change = node(&format!("w{index}"), Role::Worker, None);
-        hosts[0].manager().store().propose(vec![change]).await.unwrap();
-    }
-    let written = hosts[0].manager().read().await.unwrap();
-    let lost = Instant::now();
-    hosts[0].kill().await;
-    eventually("another leads", || leader_of(&hosts[1..]).is_some()).await;
-    let took = lost.elapsed();
-    assert!(took < Duration::from_secs(3), "{took:?}");
-    println!("another manager led after {took:?}");
+mod timed {
+    use super::*;
 
-    let leader = leader_of(&hosts[1..]).unwrap().manager().clone();
-    let tables = leader.read().await.unwrap();
-    assert_eq!(tables.nodes, written.nodes);
-    leader.store().propose(vec![node("later", Role::Worker, None)]).await.unwrap();
-    let unreachable = || leader.raft_view().managers[&NodeId::from_text("m1")];
-    eventually("the lost one shows", || unreachable() == Reachability::Unreachable).await;
-
-    hosts[0].restart().await;
-    let later = NodeId::from_text("later");
-    eventually("the returned one catches up", || {
-        hosts[0].manager().store().snapshot().nodes.contains_key(&later)
-    })
-    .await;
-    assert_eq!(hosts[0].manager().read().await.unwrap(), leader.read().await.unwrap());
-    for host in &mut hosts {
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs an idle machine; run by make test"]
+    async fn a_single_manager_keeps_its_state_over_a_restart_and_leads_at_once() {
+        let cluster = cluster();
+        let started = Instant::now();
+        let mut host = Host::found(&cluster).await;
+        assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+        host.manager().store().propose(vec![node("w1", Role::Worker, None)]).await.unwrap();
+        let before = host.manager().read().await.unwrap();
         host.kill().await;
+
+        let started = Instant::now();
+        host.restart().await;
+        let after = host.manager().read().await.unwrap();
+        assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+        println!("led and read {:?} after the restart", started.elapsed());
+        assert_eq!(after, before);
+        host.manager().store().propose(vec![node("w2", Role::Worker, None)]).await.unwrap();
+        assert_eq!(host.manager().read().await.unwrap().nodes.len(), 3);
+        host.kill().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs an idle machine; run by make test"]
+    async fn another_manager_leads_soon_and_nothing_acknowledged_is_lost() {
+        let cluster = cluster();
+        let mut hosts = three(&cluster).await;
+        for index in 0..50 {
+            let change = node(&format!("w{index}"), Role::Worker, None);
+            hosts[0].manager().store().propose(vec![change]).await.unwrap();
+        }
+        let written = hosts[0].manager().read().await.unwrap();
+        let lost = Instant::now();
+        hosts[0].kill().await;
+        eventually("another leads", || leader_of(&hosts[1..]).is_some()).await;
+        let took = lost.elapsed();
+        assert!(took < Duration::from_secs(3), "{took:?}");
+        println!("another manager led after {took:?}");
+
+        let leader = leader_of(&hosts[1..]).unwrap().manager().clone();
+        let tables = leader.read().await.unwrap();
+        assert_eq!(tables.nodes, written.nodes);
+        leader.store().propose(vec![node("later", Role::Worker, None)]).await.unwrap();
+        let unreachable = || leader.raft_view().managers[&NodeId::from_text("m1")];
+        eventually("the lost one shows", || unreachable() == Reachability::Unreachable).await;
+
+        hosts[0].restart().await;
+        let later = NodeId::from_text("later");
+        eventually("the returned one catches up", || {
+            hosts[0].manager().store().snapshot().nodes.contains_key(&later)
+        })
+        .await;
+        assert_eq!(hosts[0].manager().read().await.unwrap(), leader.read().await.unwrap());
+        for host in &mut hosts {
+            host.kill().await;
+        }
     }
 }
 

@@ -127,28 +127,33 @@ async fn a_manager_does_not_go_on_alone_without_a_part_of_its_log() {
     assert!(!has_log(&directory), "it would vote with an empty one");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-async fn a_few_large_entries_make_a_snapshot_and_do_not_stay_in_the_log() {
-    let mut host = Host::found(&cluster()).await;
-    let snapshot = host.directory.path().join("raft/snapshot");
-    let large = |index: usize| {
-        let Change::CreateNode(mut node) = node(&format!("w{index}"), Role::Worker, None) else {
-            unreachable!()
+mod slow {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    async fn a_few_large_entries_make_a_snapshot_and_do_not_stay_in_the_log() {
+        let mut host = Host::found(&cluster()).await;
+        let snapshot = host.directory.path().join("raft/snapshot");
+        let large = |index: usize| {
+            let Change::CreateNode(mut node) = node(&format!("w{index}"), Role::Worker, None)
+            else {
+                unreachable!()
+            };
+            node.spec.name = Some("x".repeat(1_000_000));
+            Change::CreateNode(node)
         };
-        node.spec.name = Some("x".repeat(1_000_000));
-        Change::CreateNode(node)
-    };
-    host.manager().store().propose(vec![large(0)]).await.unwrap();
-    assert!(!snapshot.exists());
-    for index in 1..=8 {
-        host.manager().store().propose(vec![large(index)]).await.unwrap();
+        host.manager().store().propose(vec![large(0)]).await.unwrap();
+        assert!(!snapshot.exists());
+        for index in 1..=8 {
+            host.manager().store().propose(vec![large(index)]).await.unwrap();
+        }
+        eventually("a snapshot", || snapshot.exists()).await;
+        host.kill().await;
+        host.restart().await;
+        assert_eq!(host.manager().read().await.unwrap().nodes.len(), 10);
+        host.kill().await;
     }
-    eventually("a snapshot", || snapshot.exists()).await;
-    host.kill().await;
-    host.restart().await;
-    assert_eq!(host.manager().read().await.unwrap().nodes.len(), 10);
-    host.kill().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -178,24 +178,6 @@ fn outage(seed: u64, fault: Fault) -> Duration {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-fn a_leader_that_is_lost_is_replaced_soon() {
-    let faults: [(&str, Fault); 5] = [
-        ("killed", |world, leader| world.hosts[leader].kill()),
-        ("paused", |world, leader| world.hosts[leader].paused = true),
-        ("cut off", |world, leader| world.cut_off(leader)),
-        ("not heard", |world, leader| world.cut_outgoing(leader)),
-        ("deaf", |world, leader| world.cut_incoming(leader)),
-    ];
-    for (name, fault) in faults {
-        let mut took: Vec<_> = (0..10).map(|seed| outage(seed, fault)).collect();
-        took.sort();
-        println!("leader {name}: {:?} to {:?}, median {:?}", took[0], took[9], took[5]);
-        assert!(took[9] < OUTAGE_MAX, "a leader that is {name} is not replaced");
-    }
-}
-
-#[test]
 fn elections_back_off_while_all_disks_stall() {
     with_leader(1, |world| {
         let term = |world: &World| world.hosts[0].manager().as_ref().unwrap().metrics().elections;
@@ -241,20 +223,42 @@ fn managers_follow_a_leader_whose_disk_is_the_slowest() {
     });
 }
 
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-fn the_same_seed_gives_the_same_run() {
-    let first = run(1, None);
-    assert_eq!(first, run(1, None));
-    assert_ne!(first, run(2, None));
-}
+mod slow {
+    use super::*;
 
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-fn every_bug_that_is_put_in_on_purpose_is_found() {
-    for bug in Bug::ALL {
-        let found = Seeds::first(10 * SEEDS).first_broken(|seed| run(seed, Some(bug)), |_| {});
-        let (seed, story) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        println!("{bug:?}: seed {seed}: {}", story.lines().next().unwrap_or_default());
+    #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    fn a_leader_that_is_lost_is_replaced_soon() {
+        let faults: [(&str, Fault); 5] = [
+            ("killed", |world, leader| world.hosts[leader].kill()),
+            ("paused", |world, leader| world.hosts[leader].paused = true),
+            ("cut off", |world, leader| world.cut_off(leader)),
+            ("not heard", |world, leader| world.cut_outgoing(leader)),
+            ("deaf", |world, leader| world.cut_incoming(leader)),
+        ];
+        for (name, fault) in faults {
+            let mut took: Vec<_> = (0..10).map(|seed| outage(seed, fault)).collect();
+            took.sort();
+            println!("leader {name}: {:?} to {:?}, median {:?}", took[0], took[9], took[5]);
+            assert!(took[9] < OUTAGE_MAX, "a leader that is {name} is not replaced");
+        }
+    }
+
+    #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    fn the_same_seed_gives_the_same_run() {
+        let first = run(1, None);
+        assert_eq!(first, run(1, None));
+        assert_ne!(first, run(2, None));
+    }
+
+    #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    fn every_bug_that_is_put_in_on_purpose_is_found() {
+        for bug in Bug::ALL {
+            let found = Seeds::first(10 * SEEDS).first_broken(|seed| run(seed, Some(bug)), |_| {});
+            let (seed, story) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
+            println!("{bug:?}: seed {seed}: {}", story.lines().next().unwrap_or_default());
+        }
     }
 }

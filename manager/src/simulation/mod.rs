@@ -304,12 +304,17 @@ fn the_same_seed_gives_the_same_run() {
     assert_ne!(end(1), end(2));
 }
 
-#[test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-fn every_bug_that_is_put_in_on_purpose_is_found() {
-    for bug in Bug::ALL {
-        let found = (0..SEEDS).find_map(|seed| run(seed, Some(bug)).err().map(|law| (seed, law)));
-        let (seed, law) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
-        println!("{bug:?}: seed {seed}: {}", law.lines().next().unwrap_or_default());
+mod slow {
+    use super::*;
+
+    #[test]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    fn every_bug_that_is_put_in_on_purpose_is_found() {
+        for bug in Bug::ALL {
+            let found =
+                (0..SEEDS).find_map(|seed| run(seed, Some(bug)).err().map(|law| (seed, law)));
+            let (seed, law) = found.unwrap_or_else(|| panic!("{bug:?} is not found"));
+            println!("{bug:?}: seed {seed}: {}", law.lines().next().unwrap_or_default());
+        }
     }
 }

@@ -18,7 +18,7 @@ pub(super) const CASES: &[Case] = &[
     full("plain_containers_publish_ports", Shared(attach::plain_containers_publish_ports)).matrix(),
     gate("local_commands_go_to_the_engine", Shared(engine::local_commands_go_to_the_engine)).matrix(),
     full("versions_a_prune_spares_named_volumes", Shared(versions::a_prune_spares_named_volumes)).matrix(),
-    gate("versions_newer_wishes_reach_the_engine", Shared(versions::newer_wishes_reach_the_engine)).matrix_in_gate(),
+    gate("versions_newer_wishes_reach_the_engine", Shared(versions::newer_wishes_reach_the_engine)).matrix(),
     full("containers_of_other_nodes_are_at_hand", Shared(elsewhere::containers_are_at_hand)).matrix(),
     full("exec_logs_and_build_pass_through", Shared(engine::exec_logs_and_build_pass_through)).matrix(),
     full("containers_stop_without_the_daemon_but_do_not_start", Shared(standby::containers_can_be_stopped_but_not_started)).matrix().timed(),
@@ -31,5 +31,5 @@ pub(super) const CASES: &[Case] = &[
     full("statements_of_plain_containers", Shared(statements::containers::plain_containers)),
     full("statements_of_engine_settings", Shared(statements::engines::other_settings)),
     full("features_of_engine_28", Destructive(statements::engines::newer_features)).on(&[V28]),
-    on_request("firewall_backends_of_engine_29", Destructive(statements::engines::firewall_backends)).timed(),
+    on_request("firewall_backends_of_engine_29", Destructive(statements::engines::firewall_backends)).alone(),
 ];

@@ -15,7 +15,7 @@ pub(super) const CASES: &[Case] = &[
     full("firewall_ports_follow_a_floating_address", Destructive(firewall::ports::follow_a_floating_address)),
     full("firewall_ports_look_as_under_docker", Destructive(firewall::ports::look_as_under_docker)),
     full("firewall_ports_outlive_faults_of_the_node", Destructive(firewall::ports::outlive_faults_of_the_node)),
-    full("firewall_ports_may_be_a_long_range", Destructive(firewall::ports::may_be_a_long_range)).timed(),
+    full("firewall_ports_may_be_a_long_range", Destructive(firewall::ports::may_be_a_long_range)).alone(),
     full("firewall_hooks_follow_the_state_of_the_node", Destructive(firewall::hooks::follow_the_state_of_the_node)),
     full("firewall_hooks_keep_the_source_of_the_tunnel", Destructive(firewall::hooks::keep_the_source_of_the_tunnel)),
     full("firewall_hooks_guard_the_tunnel_before_a_bridge_port_is_seen", Destructive(firewall::hooks::guard_the_tunnel_before_a_bridge_port_is_seen)),

@@ -1,7 +1,8 @@
 //! Cases about managers and nodes: membership, elections, certificates, restarts and upgrades.
 
-use crate::runner::case::Body::{Destructive, Forming, OwnLab, Shared};
-use crate::runner::case::{Case, full, gate, on_request};
+use crate::releases::Release;
+use crate::runner::case::Body::{Destructive, Forming, OwnLab, Shared, Upgrade};
+use crate::runner::case::{Case, full, gate, matrix_only, on_request};
 use crate::{
     faults, firewall, floating, form, networks, nodes, policy, quorum, statements, survive, trust,
 };
@@ -35,11 +36,14 @@ pub(super) const CASES: &[Case] = &[
     gate("a_restarted_manager_keeps_its_state", Shared(survive::a_restarted_manager_keeps_its_state)),
     full("leaving_removes_everything", Shared(form::leaving_removes_everything)),
     on_request("silence_after_a_cut", Shared(statements::recovery::silence_after_a_cut)),
-    full("mixed_versions", OwnLab(statements::recovery::mixed_versions)),
-    full("mixed_versions_from_0_2", OwnLab(statements::recovery::mixed_versions_from_0_2)),
     full("a_quorum_is_more_than_half_of_the_managers", OwnLab(quorum::is_more_than_half_of_the_managers)),
     full("faults_of_managers_lose_no_write", OwnLab(faults::lose_no_write)).timed(),
-    full("mixed_versions_and_rules", OwnLab(firewall::upgrade::keeps_bypassing)),
-    full("mixed_versions_and_floating", OwnLab(floating::upgrade::keeps_one_holder)),
-    full("mixed_versions_and_policy", OwnLab(policy::versions::keeps_off_older_nodes)),
+    full("mixed_versions", Upgrade(statements::recovery::mixed_versions, Release::Last)),
+    full("mixed_versions_and_rules", Upgrade(firewall::upgrade::keeps_filtering, Release::Last)),
+    full("mixed_versions_and_floating", Upgrade(floating::upgrade::keeps_one_holder, Release::Last)),
+    matrix_only("mixed_versions_from_early_0_3", Upgrade(statements::recovery::mixed_versions, Release::Early0_3)),
+    matrix_only("mixed_versions_and_rules_from_early_0_3", Upgrade(firewall::upgrade::keeps_bypassing, Release::Early0_3)),
+    matrix_only("mixed_versions_and_floating_from_early_0_3", Upgrade(floating::upgrade::keeps_one_holder, Release::Early0_3)),
+    matrix_only("mixed_versions_from_0_2", Upgrade(statements::recovery::mixed_versions, Release::V0_2)),
+    matrix_only("mixed_versions_and_policy", Upgrade(policy::versions::keeps_off_older_nodes, Release::V0_2)),
 ];

@@ -12,7 +12,7 @@ use crate::{
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
     full("files_reach_only_the_tasks_that_use_them", Shared(files::reach_only_the_tasks_that_use_them)).matrix(),
-    gate("files_can_be_executed", Destructive(files::can_be_executed)).matrix_in_gate(),
+    gate("files_can_be_executed", Destructive(files::can_be_executed)).matrix(),
     // Engine 20.10 starts no privileged container on a machine that lacks any capability, as in a CI service.
     full("labels_give_devices_and_privileges", Shared(labels::containers::give_devices_and_privileges)).on(&[V28, V26]),
     full("a_service_is_created_listed_and_removed", Shared(service::is_created_listed_and_removed)),

@@ -1,24 +1,40 @@
-//! An upgrade closes no port, although the node has rules for it.
+//! An upgrade neither opens nor closes a port for which a node has firewall rules.
 
 use swarmnet_tests::harness::engine::Engine;
 
 use super::{WHO, page, reaches, run, start_whoami};
-use crate::lab::{CLIENT, HOSTS, Lab, assert_contains, binaries, wait_for};
+use crate::lab::{CLIENT, HOSTS, assert_contains, wait_for};
 use crate::platforms::swarmnet;
+use crate::releases::{Installation, Release, current_program};
 
-pub(crate) fn keeps_bypassing(engine: Engine) {
-    let previous = std::env::var_os("PREVIOUS").expect("tests/run.sh names the earlier swarmnet");
-    let folder = tempfile::tempdir_in(binaries()).unwrap();
-    let program = folder.path().join("swarmnet");
-    std::fs::copy(previous, &program).unwrap();
-    let lab =
-        &Lab::on_engine(engine, "bypass", &["--swarm", "--swarmnet", program.to_str().unwrap()]);
+pub(crate) fn keeps_filtering(engine: Engine, release: Release) {
+    let installation = Installation::of(&release.program());
+    let lab = &installation.start_swarm(engine, &release.lab_name("filter"), &[]);
+    lab.create(WHO);
+    run(lab, "node02", "iptables -I DOCKER-USER -p tcp --dport 8080 -j DROP");
+    wait_for("the closed port", || !reaches(lab, CLIENT, "node02:8080"));
+
+    installation.replace(&current_program());
+    for host in HOSTS {
+        lab.restart_daemon(host);
+        wait_for("all nodes", || lab.ready_nodes() == HOSTS.len());
+        assert!(!reaches(lab, CLIENT, "node02:8080"), "after the upgrade of {host}");
+        assert!(reaches(lab, CLIENT, "node02:8081"), "after the upgrade of {host}");
+    }
+    run(lab, "node02", "iptables -D DOCKER-USER -p tcp --dport 8080 -j DROP");
+    wait_for("the open port", || reaches(lab, CLIENT, "node02:8080"));
+    lab.stop();
+}
+
+/// Upgrades from a release whose published ports bypass the firewall.
+pub(crate) fn keeps_bypassing(engine: Engine, release: Release) {
+    let installation = Installation::of(&release.program());
+    let lab = &installation.start_swarm(engine, &release.lab_name("bypass"), &[]);
     start_whoami(lab, "client", "", 8090);
     lab.create(WHO);
     run(lab, "node02", "iptables -I DOCKER-USER -p tcp --dport 8080 -j DROP");
 
-    std::fs::remove_file(&program).unwrap();
-    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
+    installation.replace(&current_program());
     lab.restart_daemon("master");
     wait_for("all nodes", || lab.ready_nodes() == HOSTS.len());
     let long_range = "service create --detach -p 20000-23000:20000-23000/udp whoami";

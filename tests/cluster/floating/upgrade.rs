@@ -1,4 +1,4 @@
-//! Nodes of the last release and of this one choose one holder together.
+//! Nodes of an earlier release and of this one choose one holder together.
 
 use std::time::Duration;
 
@@ -7,19 +7,15 @@ use swarmnet_tests::harness::engine::Engine;
 use swarmnet_tests::harness::floating::{holder, holders};
 
 use super::{ADDRESS, LABEL, PORT, await_status, create, move_to, others, wait_until_healthy};
-use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for, within};
+use crate::lab::{HOSTS, assert_contains, wait_for, within};
+use crate::releases::{Installation, Release, current_program};
 
-pub(crate) fn keeps_one_holder(engine: Engine) {
-    let previous = std::env::var_os("PREVIOUS").expect("tests/run.sh names the earlier swarmnet");
-    let folder = tempfile::tempdir_in(binaries()).unwrap();
-    let program = folder.path().join("swarmnet");
-    std::fs::copy(previous, &program).unwrap();
-    let lab =
-        &Lab::on_engine(engine, "holders", &["--swarm", "--swarmnet", program.to_str().unwrap()]);
+pub(crate) fn keeps_one_holder(engine: Engine, release: Release) {
+    let installation = Installation::of(&release.program());
+    let lab = &installation.start_swarm(engine, &release.lab_name("holders"), &[]);
     create(lab, ADDRESS, "--constraint node.hostname==master");
     move_to(lab, "node01", &[ADDRESS]);
-    std::fs::remove_file(&program).unwrap();
-    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
+    installation.replace(&current_program());
 
     let (client, upgrade) = (Client::outside(lab, PORT), |host| {
         lab.restart_daemon(host);
@@ -30,15 +26,17 @@ pub(crate) fn keeps_one_holder(engine: Engine) {
     assert_eq!(holders(lab, &HOSTS, ADDRESS), ["node01"]);
     ["node02", "node01"].into_iter().for_each(|host| move_to(lab, host, &[ADDRESS]));
     load.assert_no_failure("upgrades, and handovers between both releases");
-    let in_host_mode = format!(
-        "service create -p mode=host,published=81,target=80 --label {LABEL}={ADDRESS} whoami"
-    );
-    assert_contains(&lab.refused("master", &in_host_mode), "upgrade node02");
+    if release == Release::Early0_3 {
+        let in_host_mode = format!(
+            "service create -p mode=host,published=81,target=80 --label {LABEL}={ADDRESS} whoami"
+        );
+        assert_contains(&lab.refused("master", &in_host_mode), "upgrade node02");
+    }
 
     for failing in ["node01", "node02"] {
         move_to(lab, failing, &[ADDRESS]);
         let mut open = client.connect(10);
-        // The last release copies connections five times a second.
+        // Early 0.3 copies connections five times a second.
         assert!(!within(Duration::from_secs(3), || holders(lab, &HOSTS, ADDRESS) != [failing]));
         lab.lab_ok(&["pause", failing, "host"]);
         let next = holder(lab, &others(failing), ADDRESS);

@@ -3,17 +3,13 @@
 use swarmnet_tests::harness::engine::Engine;
 
 use super::swarmnet;
-use crate::lab::{Lab, assert_contains, binaries, wait_for};
+use crate::lab::{Lab, assert_contains, wait_for};
+use crate::releases::{Installation, Release, current_program};
 use crate::vip_client::{call, containers};
 
-pub(crate) fn keeps_off_older_nodes(engine: Engine) {
-    let previous =
-        std::env::var_os("VERSION_0_2").expect("tests/run.sh names the earlier swarmnet");
-    let folder = tempfile::tempdir_in(binaries()).unwrap();
-    let program = folder.path().join("swarmnet");
-    std::fs::copy(binaries().join("swarmnet"), &program).unwrap();
-    let lab =
-        Lab::on_engine(engine, "policy", &["--swarm", "--swarmnet", program.to_str().unwrap()]);
+pub(crate) fn keeps_off_older_nodes(engine: Engine, release: Release) {
+    let installation = Installation::of(&current_program());
+    let lab = installation.start_swarm(engine, &release.lab_name("policy"), &[]);
     lab.docker("network create --driver overlay apps");
     lab.create("--name db --hostname db --network apps --mode global --label swarmnet.policy.allow=good whoami");
     for name in ["good", "bad"] {
@@ -22,8 +18,7 @@ pub(crate) fn keeps_off_older_nodes(engine: Engine) {
         ));
     }
     let target = format!("{} 80", lab.vip("db"));
-    std::fs::remove_file(&program).unwrap();
-    std::fs::copy(previous, &program).unwrap();
+    installation.replace(&release.program());
     lab.restart_daemon("node02");
     wait_for("the end of the task on the older node", || {
         containers(&lab, "node02", "db").is_empty()

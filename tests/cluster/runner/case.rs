@@ -1,18 +1,34 @@
 //! A cluster case: its function, its tier, its engines and the lab that the case needs.
 
+use clap::ValueEnum;
 use swarmnet_tests::harness::engine::Engine;
 
 use crate::lab::Lab;
+use crate::releases::Release;
 
-/// First tier that runs a case. Each tier has the cases of the tiers before.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// The command that runs a case.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Tier {
     /// `make test`
     Gate,
-    /// `make test-full`
+    /// `make test-full`, which includes the gate
     Full,
+    /// `make test-matrix`: older engines and older releases
+    Matrix,
     /// Only by the case's whole name.
+    #[value(skip)]
     OnRequest,
+}
+
+/// How much other load a case tolerates. The groups run one after the other.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Group {
+    /// Only waits for states, so the machine may be busy
+    Untimed,
+    /// Checks limits of a second or more, and mostly waits
+    Timed,
+    /// Checks shorter limits, or needs all processors
+    Alone,
 }
 
 /// Function of a case, by the lab that the function needs.
@@ -26,24 +42,29 @@ pub(crate) enum Body {
     Forming(fn(&Lab)),
     /// Starts and removes a lab with other hosts or options.
     OwnLab(fn(Engine)),
+    /// Like `OwnLab`, and needs the program of an earlier release.
+    Upgrade(fn(Engine, Release), Release),
 }
 
 pub(crate) struct Case {
     pub(super) name: &'static str,
     pub(super) body: Body,
     pub(super) tier: Tier,
-    /// Engines of the full tier; the gate and `make case` use the first. `None`: any single engine.
+    /// Engines that the case runs on; `make case` uses the first. `None`: any single engine.
     pub(super) engines: Option<&'static [Engine]>,
-    pub(super) is_matrix_in_gate: bool,
-    pub(super) is_timed: bool,
+    pub(super) group: Group,
 }
 
 pub(crate) const fn gate(name: &'static str, body: Body) -> Case {
-    Case { name, body, tier: Tier::Gate, engines: None, is_matrix_in_gate: false, is_timed: false }
+    Case { name, body, tier: Tier::Gate, engines: None, group: Group::Untimed }
 }
 
 pub(crate) const fn full(name: &'static str, body: Body) -> Case {
     Case { tier: Tier::Full, ..gate(name, body) }
+}
+
+pub(crate) const fn matrix_only(name: &'static str, body: Body) -> Case {
+    Case { tier: Tier::Matrix, ..gate(name, body) }
 }
 
 pub(crate) const fn on_request(name: &'static str, body: Body) -> Case {
@@ -51,23 +72,23 @@ pub(crate) const fn on_request(name: &'static str, body: Body) -> Case {
 }
 
 impl Case {
-    /// Sets the engines, in place of the newest.
+    /// Sets the engines, in place of the newest. Runs on older engines belong to the matrix.
     pub(crate) const fn on(self, engines: &'static [Engine]) -> Self {
         Self { engines: Some(engines), ..self }
     }
 
-    /// Lets the full tier run the case on every engine.
+    /// Lets the matrix repeat the case on every older engine.
     pub(crate) const fn matrix(self) -> Self {
         self.on(Engine::ALL)
     }
 
-    /// Lets both tiers run the case on every engine.
-    pub(crate) const fn matrix_in_gate(self) -> Self {
-        Self { is_matrix_in_gate: true, ..self.matrix() }
+    /// Puts the case into [`Group::Timed`].
+    pub(crate) const fn timed(self) -> Self {
+        Self { group: Group::Timed, ..self }
     }
 
-    /// Marks a case that judges wall-clock time, and therefore runs alone.
-    pub(crate) const fn timed(self) -> Self {
-        Self { is_timed: true, ..self }
+    /// Puts the case into [`Group::Alone`].
+    pub(crate) const fn alone(self) -> Self {
+        Self { group: Group::Alone, ..self }
     }
 }

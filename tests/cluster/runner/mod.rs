@@ -1,69 +1,106 @@
-//! Runs the cases. Several labs share a queue, because a case mostly waits for containers. Afterwards the cases
-//! that judge wall-clock time run alone. No case is tried twice.
+//! Runs the cases, one group after the other. Several labs share a queue, because a case mostly waits for
+//! containers. No case is tried twice.
 
 pub(crate) mod case;
+mod results;
 mod select;
 pub(crate) mod self_test;
 mod state;
 mod worker;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::thread;
 use std::time::Instant;
 
+use case::Group;
 use clap::Parser as _;
+use results::Results;
 use select::{Options, Run};
 use swarmnet_tests::harness::report;
 use worker::Worker;
 
 use crate::lab;
 
+/// With this many labs, the other timed cases finish while the longest one runs, and two cores are not saturated.
+const TIMED_LABS_MAX: usize = 3;
+
+/// Runs that need the same lab: a single case, or all forming cases.
+type Batch<'a> = &'a [Run];
+
 /// Runs the cases of the command line, and prints the results as Rust's own test harness does.
 pub(crate) fn main() -> ExitCode {
     let options = Options::parse();
-    let (runs, ignored) = (options.runs(), options.ignored());
+    let runs = options.runs();
     if options.list {
-        runs.iter().for_each(|run| println!("{}: test", label(run)));
+        runs.iter().for_each(|run| println!("{}: test", run.label()));
         return ExitCode::SUCCESS;
     }
-    println!("\nrunning {} tests", runs.len() * options.repeat.get());
-    ignored.iter().for_each(|(case, why)| println!("test {} ... ignored, {why}", case.name));
+    if options.list_releases {
+        let releases: BTreeSet<_> = runs.iter().filter_map(Run::release).collect();
+        releases.iter().for_each(|release| println!("{}", release.name()));
+        return ExitCode::SUCCESS;
+    }
+    let mut results = Results::new(runs.len() * options.repeat.get());
+    let ignored = options.ignored();
+    ignored.iter().for_each(|run| println!("test {} ... ignored, runs on request", run.case.name));
+    let mut batches: Vec<Batch> =
+        runs.chunk_by(|first, second| first.is_forming() && second.is_forming()).collect();
+    if options.resume {
+        batches = without_passed(batches, &mut results);
+    }
+
     lab::stop_on_signal();
-    let (alone, together): (Vec<Run>, Vec<Run>) =
-        runs.iter().partition(|run| run.case.is_timed || !options.names.is_empty());
-    // Cases that the user repeats by name run one after the other, in the same lab.
-    let mut results = in_labs(&together, options.labs.get(), 1);
-    results.extend(in_labs(&alone, 1, options.repeat.get()));
-    let passed = results.iter().filter(|passed| **passed).count();
-    let (failed, ignored) = (results.len() - passed, ignored.len());
-    let result = if failed == 0 { "ok" } else { "FAILED" };
-    println!("\ntest result: {result}. {passed} passed; {failed} failed; {ignored} ignored\n");
-    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let results = Mutex::new(results);
+    if options.names.is_empty() {
+        run_groups(&batches, options.labs.get(), &results);
+    } else {
+        run_in_labs(batches.repeat(options.repeat.get()), 1, &results);
+    }
+    results.into_inner().unwrap().finish(ignored.len())
 }
 
-/// Distributes the runs over labs; returns for each run whether it has passed.
-fn in_labs(runs: &[Run], labs: usize, repeat: usize) -> Vec<bool> {
-    let batches = runs.chunk_by(|first, second| first.is_forming() && second.is_forming());
-    let queue = &Mutex::new(std::iter::repeat_n(batches, repeat).flatten());
-    let batches = || std::iter::from_fn(|| queue.lock().expect("`next` does not panic").next());
+/// Returns the batches that a resumed run still has to run, and counts the others.
+fn without_passed<'a>(batches: Vec<Batch<'a>>, results: &mut Results) -> Vec<Batch<'a>> {
+    let passed = results::passed_earlier();
+    let mut remaining = Vec::new();
+    for batch in batches {
+        if batch.iter().all(|run| passed.contains(&run.label())) {
+            batch.iter().for_each(|run| results.count_earlier_pass(&run.label()));
+        } else {
+            remaining.push(batch);
+        }
+    }
+    remaining
+}
+
+fn run_groups(batches: &[Batch], labs: usize, results: &Mutex<Results>) {
+    let groups =
+        [(Group::Untimed, labs), (Group::Timed, labs.min(TIMED_LABS_MAX)), (Group::Alone, 1)];
+    for (group, labs) in groups {
+        let members = batches.iter().copied().filter(|batch| batch[0].case.group == group);
+        run_in_labs(members.collect(), labs, results);
+    }
+}
+
+fn run_in_labs(batches: Vec<Batch>, labs: usize, results: &Mutex<Results>) {
+    let queue = &Mutex::new(batches.into_iter());
     thread::scope(|scope| {
-        let start = |number| scope.spawn(move || work(format!("cluster{number}"), batches()));
-        let workers: Vec<_> = (1..=labs).map(start).collect();
-        workers.into_iter().flat_map(|worker| worker.join().expect("the lab goes down")).collect()
-    })
+        for number in 1..=labs {
+            let batches = std::iter::from_fn(|| queue.lock().unwrap().next());
+            scope.spawn(move || work(format!("cluster{number}"), batches, results));
+        }
+    });
 }
 
-/// Runs batches in one lab. A batch is a single case, or the forming cases.
-fn work<'a>(name: String, batches: impl Iterator<Item = &'a [Run]>) -> Vec<bool> {
+/// Runs batches in one lab.
+fn work<'a>(name: String, batches: impl Iterator<Item = Batch<'a>>, results: &Mutex<Results>) {
     let mut worker = Worker::new(name);
-    let mut results = Vec::new();
     for batch in batches {
         for run in batch {
-            let passed = passes(&mut worker, run);
-            results.push(passed);
-            if !passed && lab::is_kept() {
-                return results;
+            if !passes(&mut worker, run, results) && lab::is_kept() {
+                return;
             }
         }
         if batch.iter().any(Run::is_forming) {
@@ -71,32 +108,19 @@ fn work<'a>(name: String, batches: impl Iterator<Item = &'a [Run]>) -> Vec<bool>
         }
     }
     worker.stop();
-    results
 }
 
 /// Runs a case on a thread with the case's name, and notes start and result in the report.
-fn passes(worker: &mut Worker, run: &Run) -> bool {
-    let (label, lab, started) = (label(run), worker.name.clone(), Instant::now());
+fn passes(worker: &mut Worker, run: &Run, results: &Mutex<Results>) -> bool {
+    let label = run.label();
+    let started = Instant::now();
     // The start is noted by itself: a case that hangs has no result.
-    report::append(&format!("order-{lab}.txt"), &format!("{label}\n"));
+    report::append(&format!("order-{}.txt", worker.name), &format!("{label}\n"));
     let outcome = thread::scope(|scope| {
         let named = thread::Builder::new().name(label.clone());
         let case = named.spawn_scoped(scope, || worker.run(run.case.body, run.engine));
         case.expect("a thread can be started").join().expect("the worker catches panics")
     });
-    let seconds = started.elapsed().as_secs_f32();
-    let result = if outcome.is_ok() { "ok" } else { "FAILED" };
-    println!("test {label} ... {result} ({seconds:.1} s, {lab})");
-    report::append("cases.tsv", &format!("{seconds:.1}\t{result}\t{lab}\t{label}\n"));
-    if let Err(reason) = &outcome {
-        // For the summary of `tests/run.sh`: the panic itself stands among the lines of other labs.
-        println!("reason of {label}: {:.600}", reason.replace('\n', " "));
-        report::append(&format!("failed/{label}/reason.txt"), &format!("{reason}\n"));
-    }
+    results.lock().unwrap().record(&label, &worker.name, started.elapsed(), &outcome);
     outcome.is_ok()
-}
-
-/// Returns the name of a run, such as `tasks_reach_a_vip@28`.
-fn label(run: &Run) -> String {
-    format!("{}@{}", run.case.name, run.engine.major())
 }

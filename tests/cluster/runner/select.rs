@@ -6,40 +6,41 @@ use clap::Parser;
 use clap::builder::PossibleValuesParser;
 use swarmnet_tests::harness::engine::Engine;
 
-use super::case::{Body, Case, Tier};
+use super::case::{Body, Case, Group, Tier};
 use crate::cases::AREAS;
+use crate::releases::Release;
 
-/// Cluster cases. With only `--include-ignored`: the full tier.
+/// Runs cluster cases. Needs root.
 #[derive(Parser)]
 pub(super) struct Options {
     /// Parts of names: these cases run in this order, in one lab, each on one engine
     pub(super) names: Vec<String>,
-    /// Only the cases of `make test`
-    #[arg(long)]
-    gate: bool,
+    /// The cases of this tier
+    #[arg(long, default_value = "full", conflicts_with = "names")]
+    tier: Tier,
     /// Only the cases of this area
     #[arg(long, value_parser = PossibleValuesParser::new(AREAS.iter().map(|(name, _)| *name)))]
     area: Option<String>,
-    /// Only the cases that judge wall-clock time (true), or only the other cases (false)
+    /// Only the cases of this group
     #[arg(long)]
-    timed: Option<bool>,
+    group: Option<Group>,
     /// Runs of each named case; every run must pass
     #[arg(long, env = "REPEAT", default_value = "1", requires = "names")]
     pub(super) repeat: NonZeroUsize,
-    /// Labs that run cases at the same time
+    /// Labs that run untimed cases at the same time
     #[arg(long, env = "LABS", default_value = "5")]
     pub(super) labs: NonZeroUsize,
+    /// Skip the cases that have passed according to the report in `TEST_REPORT`
+    #[arg(long, conflicts_with = "names")]
+    pub(super) resume: bool,
     /// Print the names of the cases, and run none
     #[arg(long)]
     pub(super) list: bool,
-    /// Run the cases; without this flag, as in a plain `cargo test`, all are ignored
-    #[arg(long, alias = "ignored")]
-    include_ignored: bool,
-    /// Options that `cargo test` passes to every test program.
-    #[arg(long = "test-threads", aliases = ["skip", "color", "format"], hide = true)]
-    _libtest_options: Vec<String>,
-    /// Flags that `cargo test` passes to every test program.
-    #[arg(long = "nocapture", short = 'q', aliases = ["show-output", "exact", "quiet"], hide = true)]
+    /// Print the earlier releases that the cases need, and run none
+    #[arg(long)]
+    pub(super) list_releases: bool,
+    /// Flags of Rust's own test harness, which have no effect here.
+    #[arg(long = "nocapture", aliases = ["include-ignored", "ignored"], hide = true)]
     #[arg(action = clap::ArgAction::Count)]
     _libtest_flags: u8,
 }
@@ -52,61 +53,90 @@ pub(super) struct Run {
 }
 
 impl Run {
+    /// Returns the name of the run, such as `tasks_reach_a_vip@28`.
+    pub(super) fn label(&self) -> String {
+        format!("{}@{}", self.case.name, self.engine.major())
+    }
+
     pub(super) fn is_forming(&self) -> bool {
         matches!(self.case.body, Body::Forming(_))
+    }
+
+    pub(super) fn release(&self) -> Option<Release> {
+        let Body::Upgrade(_, release) = self.case.body else { return None };
+        Some(release)
+    }
+
+    /// Cases that need a new lab take longest, so they start first. Shared cases then keep their labs.
+    fn start_order(&self) -> (u8, Engine) {
+        let rank = match self.case.body {
+            Body::Forming(_) => 0,
+            Body::OwnLab(_) | Body::Upgrade(..) => 1,
+            Body::Destructive(_) => 2,
+            Body::Shared(_) => 3,
+        };
+        (rank, self.engine)
+    }
+
+    fn belongs_to(&self, tier: Tier) -> bool {
+        let is_on_main_engine = self.engine == main_engine();
+        match tier {
+            Tier::Gate => is_on_main_engine && self.case.tier == Tier::Gate,
+            Tier::Full => is_on_main_engine && self.case.tier != Tier::Matrix,
+            Tier::Matrix => self.engine != Engine::NEWEST || self.case.tier == Tier::Matrix,
+            Tier::OnRequest => false,
+        }
     }
 }
 
 impl Options {
     /// Returns the runs in the order of their start.
     pub(super) fn runs(&self) -> Vec<Run> {
-        let cases = self.cases().into_iter().filter(|case| self.why_ignored(case).is_none());
-        let on_engines =
-            |case| self.engines(case).into_iter().map(move |engine| Run { case, engine });
-        let mut runs: Vec<Run> = cases.flat_map(on_engines).collect();
+        self.selected().into_iter().filter(|run| !self.is_ignored(run.case)).collect()
+    }
+
+    /// Returns the selected runs that start only on request.
+    pub(super) fn ignored(&self) -> Vec<Run> {
+        self.selected().into_iter().filter(|run| self.is_ignored(run.case)).collect()
+    }
+
+    fn is_ignored(&self, case: &Case) -> bool {
+        case.tier == Tier::OnRequest && !self.names.iter().any(|name| name == case.name)
+    }
+
+    fn selected(&self) -> Vec<Run> {
+        let cases = AREAS
+            .iter()
+            .filter(|(area, _)| self.area.as_ref().is_none_or(|wanted| wanted == area))
+            .flat_map(|(_, cases)| *cases)
+            .filter(|case| self.group.is_none_or(|group| case.group == group));
+        let mut runs: Vec<Run>;
         if self.names.is_empty() {
-            // Cases with their own labs take longest. A change of the engine costs a new lab.
-            let is_in_pool = |run: &Run| !matches!(run.case.body, Body::OwnLab(_));
-            runs.sort_by_key(|run| (!run.is_forming(), is_in_pool(run), run.engine));
+            runs = cases.flat_map(runs_of).filter(|run| run.belongs_to(self.tier)).collect();
+            runs.sort_by_key(Run::start_order);
+        } else {
+            let named = cases.filter(|case| self.position_in_names(case).is_some());
+            runs = named.filter_map(|case| runs_of(case).next()).collect();
+            runs.sort_by_key(|run| self.position_in_names(run.case));
         }
         runs
     }
 
-    /// Returns the selected cases that do not run, each with the reason.
-    pub(super) fn ignored(&self) -> Vec<(&'static Case, &'static str)> {
-        self.cases().into_iter().filter_map(|case| Some((case, self.why_ignored(case)?))).collect()
+    fn position_in_names(&self, case: &Case) -> Option<usize> {
+        self.names.iter().position(|part| case.name.contains(part))
     }
+}
 
-    fn why_ignored(&self, case: &Case) -> Option<&'static str> {
-        if !self.include_ignored && !self.list {
-            return Some("needs root and the lab; run by make case");
-        }
-        let is_named = self.names.iter().any(|name| name == case.name);
-        (case.tier == Tier::OnRequest && !is_named).then_some("runs on request")
-    }
+/// Returns the engine of the gate and the full tier.
+fn main_engine() -> Engine {
+    Engine::from_env().unwrap_or(Engine::NEWEST)
+}
 
-    fn cases(&self) -> Vec<&'static Case> {
-        let areas = AREAS.iter().filter(|(area, _)| self.area.as_ref().is_none_or(|it| it == area));
-        let position = |case: &Case| self.names.iter().position(|part| case.name.contains(part));
-        let mut cases: Vec<&Case> = areas
-            .flat_map(|(_, cases)| *cases)
-            .filter(|case| !self.gate || case.tier == Tier::Gate)
-            .filter(|case| self.timed.is_none_or(|timed| case.is_timed == timed))
-            .filter(|case| self.names.is_empty() || position(case).is_some())
-            .collect();
-        cases.sort_by_key(|case| position(case));
-        cases
+/// Returns a case on each of its engines, or only on the engine that the user has chosen.
+fn runs_of(case: &'static Case) -> impl Iterator<Item = Run> {
+    let mut engines = case.engines.map_or_else(|| vec![main_engine()], <[Engine]>::to_vec);
+    if let Some(chosen) = Engine::from_env() {
+        engines.retain(|engine| *engine == chosen);
     }
-
-    fn engines(&self, case: &Case) -> Vec<Engine> {
-        let is_matrix = self.names.is_empty() && (!self.gate || case.is_matrix_in_gate);
-        match (case.engines, Engine::from_env()) {
-            (None, chosen) => vec![chosen.unwrap_or(Engine::NEWEST)],
-            (Some(engines), Some(chosen)) => {
-                engines.iter().copied().filter(|it| *it == chosen).collect()
-            }
-            (Some(engines), None) if is_matrix => engines.to_vec(),
-            (Some(engines), None) => engines[..1].to_vec(),
-        }
-    }
+    engines.into_iter().map(move |engine| Run { case, engine })
 }

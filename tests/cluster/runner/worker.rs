@@ -51,6 +51,10 @@ impl Worker {
                 self.stop();
                 case(engine);
             }
+            Body::Upgrade(case, release) => {
+                self.stop();
+                case(engine, release);
+            }
         }
     }
 

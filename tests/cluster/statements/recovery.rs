@@ -5,7 +5,8 @@ use std::time::Duration;
 use swarmnet_tests::harness::engine::Engine;
 
 use super::{all_paths_work, create_all, create_on_every_server, remove_networks};
-use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
+use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, wait_for};
+use crate::releases::{Installation, Release, current_program};
 use crate::updates::assert_lost_nothing;
 use crate::vip_client::{Client, call, container};
 
@@ -76,28 +77,12 @@ pub(crate) fn silence_after_a_cut(lab: &Lab) {
     assert!(answers("node01") && answers("master"), "the first packets after the silence");
 }
 
-/// Upgrades from the last release, or from the program that `PREVIOUS` names.
-pub(crate) fn mixed_versions(engine: Engine) {
-    upgrade_from("PREVIOUS", engine);
-}
-
-/// Upgrades from a version with other layouts of the maps.
-pub(crate) fn mixed_versions_from_0_2(engine: Engine) {
-    upgrade_from("VERSION_0_2", engine);
-}
-
-/// Upgrades one node after the other from the program that a variable names, under load, and takes
-/// a manager back.
-fn upgrade_from(variable: &str, engine: Engine) {
-    let previous = std::env::var_os(variable).expect("tests/run.sh names the earlier swarmnet");
-    let folder = tempfile::tempdir_in(binaries()).unwrap();
-    let program = folder.path().join("swarmnet");
-    std::fs::copy(&previous, &program).unwrap();
-    let lab = Lab::on_engine(
-        engine,
-        &variable.to_lowercase().replace('_', ""),
-        &["--swarm", "--managers", "3", "--swarmnet", program.to_str().unwrap()],
-    );
+/// Upgrades one node after the other under load, and downgrades a manager.
+pub(crate) fn mixed_versions(engine: Engine, release: Release) {
+    let old = release.program();
+    let new = current_program();
+    let installation = Installation::of(&old);
+    let lab = installation.start_swarm(engine, &release.lab_name("upgrade"), &["--managers", "3"]);
     create_on_every_server(&lab);
     lab.create("--name front --replicas 3 --publish 8094:80 --label swarmnet.shm-size=1g whoami");
     lab.create("--name sticky --replicas 3 --publish 8095:80 --label swarmnet.publish.sticky=client whoami");
@@ -112,14 +97,12 @@ fn upgrade_from(variable: &str, engine: Engine) {
     let open = HOSTS.map(|host| {
         Client::on_host(&lab, "client", host, &format!("{} 8094", crate::lab::address(host)))
     });
-    let (new, old) = (binaries().join("swarmnet"), previous.into());
     for (step, (host, version)) in
         [("node01", &new), ("master", &new), ("node02", &new), ("master", &old)]
             .into_iter()
             .enumerate()
     {
-        std::fs::remove_file(&program).unwrap();
-        std::fs::copy(version, &program).unwrap();
+        installation.replace(version);
         lab.restart_daemon(host);
         wait_for("three ready nodes", || lab.ready_nodes() == 3);
         wait_for("the end of the old programs", || {

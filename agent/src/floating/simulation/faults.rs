@@ -186,46 +186,50 @@ fn four_nodes_serve_with_every_combination_of_broken_pairs() {
     assert_all_hold(broken_pairs(4, 0));
 }
 
-#[test]
-#[ignore = "slow without optimization; run by make test-full"]
-fn exhaustively_three_nodes_serve_with_every_combination_of_cuts_tasks_and_stalls() {
-    let stalls = || {
-        (0..3)
-            .flat_map(|it| [Stall::Daemon(it), Stall::Host(it, 7), Stall::Host(it, SECOND)])
-            .chain([Stall::None])
-    };
-    let slow = Network::Cloud { hook: 3 * SECOND, passes_ping: false };
-    for network in [LAN, Network::Lan { shares_cuts: false }, CLOUD, slow] {
-        let faults = |(cuts, tasks)| {
-            stalls().map(move |stall| Fault {
-                network,
-                hosts: 3,
-                cuts,
-                tasks,
-                stall,
-                seed: cuts.into(),
-            })
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "slow without optimization; run by make test-full"]
+    fn exhaustively_three_nodes_serve_with_every_combination_of_cuts_tasks_and_stalls() {
+        let stalls = || {
+            (0..3)
+                .flat_map(|it| [Stall::Daemon(it), Stall::Host(it, 7), Stall::Host(it, SECOND)])
+                .chain([Stall::None])
         };
-        assert_all_hold(
-            (0..combinations(3))
-                .flat_map(|cuts| (1..8).map(move |tasks| (cuts, tasks)))
-                .flat_map(faults),
-        );
+        let slow = Network::Cloud { hook: 3 * SECOND, passes_ping: false };
+        for network in [LAN, Network::Lan { shares_cuts: false }, CLOUD, slow] {
+            let faults = |(cuts, tasks)| {
+                stalls().map(move |stall| Fault {
+                    network,
+                    hosts: 3,
+                    cuts,
+                    tasks,
+                    stall,
+                    seed: cuts.into(),
+                })
+            };
+            assert_all_hold(
+                (0..combinations(3))
+                    .flat_map(|cuts| (1..8).map(move |tasks| (cuts, tasks)))
+                    .flat_map(faults),
+            );
+        }
     }
-}
 
-#[test]
-#[ignore = "slow without optimization; run by make test-full"]
-fn exhaustively_four_nodes_serve_with_every_combination_of_cuts() {
-    assert_all_hold((0..combinations(4)).map(|cuts| Fault::around(4, cuts, cuts.into())));
-}
+    #[test]
+    #[ignore = "slow without optimization; run by make test-full"]
+    fn exhaustively_four_nodes_serve_with_every_combination_of_cuts() {
+        assert_all_hold((0..combinations(4)).map(|cuts| Fault::around(4, cuts, cuts.into())));
+    }
 
-/// With `HOURS`, as in `make soak`, all million combinations of directions are tried.
-#[test]
-#[ignore = "slow without optimization; run by make test-full"]
-fn exhaustively_five_nodes_serve_with_every_combination_of_broken_pairs() {
-    assert_all_hold((0..4).flat_map(|round| broken_pairs(5, round)));
-    if std::env::var_os("HOURS").is_some() {
-        assert_all_hold((0..combinations(5)).map(|cuts| Fault::around(5, cuts, cuts.into())));
+    /// With `HOURS`, as in `make soak`, all million combinations of directions are tried.
+    #[test]
+    #[ignore = "slow without optimization; run by make test-full"]
+    fn exhaustively_five_nodes_serve_with_every_combination_of_broken_pairs() {
+        assert_all_hold((0..4).flat_map(|round| broken_pairs(5, round)));
+        if std::env::var_os("HOURS").is_some() {
+            assert_all_hold((0..combinations(5)).map(|cuts| Fault::around(5, cuts, cuts.into())));
+        }
     }
 }

@@ -41,7 +41,7 @@ struct Scene {
 
 /// One test with many steps, because an emulated machine needs many seconds to load the programs.
 #[test]
-#[ignore = "needs root and WireGuard; run by make test"]
+#[ignore = "needs root and WireGuard; run by make test-matrix"]
 fn nothing_of_an_encrypted_network_is_ever_on_the_wire() {
     let mut swarm = Swarm::start();
     assert_no_tunnel(&swarm);

@@ -71,17 +71,21 @@ async fn a_killed_manager_finds_every_entry_again() {
     }
 }
 
-#[tokio::test]
-#[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
-async fn entries_last_when_the_journal_is_full_and_when_they_do_not_fit() {
-    let directory = tempfile::tempdir().unwrap();
-    let (mut log, _closed) = open(directory.path()).unwrap();
-    let sizes = [1 << 20, 1 << 20, 3 << 20, 10, 5 << 20, 10, 10];
-    for (index, bytes) in (1..).zip(sizes) {
-        log.blocking_append([entry(index, bytes)]).await.unwrap();
-        let killed = killed(directory.path());
-        let (mut log, _closed) = open(killed.path()).unwrap();
-        assert_eq!(indexes(&mut log).await, Vec::from_iter(1..=index));
+mod slow {
+    use super::*;
+
+    #[tokio::test]
+    #[cfg_attr(debug_assertions, ignore = "slow without optimization; run by make test-full")]
+    async fn entries_last_when_the_journal_is_full_and_when_they_do_not_fit() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut log, _closed) = open(directory.path()).unwrap();
+        let sizes = [1 << 20, 1 << 20, 3 << 20, 10, 5 << 20, 10, 10];
+        for (index, bytes) in (1..).zip(sizes) {
+            log.blocking_append([entry(index, bytes)]).await.unwrap();
+            let killed = killed(directory.path());
+            let (mut log, _closed) = open(killed.path()).unwrap();
+            assert_eq!(indexes(&mut log).await, Vec::from_iter(1..=index));
+        }
     }
 }
 

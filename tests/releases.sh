@@ -1,0 +1,8 @@
+# shellcheck shell=bash disable=SC2034
+# The commits of the earlier releases, from which the cases `mixed_versions…` upgrade.
+
+declare -A RELEASES=(
+    [last]=6fca32356605fbab173b67b455b12f964844b26c
+    [early-0.3]=e6861bede7c972b8feec21e565819ae5e69b9e3e
+    [0.2]=14861731134ea9fc97447ac24ea31c0b81f23960
+)
