@@ -9,9 +9,12 @@ cargo_test() { "$CARGO" test --profile "$PROFILE" --workspace --all-features "$@
 # shellcheck disable=SC2086 # a command with options, from the Makefile
 as_root() { ${SUDO:-} "$@"; }
 
+# `build_cases` writes the path into a file, because it may run in a subshell.
+cases_program() { cat "$TEST_REPORT/cases-program"; }
+
 # Runs the cases without cargo, which would wait for a build beside them.
 # With Go's default for garbage collection, the start of the docker CLI takes a third more CPU time.
-cluster() { (cd tests && as_root env GOGC=400 "$cases_program" "$@"); }
+cluster() { (cd tests && as_root env GOGC=400 "$(cases_program)" "$@"); }
 
 check_sources() {
     must "formatting" "$CARGO" fmt --all --check
@@ -37,18 +40,20 @@ fetch_kernels() { # suites
 }
 
 fetch_for_lab() { # options of `swarmnet-lab fetch`
-    must "download of engines and images" as_root "target/${PROFILE/dev/debug}/swarmnet-lab" fetch "$@"
+    run_stage "download of engines and images" as_root "target/${PROFILE/dev/debug}/swarmnet-lab" fetch "$@"
 }
 
 # Runs a cargo command, and leaves most of its test programs unoptimized.
-quick_build() { RUSTC_WRAPPER=$PWD/tests/quick-rustc.sh "$@"; }
+quick_build() {
+    if [ "$PROFILE" = dev ]; then "$@"; else RUSTC_WRAPPER=$PWD/tests/quick-rustc.sh "$@"; fi
+}
 
 build_daemon() { must "build" make programs PROFILE="$PROFILE"; }
 
 build_cases() {
     must "build of the cluster cases" cargo_test --test cluster --no-run
-    cases_program=$(cargo_test --test cluster --no-run --message-format=json 2>/dev/null |
-        sed -n 's,.*"executable":"\([^"]*/deps/[^"]*\)".*,\1,p')
+    cargo_test --test cluster --no-run --message-format=json 2>/dev/null |
+        sed -n 's,.*"executable":"\([^"]*/deps/[^"]*\)".*,\1,p' >"$TEST_REPORT/cases-program"
 }
 
 build_tests() { # options of cargo that choose test programs

@@ -7,8 +7,8 @@ set -euo pipefail
 [ "${UNOPTIMIZED:-}" != all ] || exec "$@" -C opt-level=0 -C debug-assertions=off
 case " $* " in *" --test "*) ;; *) exec "$@" ;; esac
 case $CARGO_CRATE_NAME in
-    # The simulations of manager and agent would lose more time than their build saves.
-    swarmnet_manager | swarmnet_agent) exec "$@" ;;
+    # The simulations of manager and agent need some optimization.
+    swarmnet_manager | swarmnet_agent) exec "$@" -C opt-level=1 ;;
     # These programs must keep up with real traffic in emulated machines.
     host | attach | ipsec) exec "$@" ;;
     *) exec "$@" -C opt-level=0 ;;

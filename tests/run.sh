@@ -86,9 +86,9 @@ lint_in_idle_time() {
 gate() {
     local reason
     reason=$(tests/check-machine.sh lab 2>&1) || { gate_without_root "${reason//$'\n'/ }"; return; }
-    add_step 400 "downloads and build" prepare_gate
-    add_step 400 "cluster cases" beside lint_in_idle_time cluster_cases "cluster cases" --tier=gate
-    add_step 200 "unit tests" unit_tests --skip=$SLOW
+    add_step 330 "downloads and build" prepare_gate
+    add_step 590 "cluster cases" beside lint_in_idle_time cluster_cases "cluster cases" --tier=gate
+    add_step 300 "unit tests" unit_tests --skip=$SLOW
     run_steps
 }
 
@@ -101,14 +101,18 @@ fetch_for_full() {
 
 fetch_images() { fetch_for_lab --engine "$MAIN_ENGINE" --mysql --image postgres,etcd,redis,prometheus,traefik; }
 
-prepare_full() {
-    beside fetch_for_full check_and_build_daemon
-    fetch_images
+build_cases_and_releases() {
     build_cases
     build_releases --tier=full
+}
+
+prepare_full() {
+    beside fetch_for_full check_and_build_daemon
+    beside fetch_images build_cases_and_releases
     ! has_failed || end_report
 }
 
+# Timed cases leave the processors idle most of the time.
 build_tests_in_idle_time() {
     renice -n 19 "$BASHPID"
     build_tests --tests
@@ -116,8 +120,9 @@ build_tests_in_idle_time() {
 
 full() {
     add_step 900 "downloads and build" prepare_full
-    add_step 1400 "cluster cases" beside build_tests_in_idle_time cluster_cases "cluster cases" --group=untimed
-    add_step 360 "timed cluster cases" cluster_cases "timed cluster cases" --group=timed
+    # With optimized daemons and no build beside them, more labs fit than in the gate.
+    add_step 1600 "cluster cases" cluster_cases "cluster cases" --group=untimed --labs="${LABS:-7}"
+    add_step 480 "timed cluster cases" beside build_tests_in_idle_time cluster_cases "timed cluster cases" --group=timed
     add_step 300 "cluster cases that run alone" cluster_cases "cluster cases that run alone" --group=alone
     add_step 400 "unit tests" unit_tests
     run_steps
@@ -214,7 +219,7 @@ named_cases() {
 }
 
 differential_with_ipvs() {
-    (cd tests && as_root env HOST_FILES=1 ICOUNT=1 SECONDS_MAX=5400 kernels/run-on.sh trixie "$cases_program" same-as-docker-with-ipvs) &&
+    (cd tests && as_root env HOST_FILES=1 ICOUNT=1 SECONDS_MAX=5400 kernels/run-on.sh trixie "$(cases_program)" same-as-docker-with-ipvs) &&
         echo "test result: ok. 1 passed; 0 failed; 0 ignored" # the summary counts such lines
 }
 

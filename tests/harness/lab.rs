@@ -16,6 +16,8 @@ use super::{convergence, packages, report};
 
 /// Longest wait for any state. Generous: the machine may be busy, and nothing is timed here.
 pub const DEADLINE: Duration = Duration::from_secs(90);
+const POLL_PAUSE: Duration = Duration::from_millis(200);
+const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 pub const HOSTS: [&str; 3] = ["master", "node01", "node02"];
 
@@ -449,18 +451,25 @@ impl Drop for Lab {
 }
 
 /// Returns whether the state was reached before the deadline.
+///
+/// A slow check is followed by an equally long pause, so that waiting cases do not saturate a busy machine.
 pub fn until(reached: impl FnMut() -> bool) -> bool {
-    within(DEADLINE, reached)
+    poll(DEADLINE, POLL_PAUSE_MAX, reached)
 }
 
 /// Returns whether the state was reached within this time.
-pub fn within(time: Duration, mut reached: impl FnMut() -> bool) -> bool {
+pub fn within(time: Duration, reached: impl FnMut() -> bool) -> bool {
+    poll(time, POLL_PAUSE, reached)
+}
+
+fn poll(time: Duration, longest_pause: Duration, mut reached: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + time;
     while Instant::now() < deadline {
+        let began = Instant::now();
         if reached() {
             return true;
         }
-        std::thread::sleep(Duration::from_millis(200));
+        std::thread::sleep(began.elapsed().clamp(POLL_PAUSE, longest_pause));
     }
     false
 }
