@@ -72,6 +72,6 @@ build_releases() { # options that choose cluster cases
     releases=$(cluster --list-releases "$@")
     for release in $releases; do
         [ "$release" != last ] || [ -z "${PREVIOUS:-}" ] || continue
-        run_stage "build of the release $release" tests/build-previous.sh "$release"
+        run_stage "build of version $release" tests/build-previous.sh "$release"
     done
 }

@@ -13,9 +13,11 @@ fetch_with_rattler() {
     /usr/bin/python3 -m pip --version >/dev/null || { echo "install python3-pip or micromamba" >&2; exit 1; }
     /usr/bin/python3 -m pip install --quiet --only-binary :all: --target "$work/python" py-rattler==0.28.0
     RATTLER_CACHE_DIR=$work/cache PYTHONPATH=$work/python /usr/bin/python3 - "$PACKAGE" "$work/prefix" <<'PYTHON'
-import asyncio, rattler, sys
+import asyncio, os, rattler, sys
 records = asyncio.run(rattler.solve(["conda-forge"], [sys.argv[1]], virtual_packages=rattler.VirtualPackage.detect()))
 asyncio.run(rattler.install(records, sys.argv[2], show_progress=False))
+# A thread of Rattler may still be active, and would abort an orderly exit of the interpreter.
+os._exit(0)
 PYTHON
 }
 
