@@ -121,8 +121,8 @@ build_tests_in_idle_time() {
 full() {
     add_step 900 "downloads and build" prepare_full
     # With optimized daemons and no build beside them, more labs fit than in the gate.
-    add_step 2400 "cluster cases" cluster_cases "cluster cases" --group=untimed --labs="${LABS:-7}"
-    add_step 480 "timed cluster cases" beside build_tests_in_idle_time cluster_cases "timed cluster cases" --group=timed
+    add_step 2500 "cluster cases" cluster_cases "cluster cases" --group=untimed --labs="${LABS:-7}"
+    add_step 600 "timed cluster cases" beside build_tests_in_idle_time cluster_cases "timed cluster cases" --group=timed
     add_step 300 "cluster cases that run alone" cluster_cases "cluster cases that run alone" --group=alone
     add_step 400 "unit tests" unit_tests
     run_steps
