@@ -194,7 +194,9 @@ mod slow {
     fn exhaustively_three_nodes_serve_with_every_combination_of_cuts_tasks_and_stalls() {
         let stalls = || {
             (0..3)
-                .flat_map(|it| [Stall::Daemon(it), Stall::Host(it, 7), Stall::Host(it, SECOND)])
+                .flat_map(|host| {
+                    [Stall::Daemon(host), Stall::Host(host, 7), Stall::Host(host, SECOND)]
+                })
                 .chain([Stall::None])
         };
         let slow = Network::Cloud { hook: 3 * SECOND, passes_ping: false };
