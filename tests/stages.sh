@@ -30,7 +30,7 @@ resume_report() { # name of the run
     echo "Continuing the run in $TEST_REPORT"
     # An interruption makes tests fail, so failed tests run again. The summary lists them.
     awk -F '\t' '$2 == "FAILED" { print $NF }' "$TEST_REPORT"/{stages,cases}.tsv >>"$TEST_REPORT/repeated.txt"
-    sed -i '/\tok\t/!d' "$TEST_REPORT"/{stages,cases}.tsv
+    sed -i '/\tok\t/!d' "$TEST_REPORT/stages.tsv"
 }
 
 begin_report() { # name of the run
