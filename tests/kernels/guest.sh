@@ -32,6 +32,8 @@ packets() {
     tables mesh::an_ floating:: probe:: silence:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls \
         fragments::a_ fragments::published_ vip::later_fragments overlay::broadcast_
 }
+# The tables without the slow ones.
+short_packets() { tables mesh::an_outside; }
 # All packet tests: the verifier of Linux 6.1 may take a live branch for dead. Emulation is too slow for all
 # random frames.
 all_packets() (

@@ -168,7 +168,8 @@ case $suite-$ARCH in
             -chardev "file,id=status,path=$work/status" -device pci-serial,chardev=status)
         ;;
 esac
-timeout "$SECONDS_MAX" "${machine[@]}" </dev/null 3>"$work/kernel" 4>"$work/status" 2>"$work/emulator" ||
+# Without --foreground, the machine would leave the process group and miss Ctrl-C.
+timeout --foreground "$SECONDS_MAX" "${machine[@]}" </dev/null 3>"$work/kernel" 4>"$work/status" 2>"$work/emulator" ||
     [ $? != 124 ] || echo "the machine was ended after SECONDS_MAX=$SECONDS_MAX seconds" >>"$work/emulator"
 status=$(tr -dc 0-9 <"$work/status")
 [ "${status:-1}" = 0 ] || {

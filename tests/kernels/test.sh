@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Runs the eBPF tests on the kernels that README promises, each in an emulated machine.
-# usage: tests/kernels/test.sh [--packets] [SUITE…]        SUITE as for run-on.sh; without one: all
-# One boot per kernel runs the checks of guest.sh; with --packets only the packet tests. Root is not needed.
+# usage: tests/kernels/test.sh [--short | --packets] [SUITE…]        SUITE as for run-on.sh; without one: all
+# One boot per kernel runs the checks of guest.sh; with --short only some packet tables and the daemon's start,
+# with --packets only the packet tests. Root is not needed.
 # Needs what `make build` builds; PROFILE=dev takes the gate's build.
 # ARCH=arm64: on a kernel for this processor, with what `ARCH=arm64 packaging/build.sh release` builds.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 part=
-case ${1:-} in --packets) part=${1#--}; shift ;; esac
+case ${1:-} in --short | --packets) part=${1#--}; shift ;; esac
 [ $# -gt 0 ] || set -- no-btf bookworm trixie sid
 tests/lab/install-packages.sh kernels
 
@@ -46,6 +47,7 @@ on_kernel() { # suite
     case $1,$part in
         *,packets) checks=(all_packets) ;;
         no-btf,*) checks=(serve) ;; # BTF decides only whether the programs load
+        *,short) checks=(short_packets compilers serve) ;;
         bookworm,) checks=(all_packets compilers encryption clsact short_key serve without_modules) ;;
         trixie,) checks=(packets compilers encryption tcx stacked serve) ;;
         *) checks=(packets compilers encryption tcx serve) ;;
