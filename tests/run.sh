@@ -25,8 +25,11 @@ unit_tests() { # options of the test programs
     timed_unit_tests
 }
 
-timed_unit_tests() {
-    stage "timed unit tests" cargo_test --no-fail-fast --tests -- --include-ignored --test-threads=1 $TIMED
+timed_unit_tests() { stage "timed unit tests" run_timed_unit_tests; }
+
+run_timed_unit_tests() {
+    cargo_test --no-fail-fast --tests -- --include-ignored --test-threads=1 "$TIMED" |
+        awk '{ print } /^test .* ok$/ { passed++ } END { if (!passed) { print "no timed test has run"; exit 1 } }'
 }
 
 cluster_cases() { # name of the stage, options of the cases' program
