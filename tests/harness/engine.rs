@@ -21,6 +21,11 @@ impl Engine {
         found
     }
 
+    /// Returns the engine that the user has chosen, or else the newest.
+    pub fn main() -> Self {
+        Self::from_env().unwrap_or(Self::NEWEST)
+    }
+
     /// Returns the Debian release, for `swarmnet-lab up --engine`.
     pub fn release(self) -> &'static str {
         match self {

@@ -116,7 +116,7 @@ pub fn binaries() -> PathBuf {
 impl Lab {
     /// Starts a lab on the newest engine, or on the engine that the user has chosen.
     pub fn start(name: &str, options: &[&str]) -> Self {
-        Self::on_engine(Engine::from_env().unwrap_or(Engine::NEWEST), name, options)
+        Self::on_engine(Engine::main(), name, options)
     }
 
     /// Starts a lab without a swarm; an old one of the same name goes first.
@@ -238,14 +238,12 @@ impl Lab {
 
     /// Runs a docker command on the manager that must succeed, its words split at spaces.
     pub fn docker(&self, line: &str) -> String {
-        let words: Vec<&str> = std::iter::once("docker").chain(line.split(' ')).collect();
-        self.ok("master", &words)
+        self.ok("master", &docker_command(line))
     }
 
     /// Runs a docker command on a host that must fail; returns its error text.
     pub fn refused(&self, host: &str, line: &str) -> String {
-        let words: Vec<&str> = std::iter::once("docker").chain(line.split(' ')).collect();
-        let ran = self.on(host, &words);
+        let ran = self.on(host, &docker_command(line));
         assert!(!ran.ok(), "docker {line} on {host} was not refused: {}", ran.text());
         ran.stderr
     }
@@ -259,8 +257,7 @@ impl Lab {
     ///
     /// Use `docker` if the case needs the CLI's output, the end of the old tasks, or a completed update.
     pub fn converge(&self, line: &str) {
-        let words: Vec<&str> = std::iter::once("docker").chain(line.split(' ')).collect();
-        self.converge_command(&words);
+        self.converge_command(&docker_command(line));
     }
 
     /// Like [`Self::converge`] for a whole command, which must not have `--quiet`.
@@ -448,6 +445,10 @@ impl Drop for Lab {
             }
         }
     }
+}
+
+fn docker_command(line: &str) -> Vec<&str> {
+    std::iter::once("docker").chain(line.split(' ')).collect()
 }
 
 /// Returns whether the state was reached before the deadline.

@@ -79,7 +79,7 @@ impl Run {
     }
 
     fn belongs_to(&self, tier: Tier) -> bool {
-        let is_on_main_engine = self.engine == main_engine();
+        let is_on_main_engine = self.engine == Engine::main();
         match tier {
             Tier::Gate => is_on_main_engine && self.case.tier == Tier::Gate,
             Tier::Full => is_on_main_engine && self.case.tier != Tier::Matrix,
@@ -127,14 +127,9 @@ impl Options {
     }
 }
 
-/// Returns the engine of the gate and the full tier.
-fn main_engine() -> Engine {
-    Engine::from_env().unwrap_or(Engine::NEWEST)
-}
-
 /// Returns a case on each of its engines, or only on the engine that the user has chosen.
 fn runs_of(case: &'static Case) -> impl Iterator<Item = Run> {
-    let mut engines = case.engines.map_or_else(|| vec![main_engine()], <[Engine]>::to_vec);
+    let mut engines = case.engines.map_or_else(|| vec![Engine::main()], <[Engine]>::to_vec);
     if let Some(chosen) = Engine::from_env() {
         engines.retain(|engine| *engine == chosen);
     }
