@@ -9,4 +9,4 @@ RUN git config --system --add safe.directory '*' \
 
 FROM bare AS complete
 COPY tests/lab/install-packages.sh /usr/local/sbin/
-RUN install-packages.sh build lint lab test full kernels release
+RUN install-packages.sh build lint lab test kernels release

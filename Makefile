@@ -36,7 +36,7 @@ deps: ## install the Debian packages that the build and the lab lack (it names t
 
 test-deps:
 	@tests/check-machine.sh build test lab
-	@$(INSTALL) build lint lab test full kernels
+	@$(INSTALL) build lint lab test kernels
 
 programs:
 	$(CARGO) build --profile $(PROFILE) --workspace
@@ -62,7 +62,7 @@ test-full test-matrix: export PROFILE ?= release
 
 test-full: ## all unit tests, and all cluster cases on the newest engine (AREA=raft runs a part; RESUME=1 continues)
 	@tests/check-machine.sh build test lab history
-	@$(INSTALL) build lint lab test full
+	@$(INSTALL) build lint lab test
 	@tests/run.sh full $(AREA)
 
 test-matrix: ## the same tests with other kernels, compilers, engines and releases (AREA=kernels; RESUME=1 continues)

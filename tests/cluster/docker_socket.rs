@@ -11,12 +11,20 @@ fn plain(lab: &Lab, host: &str, line: &str) -> String {
     ran.stdout.trim().to_owned()
 }
 
-/// The options of a container that has the socket and the docker command line, in the order in which
+/// The options of a container that has the socket and the docker CLI with its libraries, in the order in which
 /// `docker service update` writes them.
 fn mounts(lab: &Lab) -> String {
     let docker = lab.sh("master", "readlink -f $(command -v docker)").stdout;
-    let program = format!("--mount type=bind,source={},target=/usr/bin/docker", docker.trim());
-    format!("{program} --mount type=bind,source={SOCKET},target={SOCKET}")
+    let listing = lab.on("master", &["ldd", docker.trim()]).stdout;
+    let libraries = listing.split_whitespace().filter(|word| word.starts_with('/'));
+    let mut binds = vec![(docker.trim(), "/usr/bin/docker"), (SOCKET, SOCKET)];
+    binds.extend(libraries.map(|library| (library, library)));
+    binds.sort_unstable();
+    let options: Vec<String> = binds
+        .iter()
+        .map(|(source, target)| format!("--mount type=bind,source={source},target={target}"))
+        .collect();
+    options.join(" ")
 }
 
 fn swarmnet(lab: &Lab, host: &str, verb: &str) -> String {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fetches a program of another Debian release into target/tools, once, and prints the path that starts it.
+# Fetches a program of another Debian release or of conda-forge into target/tools, once, and prints the path that starts it.
 # usage: tests/lab/fetch-tool.sh clang-14 | clang-16 | clang-19 | clang-newest | nft-oldest | nft-newest | docker
 # The folder of this path has no other program, so it can go into PATH.
 set -euo pipefail
@@ -35,9 +35,14 @@ fetch_nft() { # suites
     write_start usr/sbin/nft
 }
 
+# The cases start the CLI thousands of times, and Debian's build needs three times as much CPU time to start.
+fetch_docker_28() {
+    "$here/fetch-conda.sh" docker-cli=28 "$root/usr/bin/docker" >&2 || fetch sid,testing "$root" 'docker-cli=28.*'
+}
+
 # The cases read the CLI's output and use old engines, so a CLI after 28 gives way to that of Debian 13.
 fetch_docker() {
-    if ! { fetch sid,testing "$root" 'docker-cli=28.*' && "$root/usr/bin/docker" --version >&2; }; then
+    if ! { fetch_docker_28 && "$root/usr/bin/docker" --version >/dev/null; }; then
         fetch trixie "$root" docker-cli
         echo "note: the docker CLI of Debian 13 runs in place of CLI 28" >&2
     fi

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, full, bench, fuzz, kernels, bare, machines, release, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, bench, fuzz, kernels, bare, machines, release, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -71,8 +71,8 @@ need_group() {
             need python3-pyinotify /usr/share/doc/python3-pyinotify
             need libcap2-bin setcap
             need chromium-driver chromedriver
+            need python3-pip /usr/share/doc/python3-pip
             ;;
-        full) need python3-pip /usr/share/doc/python3-pip ;;
         bench)
             need wrk wrk
             need valgrind vgdb

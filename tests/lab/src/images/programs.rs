@@ -18,7 +18,7 @@ use crate::command::{output_of, run, script};
 use crate::release::{self, Release};
 use crate::spec::lock_file;
 
-const FETCH_TRAEFIK: &str = include_str!("../../fetch-traefik.sh");
+const FETCH_CONDA: &str = include_str!("../../fetch-conda.sh");
 /// Most of the packages' size, and nothing that runs reads it.
 const LEFT_OUT: &str = ".packages usr/share/doc usr/share/info usr/share/locale usr/share/man usr/share/i18n \
     usr/share/perl usr/lib/*/perl* usr/lib/*/gconv usr/lib/*/libperl* usr/lib/*/libLLVM* usr/lib/*/libz3* \
@@ -79,8 +79,8 @@ impl Program {
         release::unpack(Release::Bookworm, self.packages(), &packages)
             .with_context(|| format!("getting {name}"))?;
         if matches!(self, Self::Traefik) {
-            let mut fetch = script("fetch-traefik.sh", FETCH_TRAEFIK);
-            output_of(fetch.arg(packages.join("usr/bin")))
+            let mut fetch = script("fetch-conda.sh", FETCH_CONDA);
+            output_of(fetch.arg("traefik=3").arg(packages.join("usr/bin/traefik")))
                 .context("getting Traefik from conda-forge")?;
         }
         Ok(packages)
