@@ -34,6 +34,7 @@ mod form;
 mod frames;
 mod global;
 mod guard;
+mod health;
 mod host_ports;
 mod ipv6;
 mod ipv6_networks;

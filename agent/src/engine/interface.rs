@@ -52,6 +52,7 @@ impl EngineError {
 pub enum Health {
     /// The container has no health check.
     Unchecked,
+    /// The checks have no result since the container was started or paused, or since it exited.
     Starting,
     Healthy,
     Unhealthy,

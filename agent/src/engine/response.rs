@@ -14,6 +14,9 @@ use super::{
 };
 use crate::wiring::NETWORK_LABEL;
 
+/// Consecutive failures that make a container unhealthy, unless its health check sets another number.
+const DEFAULT_HEALTH_RETRIES: i64 = 3;
+
 /// Converts an HTTP status with a message to an error.
 pub(super) fn refusal(status: u16, message: &str) -> EngineError {
     let message = message.trim().to_owned();
@@ -45,23 +48,25 @@ pub(super) fn engine_error(error: &Error) -> EngineError {
 
 /// Converts the answer of an inspection; `None` if the id is missing, which engines always send.
 pub(super) fn container_facts(answer: ContainerInspectResponse) -> Option<ContainerFacts> {
-    let labels = answer.config.and_then(|config| config.labels);
-    let task_id = labels.and_then(|mut labels| labels.remove(TASK_ID_LABEL));
+    let config = answer.config.unwrap_or_default();
+    let retries = config.healthcheck.and_then(|check| check.retries);
+    let retries = retries.filter(|retries| *retries > 0).unwrap_or(DEFAULT_HEALTH_RETRIES);
+    let task_id = config.labels.and_then(|mut labels| labels.remove(TASK_ID_LABEL));
     let networks = answer.network_settings.and_then(|settings| settings.networks);
     let mut networks: Vec<String> = networks.into_iter().flatten().map(|(name, _)| name).collect();
     networks.sort();
     Some(ContainerFacts {
         id: answer.id?,
         task_id: task_id.map(TaskId::from_text),
-        state: container_state(&answer.state.unwrap_or_default()),
+        state: container_state(&answer.state.unwrap_or_default(), retries),
         networks,
     })
 }
 
-fn container_state(state: &EngineState) -> ContainerState {
+fn container_state(state: &EngineState, health_retries: i64) -> ContainerState {
     let code = state.exit_code.unwrap_or_default();
     let error = state.error.clone().unwrap_or_default();
-    let health = health(state);
+    let health = health(state, health_retries);
     match state.status.unwrap_or(Status::EMPTY) {
         Status::CREATED if error.is_empty() => ContainerState::Created,
         Status::CREATED | Status::EXITED => ContainerState::Exited { code, error, health },
@@ -72,12 +77,16 @@ fn container_state(state: &EngineState) -> ContainerState {
     }
 }
 
-fn health(state: &EngineState) -> Health {
-    match state.health.as_ref().and_then(|health| health.status) {
+/// The engine also reports `unhealthy` whenever it stops its checks: after an exit, and from a pause or a commit
+/// until the next check has passed. Only the number of failures shows that the checks have failed.
+fn health(state: &EngineState, retries: i64) -> Health {
+    let Some(health) = &state.health else { return Health::Unchecked };
+    let has_failed = health.failing_streak.unwrap_or_default() >= retries;
+    match health.status {
         None | Some(HealthStatusEnum::EMPTY | HealthStatusEnum::NONE) => Health::Unchecked,
-        Some(HealthStatusEnum::STARTING) => Health::Starting,
         Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
-        Some(HealthStatusEnum::UNHEALTHY) => Health::Unhealthy,
+        Some(HealthStatusEnum::UNHEALTHY) if has_failed => Health::Unhealthy,
+        Some(HealthStatusEnum::STARTING | HealthStatusEnum::UNHEALTHY) => Health::Starting,
     }
 }
 
@@ -152,6 +161,33 @@ mod tests {
             ContainerState::Exited { code: 3, error: String::new(), health: Health::Unchecked };
         assert_eq!(exited.state, expected);
         assert_eq!(facts(serde_json::json!({"Status": "created"})).state, ContainerState::Created);
+    }
+
+    #[test]
+    fn a_container_is_unhealthy_only_after_all_retries_have_failed() {
+        for (retries, failures, is_unhealthy) in
+            [(0, 0, false), (0, 2, false), (0, 3, true), (1, 1, true), (5, 4, false)]
+        {
+            for status in ["running", "paused", "exited"] {
+                let health = serde_json::json!({"Status": "unhealthy", "FailingStreak": failures});
+                let answer = serde_json::json!({
+                    "Id": "c1",
+                    "State": {"Status": status, "Health": health},
+                    "Config": {"Healthcheck": {"Retries": retries}},
+                });
+                let state = container_facts(serde_json::from_value(answer).unwrap()).unwrap().state;
+                let (ContainerState::Running { health, .. }
+                | ContainerState::Exited { health, .. }) = state
+                else {
+                    panic!("{state:?}");
+                };
+                assert_eq!(
+                    health == Health::Unhealthy,
+                    is_unhealthy,
+                    "{status}: {failures} of {retries}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -5,8 +5,8 @@ use swarmnet_tests::harness::engine::Engine::{V26, V28};
 use crate::runner::case::Body::{Destructive, Shared};
 use crate::runner::case::{Case, full, gate};
 use crate::{
-    bad_input, bad_specs, files, global, jobs, labels, registry, restart, schedule, service,
-    stacks, states, update_flags, updates,
+    bad_input, bad_specs, files, global, health, jobs, labels, registry, restart, schedule,
+    service, stacks, states, update_flags, updates,
 };
 
 #[rustfmt::skip]
@@ -49,6 +49,8 @@ pub(super) const CASES: &[Case] = &[
     gate("a_replicated_job_ends", Shared(jobs::a_replicated_job_ends)),
     full("a_global_job_ends_on_every_node", Shared(jobs::a_global_job_ends_on_every_node)),
     full("a_failing_job_is_tried_again", Shared(jobs::a_failing_job_is_tried_again)),
+    gate("health_checks_do_not_change_an_exit", Shared(health::checks_do_not_change_an_exit)).matrix(),
+    full("health_checks_spare_a_paused_task", Shared(health::checks_spare_a_paused_task)).matrix(),
     full("bad_jobs_are_refused", Shared(jobs::bad_jobs_are_refused)),
     full("a_container_removed_by_hand_is_replaced", Shared(restart::a_container_removed_by_hand_is_replaced)),
     gate("restart_policies_are_kept", Shared(restart::restart_policies_are_kept)),
