@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
+use swarmnet_model::service::image_name::registry;
+use swarmnet_model::task::container::ContainerSpec;
 use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;
 use tracing::debug;
@@ -58,6 +60,25 @@ impl ImagePuller {
     pub(super) fn new(engine: Arc<dyn Engine>, cleanup: Option<Arc<ImageCleanup>>) -> Self {
         let pulls = CallLimit::new(PULLS_MAX, LONG_PULL);
         Self { engine, cleanup, pulls, shared: SharedPulls::new(), silent: Mutex::default() }
+    }
+
+    /// Pulls the container's image, and the images that it mounts. Returns the warnings for the user.
+    ///
+    /// # Errors
+    /// As [`Self::ensure`].
+    pub(super) async fn ensure_all(
+        &self,
+        container: &ContainerSpec,
+        logins: &Logins,
+    ) -> Result<Vec<String>, EngineError> {
+        let anonymous = Logins::default();
+        let mut warnings = Vec::new();
+        for image in container.images() {
+            // Another registry must not receive the service's password.
+            let has_login = registry(image) == registry(&container.image);
+            warnings.extend(self.ensure(image, if has_login { logins } else { &anonymous }).await?);
+        }
+        Ok(warnings)
     }
 
     /// Pulls an image if absent, or if the name has no digest and may mean a newer image.

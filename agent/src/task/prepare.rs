@@ -98,11 +98,10 @@ impl Preparer {
                 self.connect(&known.id, &known.networks, &request).await?;
             }
             None => {
-                let image = &task.spec.container.image;
                 // Runs in parallel, so that an error is reported before the end of a long pull.
                 let ((), outdated, ()) = tokio::try_join!(
                     self.networks.ensure(&networks),
-                    self.images.ensure(image, logins).map_err(Obstacle::Image),
+                    self.images.ensure_all(&task.spec.container, logins).map_err(Obstacle::Image),
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
                 warnings.extend(outdated);

@@ -8,7 +8,7 @@ use swarmnet_model::{DesiredState, SecretText, TaskState};
 use tokio::time::Instant;
 
 use crate::engine::fake::FakeEngine;
-use crate::engine::{EngineError, EngineVolume};
+use crate::engine::{Engine as _, EngineError, EngineVolume};
 use crate::task::fake_node::{id, node, web};
 
 const HANGS: Duration = Duration::from_secs(3600);
@@ -255,5 +255,28 @@ async fn a_container_of_an_ended_task_is_removed_when_it_is_made() {
     node.pass(120).await;
     node.is_idle().await;
     assert_eq!((engine.show().as_str(), engine.starts(&id(1))), ("", 0));
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn mounted_images_are_pulled_and_no_login_goes_to_another_registry() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    let mut assigned = AssignedTask { registry_auth: Some(SecretText::new("login")), ..running(1) };
+    for image in ["team/assets", "other.example/fonts"] {
+        node.engine.add_image(image);
+        Arc::make_mut(&mut assigned.task).spec.container.mounts.push(Mount {
+            kind: MountKind::Image { subpath: None },
+            source: image.to_owned(),
+            target: format!("/{image}"),
+            read_only: true,
+            consistency: None,
+        });
+    }
+    node.tell([assigned], true);
+    node.reaches(1, TaskState::Running).await;
+    assert!(node.engine.has_image("other.example/fonts").await.unwrap());
+    let log = node.engine.take_log();
+    assert!(log.contains("pull team/assets with login"), "{log}");
+    assert!(!log.contains("pull other.example/fonts with"), "{log}");
     node.end().await;
 }

@@ -18,7 +18,8 @@ pub(super) fn cost(tables: &Tables, references: &[String]) -> usize {
 pub(super) fn named_images(tables: &Tables, mut references: Vec<String>) -> Vec<String> {
     let kept = tables.services.values().filter(|service| !service.pending_delete);
     let specs = kept.flat_map(|service| service.previous_spec.iter().chain([&service.spec]));
-    let named: BTreeSet<_> = specs.map(|spec| canonical(&spec.task.container.image)).collect();
+    let named: BTreeSet<_> =
+        specs.flat_map(|spec| spec.task.container.images()).map(canonical).collect();
     references.retain(|reference| named.contains(&canonical(reference)));
     references
 }

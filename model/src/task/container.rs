@@ -54,6 +54,15 @@ pub fn has_net_admin(added: &[String], dropped: &[String]) -> bool {
 }
 
 impl ContainerSpec {
+    /// Returns the container's image, and the images that it mounts, except those named by a template.
+    pub fn images(&self) -> impl Iterator<Item = &str> {
+        let mounts =
+            self.mounts.iter().filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+        let mounted =
+            mounts.map(|mount| mount.source.as_str()).filter(|source| !source.contains("{{"));
+        std::iter::once(self.image.as_str()).chain(mounted)
+    }
+
     /// True if the user has switched IPv6 off in the container.
     pub fn disables_ipv6(&self) -> bool {
         self.sysctls.get("net.ipv6.conf.all.disable_ipv6").is_some_and(|value| value != "0")
