@@ -127,6 +127,16 @@ impl<'t> TaskNeeds<'t> {
             && is_same_container(self.task, &other.service_labels)
     }
 
+    /// True if other tasks of the same service can make a node refuse the task.
+    pub(super) fn are_limited_per_node(&self) -> bool {
+        let resources = &self.task.spec.resources;
+        self.task.spec.placement.max_replicas > 0
+            || resources.reserve_nano_cpus > 0
+            || resources.reserve_memory_bytes > 0
+            || !resources.reserve_generic.is_empty()
+            || !self.named_ports.is_empty()
+    }
+
     /// Returns the resources that the node grants to the task, or the first filter that refuses the
     /// node.
     pub(super) fn check(

@@ -17,6 +17,7 @@ mod nodes;
 mod plan;
 mod ports;
 mod rank;
+mod replacement;
 mod start_order;
 mod volume_home;
 mod volume_records;

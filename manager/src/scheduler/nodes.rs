@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::task::slot_record::FAILURE_MEMORY;
-use swarmnet_model::{Node, NodeId, Protocol, ServiceId, Task, TaskId, TaskState, Timestamp};
+use swarmnet_model::{
+    DesiredState, Node, NodeId, Protocol, ServiceId, Task, TaskId, TaskState, Timestamp,
+};
 
 use super::generic::HeldResources;
 use super::granted::{GrantedResources, key, named_ports};
@@ -27,7 +29,8 @@ pub(super) struct NodeLoad {
 /// Tasks of a service on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ServiceLoad {
-    tasks: usize,
+    /// Sum of [`SlotLoad::replicas`].
+    replicas: usize,
     slots: BTreeMap<u64, SlotLoad>,
     /// Number of failed tasks by the time of failure.
     failures: BTreeMap<Timestamp, usize>,
@@ -38,23 +41,40 @@ struct ServiceLoad {
 struct SlotLoad {
     /// Live tasks.
     tasks: usize,
+    /// Live tasks that may not start yet.
+    waiting: usize,
     /// Tasks that have not ended.
     holders: Vec<TaskId>,
 }
 
+impl SlotLoad {
+    /// Returns the number of tasks that may run at the same time: a waiting task starts after the others have stopped.
+    fn replicas(&self) -> usize {
+        (self.tasks - self.waiting).max(usize::from(self.waiting > 0))
+    }
+}
+
 impl NodeLoad {
-    /// Returns the number of the service's live tasks on this node.
+    /// Returns the number of the service's live tasks on this node. A task and its waiting successor count once.
     pub(super) fn tasks_of(&self, service: &ServiceId) -> usize {
-        self.services.get(service).map_or(0, |load| load.tasks)
+        self.services.get(service).map_or(0, |load| load.replicas)
     }
 
     /// Returns the number of the service's live tasks in the given slots on this node.
     pub(super) fn tasks_in(&self, service: &ServiceId, slots: &BTreeSet<u64>) -> usize {
         let Some(load) = self.services.get(service) else { return 0 };
         if slots.len() < load.slots.len() {
-            return slots.iter().filter_map(|slot| load.slots.get(slot)).map(|of| of.tasks).sum();
+            return slots
+                .iter()
+                .filter_map(|slot| load.slots.get(slot))
+                .map(SlotLoad::replicas)
+                .sum();
         }
-        load.slots.iter().filter(|(slot, _)| slots.contains(slot)).map(|(_, of)| of.tasks).sum()
+        load.slots
+            .iter()
+            .filter(|(slot, _)| slots.contains(slot))
+            .map(|(_, slot)| slot.replicas())
+            .sum()
     }
 
     /// Returns the tasks of a slot that still hold resources on this node.
@@ -93,9 +113,11 @@ impl NodeLoad {
         let live = usize::from(task.is_live());
         self.tasks += live;
         let service = self.service(task);
-        service.tasks += live;
         let slot = service.slots.entry(task.slot).or_default();
+        service.replicas -= slot.replicas();
         slot.tasks += live;
+        slot.waiting += usize::from(task.desired_state == DesiredState::Ready);
+        service.replicas += slot.replicas();
         slot.holders.push(task.id.clone());
     }
 
@@ -123,9 +145,11 @@ impl NodeLoad {
         let live = usize::from(task.is_live());
         self.tasks -= live;
         let service = self.service(task);
-        service.tasks -= live;
         if let Some(slot) = service.slots.get_mut(&task.slot) {
+            service.replicas -= slot.replicas();
             slot.tasks -= live;
+            slot.waiting -= usize::from(task.desired_state == DesiredState::Ready);
+            service.replicas += slot.replicas();
             slot.holders.retain(|id| *id != task.id);
             if slot.holders.is_empty() {
                 service.slots.remove(&task.slot);

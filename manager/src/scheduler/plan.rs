@@ -16,6 +16,7 @@ use super::filter::{RefusalCounts, TaskNeeds};
 use super::granted::GrantedResources;
 use super::nodes::{NodeLoad, carrier};
 use super::rank::{CandidateNode, NodeRank, PlacementBatch, RankBase, SpreadTree};
+use super::replacement::Replacements;
 use super::start_order::StartGate;
 use super::volume_home::VolumeHome;
 use super::volume_records;
@@ -213,6 +214,7 @@ impl<'t> SchedulerPass<'_, 't> {
         for home in homes.into_iter().map(Some).chain([None]) {
             let is_last = home.as_ref().is_none_or(VolumeHome::is_binding);
             needs.home = home;
+            self.replace_in_place(&needs, &mut tasks);
             let refusals = self.spread(&needs, &mut tasks, is_last);
             if tasks.is_empty() {
                 return;
@@ -243,6 +245,14 @@ impl<'t> SchedulerPass<'_, 't> {
         let load = own_load(self.loads, task);
         let err = needs.explain(&refusals, load.into_iter(), &self.mesh);
         self.plan.changes.extend(explain(task, needs.reason(), &err));
+    }
+
+    /// Assigns the tasks that belong on the nodes of their predecessors, and leaves the others in `tasks`.
+    fn replace_in_place(&mut self, needs: &TaskNeeds<'_>, tasks: &mut Vec<&'t Arc<Task>>) {
+        let replacements =
+            Replacements { tables: self.tables, tasks, needs, mesh: &self.mesh, now: self.now };
+        let staying = replacements.staying_slots(self.loads);
+        tasks.retain(|task| !(staying.contains(&task.slot) && self.inherit(needs, task, ASSIGNED)));
     }
 
     /// Assigns tasks, and leaves those in `tasks` that no node takes. Only the last attempt takes nodes on

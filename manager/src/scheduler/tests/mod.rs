@@ -1,3 +1,4 @@
 //! Properties that hold for any cluster and any tasks.
 
 mod properties;
+mod replacement;
