@@ -9,7 +9,7 @@ use swarmnet_model::{
     TaskState, TaskStatus, Timestamp, compat,
 };
 
-use super::slot::{self, SlotKey};
+use super::slot::{self, Slot, SlotKey};
 use super::update_settings::UpdatePolicy;
 use crate::plan::Plan;
 use crate::store::Change;
@@ -59,11 +59,45 @@ impl<'a> ServicePass<'a> {
                 return;
             }
         };
+        let first_change = self.plan.changes.len();
         let tended: Vec<_> = kept
             .into_iter()
             .map(|slot| (self.is_node_unknown(&slot) || self.tend(service, &slot), slot))
             .collect();
         self.update(service, &tended);
+        // Comes last, because the steps above create successors.
+        self.shut_down_replaced(service, &tended, first_change);
+    }
+
+    /// Sets the desired state of all ended tasks that have a successor, in the tables or in the plan from
+    /// `first_change` on. A task can end after its successor was created, as when its node returns from a power cut.
+    fn shut_down_replaced(
+        &mut self,
+        service: &Service,
+        slots: &[(bool, Slot<'a>)],
+        first_change: usize,
+    ) {
+        let mut renewed_slots = BTreeSet::new();
+        let mut planned_tasks = BTreeSet::new();
+        for change in &self.plan.changes[first_change..] {
+            if let Change::CreateTask(task) = change {
+                renewed_slots.insert(service.slot_of(task));
+            } else if let Change::SetDesiredState { id, .. } = change {
+                planned_tasks.insert(id);
+            }
+        }
+        let mut replaced = Vec::new();
+        for (_, slot) in slots {
+            let newest = slot.newest();
+            for task in slot.tasks.iter().filter(|task| task.status.state.is_terminal()) {
+                let has_successor =
+                    task.id != newest.id || renewed_slots.contains(&service.slot_of(task));
+                if has_successor && !planned_tasks.contains(&task.id) {
+                    replaced.push(*task);
+                }
+            }
+        }
+        self.set_all_desired(&replaced, DesiredState::Shutdown);
     }
 
     /// Creates a task from the service's present spec.

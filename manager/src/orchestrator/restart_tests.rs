@@ -38,3 +38,19 @@ fn stops_of_the_engine_are_no_attempts() {
         running = next;
     }
 }
+
+#[test]
+fn a_task_that_ends_after_its_replacement_was_created_is_shut_down() {
+    for successor in ["- pending", "n1 running"] {
+        let mut world = World::given(&format!(
+            "node n1
+             service db replicas=1
+             task db.1 t0 n1 running
+             task db.1 t1 {successor} at=1"
+        ));
+        world.wait(60);
+        interrupt(&mut world, "t0");
+        assert_eq!(world.step(plan), "wish t0 shutdown\n");
+        assert_eq!(world.step(plan), "");
+    }
+}
