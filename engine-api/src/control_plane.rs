@@ -106,7 +106,7 @@ pub type LogStream = Pin<Box<dyn Stream<Item = Result<Vec<LogLine>, CallError>> 
 pub struct SwarmEvents {
     /// Stored events since the requested time.
     pub past: Vec<Event>,
-    /// Events from now on; the stream ends with the manager.
+    /// Events from now on.
     pub next: Pin<Box<dyn Stream<Item = Event> + Send>>,
 }
 
@@ -196,9 +196,9 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// Begins this node's part of a pass over a volume, and returns the connection with that part.
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError>;
 
-    /// Returns the cluster's events, with stored events since a time if given; `None` on a node
-    /// that is no manager.
-    fn events(&self, since: Option<Timestamp>) -> Option<SwarmEvents>;
+    /// Returns the cluster's events, with stored events since a time if given. New events arrive whenever a
+    /// manager runs on this node, also one that starts later.
+    fn events(&self, since: Option<Timestamp>) -> SwarmEvents;
 
     async fn init(&self, request: InitRequest) -> Result<NodeId, CallError>;
 

@@ -11,6 +11,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Frame, Incoming};
 use swarmnet_model::Timestamp;
 use tokio::time::sleep;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::app::{App, Exchange};
@@ -34,15 +35,21 @@ pub(crate) async fn stream(x: Exchange) -> Answer {
         return Ok(relay(answer.response, answer.connection));
     }
     let incoming = answer.response.into_body();
-    let local = local_events(incoming, answer.connection, x.app.clone(), Arc::clone(&wanted));
-    let lines = match x.app.control.events(wanted.since) {
-        Some(events) => select(
-            local,
-            swarm_events(events, x.app.control.now(), &wanted).map(|line| Ok(line.into())),
-        )
-        .boxed(),
-        None => local.boxed(),
-    };
+    // The answer ends with the engine's stream, so that the client reconnects after a restart of the engine.
+    let engine_ended = CancellationToken::new();
+    let local = local_events(EventReader {
+        incoming,
+        _connection: answer.connection,
+        _end: engine_ended.clone().drop_guard(),
+        rest: BytesMut::new(),
+        events: LocalEvents::default(),
+        app: x.app.clone(),
+        wanted: Arc::clone(&wanted),
+    });
+    let mut events = x.app.control.events(wanted.since);
+    events.next = events.next.take_until(engine_ended.cancelled_owned()).boxed();
+    let swarm = swarm_events(events, x.app.control.now(), &wanted);
+    let lines = select(local, swarm.map(|line| Ok(line.into())));
     let form = EventFormat::choose(x.request.headers(), x.version);
     let begun = move |line: Bytes| match form.begin {
         [] => line,
@@ -70,20 +77,15 @@ struct EventReader {
     incoming: Incoming,
     /// Connection to the engine, which ends together with the reader.
     _connection: AbortOnDropHandle<()>,
+    /// Signals the end of the reader.
+    _end: DropGuard,
     rest: BytesMut,
     events: LocalEvents,
     app: Arc<App>,
     wanted: Arc<EventFilter>,
 }
 
-fn local_events(
-    incoming: Incoming,
-    connection: AbortOnDropHandle<()>,
-    app: Arc<App>,
-    wanted: Arc<EventFilter>,
-) -> impl Stream<Item = Result<Bytes, BoxError>> + Send {
-    let (rest, events) = (BytesMut::new(), LocalEvents::default());
-    let reading = EventReader { incoming, _connection: connection, rest, events, app, wanted };
+fn local_events(reading: EventReader) -> impl Stream<Item = Result<Bytes, BoxError>> + Send {
     unfold(reading, |mut reading| async move {
         let line = reading.next().await?;
         Some((line, reading))

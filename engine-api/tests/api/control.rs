@@ -354,15 +354,12 @@ impl ControlPlane for FakeControl {
         Ok(futures::stream::iter(lines).boxed())
     }
 
-    fn events(&self, since: Option<Timestamp>) -> Option<SwarmEvents> {
-        if !self.local_node().is_manager {
-            return None;
-        }
+    fn events(&self, since: Option<Timestamp>) -> SwarmEvents {
         let all = self.events.lock().unwrap().clone();
         let past = all.iter().filter(|e| since.is_some_and(|since| e.time >= since)).cloned();
         let next = all.iter().filter(|e| e.time > now()).cloned().collect::<Vec<_>>();
         let next = futures::stream::iter(next).chain(futures::stream::pending());
-        Some(SwarmEvents { past: past.collect(), next: next.boxed() })
+        SwarmEvents { past: past.collect(), next: next.boxed() }
     }
 
     async fn init(&self, request: InitRequest) -> Result<NodeId, CallError> {

@@ -54,3 +54,13 @@ async fn a_worker_tells_of_its_engine_alone_and_wrong_filters_are_refused() {
     assert_eq!(refusal, (400, "Invalid filter 'zz'".to_owned()));
     bed.stop().await;
 }
+
+#[tokio::test]
+async fn the_stream_of_a_manager_ends_with_that_of_its_engine() {
+    let bed = Bed::manager();
+    *bed.control.events.lock().unwrap() = vec![event(EventAction::Create, -20)];
+    // The fake engine ends its stream after two events.
+    let answer = bed.client.get("/events?since=1").await;
+    assert_eq!(told(&answer).len(), 3);
+    bed.stop().await;
+}

@@ -34,7 +34,7 @@ use tokio::task::spawn_blocking;
 
 use crate::clock::SystemClock;
 use crate::config::Config;
-use crate::daemon::metrics;
+use crate::daemon::{events, metrics};
 use crate::migrate::inspector::Inspector;
 use crate::migrate::replicas;
 use crate::node::{LocalAgent, Request, Status, raft_view, texts};
@@ -286,9 +286,8 @@ impl ControlPlane for NodeControl {
         self.manager()?.logs(selector, options)
     }
 
-    fn events(&self, since: Option<Timestamp>) -> Option<SwarmEvents> {
-        let (past, next) = self.manager().ok()?.events(since);
-        Some(SwarmEvents { past, next })
+    fn events(&self, since: Option<Timestamp>) -> SwarmEvents {
+        events::follow(self.status.clone(), since)
     }
 
     async fn init(&self, request: InitRequest) -> Result<NodeId, CallError> {

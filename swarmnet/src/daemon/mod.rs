@@ -8,6 +8,7 @@ pub(crate) mod checks;
 pub(crate) mod cleanup;
 pub(crate) mod container_ports;
 pub(crate) mod control_plane;
+mod events;
 pub(crate) mod metrics;
 
 use std::path::PathBuf;

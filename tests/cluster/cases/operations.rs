@@ -25,6 +25,7 @@ pub(super) const CASES: &[Case] = &[
     full("logs_of_terminals_and_unreadable_drivers", Shared(logs::of_terminals_and_of_drivers_that_cannot_be_read)),
     full("logs_wait_for_slow_readers", Shared(logs::wait_for_slow_readers)),
     full("events_tell_what_happens_to_the_cluster", Shared(events::tell_what_happens_to_the_cluster)),
+    full("events_follow_a_manager_that_starts_later", Shared(events::follow_a_manager_that_starts_later)),
     gate("events_are_followed_as_they_come", Shared(events::are_followed_as_they_come)),
     gate("debug_commands_name_what_they_show", Shared(observe::debug_commands)),
     gate("the_page_shows_the_swarm", Shared(page::shows_the_swarm)),
