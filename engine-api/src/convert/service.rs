@@ -99,9 +99,10 @@ pub(crate) fn service(service: &Service, with_defaults: bool) -> Value {
         created_at,
         updated_at,
         spec,
-        previous_spec,
+        previous_spec: _,
+        is_spec_repeated: _,
         endpoint: given,
-        update_status: update,
+        update_status: _,
         job,
         revisions,
         // Fields that clients do not see.
@@ -116,12 +117,12 @@ pub(crate) fn service(service: &Service, with_defaults: bool) -> Value {
         "UpdatedAt": updated_at.to_string(),
         "Spec": render_spec(spec, &revisions.current, with_defaults),
     });
-    if let Some(previous) = previous_spec {
+    if let Some((previous, revisions)) = service.spec_before_update() {
         // Docker inserts defaults into the present spec only.
-        value["PreviousSpec"] = render_spec(previous, &revisions.previous, false);
+        value["PreviousSpec"] = render_spec(previous, revisions, false);
     }
     value["Endpoint"] = endpoint::endpoint(given.as_ref());
-    if let Some(status) = update {
+    if let Some(status) = service.status_of_last_update() {
         value["UpdateStatus"] = update_status(status);
     }
     if let Some(job) = job {

@@ -170,6 +170,7 @@ impl FakeControl {
             endpoint: Some(endpoint(&spec)),
             spec,
             previous_spec: None,
+            is_spec_repeated: false,
             update_status: None,
             job: None,
             pending_delete: false,

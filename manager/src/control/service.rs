@@ -39,6 +39,7 @@ pub(super) fn create(
         updated_at: now,
         spec: spec.clone(),
         previous_spec: None,
+        is_spec_repeated: false,
         endpoint: None,
         update_status: None,
         job: spec.mode.is_job().then_some(JobStatus { iteration: 0, last_execution: now }),
@@ -76,8 +77,7 @@ pub(super) fn update(
     let mut service = present.clone();
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     let is_changed = *spec != present.spec;
-    let is_update = is_changed || !has_newest_data(tables, present);
-    if is_update {
+    if is_changed || !has_newest_data(tables, present) {
         service.keep_for_rollback();
         // Scaling a service that was rolled back must not bring the bad data back.
         if !is_changed || spec.task != present.spec.task {
@@ -85,9 +85,10 @@ pub(super) fn update(
             service.revisions.current.clear();
         }
         service.spec = spec.clone();
-    }
-    if is_update || !is_completed(present) {
+        service.is_spec_repeated = false;
         service.update_status = None;
+    } else {
+        service.repeat_spec();
     }
     service.registry.current = credentials;
     let is_forced = spec.task.force_update > present.spec.task.force_update;
@@ -104,15 +105,20 @@ pub(super) fn roll_back(
 ) -> Result<CallDecision, CallError> {
     let present = find(tables, id)?;
     check_version(present, version)?;
-    let Some(previous) = &present.previous_spec else {
+    let mut service = present.clone();
+    if service.is_spec_repeated && service.previous_spec.is_none() {
+        // Clients see a previous spec, so the rollback succeeds, and changes nothing.
+        service.keep_for_rollback();
+    }
+    let Some(previous) = service.previous_spec.take() else {
         let message = format!("service {id} does not have a previous spec");
         return Err(CallError::manager(Code::FailedPrecondition, message));
     };
-    check_spec(previous)?;
-    check_surroundings(tables, previous, Some(id))?;
-    let mut service = present.clone();
-    service.spec = previous.clone();
+    check_spec(&previous)?;
+    check_surroundings(tables, &previous, Some(id))?;
+    service.spec = previous;
     service.previous_spec = Some(present.spec.clone());
+    service.is_spec_repeated = false;
     service.registry = service.registry.rolled_back();
     service.revisions = service.revisions.rolled_back();
     renew_job(&mut service, &present.spec, false, now);
@@ -159,11 +165,6 @@ fn credentials(
         }
         RegistryAuth::OfPreviousSpec => Ok(present.registry.previous.clone()),
     }
-}
-
-/// True if the last update has brought all tasks to the present spec and data.
-fn is_completed(service: &Service) -> bool {
-    service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Completed)
 }
 
 /// False if the service was rolled back to older data.

@@ -141,6 +141,54 @@ fn an_update_to_the_same_spec_keeps_the_one_to_go_back_to() {
 }
 
 #[test]
+fn clients_see_the_spec_before_the_last_update_and_a_rollback_skips_repetitions() {
+    let mut world = World::given(GIVEN);
+    let id = ServiceId::from_text("web");
+    // Updates the image, or rolls back; returns the previous and the present image as clients see them.
+    let mut call = |image: Option<&str>| {
+        let version = world.tables.services[&id].version;
+        let decision = match image {
+            Some(image) => {
+                updated(&world, version.0, |spec| image.clone_into(&mut spec.task.container.image))
+            }
+            None => roll_back(&world.tables, &id, version, START),
+        };
+        world.write(decision.unwrap().changes);
+        let service = &world.tables.services[&id];
+        let (previous, _) = service.spec_before_update().unwrap();
+        [previous, &service.spec].map(|spec| spec.task.container.image.clone())
+    };
+    assert_eq!(call(Some("nginx")), ["nginx", "nginx"]);
+    assert_eq!(call(None), ["nginx", "nginx"]);
+    assert_eq!(call(Some("two")), ["nginx", "two"]);
+    assert_eq!(call(Some("two")), ["two", "two"]);
+    assert_eq!(call(Some("three")), ["two", "three"]);
+    assert_eq!(call(Some("three")), ["three", "three"]);
+    assert_eq!(call(None), ["three", "two"]);
+}
+
+#[test]
+fn a_repeated_deploy_does_not_make_a_rollback_skip_deployed_data() {
+    let mut world = World::given("config app\nservice web config=app");
+    let id = ServiceId::from_text("web");
+    world.change_config("app");
+    let completed = UpdateStatus {
+        state: UpdateState::Completed,
+        started_at: START,
+        completed_at: Some(START),
+        message: String::new(),
+    };
+    world.edit("web", |web| web.update_status = Some(completed));
+    let deployed = world.tables.services[&id].clone();
+
+    world.write(updated(&world, deployed.version.0, |_| {}).unwrap().changes);
+    assert_eq!(world.tables.services[&id].status_of_last_update(), None);
+
+    world.change_config("app");
+    assert_eq!(world.tables.services[&id].revisions.previous, deployed.revisions.current);
+}
+
+#[test]
 fn only_a_newer_spec_makes_a_version_stale() {
     let mut world = World::given(GIVEN);
     world.edit("web", |service| {
@@ -257,7 +305,7 @@ fn scaling_after_a_rollback_does_not_bring_the_newer_data_again() {
 }
 
 #[test]
-fn an_update_without_a_change_does_not_hide_that_the_last_one_is_complete() {
+fn an_update_without_a_change_clears_the_update_status() {
     let mut world = World::given("service web replicas=2");
     let status = |state| UpdateStatus {
         state,
@@ -265,11 +313,11 @@ fn an_update_without_a_change_does_not_hide_that_the_last_one_is_complete() {
         completed_at: None,
         message: String::new(),
     };
-    for (state, stays) in [(UpdateState::Completed, true), (UpdateState::Paused, false)] {
+    for state in [UpdateState::Completed, UpdateState::Paused] {
         world.edit("web", |web| web.update_status = Some(status(state)));
         let version = world.tables.services[&ServiceId::from_text("web")].version.0;
         let again = written(updated(&world, version, |_| {}).unwrap());
-        assert_eq!(again.update_status.is_some(), stays, "{state:?}");
+        assert_eq!(again.update_status, None, "{state:?}");
     }
 }
 

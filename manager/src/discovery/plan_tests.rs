@@ -109,6 +109,7 @@ impl World {
                 document: Default::default(),
             },
             previous_spec: None,
+            is_spec_repeated: false,
             endpoint: Some(ServiceEndpoint {
                 slot_addresses: Default::default(),
                 spec: EndpointSpec::default(),

@@ -77,6 +77,7 @@ fn service() -> Service {
             document: Default::default(),
         },
         previous_spec: None,
+        is_spec_repeated: false,
         endpoint: Some(ServiceEndpoint { ports: vec![port], ..ServiceEndpoint::default() }),
         update_status: None,
         job: None,

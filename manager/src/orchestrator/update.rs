@@ -171,6 +171,7 @@ impl<'a> ServicePass<'a> {
         back.previous_spec =
             Some(service.spec.clone()).filter(|it| !losses(it, &previous, self.tables).is_empty());
         back.spec = previous;
+        back.is_spec_repeated = false;
         back.registry = back.registry.rolled_back();
         back.revisions = back.revisions.rolled_back();
         back.update_status = Some(UpdateStatus {

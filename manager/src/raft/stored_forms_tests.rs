@@ -16,7 +16,7 @@ use swarmnet_model::{
 };
 use swarmnet_proto::document::{decode_whole, encode};
 
-use super::stored_objects::{cluster, description, node, node_status, task, task_status};
+use super::stored_objects::{cluster, description, node, node_status, service, task, task_status};
 use crate::discovery::registry_logins::with_origin;
 use crate::store::Change;
 
@@ -154,4 +154,13 @@ fn network_policy_is_stored_only_once_it_is_used() {
         stored(&change),
         json!({"SetNetworkLabels": {"id": "n", "expected": 3, "labels": {"a": "b"}}})
     );
+}
+
+#[test]
+fn a_repeated_spec_is_an_entry_among_the_previous_revisions() {
+    let mut repeated = service();
+    repeated.is_spec_repeated = true;
+    let mut expected = stored(&service());
+    expected["revisions"]["previous"]["swarmnet.spec-repeated"] = json!(0);
+    assert_eq!(stored(&repeated), expected);
 }

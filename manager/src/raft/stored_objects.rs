@@ -262,6 +262,7 @@ pub(super) fn service() -> Service {
         updated_at: NOW,
         spec: spec(ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 2 }),
         previous_spec: Some(spec(ServiceMode::Replicated { replicas: 2 })),
+        is_spec_repeated: false,
         endpoint: Some(service_endpoint()),
         update_status: Some(update_status()),
         job: Some(JobStatus { iteration: 2, last_execution: NOW }),

@@ -285,6 +285,7 @@ pub(crate) fn service(name: &str, words: &[&str]) -> Service {
         updated_at: START,
         spec: spec(name),
         previous_spec: None,
+        is_spec_repeated: false,
         endpoint: None,
         update_status: None,
         job: None,

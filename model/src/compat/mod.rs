@@ -6,6 +6,7 @@
 //!
 //! ```text
 //!   Cluster::volumes, extensions          labels of the swarm
+//!   Service::is_spec_repeated             revisions of the previous spec
 //!   Task::slot_facts, extensions          labels of the service
 //!   Node::volume_uses, extensions         labels of the node
 //!   NodeDescription::volumes, level, …    plugins
@@ -20,6 +21,7 @@ mod labels;
 mod node;
 mod reason;
 mod registry;
+mod service;
 mod task;
 mod version;
 

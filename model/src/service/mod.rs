@@ -14,7 +14,7 @@ use crate::id::{NodeId, ServiceId};
 use crate::labels::{ServiceLabels, ServiceOptions};
 use crate::network::endpoint::{EndpointSpec, ServiceEndpoint};
 use crate::object_version::Version;
-use crate::secrets::file_object::FileRevisions;
+use crate::secrets::file_object::{FileRevisions, Revisions};
 use crate::service::registry::RegistryAccess;
 use crate::service::update::{UpdateConfig, UpdateState, UpdateStatus};
 use crate::task::{Task, TaskSpec};
@@ -88,6 +88,7 @@ pub struct JobStatus {
 
 /// Service with the managers' bookkeeping.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Service {
     pub id: ServiceId,
     pub version: Version,
@@ -97,7 +98,11 @@ pub struct Service {
     pub created_at: Timestamp,
     pub updated_at: Timestamp,
     pub spec: ServiceSpec,
+    /// Spec that a rollback returns to.
     pub previous_spec: Option<ServiceSpec>,
+    /// True if the last update changed nothing, and `previous_spec` is absent or from an earlier one.
+    #[serde(skip)]
+    pub is_spec_repeated: bool,
     /// `None` until the allocator has assigned VIPs and ports for the present spec.
     pub endpoint: Option<ServiceEndpoint>,
     pub update_status: Option<UpdateStatus>,
@@ -121,15 +126,50 @@ impl Service {
             return;
         }
         self.previous_spec = Some(self.spec.clone());
+        self.is_spec_repeated = false;
         self.registry.previous.clone_from(&self.registry.current);
         self.revisions.previous.clone_from(&self.revisions.current);
+    }
+
+    /// Records an update that changes nothing. A rollback still returns to the last spec that was different.
+    pub fn repeat_spec(&mut self) {
+        if self.has_completed_data_update() {
+            // Without their status, the data would count as untried, and the next rollback would skip them.
+            self.is_spec_repeated = true;
+        } else {
+            self.is_spec_repeated = self.previous_spec.as_ref() != Some(&self.spec);
+            self.update_status = None;
+        }
+    }
+
+    /// Returns the status of the last update: the `UpdateStatus` of Docker's API.
+    pub fn status_of_last_update(&self) -> Option<&UpdateStatus> {
+        let is_of_earlier_update = self.is_spec_repeated && self.has_completed_data_update();
+        self.update_status.as_ref().filter(|_| !is_of_earlier_update)
+    }
+
+    /// Returns the spec before the last update, with its revisions: the `PreviousSpec` of Docker's API.
+    pub fn spec_before_update(&self) -> Option<(&ServiceSpec, &Revisions)> {
+        if self.is_spec_repeated {
+            return Some((&self.spec, &self.revisions.current));
+        }
+        Some((self.previous_spec.as_ref()?, &self.revisions.previous))
     }
 
     /// True if newer data are the only change of the present update.
     pub fn has_untried_data(&self) -> bool {
         let state = self.update_status.as_ref().map(|status| status.state);
-        matches!(state, None | Some(UpdateState::Updating))
-            && self.revisions.previous != self.revisions.current
+        matches!(state, None | Some(UpdateState::Updating)) && self.differs_only_by_data()
+    }
+
+    fn has_completed_data_update(&self) -> bool {
+        let state = self.update_status.as_ref().map(|status| status.state);
+        state == Some(UpdateState::Completed) && self.differs_only_by_data()
+    }
+
+    /// True if a rollback would change only the data of secrets and configs.
+    fn differs_only_by_data(&self) -> bool {
+        self.revisions.previous != self.revisions.current
             && self.previous_spec.as_ref() == Some(&self.spec)
     }
 

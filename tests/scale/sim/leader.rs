@@ -85,6 +85,7 @@ pub(crate) fn service(spec: ServiceSpec) -> Service {
         updated_at: Timestamp::UNSET,
         spec,
         previous_spec: None,
+        is_spec_repeated: false,
         endpoint: None,
         update_status: None,
         job: None,

@@ -87,6 +87,7 @@ pub(super) fn service(id: &str, name: &str) -> Service {
             document: Default::default(),
         },
         previous_spec: None,
+        is_spec_repeated: false,
         endpoint: None,
         update_status: None,
         job: None,
