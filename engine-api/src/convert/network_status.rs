@@ -19,7 +19,12 @@ pub(crate) fn status(of: &Network, tables: &Tables) -> Value {
     let size = 1_u64 << (32 - u32::from(range.prefix()));
     let available = size.saturating_sub(u64::try_from(of_range).unwrap_or(size));
     let subnet = json!({"IPsInUse": used.len(), "DynamicIPsAvailable": available});
-    json!({"IPAM": {"Subnets": {whole.to_string(): subnet}}})
+    let mut subnets = json!({whole.to_string(): subnet});
+    if let Some(ipv6) = of.subnet.ipv6 {
+        // Each IPv6 address is derived from an IPv4 address, so the numbers are the same.
+        subnets[ipv6.to_string()] = subnet;
+    }
+    json!({"IPAM": {"Subnets": subnets}})
 }
 
 fn in_use(of: &Network, tables: &Tables) -> BTreeSet<Ipv4Addr> {

@@ -62,6 +62,20 @@ async fn newest(control: FakeControl) -> Bed {
 }
 
 #[tokio::test]
+async fn the_status_of_a_dual_stack_network_lists_both_subnets() {
+    let bed = newest(FakeControl::manager()).await;
+    bed.control.edit(|tables| {
+        let id = swarmnet_model::NetworkId::from_text(OVERLAY);
+        let network = std::sync::Arc::make_mut(tables.networks.get_mut(&id).unwrap());
+        network.subnet.ipv6 = Some("fd00:1::/64".parse().unwrap());
+    });
+    let network = bed.client.get(&format!("/networks/{OVERLAY}")).await.json();
+    let (_, free) = counted(&network);
+    assert_eq!(network["Status"]["IPAM"]["Subnets"]["fd00:1::/64"]["DynamicIPsAvailable"], free);
+    bed.stop().await;
+}
+
+#[tokio::test]
 async fn the_status_of_a_network_counts_the_addresses_of_all_nodes() {
     let bed = newest(FakeControl::manager().with_local_overlay()).await;
     // Asked by the whole ID, a manager of Docker counts the addresses of its own node only.
