@@ -83,7 +83,10 @@ pub(crate) fn spec(
     }
     // The decoder's own error would quote a part of the data.
     let bytes = STANDARD.decode(&body.data).map_err(|_| {
-        ApiError::bad_request(format!("invalid {word}: Data is not standard base64"))
+        let position = illegal_base64_position(&body.data);
+        ApiError::bad_request(format!(
+            "invalid {word}: Data is not standard base64: illegal base64 data at input byte {position}"
+        ))
     })?;
     let data = FileData { bytes: SecretBytes::new(bytes), is_template: !template.is_empty() };
     Ok(FileObjectSpec {
@@ -92,6 +95,13 @@ pub(crate) fn spec(
         labels: body.labels,
         data: Some(data).filter(|data| !data.bytes.is_empty()),
     })
+}
+
+/// Returns the position of the first byte outside the alphabet, or else that of the incomplete last group.
+fn illegal_base64_position(data: &str) -> usize {
+    const GROUP_LENGTH: usize = 4;
+    let is_foreign = |byte: u8| !byte.is_ascii_alphanumeric() && !b"+/".contains(&byte);
+    data.bytes().position(is_foreign).unwrap_or(data.len() - data.len() % GROUP_LENGTH)
 }
 
 /// Renders a secret or config; the data of a secret stay hidden.

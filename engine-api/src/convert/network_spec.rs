@@ -1,9 +1,10 @@
 //! Pure: the request for a swarm network.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 
+use ipnetwork::IpNetwork;
 use serde_json::Value;
 use swarmnet_model::network::dual_stack::Ipv6Spec;
 use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
@@ -65,7 +66,7 @@ const NODE_DRIVERS: [&str; 3] = ["bridge", "ipvlan", "macvlan"];
 /// Reads the spec of a network that the engine of each node creates; `None` for other drivers.
 ///
 /// # Errors
-/// 501 for what this version cannot do.
+/// 400 for a malformed address, 501 for what this version cannot do.
 pub(crate) fn node_spec(
     body: &NetworkBody,
     document: &Value,
@@ -85,12 +86,24 @@ pub(crate) fn node_spec(
     if let Some((_, what)) = cases.iter().find(|(present, _)| *present) {
         return Err(ApiError::unsupported(what));
     }
+    body.ipam.config.iter().try_for_each(check_syntax)?;
     Ok(Some(NodeNetworkSpec {
         name: body.name.clone(),
         driver: body.driver.clone(),
         labels: body.labels.clone(),
         document: Document(document.to_string()),
     }))
+}
+
+/// Checks the form of all addresses: Docker CLI 29 lists no networks while one has a malformed address.
+fn check_syntax(config: &IpamBody) -> Result<(), ApiError> {
+    prefix::<IpNetwork>(&config.subnet, "subnet ")?;
+    prefix::<IpNetwork>(&config.range, "range ")?;
+    read::<IpAddr>(&config.gateway, "gateway ", true)?;
+    for (name, address) in &config.auxiliary {
+        read::<IpAddr>(address, &format!("auxiliary address {name}="), true)?;
+    }
+    Ok(())
 }
 
 /// Reads the spec of a swarm network.

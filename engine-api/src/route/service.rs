@@ -27,7 +27,7 @@ use crate::query::Query;
 use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer, created_id};
 use crate::route::network::find_swarm_network;
-use crate::route::{port_warnings, service_warnings};
+use crate::route::{port_warnings, service_warnings, volume_names};
 use crate::service_name;
 use crate::version::ApiVersion;
 
@@ -77,6 +77,7 @@ pub(crate) async fn create(mut x: Exchange) -> Answer {
     let mut warnings = service_warnings::of_request(document.unknown, &auth);
     let mut spec = read_spec(&x, document.value, &tables).await?;
     check_interface_names(&spec, &tables)?;
+    volume_names::check(&x.app.engine, &spec, &[]).await?;
     if spec.name.is_empty() {
         generate_name(&mut spec, &tables)?;
     }
@@ -108,7 +109,9 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
         "" | "none" => {
             let mut warnings = service_warnings::of_request(document.unknown, &auth);
             let spec = read_spec(&x, document.value, &tables).await?;
+            volume_names::check(&x.app.engine, &spec, &present.spec.task.container.mounts).await?;
             warnings.extend(warnings::of_service(&spec, &tables));
+            warnings.extend(service_warnings::of_missing_digest(&present.spec, &spec));
             // A stored service may have such an interface name, and an update must remain possible.
             let unnamed = check_interface_names(&spec, &tables).err();
             warnings.extend(unnamed.map(|error| error.message().to_owned()));

@@ -33,6 +33,33 @@ pub(super) fn of_schedule(spec: &ServiceSpec) -> Option<String> {
     })
 }
 
+/// Warns if an update depends on a digest that the image lacks. Docker CLI 29 adds none in `service update`.
+pub(super) fn of_missing_digest(present: &ServiceSpec, next: &ServiceSpec) -> Option<String> {
+    let image = &next.task.container.image;
+    if is_immutable(image) {
+        return None;
+    }
+    if is_immutable(&present.task.container.image) {
+        return Some(format!(
+            "image {image} is no longer pinned to a digest: nodes may run different versions, and a \
+             rollback to this spec may start a newer one. To pin it: --image {image}@sha256:DIGEST"
+        ));
+    }
+    // Any update runs a job again, with a new pull.
+    (next == present && !next.mode.is_job()).then(|| {
+        format!(
+            "the service is unchanged, and image {image} has no digest, so a newer image with this tag \
+             is not deployed. To deploy it: docker service update --force {}",
+            next.name
+        )
+    })
+}
+
+/// True for an image with a digest, and for the id of an image.
+fn is_immutable(image: &str) -> bool {
+    image.contains('@') || image.starts_with("sha256:")
+}
+
 /// Warns of local volumes that replicas on several nodes use: each node has files of its own.
 pub(super) async fn of_local_volumes(
     engine: &Engine,
