@@ -122,12 +122,12 @@ build_tests_in_idle_time() {
 }
 
 full() {
-    add_step 900 "downloads and build" prepare_full
+    add_step 750 "downloads and build" prepare_full
     # With optimized daemons and no build beside them, more labs fit than in the gate.
-    add_step 2500 "cluster cases" cluster_cases "cluster cases" --group=untimed --labs="${LABS:-7}"
-    add_step 600 "timed cluster cases" beside build_tests_in_idle_time cluster_cases "timed cluster cases" --group=timed
+    add_step 1900 "cluster cases" cluster_cases "cluster cases" --group=untimed --labs="${LABS:-7}"
+    add_step 450 "timed cluster cases" beside build_tests_in_idle_time cluster_cases "timed cluster cases" --group=timed
     add_step 300 "cluster cases that run alone" cluster_cases "cluster cases that run alone" --group=alone
-    add_step 400 "unit tests" unit_tests
+    add_step 300 "unit tests" unit_tests
     run_steps
 }
 
@@ -173,10 +173,10 @@ other_kernels_and_compilers() {
 }
 
 matrix() {
-    add_step 900 "downloads and build" prepare_matrix
-    add_step 900 "kernels and compilers" beside oldest_kernel other_kernels_and_compilers
+    add_step 750 "downloads and build" prepare_matrix
+    add_step 1450 "kernels and compilers" beside oldest_kernel other_kernels_and_compilers
     add_step 200 "build of earlier releases" build_releases --tier=matrix
-    add_step 500 "older engines and releases" cluster_cases "cluster cases" --tier=matrix
+    add_step 700 "older engines and releases" cluster_cases "cluster cases" --tier=matrix
     run_steps
 }
 
