@@ -82,21 +82,18 @@ pub(crate) fn are_followed_as_they_come(lab: &Lab) {
 }
 
 pub(crate) fn follow_a_manager_that_starts_later(lab: &Lab) {
-    let listen = "exec docker events --format '{{.Actor.Attributes.name}}' >/run/events";
-    let mut listener = lab.spawn("node01", &["sh", "-c", listen]);
-    let count = |name: &str| {
-        lab.sh("node01", "cat /run/events").stdout.lines().filter(|line| *line == name).count()
-    };
+    let mut listener = lab.spawn("node01", &["sh", "-c", "exec docker events >/run/events"]);
+    let has_received = |text: &str| lab.sh("node01", "cat /run/events").stdout.contains(text);
     wait_for("an open stream", || {
         lab.sh("node01", "docker volume create probe && docker volume rm probe");
-        count("") > 0
+        has_received("volume create probe")
     });
     for name in ["promoted", "promoted-again"] {
         let is_manager = || lab.sh("node01", "docker node ls").ok();
         lab.docker("node promote node01");
         wait_for("a manager on node01", is_manager);
         lab.docker(&format!("network create --driver overlay {name}"));
-        wait_for(name, || count(name) > 0);
+        wait_for(name, || has_received(&format!("name={name}")));
         lab.docker("node demote node01");
         wait_for("a worker on node01", || {
             lab.sh("node01", "docker node ls").stderr.contains("not a swarm manager")
