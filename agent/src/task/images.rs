@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
-use swarmnet_model::service::image_name::registry;
+use swarmnet_model::service::image_name::{namespace, registry};
 use swarmnet_model::task::container::ContainerSpec;
 use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;
@@ -44,6 +44,16 @@ impl Logins {
     pub(super) fn of(assigned: &AssignedTask) -> Self {
         Self { own: assigned.registry_auth.clone(), newest: assigned.newest_registry_auth.clone() }
     }
+
+    /// Returns the credentials that a task may use for one of its images. Another registry must receive no
+    /// password, and the managers have allowed the newest one only for the owner of the container's image.
+    fn for_image(&self, image: &str, container_image: &str) -> Self {
+        if registry(image) != registry(container_image) {
+            return Self::default();
+        }
+        let has_same_owner = namespace(image) == namespace(container_image);
+        Self { own: self.own.clone(), newest: self.newest.clone().filter(|_| has_same_owner) }
+    }
 }
 
 /// Makes images available on this node.
@@ -71,12 +81,10 @@ impl ImagePuller {
         container: &ContainerSpec,
         logins: &Logins,
     ) -> Result<Vec<String>, EngineError> {
-        let anonymous = Logins::default();
         let mut warnings = Vec::new();
         for image in container.images() {
-            // Another registry must not receive the service's password.
-            let has_login = registry(image) == registry(&container.image);
-            warnings.extend(self.ensure(image, if has_login { logins } else { &anonymous }).await?);
+            let logins = logins.for_image(image, &container.image);
+            warnings.extend(self.ensure(image, &logins).await?);
         }
         Ok(warnings)
     }

@@ -27,6 +27,16 @@ fn with_image(slot: u64, image: &str) -> AssignedTask {
     assigned
 }
 
+fn image_mount(image: &str) -> Mount {
+    Mount {
+        kind: MountKind::Image { subpath: None },
+        source: image.to_owned(),
+        target: format!("/{image}"),
+        read_only: true,
+        consistency: None,
+    }
+}
+
 /// With volume `data`, which the user wants from this device.
 fn with_volume(slot: u64, device: &str) -> AssignedTask {
     let options = [("device".to_owned(), device.to_owned())].into();
@@ -264,13 +274,7 @@ async fn mounted_images_are_pulled_and_no_login_goes_to_another_registry() {
     let mut assigned = AssignedTask { registry_auth: Some(SecretText::new("login")), ..running(1) };
     for image in ["team/assets", "other.example/fonts"] {
         node.engine.add_image(image);
-        Arc::make_mut(&mut assigned.task).spec.container.mounts.push(Mount {
-            kind: MountKind::Image { subpath: None },
-            source: image.to_owned(),
-            target: format!("/{image}"),
-            read_only: true,
-            consistency: None,
-        });
+        Arc::make_mut(&mut assigned.task).spec.container.mounts.push(image_mount(image));
     }
     node.tell([assigned], true);
     node.reaches(1, TaskState::Running).await;
@@ -278,5 +282,20 @@ async fn mounted_images_are_pulled_and_no_login_goes_to_another_registry() {
     let log = node.engine.take_log();
     assert!(log.contains("pull team/assets with login"), "{log}");
     assert!(!log.contains("pull other.example/fonts with"), "{log}");
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_login_of_another_service_is_not_used_for_a_mounted_image_of_another_owner() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    node.engine.add_image("red/shop");
+    node.engine.set_pull("blue/private", false, Some("denied"));
+    let mut assigned = with_image(1, "red/shop");
+    assigned.newest_registry_auth = Some(SecretText::new("lent"));
+    Arc::make_mut(&mut assigned.task).spec.container.mounts.push(image_mount("blue/private"));
+    node.tell([assigned], true);
+    node.reaches(1, TaskState::Rejected).await;
+    let log = node.engine.take_log();
+    assert!(!log.contains("pull blue/private with lent"), "{log}");
     node.end().await;
 }
