@@ -432,7 +432,7 @@ fn writers(view: &NodeView) -> Vec<v1::VolumeWriter> {
         let writer = |volume| v1::VolumeWriter {
             volume,
             task_id: task.id.to_string(),
-            created_at: task.created_at.0,
+            created_at: task.logical_time().0,
         };
         local_volumes::written_by(task).filter(|name| name.len() <= 255).map(writer)
     });

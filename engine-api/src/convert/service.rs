@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use swarmnet_model::secrets::file_object::Revisions;
 use swarmnet_model::{
-    Document, NodeState, Service, ServiceMode, ServiceSpec, Tables, Task, TaskState, UpdateStatus,
+    Document, NodeState, Service, ServiceMode, ServiceSpec, Tables, Task, TaskState, Timestamp,
+    UpdateStatus,
 };
 
 use crate::convert::endpoint::{self, EndpointBody};
@@ -123,7 +124,7 @@ pub(crate) fn service(service: &Service, with_defaults: bool) -> Value {
     }
     value["Endpoint"] = endpoint::endpoint(given.as_ref());
     if let Some(status) = service.status_of_last_update() {
-        value["UpdateStatus"] = update_status(status);
+        value["UpdateStatus"] = update_status(status, *updated_at);
     }
     if let Some(job) = job {
         value["JobStatus"] = json!({
@@ -175,10 +176,12 @@ fn bare_spec(spec: &ServiceSpec) -> Value {
     })
 }
 
-fn update_status(status: &UpdateStatus) -> Value {
+fn update_status(status: &UpdateStatus, updated_at: Timestamp) -> Value {
+    // The logical time lies ahead after the clock was set back.
+    let started_at = status.started_at.min(updated_at);
     let mut value = json!({
         "State": status.state.as_str(),
-        "StartedAt": status.started_at.to_string(),
+        "StartedAt": started_at.to_string(),
     });
     if let Some(completed) = status.completed_at {
         value["CompletedAt"] = json!(completed.to_string());

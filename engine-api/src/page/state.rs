@@ -219,7 +219,7 @@ fn tasks(tables: &Tables) -> (Vec<TaskRow>, usize) {
             shown.push(task);
         } else if is_job || failed && wanted.contains(&place) && !served.contains(&place) {
             let known = newest.entry(place).or_insert(task);
-            if known.created_at < task.created_at {
+            if known.logical_time() < task.logical_time() {
                 *known = task;
             }
         }

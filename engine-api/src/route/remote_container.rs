@@ -130,7 +130,7 @@ fn newest<'a>(tasks: impl Iterator<Item = &'a Task>, name: &str) -> Option<&'a T
     let placed =
         named.filter(|task| task.node_id.is_some() && task.status.state > TaskState::Assigned);
     let runs = |task: &Task| task.is_live() && task.status.state == TaskState::Running;
-    placed.max_by_key(|task| (runs(task), task.is_live(), task.created_at))
+    placed.max_by_key(|task| (runs(task), task.is_live(), task.logical_time()))
 }
 
 /// True for `web.1`, `web.1.<task id>` and names in global services, with a node id in place of the

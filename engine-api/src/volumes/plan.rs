@@ -83,7 +83,7 @@ pub(super) fn live_users(tables: &Tables, moved: &VolumeMove) -> Vec<Slot> {
 pub(super) fn not_running(tables: &Tables, slots: &[Slot], target: &NodeId) -> Option<String> {
     slots.iter().find_map(|(service, slot)| {
         let tasks = tables.tasks.of(service).filter(|task| task.slot == *slot);
-        let task = tasks.max_by_key(|task| (task.is_live(), task.created_at))?;
+        let task = tasks.max_by_key(|task| (task.is_live(), task.logical_time()))?;
         let has_arrived = task.node_id.as_ref() == Some(target)
             && matches!(task.status.state, TaskState::Running | TaskState::Complete);
         let is_removed = task.desired_state == swarmnet_model::DesiredState::Remove;

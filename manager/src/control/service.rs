@@ -125,7 +125,7 @@ pub(super) fn roll_back(
     // A job runs again from the start, which is no update of running tasks.
     service.update_status = service.job.is_none().then(|| UpdateStatus {
         state: UpdateState::RollbackStarted,
-        started_at: now,
+        started_at: tables.logical_time(now),
         completed_at: None,
         message: "manually requested rollback".to_owned(),
     });

@@ -158,7 +158,7 @@ fn keep_source_home(tables: &Tables, moved: &VolumeMove, now: Timestamp) -> Vec<
         tables,
         &moved.volumes.iter().filter(is_unrecorded).cloned().collect(),
         &moved.from,
-        now,
+        tables.logical_time(now),
     )
 }
 
@@ -177,8 +177,7 @@ fn commit(
     if let Some(name) = moved.volumes.iter().find(|name| !target.may_have_volume(name)) {
         return Err(refused(format!("{} has not reported volume {name}", target.hostname())));
     }
-    // Tasks may have their times from the clock of another leader.
-    let at = tables.tasks.values().map(|task| task.created_at).fold(now, Timestamp::max);
+    let at = tables.logical_time(now);
     records.moves.retain(|it| it.id != *id);
     moved.volumes.iter().for_each(|name| records.outdate(name, [&moved.from, &moved.to], at));
     Ok(record_home(tables, &moved.volumes, &moved.to, at))

@@ -1,6 +1,7 @@
 //! Pure: corrects tables from a backup by the facts of a node that opens a session.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use swarmnet_model::limits::VOLUME_RECORDS_MAX;
 use swarmnet_model::rules::local_volumes::{self, is_sole_writer};
@@ -13,6 +14,8 @@ use crate::store::Change;
 use crate::volumes::volume_memory::record_home;
 
 const REPLACED: &str = "another node has had this task's volume since the backup";
+/// Limit for the times that a node reports, about a century: new tasks need room for later logical times.
+const CLOCK_ERROR_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Records a demotion that has happened since the backup. The node has no reason to ask for a certificate.
 pub(super) fn role(tables: &Tables, id: &NodeId, certified: Role) -> Option<Change> {
@@ -41,7 +44,8 @@ pub(crate) fn volumes(
     };
     let mut newer = BTreeMap::new();
     for writer in writers.iter().take(VOLUME_RECORDS_MAX) {
-        let (name, at) = (&writer.volume, Timestamp(writer.created_at));
+        let name = &writer.volume;
+        let at = Timestamp(writer.created_at).min(now.plus(CLOCK_ERROR_MAX));
         let is_newest = tables
             .nodes
             .values()

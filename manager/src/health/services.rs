@@ -59,7 +59,7 @@ fn lack(
     now: Timestamp,
 ) -> Option<Alert> {
     // The newest task of each slot (or node, for global services) comes first.
-    tasks.sort_by_key(|task| (service.slot_of(task), Reverse(task.created_at)));
+    tasks.sort_by_key(|task| (service.slot_of(task), Reverse(task.logical_time())));
     let places: Vec<_> = tasks.chunk_by(|a, b| service.slot_of(a) == service.slot_of(b)).collect();
     let runs = |tasks: &&[&Task]| tasks.iter().any(|task| tables.serves(task));
     let running = places.iter().filter(|tasks| runs(tasks)).count();

@@ -14,7 +14,7 @@ pub fn history(tables: &Tables, reference: &str) -> Option<TaskHistory> {
             || reference.len() >= ID_PREFIX_MIN && task.id.as_str().starts_with(reference)
     };
     let tasks = tables.tasks.values().map(|task| &**task);
-    let task = tasks.filter(is_named).max_by_key(|task| task.created_at)?;
+    let task = tasks.filter(is_named).max_by_key(|task| task.logical_time())?;
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let mut states = task.history.clone();
     states.push((task.status.state, task.status.timestamp));

@@ -128,7 +128,7 @@ impl<'t> Copies<'t> {
     /// Returns an alert for each volume of the service whose data a task may not see.
     pub(super) fn alerts(&self, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
         let mut started: Vec<_> = tasks.iter().filter(|task| task.has_run()).collect();
-        started.sort_by_key(|task| (task.is_live(), task.created_at));
+        started.sort_by_key(|task| (task.is_live(), task.logical_time()));
         let newest: BTreeMap<_, _> = started.into_iter().map(|task| (task.slot, *task)).collect();
         let (mut alerts, mut of_replicas) = (Vec::new(), BTreeSet::new());
         for task in newest.into_values() {

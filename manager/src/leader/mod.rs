@@ -3,6 +3,7 @@
 //! A loop consists of a planner and the code here, which waits for new tables or for the planner's wake-up time, plans
 //! on a snapshot, and proposes the changes. After a refusal, the planner plans again from the new tables.
 
+mod clock_jumps;
 pub(crate) mod loops;
 pub(crate) mod manager_address;
 #[cfg(test)]
@@ -60,12 +61,17 @@ impl LeaderTask {
         Self { name, start: Arc::new(move |store, cancel| Box::pin(start(store, cancel))) }
     }
 
-    /// Creates a task that runs a planner in [`run_loop`]. `make` is called whenever this manager starts to lead.
+    /// Creates a task that runs a planner in [`run_loop`]. `make` is called whenever this manager starts to lead,
+    /// and whenever its clock is set.
     pub fn planner<P>(name: &'static str, make: impl Fn() -> P + Send + Sync + 'static) -> Self
     where
         P: FnMut(&Tables, Timestamp, &mut dyn IdSource) -> Plan + Send + 'static,
     {
-        Self::new(name, move |store, cancel| run_loop(name, store, cancel, make()))
+        let make = Arc::new(make);
+        Self::new(name, move |store, cancel| {
+            let make = Arc::clone(&make);
+            run_loop(name, store, cancel, clock_jumps::renewing(move || make()))
+        })
     }
 }
 

@@ -161,9 +161,9 @@ fn nodes_of(tables: &Tables, selector: &LogSelector) -> BTreeMap<NodeId, TaskId>
             continue;
         }
         let Some(node) = &task.node_id else { continue };
-        let newest = nodes.get(node).is_none_or(|(at, _)| *at <= task.created_at);
+        let newest = nodes.get(node).is_none_or(|(at, _)| *at <= task.logical_time());
         if newest {
-            nodes.insert(node.clone(), (task.created_at, task.id.clone()));
+            nodes.insert(node.clone(), (task.logical_time(), task.id.clone()));
         }
     }
     nodes.into_iter().map(|(node, (_, task))| (node, task)).collect()

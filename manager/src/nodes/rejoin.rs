@@ -35,7 +35,7 @@ pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
         let new = host(old).and_then(|host| newest.get(&host));
         if let Some(new) = new.filter(|new| is_over(old, new.created_at)) {
             note_losses(&mut records, old, |name| !new.may_have_volume(name));
-            changes.extend(pass_on_volumes(old, new, now));
+            changes.extend(pass_on_volumes(old, new, tables.logical_time(now)));
             changes.push(Change::RemoveNode { id: old.id.clone() });
         }
     }

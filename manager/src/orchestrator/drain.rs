@@ -106,7 +106,7 @@ impl<'a> ServicePass<'a> {
 
     /// Returns the up-to-date tasks that the slot got after `old`, on other nodes.
     fn successors(&self, service: &Service, slot: &Slot<'a>, old: &Task) -> Vec<&'a Task> {
-        let younger = |task: &&Task| (task.created_at, &task.id) > (old.created_at, &old.id);
+        let younger = |task: &&Task| task.order() > old.order();
         let current = |task: &&Task| is_up_to_date(task, service, self.tables);
         let elsewhere = |task: &&Task| task.node_id != old.node_id;
         let tasks = slot.tasks.iter().copied();

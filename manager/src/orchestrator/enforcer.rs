@@ -141,7 +141,7 @@ fn rejections(node: &Node, mut tasks: Vec<&Arc<Task>>, tables: &Tables) -> Vec<C
     let Some(description) = node.description.as_ref().filter(|_| judged) else {
         return Vec::new();
     };
-    tasks.sort_by_key(|task| (task.created_at, &task.id));
+    tasks.sort_by_key(|task| task.order());
     let mut free = FreeResources::of(description);
     let unfit = |task: &Task| {
         let service = tables.services.get(&task.service_id);

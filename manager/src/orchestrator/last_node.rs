@@ -17,7 +17,7 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], chang
         return;
     }
     let mut oldest_first = tasks.to_vec();
-    oldest_first.sort_by_key(|task| (task.created_at, &task.id));
+    oldest_first.sort_by_key(|task| task.order());
     let last: BTreeMap<_, _> =
         oldest_first.iter().filter_map(|it| Some((it.slot, (*it, it.last_node()?)))).collect();
     let mut replicas: BTreeMap<&NodeId, usize> = BTreeMap::new();

@@ -11,7 +11,7 @@ use swarmnet_model::{
 
 use super::slot::{self, Slot, SlotKey};
 use super::update_settings::UpdatePolicy;
-use crate::plan::Plan;
+use crate::plan::{Plan, timer_start};
 use crate::store::Change;
 
 /// Error that `docker service ps` shows for a task that was given up with its node.
@@ -98,6 +98,11 @@ impl<'a> ServicePass<'a> {
             }
         }
         self.set_all_desired(&replaced, DesiredState::Shutdown);
+    }
+
+    /// See [`timer_start`].
+    pub(super) fn timer_start(&self, stored: Timestamp) -> Timestamp {
+        timer_start(stored, self.now, self.leads_since)
     }
 
     /// Creates a task from the service's present spec.

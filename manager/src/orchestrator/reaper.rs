@@ -153,7 +153,7 @@ fn trim(tables: &Tables, tasks: Vec<&Task>, plan: &mut Plan) {
         ended && task.desired_state.is_terminal() && !proves_completion(tables, task)
     };
     let mut ended: Vec<_> = tasks.into_iter().filter(done).collect();
-    ended.sort_by_key(|task| (task.created_at, &task.id));
+    ended.sort_by_key(|task| task.order());
     let surplus = ended.len().saturating_sub(limit);
     for task in &ended[..surplus] {
         plan.changes.push(Change::RemoveTask { id: task.id.clone() });
@@ -180,11 +180,10 @@ fn limit(tables: &Tables, task: &Task) -> Option<usize> {
 /// Counters are kept in the slot's record (`SlotRecord`). But a slot without any task would look as if it had never
 /// started.
 fn decisive(tables: &Tables, tasks: &[&Task]) -> usize {
-    let age = |task: &Task| (task.created_at, task.id.clone());
     let live = tasks.iter().filter(|task| task.is_live());
-    let Some(oldest) = live.min_by_key(|task| age(task)) else { return 1 };
+    let Some(oldest) = live.min_by_key(|task| task.order()) else { return 1 };
     // An old task that still serves is stopped after this many failed successors.
-    if tasks.iter().any(|task| !task.is_live() && age(task) > age(oldest)) {
+    if tasks.iter().any(|task| !task.is_live() && task.order() > oldest.order()) {
         return FAILED_SUCCESSORS_MAX;
     }
     // The restart delay of a waiting task, and the progress of an update, depend on the task before it.

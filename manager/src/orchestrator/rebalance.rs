@@ -165,8 +165,9 @@ impl<'a> ServicePass<'a> {
             return false;
         }
         let deadline = update_rules::deadline(&service.spec, self.tables);
-        let due =
-            deadline.map(|deadline| successor.created_at.max(self.leads_since).plus(deadline));
+        let due = deadline.map(|deadline| {
+            self.timer_start(successor.created_at).max(self.leads_since).plus(deadline)
+        });
         if successor.is_live()
             && refusal(successor).is_none()
             && due.is_none_or(|due| self.now < due)

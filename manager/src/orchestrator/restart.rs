@@ -26,7 +26,7 @@ impl<'a> ServicePass<'a> {
             return;
         }
         let in_delay = ended.desired_state == DesiredState::Ready && current;
-        let due = ended.created_at.plus(policy.delay());
+        let due = self.timer_start(ended.created_at).plus(policy.delay());
         if in_delay && self.now < due {
             self.plan.wake_by(due);
             return;
@@ -70,7 +70,7 @@ impl<'a> ServicePass<'a> {
         let stopping = slot.tasks.iter().filter(|other| self.is_stopping(other));
         // A new leader's clock may be ahead of the clock by which the stop was ordered.
         let stopped = stopping
-            .map(|other| stopped_by(other).max(self.leads_since.plus(other.grace_period())));
+            .map(|other| self.stopped_by(other).max(self.leads_since.plus(other.grace_period())));
         let due = stopped.chain(self.delay_end(&policy, slot, task)).max();
         match due {
             Some(due) if self.now < due => self.plan.wake_by(due),
@@ -83,13 +83,15 @@ impl<'a> ServicePass<'a> {
         let index = slot.tasks.iter().position(|other| other.id == task.id)?;
         let before = slot.tasks.get(index.checked_sub(1)?)?;
         let retried = before.status.ended_by_itself() && same_spec(before, task);
-        (retried && !self.is_drained(before)).then(|| task.created_at.plus(policy.delay()))
+        (retried && !self.is_drained(before))
+            .then(|| self.timer_start(task.created_at).plus(policy.delay()))
     }
-}
 
-/// Returns the latest time by which a stopping task should have stopped.
-pub(super) fn stopped_by(task: &Task) -> Timestamp {
-    task.updated_at.plus(task.grace_period().saturating_add(OLD_TASK_STOP_MARGIN))
+    /// Returns the latest time by which a stopping task should have stopped.
+    pub(super) fn stopped_by(&self, task: &Task) -> Timestamp {
+        self.timer_start(task.updated_at)
+            .plus(task.grace_period().saturating_add(OLD_TASK_STOP_MARGIN))
+    }
 }
 
 /// Returns the slot's restarts and failures up to the start of its newest task.

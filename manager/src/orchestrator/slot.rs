@@ -37,7 +37,7 @@ pub(super) fn group<'a>(tasks: &[&'a Task], mode: ServiceMode) -> BTreeMap<SlotK
         slot.tasks.push(task);
     }
     for slot in slots.values_mut() {
-        slot.tasks.sort_by_key(|task| (task.created_at, &task.id));
+        slot.tasks.sort_by_key(|task| task.order());
     }
     slots
 }

@@ -36,9 +36,8 @@ impl<'a> ServicePass<'a> {
     pub(super) fn set_lost_aside(&mut self, slot: &mut Slot<'a>) {
         let is_lost = |task: &&Task| task.is_live() && self.is_lost(task);
         let (lost, others): (Vec<_>, Vec<_>) = slot.tasks.iter().copied().partition(is_lost);
-        let age = |task: &&'a Task| (task.created_at, &task.id);
-        let youngest = lost.iter().map(age).max();
-        if !others.iter().any(|task| task.is_live() || Some(age(task)) > youngest) {
+        let youngest = lost.iter().map(|task| task.order()).max();
+        if !others.iter().any(|task| task.is_live() || Some(task.order()) > youngest) {
             return;
         }
         if others.iter().any(|task| task.is_live() && task.status.state == TaskState::Running) {

@@ -33,10 +33,8 @@ impl<'a> ServicePass<'a> {
             Some((UpdateState::Paused | UpdateState::RollbackPaused, _)) => return,
             Some((UpdateState::Updating | UpdateState::RollbackStarted, started_at)) => started_at,
             None | Some((UpdateState::Completed | UpdateState::RollbackCompleted, _)) => {
-                if !self.begin_update(service, slots) {
-                    return;
-                }
-                self.now
+                let Some(started_at) = self.begin_update(service, slots) else { return };
+                started_at
             }
         };
         let progress = self.progress(service, slots, started_at);
@@ -55,43 +53,47 @@ impl<'a> ServicePass<'a> {
         }
     }
 
-    /// Begins an update if a slot is outdated; returns false if no update begins now.
-    fn begin_update(&mut self, service: &Service, slots: &[(bool, Slot<'a>)]) -> bool {
-        let outdated = |slot: &Slot<'a>| match self.slot_update(service, slot, self.now) {
+    /// Begins an update if a slot is outdated; returns its logical time, or `None` if no update begins now.
+    fn begin_update(&mut self, service: &Service, slots: &[(bool, Slot<'a>)]) -> Option<Timestamp> {
+        // No task belongs to an update that has not begun.
+        let never = Timestamp(i64::MAX);
+        let outdated = |slot: &Slot<'a>| match self.slot_update(service, slot, never) {
             SlotUpdate::Outdated => true,
             SlotUpdate::Attempted { old, .. } => !old.is_empty(),
             SlotUpdate::Waiting(_) | SlotUpdate::Current => false,
         };
         if !slots.iter().any(|(tended, slot)| !tended && outdated(slot)) {
-            return false;
+            return None;
         }
+        let started_at = self.tables.logical_time(self.now);
         let state = service.update_status.as_ref().map(|status| status.state);
         if state == Some(UpdateState::RollbackCompleted) {
             // A node that the rollback has missed is back. Tasks on this node follow the rules of
             // the rollback.
             let message = "rollback in progress".to_owned();
-            self.set_status(service, UpdateState::RollbackStarted, self.now, message);
-            return false;
+            self.set_status(service, UpdateState::RollbackStarted, started_at, message);
+            return None;
         }
         if state.is_none() && service.has_untried_data() {
             let settled = self.last_written_of_stack(service).plus(DATA_SETTLES);
             if self.now < settled {
                 self.plan.wake_by(settled);
-                return false;
+                return None;
             }
         }
-        self.set_status(service, UpdateState::Updating, self.now, self.in_progress());
-        true
+        self.set_status(service, UpdateState::Updating, started_at, self.in_progress());
+        Some(started_at)
     }
 
     /// Returns the time of the newest change of spec or data in the service's stack that tasks do
     /// not have yet. Between two services, the CLI may wait for a registry.
     fn last_written_of_stack(&self, service: &Service) -> Timestamp {
-        let Some(stack) = stack_of(&service.spec.labels) else { return service.updated_at };
+        let own = self.timer_start(service.updated_at);
+        let Some(stack) = stack_of(&service.spec.labels) else { return own };
         let of_stack = self.tables.services.values().filter(|other| {
             other.update_status.is_none() && stack_of(&other.spec.labels) == Some(stack)
         });
-        of_stack.map(|other| other.updated_at).max().unwrap_or(service.updated_at)
+        of_stack.map(|other| self.timer_start(other.updated_at)).max().unwrap_or(own)
     }
 
     fn in_progress(&self) -> String {
@@ -176,7 +178,7 @@ impl<'a> ServicePass<'a> {
         back.revisions = back.revisions.rolled_back();
         back.update_status = Some(UpdateStatus {
             state: UpdateState::RollbackStarted,
-            started_at: self.now,
+            started_at: self.tables.logical_time(self.now),
             completed_at: None,
             message,
         });
@@ -193,7 +195,7 @@ impl<'a> ServicePass<'a> {
             if !ended.status.state.is_terminal() || !self.has_further_try(service, attempt) {
                 continue;
             }
-            let due = ended.updated_at.plus(delay);
+            let due = self.timer_start(ended.updated_at).plus(delay);
             if self.now < due {
                 self.plan.wake_by(due);
                 continue;
@@ -223,7 +225,7 @@ impl<'a> ServicePass<'a> {
             Ok(parallelism) => parallelism.saturating_sub(progress.busy),
         };
         for attempt in progress.attempts.iter().filter(|attempt| !progress.is_late(attempt)) {
-            let rested = attempt.task.updated_at.plus(progress.config.delay);
+            let rested = self.timer_start(attempt.task.updated_at).plus(progress.config.delay);
             let runs = attempt.task.status.state >= TaskState::Running && attempt.old.is_empty();
             if !runs && !attempt.has_failed_beside_old() {
                 room = room.saturating_sub(1);
@@ -264,7 +266,8 @@ impl<'a> ServicePass<'a> {
         }
         let running =
             progress.attempts.iter().filter(|it| it.task.status.state == TaskState::Running);
-        let stable = running.map(|it| it.task.updated_at.plus(progress.last_monitor())).max();
+        let last_start = running.map(|attempt| self.timer_start(attempt.task.updated_at)).max();
+        let stable = last_start.map(|start| start.plus(progress.last_monitor()));
         match stable {
             Some(stable) if self.now < stable => self.plan.wake_by(stable),
             Some(_) | None => {

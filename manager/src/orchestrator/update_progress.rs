@@ -14,7 +14,6 @@ use swarmnet_model::{
 };
 
 use super::pass::ServicePass;
-use super::restart::stopped_by;
 use super::slot::{Slot, refusal};
 
 /// Progress of an update in a slot.
@@ -69,7 +68,7 @@ impl<'a> ServicePass<'a> {
             let stopped = task.status.state == TaskState::Shutdown && !old.is_empty();
             task.desired_state.is_terminal() && (task.status.state < TaskState::Running || stopped)
         };
-        let mut since = slot.tasks.iter().copied().filter(|task| task.created_at >= started_at);
+        let mut since = slot.tasks.iter().copied().filter(|task| task.logical_time() >= started_at);
         // The previous update may have asked for the same task.
         let taken_over = new.last().copied().filter(|_| !old.is_empty());
         match since.find(|task| !moved(task) && current(task)).or(taken_over) {
@@ -99,7 +98,7 @@ impl<'a> ServicePass<'a> {
         let last_node = task.slot_facts.last_node.as_ref().and_then(|id| self.tables.nodes.get(id));
         let returned = last_node.filter(|_| task.waits_for_volume()).map(|node| node.updated_at);
         let end = task.assigned_at().filter(|_| has_volumes).or(returned);
-        end.unwrap_or_default().max(task.created_at)
+        self.timer_start(end.unwrap_or_default()).max(self.timer_start(task.created_at))
     }
 
     /// Reads the progress of the update that began at `started_at` from the snapshot.
@@ -117,14 +116,14 @@ impl<'a> ServicePass<'a> {
             config: self.update_policy.config.clone(),
             deadline: update_rules::deadline(&service.spec, self.tables),
             now: self.now,
-            started_at,
+            started_at: self.timer_start(started_at),
         };
         for (tended, slot) in slots {
             match self.slot_update(service, slot, started_at) {
                 SlotUpdate::Outdated if !tended => progress.outdated.push(slot),
                 SlotUpdate::Outdated => progress.busy += 1,
                 SlotUpdate::Attempted { attempt: task, old } => {
-                    let begun = self.may_begin_at(slot, task).max(started_at);
+                    let begun = self.may_begin_at(slot, task).max(self.timer_start(started_at));
                     let due = progress.deadline.map(|deadline| begun.plus(deadline));
                     progress.attempts.push(UpdateAttempt { slot, task, old, due });
                 }
@@ -132,7 +131,7 @@ impl<'a> ServicePass<'a> {
                 SlotUpdate::Current => {}
             }
         }
-        progress.attempts.sort_by_key(|attempt| (attempt.task.created_at, &attempt.task.id));
+        progress.attempts.sort_by_key(|attempt| attempt.task.order());
         progress
     }
 
@@ -140,12 +139,12 @@ impl<'a> ServicePass<'a> {
     /// whole grace period. Never earlier than the start of this leader, whose clock may be ahead.
     fn may_begin_at(&self, slot: &Slot<'a>, attempt: &Task) -> Timestamp {
         let ending = slot.tasks.iter().filter(|task| {
-            task.created_at < attempt.created_at && task.desired_state.is_terminal()
+            task.logical_time() < attempt.logical_time() && task.desired_state.is_terminal()
         });
         let ends =
             ending.map(|task| match task.status.state.is_terminal() || task.node_id.is_none() {
-                true => task.updated_at,
-                false => stopped_by(task),
+                true => self.timer_start(task.updated_at),
+                false => self.stopped_by(task),
             });
         let begun = ends.chain([self.volume_wait_end(attempt), self.leads_since]).max();
         begun.expect("the attempt itself has a time")

@@ -25,3 +25,9 @@ impl Plan {
         self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
     }
 }
+
+/// Returns the time from which a wait counts that began at the `stored` time. A time in the future comes from
+/// a clock that was ahead; the wait then counts from the planner's start, and not from when the clock catches up.
+pub(crate) fn timer_start(stored: Timestamp, now: Timestamp, leads_since: Timestamp) -> Timestamp {
+    if stored > now { leads_since } else { stored }
+}

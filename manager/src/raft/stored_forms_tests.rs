@@ -37,11 +37,12 @@ fn facts_of_a_slot_are_labels() {
         record: Some(record),
         last_node: Some(node),
         replaces: Some(TaskId::from_text("t1")),
+        logical_time: Some(Timestamp(7)),
     };
     task.extensions.insert("tide".into(), "low".into());
     let labels = json!({
         "swarmnet.slot": "1@1 1@2 1@2@n1", "swarmnet.slot.node": "n1", "swarmnet.slot.replaces": "t1",
-        "swarmnet.extension.tide": "low",
+        "swarmnet.extension.logical-time": "7", "swarmnet.extension.tide": "low",
     });
     assert_eq!(stored(&task)["service_labels"], labels);
 }

@@ -42,6 +42,8 @@ pub struct Scheduler {
     /// Pending tasks that should run.
     waiting: BTreeSet<TaskId>,
     volumes: VolumeUsers,
+    /// Time of this leader's first pass.
+    leads_since: Option<Timestamp>,
 }
 
 /// Tasks of a service with the same requirements.
@@ -56,9 +58,10 @@ impl Scheduler {
     /// assignment adds to the load for the next.
     pub fn plan(&mut self, tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
         self.follow(tables);
+        let leads_since = *self.leads_since.get_or_insert(now);
         let mut waiting: Vec<&Arc<Task>> =
             self.waiting.iter().filter_map(|id| self.tables.tasks.get(id)).collect();
-        waiting.sort_by_key(|task| (task.created_at, &task.service_id, task.slot, &task.id));
+        waiting.sort_by_key(|task| (task.logical_time(), &task.service_id, task.slot, &task.id));
         let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables));
         volume_records::update(tables, &self.volumes, now, &mut plan);
         let is_restoring = !waiting.is_empty() && volume_records::awaits_restored_nodes(tables);
@@ -67,7 +70,7 @@ impl Scheduler {
                 plan.changes.extend(explain(task, TaskReason::WaitsForVolume, &text));
                 return false;
             }
-            let Some(wait) = gate.wait(task, now) else { return true };
+            let Some(wait) = gate.wait(task, now, leads_since) else { return true };
             wait.until.into_iter().for_each(|until| plan.wake_by(until));
             plan.changes
                 .extend(wait.reason.and_then(|(reason, text)| explain(task, reason, &text)));

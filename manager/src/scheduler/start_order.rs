@@ -13,6 +13,8 @@ use swarmnet_model::{
     UpdateState,
 };
 
+use crate::plan::timer_start;
+
 /// Time in which a node reports that its containers have ended, and in which `docker stack deploy`
 /// reaches the next service.
 const REPORT_TIME: Duration = Duration::from_secs(3);
@@ -40,8 +42,8 @@ struct Readiness {
     reported_at: Timestamp,
     /// Earliest return of a node with a running task.
     nodes_since: Timestamp,
-    /// Time from which the evidence counts.
-    valid_from: Timestamp,
+    /// Start of a task that may be about to complete; its evidence counts only after a while.
+    one_shot_start: Option<Timestamp>,
 }
 
 /// Readiness of the services of a snapshot, read on first use.
@@ -59,13 +61,20 @@ impl<'t> StartGate<'t> {
     }
 
     /// Returns `None` if the task may get a node now.
-    pub(super) fn wait(&mut self, task: &Task, now: Timestamp) -> Option<Wait> {
+    pub(super) fn wait(
+        &mut self,
+        task: &Task,
+        now: Timestamp,
+        leads_since: Timestamp,
+    ) -> Option<Wait> {
         let service = self.tables.services.get(&task.service_id)?;
         let names = service.spec.options().after.as_ref()?;
         self.index();
+        let start_of = |stored| timer_start(stored, now, leads_since);
+        let created_at = start_of(task.created_at);
         // A repeated update takes the waiting task over, and gives it the whole time again.
-        let update = self.update_start(service).map(|at| at.max(task.created_at));
-        let limit = update.unwrap_or(task.created_at).plus(timeout(service));
+        let update = self.update_start(service).map(|at| start_of(at).max(created_at));
+        let limit = update.unwrap_or(created_at).plus(timeout(service));
         let mut pause = Timestamp::UNSET;
         let mut first = None;
         for name in names {
@@ -77,12 +86,17 @@ impl<'t> StartGate<'t> {
                 ));
                 continue;
             };
-            let until = match self.readiness(awaited) {
+            let readiness = self.readiness(awaited);
+            let one_shot_start = readiness.and_then(|ready| ready.one_shot_start);
+            let valid_from = one_shot_start
+                .map_or(Timestamp::UNSET, |start| start_of(start).plus(ONE_SHOT_TIME));
+            let until = match readiness {
                 _ if has_no_work(awaited) => continue,
-                Some(ready) if now < ready.valid_from => ready.valid_from.min(limit),
-                Some(ready) if ready.reported_at >= task.created_at => continue,
+                Some(_) if now < valid_from => valid_from.min(limit),
+                Some(ready) if start_of(ready.reported_at) >= created_at => continue,
                 Some(ready) => {
-                    pause = pause.max(ready.nodes_since.max(task.created_at).plus(REPORT_TIME));
+                    pause =
+                        pause.max(start_of(ready.nodes_since).max(created_at).plus(REPORT_TIME));
                     continue;
                 }
                 None if update
@@ -198,7 +212,7 @@ fn may_be_one_shot(service: &Service) -> bool {
 
 /// Returns the evidence that a service has completed, and will not start again.
 fn finished(tables: &Tables, service: &Service, tasks: &[&Task]) -> Option<Readiness> {
-    let newest = tasks.iter().max_by_key(|task| (task.is_live(), task.created_at))?;
+    let newest = tasks.iter().max_by_key(|task| (task.is_live(), task.logical_time()))?;
     let is_done =
         newest.status.state == TaskState::Complete && is_up_to_date(newest, service, tables);
     (is_done && !restarts_after_success(service))
@@ -213,21 +227,17 @@ fn serving(tables: &Tables, service: &Service, tasks: &[&Task]) -> Option<Readin
         let is_heard = node.status.state == NodeState::Ready && node.has_engine();
         let reported_at =
             Some(task.updated_at).filter(|at| *at >= node.updated_at).unwrap_or_default();
-        let valid_from = if may_be_one_shot(service) {
-            task.updated_at.plus(ONE_SHOT_TIME)
-        } else {
-            Timestamp::UNSET
-        };
+        let one_shot_start = may_be_one_shot(service).then_some(task.updated_at);
         (tables.serves(task) && is_heard && !is_doubtful).then_some(Readiness {
             reported_at,
             nodes_since: node.updated_at,
-            valid_from,
+            one_shot_start,
         })
     });
     evidence.reduce(|a, b| Readiness {
         reported_at: a.reported_at.max(b.reported_at),
         nodes_since: a.nodes_since.min(b.nodes_since),
-        valid_from: a.valid_from.min(b.valid_from),
+        one_shot_start: a.one_shot_start.min(b.one_shot_start),
     })
 }
 

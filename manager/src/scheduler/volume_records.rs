@@ -41,6 +41,10 @@ pub(crate) fn is_move_idle(tables: &Tables, moved: &VolumeMove) -> bool {
 /// Ends expired moves, confirms stops, and removes the records that no longer hold.
 pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan: &mut Plan) {
     let mut records = tables.volume_records().clone();
+    // After the clock was set back, the lease counts from now.
+    for moved in &mut records.moves {
+        moved.renewed_at = moved.renewed_at.min(now);
+    }
     records.moves.retain(|it| now < it.renewed_at.plus(VOLUME_MOVE_LEASE));
     for moved in &mut records.moves {
         plan.wake_by(moved.renewed_at.plus(VOLUME_MOVE_LEASE));

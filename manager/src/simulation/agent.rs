@@ -67,7 +67,7 @@ impl Agent {
     }
 
     /// Receives the node's tasks from the managers; a task keeps the state that it has reached here.
-    fn receive(&mut self, assigned: impl Iterator<Item = Arc<Task>>) {
+    fn receive(&mut self, assigned: impl Iterator<Item = Arc<Task>>, now: Timestamp) {
         let mut tasks = BTreeMap::new();
         for assigned in assigned.filter(|task| task.status.state >= TaskState::Assigned) {
             let mut task = Task::clone(&assigned);
@@ -76,6 +76,9 @@ impl Agent {
             {
                 task.status = known.status.clone();
             }
+            // The agent measures the time of a stop by its own clock.
+            let unchanged = self.tasks.get(&task.id).filter(|known| known.version == task.version);
+            task.updated_at = unchanged.map_or(now, |known| known.updated_at);
             tasks.insert(task.id.clone(), task);
         }
         self.tasks = tasks;
@@ -121,6 +124,7 @@ impl Simulation {
         if agent.cut_since.is_none() {
             agent.receive(
                 self.tables.tasks.on(id).map(|task| Arc::clone(&self.tables.tasks[&task.id])),
+                self.now,
             );
         }
         agent.work(self.now);

@@ -19,8 +19,19 @@ pub(super) fn always(before: &Tables, now: &Tables, lost: &BTreeSet<TaskId>) -> 
             return Err(format!("task {id} went back, or has left its node"));
         }
     }
+    new_tasks_are_youngest(before, now)?;
     held_once(now)?;
     one_task_in_a_place(now, lost)
+}
+
+/// Checks that the order of tasks is that of the log.
+fn new_tasks_are_youngest(before: &Tables, now: &Tables) -> Result<(), String> {
+    let youngest = before.tasks.values().map(|task| task.order()).max();
+    let mut created = now.tasks.values().filter(|task| !before.tasks.contains_key(&task.id));
+    match created.find(|task| Some(task.order()) < youngest) {
+        Some(task) => Err(format!("the new task {} sorts before an older task", task.id)),
+        None => Ok(()),
+    }
 }
 
 /// Checks that addresses and published ports have a single holder.

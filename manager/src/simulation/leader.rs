@@ -80,6 +80,7 @@ impl Simulation {
     }
 
     fn step(&mut self, at: usize) -> Result<(), String> {
+        let now = self.leader_time();
         let this = &mut self.leader.0[at];
         if this.planned.is_empty() {
             let last_id = &mut self.last_id;
@@ -88,7 +89,7 @@ impl Simulation {
                 *last_id
             };
             let known = bugs::known(self.bug, this.name, &self.tables);
-            let plan = (this.plan)(&known, self.now, &mut ids);
+            let plan = (this.plan)(&known, now, &mut ids);
             this.planned = bugs::planned(self.bug, this.name, plan.changes, &mut ids).into();
             return Ok(());
         }

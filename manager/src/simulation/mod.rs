@@ -41,6 +41,8 @@ const REST_MAX: u32 = 900;
 const ENTRIES_TOLD: usize = 20;
 /// Seconds without an entry after which the cluster has stopped changing: longer than any delay in the loops.
 const QUIET: u32 = 75;
+/// Errors of the managers' clocks, in seconds. The largest is much longer than a run.
+const CLOCK_ERRORS: [i64; 7] = [-7_200, -60, -5, 0, 5, 60, 7_200];
 const NODES: &str = "node m1 manager\nnode n1\nnode n2\nnode n3\nnetwork net 10.0.1.0/24";
 
 /// Counts of a run.
@@ -58,7 +60,10 @@ struct Simulation {
     tables: Tables,
     /// Tables of a second manager, which reads every entry from its stored form.
     replica: Tables,
+    /// The true time, by which agents work and nodes fall silent.
     now: Timestamp,
+    /// Seconds by which the leader's clock is ahead.
+    clock_error: i64,
     last_id: u128,
     leader: LeaderLoops,
     agents: BTreeMap<NodeId, Agent>,
@@ -81,8 +86,8 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<RunCounts, String> {
     }
     simulation.heal();
     simulation.come_to_rest()?;
-    laws::reached(&simulation.tables)?;
-    simulation.volumes.at_rest(&simulation.tables, simulation.now)?;
+    laws::reached(&simulation.tables).map_err(|law| format!("{law}\n{}", simulation.tasks()))?;
+    simulation.volumes.at_rest(&simulation.tables, simulation.leader_time())?;
     Ok(simulation.counts)
 }
 
@@ -95,6 +100,7 @@ impl Simulation {
             replica: tables.clone(),
             tables,
             now: START,
+            clock_error: 0,
             last_id: 0,
             leader: LeaderLoops::default(),
             agents,
@@ -128,18 +134,32 @@ impl Simulation {
         self.counts.seconds += seconds;
     }
 
-    /// Changes the leader and its clock, or cuts off a node, reconnects a node, cuts its power, stalls it, or ends a node's containers.
+    fn set_clock(&mut self) {
+        self.clock_error = CLOCK_ERRORS[self.rng.random_range(0..CLOCK_ERRORS.len())];
+    }
+
+    /// Returns the time on the leader's clock.
+    fn leader_time(&self) -> Timestamp {
+        Timestamp(self.now.0 + self.clock_error * 1_000_000_000)
+    }
+
+    /// Changes the leader or its clock, or cuts off a node, reconnects a node, cuts its power, stalls it, or ends a node's containers.
     fn fault(&mut self) -> Result<(), String> {
         self.counts.faults += 1;
         let id = self.any_node();
-        match self.rng.random_range(0..6) {
+        match self.rng.random_range(0..7) {
+            6 => {
+                // The clock jumps between planning and writing.
+                self.set_clock();
+                while self.write_planned()? {}
+                self.leader = LeaderLoops::default();
+            }
             5 => return self.stall(&id),
             0 => {
                 // Some of the old leader's proposals are committed, the rest are lost.
                 while self.rng.random_bool(0.5) && self.write_planned()? {}
                 self.leader = LeaderLoops::default();
-                let skew = Duration::from_secs(self.rng.random_range(0..20));
-                self.now = Timestamp(self.now.plus(skew).0 - 10_000_000_000);
+                self.set_clock();
             }
             1 | 2 => {
                 let agent = self.agents.get_mut(&id).expect("every node has one");
@@ -221,12 +241,12 @@ impl Simulation {
             return Ok(Ok(()));
         }
         self.counts.entries += 1;
-        self.last.push_back(format!("{} {}", self.now, show(&changes)));
+        self.last.push_back(format!("{} {}", self.leader_time(), show(&changes)));
         if self.last.len() > ENTRIES_TOLD {
             self.last.pop_front();
         }
         let index = self.tables.version.0 + 1;
-        let entry = Transaction::new(self.now, changes);
+        let entry = Transaction::after(&self.tables, self.leader_time(), changes.into());
         let (tables, outcome) = apply(&self.tables, index, &entry);
         let before = std::mem::replace(&mut self.tables, tables);
         bugs::after_apply(self.bug, &mut self.tables, &entry);
@@ -248,7 +268,7 @@ impl Simulation {
 
     fn world(&self) -> World {
         let mut world = World::given("");
-        (world.tables, world.now) = (self.tables.clone(), self.now);
+        (world.tables, world.now) = (self.tables.clone(), self.leader_time());
         world
     }
 

@@ -78,7 +78,9 @@ impl Simulation {
     /// Returns false if the leader refuses the call.
     fn call(&mut self, call: VolumeCall) -> Result<bool, String> {
         self.last_id += 1;
-        match changes_of(&self.tables, &Call::Volume(call), self.now, &mut || self.last_id) {
+        match changes_of(&self.tables, &Call::Volume(call), self.leader_time(), &mut || {
+            self.last_id
+        }) {
             Ok(changes) => self.write(changes).map(|outcome| outcome.is_ok()),
             Err(_) => Ok(false),
         }

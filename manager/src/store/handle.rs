@@ -95,7 +95,8 @@ impl Store {
         if changes.is_empty() {
             return Ok(self.snapshot().version);
         }
-        let transaction = Transaction { now: self.clock.now(), changes, call };
+        let transaction =
+            Transaction { call, ..Transaction::after(&self.snapshot(), self.clock.now(), changes) };
         let bytes = error::check_size(&transaction)?;
         self.proposer.propose(transaction, bytes).await
     }

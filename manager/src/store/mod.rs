@@ -15,6 +15,7 @@ mod change;
 mod error;
 mod handle;
 mod memory;
+mod task_order;
 
 pub use apply::{apply, apply_in_place};
 pub use change::{CarriedOut, Change, Refused, Transaction};

@@ -67,7 +67,7 @@ pub(crate) fn of_late_reports(
     for task in started {
         for name in local_volumes::written_by(task) {
             if !node.has_volume(&name) && has_room(&node, &name) {
-                node.volume_uses.insert(name, task.created_at);
+                node.volume_uses.insert(name, task.logical_time());
             }
         }
     }

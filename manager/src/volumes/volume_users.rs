@@ -72,11 +72,11 @@ impl VolumeUsers {
         let recorded = record.map(|(node, _)| node);
         let recorded_at = record.map_or(Timestamp::UNSET, |(_, at)| *at);
         let started = || self.writers_of(name).filter(|task| task.has_run());
-        let newer = || started().filter(|task| task.created_at > recorded_at);
+        let newer = || started().filter(|task| task.logical_time() > recorded_at);
         let running = started().filter(|task| task.is_live() && !self.tables.is_lost(task));
         let running =
-            running.max_by_key(|task| (task.node_id.as_ref() == recorded, task.created_at));
-        let newest = newer().max_by_key(|task| task.created_at);
+            running.max_by_key(|task| (task.node_id.as_ref() == recorded, task.logical_time()));
+        let newest = newer().max_by_key(|task| task.logical_time());
         let Some(last) = running.or(newest) else {
             return recorded.map(|node| LastUse { node, at: recorded_at });
         };
@@ -87,14 +87,14 @@ impl VolumeUsers {
         };
         let stays = recorded == Some(node) && !newer().any(would_overrule);
         let later =
-            newest.map_or(Timestamp(recorded_at.0.saturating_add(1)), |task| task.created_at);
+            newest.map_or(Timestamp(recorded_at.0.saturating_add(1)), |task| task.logical_time());
         Some(LastUse { node, at: if stays { recorded_at } else { later } })
     }
 
     /// True if a task that is live, or was created after `since`, has written the volume on this node.
     pub(crate) fn has_writer_since(&self, name: &str, node: &NodeId, since: Timestamp) -> bool {
         let mut there = self.writers_of(name).filter(|task| task.node_id.as_ref() == Some(node));
-        there.any(|task| task.has_run() && (task.is_live() || task.created_at > since))
+        there.any(|task| task.has_run() && (task.is_live() || task.logical_time() > since))
     }
 
     fn writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {

@@ -211,7 +211,7 @@ impl World {
 
     pub(crate) fn write(&mut self, changes: Vec<Change>) {
         let index = self.tables.version.0 + 1;
-        let transaction = Transaction::new(self.now, changes);
+        let transaction = Transaction::after(&self.tables, self.now, changes.into());
         let (tables, outcome) = apply(&self.tables, index, &transaction);
         outcome.expect("the planner plans only what fits");
         self.tables = tables;
@@ -229,7 +229,7 @@ impl World {
     /// Returns every task: name, id, node, desired and observed state, image.
     pub(crate) fn tasks(&self) -> String {
         let mut tasks: Vec<_> = self.tables.tasks.values().collect();
-        tasks.sort_by_key(|task| (task.name(), task.created_at, task.id.clone()));
+        tasks.sort_by_key(|task| (task.name(), task.logical_time(), task.id.clone()));
         let line = |task: &&Arc<Task>| {
             let node = task.node_id.as_ref().map_or("-", NodeId::as_str);
             let (wish, state) = (task.desired_state.as_str(), task.status.state.as_str());

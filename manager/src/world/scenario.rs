@@ -66,6 +66,9 @@ impl World {
             ["tasks"] => return self.tasks(),
             ["addresses"] => return self.addresses(),
             ["wait", seconds] => self.wait(seconds.parse().unwrap()),
+            ["clock", "back", seconds] => {
+                self.now.0 -= seconds.parse::<i64>().unwrap() * 1_000_000_000
+            }
             ["report", task, state] => self.report(task, state),
             ["place", task, node] => self.place(task, node),
             ["update", service, rest @ ..] => self.update(service, rest),
@@ -129,7 +132,7 @@ impl World {
         service.previous_spec = Some(std::mem::replace(&mut service.spec, previous));
         service.update_status = Some(UpdateStatus {
             state: UpdateState::RollbackStarted,
-            started_at: self.now,
+            started_at: self.tables.logical_time(self.now),
             completed_at: None,
             message: String::new(),
         });

@@ -7,6 +7,7 @@ use imbl::OrdMap;
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
 
+use crate::clock::Timestamp;
 use crate::cluster::Cluster;
 use crate::cluster::attached::AttachedContainer;
 use crate::cluster::recent_calls::RecentCalls;
@@ -80,6 +81,16 @@ impl fmt::Display for NetworkUser<'_> {
 }
 
 impl Tables {
+    /// Returns the logical time of something new: `now`, unless the clock is behind a task, or behind the record that
+    /// a task has left of its volume. See [`Task::logical_time`].
+    pub fn logical_time(&self, now: Timestamp) -> Timestamp {
+        let records = self.nodes.values().flat_map(|node| node.volume_uses.values().copied());
+        match records.chain(self.tasks.newest_logical_time()).max() {
+            Some(newest) if newest > now => Timestamp(newest.0.saturating_add(1)),
+            Some(_) | None => now,
+        }
+    }
+
     /// True if the task's node cannot carry out orders, because the node is down or was removed.
     pub fn is_lost(&self, task: &Task) -> bool {
         let node = task.node_id.as_ref().map(|id| self.nodes.get(id));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use crate::clock::Timestamp;
 use crate::id::{NodeId, ServiceId, TaskId};
 use crate::task::Task;
 
@@ -19,6 +20,8 @@ pub struct Tasks {
     /// Index with the tasks themselves, because planners walk it at each change.
     by_service: OrdMap<(ServiceId, TaskId), Arc<Task>>,
     by_node: OrdSet<(NodeId, TaskId)>,
+    /// Number of tasks with each logical time; the tasks of a transaction share one.
+    logical_times: OrdMap<Timestamp, usize>,
 }
 
 impl Tasks {
@@ -35,12 +38,21 @@ impl Tasks {
         from.map_while(move |(it, id)| (it == node).then(|| &*self.by_id[id]))
     }
 
+    pub(super) fn newest_logical_time(&self) -> Option<Timestamp> {
+        self.logical_times.get_max().map(|(time, _)| *time)
+    }
+
     /// Adds a task, or replaces the task with the same id.
     pub fn insert(&mut self, task: impl Into<Arc<Task>>) {
         let task: Arc<Task> = task.into();
-        let old = self.by_id.get(&task.id);
-        if old.is_none_or(|it| it.node_id != task.node_id || it.service_id != task.service_id) {
+        let has_same_keys = self.by_id.get(&task.id).is_some_and(|old| {
+            old.node_id == task.node_id
+                && old.service_id == task.service_id
+                && old.logical_time() == task.logical_time()
+        });
+        if !has_same_keys {
             self.remove(&task.id);
+            *self.logical_times.entry(task.logical_time()).or_default() += 1;
             self.by_node.extend(task.node_id.clone().map(|node| (node, task.id.clone())));
         }
         self.by_service.insert((task.service_id.clone(), task.id.clone()), Arc::clone(&task));
@@ -52,6 +64,9 @@ impl Tasks {
         self.by_service.remove(&(task.service_id.clone(), id.clone()));
         if let Some(node) = &task.node_id {
             self.by_node.remove(&(node.clone(), id.clone()));
+        }
+        if let Some(count @ 2..) = self.logical_times.remove(&task.logical_time()) {
+            self.logical_times.insert(task.logical_time(), count - 1);
         }
         Some(task)
     }
@@ -97,6 +112,7 @@ mod tests {
                 let mut task = testing::task(&format!("t{id}"), "web");
                 task.service_id = ServiceId::from_text(format!("x{service}"));
                 task.node_id = (node > 0).then(|| NodeId::from_text(format!("x{node}")));
+                task.created_at = Timestamp(i64::from(id % 7 + node));
                 if service == 0 { drop(tasks.remove(&task.id)) } else { tasks.insert(task) }
             }
             let all = || tasks.values().map(AsRef::as_ref);
@@ -105,6 +121,7 @@ mod tests {
                 assert!(tasks.of(&service).eq(all().filter(|it: &&Task| it.service_id == service)));
                 assert!(tasks.on(&node).eq(all().filter(|it| it.node_id.as_ref() == Some(&node))));
             }
+            assert_eq!(tasks.newest_logical_time(), all().map(Task::logical_time).max());
             assert_eq!(Tasks::from(tasks.by_id.clone()), tasks, "as it is read from a snapshot");
         }
     }

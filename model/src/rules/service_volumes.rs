@@ -97,7 +97,9 @@ fn newest_tasks(tables: &Tables) -> Vec<(&Service, &Task)> {
             task.desired_state != DesiredState::Remove
                 && mounts(&task.spec.container).next().is_some()
         }));
-    tasks.sort_by_key(|task| (task.is_live(), task.is_live() && task.has_run(), task.created_at));
+    tasks.sort_by_key(|task| {
+        (task.is_live(), task.is_live() && task.has_run(), task.logical_time())
+    });
     let slots = tasks.into_iter().filter_map(|task| {
         let service = tables.services.get(&task.service_id)?.as_ref();
         let node = task.node_id.as_ref().filter(|_| service.spec.mode.is_per_node());

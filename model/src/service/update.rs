@@ -87,6 +87,7 @@ impl UpdateState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateStatus {
     pub state: UpdateState,
+    /// A logical time: the tasks of this update are those from this time on.
     pub started_at: Timestamp,
     pub completed_at: Option<Timestamp>,
     pub message: String,

@@ -220,6 +220,17 @@ pub struct ContainerStatus {
 }
 
 impl Task {
+    /// Returns a time that is later for each later task in the Raft log, whatever the clocks of the leaders show.
+    /// It equals `created_at` unless a clock has gone back. Compare tasks by this time, and never start a timer from it.
+    pub fn logical_time(&self) -> Timestamp {
+        self.slot_facts.logical_time.unwrap_or(self.created_at)
+    }
+
+    /// Returns the key that sorts tasks by age, the oldest first.
+    pub fn order(&self) -> (Timestamp, &TaskId) {
+        (self.logical_time(), &self.id)
+    }
+
     /// Returns `service.slot`, or `service.<node id>` for slot 0, as clients show the name.
     pub fn name(&self) -> String {
         match (self.slot, &self.node_id) {

@@ -21,6 +21,8 @@ pub struct SlotFacts {
     pub last_node: Option<NodeId>,
     /// Task that this task replaces on an emptier node.
     pub replaces: Option<TaskId>,
+    /// Set if the leader's clock was behind an earlier task; see [`crate::Task::logical_time`].
+    pub logical_time: Option<Timestamp>,
 }
 
 /// Events that are counted together, with the time of the last event.
@@ -53,7 +55,7 @@ impl SlotRecord {
 
     /// Counts a failure on a node.
     pub fn add_failure(&mut self, node: &NodeId, at: Timestamp) {
-        self.failures.retain(|(_, tally)| at.since(tally.last) < FAILURE_MEMORY);
+        self.failures.retain(|(_, tally)| at.distance(tally.last) < FAILURE_MEMORY);
         let known = self.failures.iter().position(|(other, _)| other == node);
         let before = known.map_or(0, |index| self.failures.remove(index).1.count);
         self.failures.push((node.clone(), Tally { count: before.saturating_add(1), last: at }));
@@ -62,13 +64,13 @@ impl SlotRecord {
 
     /// Returns the restarts in the window before `end`; a window of zero is the whole life of the spec.
     pub fn restarts(&self, window: Duration, end: Timestamp) -> u64 {
-        let inside = |tally: &&Tally| window.is_zero() || end.since(tally.last) <= window;
+        let inside = |tally: &&Tally| window.is_zero() || end.distance(tally.last) <= window;
         self.restarts.iter().filter(inside).fold(0, |sum, tally| sum.saturating_add(tally.count))
     }
 
     /// Returns the number of recent failures of the slot, by node.
     pub fn failures(&self, now: Timestamp) -> impl Iterator<Item = (&NodeId, u64)> {
-        let recent = move |(_, tally): &&(NodeId, Tally)| now.since(tally.last) < FAILURE_MEMORY;
+        let recent = move |(_, tally): &&(NodeId, Tally)| now.distance(tally.last) < FAILURE_MEMORY;
         self.failures.iter().filter(recent).map(|(node, tally)| (node, tally.count))
     }
 }

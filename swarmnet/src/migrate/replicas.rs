@@ -84,7 +84,7 @@ pub(crate) fn of(tables: &Tables) -> Vec<Replicas> {
 /// Returns each replicated service with the last node of each slot.
 fn nodes_of_slots(tables: &Tables) -> impl Iterator<Item = (&Service, BTreeMap<u64, &Node>)> {
     let mut tasks: Vec<&Task> = tables.tasks.values().map(AsRef::as_ref).collect();
-    tasks.sort_by_key(|task| (task.is_live(), task.created_at));
+    tasks.sort_by_key(|task| (task.is_live(), task.logical_time()));
     let mut slots: BTreeMap<&ServiceId, BTreeMap<u64, &Node>> = BTreeMap::new();
     for task in tasks {
         if let Some(node) = task.last_node().and_then(|id| tables.nodes.get(id)) {

@@ -20,7 +20,7 @@ fn what_was_rolled_back_cannot_be_rolled_back_to_again() {
     );
     world.wait(10);
     world.update_image("web", "two");
-    world.line("task web.1 t2 n1 failed at=11");
+    world.line("task web.1 t2 n1 failed at=10");
     assert!(world.step(plan).contains("service web image nginx: update rolled back"));
     assert_eq!(world.tables.services.values().next().unwrap().previous_spec, None);
 }
