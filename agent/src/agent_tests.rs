@@ -382,7 +382,7 @@ async fn a_node_works_from_its_stored_view_while_managers_are_away() {
     stage.engine.add_stray("other", &TaskId::from_text("other"), "n1");
     let before = stage.engine.show();
     let agent = stage.agent();
-    stage.engine.remove_by_hand(&web());
+    stage.engine.cause(&web(), crate::engine::contract::Incident::Remove);
     let problem = agent.problem();
     let mut waiting = problem.clone();
     let refused = waiting.wait_for(|text| text.as_ref().is_some_and(|t| t.contains("lead")));

@@ -36,6 +36,7 @@ pub mod packet_socket;
 pub mod pin;
 mod plain;
 pub mod probe;
+pub mod process;
 pub mod program;
 pub mod refusal;
 pub mod run_time;

@@ -83,3 +83,33 @@ pub(crate) fn bad_jobs_are_refused(lab: &Lab) {
     );
     assert_contains(&lab.sh("master", &line).text(), "Jobs may not have an update config");
 }
+
+/// The lab's engine restarts containerd, too, so only the kernel may know the exit code.
+pub(crate) fn keep_their_exit_code_while_the_engine_restarts(lab: &Lab) {
+    lab.lab_ok(&["stop", "node01", "engine"]);
+    lab.ok("node01", &["sh", "-c", r#"echo '{"live-restore": true}' >/etc/docker/lab.json"#]);
+    lab.lab_ok(&["start", "node01", "engine"]);
+    let create = "docker service create --detach --name job --mode replicated-job --restart-condition none \
+        --constraint node.hostname==node01 busybox sh -c 'until [ -e /done ]; do sleep 0.2; done'";
+    lab.ok("master", &["sh", "-c", create]);
+    let task = || lab.docker("service ps --no-trunc --format {{.CurrentState}}|{{.Error}} job");
+    wait_for("the job runs", || task().starts_with("Running"));
+    let pid = lab.pid_of("node01", "job");
+
+    lab.lab_ok(&["stop", "node01", "engine"]);
+    std::fs::write(format!("/proc/{pid}/root/done"), "").unwrap();
+    let inspect =
+        "docker inspect --format {{.Status.ContainerStatus.PID}} $(docker service ps -q job)";
+    wait_for("the task waits without a process", || lab.sh("master", inspect).stdout.trim() == "0");
+    lab.lab_ok(&["start", "node01", "engine"]);
+    wait_for("the end of the task", || !task().starts_with("Running"));
+
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+    let version: Vec<u32> = release.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
+    let kernel_knows = version >= vec![6, 15];
+    let task = task();
+    assert!(
+        task.starts_with("Complete") || !kernel_knows && task.contains("was stopped"),
+        "{task}"
+    );
+}

@@ -23,6 +23,7 @@ mod egress;
 mod elsewhere;
 mod encryption;
 mod engine;
+mod engine_contract;
 mod events;
 mod fallback;
 mod faults;

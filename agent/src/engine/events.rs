@@ -32,12 +32,18 @@ pub fn engine_event(message: &EventMessage) -> Option<EngineEvent> {
         return (is_named && matches!(action, "create" | "destroy" | "prune" | "unmount"))
             .then_some(EngineEvent::Volume);
     }
-    let concerns = matches!(action, "create" | "start" | "die" | "destroy" | "oom" | "stop")
-        || action == "rename"
-        || action.starts_with("health_status");
-    let attributes = message.actor.as_ref()?.attributes.as_ref().filter(|_| concerns)?;
+    let attributes = message.actor.as_ref()?.attributes.as_ref()?;
     let task_id = attributes.get(TASK_ID_LABEL);
-    Some(task_id.map_or(EngineEvent::Standalone, |id| EngineEvent::Task(TaskId::from_text(id))))
+    // After a pause, the status is `unhealthy` already, so failing checks cause no `health_status` event.
+    let may_be_failed_check =
+        action == "exec_die" && attributes.get("exitCode").is_some_and(|code| code != "0");
+    let concerns =
+        matches!(action, "create" | "start" | "die" | "destroy" | "oom" | "stop" | "rename")
+            || action.starts_with("health_status")
+            || may_be_failed_check && task_id.is_some();
+    concerns.then(|| {
+        task_id.map_or(EngineEvent::Standalone, |id| EngineEvent::Task(TaskId::from_text(id)))
+    })
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ pub struct EngineFacts {
     pub generic: Vec<GenericResource>,
     /// False if the engine runs without a bridge (`--bridge=none`).
     pub has_bridge: bool,
+    /// True if containers continue while the engine restarts.
+    pub has_live_restore: bool,
     /// User and group id of root in the engine's containers.
     pub root: (u32, u32),
     /// Folder of images, containers and volumes.
@@ -82,6 +84,7 @@ pub fn engine_facts(info: &SystemInfo, extra: &ExtraFacts) -> EngineFacts {
         plugins: plugins(info, extra),
         generic: generic(info),
         has_bridge: extra.has_bridge,
+        has_live_restore: info.live_restore_enabled.unwrap_or_default(),
         root: remapped_root(info.docker_root_dir.as_deref().unwrap_or_default()),
         data_folder: info.docker_root_dir.clone().unwrap_or_default(),
         volumes: NodeVolumes::default(),

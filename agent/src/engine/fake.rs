@@ -1,5 +1,7 @@
 //! Docker Engine in memory for tests: shows its state as text, can be unavailable, fails by a seed.
 
+mod lifecycle;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -15,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::BroadcastStream;
 
 use super::container::{ContainerRequest, EndpointRequest};
+use super::contract::{ABSENT_PROGRAM, TERMINATED};
 use super::events::{EngineEvent, NODE_ID_LABEL, TASK_ID_LABEL};
 use super::{
     ContainerFacts, ContainerState, Engine, EngineError, EngineFacts, EngineNetwork, EngineVolume,
@@ -29,7 +32,9 @@ struct FakeContainer {
     name: String,
     task: TaskId,
     node: String,
-    checked: bool,
+    /// Result of the container's health checks.
+    health: Health,
+    has_program: bool,
     state: ContainerState,
     networks: Vec<String>,
 }
@@ -54,6 +59,8 @@ struct FakeState {
     /// Errors of refused changes, by log line.
     refusals: BTreeMap<String, EngineError>,
     away: bool,
+    is_stalled: bool,
+    has_live_restore: bool,
     failure_percent: u64,
     seed: u64,
     made: u64,
@@ -186,18 +193,14 @@ impl FakeEngine {
         }
     }
 
-    pub(crate) fn remove_by_hand(&self, task: &TaskId) {
-        self.state().containers.retain(|_, container| container.task != *task);
-        self.tell(task);
-    }
-
     pub(crate) fn add_stray(&self, id: &str, task: &TaskId, node: &str) {
         let container = FakeContainer {
             made_at: Instant::now(),
             name: id.to_owned(),
             task: task.clone(),
             node: node.to_owned(),
-            checked: false,
+            health: Health::Unchecked,
+            has_program: true,
             state: ContainerState::Running { pid: 7, health: Health::Unchecked },
             networks: Vec::new(),
         };
@@ -253,6 +256,13 @@ impl FakeEngine {
         let _ = self.events.lock().unwrap().send(EngineEvent::Task(task.clone()));
     }
 
+    fn tell_of_container(&self, id: &str) {
+        let task = self.state().containers.get(id).map(|container| container.task.clone());
+        if let Some(task) = task {
+            self.tell(&task);
+        }
+    }
+
     /// Returns the state for a read, or an error.
     fn read(&self) -> Result<MutexGuard<'_, FakeState>, EngineError> {
         match self.outcome()? {
@@ -265,6 +275,9 @@ impl FakeEngine {
         let mut state = self.state();
         if state.away {
             return Err(away());
+        }
+        if state.is_stalled {
+            return Err(EngineError::TimedOut { after: Duration::from_secs(1) });
         }
         state.seed = state.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let draw = state.seed >> 33;
@@ -301,7 +314,8 @@ impl FakeEngine {
 #[async_trait]
 impl Engine for FakeEngine {
     async fn facts(&self) -> Result<EngineFacts, EngineError> {
-        self.read().map(|_| EngineFacts { version: "fake".to_owned(), ..Default::default() })
+        let has_live_restore = self.read()?.has_live_restore;
+        Ok(EngineFacts { version: "fake".to_owned(), has_live_restore, ..Default::default() })
     }
 
     async fn task_containers(
@@ -397,7 +411,8 @@ impl Engine for FakeEngine {
                 name: request.name.clone(),
                 task: TaskId::from_text(label(TASK_ID_LABEL)),
                 node: label(NODE_ID_LABEL),
-                checked: request.body.healthcheck.is_some(),
+                health: lifecycle::check_result(request),
+                has_program: body["Cmd"][0] != ABSENT_PROGRAM,
                 state: ContainerState::Created,
                 networks: vec![mode.to_owned()],
             };
@@ -405,6 +420,7 @@ impl Engine for FakeEngine {
             Ok(id)
         })?;
         take(time).await;
+        self.tell_of_container(&made);
         Ok(made)
     }
 
@@ -438,40 +454,38 @@ impl Engine for FakeEngine {
         let started = self.write(format!("start {id}"), |state| {
             let networks = state.networks.clone();
             let container = state.container(id)?;
-            if container.networks.iter().any(|name| !networks.contains_key(name)) {
+            if container.networks.iter().any(|name| name != "none" && !networks.contains_key(name))
+            {
                 return Err(missing("network", "of the container"));
             }
-            if container.state == ContainerState::Created {
-                let health = if container.checked { Health::Starting } else { Health::Unchecked };
-                container.state = ContainerState::Running { pid: 42, health };
+            if !matches!(container.state, ContainerState::Running { .. }) {
+                container.start()?;
                 let task = container.task.clone();
                 *state.starts.entry(task).or_default() += 1;
             }
             Ok(())
         });
-        let task = self.state().containers.get(id).map(|container| container.task.clone());
-        task.iter().for_each(|task| self.tell(task));
+        self.tell_of_container(id);
         started
     }
 
     async fn stop_container(&self, id: &str, _grace: Duration) -> Result<(), EngineError> {
         take(self.time_of("stop")).await;
-        self.write(format!("stop {id}"), |state| {
-            let container = state.container(id)?;
-            container.state = ContainerState::Exited {
-                code: 143,
-                error: String::new(),
-                health: Health::Unchecked,
-            };
+        let stopped = self.write(format!("stop {id}"), |state| {
+            state.container(id)?.exit(TERMINATED);
             Ok(())
-        })
+        });
+        self.tell_of_container(id);
+        stopped
     }
 
     async fn remove_container(&self, id: &str) -> Result<(), EngineError> {
-        self.write(format!("remove {id}"), |state| {
-            state.containers.remove(id);
-            Ok(())
-        })
+        let removed =
+            self.write(format!("remove {id}"), |state| Ok(state.containers.remove(id)))?;
+        if let Some(container) = removed {
+            self.tell(&container.task);
+        }
+        Ok(())
     }
 
     async fn networks(&self) -> Result<Vec<EngineNetwork>, EngineError> {

@@ -47,6 +47,11 @@ impl EngineError {
     }
 }
 
+/// Exit code of a killed process.
+pub const KILLED: i64 = 137;
+/// Exit code that the engine reports if it has lost the real one, because containerd or the host has restarted.
+pub const EXIT_CODE_LOST: i64 = 255;
+
 /// Result of a container's health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {

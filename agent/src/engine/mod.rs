@@ -10,6 +10,8 @@
 //! finds them after a restart; no other container or network is touched. Every call has a deadline.
 
 pub mod container;
+#[cfg(test)]
+pub(crate) mod contract;
 pub mod docker;
 pub mod events;
 pub mod facts;
@@ -34,6 +36,6 @@ pub use docker::DockerEngine;
 pub use events::EngineEvent;
 pub use facts::EngineFacts;
 pub use interface::{
-    ContainerFacts, ContainerState, Engine, EngineError, EngineNetwork, EngineVolume, Health,
-    LogBytes, StandaloneContainer, take_down,
+    ContainerFacts, ContainerState, EXIT_CODE_LOST, Engine, EngineError, EngineNetwork,
+    EngineVolume, Health, KILLED, LogBytes, StandaloneContainer, take_down,
 };

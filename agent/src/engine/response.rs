@@ -10,7 +10,7 @@ use swarmnet_model::TaskId;
 
 use super::events::TASK_ID_LABEL;
 use super::{
-    ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, StandaloneContainer,
+    ContainerFacts, ContainerState, EngineError, EngineNetwork, Health, KILLED, StandaloneContainer,
 };
 use crate::wiring::NETWORK_LABEL;
 
@@ -81,7 +81,11 @@ fn container_state(state: &EngineState, health_retries: i64) -> ContainerState {
 /// until the next check has passed. Only the number of failures shows that the checks have failed.
 fn health(state: &EngineState, retries: i64) -> Health {
     let Some(health) = &state.health else { return Health::Unchecked };
-    let has_failed = health.failing_streak.unwrap_or_default() >= retries;
+    // A check that is under way when the program exits fails, too, and may be recorded just before the exit.
+    let last_code = health.log.iter().flatten().last().and_then(|check| check.exit_code);
+    let may_be_cut_short = state.status == Some(Status::EXITED) || last_code == Some(KILLED);
+    let has_failed =
+        health.failing_streak.unwrap_or_default() - i64::from(may_be_cut_short) >= retries;
     match health.status {
         None | Some(HealthStatusEnum::EMPTY | HealthStatusEnum::NONE) => Health::Unchecked,
         Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
@@ -168,8 +172,12 @@ mod tests {
         for (retries, failures, is_unhealthy) in
             [(0, 0, false), (0, 2, false), (0, 3, true), (1, 1, true), (5, 4, false)]
         {
-            for status in ["running", "paused", "exited"] {
-                let health = serde_json::json!({"Status": "unhealthy", "FailingStreak": failures});
+            for (status, last_code, cut_short) in
+                [("running", 1, 0), ("paused", 1, 0), ("running", KILLED, 1), ("exited", 1, 1)]
+            {
+                let health = serde_json::json!({
+                    "Status": "unhealthy", "FailingStreak": failures + cut_short, "Log": [{"ExitCode": last_code}],
+                });
                 let answer = serde_json::json!({
                     "Id": "c1",
                     "State": {"Status": status, "Health": health},

@@ -1,12 +1,14 @@
 //! Watches the engine: availability, facts and container events.
 
+use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use swarmnet_model::TaskId;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{interval, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -26,6 +28,8 @@ pub enum Wake {
     Task(TaskId),
     /// The engine has returned, or events were missed: all tasks must be checked.
     All,
+    /// The engine has stopped without `live-restore`: it has ended its containers, or does so at its next start.
+    EngineStopped,
 }
 
 /// Follows the engine until cancelled. `facts` is `None` while the engine does not answer; `standalone`
@@ -38,73 +42,96 @@ pub async fn follow(
     stop: CancellationToken,
     seed: u64,
 ) {
-    let mut backoff = Backoff::new(AWAY_WAITS.0, AWAY_WAITS.1, seed);
-    let follow = async {
+    let backoff = Backoff::new(AWAY_WAITS.0, AWAY_WAITS.1, seed);
+    let mut watcher = Watcher { facts, wakes, standalone, backoff, has_live_restore: false };
+    stop.run_until_cancelled(watcher.run(engine.as_ref())).await;
+}
+
+struct Watcher {
+    facts: watch::Sender<Option<EngineFacts>>,
+    wakes: mpsc::Sender<Wake>,
+    standalone: watch::Sender<u64>,
+    backoff: Backoff,
+    /// The engine's setting in its last answer.
+    has_live_restore: bool,
+}
+
+impl Watcher {
+    async fn run(&mut self, engine: &dyn Engine) {
         loop {
-            let error =
-                match listen(engine.as_ref(), &facts, &wakes, &standalone, &mut backoff).await {
-                    Ok(()) => EngineError::Away { reason: "its event stream ended".to_owned() },
-                    Err(error) => error,
-                };
-            if facts.send_replace(None).is_some() {
-                warn!(%error, "the Docker Engine is away");
+            let Err(error) = self.listen(engine).await;
+            // The runner must know of the stop before it checks the tasks of an absent engine.
+            if !self.has_live_restore {
+                self.wake(Wake::EngineStopped).await;
             }
-            sleep(backoff.next_wait()).await;
+            self.report_absence(&error);
+            sleep(self.backoff.next_wait()).await;
         }
-    };
-    tokio::select! {
-        () = follow => {}
-        () = stop.cancelled() => {}
+    }
+
+    /// Reads an event stream until the engine stops. The subscription comes before the first check, so that no
+    /// event is missed in between.
+    async fn listen(&mut self, engine: &dyn Engine) -> Result<Infallible, EngineError> {
+        let mut events = engine.events().await?;
+        let mut answers = pin!(periodic_facts(engine));
+        loop {
+            tokio::select! {
+                event = events.next() => match event {
+                    Some(EngineEvent::Task(task_id)) => self.wake(Wake::Task(task_id)).await,
+                    Some(EngineEvent::Standalone) => self.standalone.send_modify(|count| *count += 1),
+                    Some(EngineEvent::Volume) => read_volumes(&self.facts).await,
+                    None => return Err(EngineError::Away { reason: "its event stream ended".to_owned() }),
+                },
+                Some(answer) = answers.next() => match answer {
+                    Ok(facts) => self.publish(facts).await,
+                    // While its stream is open, a silent engine may only be stalled.
+                    Err(error @ EngineError::TimedOut { .. }) => self.report_absence(&error),
+                    Err(error) => return Err(error),
+                },
+            }
+        }
+    }
+
+    async fn publish(&mut self, mut facts: EngineFacts) {
+        let had_live_restore =
+            std::mem::replace(&mut self.has_live_restore, facts.has_live_restore);
+        let volumes = self.facts.borrow().as_ref().map(|known| known.volumes.clone());
+        if had_live_restore && !facts.has_live_restore && volumes.is_none() {
+            // An engine that starts without the setting ends the containers that it finds.
+            self.wake(Wake::EngineStopped).await;
+        }
+        facts.volumes = local_volumes::list(&facts.data_folder, &volumes.unwrap_or_default()).await;
+        let version = facts.version.clone();
+        if self.facts.send_replace(Some(facts)).is_none() {
+            self.backoff.reset();
+            info!(version, "the Docker Engine answers");
+            self.standalone.send_modify(|count| *count += 1);
+            self.wake(Wake::All).await;
+        }
+    }
+
+    fn report_absence(&self, error: &EngineError) {
+        if self.facts.send_replace(None).is_some() {
+            warn!(%error, "the Docker Engine is away");
+        }
+    }
+
+    async fn wake(&self, wake: Wake) {
+        // The runner ends only together with this watcher.
+        let _stopping = self.wakes.send(wake).await;
     }
 }
 
-/// Reads an event stream until the end. The subscription comes before the first check, so that no
-/// event is missed in between.
-async fn listen(
-    engine: &dyn Engine,
-    facts: &watch::Sender<Option<EngineFacts>>,
-    wakes: &mpsc::Sender<Wake>,
-    standalone: &watch::Sender<u64>,
-    backoff: &mut Backoff,
-) -> Result<(), EngineError> {
-    let mut events = engine.events().await?;
-    let mut refresh = interval(REFRESH);
-    let mut first = true;
-    loop {
-        let wake = tokio::select! {
-            event = events.next() => match event {
-                Some(EngineEvent::Task(task_id)) => Wake::Task(task_id),
-                Some(EngineEvent::Standalone) => {
-                    standalone.send_modify(|count| *count += 1);
-                    continue;
-                }
-                Some(EngineEvent::Volume) => {
-                    read_volumes(facts).await;
-                    continue;
-                }
-                None => return Ok(()),
-            },
-            _ = refresh.tick() => {
-                let mut known = engine.facts().await?;
-                let before = facts.borrow().as_ref().map(|it| it.volumes.clone()).unwrap_or_default();
-                known.volumes = local_volumes::list(&known.data_folder, &before).await;
-                let version = known.version.clone();
-                let back = facts.send_replace(Some(known)).is_none();
-                if back {
-                    backoff.reset();
-                    info!(version, "the Docker Engine answers");
-                }
-                if !std::mem::take(&mut first) {
-                    continue;
-                }
-                standalone.send_modify(|count| *count += 1);
-                Wake::All
-            }
-        };
-        if wakes.send(wake).await.is_err() {
-            return Ok(());
+/// Requests the engine's facts immediately, and then periodically. As a stream, a slow request delays no event.
+fn periodic_facts(engine: &dyn Engine) -> impl Stream<Item = Result<EngineFacts, EngineError>> {
+    futures::stream::unfold(None, move |pause| async move {
+        if let Some(pause) = pause {
+            sleep(pause).await;
         }
-    }
+        let answer = engine.facts().await;
+        let pause = if answer.is_ok() { REFRESH } else { AWAY_WAITS.0 };
+        Some((answer, Some(pause)))
+    })
 }
 
 /// Reads the engine's volumes again, without a call to the engine.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::rules::local_volumes;
+use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{DesiredState, NodeView, Task, TaskId};
 use tokio::time::Instant;
@@ -161,5 +162,12 @@ impl TaskEntry {
             self.backoff.reset();
         }
         self.wake_at = wait.map(|wait| Instant::now() + wait);
+    }
+
+    /// True if the exit code decides whether the task runs again.
+    pub(super) fn needs_exit_code(&self) -> bool {
+        let Some(task) = self.task.as_ref().filter(|_| !self.goal.is_end()) else { return false };
+        let condition = task.spec.restart.clone().unwrap_or_default().condition;
+        task.job_iteration.is_some() || condition != RestartCondition::Any
     }
 }

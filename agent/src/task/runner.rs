@@ -6,6 +6,7 @@ mod safety;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use swarmnet_model::view::{assigned, tasks};
@@ -212,6 +213,9 @@ impl Runner {
                 self.thorough = safety::PARTS;
                 self.look_around();
             }
+            Wake::EngineStopped => {
+                self.worker.engine_stops.fetch_add(1, Ordering::Relaxed);
+            }
             Wake::Task(id) => match self.entries.get_mut(id) {
                 Some(entry) => entry.touch(),
                 None => self.search(),
@@ -323,11 +327,12 @@ impl Runner {
         let id = done.task_id.clone();
         let over = done.next == NextJob::Forget;
         if let Some(entry) = self.entries.get_mut(&id) {
-            match done.next {
-                NextJob::Retry => self.absence.unanswered(&id, entry.goal),
+            let next = done.next;
+            entry.end(done);
+            match next {
+                NextJob::Retry => self.absence.unanswered(&id, entry, &self.worker),
                 NextJob::Rest | NextJob::After(_) | NextJob::Forget => self.absence.answered(&id),
             }
-            entry.end(done);
             // The task may have been assigned again while its container was removed.
             if over && assigned(&self.view, &id).is_none() {
                 self.entries.remove(&id);

@@ -4,6 +4,7 @@ use swarmnet_model::view::AssignedTask;
 use swarmnet_model::{DesiredState, TaskState};
 
 use super::*;
+use crate::engine::contract::Incident;
 use crate::engine::fake::FakeEngine;
 use crate::engine::{ContainerState, Health};
 use crate::task::fake_node::{id, node, web};
@@ -228,7 +229,7 @@ async fn a_lost_event_is_made_good_by_the_safety_period() {
     let exited =
         ContainerState::Exited { code: 3, error: String::new(), health: Health::Unchecked };
     node.engine.set_state(&id(1), exited, false);
-    node.engine.remove_by_hand(&id(2));
+    node.engine.cause(&id(2), Incident::Remove);
     node.reaches(2, TaskState::Failed).await;
     assert_eq!(node.status(1).state, TaskState::Running);
     node.reaches(1, TaskState::Failed).await;

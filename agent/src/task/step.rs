@@ -15,10 +15,7 @@ use super::step_input::{
     Action, Goal, StepInput, StepResult, advance, container_status, is_running,
 };
 use super::stop::{self, SHUTDOWN};
-use crate::engine::{ContainerFacts, ContainerState, Health};
-
-/// Exit code of a container that vanished without an exit code; a killed process has the same code.
-const KILLED: i64 = 137;
+use crate::engine::{ContainerFacts, ContainerState, Health, KILLED};
 
 /// Decides the next step of a task.
 pub(super) fn step(input: &StepInput<'_>) -> StepResult {
@@ -160,7 +157,7 @@ fn stop_unhealthy(container: &ContainerFacts) -> StepResult {
 
 /// Handles a container that ended: by itself, because unhealthy, or together with the engine.
 fn exited(input: &StepInput<'_>, container: &ContainerFacts) -> StepResult {
-    if input.status.is_engine_away() {
+    if input.has_engine_stopped && !input.status.is_unhealthy() {
         return StepResult::to(interrupted(input.status, input.now));
     }
     let ContainerState::Exited { code, error, health } = &container.state else {
@@ -235,6 +232,13 @@ pub(super) fn ended_while_engine_away(
         reason: None,
         ..ended
     }
+}
+
+/// Returns the status of a task whose process has ended by itself, while only the absent engine knows the exit code.
+pub(super) fn awaiting_exit_code(status: &TaskStatus) -> TaskStatus {
+    let container =
+        status.container.clone().map(|container| ContainerStatus { pid: 0, ..container });
+    TaskStatus { container, ..status.clone() }
 }
 
 /// Returns the status of a task that ended with its engine; the exit code says nothing about the

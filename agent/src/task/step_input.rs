@@ -69,6 +69,8 @@ pub(super) struct StepInput<'a> {
     pub(super) listens: bool,
     /// The container was stopped because its health check failed.
     pub(super) unhealthy: bool,
+    /// The engine may have ended the container when it stopped, so the exit code says nothing about the program.
+    pub(super) has_engine_stopped: bool,
     /// The data plane has released the task's addresses.
     pub(super) released: bool,
     /// Time since the task was asked to end, or the container was reported as unhealthy.

@@ -64,6 +64,7 @@ impl World {
                 host_ports: &self.host_ports,
                 listens: self.listens,
                 unhealthy: self.unhealthy,
+                has_engine_stopped: self.status.is_engine_away(),
                 released: self.released,
                 waited: self.waited,
                 now: Timestamp(1),

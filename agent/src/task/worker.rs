@@ -1,8 +1,10 @@
 //! Works on a task, step by step, until the task has to wait for an event.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use swarmnet_ebpf::process::Process;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::{Clock, NodeView, Task, TaskId, TaskReason, TaskState, TaskStatus, Timestamp};
 use tokio::sync::Semaphore;
@@ -15,7 +17,7 @@ use super::listening;
 use super::prepare::Preparer;
 use super::step::{self, step};
 use super::turns::CallLimit;
-use crate::engine::{ContainerFacts, ContainerState, Engine, EngineError, Health};
+use crate::engine::{ContainerFacts, ContainerState, EXIT_CODE_LOST, Engine, EngineError, Health};
 use crate::error::chain;
 use crate::managers::task_reports::Reporter;
 use crate::task::obstacle::TIMEOUT;
@@ -37,8 +39,10 @@ pub(super) struct TaskMemory {
     pub(super) container: Option<String>,
     /// Networks of the container; `None` until they are known.
     pub(super) networks: Option<Vec<String>>,
-    /// True if the container was seen running.
-    has_run: bool,
+    /// Value of [`Worker::engine_stops`] when the container was last seen running.
+    seen_running: Option<u64>,
+    /// First process of the container, in case the engine loses its exit code.
+    process: Option<Arc<Process>>,
     prepared: Option<PreparedTask>,
     /// Warning about the container, shown as the task's error while the task runs.
     warning: Option<String>,
@@ -91,6 +95,8 @@ pub(super) struct Worker {
     pub(super) reporter: Arc<Reporter>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) preparer: Preparer,
+    /// Grows whenever the engine may have ended its containers.
+    pub(super) engine_stops: AtomicU64,
     starts: CallLimit,
     removals: CallLimit,
     stops: Semaphore,
@@ -113,7 +119,26 @@ impl Worker {
     ) -> Self {
         let changes = || CallLimit::new(CHANGES_MAX, LONG_CHANGE);
         let (starts, removals, stops) = (changes(), changes(), Semaphore::new(STOPS_MAX));
-        Self { engine, wiring, reporter, clock, preparer, starts, removals, stops }
+        Self {
+            engine,
+            wiring,
+            reporter,
+            clock,
+            preparer,
+            engine_stops: AtomicU64::new(0),
+            starts,
+            removals,
+            stops,
+        }
+    }
+
+    /// True if the engine has stopped since the container was last seen running. After a restart of the daemon,
+    /// any absence of the engine counts as a stop.
+    pub(super) fn has_engine_stopped(&self, memory: &TaskMemory, status: &TaskStatus) -> bool {
+        match memory.seen_running {
+            Some(engine_stops) => engine_stops != self.engine_stops.load(Ordering::Relaxed),
+            None => status.is_engine_away(),
+        }
     }
 
     /// Works on a task until the task has to wait.
@@ -123,7 +148,8 @@ impl Worker {
             Err(error) => {
                 // An error does not fail a task that may run: a running container can outlive its
                 // engine.
-                let may_run = job.memory.has_run || self.status(&job).state >= TaskState::Running;
+                let may_run = job.memory.seen_running.is_some()
+                    || self.status(&job).state >= TaskState::Running;
                 let time_limit = if may_run { Duration::MAX } else { TIMEOUT };
                 self.obstructed(&mut job, &error, None, time_limit);
                 NextJob::Retry
@@ -138,6 +164,10 @@ impl Worker {
     async fn steps(&self, job: &mut Job) -> Result<NextJob, EngineError> {
         loop {
             let container = self.look(job).await?;
+            if self.status(job).is_engine_away() && !container.as_ref().is_some_and(is_running) {
+                // Only its facts tell whether the returned engine has ended the container.
+                self.preparer.engine_facts()?;
+            }
             self.admit_clients6(job, container.as_ref()).await;
             let action = self.settle(job, container.as_ref());
             match self.act(job, action, container.as_ref()).await? {
@@ -151,19 +181,45 @@ impl Worker {
     /// is ignored.
     async fn look(&self, job: &mut Job) -> Result<Option<ContainerFacts>, EngineError> {
         let name = job.task.as_deref().map(Task::container_name);
+        // Read before the request: the engine may stop directly after its answer.
+        let engine_stops = self.engine_stops.load(Ordering::Relaxed);
         let references = [job.memory.container.clone(), name];
         for reference in references.into_iter().flatten() {
             let found = self.engine.container(&reference).await?;
             let own = found.filter(|facts| facts.task_id.as_ref() == Some(&job.task_id));
-            if let Some(facts) = own {
+            if let Some(mut facts) = own {
+                self.restore_exit_code(job, &mut facts.state);
                 job.memory.container = Some(facts.id.clone());
                 job.memory.networks = Some(facts.networks.clone());
-                job.memory.has_run |= is_running(&facts);
+                if is_running(&facts) {
+                    job.memory.seen_running = Some(engine_stops);
+                }
                 return Ok(Some(facts));
             }
         }
         job.memory.container = None;
         Ok(None)
+    }
+
+    /// Keeps a handle of a running process, and asks the kernel for an exit code that the engine has lost.
+    fn restore_exit_code(&self, job: &mut Job, state: &mut ContainerState) {
+        match state {
+            ContainerState::Running { pid, .. } if job.memory.process.is_none() => {
+                let process = i32::try_from(*pid).ok().and_then(|pid| Process::open(pid).ok());
+                job.memory.process = process.map(Arc::new);
+            }
+            ContainerState::Exited { code: code @ EXIT_CODE_LOST, .. }
+                if self.status(job).is_engine_away() =>
+            {
+                match job.memory.process.as_deref().and_then(Process::exit_code) {
+                    Some(real) => *code = real.into(),
+                    // Nothing is known about the end, as after a restart of the daemon.
+                    None => job.memory.seen_running = None,
+                }
+            }
+            ContainerState::Running { .. } | ContainerState::Created => {}
+            ContainerState::Exited { .. } | ContainerState::Dead => job.memory.process = None,
+        }
     }
 
     /// Prepares a serving container for IPv6 clients, before the task is reported as running.
@@ -195,6 +251,7 @@ impl Worker {
                 host_ports: &host_ports,
                 listens: job.memory.listens,
                 unhealthy: job.memory.unhealthy,
+                has_engine_stopped: self.has_engine_stopped(&job.memory, &status),
                 released: job.memory.released,
                 waited: job.waited,
                 now: self.clock.now(),

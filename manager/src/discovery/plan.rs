@@ -213,8 +213,10 @@ fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node_down = node.is_none_or(|node| node.status.is_unreachable());
     let is_handed_over = node.is_some_and(|node| node.is_stopping())
         && tables.service_labels(task).options().floating.is_some();
-    let is_to_stop =
-        task.desired_state.is_terminal() || task.status.is_unhealthy() || is_handed_over;
+    let is_to_stop = task.desired_state.is_terminal()
+        || task.status.is_unhealthy()
+        || task.status.lacks_exit_code()
+        || is_handed_over;
     match (task.status.state, node_down, is_to_stop) {
         (TaskState::Running, true, _) => BackendState::Down,
         (TaskState::Running, false, true) => BackendState::Draining,

@@ -191,6 +191,12 @@ impl TaskStatus {
         self.reason == Some(TaskReason::EngineAway)
     }
 
+    /// True if the process has ended, and the absent engine has not reported its exit code yet.
+    pub fn lacks_exit_code(&self) -> bool {
+        let has_no_process = self.container.as_ref().is_some_and(|container| container.pid == 0);
+        self.state == TaskState::Running && self.is_engine_away() && has_no_process
+    }
+
     /// Returns the status with an error and its reason.
     #[must_use]
     pub fn with_error(&self, reason: TaskReason, err: &str) -> Self {
@@ -254,6 +260,13 @@ impl Task {
     /// True if the task was made with ports that every node serves.
     pub fn has_ingress_ports(&self) -> bool {
         self.endpoint_spec.ports.iter().any(|port| port.mode == PublishMode::Ingress)
+    }
+
+    /// True if the container can change its routes and its firewall.
+    pub fn has_net_admin(&self) -> bool {
+        let spec = &self.spec.container;
+        container::has_net_admin(&spec.capability_add, &spec.capability_drop)
+            || self.service_labels.options().privileged == Some(true)
     }
 
     /// Returns the log driver; `None`: the engine's default.

@@ -2,10 +2,11 @@
 
 use swarmnet_tests::harness::engine::Engine::V28;
 
-use crate::runner::case::Body::{Destructive, Shared};
+use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
-    attach, compose, docker_socket, elsewhere, engine, specs, standby, statements, versions,
+    attach, compose, docker_socket, elsewhere, engine, engine_contract, jobs, specs, standby,
+    statements, versions,
 };
 
 #[rustfmt::skip]
@@ -23,6 +24,8 @@ pub(super) const CASES: &[Case] = &[
     full("exec_logs_and_build_pass_through", Shared(engine::exec_logs_and_build_pass_through)).matrix(),
     full("containers_stop_without_the_daemon_but_do_not_start", Shared(standby::containers_can_be_stopped_but_not_started)).matrix().timed(),
     full("an_engine_that_stops_loses_its_tasks_until_it_is_back", Shared(engine::one_that_stops_loses_its_tasks_until_it_is_back)).matrix(),
+    full("the_engine_keeps_its_contract", OwnLab(engine_contract::holds)).matrix(),
+    full("jobs_keep_their_exit_code_while_the_engine_restarts", Destructive(jobs::keep_their_exit_code_while_the_engine_restarts)).matrix(),
     full("compose_works_as_on_the_engine", Shared(compose::works_as_on_the_engine)),
     full("an_engine_in_its_own_swarm_is_refused", Destructive(engine::one_in_its_own_swarm_is_refused)),
     full("the_docker_socket_is_the_swarms_in_containers", Shared(docker_socket::is_the_swarms_in_containers)),

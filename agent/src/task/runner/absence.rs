@@ -2,21 +2,23 @@
 //!
 //! An engine that is killed, or restarted with `live-restore`, leaves its containers running, so
 //! their tasks go on. An engine that stops properly ends its containers first: their tasks are
-//! reported as failed and replaced elsewhere.
+//! reported as failed and replaced elsewhere. If a process ends while the engine is only stalled, or has
+//! `live-restore`, its task waits for the exit code, unless it would be replaced after every exit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::{Clock, ContainerStatus, TaskId, TaskStatus};
+use swarmnet_model::{Clock, ContainerStatus, TaskId, TaskState, TaskStatus};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::warn;
 
 use crate::engine::EngineFacts;
 use crate::managers::task_reports::Reporter;
+use crate::task::entry::TaskEntry;
 use crate::task::step;
-use crate::task::step_input::Goal;
+use crate::task::worker::Worker;
 
 /// Tests whether a container's process runs; the duration is the age of the task's current state.
 pub type Lives = Arc<dyn Fn(&ContainerStatus, Duration) -> bool + Send + Sync>;
@@ -40,7 +42,7 @@ pub(super) struct EngineAbsence {
 }
 
 impl EngineAbsence {
-    /// Marks the engine as unavailable. Containers found ended later count as ended by the engine.
+    /// Marks the engine as unavailable.
     pub(super) fn begin<'a>(&mut self, tasks: impl Iterator<Item = &'a TaskId>) {
         self.away_since.get_or_insert_with(Instant::now);
         for task in tasks {
@@ -63,21 +65,33 @@ impl EngineAbsence {
     /// Returns the status of a task that counts as live although its container's process has ended.
     pub(super) fn ended_unseen(&self, task: &TaskId) -> Option<TaskStatus> {
         let status = self.reporter.status(task).filter(|status| !status.state.is_terminal())?;
+        if status.lacks_exit_code() {
+            return Some(status);
+        }
         let started = status.container.as_ref().filter(|container| container.pid != 0)?;
         let lives = (self.lives)(started, self.clock.now().since(status.timestamp));
         (!lives).then_some(status)
     }
 
     /// Notes that the engine has not answered a check of the task.
-    pub(super) fn unanswered(&mut self, task: &TaskId, goal: Goal) {
+    pub(super) fn unanswered(&mut self, task: &TaskId, entry: &TaskEntry, worker: &Worker) {
         let Some(status) = self.ended_unseen(task) else { return };
         let now = self.clock.now();
         let looks = self.gone.entry(task.clone()).or_default();
         *looks += 1;
+        let waits = entry.needs_exit_code()
+            && status.is_engine_away()
+            && !worker.has_engine_stopped(&entry.memory, &status);
         match self.away_since {
+            Some(_) if waits => {
+                // Only a running task is a backend that has to be withdrawn.
+                if status.state == TaskState::Running && !status.lacks_exit_code() {
+                    self.reporter.put(task, step::awaiting_exit_code(&status));
+                }
+            }
             Some(since) if since.elapsed() >= NOTICE => {
                 warn!(task.id = %task, "container ended while the Docker Engine is away");
-                self.reporter.put(task, step::ended_while_engine_away(&status, now, goal));
+                self.reporter.put(task, step::ended_while_engine_away(&status, now, entry.goal));
             }
             // An engine that is stopping keeps its event stream open, but accepts no new calls.
             None if *looks >= LOOKS_UNTIL_AWAY => {
@@ -88,3 +102,7 @@ impl EngineAbsence {
         }
     }
 }
+
+#[cfg(test)]
+#[path = "absence_tests.rs"]
+mod tests;
