@@ -64,7 +64,7 @@ pub struct Endpoint {
     /// Name servers that the user of a standalone container has set; those of a task are in its spec.
     #[serde(default)]
     pub upstreams: Vec<IpAddr>,
-    /// True for a standalone container with NET_ADMIN; for a task, its spec tells.
+    /// True for a container with NET_ADMIN. Earlier versions have set this only for standalone containers.
     #[serde(default)]
     pub has_net_admin: bool,
     /// True on an encrypted network, and for the gateway of a task whose ports are encrypted.

@@ -15,6 +15,7 @@ struct abi_enums {
 	enum reserved_vni reserved_vni;
 	enum node_flag node_flag;
 	enum iface_flag iface_flag;
+	enum netns_flag netns_flag;
 	enum ep_kind ep_kind;
 	enum be_state be_state;
 	enum be_kind be_kind;

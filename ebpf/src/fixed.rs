@@ -17,7 +17,9 @@ pub const RESOLVER: Ipv4Addr = Ipv4Addr::new(169, 254, 77, 53);
 /// Network of the addresses by which the resolver knows tasks, see [`dns_client`].
 pub const DNS_CLIENTS: Ipv4Addr = Ipv4Addr::new(169, 254, 192, 0);
 /// Prefix length of [`DNS_CLIENTS`].
-pub const DNS_CLIENTS_PREFIX: u8 = 19;
+pub const DNS_CLIENTS_PREFIX: u8 = 18;
+/// Bit of a client's address that is set if the task has asked inside its subnet (`SWN_DNS_ON_LINK`).
+pub const DNS_ON_LINK: u32 = 0x2000;
 /// Address of the mesh for processes of the host.
 pub const MESH_SELF: Ipv4Addr = Ipv4Addr::new(169, 254, 87, 1);
 /// Destination of clients in netfilter's forward hook; private, like the address of a container.
@@ -43,7 +45,7 @@ pub const fn task_mac(addr: Ipv4Addr) -> [u8; 6] {
 /// Returns the address by which the resolver knows an overlay attachment.
 #[must_use]
 pub const fn dns_client(lidx: u32) -> Ipv4Addr {
-    Ipv4Addr::from_bits(DNS_CLIENTS.to_bits() | (lidx & !(u32::MAX << (32 - DNS_CLIENTS_PREFIX))))
+    Ipv4Addr::from_bits(DNS_CLIENTS.to_bits() | (lidx % DNS_ON_LINK))
 }
 
 /// Returns the IPv6 twin of an address on a gateway device.

@@ -289,3 +289,37 @@ pub(crate) fn a_task_finds_its_own_address_first(lab: &Lab) {
     }
     assert_eq!(seen, 9);
 }
+
+/// The kill switch of a VPN image allows only loopback, the container's subnet and the tunnel.
+pub(crate) fn are_found_behind_a_kill_switch(lab: &Lab) {
+    const SUBNET: &str = "10.77.1.0/24";
+    lab.docker(&format!("network create --driver overlay --attachable --subnet {SUBNET} front"));
+    lab.create(&format!("--name server --network front {} whoami", on("node01")));
+    let options = format!("--network front --cap-add NET_ADMIN {SLEEPER}");
+    lab.create(&format!("--name tunnel {} {options}", on("master")));
+    lab.docker(&format!("run --detach --name standalone {options}"));
+    let containers = [lab.task_containers("master").remove(0), "standalone".to_owned()];
+    for container in &containers {
+        Place::container(lab, "master", container).sh(&format!(
+            "iptables -A OUTPUT -o lo -j ACCEPT && iptables -A OUTPUT -d {SUBNET} -j ACCEPT && \
+             iptables -A INPUT -i lo -j ACCEPT && iptables -A INPUT -s {SUBNET} -j ACCEPT && \
+             iptables -P OUTPUT DROP && iptables -P INPUT DROP"
+        ));
+    }
+    let answer = format!("ok {}", lab.vip("server"));
+    let check_names = || {
+        for container in &containers {
+            assert_contains(&lab.docker(&format!("exec {container} wget -qO- server")), "Hostname");
+        }
+        for protocol in ["udp", "tcp"] {
+            assert_eq!(
+                ask_at(lab, ("master", "tunnel"), ("server", "A"), (protocol, DOCKERS)),
+                answer
+            );
+        }
+    };
+    check_names();
+    lab.restart_daemon("master");
+    check_names();
+    lab.docker("rm --force standalone");
+}

@@ -120,7 +120,7 @@ impl NetworkAttacher {
         lease.hold(names.collect());
         let made = self.engine_networks.ensure(&networks).await;
         made.map_err(|error| internal(&error))?;
-        let text = || resolv_conf_here(&request.dns);
+        let text = || resolv_conf_here(&request.dns, given, request.has_net_admin);
         let written = self.files().and_then(|files| files.write_once(request.id.as_str(), text));
         Ok((networks, written.map_err(|error| internal(&error))?))
     }

@@ -160,7 +160,9 @@ impl Wiring for DataPlane {
         if wired.networks.is_empty() {
             return Ok(wired);
         }
-        let (id, text) = (task.id.as_str(), || resolv_conf_here(&task.spec.container.dns));
+        let id = task.id.as_str();
+        let text =
+            || resolv_conf_here(&task.spec.container.dns, &task.attachments, task.has_net_admin());
         let resolv_conf =
             self.inner.files.resolv.write_once(id, text).map_err(PrepareError::EtcFile)?;
         let hosts = Some(self.inner.files.hosts.path(id));

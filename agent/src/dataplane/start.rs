@@ -20,6 +20,7 @@ use crate::dataplane::mtu::MTU_AT_FIRST;
 use crate::dataplane::policy::lookups::Lookups;
 use crate::dataplane::reconcile::pass::{Reconciler, ReconcilerParts, ViewChannels};
 use crate::dataplane::resolver_namespace::Namespace;
+use crate::dataplane::sandbox::resolver::renew_route;
 use crate::dataplane::sandbox::tracking;
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
@@ -60,7 +61,7 @@ impl DataPlane {
         let (wired_tx, wired_rx) = watch::channel(0);
         let (applied_tx, applied_rx) = watch::channel(0);
         let names = Arc::new(Table::default());
-        let resolver = Arc::new(Namespace::of(&config.resolver).map_err(DataPlaneError::Resolver)?);
+        let resolver = resolver_namespace(&config.resolver).await?;
         let (mtu_tx, mtu_rx) = watch::channel(MTU_AT_FIRST);
         // The routes must be known before the first session, because managers choose subnets by
         // them.
@@ -196,4 +197,12 @@ impl DataPlane {
         let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
     }
+}
+
+async fn resolver_namespace(sockets: &dns::Sockets) -> Result<Arc<Namespace>, DataPlaneError> {
+    let namespace = Namespace::of(sockets).map_err(DataPlaneError::Resolver)?;
+    if let Err(error) = renew_route(&namespace).await {
+        tracing::warn!(%error, "route of the resolver not written");
+    }
+    Ok(Arc::new(namespace))
 }

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_ebpf::abi::{DNS_CLIENTS, DNS_CLIENTS_PREFIX};
+use swarmnet_ebpf::abi::{DNS_CLIENTS, DNS_CLIENTS_PREFIX, DNS_ON_LINK};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -87,7 +87,8 @@ impl Server {
         zone: &'a Zone,
         source: Ipv4Addr,
     ) -> Option<&'a Arc<DnsClient>> {
-        let lidx = u32::from(source).wrapping_sub(u32::from(self.dns_clients.network()));
+        let lidx =
+            u32::from(source).wrapping_sub(u32::from(self.dns_clients.network())) & !DNS_ON_LINK;
         let dns_client = zone.dns_client(lidx).filter(|_| self.dns_clients.contains(source));
         if dns_client.is_none() {
             self.counters.strangers.add(1);

@@ -1,6 +1,7 @@
 //! Builds the `/etc/resolv.conf` of containers on an overlay.
 
 use swarmnet_ebpf::abi::RESOLVER;
+use swarmnet_model::Attachment;
 use swarmnet_model::task::container::DnsConfig;
 
 use super::engine_dns::EngineDns;
@@ -12,17 +13,28 @@ const HOST: &str = "/etc/resolv.conf";
 
 /// Names without a dot are looked up without search domains: service names have no dot.
 const DEFAULT_OPTION: &str = "ndots:0";
+/// Clients read three name servers.
+const FALLBACKS_MAX: usize = 2;
 
 /// Returns the text of the file for a container on this host.
-pub fn resolv_conf_here(dns: &DnsConfig) -> String {
+///
+/// With NET_ADMIN, the container's own firewall may allow only its overlays. A blocked query fails immediately,
+/// so the client continues with the resolver's addresses inside these networks.
+pub fn resolv_conf_here(dns: &DnsConfig, overlays: &[Attachment], has_net_admin: bool) -> String {
+    let fallbacks = if has_net_admin { overlays } else { &[] };
     let host = std::fs::read_to_string(HOST).unwrap_or_default();
-    resolv_conf(dns, &EngineDns::default().read(), &host)
+    resolv_conf(dns, &EngineDns::default().read(), &host, fallbacks)
 }
 
 /// Returns the text of the file. As in Docker, settings missing in the spec come from the engine,
 /// and those missing there from the host's resolv.conf. The container asks only the node's resolver,
 /// which forwards to the servers of the spec, of the engine or of the host.
-fn resolv_conf(dns: &DnsConfig, engine: &DnsConfig, host: &str) -> String {
+fn resolv_conf(
+    dns: &DnsConfig,
+    engine: &DnsConfig,
+    host: &str,
+    fallbacks: &[Attachment],
+) -> String {
     let of_host = || last_of(host, &["search", "domain"]);
     let mut search = given(&dns.search, || given(&engine.search, of_host));
     // A single dot means "no search domain".
@@ -36,6 +48,9 @@ fn resolv_conf(dns: &DnsConfig, engine: &DnsConfig, host: &str) -> String {
         text += &format!("search {}\n", search.join(" "));
     }
     text += &format!("nameserver {RESOLVER}\n");
+    for overlay in fallbacks.iter().take(FALLBACKS_MAX) {
+        text += &format!("nameserver {}\n", overlay.address.network());
+    }
     text += &format!("options {}\n", options.join(" "));
     text
 }
@@ -70,7 +85,7 @@ mod tests {
         nameserver 192.0.2.1\noptions timeout:1\noptions rotate\n";
 
     fn resolv_conf(dns: &DnsConfig, host: &str) -> String {
-        super::resolv_conf(dns, &DnsConfig::default(), host)
+        super::resolv_conf(dns, &DnsConfig::default(), host, &[])
     }
 
     fn dns(search: &[&str], options: &[&str]) -> DnsConfig {
@@ -96,7 +111,7 @@ mod tests {
     fn the_spec_wins_over_the_engine_and_the_engine_over_the_host() {
         let of_engine = dns(&["engine.example"], &[]);
         assert_eq!(
-            super::resolv_conf(&dns(&[], &["ndots:1"]), &of_engine, HOST),
+            super::resolv_conf(&dns(&[], &["ndots:1"]), &of_engine, HOST, &[]),
             "search engine.example\nnameserver 169.254.77.53\noptions ndots:1\n"
         );
         assert_eq!(

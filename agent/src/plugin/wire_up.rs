@@ -146,6 +146,7 @@ impl Plugin {
             text => parse_mac(text).ok_or_else(|| PluginError::BadAddress { text: text.into() })?,
         };
         let NetworkProperties { vni, internal, encrypted, mtu } = self.properties(&kind, &task)?;
+        let has_net_admin = option(NET_ADMIN_OPTION).is_some() || self.has_net_admin(&task);
         let ipv6_egress = self.ipv6_egress && kind == NetworkKind::Gateway;
         Ok(Endpoint {
             network: kind,
@@ -158,11 +159,17 @@ impl Plugin {
             lidx: 0,
             sandbox: None,
             resolver_prefix: None,
-            has_net_admin: option(NET_ADMIN_OPTION).is_some(),
+            has_net_admin,
             upstreams: upstreams(option(UPSTREAMS_OPTION)),
             encrypted,
             ipv6_egress,
         })
+    }
+
+    fn has_net_admin(&self, task: &TaskId) -> bool {
+        let views = self.views.borrow();
+        let task = views.as_ref().and_then(|received| assigned(&received.view, task));
+        task.is_some_and(|assigned| assigned.task.has_net_admin())
     }
 
     fn properties(

@@ -32,6 +32,7 @@
 #define SWN_STAND_IN 0xa9fe5702u    /* 169.254.87.2, for clients that a task could not answer */
 #define SWN_DNS_CLIENTS 0xa9fec000u      /* 169.254.192.0/19, + lidx: tasks as seen by the resolver */
 #define SWN_DNS_CLIENTS_MASK 0xffffe000u
+#define SWN_DNS_ON_LINK 0x00002000u /* added to that address if the task has asked inside its subnet */
 
 /* 172.31.240.0: destination of clients in the forward hook. Rules for Docker expect a private address. */
 #define SWN_DNAT_ADDR 0xac1ff000u

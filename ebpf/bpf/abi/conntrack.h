@@ -134,10 +134,14 @@ struct subnet {
 	__u32 vni;
 };
 
+enum netns_flag {
+	NETNS_NET_ADMIN = 1, /* the container may have a firewall of its own */
+};
+
 struct netns {
 	__u32 n;
 	struct subnet subnet[SWN_MAX_SUBNETS];
-	__u32 flags;
+	__u32 flags; /* enum netns_flag */
 };
 SWN_SIZE(netns, 104);
 

@@ -29,6 +29,17 @@ static __always_inline int is_dns(const struct pkt *p, __be16 port)
 	       (p->proto == IPPROTO_UDP || p->proto == IPPROTO_TCP);
 }
 
+/*
+ * True if a packet on an overlay is for the resolver. A container with NET_ADMIN also reaches it at the
+ * first address of the subnet, which is never assigned: its own firewall may allow only this subnet.
+ */
+static __always_inline int is_for_resolver(const struct iface *ifc, const struct pkt *p)
+{
+	if (p->odst == bpf_htonl(SWN_RESOLVER))
+		return 1;
+	return ifc->flags & IFACE_ROUTER && p->odst == (ifc->addr & ifc->mask) && p->osrc == ifc->addr;
+}
+
 /* True if the attachment may have one more waiting query, which is then counted. */
 static __noinline int may_ask(__u32 lidx)
 {
@@ -54,6 +65,7 @@ static __noinline int note_answer(__u32 lidx)
 static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *ifc, struct pkt *p)
 {
 	struct conf *c = the_conf();
+	__u32 client = SWN_DNS_CLIENTS + ifc->lidx;
 	int rc;
 
 	if (!is_dns(p, p->dport))
@@ -62,7 +74,13 @@ static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *if
 		DROP(DROP_NO_IFACE);
 	if (p->proto == IPPROTO_UDP && !may_ask(ifc->lidx))
 		DROP(DROP_ASKER_FLOOD);
-	rc = set_flow_addr(skb, p, IP_SADDR, bpf_htonl(SWN_DNS_CLIENTS + ifc->lidx));
+	if (p->odst != bpf_htonl(SWN_RESOLVER)) {
+		client += SWN_DNS_ON_LINK;
+		rc = set_flow_addr(skb, p, IP_DADDR, bpf_htonl(SWN_RESOLVER));
+		if (rc)
+			DROP(rc);
+	}
+	rc = set_flow_addr(skb, p, IP_SADDR, bpf_htonl(client));
 	if (rc)
 		DROP(rc);
 	return to_peer(skb, c->resolver_if, resolver_mac);
@@ -71,7 +89,8 @@ static __noinline int ask_resolver(struct __sk_buff *skb, const struct iface *if
 /* Sends an answer of the resolver to the task with this stand-in address. */
 static __noinline int answer_dns_client(struct __sk_buff *skb, struct pkt *p)
 {
-	__u32 lidx = bpf_ntohl(p->odst) - SWN_DNS_CLIENTS;
+	__u32 client = bpf_ntohl(p->odst) - SWN_DNS_CLIENTS;
+	__u32 lidx = client & ~SWN_DNS_ON_LINK;
 	struct dns_client *a;
 	struct hop h = {};
 	int rc;
@@ -81,6 +100,15 @@ static __noinline int answer_dns_client(struct __sk_buff *skb, struct pkt *p)
 	a = bpf_map_lookup_elem(&askers, &lidx);
 	if (!a)
 		DROP(DROP_ASKER_GONE);
+	if (client & SWN_DNS_ON_LINK) {
+		struct iface *ifc = bpf_map_lookup_elem(&ifaces, &a->ifindex);
+
+		if (!ifc || !(ifc->flags & IFACE_ROUTER))
+			DROP(DROP_ASKER_GONE);
+		rc = set_flow_addr(skb, p, IP_SADDR, ifc->addr & ifc->mask);
+		if (rc)
+			DROP(rc);
+	}
 	if (p->proto == IPPROTO_UDP)
 		note_answer(lidx);
 	h.ifindex = a->ifindex;

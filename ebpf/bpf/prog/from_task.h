@@ -68,7 +68,7 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 		DROP(DROP_ICMP_BAD_INNER);
 	if (is_for_all(ifc, p.odst))
 		return flood_from_task(skb, ifc, &p);
-	if (p.odst == bpf_htonl(SWN_RESOLVER))
+	if (!v6 && is_for_resolver(ifc, &p))
 		return ask_resolver(skb, ifc, &p);
 	rc = p.osrc != ifc->addr || is_off_link(ifc, p.odst) ? route_from_task(skb, ifc, &p) : PASS_ON;
 	pair.dst = p.odst;

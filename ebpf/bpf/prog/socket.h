@@ -115,13 +115,16 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 
 /*
  * Replaces the address of Docker's resolver by that of our resolver, whatever the engine's rules
- * say.
+ * say. A container with NET_ADMIN asks inside an overlay, see `is_for_resolver`.
  */
-static __always_inline int sock_resolver(struct sock_dst *d)
+static __always_inline int sock_resolver(const struct netns *ns, struct sock_dst *d)
 {
 	if (d->addr != bpf_htonl(SWN_DOCKERS) || d->port != bpf_htons(SWN_DNS_PORT))
 		return 0;
-	d->addr = bpf_htonl(SWN_RESOLVER);
+	if (ns->flags & NETNS_NET_ADMIN)
+		d->addr = ns->subnet[0].addr & ns->subnet[0].mask;
+	else
+		d->addr = bpf_htonl(SWN_RESOLVER);
 	return 1;
 }
 
@@ -197,9 +200,9 @@ static __noinline int sock_forward(struct bpf_sock_addr *ctx, struct sock_dst *d
 	if (!ns)
 		done = is_in_port_bitmap(d->port) && sock_host(d);
 	else if (d->proto == IPPROTO_UDP && call == SOCK_CONNECT)
-		done = sock_resolver(d);
+		done = sock_resolver(ns, d);
 	else
-		done = sock_resolver(d) || sock_vip(ctx, sock_subnet(ns, d->addr), d);
+		done = sock_resolver(ns, d) || sock_vip(ctx, sock_subnet(ns, d->addr), d);
 	if (done)
 		sock_remember(ctx, d, &asked);
 	return done;

@@ -155,7 +155,7 @@ abi_structs! {
         n: u32,
         /// Attached subnets.
         subnet: [Subnet; MAX_SUBNETS],
-        /// Zero.
+        /// `NETNS_NET_ADMIN`, or zero.
         flags: u32,
     }
 }

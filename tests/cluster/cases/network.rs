@@ -15,6 +15,7 @@ pub(super) const CASES: &[Case] = &[
     gate("services_and_tasks_are_found_by_name", Shared(names::services_and_tasks_are_found_by_name)).matrix(),
     full("other_names_are_asked_of_the_upstream", Shared(names::other_names_are_asked_of_the_upstream)).matrix(),
     full("names_are_answered_while_daemons_restart", Shared(names::names_are_answered_while_daemons_restart)).matrix(),
+    full("names_are_found_behind_a_kill_switch", Shared(names::are_found_behind_a_kill_switch)).matrix(),
     full("names_are_found_at_dockers_address", Shared(names::dockers_address_is_the_resolvers)).matrix(),
     full("names_a_task_finds_its_own_address_first", Shared(names::a_task_finds_its_own_address_first)).matrix(),
     gate("a_stack_runs_encrypted_or_says_why_not", Shared(encryption::a_stack_runs_encrypted_or_says_why_not)),

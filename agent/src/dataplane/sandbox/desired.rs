@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use swarmnet_ebpf::abi::{self, Be32, DnsClient, Iface, NetnsValue, Subnet};
 use swarmnet_model::PublishMode;
-use swarmnet_model::task::container::has_net_admin;
 
 use super::{GatewayRoute, HostSide, State};
 use crate::dataplane::inputs::Inputs;
@@ -120,10 +119,8 @@ fn dns_client(endpoint: &Endpoint, link: &Link) -> DnsClient {
 
 /// True if the container has NET_ADMIN, and so may be the next hop of others.
 fn is_router(inputs: &Inputs, endpoint: &Endpoint) -> bool {
-    let Some(assigned) = inputs.task(&endpoint.task) else { return endpoint.has_net_admin };
-    let container = &assigned.task.spec.container;
-    has_net_admin(&container.capability_add, &container.capability_drop)
-        || assigned.task.service_labels.options().privileged == Some(true)
+    endpoint.has_net_admin
+        || inputs.task(&endpoint.task).is_some_and(|assigned| assigned.task.has_net_admin())
 }
 
 fn publishes(inputs: &Inputs, endpoint: &Endpoint) -> bool {
@@ -153,6 +150,9 @@ pub fn netns<'a>(endpoints: impl IntoIterator<Item = &'a Endpoint>) -> NetnsValu
         };
         *slot = subnet(endpoint);
         value.n += 1;
+        if endpoint.has_net_admin {
+            value.flags = abi::NETNS_NET_ADMIN;
+        }
     }
     value
 }
