@@ -104,3 +104,30 @@ fn the_page_has_the_counts_of_the_statements() {
     let table = rows.collect::<Vec<_>>().join("\n");
     assert!(PAGE.contains(&table), "docs/compared-with-docker.md needs these rows:\n{table}");
 }
+
+#[test]
+fn each_scenario_of_swarmkit_has_a_test_or_a_reason() {
+    let (_, list) = include_str!("swarmkit_scenarios.txt").split_once("\n\n").unwrap();
+    let mut lines =
+        list.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).peekable();
+    let mut offences = BTreeSet::new();
+    while let Some(line) = lines.next() {
+        let is_valid = match line.strip_prefix("    ") {
+            Some(entry) => {
+                entry.starts_with("differs: ") || is_a_test(entry) || is_a_scenario(entry)
+            }
+            None => lines.peek().is_some_and(|next| next.starts_with("    ")),
+        };
+        if !is_valid {
+            offences.insert(line.to_owned());
+        }
+    }
+    super::assert_none("lines without a test in tests/tidy/swarmkit_scenarios.txt", &offences);
+}
+
+/// Whether `file: title` is a scenario of the planners.
+fn is_a_scenario(entry: &str) -> bool {
+    let Some((file, title)) = entry.split_once(": ") else { return false };
+    let path = super::root().join("manager/src/orchestrator/tests/scenarios").join(file);
+    fs::read_to_string(path).is_ok_and(|text| text.contains(&format!("\n== {title}\n")))
+}

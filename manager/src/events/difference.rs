@@ -6,8 +6,8 @@ use imbl::OrdMap;
 use swarmnet_model::diagnostics::event::{Event, EventAction, EventKind};
 use swarmnet_model::difference::{MapDifference, differences};
 use swarmnet_model::{
-    FileObject, FileObjectKind, Network, Node, NodeId, NodeNetwork, Service, ServiceMode, Tables,
-    Timestamp,
+    EndpointMode, FileObject, FileObjectKind, Network, Node, NodeId, NodeNetwork, Service,
+    ServiceMode, Tables, Timestamp,
 };
 
 use crate::raft::{RaftView, Reachability};
@@ -124,11 +124,23 @@ fn service(old: Option<&Service>, new: Option<&Service>, now: Timestamp) -> Opti
             Some(of(new, EventAction::Create, ChangedValues::new(), new.created_at))
         }
         (Some(old), None) => Some(of(old, EventAction::Remove, ChangedValues::new(), now)),
-        (Some(old), Some(new)) if old.version != new.version => {
+        (Some(old), Some(new)) if old.version != new.version && !is_empty_allocation(old, new) => {
             Some(of(new, EventAction::Update, service_changes(old, new), new.updated_at))
         }
         (Some(_), Some(_)) | (None, None) => None,
     }
+}
+
+/// True if the allocator has only found that a new service needs no address and no port.
+fn is_empty_allocation(old: &Service, new: &Service) -> bool {
+    let is_empty = new
+        .endpoint
+        .as_ref()
+        .is_some_and(|endpoint| endpoint.ports.is_empty() && endpoint.vips.is_empty());
+    is_empty
+        && old.endpoint.is_none()
+        && old.spec_version == new.spec_version
+        && new.spec.endpoint.mode == EndpointMode::Dnsrr
 }
 
 fn service_changes(old: &Service, new: &Service) -> ChangedValues {
@@ -141,9 +153,12 @@ fn service_changes(old: &Service, new: &Service) -> ChangedValues {
     };
     note(&mut changes, "replicas", replicas(old), replicas(new));
     let state = |service: &Service| {
-        service.update_status.as_ref().map(|status| status.state.as_str().to_owned())
+        service.status_of_last_update().map(|status| status.state.as_str().to_owned())
     };
-    note(&mut changes, "updatestate", state(old), state(new));
+    // As in Docker, a status that an update has cleared is not reported.
+    if let Some(new_state) = state(new) {
+        note(&mut changes, "updatestate", state(old), Some(new_state));
+    }
     changes
 }
 

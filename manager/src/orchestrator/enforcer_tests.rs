@@ -197,3 +197,28 @@ fn a_node_that_claims_more_than_can_be_counted_is_judged_all_the_same() {
     world.tables.nodes.insert(id, node.into());
     assert_eq!(world.step(plan), "reject t1\n");
 }
+
+#[test]
+fn completed_tasks_of_a_job_reserve_nothing() {
+    check(
+        "node n1 cpus=2
+         service job job=1/1 reserve-cpus=2
+         service web reserve-cpus=2
+         task job.0 t1 n1 complete
+         task web.1 t2 n1 running at=1",
+        expect![""],
+    );
+}
+
+#[test]
+fn a_task_leaves_when_its_counted_resource_has_shrunk() {
+    let mut world = World::given(
+        "node n1 gpu=2
+         service web reserve-gpu=2
+         task web.1 t1 - pending",
+    );
+    world.step(scheduler::plan);
+    assert_eq!(world.step(plan), "");
+    world.line("node n1 gpu=1");
+    assert_eq!(world.step(plan), "reject t1\n");
+}

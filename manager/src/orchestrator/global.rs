@@ -108,10 +108,20 @@ impl<'a> ServicePass<'a> {
             None => self.set_all_desired(&slot.tasks, DesiredState::Remove),
             Some(node) if !eligible.fits(node) => self.end_unfit(node, slot),
             Some(node) if eligible.takes_new(node) => return true,
+            Some(node) if node.spec.availability == Availability::Pause => self.give_up_ended(slot),
             // The node takes no new tasks, and running tasks stay.
             Some(_) => {}
         }
         false
+    }
+
+    /// Sets the desired state of ended tasks whose successors have to wait. A job's success keeps its desired state.
+    fn give_up_ended(&mut self, slot: &Slot<'a>) {
+        for task in slot.tasks.iter().filter(|task| task.status.state.is_terminal()) {
+            if task.job_iteration.is_none() || task.status.state != TaskState::Complete {
+                self.set_desired(task, DesiredState::Shutdown);
+            }
+        }
     }
 
     /// Ends tasks on a node that no longer fits. Tasks that violate constraints are rejected,

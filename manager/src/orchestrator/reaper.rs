@@ -147,7 +147,8 @@ fn slot_of<'a>(tables: &Tables, task: &'a Task) -> SlotOf<'a> {
 /// Deletes the oldest ended tasks of a slot beyond the limit.
 fn trim(tables: &Tables, tasks: Vec<&Task>, plan: &mut Plan) {
     let Some(limit) = tasks.first().and_then(|task| limit(tables, task)) else { return };
-    let limit = limit.max(decisive(tables, &tasks));
+    let live = tasks.iter().filter(|task| task.is_live()).count();
+    let limit = limit.saturating_sub(live).max(decisive(tables, &tasks));
     let done = |task: &&Task| {
         let ended = task.status.state.is_terminal() || is_unplaced(task);
         ended && task.desired_state.is_terminal() && !proves_completion(tables, task)
@@ -168,7 +169,7 @@ fn proves_completion(tables: &Tables, task: &Task) -> bool {
     is_present && task.status.state == TaskState::Complete
 }
 
-/// Returns how many ended tasks of a slot are kept for users; `None` keeps all.
+/// Returns how many tasks of a slot are kept for users, including the live ones; `None` keeps all.
 fn limit(tables: &Tables, task: &Task) -> Option<usize> {
     let limit = tables.cluster.as_ref().map_or(TASK_HISTORY_LIMIT, |c| c.spec.task_history_limit);
     let limit = usize::try_from(limit).ok()?;

@@ -49,6 +49,9 @@ impl<'a> ServicePass<'a> {
     pub(super) fn may_restart(&self, service: &Service, slot: &Slot<'a>) -> bool {
         let policy = service.spec.task.restart.clone().unwrap_or_default();
         let ended = slot.newest();
+        if self.has_newer_login(service, ended) {
+            return true;
+        }
         match (policy.condition, ended.status.state) {
             (RestartCondition::None, _) | (RestartCondition::OnFailure, TaskState::Complete) => {
                 return false;
@@ -59,6 +62,19 @@ impl<'a> ServicePass<'a> {
             || !is_up_to_date(ended, service, self.tables)
             || !ended.status.ended_by_itself()
             || record(slot, ended).restarts(policy.window, ended.updated_at) < policy.max_attempts
+    }
+
+    /// True if the task could not be prepared, and the service has got registry credentials since its creation.
+    /// The pull may succeed now, so the slot gets one more task, as in Docker.
+    fn has_newer_login(&self, service: &Service, ended: &Task) -> bool {
+        let origin = service.registry.current.as_ref().and_then(|login| login.origin.as_ref());
+        ended.status.state == TaskState::Rejected
+            && ended.status.ended_by_itself()
+            && !service.spec.mode.is_job()
+            && is_up_to_date(ended, service, self.tables)
+            && origin.is_some_and(|origin| {
+                ended.created_at < origin.given_at && origin.given_at <= self.now
+            })
     }
 
     /// Starts the slot's only live task once its predecessors have stopped and its delay is over.

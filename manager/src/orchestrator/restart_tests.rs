@@ -1,6 +1,7 @@
 //! Tests of which task ends count as restart attempts.
 
-use swarmnet_model::{TaskReason, TaskState, TaskStatus};
+use swarmnet_model::service::registry::{LoginOrigin, RegistryLogin};
+use swarmnet_model::{SecretText, TaskReason, TaskState, TaskStatus};
 
 use crate::orchestrator::plan;
 use crate::store::Change;
@@ -53,4 +54,25 @@ fn a_task_that_ends_after_its_replacement_was_created_is_shut_down() {
         assert_eq!(world.step(plan), "wish t0 shutdown\n");
         assert_eq!(world.step(plan), "");
     }
+}
+
+#[test]
+fn new_credentials_give_a_rejected_slot_one_more_task() {
+    let mut world = World::given(
+        "node n1
+         service web replicas=3 restart=none
+         task web.1 t1 n1 rejected desired=shutdown
+         task web.2 t2 n1 failed desired=shutdown
+         task web.3 t3 n1 running",
+    );
+    world.wait(10);
+    assert_eq!(world.step(plan), "");
+    let origin = LoginOrigin { registry: "registry.example".to_owned(), given_at: world.now };
+    let login = RegistryLogin { credentials: SecretText::new(String::new()), origin: Some(origin) };
+    world.edit("web", |service| service.registry.current = Some(login));
+    assert_eq!(world.step(plan), "create web.1 #1 ready nginx\n");
+    world.step(allocator::plan);
+    world.step(scheduler::plan);
+    world.report("#1", "rejected");
+    assert_eq!(world.step(plan), "wish #1 shutdown\n");
 }

@@ -3,10 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use swarmnet_model::task::slot_record::FAILURE_MEMORY;
-use swarmnet_model::{
-    DesiredState, Node, NodeId, Protocol, ServiceId, Task, TaskId, TaskState, Timestamp,
-};
+use swarmnet_model::{DesiredState, Node, NodeId, Protocol, ServiceId, Task, TaskId, TaskState};
 
 use super::generic::HeldResources;
 use super::granted::{GrantedResources, key, named_ports};
@@ -32,8 +29,7 @@ struct ServiceLoad {
     /// Sum of [`SlotLoad::replicas`].
     replicas: usize,
     slots: BTreeMap<u64, SlotLoad>,
-    /// Number of failed tasks by the time of failure.
-    failures: BTreeMap<Timestamp, usize>,
+    failed: BTreeSet<TaskId>,
 }
 
 /// Tasks of a slot on a node.
@@ -83,12 +79,9 @@ impl NodeLoad {
         slot.map_or(&[], |slot| &slot.holders)
     }
 
-    /// Returns the number of the service's recent failures on this node, from the tasks that are
-    /// still listed.
-    pub(super) fn failures_of(&self, service: &ServiceId, now: Timestamp) -> usize {
-        let Some(load) = self.services.get(service) else { return 0 };
-        let recent = load.failures.iter().filter(|(at, _)| now.since(**at) < FAILURE_MEMORY);
-        recent.map(|(_, count)| count).sum()
+    /// Returns the service's failed tasks on this node.
+    pub(super) fn failed_tasks(&self, service: &ServiceId) -> impl Iterator<Item = &TaskId> {
+        self.services.get(service).into_iter().flat_map(|load| &load.failed)
     }
 
     pub(super) fn serves(&self, port: (Protocol, u16)) -> bool {
@@ -97,8 +90,8 @@ impl NodeLoad {
 
     /// Adds a task that is on the node, or is being placed there, with the granted resources.
     pub(super) fn add(&mut self, task: &Task, granted: &GrantedResources) {
-        if let Some(at) = failed_at(task) {
-            *self.service(task).failures.entry(at).or_default() += 1;
+        if has_failed(task) {
+            self.service(task).failed.insert(task.id.clone());
         }
         if task.status.state.is_terminal() {
             return;
@@ -123,8 +116,8 @@ impl NodeLoad {
 
     /// Reverses [`Self::add`] for the same task and resources.
     pub(super) fn remove(&mut self, task: &Task, granted: &GrantedResources) {
-        if let Some(at) = failed_at(task) {
-            less_one(&mut self.service(task).failures, &at);
+        if has_failed(task) {
+            self.service(task).failed.remove(&task.id);
         }
         if !task.status.state.is_terminal() {
             self.release(task, granted);
@@ -173,9 +166,8 @@ fn served(task: &Task, granted: &GrantedResources) -> impl Iterator<Item = (Prot
     named_ports(task).chain(granted.ports.iter().map(key))
 }
 
-fn failed_at(task: &Task) -> Option<Timestamp> {
-    let failed = task.status.ended_by_itself() && task.status.state != TaskState::Complete;
-    failed.then_some(task.updated_at)
+fn has_failed(task: &Task) -> bool {
+    task.status.ended_by_itself() && task.status.state != TaskState::Complete
 }
 
 fn less_one<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {

@@ -182,8 +182,8 @@ fn groups<'t>(
             }
         }
     }
-    // Tasks with a home come first, so that the others spread around them.
-    groups.sort_by_key(|group| group.homes.is_empty());
+    // Tasks with a home come first, then global tasks, so that the others spread around them.
+    groups.sort_by_key(|group| (group.homes.is_empty(), group.tasks[0].node_id.is_none()));
     groups
 }
 
@@ -269,7 +269,7 @@ impl<'t> SchedulerPass<'_, 't> {
         let mut refusals = RefusalCounts::new();
         let Some(first) = tasks.first().copied() else { return refusals };
         let known = self.loads.iter().filter(|(_, load)| load.node.is_some());
-        let batch = PlacementBatch::of(&first.service_id, tasks, self.now);
+        let batch = PlacementBatch::of(self.tables, tasks, self.now);
         let (nodes, candidates): (Vec<(NodeId, RankBase)>, Vec<CandidateNode<'_>>) = known
             .enumerate()
             .map(|(index, (id, load))| {

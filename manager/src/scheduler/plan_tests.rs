@@ -227,6 +227,37 @@ fn constraints_and_platforms_choose_nodes() {
 }
 
 #[test]
+fn a_node_needs_all_constraints_and_any_platform() {
+    check(
+        "node n1 label.rack=a
+         node n2 label.disk=ssd
+         node n3 label.rack=a label.disk=ssd
+         service web constraint=node.labels.rack==a constraint=node.labels.disk==ssd arch=arm64 arch=amd64
+         task web.1 t1 - pending",
+        expect![[r#"
+            assign t1 to n3: scheduler assigned task to node
+        "#]],
+    );
+}
+
+#[test]
+fn a_global_task_gets_its_room_before_tasks_that_can_choose() {
+    let mut world = World::given(
+        "node n1 cpus=2
+         node n2 cpus=2
+         service app reserve-cpus=2
+         service monitor global reserve-cpus=2
+         task app.1 t1 - pending
+         task monitor.0 t2 n1 pending",
+    );
+    let planned = world.step(plan);
+    assert!(
+        planned.contains("assign t2 to n1") && planned.contains("assign t1 to n2"),
+        "{planned}"
+    );
+}
+
+#[test]
 fn a_host_port_without_a_number_gets_one_that_is_free_on_the_node() {
     check(
         "node n1

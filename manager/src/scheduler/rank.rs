@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use swarmnet_model::node::constraint::label_of;
-use swarmnet_model::{NodeId, ServiceId, Task, Timestamp};
+use swarmnet_model::task::slot_record::FAILURE_MEMORY;
+use swarmnet_model::{NodeId, ServiceId, Tables, Task, Timestamp};
 
 use super::nodes::NodeLoad;
 
@@ -19,7 +20,9 @@ pub(super) type NodeRank = (usize, usize, usize, usize);
 
 /// Tasks of a service that are placed together, with the recent failures of their slots.
 pub(super) struct PlacementBatch<'t> {
-    service: &'t ServiceId,
+    tables: &'t Tables,
+    /// Any task of the batch: all have the same service and spec.
+    sample: &'t Task,
     slots: BTreeSet<u64>,
     /// Recent failures of these slots by node, including failures of forgotten tasks.
     failures: BTreeMap<NodeId, usize>,
@@ -27,8 +30,8 @@ pub(super) struct PlacementBatch<'t> {
 }
 
 impl<'t> PlacementBatch<'t> {
-    /// Reads the slots and recent failures of the given tasks.
-    pub(super) fn of(service: &'t ServiceId, tasks: &[&Arc<Task>], now: Timestamp) -> Self {
+    /// Reads the slots and recent failures of the given tasks, which must not be empty.
+    pub(super) fn of(tables: &'t Tables, tasks: &[&'t Arc<Task>], now: Timestamp) -> Self {
         let mut failures: BTreeMap<NodeId, usize> = BTreeMap::new();
         for record in tasks.iter().filter_map(|task| task.slot_facts.record.as_ref()) {
             for (node, count) in record.failures(now) {
@@ -36,7 +39,21 @@ impl<'t> PlacementBatch<'t> {
                 *sum = sum.saturating_add(usize::try_from(count).unwrap_or(usize::MAX));
             }
         }
-        Self { service, slots: tasks.iter().map(|task| task.slot).collect(), failures, now }
+        Self {
+            tables,
+            sample: tasks[0],
+            slots: tasks.iter().map(|task| task.slot).collect(),
+            failures,
+            now,
+        }
+    }
+
+    /// Counts the recent failures among the listed tasks. Those of an earlier spec say nothing about the node.
+    fn listed_failures(&self, load: &NodeLoad) -> usize {
+        let failed =
+            load.failed_tasks(&self.sample.service_id).filter_map(|id| self.tables.tasks.get(id));
+        let recent = failed.filter(|task| self.now.distance(task.updated_at) < FAILURE_MEMORY);
+        recent.filter(|task| task.spec == self.sample.spec).count()
     }
 
     /// Returns the node with the rank before any task of the batch is placed.
@@ -48,8 +65,8 @@ impl<'t> PlacementBatch<'t> {
     ) -> CandidateNode<'a> {
         let id = load.node.as_ref().map(|node| &node.id);
         let of_slots = id.and_then(|id| self.failures.get(id)).copied().unwrap_or(0);
-        let failures = load.failures_of(self.service, self.now).max(of_slots);
-        let leaving = load.tasks_in(self.service, &self.slots);
+        let failures = self.listed_failures(load).max(of_slots);
+        let leaving = load.tasks_in(&self.sample.service_id, &self.slots);
         CandidateNode { load, fit, base: RankBase { index, failures, leaving } }
     }
 }

@@ -67,7 +67,7 @@ impl<'a> Replacements<'a> {
     /// Returns how many of the tasks each node would get. The loads are the same afterwards.
     fn places_by_node(&self, loads: &mut Loads) -> BTreeMap<NodeId, usize> {
         let service = &self.tasks[0].service_id;
-        let batch = PlacementBatch::of(service, self.tasks, self.now);
+        let batch = PlacementBatch::of(self.tables, self.tasks, self.now);
         let mut nodes: Vec<(NodeId, RankBase)> = Vec::new();
         let mut candidates = Vec::new();
         for (id, load) in loads.iter().filter(|(_, load)| load.node.is_some()) {

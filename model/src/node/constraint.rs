@@ -139,6 +139,17 @@ mod tests {
     }
 
     #[test]
+    fn addresses_are_compared_by_value() {
+        let mut node = node();
+        assert!(Constraint::parse("node.ip==10.20.20.7/24").unwrap().matches(&node));
+        assert!(!Constraint::parse("node.ip==10.20.20.110/33").unwrap().matches(&node));
+        node.status.addr = "fd00::7".parse().unwrap();
+        for fits in ["node.ip==fd00:0::7", "node.ip==fd00::/64", "node.ip!=10.20.20.0/24"] {
+            assert!(Constraint::parse(fits).unwrap().matches(&node), "{fits}");
+        }
+    }
+
+    #[test]
     fn syntax_errors_are_told_in_dockers_words() {
         for (text, error) in [
             ("node.id", "constraint expected one operator from ==, !="),
