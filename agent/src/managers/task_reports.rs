@@ -121,10 +121,11 @@ impl Outbox {
 }
 
 /// True if the statuses differ at most in the container's process. Managers receive the process
-/// with the next state, which saves a write for each start.
+/// with the next state, which saves a write for each start. The end of a process cannot wait.
 fn says_the_same(known: &TaskStatus, status: &TaskStatus) -> bool {
     let container = known.container.clone();
     *known == TaskStatus { container, ..status.clone() }
+        && known.lacks_exit_code() == status.lacks_exit_code()
 }
 
 #[cfg(test)]
