@@ -25,7 +25,7 @@ pub fn pull_reference(image: &str) -> PullReference {
     }
 }
 
-/// True if the reference has a digest: a present image is then always current.
+/// True if the reference has a digest.
 pub fn is_pinned(image: &str) -> bool {
     image.contains('@')
 }

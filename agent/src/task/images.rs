@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
+use swarmnet_model::service::image_name::is_immutable;
 use swarmnet_model::service::image_name::{namespace, registry};
 use swarmnet_model::task::container::ContainerSpec;
 use swarmnet_model::view::AssignedTask;
@@ -15,7 +16,6 @@ use tracing::debug;
 use super::image_cleanup::ImageCleanup;
 use super::shared_pulls::SharedPulls;
 use super::turns::CallLimit;
-use crate::engine::image::is_pinned;
 use crate::engine::{Engine, EngineError};
 
 /// Most images pulled at the same time: more would share the same line and disk.
@@ -103,7 +103,8 @@ impl ImagePuller {
     async fn pull(&self, image: &str, logins: &Logins) -> PullResult {
         let _own = OptionFuture::from(self.cleanup.as_ref().map(|it| it.begin_pull(image))).await;
         if self.engine.has_image(image).await? {
-            let doubt = if is_pinned(image) { None } else { self.refresh(image, logins).await? };
+            let doubt =
+                if is_immutable(image) { None } else { self.refresh(image, logins).await? };
             return Ok(doubt.map(|reason| format!("image {image} may be outdated: {reason}")));
         }
         match self.pulls.run(self.download(image, logins, None)).await {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use swarmnet_model::service::image_name::is_immutable;
 use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, rules::local_volumes};
 use tokio::time::timeout;
 
@@ -53,11 +54,6 @@ pub(super) fn of_missing_digest(present: &ServiceSpec, next: &ServiceSpec) -> Op
             next.name
         )
     })
-}
-
-/// True for an image with a digest, and for the id of an image.
-fn is_immutable(image: &str) -> bool {
-    image.contains('@') || image.starts_with("sha256:")
 }
 
 /// Warns of local volumes that replicas on several nodes use: each node has files of its own.

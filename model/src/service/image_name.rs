@@ -45,6 +45,11 @@ fn split_registry(image: &str) -> (&str, &str) {
     }
 }
 
+/// True for an image with a digest, and for the id of an image: no registry has a newer one.
+pub fn is_immutable(image: &str) -> bool {
+    image.contains('@') || image.starts_with("sha256:")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
