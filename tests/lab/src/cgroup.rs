@@ -53,6 +53,22 @@ pub(crate) fn holds(prefix: &str, pid: i32) -> bool {
     text.lines().filter_map(|line| line.splitn(3, ':').nth(2)).any(|path| below(prefix, path))
 }
 
+/// Resumes the paused containers below a group. With cgroup v1, a paused process cannot be killed.
+pub(crate) fn thaw(group: &str) -> Result<()> {
+    for root in hierarchies()? {
+        thaw_tree(&root.join(group));
+    }
+    Ok(())
+}
+
+fn thaw_tree(group: &Path) {
+    if fs::write(group.join("freezer.state"), "THAWED").is_ok() {
+        for entry in fs::read_dir(group).into_iter().flatten().flatten() {
+            thaw_tree(&entry.path());
+        }
+    }
+}
+
 /// Removes the lab's groups in every hierarchy. Processes must be gone.
 pub(crate) fn remove(lab: &Lab) -> Result<()> {
     let deadline = Instant::now() + REMOVAL_DEADLINE;

@@ -35,6 +35,7 @@ pub(crate) fn owned(owner: &Owner) -> BTreeSet<i32> {
 /// Supervisors go last: they reap what they have adopted, so that no dead process is left for a
 /// process 1 that takes its time.
 pub(crate) fn end(owner: &Owner) -> Result<()> {
+    cgroup::thaw(&owner.cgroup)?;
     let deadline = Instant::now() + END_DEADLINE;
     kill_until_none(deadline, || {
         owned(owner).into_iter().filter(|pid| !is_supervisor(*pid)).collect()
