@@ -132,7 +132,7 @@ impl<'a> ServicePass<'a> {
             let placed = task.status.state >= TaskState::Assigned;
             if placed && !drained && violates_constraints(task, node) {
                 self.plan.changes.push(Change::RejectTask { id: task.id.clone() });
-            } else {
+            } else if !drained || !placed || self.is_drained(task) {
                 self.set_desired(task, DesiredState::Shutdown);
             }
         }

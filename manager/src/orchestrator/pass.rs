@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::{
-    Availability, DesiredState, IdSource, Service, ServiceMode, Tables, Task, TaskId, TaskReason,
-    TaskState, TaskStatus, Timestamp, compat,
+    Availability, DesiredState, IdSource, NodeState, Service, ServiceMode, Tables, Task, TaskId,
+    TaskReason, TaskState, TaskStatus, Timestamp, compat,
 };
 
 use super::slot::{self, Slot, SlotKey};
@@ -141,9 +141,17 @@ impl<'a> ServicePass<'a> {
         lost_at(self.tables, task).is_some_and(|at| at <= self.now)
     }
 
+    /// True if a drain takes the task from its node. As in Docker, a job's task that has started may finish,
+    /// unless the node cannot report its end.
     pub(super) fn is_drained(&self, task: &Task) -> bool {
-        let node = task.node_id.as_ref().and_then(|id| self.tables.nodes.get(id));
-        node.is_some_and(|node| node.spec.availability == Availability::Drain)
+        let Some(node) = task.node_id.as_ref().and_then(|id| self.tables.nodes.get(id)) else {
+            return false;
+        };
+        let may_finish = task.job_iteration.is_some()
+            && matches!(task.status.state, TaskState::Starting | TaskState::Running)
+            && node.status.state != NodeState::Down
+            && node.has_engine();
+        node.spec.availability == Availability::Drain && !may_finish
     }
 
     /// True if the task must stop and has not stopped: such a task may still hold resources that a
