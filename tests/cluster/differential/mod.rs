@@ -5,6 +5,7 @@
 //! `make test-mesh` compares VIPs and ingress ports in an emulated machine.
 //! `SEED=7 make case T=same_as_docker` tries other sequences.
 
+mod combinations;
 mod facts;
 mod known;
 mod lifecycle;
@@ -43,4 +44,8 @@ pub(crate) fn host_profiles(engine: Engine) {
 
 pub(crate) fn lifecycles(engine: Engine) {
     Pair::judge(engine, "life", lifecycle::run);
+}
+
+pub(crate) fn combinations(engine: Engine) {
+    Pair::judge(engine, "pairs", combinations::run);
 }

@@ -24,7 +24,7 @@ pub(super) const SERVER: &str = "busybox httpd -f -p 8080 -h /etc";
 
 pub(super) struct Pair {
     /// Docker's swarm, then ours.
-    swarms: [Swarm; 2],
+    pub(super) swarms: [Swarm; 2],
     pub(super) random: StdRng,
     known: KnownDifferences,
     /// Steps of the present sequence.
@@ -58,8 +58,13 @@ impl Pair {
         sequences(&mut pair);
         let Self { swarms, sequences, facts, listed, unlisted, .. } = pair;
         println!("{name}, seed {seed}: {sequences} sequences, {facts} facts, listed: {listed:?}");
-        let lines: Vec<_> =
-            unlisted.iter().map(|(it, steps)| format!("{it}\n    after {steps}")).collect();
+        let mut lines = Vec::new();
+        for (difference, steps) in unlisted {
+            lines.push(difference);
+            if !steps.is_empty() {
+                lines.push(format!("    after {steps}"));
+            }
+        }
         assert!(lines.is_empty(), "differences (Docker → swarmnet):\n{}", lines.join("\n"));
         swarms.iter().for_each(|swarm| swarm.0.stop());
     }
@@ -147,6 +152,13 @@ impl Pair {
                 .all(|it| self.known.subject_of(it).is_some() || self.unlisted.contains_key(it))
         });
         assert!(facts > 0, "nothing to compare after {:?}", self.steps);
+        self.facts += facts;
+        self.note(differences);
+    }
+
+    /// Adds the results of sequences that have made their own comparisons.
+    pub(super) fn record(&mut self, sequences: usize, facts: usize, differences: Vec<String>) {
+        self.sequences += sequences;
         self.facts += facts;
         self.note(differences);
     }
