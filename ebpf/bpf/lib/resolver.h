@@ -30,14 +30,12 @@ static __always_inline int is_dns(const struct pkt *p, __be16 port)
 }
 
 /*
- * True if a packet on an overlay is for the resolver. A container with NET_ADMIN also reaches it at the
- * first address of the subnet, which is never assigned: its own firewall may allow only this subnet.
+ * True if a packet is for the first address of the subnet, which is never assigned. A container with
+ * NET_ADMIN reaches the resolver there, too: its own firewall may allow only this subnet.
  */
-static __always_inline int is_for_resolver(const struct iface *ifc, const struct pkt *p)
+CHECKED_ONCE int asks_on_link(const struct iface *ifc, const struct pkt *p)
 {
-	if (p->odst == bpf_htonl(SWN_RESOLVER))
-		return 1;
-	return ifc->flags & IFACE_ROUTER && p->odst == (ifc->addr & ifc->mask) && p->osrc == ifc->addr;
+	return ifc && p && !p->v6 && p->odst == (ifc->addr & ifc->mask) && p->osrc == ifc->addr;
 }
 
 /* True if the attachment may have one more waiting query, which is then counted. */

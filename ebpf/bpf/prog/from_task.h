@@ -62,13 +62,15 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 
 	if (rc)
 		DROP(rc);
+	if (ifc->flags & IFACE_ROUTER && asks_on_link(ifc, &p))
+		return ask_resolver(skb, ifc, &p);
 	if (p.osrc != ifc->addr && !may_forward(ifc, &p, p.osrc))
 		DROP(DROP_SPOOF_IP);
 	if (quotes_foreign(&p, ifc->addr) && !may_forward(ifc, &p, p.src))
 		DROP(DROP_ICMP_BAD_INNER);
 	if (is_for_all(ifc, p.odst))
 		return flood_from_task(skb, ifc, &p);
-	if (!v6 && is_for_resolver(ifc, &p))
+	if (p.odst == bpf_htonl(SWN_RESOLVER))
 		return ask_resolver(skb, ifc, &p);
 	rc = p.osrc != ifc->addr || is_off_link(ifc, p.odst) ? route_from_task(skb, ifc, &p) : PASS_ON;
 	pair.dst = p.odst;

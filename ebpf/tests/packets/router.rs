@@ -76,7 +76,9 @@ fn a_policy_judges_forwarded_packets_as_the_routers_own() {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn only_a_container_with_net_admin_finds_the_resolver_in_its_subnet() {
-    with_router().check(
+    let world = with_router();
+    world.dns_client(2, B, "10.0.1.4");
+    world.check(
         "
         b: udp 10.0.1.4:4000 > 10.0.1.0:53 => dns: udp 169.254.224.2:4000 > 169.254.77.53:53
         b: tcp 10.0.1.4:4000 > 10.0.1.0:53 S => dns: tcp 169.254.224.2:4000 > 169.254.77.53:53 S
