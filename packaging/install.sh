@@ -102,10 +102,19 @@ verify_signature() {
     echo "✓ SHA256SUMS is signed by $key"
 }
 
+warn_without_key() {
+    case $source in
+        http://*) echo "WARNING: with http:// and without --key, anyone on the network can replace the files, which run as root. Use https:// or --key." >&2 ;;
+    esac
+    if (fetch SHA256SUMS.sig) 2>/dev/null; then
+        echo "WARNING: the release has a signature, which was not checked. To check it, add --key PUBLIC_KEY." >&2
+    fi
+}
+
 # Sets the file for this host and its version.
 fetch_package() {
     fetch SHA256SUMS
-    [ -z "$key" ] || verify_signature
+    if [ -n "$key" ]; then verify_signature; else warn_without_key; fi
     grep -Ex "[0-9a-f]{64}  swarmnet[-_][0-9][0-9a-z.+]*$suffix" "$work/SHA256SUMS" >"$work/sum" || true
     [ "$(wc -l <"$work/sum")" = 1 ] || fail "SHA256SUMS must name exactly one file swarmnet…$suffix"
     name=$(cut -c67- "$work/sum")

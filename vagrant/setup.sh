@@ -170,7 +170,7 @@ install_upgrade_remove() { # format, commands that remove it
     on node02 sh -c 'echo "# mine" >>/etc/swarmnet/swarmnet.toml; docker swarm init --advertise-addr eth1' >/dev/null
     refuses "does not match SHA256SUMS" install_sh node02 $URL/damaged
     runs node02 "$OLD"
-    install_sh node02 $URL/new >/dev/null
+    [[ $(install_sh node02 $URL/new 2>&1) = *"WARNING: with http://"*"not checked"* ]] || fail "no warnings without a key"
     runs node02 "$NEW"
     install_sh node02 $URL/new | grep "installed already"
     on node02 sh -ec 'grep mine /etc/swarmnet/swarmnet.toml; systemctl is-enabled swarmnet; swarmnet status --wait 30; docker swarm leave --force'

@@ -59,6 +59,11 @@ pub(super) fn run(args: &SetupArgs) -> anyhow::Result<()> {
 async fn set_up(args: &SetupArgs, hosts: &[Host]) -> anyhow::Result<()> {
     let progress = Progress::new(hosts);
     let release = Release::open(&args.from, args.key.as_deref()).await?;
+    if args.key.is_none() {
+        for warning in release.warnings_without_key().await {
+            eprintln!("WARNING: {warning}");
+        }
+    }
     release.file(installer::SCRIPT).await?;
     let setup = prepare(args, hosts, &release, &progress).await.context("nothing was changed")?;
     if args.dry_run {

@@ -13,6 +13,7 @@ use tokio::sync::OnceCell;
 use super::process;
 
 pub(super) const SUMS: &str = "SHA256SUMS";
+const SIGNATURE: &str = "SHA256SUMS.sig";
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(900);
 
 pub(super) struct Release {
@@ -56,6 +57,21 @@ impl Release {
             })
             .collect();
         Ok(Self { source, sums, files })
+    }
+
+    /// Returns the warnings for a release that was opened without a key.
+    pub(super) async fn warnings_without_key(&self) -> Vec<&'static str> {
+        let mut warnings = Vec::new();
+        if self.source.starts_with("http://") {
+            warnings.push(
+                "with http:// and without --key, anyone on the network can replace the files, which run as root. \
+                 Use https:// or --key.",
+            );
+        }
+        if fetch(&self.source, SIGNATURE).await.is_ok() {
+            warnings.push("the release has a signature, which was not checked. To check it, add --key PUBLIC_KEY.");
+        }
+        warnings
     }
 
     /// Returns the package whose name ends as `install.sh --describe` says.
@@ -117,7 +133,7 @@ async fn verify_signature(source: &str, sums: &[u8], key: &Path) -> anyhow::Resu
     let signers: String =
         fs::read_to_string(key).await?.lines().map(|line| format!("swarmnet {line}\n")).collect();
     ensure!(!signers.contains("PRIVATE KEY"), "name the public key");
-    let signature = fetch(source, "SHA256SUMS.sig").await?;
+    let signature = fetch(source, SIGNATURE).await?;
     for (name, content) in
         [("signers", signers.as_bytes()), ("signature", &signature), ("sums", sums)]
     {
@@ -137,6 +153,16 @@ async fn verify_signature(source: &str, sums: &[u8], key: &Path) -> anyhow::Resu
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_signature_without_a_key_gives_a_warning() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join(SUMS), "").unwrap();
+        let release = Release::open(folder.path().to_str().unwrap(), None).await.unwrap();
+        assert!(release.warnings_without_key().await.is_empty());
+        std::fs::write(folder.path().join(SIGNATURE), "").unwrap();
+        assert!(release.warnings_without_key().await[0].contains("not checked"));
+    }
 
     #[tokio::test]
     async fn only_listed_and_whole_files_are_given_out() {
