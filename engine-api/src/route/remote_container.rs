@@ -9,10 +9,11 @@ use std::sync::Arc;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use swarmnet_model::id::ID_LENGTH;
+use swarmnet_model::name::short_list;
 use swarmnet_model::view::tasks;
-use swarmnet_model::{NodeId, RelayShare, Task, TaskState};
+use swarmnet_model::{NodeId, RelayShare, Tables, Task, TaskState};
 
-use crate::app::Exchange;
+use crate::app::{App, Exchange};
 use crate::body::collect;
 use crate::engine::exchange;
 use crate::error::ApiError;
@@ -35,7 +36,7 @@ pub(crate) enum AnsweringNode {
 /// Finds the node of the container that a request names.
 ///
 /// # Errors
-/// A manager cannot read the tasks.
+/// A manager cannot read the tasks; 409 for an id that several tasks claim.
 pub(crate) async fn answering_node(mut x: Exchange) -> Result<AnsweringNode, ApiError> {
     let path = x.path.clone();
     Ok(match path.segments().as_slice() {
@@ -46,8 +47,7 @@ pub(crate) async fn answering_node(mut x: Exchange) -> Result<AnsweringNode, Api
         }
         ["containers", _, ..] if !works_remotely(&x) => AnsweringNode::This(x),
         ["containers", name, ..] if is_task_name(name) => {
-            let known = format!("/containers/{}/json", encode(name));
-            if x.app.engine.get_json(&known).await.is_ok() {
+            if is_local(&x.app, name).await {
                 return Ok(AnsweringNode::This(x));
             }
             let Some((node, container)) = find(&x, name).await? else {
@@ -60,10 +60,18 @@ pub(crate) async fn answering_node(mut x: Exchange) -> Result<AnsweringNode, Api
             }
         }
         // After an inspection, commands name the container by id.
-        ["containers", id, ..] if is_container_id(id) => match node_of(&x, id) {
-            Some(node) => AnsweringNode::Other { exchange: x, node },
-            None => AnsweringNode::This(x),
-        },
+        ["containers", id, ..] if is_container_id(id) => {
+            let tables = x.app.control.known_tables().unwrap_or_default();
+            let nodes = claiming_nodes(&tables, id);
+            let own = x.app.control.local_node().node_id;
+            let other = nodes.iter().find(|node| Some(*node) != own.as_ref()).cloned();
+            match other {
+                None => AnsweringNode::This(x),
+                Some(_) if is_local(&x.app, id).await => AnsweringNode::This(x),
+                Some(node) if nodes.len() == 1 => AnsweringNode::Other { exchange: x, node },
+                Some(_) => return Err(ambiguous(id, &nodes)),
+            }
+        }
         _ => AnsweringNode::This(x),
     })
 }
@@ -81,14 +89,24 @@ fn works_remotely(x: &Exchange) -> bool {
     }
 }
 
-/// Returns the other node that has a task's container, from the tables that this manager holds.
-fn node_of(x: &Exchange, id: &str) -> Option<NodeId> {
-    let tables = x.app.control.known_tables()?;
-    let has = |task: &&Arc<Task>| {
+async fn is_local(app: &App, container: &str) -> bool {
+    app.engine.get_json(&format!("/containers/{}/json", encode(container))).await.is_ok()
+}
+
+/// Returns the node of each task that reports this container. A node can report any id.
+fn claiming_nodes(tables: &Tables, id: &str) -> Vec<NodeId> {
+    let claims = |task: &&Arc<Task>| {
         task.status.container.as_ref().is_some_and(|container| container.container_id == id)
     };
-    let node = tables.tasks.values().find(has)?.node_id.clone();
-    node.filter(|node| Some(node) != x.app.control.local_node().node_id.as_ref())
+    tables.tasks.values().filter(claims).filter_map(|task| task.node_id.clone()).collect()
+}
+
+fn ambiguous(id: &str, nodes: &[NodeId]) -> ApiError {
+    let nodes = short_list(nodes.iter().map(NodeId::to_string));
+    let message = format!(
+        "several tasks claim container {id}, on the nodes {nodes}: one of these reports a false id"
+    );
+    ApiError::new(StatusCode::CONFLICT, message)
 }
 
 fn is_container_id(name: &str) -> bool {

@@ -232,7 +232,7 @@ impl ControlPlane for FakeControl {
     }
 
     fn known_tables(&self) -> Option<Arc<Tables>> {
-        None
+        Some(Arc::new(self.tables.lock().unwrap().clone()))
     }
 
     async fn raft_view(&self) -> RaftView {

@@ -31,6 +31,10 @@ pub(crate) const ANONYMOUS: &str =
     "9c025e5bd308950ea37a58d5f300b18ac008fc0c6cb0ea193704eb7c08ae7803";
 const ANONYMOUS_USED: &str = "9d025e5bd308950ea37a58d5f300b18ac008fc0c6cb0ea193704eb7c08ae7804";
 
+/// The only container that this engine does not have.
+pub(crate) const ABSENT_CONTAINER: &str =
+    "9e025e5bd308950ea37a58d5f300b18ac008fc0c6cb0ea193704eb7c08ae7805";
+
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
 #[derive(Clone, Debug)]
@@ -177,6 +181,9 @@ impl FakeEngine {
             ["volumes", "prune"] => json_answer(&json!({"VolumesDeleted": ["precious"]})),
             ["system", "df"] => json_answer(&volumes()),
             ["containers", "json"] => json_answer(&json!([container()])),
+            ["containers", ABSENT_CONTAINER, _] => {
+                refusal(StatusCode::NOT_FOUND, "No such container")
+            }
             ["containers", _, "json"] => json_answer(&container()),
             _ => refusal(StatusCode::NOT_FOUND, "page not found"),
         }

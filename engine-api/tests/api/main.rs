@@ -14,6 +14,7 @@ mod local;
 mod logs;
 mod passthrough;
 mod recorded;
+mod remote_containers;
 mod spec_checks;
 mod statements;
 mod swarm;
