@@ -27,6 +27,12 @@ pub fn node_alias(addr: IpAddr) -> Ipv4Addr {
     }
 }
 
+/// True for an address that [`host_alias`] may return.
+#[must_use]
+pub const fn is_host_alias(addr: Ipv4Addr) -> bool {
+    addr.to_bits() >= HOST_ALIASES.to_bits() && !is_client6_alias(addr)
+}
+
 /// True for an address of 248.0.0.0/5, which tasks see in place of an IPv6 client.
 #[must_use]
 pub const fn is_client6_alias(addr: Ipv4Addr) -> bool {

@@ -39,6 +39,8 @@ pub const SOCKET_PROGRAM: &str = "sn_connect4";
 
 /// Cgroup programs and their kernel attach types.
 pub(crate) const CGROUP_PROGRAMS: &[(&str, u32)] = &[
+    ("sn_bind4", 8),
+    ("sn_bind6", 9),
     ("sn_connect4", 10),
     ("sn_connect6", 11),
     ("sn_sendmsg4", 14),
@@ -299,12 +301,16 @@ fn load_object(
     // If the test fails, loading the object reports the error.
     let has_ipsec = is_helper_supported(ProgramType::SchedClassifier, helper).unwrap_or(true);
     let has_ipsec = u32::from(has_ipsec);
+    let sets_errors =
+        is_helper_supported(ProgramType::CgroupSockAddr, BpfHelper::BPF_FUNC_set_retval);
+    let sets_errors = u32::from(sets_errors.unwrap_or(false));
     let short_key = u32::from(std::env::var_os(SHORT_TUNNEL_KEY).is_some());
     let mut loader = EbpfLoader::new();
     loader
         .default_map_pin_directory(pins.maps())
         .override_global("swn_test", &run_mode, true)
         .override_global("swn_short_key", &short_key, true)
+        .override_global("swn_sets_errors", &sets_errors, true)
         .override_global("swn_ipsec", &has_ipsec, true);
     for map in MapId::ALL {
         loader.map_max_entries(map.name(), size(*map));

@@ -229,7 +229,7 @@ fn every_program_is_in_the_section_that_both_loaders_accept() {
     for hook in Hook::ALL {
         assert_eq!(section(hook.program()).as_deref(), Some("classifier"), "{hook:?}");
     }
-    for name in ["connect", "sendmsg", "recvmsg", "getpeername"] {
+    for name in ["bind", "connect", "sendmsg", "recvmsg", "getpeername"] {
         for version in [4, 6] {
             let want = format!("cgroup/{name}{version}");
             assert_eq!(section(&format!("sn_{name}{version}")), Some(want));

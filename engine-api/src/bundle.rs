@@ -1,7 +1,7 @@
 //! Diagnostics of all nodes for support (`swarmnet debug bundle`).
 //!
-//! The bundle has no specs, so no environment variables and no secrets, and no logs. Quoted text in
-//! errors is removed.
+//! The bundle has no specs, so no environment variables and no secrets, and no logs. Errors of tasks
+//! and alerts are cut after their cause, and quoted text is removed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,15 +49,42 @@ pub(crate) async fn answer(x: Exchange) -> Answer {
     let answers =
         answers.buffer_unordered(NODES_ASKED_AT_ONCE).take_until(sleep(ALL_ANSWERS_TIMEOUT));
     node_answers.extend(answers.collect::<Vec<_>>().await);
-    let (health, raft) = (health(app).await, app.control.look(Question::Raft).await);
+    let mut health = health(app).await.ok();
+    for alert in health.iter_mut().flat_map(|health| &mut health.alerts) {
+        alert.hide_hook_output();
+        // An alert has its own clause before the task's error.
+        keep_clauses(&mut alert.what, 2);
+    }
+    let raft = app.control.look(Question::Raft).await;
+    let mut swarm = json!(present_state(app, tables).await);
+    shorten_task_errors(&mut swarm);
     let mut bundle = json!({
-        "swarm": present_state(app, tables).await,
-        "health": health.ok(),
+        "swarm": swarm,
+        "health": health,
         "raft": raft.ok(),
         "nodes": node_answers,
     });
     remove_quotes(&mut bundle);
     reply::ok(&bundle)
+}
+
+/// Removes the details of an error, where the engine repeats commands and mount options.
+fn keep_clauses(text: &mut String, count: usize) {
+    let count = count + usize::from(text.contains("task: non-zero exit"));
+    if let Some((end, _)) = text.match_indices(": ").nth(count - 1) {
+        text.replace_range(end.., ": …");
+    }
+}
+
+fn shorten_task_errors(value: &mut Value) {
+    if let Some(Value::String(error)) = value.get_mut("error") {
+        keep_clauses(error, 1);
+    }
+    match value {
+        Value::Array(values) => values.iter_mut().for_each(shorten_task_errors),
+        Value::Object(values) => values.values_mut().for_each(shorten_task_errors),
+        Value::String(_) | Value::Number(_) | Value::Bool(_) | Value::Null => {}
+    }
 }
 
 /// Removes quoted text: engine errors quote the command that could not start, and a command may

@@ -45,6 +45,10 @@ impl Filters {
         self.0.contains_key(key)
     }
 
+    pub(crate) fn count_values(&self) -> usize {
+        self.0.values().map(Vec::len).sum()
+    }
+
     /// Returns the wanted values, empty if the key is absent.
     pub(crate) fn values(&self, key: &str) -> &[String] {
         self.0.get(key).map_or(&[], Vec::as_slice)

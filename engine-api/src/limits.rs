@@ -47,3 +47,7 @@ pub(crate) const ENGINE_VERSION_WAIT: Duration = Duration::from_millis(500);
 pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 /// Wait after `accept` failed (mostly: out of file descriptors).
 pub(crate) const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+/// Values in all filters of a request to a task's socket; each is compared with every object.
+pub(crate) const TASK_FILTER_VALUES_MAX: usize = 1_000;
+/// Elements of all lists in a request. Each takes about a kilobyte until the request is checked.
+pub(crate) const LIST_ELEMENTS_MAX: usize = 100_000;

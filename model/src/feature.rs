@@ -85,6 +85,7 @@ features! {
     DenyLists:        21, "0.3", AllNodes, false, "deny lists for published ports";
     TaskStreams:      22, "0.3", TaskNode, false, "captures and port forwarding";
     TaskApi:          23, "0.3", TaskNode, false, "read-only API sockets for tasks";
+    SwarmDenyList:    24, "0.3", Managers, false, "deny lists for the whole swarm";
 }
 
 #[cfg(test)]

@@ -141,6 +141,8 @@ pub const EVENTS_QUEUED_MAX: usize = 1_024;
 pub const RECENT_CALLS_MAX: usize = 4_096;
 /// Banned prefixes of a node: more than the large public block lists have.
 pub const BANS_MAX: usize = 500_000;
+/// Lists of bans on a node.
+pub const BAN_LISTS_MAX: usize = 256;
 /// Bytes of a list with so many prefixes and their comments.
 pub const BAN_LIST_BYTES_MAX: usize = 32 << 20;
 /// Addresses that a service has looked up on a node, if its policy has DNS names: object stores have thousands.

@@ -42,7 +42,10 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
     assert_contains(&ban(lab, "replace < /dev/null").text(), "the list is empty");
 
     let open = Vec::from_iter(clients.iter().flat_map(|it| it.connect(1)));
-    assert_eq!(ban(lab, &format!("add {CLIENT} {VISITOR} --for 1h")).text(), "");
+    assert_contains(
+        &ban(lab, &format!("add {CLIENT} {VISITOR} --for 1h")).stdout,
+        "on node02 only",
+    );
     assert_eq!(served(&clients), 0);
     for mut connection in open {
         assert_eq!(connection.receive().unwrap_err().kind(), ErrorKind::ConnectionReset);
@@ -63,6 +66,44 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
         ));
         serves(left);
     }
+}
+
+pub(crate) fn have_lists_aliases_and_a_setting(lab: &Lab) {
+    change_addresses(lab, "add");
+    lab.create("--name who --constraint node.hostname==node02 -p 8080:80 -p mode=host,published=8081,target=80 whoami");
+    let mut clients = clients(lab);
+    clients.push(Client::outside(lab, "10.20.20.120:8081"));
+    let serves = |count| wait_for(&format!("{count} served clients"), || served(&clients) == count);
+    let change = |line: &str| assert_eq!(ban(lab, line).stderr, "", "{line}");
+    let swarmnet = |line: &str| {
+        lab.ok("master", &["sh", "-c", &format!("{}/swarmnet {line}", binaries().display())])
+    };
+    serves(7);
+    change("replace --list public --skip-private <<END\n10.0.0.0/8\n224.0.0.0/3\nEND");
+    serves(7);
+
+    let known = swarmnet(&format!("debug client {VISITOR}"));
+    let alias = known.lines().nth(1).unwrap().split(' ').next().unwrap();
+    let open: Vec<_> = clients[3..6].iter().flat_map(|client| client.connect(1)).collect();
+    change(&format!("add --list long {alias}"));
+    for mut connection in open {
+        assert_eq!(connection.receive().unwrap_err().kind(), ErrorKind::ConnectionReset);
+    }
+    change(&format!("add --list short {alias} {CLIENT}"));
+    assert_eq!(served(&clients), 0);
+    change("replace --list short /dev/null");
+    lab.lab_ok(&["kill", "node02", "host"]);
+    lab.lab_ok(&["start", "node02", "host"]);
+    change_addresses(lab, "replace");
+    serves(4);
+    assert_eq!(served(&clients[3..6]), 0);
+    change(&format!("rm --list long {alias}"));
+    serves(7);
+
+    swarmnet(&format!("settings set publish.deny {CLIENT},{VISITOR}"));
+    serves(0);
+    swarmnet("settings unset publish.deny");
+    serves(7);
 }
 
 pub(crate) fn hold_with_a_failing_disk(lab: &Lab) {

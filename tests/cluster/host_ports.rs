@@ -1,9 +1,13 @@
 //! Published ports that programs of the hosts have already: the programs keep them.
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
+use std::net::SocketAddr;
 
+use socket2::{Domain, Socket, Type};
+use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::lab::binaries;
 
+use crate::ipv6::change_addresses;
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
 
 const PORT: &str = "8097";
@@ -122,4 +126,61 @@ pub(crate) fn of_the_swarm_are_refused(lab: &Lab) {
         let line = format!("service create --detach --name who --publish {port} whoami");
         assert_contains(&lab.refused("master", &line), "the swarm needs it");
     }
+}
+
+fn bind_on_node(
+    lab: &Lab,
+    kind: Type,
+    address: &str,
+    device: Option<&'static str>,
+) -> io::Result<Socket> {
+    let bind = move |address: SocketAddr| {
+        let socket = Socket::new(Domain::for_address(address), kind, None)?;
+        socket.set_reuse_address(true)?;
+        socket.set_reuse_port(true)?;
+        socket.bind_device(device.map(str::as_bytes))?;
+        if address.is_ipv6() {
+            socket.set_only_v6(true)?;
+        }
+        socket.bind(&address.into())?;
+        if kind == Type::STREAM {
+            socket.listen(1)?;
+        }
+        Ok(socket)
+    };
+    Client::on_host(lab, "node01", address).spawn(bind).join().unwrap()
+}
+
+pub(crate) fn are_refused_to_later_programs(lab: &Lab) {
+    change_addresses(lab, "add");
+    let bind_earlier = || {
+        [("[::]:8095", None), ("0.0.0.0:8096", Some("eth0"))]
+            .map(|(address, device)| bind_on_node(lab, Type::STREAM, address, device).unwrap())
+    };
+    let earlier = bind_earlier();
+    lab.create(
+        "--name who --constraint node.hostname==node01 -p 8095:80 -p 8096:80 -p 8097:80 -p 8097:80/udp \
+         -p mode=host,published=8098,target=80 whoami",
+    );
+    lab.await_page("client", "http://node01:8098/");
+    for (kind, port) in [(Type::STREAM, 8097), (Type::DGRAM, 8097), (Type::STREAM, 8098)] {
+        for host in ["0.0.0.0", address("node01"), "[::]", "[fd20::110]", "[::1]"] {
+            for device in [None, Some("eth0")] {
+                let bound = bind_on_node(lab, kind, &format!("{host}:{port}"), device);
+                let error = bound.err().map(|error| error.kind());
+                assert_eq!(
+                    error,
+                    Some(io::ErrorKind::AddrInUse),
+                    "{kind:?} {host}:{port} {device:?}"
+                );
+            }
+        }
+    }
+
+    drop(earlier);
+    drop(bind_earlier());
+    lab.lab_ok(&["kill", "node01", "host"]);
+    lab.lab_ok(&["start", "node01", "host"]);
+    lab.await_page("client", "http://node01:8095/");
+    drop(bind_earlier());
 }

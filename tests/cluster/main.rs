@@ -5,6 +5,7 @@
 //! with `LAB_SUFFIX=x` their names end in `-x`, so that two runs do not disturb each other.
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test that runs commands")]
 
+mod access;
 mod attach;
 mod bad_input;
 mod bad_specs;

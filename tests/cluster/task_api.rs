@@ -1,5 +1,7 @@
 //! The label `swarmnet.api=read`.
 
+use std::io::Write as _;
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -119,6 +121,25 @@ pub(crate) fn shows_only_allowed_fields(lab: &Lab) {
     lab.remove_all_services();
     lab.docker("secret rm marker");
     lab.docker("config rm marker");
+}
+
+pub(crate) fn limits_each_reader(lab: &Lab) {
+    let large_label = "x".repeat(60_000);
+    lab.create(&format!("--name reader {READER} --label large={large_label} {SLEEPER}"));
+    let socket = socket(lab, "reader");
+    let names: Vec<String> = (0..=1_000).map(|number| format!("%22n{number}%22")).collect();
+    let request = format!("GET /networks?filters=%7B%22name%22:[{}]%7D", names.join(","));
+    assert_contains(&ask(lab, &socket, &request), "filters: at most 1000 values");
+
+    // The answers are larger than the socket's buffer, and the client reads none of them.
+    let mut stalled = UnixStream::connect(&socket).unwrap();
+    let requests = "GET /services HTTP/1.1\r\nHost: docker\r\n\r\n".repeat(30);
+    stalled.write_all(requests.as_bytes()).unwrap();
+    stalled.set_nonblocking(true).unwrap();
+    assert_contains(&ask(lab, &socket, "GET /nodes"), "node01");
+    wait_for("the end of the stalled connection", || {
+        stalled.write(b"\r\n").is_err_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
+    });
 }
 
 pub(crate) fn outlives_its_listener(lab: &Lab) {

@@ -70,3 +70,24 @@ fn the_manual_uses_dockers_words() {
     }
     assert_none("words that Docker's manual does not use", &offences);
 }
+
+#[test]
+fn the_trust_model_has_a_row_for_each_grpc_method() {
+    let manual = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    let mut methods = BTreeSet::new();
+    for file in fs::read_dir(root().join("proto/swarmnet/v1")).unwrap() {
+        let definition = fs::read_to_string(file.unwrap().path()).unwrap();
+        let mut service = "";
+        for line in definition.lines() {
+            match line.trim().split([' ', '(']).collect::<Vec<_>>()[..] {
+                ["service", name, ..] => service = name,
+                ["rpc", name, ..] => drop(methods.insert(format!("`{service}/{name}`"))),
+                _ => {}
+            }
+        }
+    }
+    assert!(!methods.is_empty());
+    methods
+        .retain(|method| !manual.lines().any(|row| row.starts_with('|') && row.contains(method)));
+    assert_none("methods that the table in docs/security.md lacks", &methods);
+}

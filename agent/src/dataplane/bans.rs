@@ -1,4 +1,4 @@
-//! Bans of this node: the file that keeps them over a reboot, and the map `bans`. No manager knows them.
+//! Bans of this node: changes of its lists, and the map `bans`, which has all lists together. No manager knows them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,31 +7,37 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use swarmnet_ebpf::abi::{BANS_VERSION, Prefix6Key};
+use ipnetwork::IpNetwork;
+use swarmnet_ebpf::abi::{BANS_VERSION, LIST_ALIASES, Prefix6Key};
+use swarmnet_ebpf::alias::is_client6_alias;
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{self, LocalAddrs, LocalAddrs6, MapError, Maps};
 use swarmnet_model::diagnostics::health::Alert;
-use swarmnet_model::network::bans::{Ban, BanAction, BanList, BanOrder, NEVER, with_wider_ends};
+use swarmnet_model::network::bans::{
+    Ban, BanAction, BanLists, BanOrder, NEVER, merged, with_wider_ends,
+};
 use swarmnet_model::view::peers;
 use swarmnet_model::{CallError, Code, Timestamp};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::ban_files::{self, DamagedList};
 use super::resets::causes::Causes;
 use crate::error::chain;
 use crate::managers::received_view::ReceivedView;
-use crate::replace_file::replace_synced;
 
 const STORE_AGAIN: Duration = Duration::from_secs(2);
+/// Prefix length of a single alias.
+const ALIAS_BITS: u8 = 32;
 
 /// Entries of the map, with their ends in seconds since 1970.
 type Entries = BTreeMap<Prefix6Key, u64>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BanError {
-    #[error("{0} cannot be read; swarmnet ban replace writes it anew")]
-    Read(PathBuf, #[source] io::Error),
+    #[error(transparent)]
+    Read(#[from] DamagedList),
     #[error("the change holds, but a restart would undo it until there is room to write {0}")]
     Write(PathBuf, #[source] io::Error),
     #[error(transparent)]
@@ -51,33 +57,21 @@ pub struct BanFile {
 }
 
 impl BanFile {
-    /// Makes the map have the bans of the file.
+    /// Makes the map have the bans of the files.
     ///
     /// # Errors
-    /// The file cannot be read, and the map stays as it is; or the kernel refused.
+    /// A file cannot be read, and the map only gains the other lists; or the kernel refused.
     pub fn restore(&self, maps: &Maps) -> Result<(), BanError> {
-        self.enforce(maps, &self.read()?)
-    }
-
-    fn enforce(&self, maps: &Maps, bans: &BanList) -> Result<(), BanError> {
-        Ok(self.apply(maps, &entries(bans), &observe(maps)?)?)
+        let (lists, mut damaged) = ban_files::read(&self.path);
+        let Some(error) = damaged.pop() else {
+            return Ok(self.apply(maps, &entries(&lists), &observe(maps)?)?);
+        };
+        self.apply(maps, &entries(&lists), &Entries::new())?;
+        Err(error.into())
     }
 
     fn now(&self) -> u64 {
         (self.clock)().since(Timestamp(0)).as_secs()
-    }
-
-    fn read(&self) -> Result<BanList, BanError> {
-        match std::fs::read(&self.path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BanList::new()),
-            read => read.map_err(|error| BanError::Read(self.path.clone(), error)),
-        }
-    }
-
-    fn write(&self, bans: &BanList) -> Result<(), BanError> {
-        let bytes = serde_json::to_vec(bans).map_err(io::Error::from);
-        let written = bytes.and_then(|it| replace_synced(&self.path, &it, 0o600));
-        written.map_err(|error| BanError::Write(self.path.clone(), error))
     }
 
     /// Adds before it removes, so that a client that stays banned is never let in.
@@ -93,10 +87,18 @@ impl BanFile {
     }
 }
 
-fn entries(bans: &BanList) -> Entries {
-    with_wider_ends(bans)
-        .map(|(it, end)| (Prefix6Key::of_clients(0, it.ip(), it.prefix()), end))
-        .collect()
+fn entries(lists: &BanLists) -> Entries {
+    let bans = merged(lists);
+    let entry = |(prefix, wider_end): (IpNetwork, u64)| match prefix {
+        // A wide prefix such as 224.0.0.0/3 has all aliases, but means no IPv6 client.
+        IpNetwork::V4(single) if single.prefix() == ALIAS_BITS && is_client6_alias(single.ip()) => {
+            (Prefix6Key::of_clients(LIST_ALIASES, prefix.ip(), ALIAS_BITS), bans[&prefix])
+        }
+        IpNetwork::V4(_) | IpNetwork::V6(_) => {
+            (Prefix6Key::of_clients(0, prefix.ip(), prefix.prefix()), wider_end)
+        }
+    };
+    with_wider_ends(&bans).map(entry).collect()
 }
 
 /// Reads the map. The kernel has another clock, so each ban with an end counts as changed.
@@ -109,8 +111,8 @@ fn observe(maps: &Maps) -> Result<Entries, MapError> {
 #[derive(Debug)]
 pub struct Bans {
     file: BanFile,
-    /// List that the disk has refused: an attack that fills the logs must not keep its client from being banned.
-    unstored: Mutex<Option<BanList>>,
+    /// Lists that the disk has refused: an attack that fills the logs must not keep its client from being banned.
+    unstored: Mutex<BanLists>,
     write_failed: Notify,
     maps: watch::Receiver<Option<Maps>>,
     views: watch::Receiver<Option<ReceivedView>>,
@@ -133,45 +135,69 @@ impl Bans {
     /// # Errors
     /// The order is refused, or the kernel has failed, and the bans stay as they were; or the change is not stored yet.
     pub fn carry_out(&self, order: &BanOrder) -> Result<Vec<Ban>, CallError> {
-        let (file, mut unstored) = (&self.file, self.unstored());
+        let name = order.list_name()?;
+        let file = &self.file;
+        let mut unstored = self.unstored();
         let maps = self.maps.borrow().clone();
         let maps = maps.ok_or_else(|| {
             CallError::api(Code::FailedPrecondition, "this node has no data plane yet")
         })?;
-        let known = || unstored.clone().map_or_else(|| file.read(), Ok);
-        let (observed, old) = match order.action {
-            BanAction::List => (Entries::new(), known()?),
-            BanAction::Replace => (observe(&maps).map_err(BanError::Map)?, BanList::new()),
-            // Reading a large map back would take most of the second in which a ban is to hold.
-            BanAction::Add | BanAction::Remove => known().map(|it| (entries(&it), it))?,
-        };
+        let (mut lists, mut damaged) = ban_files::read(&file.path);
+        damaged.retain(|file| !unstored.contains_key(&file.list));
+        lists.extend(unstored.clone());
+        let is_repair =
+            order.action == BanAction::Replace && damaged.iter().any(|file| file.list == name);
+        if let Some(error) = damaged.pop().filter(|_| !is_repair) {
+            return Err(BanError::Read(error).into());
+        }
         let now = file.now();
-        let new = order.apply(old, &self.nodes(&maps).map_err(BanError::Map)?, now)?;
         if order.action == BanAction::List {
-            let row = |(prefix, end): (_, u64)| Ban {
-                prefix,
-                seconds_left: (end != NEVER).then(|| end - now),
-            };
-            return Ok(new.into_iter().map(row).collect());
+            return Ok(order.rows(&lists, now));
         }
-        if let Err(error) = file.apply(&maps, &entries(&new), &observed) {
-            file.enforce(&maps, &known()?)?;
-            return Err(BanError::Map(error).into());
-        }
+        let list = order.apply(&lists, &self.nodes(&maps).map_err(BanError::Map)?, now)?;
+        let before = entries(&lists);
+        lists.insert(name.to_owned(), list.clone());
+        self.enforce(&maps, order.action, &before, &entries(&lists)).map_err(BanError::Map)?;
         self.resets.send_modify(|causes| causes.has_new_bans |= order.action != BanAction::Remove);
-        tracing::info!(action = ?order.action, bans = new.len(), "bans changed");
-        *unstored = Some(new);
+        tracing::info!(action = ?order.action, list = name, bans = list.len(), "bans changed");
+        unstored.insert(name.to_owned(), list);
         self.store(&mut unstored)?;
         Ok(Vec::new())
     }
 
-    fn unstored(&self) -> MutexGuard<'_, Option<BanList>> {
+    /// Changes the map, or returns it to the entries from `before`.
+    fn enforce(
+        &self,
+        maps: &Maps,
+        action: BanAction,
+        before: &Entries,
+        after: &Entries,
+    ) -> Result<(), MapError> {
+        // Reading a large map back would take most of the second in which a single ban is to hold.
+        let observed = if action == BanAction::Replace { &observe(maps)? } else { before };
+        let applied = self.file.apply(maps, after, observed);
+        if applied.is_err() {
+            self.file.apply(maps, before, &observe(maps)?)?;
+        }
+        applied
+    }
+
+    fn unstored(&self) -> MutexGuard<'_, BanLists> {
         self.unstored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn store(&self, unstored: &mut Option<BanList>) -> Result<(), BanError> {
-        let written = unstored.iter().try_for_each(|it| self.file.write(it));
-        written.map(|()| *unstored = None).inspect_err(|_| self.write_failed.notify_one())
+    fn store(&self, unstored: &mut BanLists) -> Result<(), BanError> {
+        while let Some(list) = unstored.first_entry() {
+            if let Err(error) = ban_files::write(&self.file.path, list.key(), list.get()) {
+                self.write_failed.notify_one();
+                return Err(BanError::Write(
+                    ban_files::path_of(&self.file.path, list.key()),
+                    error,
+                ));
+            }
+            list.remove();
+        }
+        Ok(())
     }
 
     /// Repeats failed writes; runs until dropped.
@@ -186,23 +212,22 @@ impl Bans {
 
     /// Returns the alert about bans that a reboot would lose, or has lost. Blocks for the disk.
     pub fn alert(&self, host: &str) -> Option<Alert> {
-        let path = self.file.path.display();
-        if self.unstored().is_some() {
+        if let Some(list) = self.unstored().keys().next() {
+            let path = ban_files::path_of(&self.file.path, list);
             let effect = "a restart of the daemon would undo the last changes";
             return Some(Alert::risk(
                 host,
-                format!("the bans cannot be written to {path}"),
+                format!("the bans cannot be written to {}", path.display()),
                 effect,
                 "make room: df; docker system prune",
             ));
         }
-        let (effect, remedy) = (
-            "bans cannot be added, and none holds after a reboot",
-            "swarmnet ban replace FILE, or /dev/null",
-        );
-        self.file.read().is_err().then(|| {
-            Alert::fault(host, format!("the bans in {path} cannot be read"), effect, remedy)
-        })
+        let (_, mut damaged) = ban_files::read(&self.file.path);
+        let DamagedList { list, path, .. } = damaged.pop()?;
+        let what = format!("the bans in {} cannot be read", path.display());
+        let effect = "bans cannot be changed, and those of this list end with a reboot";
+        let remedy = format!("swarmnet ban replace --list {list} FILE, or /dev/null");
+        Some(Alert::fault(host, what, effect, &remedy))
     }
 
     /// Returns the addresses of the nodes, with their names.

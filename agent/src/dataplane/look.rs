@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use swarmnet_ebpf::abi::{PORT_ALLOWLIST, PORT_OF_HOST, SlotRange};
+use swarmnet_ebpf::alias::is_host_alias;
 use swarmnet_ebpf::drops::counts;
 use swarmnet_ebpf::map::{Maps, Ports, Svc};
 
@@ -32,8 +33,10 @@ pub(super) fn look(
         Err(error) => vec![chain(&error)],
     };
     let owned_ports = owners_file::read(directory);
-    // A program at a loopback address does not hide the service from clients.
-    let hides = |owner: &&Owner| owner.is_published && !owner.address.is_loopback();
+    // A program at a loopback address does not hide the service from clients, nor does one for IPv6 only from all.
+    let hides = |owner: &&Owner| {
+        owner.is_published && !owner.address.is_loopback() && !is_host_alias(owner.address)
+    };
     let owned_ports = owned_ports.iter().filter(hides).map(owned_port).collect();
     PlaneState {
         differences,

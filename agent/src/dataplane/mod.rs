@@ -5,6 +5,7 @@
 //! (the view names them), containers (the engine), the order of a pass (`reconcile`).
 
 pub mod balancer;
+mod ban_files;
 pub mod bans;
 pub mod brief;
 pub mod config;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use swarmnet_ebpf::abi::NODE_ENCRYPTED;
+use swarmnet_ebpf::alias::is_host_alias;
 use swarmnet_ebpf::map::Maps;
 use swarmnet_ebpf::pin::Pins;
 use swarmnet_model::view::{
@@ -55,7 +56,10 @@ impl Evidence {
                 source,
             })?,
             journal: file(&directory.join(JOURNAL))?,
-            owners: owners_file::read(&directory),
+            owners: owners_file::read(&directory)
+                .into_iter()
+                .filter(|owner| !is_host_alias(owner.address))
+                .collect(),
         })
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::PORT_FLOATING;
+use swarmnet_ebpf::alias::is_host_alias;
 use swarmnet_ebpf::map::Ports;
 use swarmnet_model::{NodePort, PortOwner};
 
@@ -22,8 +23,9 @@ use crate::netlink::sock_diag::SockDiag;
 /// `Sockets` if the kernel cannot list sockets; `Maps`.
 pub(super) fn of(evidence: &Evidence, ports: &[NodePort]) -> Result<Vec<PortOwner>, DebugError> {
     // Listeners are read before the map, because a placeholder may be bound at any moment.
-    let listeners =
+    let mut listeners =
         SockDiag::open().and_then(|diag| diag.listeners()).map_err(DebugError::Sockets)?;
+    listeners.retain(|listener| !is_host_alias(listener.address));
     let mut published = evidence.maps.entries::<Ports>()?;
     published.retain(|_, port| port.flags & PORT_FLOATING == 0);
     let published: BTreeSet<PortId> = published.keys().map(|k| (k.proto, k.port.port())).collect();

@@ -21,6 +21,7 @@ use swarmnet_proto::v1::{TaskApiPiece, TaskApiRequest};
 use tokio::net::UnixListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tokio_io_timeout::TimeoutWriter;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -29,6 +30,8 @@ use crate::managers::KnownManagers;
 /// Bytes of a request's line and headers; a filter with 500 services fits.
 const HEAD_BYTES_MAX: usize = 32 << 10;
 const TRY_AGAIN: Duration = Duration::from_millis(500);
+/// Longest time in which a client reads nothing of an answer, whose pieces take memory here and on the manager.
+const READER_DEADLINE: Duration = Duration::from_secs(20);
 
 type Body = UnsyncBoxBody<Bytes, Status>;
 type Response = hyper::Response<Body>;
@@ -53,9 +56,11 @@ pub(super) async fn serve(listener: UnixListener, task: TaskId, managers: Arc<Kn
         if connections.len() < API_CONNECTIONS_PER_TASK_MAX {
             let proxy = Arc::clone(&proxy);
             let service = service_fn(move |request| Arc::clone(&proxy).answer(request));
+            let mut stream = TimeoutWriter::new(stream);
+            stream.set_timeout(Some(READER_DEADLINE));
             let mut http = http1::Builder::new();
             http.header_read_timeout(None).max_buf_size(HEAD_BYTES_MAX).title_case_headers(true);
-            connections.spawn(http.serve_connection(TokioIo::new(stream), service));
+            connections.spawn(http.serve_connection(TokioIo::new(Box::pin(stream)), service));
         }
     }
 }

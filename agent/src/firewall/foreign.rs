@@ -1,10 +1,13 @@
 //! Pure: finds the rules of the operator that may concern published ports. What they do is left to
 //! the kernel: every rule on a client's way counts, except for those of the engine and of swarmnet.
 
+use std::collections::BTreeSet;
+
 use super::ruleset::NameField::{InInterface, OutInterface};
 use super::ruleset::{Action, Chain, Hook, NumberField, Rule, Ruleset, Table};
-use crate::netlink::iptables::{FORMER_RULES, OWN_CHAIN, USER_CHAIN};
+use crate::netlink::iptables::{ENGINE_CHAIN, EngineRules, FORMER_RULES, OWN_CHAIN, USER_CHAIN};
 use crate::netlink::link::is_engine_bridge;
+use crate::netlink::nft::ENGINE_TABLE;
 use crate::netlink::nft_table::Family;
 
 /// Chains that the engine fills.
@@ -44,9 +47,14 @@ impl Ruleset {
 
     /// Names the places with foreign rules. Rules that cannot be read count.
     pub fn foreign(&self, family: Family) -> Vec<String> {
+        let bridges = self.engine_bridges();
         let mut places = Vec::new();
         for table in self.tables.iter().filter(|it| it.sees(family) && !it.is_managed()) {
-            let chains = table.chains.iter().filter(|(name, it)| is_foreign(table, name, it));
+            let has_accepts = self.has_accepts(table);
+            let chains = table
+                .chains
+                .iter()
+                .filter(|(name, chain)| is_foreign(table, name, chain, has_accepts, &bridges));
             places.extend(chains.map(|(name, _)| table.describe(name)));
         }
         places.extend(self.blackholes.contains(&family).then(|| "a blackhole route".to_owned()));
@@ -54,10 +62,50 @@ impl Ruleset {
         places
     }
 
+    /// Names the chains `DOCKER-USER` that have rules, but that no rule calls.
+    pub fn uncalled_user_chains(&self) -> Vec<String> {
+        let is_called = |table: &Table| {
+            table
+                .chains
+                .values()
+                .flat_map(|chain| &chain.rules)
+                .any(|rule| rule.jumps_to(USER_CHAIN))
+        };
+        let uncalled =
+            self.tables.iter().filter(|table| has_user_rules(table) && !is_called(table));
+        uncalled.map(|table| table.describe(USER_CHAIN)).collect()
+    }
+
+    /// True if swarmnet's accepts are in this table of iptables, or are about to be.
+    fn has_accepts(&self, table: &Table) -> bool {
+        let calls = |target| {
+            table
+                .chains
+                .get("FORWARD")
+                .is_some_and(|forward| forward.rules.iter().any(|rule| rule.jumps_to(target)))
+        };
+        let engine = EngineRules {
+            uses_nftables: self.tables.iter().any(|table| table.name == ENGINE_TABLE),
+            has_own_chain: table.chains.contains_key(ENGINE_CHAIN),
+            calls_user_chain: calls(USER_CHAIN),
+            has_user_rules: has_user_rules(table),
+        };
+        engine.allows_accepts() || calls(OWN_CHAIN)
+    }
+
+    /// Returns the interfaces in the engine's own chains, which include bridges that a user has named.
+    fn engine_bridges(&self) -> BTreeSet<String> {
+        let chains = self.tables.iter().flat_map(|table| &table.chains);
+        let own = chains.filter(|(name, _)| ENGINE_CHAINS.contains(&name.as_str()));
+        let rules = own.flat_map(|(_, chain)| &chain.rules);
+        rules.flat_map(|rule| rule.names(OutInterface)).map(|(name, _)| name.to_owned()).collect()
+    }
+
     /// Returns the rules that the engine and swarmnet leave to the operator: the engine's own chains
     /// are empty, and a packet that returns from `DOCKER-USER` is accepted.
     #[must_use]
     pub fn of_operator(mut self) -> Self {
+        let bridges = self.engine_bridges();
         self.tables.retain(|table| !table.is_managed());
         for table in self.tables.iter_mut().filter(|table| table.is_of_iptables) {
             for (name, chain) in &mut table.chains {
@@ -65,16 +113,30 @@ impl Ruleset {
                     chain.rules.truncate(before_accepts(chain).len());
                     chain.drops = false;
                 }
-                chain
-                    .rules
-                    .retain(|it| it.jumps_to(USER_CHAIN) || !is_managed(&table.name, name, it));
+                chain.rules.retain(|it| {
+                    it.jumps_to(USER_CHAIN) || !is_managed(&table.name, name, it, &bridges)
+                });
             }
         }
         self
     }
 }
 
-fn is_foreign(table: &Table, name: &str, chain: &Chain) -> bool {
+fn has_user_rules(table: &Table) -> bool {
+    table.is_of_iptables
+        && table
+            .chains
+            .get(USER_CHAIN)
+            .is_some_and(|chain| chain.rules.iter().any(|rule| rule.text != "-j RETURN"))
+}
+
+fn is_foreign(
+    table: &Table,
+    name: &str,
+    chain: &Chain,
+    has_accepts: bool,
+    bridges: &BTreeSet<String>,
+) -> bool {
     let is_on_the_way = match chain.hook {
         Some(Hook::Prerouting | Hook::Forward) => true,
         Some(Hook::Postrouting) => !chain.is_nat,
@@ -82,15 +144,12 @@ fn is_foreign(table: &Table, name: &str, chain: &Chain) -> bool {
         None => name == USER_CHAIN,
     };
     let (rules, drops) = match (table.is_of_iptables, table.name.as_str(), name) {
-        (true, "filter", "FORWARD") => {
-            let has_accepts =
-                [USER_CHAIN, OWN_CHAIN].iter().any(|it| table.chains.contains_key(*it));
-            (before_accepts(chain), chain.drops && !has_accepts)
-        }
+        (true, "filter", "FORWARD") if has_accepts => (before_accepts(chain), false),
         _ => (chain.rules.as_slice(), chain.drops),
     };
     let is_foreign = |rule: &Rule| {
-        !(table.is_of_iptables && (is_managed(&table.name, name, rule) || rule.text == "-j RETURN"))
+        !(table.is_of_iptables
+            && (is_managed(&table.name, name, rule, bridges) || rule.text == "-j RETURN"))
     };
     is_on_the_way && (drops || rules.iter().any(is_foreign))
 }
@@ -102,10 +161,12 @@ fn before_accepts(forward: &Chain) -> &[Rule] {
 }
 
 /// True for an iptables rule that the engine or swarmnet writes.
-fn is_managed(table: &str, chain: &str, rule: &Rule) -> bool {
+fn is_managed(table: &str, chain: &str, rule: &Rule, bridges: &BTreeSet<String>) -> bool {
     let is_managed_chain = |name: &str| name == OWN_CHAIN || ENGINE_CHAINS.contains(&name);
     let has_bridge = |field, is_negated| {
-        rule.names(field).any(|(name, negated)| negated == is_negated && is_engine_bridge(name))
+        rule.names(field).any(|(name, negated)| {
+            negated == is_negated && (is_engine_bridge(name) || bridges.contains(name))
+        })
     };
     match (table, chain, &rule.action) {
         (_, USER_CHAIN, _) => FORMER_RULES.contains(&rule.text.as_str()),

@@ -31,6 +31,12 @@ pub fn tables(listing: &Value) -> Vec<Table> {
             chain.rules.extend(rules(item));
         }
     }
+    for (kind, item) in list(&listing["nftables"]).iter().filter_map(tagged) {
+        let is_dormant = list(&item["flags"]).iter().any(|flag| flag == "dormant");
+        if kind == "table" && is_dormant {
+            tables.remove(&(text(&item["family"]), text(&item["name"])));
+        }
+    }
     tables.into_values().collect()
 }
 

@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 
 use ipnetwork::IpNetwork;
 
+use crate::netlink::nft::ENGINE_TABLE;
 use crate::netlink::nft_table::Family;
 
 /// Rules of a host.
@@ -123,7 +124,7 @@ impl Table {
 
     /// True for an nft table of swarmnet or of the engine.
     pub fn is_managed(&self) -> bool {
-        matches!(self.name.as_str(), "swarmnet" | "swarmnet-no-routing" | "docker-bridges")
+        matches!(self.name.as_str(), "swarmnet" | "swarmnet-no-routing" | ENGINE_TABLE)
     }
 
     /// Returns the name of a chain for users.

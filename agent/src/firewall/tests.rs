@@ -117,3 +117,15 @@ fn egress_needs_its_replies() {
         Verdict::Drop("chain DOCKER-USER of iptables".to_owned())
     );
 }
+
+#[test]
+fn a_bridge_with_a_name_of_its_own_is_known_by_the_engines_chains() {
+    let shielded = HOST.replace("RAW", "-A PREROUTING -d 172.19.0.2/32 ! -i mybr -j DROP");
+    for (line, is_foreign) in
+        [("", true), (":DOCKER - [0:0]\n-A DOCKER ! -i mybr -o mybr -j DROP", false)]
+    {
+        let tables = tables("iptables", Family::Ipv4, &shielded.replace("LAST", line));
+        let rules = Ruleset { tables, ..Ruleset::default() };
+        assert_eq!(rules.foreign_families().is_empty(), !is_foreign, "{line}");
+    }
+}

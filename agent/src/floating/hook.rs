@@ -30,7 +30,7 @@ impl HookRun {
         run.spawn(async move {
             attempt(&program, address, TIMEOUT).await.map_err(|error| {
                 // The hook's output may have a token of the cloud.
-                tracing::warn!(%address, "the floating-hook has failed; swarmnet status says why");
+                tracing::warn!(%address, "the floating-hook has failed; swarmnet status on a manager says why");
                 format!("{}: {error}", program.display())
             })
         });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
 use swarmnet_model::diagnostics::floating::FloatingAddress;
-use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::diagnostics::health::{Alert, HOOK_FAILS};
 
 use super::advertisement::{Check, Standing};
 use super::desired::{Desired, NodeKey};
@@ -97,7 +97,7 @@ impl AddressReport {
         let mut alerts =
             Vec::from_iter(self.foreign_host.map(|mac| self.conflict(host, address, mac)));
         alerts.extend(self.hook_failure.iter().map(|failure| {
-            let what = format!("the floating-hook fails for {address}: {failure}");
+            let what = format!("{HOOK_FAILS}{address}: {failure}");
             match role.holds() {
                 true => Alert::fault(
                     host,

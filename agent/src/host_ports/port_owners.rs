@@ -45,7 +45,7 @@ pub type OwnedPorts = BTreeMap<PortId, BTreeSet<Ipv4Addr>>;
 pub struct Owner {
     pub protocol: u8,
     pub port: u16,
-    /// 0.0.0.0: all addresses of the host.
+    /// 0.0.0.0: all addresses of the host. A socket for IPv6 only has the alias of its address.
     pub address: Ipv4Addr,
     pub program: Program,
     /// False while the port is only kept for the program.
@@ -209,6 +209,11 @@ impl PortOwners {
             Some(owner) if self.known.len() == known => Err(owner.clone()),
             _ => Ok(()),
         }
+    }
+
+    /// True if the port is already kept at the listener's address.
+    pub fn knows(&self, listener: &Listener) -> bool {
+        self.known.contains_key(&((listener.protocol, listener.port), listener.address))
     }
 
     /// Returns the first owner of a port at any address.

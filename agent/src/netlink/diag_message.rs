@@ -4,6 +4,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use swarmnet_ebpf::alias::host_alias;
+
 /// `struct nlmsghdr`.
 pub(super) const HEADER: usize = 16;
 /// `struct inet_diag_req_v2`.
@@ -225,14 +227,14 @@ pub fn tcp_info(body: &[u8]) -> Option<TcpInfo> {
     })
 }
 
-/// Reads a listener of a protocol; `None` if the socket receives no IPv4 packets.
+/// Reads a listener of a protocol. A socket that receives no IPv4 packets has the alias of its address.
 pub fn listener(body: &[u8], protocol: u8) -> Option<Listener> {
     let id: [u8; ID] = array(body, ID_IN_ANSWER)?;
     let address = match *body.first()? {
         AF_INET => Ipv4Addr::from(array::<4>(&id, 4)?),
         AF_INET6 => match Ipv6Addr::from(array::<16>(&id, 4)?) {
             Ipv6Addr::UNSPECIFIED if takes_ipv4(body) => Ipv4Addr::UNSPECIFIED,
-            address => address.to_ipv4_mapped()?,
+            address => address.to_ipv4_mapped().unwrap_or_else(|| host_alias(address)),
         },
         _ => return None,
     };
@@ -330,10 +332,11 @@ mod tests {
         let read = |address, v6only| listener(&bound(address, v6only), TCP);
         assert_eq!(read(Ipv6Addr::UNSPECIFIED, Some(0)), Some(all));
         assert_eq!(read(Ipv6Addr::UNSPECIFIED, None), Some(all));
-        assert_eq!(read(Ipv6Addr::UNSPECIFIED, Some(1)), None);
+        let by_alias = |address| Some(Listener { address: host_alias(address), ..all });
+        assert_eq!(read(Ipv6Addr::UNSPECIFIED, Some(1)), by_alias(Ipv6Addr::UNSPECIFIED));
         let own = Ipv4Addr::new(10, 0, 0, 1);
         assert_eq!(read(own.to_ipv6_mapped(), None), Some(Listener { address: own, ..all }));
-        assert_eq!(read(Ipv6Addr::LOCALHOST, None), None);
+        assert_eq!(read(Ipv6Addr::LOCALHOST, None), by_alias(Ipv6Addr::LOCALHOST));
     }
 
     #[test]

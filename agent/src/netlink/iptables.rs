@@ -4,11 +4,13 @@
 //! in another table. As the engine's accepts do, ours come after `DOCKER-USER` has returned. They are
 //! written by the iptables program, because it refuses to list a chain with rules written by nft.
 
-use super::nft::{FirewallError, run};
+use super::nft::{FirewallError, has_engine_table, run};
 use super::nft_table::Family;
 
 /// The engine's chain for the rules of the operator.
 pub const USER_CHAIN: &str = "DOCKER-USER";
+/// Chain of an engine whose firewall backend is iptables.
+pub const ENGINE_CHAIN: &str = "DOCKER";
 pub const OWN_CHAIN: &str = "SWARMNET-FORWARD";
 
 /// Rules of our chain, as `iptables -S` prints them. The clients of published ports, and IPv6 packets
@@ -30,6 +32,22 @@ pub const FORMER_RULES: [&str; 6] = [
     "-o swn-host -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
 ];
 
+/// What the kernel's rules show of the engine's firewall backend. The engine itself may not run yet.
+pub struct EngineRules {
+    pub uses_nftables: bool,
+    pub has_own_chain: bool,
+    pub calls_user_chain: bool,
+    pub has_user_rules: bool,
+}
+
+impl EngineRules {
+    /// True if the engine accepts the packets of its containers in iptables, and our accepts would bypass no rule
+    /// in [`USER_CHAIN`]. After `iptables -F`, only the engine's empty chains are left.
+    pub fn allows_accepts(&self) -> bool {
+        !self.uses_nftables && (self.calls_user_chain || self.has_own_chain && !self.has_user_rules)
+    }
+}
+
 pub fn program(family: Family) -> &'static str {
     family.pick("iptables", "ip6tables")
 }
@@ -41,7 +59,16 @@ pub fn program(family: Family) -> &'static str {
 /// `FirewallError`.
 pub async fn ensure_accepts(forwards_ipv6: bool) -> Result<bool, FirewallError> {
     let rules = listing(Family::Ipv4).await?;
-    if !has_chain(&rules, USER_CHAIN) {
+    let engine = EngineRules {
+        uses_nftables: has_engine_table().await?,
+        has_own_chain: has_chain(&rules, ENGINE_CHAIN),
+        calls_user_chain: !jumps_to(&rules, USER_CHAIN).is_empty(),
+        has_user_rules: rules_of(&rules, USER_CHAIN).any(|rule| rule != "-j RETURN"),
+    };
+    if !engine.allows_accepts() {
+        if has_chain(&rules, OWN_CHAIN) {
+            remove_accepts().await?;
+        }
         return Ok(false);
     }
     let mut is_changed = change(Family::Ipv4, &additions(&rules)).await?;

@@ -11,6 +11,8 @@ use super::netns;
 use super::nft_rules::{TABLE, TableSpec};
 use super::nft_table::{Family, Fingerprint, Table, fingerprint_of};
 
+/// Table of an engine whose firewall backend is nftables.
+pub const ENGINE_TABLE: &str = "docker-bridges";
 /// Longest run of a child process; nft waits for the lock of concurrent transactions.
 const RUN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest listing of all rules that is read: some ten thousand rules. Its tree takes twenty times as much.
@@ -80,12 +82,54 @@ pub async fn remove_table6() -> Result<(), FirewallError> {
     Ok(())
 }
 
+/// True if the engine's firewall backend is nftables. With the other backend, the engine deletes this table.
+///
+/// # Errors
+/// `FirewallError`.
+pub async fn has_engine_table() -> Result<bool, FirewallError> {
+    let tables = run("nft", &["list", "tables", "ip"], "").await?;
+    Ok(tables.lines().any(|line| line.strip_prefix("table ip ") == Some(ENGINE_TABLE)))
+}
+
 /// Returns all rules of nftables, without the elements of named sets.
 ///
 /// # Errors
 /// `FirewallError`.
 pub async fn ruleset() -> Result<serde_json::Value, FirewallError> {
-    let listing = run("nft", &["--json", "--terse", "--stateless", "list", "ruleset"], "").await?;
+    // For a table with a single flag, older versions of nft print random text, or stop.
+    let has_single_flag = |listing: &serde_json::Value| {
+        items(listing).any(|item| item["table"].get("flags").is_some_and(|flags| !flags.is_array()))
+    };
+    match list_json(&["ruleset"]).await {
+        Ok(listing) if has_single_flag(&listing) => Ok(active_tables().await.unwrap_or(listing)),
+        Err(FirewallError::Listing { .. } | FirewallError::Refused { .. }) => active_tables().await,
+        result => result,
+    }
+}
+
+/// Lists the tables that are not dormant, one by one.
+async fn active_tables() -> Result<serde_json::Value, FirewallError> {
+    let text = run("nft", &["--terse", "--stateless", "list", "ruleset"], "").await?;
+    if text.len() > LISTING_BYTES_MAX {
+        return Err(FirewallError::TooLong);
+    }
+    let mut all = Vec::new();
+    for (line, next_line) in text.lines().zip(text.lines().skip(1)) {
+        if line.starts_with("table ") && !next_line.starts_with("\tflags dormant") {
+            let table: Vec<&str> = line.split(' ').take(3).collect();
+            all.extend(items(&list_json(&table).await?).cloned());
+        }
+    }
+    Ok(serde_json::json!({"nftables": all}))
+}
+
+fn items(listing: &serde_json::Value) -> impl Iterator<Item = &serde_json::Value> {
+    listing["nftables"].as_array().into_iter().flatten()
+}
+
+async fn list_json(object: &[&str]) -> Result<serde_json::Value, FirewallError> {
+    let arguments = [&["--json", "--terse", "--stateless", "list"], object].concat();
+    let listing = run("nft", &arguments, "").await?;
     if listing.len() > LISTING_BYTES_MAX {
         return Err(FirewallError::TooLong);
     }

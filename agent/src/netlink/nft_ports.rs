@@ -139,7 +139,7 @@ impl PortRules<'_> {
 
     fn translation(self) -> Vec<String> {
         let (is_ipv6, address) = (self.family == Family::Ipv6, dnat_address(self.family));
-        // No placeholder holds a port for IPv6: a program that listens there keeps its clients.
+        // A program that listens by IPv6 had the port first, and keeps its clients.
         let listener =
             is_ipv6.then(|| "fib daddr type local socket transparent 0 return".to_owned());
         let mut rules = Vec::from_iter(listener);

@@ -4,6 +4,7 @@
 
 mod dataplane;
 mod dns;
+mod firewall_backend;
 mod netlink;
 mod nft_versions;
 mod tasks;

@@ -267,8 +267,12 @@ fn our_accepts_follow_the_operators_chain_if_the_engine_has_made_it() {
 fn the_operator_keeps_an_accept_that_looks_like_our_former_one() {
     on_a_new_host(|_host| async {
         let change = |line: &str| run("iptables", &Vec::from_iter(line.split(' ')));
-        for line in ["-N DOCKER-USER", "-A DOCKER-USER -i swg+ -j ACCEPT", "-A DOCKER-USER -j DROP"]
-        {
+        change("-N DOCKER-USER");
+        for line in [
+            "-A FORWARD -j DOCKER-USER",
+            "-A DOCKER-USER -i swg+ -j ACCEPT",
+            "-A DOCKER-USER -j DROP",
+        ] {
             change(line);
             iptables::ensure_accepts(false).await.unwrap();
         }

@@ -41,6 +41,7 @@ enum ban_cache { /* map `unbanned`: version of the bans(32) | IPv4 client(32), b
 };
 
 enum client_list { /* bits of `owner` in a prefix6_key */
+	LIST_ALIASES = 1 << 28, /* in bans: IPv6 clients that are banned by their aliases */
 	LIST_IPV4 = 1 << 29, /* the first word of the address is an IPv4 address */
 	LIST_DENY = 1 << 30, /* in allow_src6: the clients that a service denies */
 };

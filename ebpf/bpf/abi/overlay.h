@@ -63,8 +63,10 @@ struct conf {
 	__u16 has_floating; /* 1 if the swarm has a floating address */
 	__u16 netfilter;    /* enum netfilter_family: new clients of published ports pass the firewall */
 	__u64 alias_key[2]; /* for the aliases of IPv6 clients; the same on all nodes */
+	__be16 tunnel_port; /* the data path port, whoever decapsulates */
+	__u8 pad[6];
 };
-SWN_SIZE(conf, 64);
+SWN_SIZE(conf, 72);
 
 struct iface {
 	__u32 vni;

@@ -61,6 +61,14 @@ CHECKED_ONCE int is_banned6(const struct addr6 *client, __u32 svc, __u32 port_fl
 	return has_ban(&k) || is_denied(&k, svc, port_flags);
 }
 
+/* True for an IPv6 client that is banned by its alias, as a task's log shows it. */
+CHECKED_ONCE int is_banned_alias(__be32 alias)
+{
+	struct prefix6_key k = { .prefixlen = 64, .owner = LIST_IPV4 | LIST_ALIASES, .addr = { { alias } } };
+
+	return has_ban(&k);
+}
+
 /* Returns the key under which a task's node has a client in `aliases`; the alias itself is for entry nodes. */
 static __always_inline __be32 introduced(__be32 alias)
 {
@@ -87,6 +95,8 @@ CHECKED_ONCE int is_banned_here(__be32 client, __u32 is_introduction)
 
 	if (!is_client6_alias(client))
 		return is_banned(client, 0, 0);
+	if (is_banned_alias(client))
+		return 1;
 	known = is_introduction ? 0 : table_lookup(aliases, &key);
 	return known && is_banned6(&known->addr, 0, 0);
 }

@@ -165,6 +165,14 @@ static __always_inline int in_gw_pool(const struct conf *c, __be32 addr)
 	return c->gw_mask && in_net(addr, c->gw_pool, c->gw_mask);
 }
 
+/* True for the UDP port at which nodes take datagrams for tunnel traffic. */
+static __always_inline int is_tunnel_port(__u8 proto, __be16 port)
+{
+	struct conf *c = proto == IPPROTO_UDP && port ? the_conf() : 0;
+
+	return c && port == c->tunnel_port;
+}
+
 /* True for the address of a task as the resolver sees it. */
 static __always_inline int is_dns_client(__be32 addr)
 {

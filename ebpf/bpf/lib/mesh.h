@@ -7,7 +7,7 @@
 #ifndef SWN_MESH_H
 #define SWN_MESH_H
 
-#include "lib/bans.h"
+#include "lib/admission.h"
 #include "lib/ipv6/client_ip_option.h"
 #include "lib/host_sockets.h"
 #include "lib/netfilter.h"
@@ -15,77 +15,6 @@
 
 /* Bytes that every device towards clients carries: the least MTU that IPv6 allows. */
 #define ANY_DEVICE 1280
-
-/* Flag of an entry whose client uses IPv6. Its flow gets the same bit: replies take the hop of the request. */
-#define ENTRY_IPV6 CT_SAME_HOP
-
-/* Published port that a client has called, and the way back to the client. */
-struct entry {
-	__u32 svc;
-	__u32 ifindex;      /* device towards the client */
-	__be16 target_port;
-	__u16 port_flags;
-	__u16 flags;        /* CT_TO_HOST, CT_TO_TASK, ENTRY_IPV6, enum ct_path */
-	__u8 mac[6];        /* next hop towards the client */
-};
-
-/* True if the client is outside this host, uses IPv4, and has not passed netfilter. */
-static __always_inline int is_external_ipv4(const struct entry *e)
-{
-	return !(e->flags & (CT_TO_HOST | CT_TO_TASK | ENTRY_IPV6 | CT_NETFILTER));
-}
-
-static __always_inline void enter_port(struct entry *e, const struct port *port)
-{
-	e->svc = port->svc;
-	e->target_port = port->target_port;
-	e->port_flags = port->flags;
-}
-
-/* Finds the published port of a packet; returns 0 if the port is not published. */
-static __noinline int find_port(const struct pkt *p, struct entry *e)
-{
-	struct port *port = published_port(p->dst, p->dport, p->proto);
-
-	if (!port)
-		return 0;
-	enter_port(e, port);
-	return 1;
-}
-
-/*
- * True if the client's address is in the allow list. This address may be forged. So a flow begins,
- * or moves to another device, only if answers to the address leave by the device that the packet
- * came from. The host itself is always allowed, but not the clients that its firewall sends the
- * same way. A task of this node counts with the node's address, as its backend sees it.
- */
-static __always_inline int client_allowed(const struct pkt *p, const struct entry *e)
-{
-	struct allow_key k = { .prefixlen = 64, .svc = e->svc, .addr = p->src };
-	struct conf *c = the_conf();
-
-	if (!(e->port_flags & PORT_ALLOWLIST))
-		return 1;
-	if (e->flags & CT_TO_HOST && bpf_map_lookup_elem(&local_addrs, &k.addr))
-		return 1;
-	if (c && e->flags & CT_TO_TASK)
-		k.addr = c->node_addr;
-	return !!bpf_map_lookup_elem(&allow_src, &k);
-}
-
-/* Returns 0 if a client may use a port, else a drop reason. `admit_packet` has checked the bans of IPv6 clients. */
-CHECKED_ONCE int client_refusal(const struct pkt *p, const struct entry *e)
-{
-	__be32 client;
-
-	if (!p || !e || p->err)
-		return 0;
-	client = p->src;
-	if (!(e->flags & (CT_TO_TASK | ENTRY_IPV6)) && is_banned(client, e->svc, e->port_flags) &&
-	    !bpf_map_lookup_elem(&local_addrs, &client))
-		return DROP_BANNED;
-	return client_allowed(p, e) ? 0 : DROP_NOT_ALLOWED;
-}
 
 /*
  * True if the task cannot answer this client, because it would look for the client's address in its

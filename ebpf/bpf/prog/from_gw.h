@@ -70,6 +70,10 @@ static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
 	if (!c || ifc->flags & IFACE_INTERNAL || in_gw_pool(c, p->odst) ||
 	    (is_ours(p->odst) && p->odst != bpf_htonl(SWN_NEXT_HOP)))
 		DROP(DROP_GW_ISOLATION);
+	/* Masquerading keeps the port, so the other node's answer would arrive as tunnel traffic. */
+	if (p->proto == IPPROTO_UDP && p->sport && p->sport == c->tunnel_port && !p->err &&
+	    bpf_map_lookup_elem(&peers, &p->odst))
+		DROP(DROP_VTEP_PEER);
 	/*
 	 * The flow was evicted. The host's stack would treat the segment as a connection of its
 	 * own, and the client would reset it. After the drop, the server repeats the segment until

@@ -2,7 +2,7 @@
 /*
  * socket.h: load balancing when a process connects, or sends a datagram without a connection (paths
  * `socket-lb` and `host-client`), without state per packet. The hooks run for all processes of the
- * machine, so each program first checks the network namespace. A hook never fails a call: if it
+ * machine, so each program first checks the network namespace. Balancing never fails a call: if a hook
  * cannot translate a destination, the packet path handles the packets. The packet path also balances
  * connected UDP sockets, because these may outlive any backend.
  */
@@ -16,8 +16,8 @@
 #include "lib/floating/address.h"
 #include "lib/hash.h"
 #include "lib/host_sockets.h"
+#include "prog/socket_guard.h"
 
-#define MAPPED_PREFIX bpf_htonl(0x0000ffff)
 #define ADDRESS_FAMILY_V6 10
 #define LOCALHOST bpf_htonl(0x7f000001)
 #define LOOPBACK6 { { 0, 0, 0, bpf_htonl(1) } }
@@ -115,7 +115,7 @@ static __noinline int sock_vip(struct bpf_sock_addr *ctx, const struct subnet *o
 
 /*
  * Replaces the address of Docker's resolver by that of our resolver, whatever the engine's rules
- * say. A container with NET_ADMIN asks inside an overlay, see `is_for_resolver`.
+ * say. A container with NET_ADMIN asks inside an overlay, see `asks_on_link`.
  */
 static __always_inline int sock_resolver(const struct netns *ns, struct sock_dst *d)
 {
@@ -354,6 +354,8 @@ static __always_inline int sock_call4(struct bpf_sock_addr *ctx, enum sock_call 
 {
 	struct sock_dst d;
 
+	if (forges_tunnel(ctx))
+		return SOCK_REFUSE;
 	sock_read4(ctx, &d);
 	if (sock_forward(ctx, &d, call)) {
 		ctx->user_ip4 = d.addr;
@@ -366,6 +368,8 @@ static __always_inline int sock_call6(struct bpf_sock_addr *ctx, enum sock_call 
 {
 	struct sock_dst d;
 
+	if (forges_tunnel(ctx))
+		return SOCK_REFUSE;
 	if (!sock_read6(ctx, &d)) {
 		if (call == SOCK_CONNECT) { /* one is for the host's sockets, the other for those of tasks */
 			sock_host6(ctx);

@@ -46,6 +46,10 @@ abi_structs! {
         netfilter: u16,
         /// Key for the aliases of IPv6 clients; the same on all nodes.
         alias_key: [u64; 2],
+        /// The data path port, also while `vxlan_port` is 0.
+        tunnel_port: Be16,
+        /// Zero.
+        pad: [u8; 6],
     }
     /// Value of map `ifaces`: one of our devices or an uplink; the key is the interface index.
     Iface = "iface" {

@@ -176,6 +176,17 @@ fn the_host_calls_its_own_addresses_and_its_programs_keep_their_visitors() {
         assert_eq!(lab.tcp("h1", to, BULK), Ok(("10.20.20.100".to_owned(), to.to_owned())));
         assert_eq!(ask(&lab, "h1", to), Ok(to.parse().unwrap()));
     }
+    let latecomer = inside(&lab.ns("h1"), || TcpListener::bind(PORT).map(drop));
+    assert_eq!(latecomer.unwrap_err().kind(), ErrorKind::AddrInUse);
+    // The agent writes these entries for a program that had the port first.
+    for proto in [6, 17] {
+        let addr = Be32::new(host_alias("fd20::100".parse().unwrap()));
+        let key = PortKey { addr, port: Be16::new(30000), proto, pad: 0 };
+        lab.hosts[0]
+            .maps()
+            .set::<Ports>(&key, &Port { flags: PORT_OF_HOST, ..Port::default() })
+            .unwrap();
+    }
     lab.serve("h1", PORT);
     assert_eq!(lab.tcp("c", PORT, BULK).unwrap().0, "fd20::50");
     assert_eq!(lab.udp("c", PORT, 9_000).unwrap().0, "fd20::50");

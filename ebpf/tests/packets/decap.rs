@@ -157,3 +157,20 @@ fn without_a_port_everything_is_left_to_the_vxlan_device() {
     assert!(is_left(&world, sound(), 0));
     assert!(!is_left(&world, with(36..38, &4790_u16.to_be_bytes()), 0));
 }
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn no_answer_of_a_task_goes_to_the_tunnel_port_of_a_node() {
+    let world = World::new();
+    let conf = world.maps.get::<Conf>(&0).unwrap().unwrap();
+    let other_port = ConfValue { vxlan_port: Be16::new(0), tunnel_port: Be16::new(7777), ..conf };
+    world.maps.set::<Conf>(&0, &other_port).unwrap();
+    world.mesh_to(&[51]);
+    world.check(
+        "
+        up: udp 10.20.20.110:7777 > 10.20.20.100:30000 => drop VTEP_PEER
+        up: udp 10.20.20.50:7777 > 10.20.20.100:30000 => peer bg: udp 10.20.20.50:7777 > 172.31.0.4:80 ttl=63
+        tg: udp 172.31.0.3:7777 > 10.20.20.110:30000 => drop VTEP_PEER
+        ",
+    );
+}

@@ -142,6 +142,7 @@ impl World {
             gw_mask: Be32::mask(16),
             host_mac: HOST_MAC,
             vxlan_port: Be16::new(VXLAN_PORT),
+            tunnel_port: Be16::new(VXLAN_PORT),
             ..ConfValue::default()
         };
         m.set::<Conf>(&0, &conf).unwrap();

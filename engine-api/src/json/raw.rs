@@ -6,6 +6,7 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 use serde_json::Value;
 
 use crate::error::ApiError;
+use crate::limits::LIST_ELEMENTS_MAX;
 
 /// JSON value as written.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,6 +15,20 @@ pub(super) enum Raw {
     Plain(Value),
     List(Vec<Self>),
     Object(Vec<(String, Self)>),
+}
+
+impl Raw {
+    fn list_elements(&self) -> usize {
+        match self {
+            Self::Plain(_) => 0,
+            Self::List(list) => list.len() + list.iter().map(Self::list_elements).sum::<usize>(),
+            Self::Object(members) => members.iter().map(|(_, value)| value.list_elements()).sum(),
+        }
+    }
+}
+
+fn too_many_elements() -> String {
+    format!("a request has at most {LIST_ELEMENTS_MAX} list elements")
 }
 
 impl From<Raw> for Value {
@@ -38,6 +53,9 @@ pub(super) fn parse(text: &[u8]) -> Result<Raw, ApiError> {
             format!("invalid JSON: {error}")
         })
     })?;
+    if raw.list_elements() > LIST_ELEMENTS_MAX {
+        return Err(ApiError::bad_request(too_many_elements()));
+    }
     match reader.end() {
         Ok(()) => Ok(raw),
         Err(_) => Err(ApiError::bad_request("unexpected content after JSON")),
@@ -90,6 +108,9 @@ impl<'de> Visitor<'de> for RawVisitor {
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Raw, A::Error> {
         let mut list = Vec::new();
         while let Some(element) = elements.next_element()? {
+            if list.len() == LIST_ELEMENTS_MAX {
+                return Err(Error::custom(too_many_elements()));
+            }
             list.push(element);
         }
         Ok(Raw::List(list))
@@ -101,5 +122,20 @@ impl<'de> Visitor<'de> for RawVisitor {
             members.push(entry);
         }
         Ok(Raw::Object(members))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_elements_of_all_lists_count_together() {
+        let list = |length| format!("[{}]", vec!["{}"; length].join(","));
+        assert!(parse(list(LIST_ELEMENTS_MAX).as_bytes()).is_ok());
+        let halves = format!(r#"{{"a":{0},"b":{0}}}"#, list(LIST_ELEMENTS_MAX / 2 + 1));
+        for text in [list(LIST_ELEMENTS_MAX + 1), halves] {
+            assert!(parse(text.as_bytes()).unwrap_err().message().contains("list elements"));
+        }
     }
 }

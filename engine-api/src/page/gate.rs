@@ -4,9 +4,10 @@
 //! Access to the API socket is root access to this node, so only `GET /ui/…` passes.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -23,6 +24,7 @@ use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 
 use super::to_page;
+use super::wrong_passwords::WrongPasswords;
 use crate::body::{self, Body};
 use crate::engine::exchange;
 use crate::error::ApiError;
@@ -37,18 +39,24 @@ const WRONG_PASSWORD_DELAY: Duration = Duration::from_secs(1);
 /// Checks passwords, and passes requests for the page on to the API socket.
 pub struct PageGate {
     /// Password of the page. Browsers ask for a user name as well; any name will do.
-    pub password: String,
+    password: String,
     /// Path of this node's API socket.
-    pub api_socket: PathBuf,
+    api_socket: PathBuf,
+    wrong_passwords: Mutex<WrongPasswords>,
 }
 
 impl PageGate {
+    pub fn new(password: String, api_socket: PathBuf) -> Self {
+        Self { password, api_socket, wrong_passwords: Mutex::default() }
+    }
+
     /// Serves a connection until the client disconnects.
     pub async fn serve(
         self: Arc<Self>,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        client: IpAddr,
     ) {
-        let answer = service_fn(move |request| Arc::clone(&self).answer(request));
+        let answer = service_fn(move |request| Arc::clone(&self).answer(request, client));
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(REQUEST_ARRIVAL)
@@ -61,12 +69,29 @@ impl PageGate {
     async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
+        client: IpAddr,
     ) -> Result<Response<Body>, Infallible> {
-        let answer = match self.knows(&request) {
-            true => self.pass(&request).await,
-            false => refuse(&request).await,
+        let is_right = self.knows(&request);
+        let answer = if !request.headers().contains_key(AUTHORIZATION) {
+            ask_for_password()
+        } else if !self.admit(client, is_right) {
+            Err(ApiError::new(
+                StatusCode::TOO_MANY_REQUESTS,
+                "too many wrong passwords; try again in a minute",
+            ))
+        } else if is_right {
+            self.pass(&request).await
+        } else {
+            tracing::warn!(%client, "wrong password for the web UI");
+            sleep(WRONG_PASSWORD_DELAY).await;
+            ask_for_password()
         };
         Ok(answer.unwrap_or_else(|error| reply::error(&error)))
+    }
+
+    fn admit(&self, client: IpAddr, is_right: bool) -> bool {
+        let mut attempts = self.wrong_passwords.lock().unwrap_or_else(PoisonError::into_inner);
+        attempts.admit(client, is_right, Instant::now())
     }
 
     fn knows(&self, request: &Request<Incoming>) -> bool {
@@ -97,11 +122,7 @@ impl PageGate {
     }
 }
 
-/// Asks the browser for the password.
-async fn refuse(request: &Request<Incoming>) -> Answer {
-    if request.headers().contains_key(AUTHORIZATION) {
-        sleep(WRONG_PASSWORD_DELAY).await;
-    }
+fn ask_for_password() -> Answer {
     let mut response = reply::empty(StatusCode::UNAUTHORIZED)?;
     let realm = HeaderValue::from_static("Basic realm=\"swarmnet\", charset=\"UTF-8\"");
     response.headers_mut().insert(WWW_AUTHENTICATE, realm);

@@ -12,6 +12,7 @@ pub(crate) mod gate;
 mod log;
 mod state;
 mod traffic;
+mod wrong_passwords;
 
 use http::header::{HeaderValue, LOCATION};
 use http::{Method, StatusCode};

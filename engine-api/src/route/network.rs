@@ -21,7 +21,9 @@ use crate::passthrough::{ask_path, forward_read, relay};
 use crate::path::encode;
 use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer, created_id};
-use crate::route::swarm_networks::{NetworkOwner, SwarmNetworks, fits, locate, locate_local};
+use crate::route::swarm_networks::{
+    NetworkFilters, NetworkOwner, SwarmNetworks, fits, locate, locate_local,
+};
 
 pub(crate) async fn list(x: Exchange) -> Answer {
     let filters = Filters::read(x.query.get("filters"))?;
@@ -39,6 +41,7 @@ pub(crate) async fn list(x: Exchange) -> Answer {
         ApiError::unavailable(format!("the engine's list of networks cannot be read: {error}"))
     })?;
     let mut all = swarm.render_all(x.version);
+    let filters = NetworkFilters::compile(filters)?;
     all.retain(|network| fits(network, &filters, &swarm));
     all.extend(engine.into_iter().filter(|network| !swarm.hides(network)));
     reply::ok(&all)

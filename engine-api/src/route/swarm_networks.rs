@@ -1,6 +1,7 @@
 //! Swarm networks that a node knows: on a manager all networks, on a worker the networks present on
 //! the node.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use http::StatusCode;
@@ -14,7 +15,7 @@ use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::network_name::{PLUGIN_DRIVER, PLUGIN_LABEL};
 use crate::path::encode;
-use crate::pattern;
+use crate::pattern::Patterns;
 use crate::reference::{Named, resolve, same_only};
 use crate::version::ApiVersion;
 
@@ -336,18 +337,38 @@ fn choose(reference: &str, candidates: &[Candidate<'_>]) -> Result<NetworkOwner,
     Err(CallError::not_found("network", reference).into())
 }
 
+/// Filters of a list of networks.
+pub(crate) struct NetworkFilters {
+    filters: Filters,
+    ids: Patterns,
+    names: Patterns,
+}
+
+impl NetworkFilters {
+    /// # Errors
+    /// As [`Patterns::compile`].
+    pub(crate) fn compile(filters: Filters) -> Result<Self, ApiError> {
+        Ok(Self {
+            ids: Patterns::compile(&filters, "id")?,
+            names: Patterns::compile(&filters, "name")?,
+            filters,
+        })
+    }
+}
+
 /// True if a rendered swarm network passes the filters.
-pub(crate) fn fits(network: &Value, filters: &Filters, swarm: &SwarmNetworks) -> bool {
+pub(crate) fn fits(network: &Value, compiled: &NetworkFilters, swarm: &SwarmNetworks) -> bool {
+    let NetworkFilters { filters, ids, names } = compiled;
+    let is_used = LazyCell::new(|| swarm.uses(network["Id"].as_str().unwrap_or("")));
     let text = |key: &str| network[key].as_str().unwrap_or("");
     let labels = serde_json::from_value(network["Labels"].clone()).unwrap_or_default();
     filters.any("driver", |wanted| wanted == text("Driver"))
         && filters.any("scope", |wanted| wanted == "swarm")
         && filters.any("type", |wanted| wanted == "custom")
-        && filters.any("id", |wanted| pattern::fits(wanted, text("Id")))
-        && filters.any("name", |wanted| pattern::fits(wanted, text("Name")))
+        && ids.matches(text("Id"))
+        && names.matches(text("Name"))
         && filters.labels("label", &labels)
-        && filters
-            .any("dangling", |wanted| matches!(wanted, "true" | "1") != swarm.uses(text("Id")))
+        && filters.any("dangling", |wanted| matches!(wanted, "true" | "1") != *is_used)
 }
 
 #[cfg(test)]

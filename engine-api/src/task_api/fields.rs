@@ -69,6 +69,7 @@ pub(super) const NODE: Fields = fields! {
     Description: fields! {
         "Hostname",
         Platform: fields!("Architecture OS"),
+        Resources: fields!("NanoCPUs MemoryBytes"),
         Engine: fields!("EngineVersion", Labels: LABELS),
     },
     Status: fields!("State Addr"),

@@ -20,6 +20,7 @@ use crate::control_plane::{RaftView, SwarmEvents};
 use crate::error::ApiError;
 use crate::event::filter::EventFilter;
 use crate::filters::Filters;
+use crate::limits::TASK_FILTER_VALUES_MAX;
 use crate::path::Path;
 use crate::query::{self, Query};
 use crate::route::swarm_networks::{self, SwarmNetworks};
@@ -93,6 +94,11 @@ fn route(target: &str, context: &Context) -> Result<Body, ApiError> {
     query::check(query)?;
     let (query, version, tables) =
         (Query::parse(query), negotiate(path.version, SHAPES_MAX)?, Arc::clone(&context.tables));
+    if Filters::read(query.get("filters"))?.count_values() > TASK_FILTER_VALUES_MAX {
+        return Err(ApiError::bad_request(format!(
+            "filters: at most {TASK_FILTER_VALUES_MAX} values"
+        )));
+    }
     Ok(match path.segments().as_slice() {
         ["_ping"] => Body::Json(Box::new(once(b"OK".into()))),
         ["version"] => one(&versions(context)?),
@@ -149,7 +155,8 @@ fn one_node(reference: &str, context: &Context) -> Result<Value, ApiError> {
 }
 
 fn networks(query: &Query, tables: Arc<Tables>, version: ApiVersion) -> Result<Body, ApiError> {
-    let (filters, swarm) = (Filters::read(query.get("filters"))?, SwarmNetworks::of(tables));
+    let filters = swarm_networks::NetworkFilters::compile(Filters::read(query.get("filters"))?)?;
+    let swarm = SwarmNetworks::of(tables);
     let all = swarm.render_all(version).into_iter();
     Ok(list(&NETWORK, all.filter(move |it| swarm_networks::fits(it, &filters, &swarm))))
 }

@@ -38,7 +38,7 @@ pub(super) fn item(
         }
         ItemKey::Service(id) => {
             let service = tables.services.get(id).filter(|s| !s.pending_delete)?;
-            service_item(service, networks)
+            service_item(tables, service, networks)
         }
         ItemKey::Backend(id) => match tables.tasks.get(id) {
             Some(task) => backend(tables, task, networks, scope),
@@ -245,9 +245,17 @@ fn network_item(network: &Network) -> NetworkItem {
     }
 }
 
-fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Item> {
+fn service_item(
+    tables: &Tables,
+    service: &Service,
+    networks: &BTreeSet<NetworkId>,
+) -> Option<Item> {
     let endpoint = service.endpoint.as_ref()?;
     let wanted = service.spec.task.networks.iter().filter(|n| networks.contains(&n.network_id));
+    let mut publish = PublishRules::of(service.spec.options());
+    if !service.spec.endpoint.ports.is_empty() {
+        publish.deny.extend(tables.swarm_options().publish_deny.iter().flatten());
+    }
     let item = ServiceItem {
         id: service.id.clone(),
         name: service.spec.name.clone(),
@@ -261,7 +269,7 @@ fn service_item(service: &Service, networks: &BTreeSet<NetworkId>) -> Option<Ite
             })
             .collect(),
         ports: endpoint.ports.iter().filter(|p| p.mode == PublishMode::Ingress).cloned().collect(),
-        publish: PublishRules::of(service.spec.options()),
+        publish,
         floats_host_ports: floats_host_ports(service),
         vip_prefer: service.spec.options().vip_prefer.clone(),
     };

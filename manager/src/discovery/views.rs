@@ -245,6 +245,9 @@ impl NodeViews {
             wants_other_facts |= differs;
             changed.items.insert(ItemKey::Service(id));
         }
+        if old.swarm_options().publish_deny != self.tables.swarm_options().publish_deny {
+            changed.items.extend(self.tables.services.keys().cloned().map(ItemKey::Service));
+        }
         if wants_other_facts {
             self.wanted = WantedFacts::of(self.tables.services.values());
             changed.peers = true;

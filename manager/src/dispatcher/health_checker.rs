@@ -1,10 +1,11 @@
 //! Health check of the swarm: the leader asks all nodes, and judges the answers and the tables.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
-use swarmnet_model::{CallError, Code, Connectivity, Health, NodeId, NodeState, Tables};
+use swarmnet_model::{CallError, Code, Connectivity, Health, NodeId, NodeState, Role, Tables};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -25,6 +26,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Time in which all nodes open new sessions after a change of leader.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 
+type HealthByRole = BTreeMap<Role, Health>;
+
 /// Runs health checks of the swarm on the leader.
 pub struct HealthChecker {
     pub(crate) group: Arc<RaftGroup>,
@@ -34,7 +37,7 @@ pub struct HealthChecker {
     pub(crate) counters: watch::Receiver<Counters>,
     /// Last result and the start of that check: callers that asked before this start share the
     /// result.
-    pub(crate) last: Mutex<Option<(Instant, Health)>>,
+    pub(crate) last: Mutex<Option<(Instant, HealthByRole)>>,
 }
 
 impl HealthChecker {
@@ -43,11 +46,11 @@ impl HealthChecker {
     /// # Errors
     /// `NoLeader`: this manager does not lead. `FailedPrecondition`: a connectivity test takes too
     /// long.
-    pub(super) async fn health(&self) -> Result<Health, CallError> {
+    pub(super) async fn health(&self, reader: Role) -> Result<Health, CallError> {
         let asked_at = Instant::now();
         let mut last = self.last.lock().await;
         if let Some((_, health)) = last.as_ref().filter(|(began_at, _)| *began_at >= asked_at) {
-            return Ok(health.clone());
+            return Ok(health[&reader].clone());
         }
         let began_at = Instant::now();
         let health = tokio::select! {
@@ -55,8 +58,8 @@ impl HealthChecker {
             // The nodes answer another leader by now, or none.
             () = self.leadership_ended() => return Err(CallError::no_leader()),
         };
-        *last = Some((began_at, health.clone()));
-        Ok(health)
+        let (_, health) = last.insert((began_at, health));
+        Ok(health[&reader].clone())
     }
 
     /// Returns when this manager has led and leads no more.
@@ -66,7 +69,7 @@ impl HealthChecker {
         }
     }
 
-    async fn judge(&self) -> Result<Health, CallError> {
+    async fn judge(&self) -> Result<HealthByRole, CallError> {
         let (answers, ()) = tokio::join!(self.ask_all(), self.await_sessions());
         let (answers, tables) = (answers?, self.store.snapshot());
         let view = self.group.view();
@@ -77,7 +80,7 @@ impl HealthChecker {
             Connectivity { nodes: Vec::new(), paths: Vec::new() }
         };
         let lost_sessions = self.counters.borrow().lost_sessions.clone();
-        Ok(judge(&HealthInputs {
+        let inputs = HealthInputs {
             lost_sessions: &lost_sessions,
             tables: &tables,
             now: self.store.now(),
@@ -85,7 +88,8 @@ impl HealthChecker {
             lost_managers: &lost.map(|(id, _)| id).collect(),
             connectivity: &connectivity,
             found: &answers.found,
-        }))
+        };
+        Ok([Role::Manager, Role::Worker].map(|role| (role, judge(&inputs, role))).into())
     }
 
     async fn ask_all(&self) -> Result<NodeAnswers, CallError> {

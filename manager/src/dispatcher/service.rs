@@ -263,7 +263,8 @@ impl Dispatcher for DispatcherService {
         request: Request<v1::HealthRequest>,
     ) -> Result<Response<v1::HealthResponse>, Status> {
         self.caller(&request)?;
-        let health = self.health_checker.health().await.map_err(|error| {
+        let reader = self.tls.require(&request, &[Role::Worker, Role::Manager])?.role;
+        let health = self.health_checker.health(reader).await.map_err(|error| {
             let is_busy = error.code == Code::FailedPrecondition;
             if is_busy { Status::failed_precondition(error.message) } else { not_leading() }
         })?;

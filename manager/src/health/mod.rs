@@ -35,8 +35,8 @@ pub(crate) struct HealthInputs<'a> {
     pub(crate) found: &'a BTreeMap<NodeId, Findings>,
 }
 
-/// Returns alerts, the worst first, and facts about all nodes.
-pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
+/// Returns alerts, the worst first, and facts about all nodes, as a node in this role may see them.
+pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
     let mut alerts = down_alerts(inputs);
     alerts.extend(manager_alert(inputs));
     alerts.extend(inputs.lost_sessions.alerts(inputs.tables, inputs.now));
@@ -44,8 +44,15 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
     alerts.extend(encryption::alerts(inputs.tables));
     alerts.extend(encryption::exposure(inputs.tables));
     alerts.extend(path_alerts(inputs));
-    alerts.extend(services::alerts(inputs.tables, inputs.now));
-    alerts.extend(policy::alerts(inputs.tables));
+    let mut of_services = services::alerts(inputs.tables, inputs.now);
+    of_services.extend(policy::alerts(inputs.tables));
+    match reader {
+        Role::Manager => alerts.extend(of_services),
+        Role::Worker => {
+            alerts.iter_mut().for_each(Alert::hide_hook_output);
+            alerts.extend(summary_for_workers(&of_services));
+        }
+    }
     alerts.extend(version_alert(inputs.tables));
     let mut alerts = merge_hosts(alerts);
     // The sort is stable: earlier alerts explain later ones.
@@ -61,6 +68,17 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>) -> Health {
         nodes.map(|node| node_facts(inputs, node, running.get(&node.id).copied())).collect();
     nodes.sort_by(|a, b| a.hostname.cmp(&b.hostname));
     Health { alerts, nodes, floating: Vec::new() }
+}
+
+/// Alerts about services quote specs and task errors, which may have passwords. A worker gets only their number.
+fn summary_for_workers(alerts: &[Alert]) -> Option<Alert> {
+    let severity = alerts.iter().map(|alert| alert.severity).min()?;
+    let what = format!("problems with services or their networks: {}", alerts.len());
+    let effect = "only managers show the details";
+    Some(Alert {
+        severity,
+        ..Alert::risk("swarm", what, effect, "run `swarmnet status` on a manager")
+    })
 }
 
 /// Returns the alerts that follow from the tables alone, as `severity: what`.

@@ -9,15 +9,18 @@ fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Alert>)]) -> Vec<String
     let found = found.iter().map(|(node, alerts)| {
         (NodeId::from_text(*node), Findings { alerts: alerts.clone(), ..Findings::default() })
     });
-    let health = judge(&HealthInputs {
-        lost_sessions: &LostSessions::default(),
-        tables: &world.tables,
-        now: world.now,
-        leader: &NodeId::from_text("n1"),
-        lost_managers: &lost.iter().map(|node| NodeId::from_text(*node)).collect(),
-        connectivity: &Connectivity { nodes: Vec::new(), paths: Vec::new() },
-        found: &found.collect(),
-    });
+    let health = judge(
+        &HealthInputs {
+            lost_sessions: &LostSessions::default(),
+            tables: &world.tables,
+            now: world.now,
+            leader: &NodeId::from_text("n1"),
+            lost_managers: &lost.iter().map(|node| NodeId::from_text(*node)).collect(),
+            connectivity: &Connectivity { nodes: Vec::new(), paths: Vec::new() },
+            found: &found.collect(),
+        },
+        Role::Manager,
+    );
     assert!(health.alerts.iter().all(|alert| !alert.effect.is_empty() && !alert.remedy.is_empty()));
     let text = |alert: &Alert| format!("{:?} {}: {}", alert.severity, alert.host, alert.what);
     health.alerts.iter().map(text).collect()
@@ -120,15 +123,18 @@ fn a_single_lost_frame_is_no_fault() {
             problem: Some(problem),
         };
         let world = World::given("node n1 manager\nnode n2");
-        let health = judge(&HealthInputs {
-            lost_sessions: &LostSessions::default(),
-            tables: &world.tables,
-            now: world.now,
-            leader: &NodeId::from_text("n1"),
-            lost_managers: &BTreeSet::new(),
-            connectivity: &Connectivity { nodes: Vec::new(), paths: vec![path] },
-            found: &BTreeMap::new(),
-        });
+        let health = judge(
+            &HealthInputs {
+                lost_sessions: &LostSessions::default(),
+                tables: &world.tables,
+                now: world.now,
+                leader: &NodeId::from_text("n1"),
+                lost_managers: &BTreeSet::new(),
+                connectivity: &Connectivity { nodes: Vec::new(), paths: vec![path] },
+                found: &BTreeMap::new(),
+            },
+            Role::Manager,
+        );
         health.alerts.len()
     };
     assert_eq!((lost(9), lost(8), lost(7)), (0, 0, 1));
@@ -169,4 +175,37 @@ fn a_server_that_cannot_encrypt_is_named_only_in_a_swarm_that_encrypts() {
     assert_eq!(judged(&network, &[], &[]), [format!("Risk {unable}")]);
     let published = format!("{network}service web net=net publish=80:80\ntask web.1 t1 n1 running");
     assert_eq!(judged(&published, &[], &[]), [format!("Fault {unable}")]);
+}
+
+#[test]
+fn a_worker_learns_nothing_of_specs_task_errors_and_hooks() {
+    for state in ["pending", "preparing", "rejected", "failed", "orphaned"] {
+        let mut world = World::given(&format!(
+            "node n1 no-device=/dev/MARKER
+             service MARKER image=MARKER volume=MARKER constraint=node.labels.a==MARKER swarmnet.after=MARKER2
+             service render global swarmnet.devices=/dev/MARKER swarmnet.policy.MARKER=MARKER
+             service backup job=1/1 swarmnet.schedule=@daily
+             task MARKER.1 t1 n1 {state}
+             task backup.0 t2 n1 {state}"
+        ));
+        for task in ["t1", "t2"] {
+            edit_task(&mut world.tables, task, |task| task.status.err = Some("MARKER".to_owned()));
+        }
+        let node = NodeId::from_text("n1");
+        let hook = Alert::risk("", "the floating-hook fails for fd00::7: MARKER", "none", "none");
+        let inputs = HealthInputs {
+            lost_sessions: &LostSessions::default(),
+            tables: &world.tables,
+            now: world.now,
+            leader: &node,
+            lost_managers: &BTreeSet::new(),
+            connectivity: &Connectivity { nodes: Vec::new(), paths: Vec::new() },
+            found: &[(node.clone(), Findings { alerts: vec![hook], ..Findings::default() })].into(),
+        };
+        assert!(format!("{:?}", judge(&inputs, Role::Manager)).contains("tasks: MARKER"));
+        let health = judge(&inputs, Role::Worker);
+        assert!(!health.is_good());
+        let shown = format!("{health:?}");
+        assert!(!shown.contains("MARKER") && shown.contains("fd00::7"), "{shown}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Pure: the whole cluster state as one value that is cheap to clone.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use imbl::OrdMap;
 use ipnetwork::Ipv4Network;
@@ -107,8 +107,9 @@ impl Tables {
     }
 
     /// Returns the options of the swarm, most of which are defaults for its services.
-    pub fn swarm_options(&self) -> SwarmOptions {
-        self.cluster.as_ref().map(|it| it.spec.labels.options().clone()).unwrap_or_default()
+    pub fn swarm_options(&self) -> &SwarmOptions {
+        static NONE: LazyLock<SwarmOptions> = LazyLock::new(SwarmOptions::default);
+        self.cluster.as_ref().map_or(&NONE, |cluster| cluster.spec.labels.options())
     }
 
     pub fn volume_records(&self) -> &VolumeRecords {

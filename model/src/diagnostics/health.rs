@@ -6,6 +6,8 @@ use super::floating::FloatingAddress;
 
 /// Host of an alert about the asked node, if its name is unknown. Programs compare the text.
 pub const OWN_HOST: &str = "this server";
+/// Beginning of the alert that ends with the output of a hook. Managers know the alert of any version by it.
+pub const HOOK_FAILS: &str = "the floating-hook fails for ";
 
 /// Severity of an alert; the worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -43,6 +45,13 @@ impl Alert {
             "correct the definition, and deploy it again",
         );
         Self::risk("swarm", format!("{title}: {text}"), effect, remedy)
+    }
+
+    /// Removes the output of a hook, which may have a token of the cloud.
+    pub fn hide_hook_output(&mut self) {
+        if let Some(end) = self.what.find(": ").filter(|_| self.what.starts_with(HOOK_FAILS)) {
+            self.what.replace_range(end.., "; `swarmnet status` on a manager shows its output");
+        }
     }
 
     /// Returns an alert about a function that may soon break.

@@ -13,6 +13,7 @@ use super::schedule::Schedule;
 use super::table::*;
 use super::value::NOBODY;
 use crate::clock::Timestamp;
+use crate::feature::Feature;
 use crate::gpu::GPU_DEVICE;
 
 pub type ServiceLabels = ParsedLabels<ServiceOptions>;
@@ -56,6 +57,9 @@ impl Options for NetworkOptions {
 
 impl Options for SwarmOptions {
     fn read(labels: &Labels, findings: &mut Findings) -> Self {
+        if labels.contains_key(PUBLISH_DENY.name) {
+            findings.features.push((PUBLISH_DENY.name.to_owned(), Feature::SwarmDenyList));
+        }
         Self::read_valid(labels, findings)
     }
 }

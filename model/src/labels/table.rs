@@ -94,7 +94,7 @@ labels! {
         |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
         ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "ports.md#who-may-reach-a-published-port"];
     PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list, |_| Some(DenyLists),
-        ["192.0.2.0/24", "clients that may not reach published ports", "bans.md#a-fixed-list-for-one-service"];
+        ["192.0.2.0/24", "clients that may not reach published ports", "bans.md#a-fixed-list-on-all-nodes"];
     FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
         |_| Some(Floating),
         ["10.20.20.200", "addresses for published ports that move to another node if theirs fails", "floating.md#floating-addresses"];
@@ -164,6 +164,7 @@ options! { NetworkOptions:
 
 options! { SwarmOptions:
     failover_after: Option<Duration> = FAILOVER_AFTER,
+    publish_deny: Option<Vec<IpNetwork>> = PUBLISH_DENY,
     rebalance: Option<bool> = REBALANCE,
     share_logins: Option<bool> = SHARE_LOGINS,
     update_deadline: Option<Duration> = UPDATE_DEADLINE,

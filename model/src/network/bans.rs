@@ -6,16 +6,22 @@ use std::net::IpAddr;
 use ipnetwork::IpNetwork;
 use serde::{Deserialize, Serialize};
 
+use super::block_list::{self, Source};
 use crate::error::{CallError, Code};
-use crate::labels::value::prefix;
-use crate::limits::BANS_MAX;
-use crate::spelling;
+use crate::limits::{BAN_LISTS_MAX, BANS_MAX};
 
 /// End of a ban without a time.
 pub const NEVER: u64 = u64::MAX;
+/// List of the commands without `--list`.
+pub const DEFAULT_LIST: &str = "default";
+const LIST_NAME_MAX: usize = 100;
+/// A download that has failed must not end the bans.
+pub const EMPTY_LIST: &str = "the list is empty; to end its bans: swarmnet ban replace /dev/null";
 
 /// Banned prefixes, each with the end of its ban in seconds since 1970.
 pub type BanList = BTreeMap<IpNetwork, u64>;
+/// Lists by their names.
+pub type BanLists = BTreeMap<String, BanList>;
 
 /// Request of `swarmnet ban`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -26,6 +32,11 @@ pub struct BanOrder {
     pub prefixes: String,
     /// Time of the new bans; `None`: until their removal.
     pub seconds: Option<u64>,
+    /// `None`: the default list, or all lists for [`BanAction::List`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub list: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skip_private: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,64 +54,124 @@ pub enum BanAction {
 pub struct Ban {
     pub prefix: IpNetwork,
     pub seconds_left: Option<u64>,
+    #[serde(default)]
+    pub list: String,
 }
 
 impl BanOrder {
-    /// Returns the list after this order. `nodes` are the addresses of nodes, with their names.
+    /// Returns the name of the list, which is also the name of its file.
     ///
     /// # Errors
-    /// The first prefix that is wrong, has a node, or is not banned; or the limit.
+    /// The name is invalid.
+    pub fn list_name(&self) -> Result<&str, CallError> {
+        let name = self.list.as_deref().unwrap_or(DEFAULT_LIST);
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.@".contains(&byte);
+        if name.len() > LIST_NAME_MAX
+            || !name.starts_with(char::is_alphanumeric)
+            || !name.bytes().all(is_allowed)
+        {
+            return Err(invalid(format!(
+                "--list: a name begins with a letter or digit, and has at most {LIST_NAME_MAX} of these and -_.@"
+            )));
+        }
+        Ok(name)
+    }
+
+    /// Returns the order's list after the change. `nodes` are the addresses of nodes, with their names.
+    ///
+    /// # Errors
+    /// The first prefix that is wrong, has a node, or is not banned; or a limit.
     pub fn apply(
         &self,
-        mut bans: BanList,
+        lists: &BanLists,
         nodes: &BTreeMap<IpAddr, String>,
         now: u64,
     ) -> Result<BanList, CallError> {
-        bans.retain(|_, end| *end > now && self.action != BanAction::Replace);
-        let end = self.seconds.map_or(NEVER, |it| now.saturating_add(it));
+        let name = self.list_name()?;
+        let kept = lists.get(name).filter(|_| self.action != BanAction::Replace);
+        let mut bans = kept.cloned().unwrap_or_default();
+        bans.retain(|_, end| *end > now);
+        let end = self.seconds.map_or(NEVER, |seconds| now.saturating_add(seconds));
         for prefix in self.read()? {
             if self.action == BanAction::Remove {
-                bans.remove(&prefix).ok_or_else(|| not_banned(&bans, prefix))?;
-            } else if let Some((address, node)) =
-                nodes.range(prefix.ip()..=prefix.broadcast()).next()
-            {
-                let why = format!(
-                    "{prefix} has the address {address} of node {node}, which cannot be banned"
-                );
-                return Err(CallError::api(Code::InvalidArgument, why));
+                bans.remove(&prefix).ok_or_else(|| not_banned(lists, name, prefix, now))?;
             } else {
-                bans.entry(prefix).and_modify(|it| *it = end.max(*it)).or_insert(end);
+                refuse_nodes(prefix, nodes)?;
+                bans.entry(prefix).and_modify(|known| *known = end.max(*known)).or_insert(end);
             }
         }
-        let limit =
-            || CallError::api(Code::InvalidArgument, format!("a node has at most {BANS_MAX} bans"));
-        (bans.len() <= BANS_MAX).then_some(bans).ok_or_else(limit)
+        let others = lists.iter().filter(|(other, list)| *other != name && !list.is_empty());
+        if !bans.is_empty() && others.clone().count() >= BAN_LISTS_MAX {
+            return Err(invalid(format!("a node has at most {BAN_LISTS_MAX} lists")));
+        }
+        if bans.len() + others.map(|(_, list)| list.len()).sum::<usize>() > BANS_MAX {
+            return Err(invalid(format!("a node has at most {BANS_MAX} bans")));
+        }
+        Ok(bans)
+    }
+
+    /// Returns the bans that have not ended.
+    pub fn rows(&self, lists: &BanLists, now: u64) -> Vec<Ban> {
+        let mut rows = Vec::new();
+        for (name, list) in
+            lists.iter().filter(|(name, _)| self.list.as_ref().is_none_or(|wanted| wanted == *name))
+        {
+            for (prefix, end) in list.iter().filter(|(_, end)| **end > now) {
+                let seconds_left = (*end != NEVER).then(|| end - now);
+                rows.push(Ban { prefix: *prefix, seconds_left, list: name.clone() });
+            }
+        }
+        rows
     }
 
     fn read(&self) -> Result<BTreeSet<IpNetwork>, CallError> {
-        let mut all = Vec::new();
-        for line in
-            self.prefixes.trim_start_matches('\u{feff}').lines().filter(|it| !it.starts_with(';'))
-        {
-            let comment = ["#", " ;", "\t;"].iter().filter_map(|it| line.find(it)).min();
-            let words = spelling::list(&line[..comment.unwrap_or(line.len())]);
-            for word in words.split_terminator(',') {
-                all.push(prefix(word).map_err(|why| CallError::api(Code::InvalidArgument, why))?);
-            }
+        let source =
+            if self.action == BanAction::Replace { Source::File } else { Source::Arguments };
+        let mut prefixes = block_list::read(&self.prefixes, source).map_err(invalid)?;
+        prefixes.retain(|prefix| !(self.skip_private && block_list::has_private(*prefix)));
+        // Only a request without any text clears a list.
+        if source == Source::File && prefixes.is_empty() && !self.prefixes.is_empty() {
+            return Err(invalid(EMPTY_LIST.to_owned()));
         }
-        Ok(all.into_iter().map(canonical).collect())
+        Ok(prefixes)
     }
 }
 
-/// Returns `192.0.2.7` for `::ffff:192.0.2.7`, as programs that listen on IPv6 log it.
-fn canonical(prefix: IpNetwork) -> IpNetwork {
-    if prefix.prefix() == 128 { prefix.ip().to_canonical().into() } else { prefix }
+fn invalid(reason: String) -> CallError {
+    CallError::api(Code::InvalidArgument, reason)
 }
 
-fn not_banned(bans: &BanList, prefix: IpNetwork) -> CallError {
-    let wider = bans.keys().find(|it| it.prefix() < prefix.prefix() && it.contains(prefix.ip()));
-    let hint = wider.map(|it| format!("; it is a part of the ban {it}")).unwrap_or_default();
+fn refuse_nodes(prefix: IpNetwork, nodes: &BTreeMap<IpAddr, String>) -> Result<(), CallError> {
+    let Some((address, node)) = nodes.range(prefix.ip()..=prefix.broadcast()).next() else {
+        return Ok(());
+    };
+    let hint = if block_list::has_private(prefix) {
+        "; --skip-private leaves such ranges out"
+    } else {
+        ""
+    };
+    Err(invalid(format!(
+        "{prefix} has the address {address} of node {node}, which cannot be banned{hint}"
+    )))
+}
+
+fn not_banned(lists: &BanLists, name: &str, prefix: IpNetwork, now: u64) -> CallError {
+    let covers =
+        |ban: &Ban| ban.prefix.prefix() <= prefix.prefix() && ban.prefix.contains(prefix.ip());
+    let hint = match BanOrder::default().rows(lists, now).into_iter().find(covers) {
+        Some(ban) if ban.list == name => format!("; it is a part of the ban {}", ban.prefix),
+        Some(ban) => format!("; --list {} has the ban {}", ban.list, ban.prefix),
+        None => String::new(),
+    };
     CallError::api(Code::NotFound, format!("{prefix} is not in the list of bans{hint}"))
+}
+
+/// Returns each prefix of any list, with its latest end.
+pub fn merged(lists: &BanLists) -> BanList {
+    let mut bans: Vec<_> = lists.values().flatten().map(|(prefix, end)| (*prefix, *end)).collect();
+    // Of equal keys, the map takes the last.
+    bans.sort();
+    bans.into_iter().collect()
 }
 
 /// Returns each prefix with the latest end of the bans that cover it: the kernel asks only the longest prefix.
@@ -120,16 +191,56 @@ mod tests {
     use super::BanAction::*;
     use super::*;
 
-    fn after(orders: &[(BanAction, &str, Option<u64>)]) -> String {
+    fn order(list: &str, action: BanAction, text: &str) -> BanOrder {
+        BanOrder { action, prefixes: text.into(), list: Some(list.into()), ..BanOrder::default() }
+    }
+
+    fn result_of(orders: impl IntoIterator<Item = BanOrder>) -> String {
         let nodes = [([10, 0, 0, 1].into(), "n1".to_owned())].into();
-        let bans = orders.iter().zip(0..).try_fold(
-            BanList::new(),
-            |bans, (&(action, text, seconds), now)| {
-                BanOrder { action, prefixes: text.into(), seconds }.apply(bans, &nodes, now)
-            },
-        );
-        let row = |(prefix, end): (IpNetwork, u64)| format!("{prefix}:{} ", end.min(99));
-        bans.map_or_else(|it| it.message, |it| with_wider_ends(&it).map(row).collect())
+        let mut lists = BanLists::new();
+        for (order, now) in orders.into_iter().zip(0..) {
+            match order.apply(&lists, &nodes, now) {
+                Ok(list) => lists.insert(order.list.unwrap(), list),
+                Err(error) => return error.message,
+            };
+        }
+        with_wider_ends(&merged(&lists))
+            .map(|(prefix, end)| format!("{prefix}:{} ", end.min(99)))
+            .collect()
+    }
+
+    fn after(orders: &[(BanAction, &str, Option<u64>)]) -> String {
+        result_of(orders.iter().map(|&(action, text, seconds)| BanOrder {
+            seconds,
+            ..order(DEFAULT_LIST, action, text)
+        }))
+    }
+
+    #[test]
+    fn a_change_of_one_list_ends_no_ban_of_another() {
+        let long = || order("long", Add, "1.1.1.1");
+        let short = || BanOrder { seconds: Some(5), ..order("short", Add, "1.1.1.1") };
+        for last in [short(), order("short", Remove, "1.1.1.1"), order("short", Replace, "")] {
+            assert_eq!(result_of([long(), short(), last]), "1.1.1.1/32:99 ");
+        }
+        assert_eq!(result_of([long(), short(), order("long", Replace, "")]), "1.1.1.1/32:6 ");
+        assert!(result_of([long(), order("short", Remove, "1.1.1.1")]).contains("--list long"));
+        for name in ["", "..", "a/b"] {
+            assert!(result_of([order(name, Add, "1.1.1.1")]).starts_with("--list: "));
+        }
+    }
+
+    #[test]
+    fn a_list_without_entries_is_refused() {
+        for text in ["\n", "\r\n", "\u{feff}", "; moved\n# EOF"] {
+            assert_eq!(after(&[(Replace, text, None)]), EMPTY_LIST);
+        }
+    }
+
+    #[test]
+    fn private_ranges_are_skipped_on_request() {
+        let list = order("public", Replace, "10.0.0.0/8\n100.64.0.0/10\n1.2.3.0/24\nfd00::/8");
+        assert_eq!(result_of([BanOrder { skip_private: true, ..list }]), "1.2.3.0/24:99 ");
     }
 
     #[test]
@@ -137,7 +248,9 @@ mod tests {
         let list = "\u{feff}; Spamhaus\r\n1.2.3.4/24 ; SBL1\r\n\n# firehol\n::ffff:5.6.7.8, 2001:db8::1;9.9.9.9";
         let expected = "1.2.3.0/24:99 5.6.7.8/32:99 9.9.9.9/32:99 2001:db8::1/128:99 ";
         assert_eq!(after(&[(Add, "8.8.8.8", None), (Replace, list, None)]), expected);
-        assert!(after(&[(Replace, "<html>", None)]).starts_with("\"<html>\" is no address"));
+        assert!(
+            after(&[(Replace, "<html>", None)]).starts_with("line 1: \"<html>\" is no address")
+        );
         assert!(after(&[(Add, "1.1.1.1 10.0.0.0/8", None)]).contains("10.0.0.1 of node n1"));
     }
 

@@ -2,6 +2,7 @@
 
 pub mod address_range;
 pub mod bans;
+mod block_list;
 pub mod dual_stack;
 pub mod encryption;
 pub mod endpoint;

@@ -24,7 +24,7 @@ use clap::{Parser, Subcommand};
 use clap_complete::Shell;
 
 pub(crate) use backup::{BackupArgs, RestoreArgs};
-pub(crate) use ban::BanCommand;
+pub(crate) use ban::{BanCommand, NewBans};
 pub(crate) use checks::{CheckConfigArgs, ConnectivityAction, ConnectivityArgs, StatusArgs};
 pub(crate) use common::{DaemonQuery, DaemonSocket, Output};
 pub(crate) use daemon::{

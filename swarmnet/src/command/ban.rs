@@ -3,48 +3,61 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use swarmnet_model::limits::BAN_LIST_BYTES_MAX;
-use swarmnet_model::network::bans::{Ban, BanAction, BanOrder};
+use swarmnet_model::network::bans::{Ban, BanAction, BanOrder, EMPTY_LIST};
 
 use super::api::ask_json;
-use crate::cli::output::print_rows;
-use crate::cli::{BanCommand, DaemonSocket};
+use crate::cli::output::{print_rows, stdout};
+use crate::cli::{BanCommand, DaemonSocket, NewBans};
 
 pub(super) fn run(command: &BanCommand) -> anyhow::Result<()> {
     match command {
         BanCommand::Add { prefixes, new } => {
-            send(&new.daemon, BanAction::Add, lines(prefixes)?, new.time)
+            ban(BanAction::Add, lines(prefixes)?, new)?;
+            let host = nix::unistd::gethostname()?;
+            writeln!(
+                stdout(),
+                "The ban applies on {} only: at its published ports, and for its tasks through any node.",
+                host.display()
+            )?;
+            writeln!(stdout(), "For all nodes: swarmnet settings set publish.deny PREFIXES")?;
+            Ok(())
         }
-        BanCommand::Rm { prefixes, daemon } => {
-            send(daemon, BanAction::Remove, lines(prefixes)?, None)
+        BanCommand::Replace { file, new } => ban(BanAction::Replace, read(file)?, new),
+        BanCommand::Rm { prefixes, target } => {
+            let order = BanOrder {
+                action: BanAction::Remove,
+                prefixes: lines(prefixes)?,
+                list: target.list.clone(),
+                ..BanOrder::default()
+            };
+            send(&target.daemon, &order).map(drop)
         }
-        BanCommand::Replace { file, new } => {
-            send(&new.daemon, BanAction::Replace, read(file)?, new.time)
+        BanCommand::Ls { list, query } => {
+            let bans =
+                send(&query.daemon, &BanOrder { list: list.clone(), ..BanOrder::default() })?;
+            print_rows(query.output, &bans, &["PREFIX", "ENDS", "LIST"], row)
         }
-        BanCommand::Ls(query) => {
-            let bans = send(&query.daemon, BanAction::List, String::new(), None)?;
-            let end =
-                |ban: &Ban| ban.seconds_left.map_or("never".into(), |it| format!("in {it} s"));
-            return print_rows(query.output, &bans, &["PREFIX", "ENDS"], |it| {
-                vec![it.prefix.to_string(), end(it)]
-            });
-        }
-    }?;
-    Ok(())
+    }
 }
 
-fn send(
-    daemon: &DaemonSocket,
-    action: BanAction,
-    prefixes: String,
-    time: Option<Duration>,
-) -> anyhow::Result<Vec<Ban>> {
-    let seconds = time.map(|it| it.as_secs());
+fn row(ban: &Ban) -> Vec<String> {
+    let end = ban.seconds_left.map_or("never".into(), |seconds| format!("in {seconds} s"));
+    vec![ban.prefix.to_string(), end, ban.list.clone()]
+}
+
+fn ban(action: BanAction, prefixes: String, new: &NewBans) -> anyhow::Result<()> {
+    let seconds = new.time.map(|time| time.as_secs());
     ensure!(seconds != Some(0), "--for must be at least 1s; leave it out for a ban without an end");
-    ask_json(&daemon.socket, "POST /swarm/bans", &BanOrder { action, prefixes, seconds })
+    let list = new.target.list.clone();
+    let order = BanOrder { action, prefixes, seconds, list, skip_private: new.skip_private };
+    send(&new.target.daemon, &order).map(drop)
+}
+
+fn send(daemon: &DaemonSocket, order: &BanOrder) -> anyhow::Result<Vec<Ban>> {
+    ask_json(&daemon.socket, "POST /swarm/bans", order)
 }
 
 fn lines(prefixes: &[String]) -> anyhow::Result<String> {
@@ -63,10 +76,7 @@ fn read(file: &Path) -> anyhow::Result<String> {
     };
     let length = read.with_context(|| format!("reading {}", file.display()))?;
     ensure!(length < BAN_LIST_BYTES_MAX, "a list has less than {BAN_LIST_BYTES_MAX} bytes");
-    // A download that has failed must not end all bans.
-    ensure!(
-        length > 0 || file == Path::new("/dev/null"),
-        "the list is empty; to end all bans: swarmnet ban replace /dev/null"
-    );
+    // The daemon refuses any other text without entries.
+    ensure!(length > 0 || file == Path::new("/dev/null"), EMPTY_LIST);
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -14,9 +14,10 @@ use crate::cli::{DaemonSocket, NamedSetting, SettingsAction, SettingsArgs};
 
 const LOG_DRIVER: &str = "log-driver";
 /// Settings with their defaults. All but the log driver are labels of the swarm.
-const SETTINGS: [(&str, &str); 6] = [
+const SETTINGS: [(&str, &str); 7] = [
     (labels::FAILOVER_AFTER.name, "three heartbeat periods"),
     (LOG_DRIVER, "that of each engine"),
+    (labels::PUBLISH_DENY.name, "no client"),
     (labels::REBALANCE.name, "false"),
     (labels::SHARE_LOGINS.name, "false"),
     (labels::UPDATE_DEADLINE.name, "10m"),

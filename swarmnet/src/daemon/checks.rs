@@ -1,6 +1,7 @@
 //! Alerts of `swarmnet status` about the options of the daemon and of its engine, the firewall, bans and full tables.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use swarmnet_agent::dataplane::bans::Bans;
 use swarmnet_agent::debug::evidence::Evidence;
@@ -14,6 +15,9 @@ use tokio::sync::watch;
 use crate::config::Config;
 use crate::engine::api::Api;
 use crate::engine::setup::EngineSetup;
+
+/// Shorter than the agent's wait for all checks, at whose end only the engine can be the slow one.
+const CHECK_DEADLINE: Duration = Duration::from_millis(3_800);
 
 /// Returns the checks; `tcp_problem` is the reason why `tls-addr` is closed.
 pub(crate) fn new(
@@ -45,8 +49,8 @@ async fn alerts(
     let engine = Api::new(&config.engine);
     let (setup, tables, firewall) = tokio::join!(
         EngineSetup::observe(&engine, &config.socket),
-        tables(Arc::clone(&config), bans, host.clone()),
-        firewall(Arc::clone(&config), host.clone())
+        in_time(tables(Arc::clone(&config), bans, host.clone())),
+        in_time(firewall(Arc::clone(&config), host.clone()))
     );
     let firewall = firewall.unwrap_or_else(|error| {
         let what = format!("the firewall is not checked: {error:#}");
@@ -70,6 +74,13 @@ async fn alerts(
         .collect()
 }
 
+async fn in_time(
+    check: impl Future<Output = anyhow::Result<Vec<Alert>>>,
+) -> anyhow::Result<Vec<Alert>> {
+    let late = |_| anyhow::anyhow!("reading takes more than {CHECK_DEADLINE:?}");
+    tokio::time::timeout(CHECK_DEADLINE, check).await.map_err(late)?
+}
+
 async fn tables(config: Arc<Config>, bans: Arc<Bans>, host: String) -> anyhow::Result<Vec<Alert>> {
     let judge = move || {
         let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
@@ -81,9 +92,19 @@ async fn tables(config: Arc<Config>, bans: Arc<Bans>, host: String) -> anyhow::R
 
 async fn firewall(config: Arc<Config>, host: String) -> anyhow::Result<Vec<Alert>> {
     let firewall = HostFirewall::observe().await?;
+    let uncalled = firewall.rules.uncalled_user_chains();
+    let mut alerts: Vec<Alert> =
+        uncalled.iter().map(|chain| uncalled_chain(&host, chain)).collect();
     let judge = move || {
         let evidence = Evidence::read(&config.bpffs, &config.state_dir)?;
         firewall.alerts(&evidence, config.node_rules.firewall, &host)
     };
-    Ok(tokio::task::spawn_blocking(judge).await??)
+    alerts.extend(tokio::task::spawn_blocking(judge).await??);
+    Ok(alerts)
+}
+
+fn uncalled_chain(host: &str, chain: &str) -> Alert {
+    let remedy = "if the engine's firewall backend is nftables, move the rules to a chain with the forward hook; \
+        otherwise restart the engine";
+    Alert::risk(host, format!("nothing calls {chain}"), "its rules have no effect", remedy)
 }

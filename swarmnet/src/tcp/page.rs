@@ -15,7 +15,7 @@ use swarmnet_manager::ids::OsIds;
 use swarmnet_model::IdSource as _;
 use swarmnet_model::id::base36;
 use swarmnet_proto::transport::page_acceptor;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -56,13 +56,14 @@ async fn run(addr: SocketAddr, state_dir: &Path, api_socket: PathBuf) -> anyhow:
     let pem = kept(&state_dir.join(CERTIFICATE_FILE), || new_certificate(addr))?;
     let acceptor = page_acceptor(&pem).context("page.pem cannot be used")?;
     let listener = TcpListener::bind(addr).await.context("page-addr cannot be used")?;
-    let gate = Arc::new(PageGate { password, api_socket });
+    let gate = Arc::new(PageGate::new(password, api_socket));
     tracing::info!(%addr, password = %state_dir.join(PASSWORD_FILE).display(), "the web UI is served");
-    let answer = move |stream| {
+    let answer = move |stream: TcpStream| {
         let (acceptor, gate) = (acceptor.clone(), Arc::clone(&gate));
         async move {
+            let Ok(client) = stream.peer_addr() else { return };
             if let Ok(Ok(stream)) = timeout(HANDSHAKE, acceptor.accept(stream)).await {
-                gate.serve(stream).await;
+                gate.serve(stream, client.ip().to_canonical()).await;
             }
         }
     };

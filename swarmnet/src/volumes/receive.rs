@@ -22,6 +22,9 @@ use super::walk::{BLOCK_BYTES, Kind, ROOT, block_buffer, blocks, walk};
 
 /// Bytes that stay free on the target: a full disk would stop its other tasks, and its manager.
 pub(super) const RESERVE_BYTES: u64 = 128 << 20;
+/// Inodes that stay free, for the same reason; on a small disk, one of `RESERVE_SHARE`.
+const RESERVE_INODES: u64 = 10_000;
+const RESERVE_SHARE: u64 = 20;
 
 /// Brings a copy up to date and onto the disk, and writes the outcome as the last line.
 pub(super) fn receive(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
@@ -62,6 +65,18 @@ pub(super) fn free_bytes(directory: &Path) -> io::Result<u64> {
     Ok(disk.blocks_available() * disk.fragment_size())
 }
 
+/// File systems without a fixed number of inodes report zero, and so have no reserve.
+fn check_inodes(directory: &Path) -> io::Result<()> {
+    let disk = statvfs(directory)?;
+    let reserve = RESERVE_INODES.min(disk.files() / RESERVE_SHARE);
+    if disk.files_available() < reserve {
+        return Err(io::Error::other(format!(
+            "the target's disk has fewer than {reserve} inodes left"
+        )));
+    }
+    Ok(())
+}
+
 fn sign(
     root: &Handle,
     digester: Digester,
@@ -96,6 +111,9 @@ fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result
     if !matches!(change, Change::Remove) && free_bytes(&root.path())? < RESERVE_BYTES {
         let reserve = size_text(RESERVE_BYTES);
         return Err(io::Error::other(format!("the target's disk has less than {reserve} left")));
+    }
+    if matches!(change, Change::Create(_)) {
+        check_inodes(&root.path())?;
     }
     match change {
         Change::Write { offset } => {

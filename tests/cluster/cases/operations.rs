@@ -4,8 +4,8 @@ use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
 use crate::task_streams::{self, capture, forward};
 use crate::{
-    connectivity, events, logs, observe, open_connections, page, pages, runner, setup, status,
-    task_api, trace, tutorial,
+    access, connectivity, events, logs, observe, open_connections, page, pages, runner, setup,
+    status, task_api, trace, tutorial,
 };
 
 #[rustfmt::skip]
@@ -39,8 +39,11 @@ pub(super) const CASES: &[Case] = &[
     full("task_streams_are_guarded_and_logged", Destructive(task_streams::are_guarded_and_logged)),
     full("flows_show_the_lossy_pair", Destructive(open_connections::show_the_lossy_pair)),
     gate("task_api_shows_only_allowed_fields", Shared(task_api::shows_only_allowed_fields)),
+    full("task_api_limits_each_reader", Shared(task_api::limits_each_reader)),
     full("task_api_outlives_its_listener", Destructive(task_api::outlives_its_listener)).matrix(),
     full("task_api_serves_traefik_and_prometheus", OwnLab(task_api::serves_traefik_and_prometheus)),
     full("left_state_fails_its_own_case", OwnLab(runner::self_test::left_state_fails_its_own_case)),
     full("status_names_faults_of_servers", Shared(status::names_faults_of_servers)).timed(),
+    full("access_is_as_the_manual_says", Destructive(access::is_as_the_manual_says)),
+    full("errors_of_tasks_stay_with_the_managers", Shared(access::leaks::stay_with_the_managers)),
 ];

@@ -101,7 +101,7 @@ pub(crate) fn name_their_obstacles(lab: &Lab) {
     in_volume(lab, "node01", "db", scatter);
     assert_refused(lab, "master", "db node02", "the target's disk has less than 134.2MB left");
     in_volume(lab, "node01", "db", "rm large && touch $(seq 200)");
-    assert_refused(lab, "master", "db node02", "No space left on device");
+    assert_refused(lab, "master", "db node02", "inodes left");
     assert_eq!(sh(lab, "node02", "docker volume ls -q"), "");
     assert_eq!(lab.docker("service ps --quiet db"), task);
 

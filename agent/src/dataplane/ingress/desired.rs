@@ -173,6 +173,8 @@ fn conf(inputs: &Inputs) -> Option<ConfValue> {
             .map(|it| it.pick(abi::NETFILTER_IPV4, abi::NETFILTER_IPV6))
             .sum(),
         alias_key: ipv6::alias_key(&inputs.view),
+        tunnel_port: Be16::new(inputs.data_path_port()),
+        pad: [0; 6],
     })
 }
 

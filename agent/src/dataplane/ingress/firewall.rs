@@ -70,11 +70,15 @@ pub async fn watch_foreign(
     let mut is_unread = rules.unread.is_some();
     let (families_tx, families_rx) = watch::channel(rules.foreign_families());
     let follow = async move {
+        let mut retry_pause = POLL_PERIOD;
         loop {
             if is_unread {
-                sleep(POLL_PERIOD).await
+                // Unread rules count as rules, so waiting opens nothing. Too many rules may stay for good.
+                sleep(retry_pause).await;
+                retry_pause = (retry_pause * 2).min(PAUSE_MAX);
             } else {
-                changes.next().await
+                retry_pause = POLL_PERIOD;
+                changes.next().await;
             }
             let (began, rules) = (Instant::now(), read().await);
             let families = rules.foreign_families();

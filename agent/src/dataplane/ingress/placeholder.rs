@@ -53,6 +53,15 @@ impl Placeholders {
         self.of_port(at).next().is_some() || bind(at).is_ok()
     }
 
+    /// True if a placeholder has the port at this address. It could not have been bound after another socket there.
+    pub fn overlaps(&self, at: PortAddress) -> bool {
+        self.of_port(at).any(|held| {
+            held.address == at.address
+                || held.address.is_unspecified()
+                || at.address.is_unspecified()
+        })
+    }
+
     /// Returns the placeholders of a port, at all addresses.
     fn of_port(&self, at: PortAddress) -> impl Iterator<Item = PortAddress> {
         let [first, last] = [Ipv4Addr::UNSPECIFIED, Ipv4Addr::BROADCAST]

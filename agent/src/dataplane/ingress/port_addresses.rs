@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnetwork::IpNetwork;
 use swarmnet_ebpf::abi::{Be32, MESH_SELF, NEXT_HOP};
+use swarmnet_ebpf::alias::is_host_alias;
 
 use super::ipv6;
 use crate::dataplane::inputs::Inputs;
@@ -44,6 +45,10 @@ impl PortAddresses {
         let owned = |address| inputs.node_rules.is_owned(id, address);
         let free = local.iter().filter(|(address, _)| !owned(address.addr()));
         let on_device = |(address, device): (&Be32, &u32)| (*device != 0).then(|| address.addr());
+        let owners = || inputs.node_rules.owned.get(&id).into_iter().flatten().copied();
+        // These entries let a program that listens by IPv6 bind the port again.
+        let of_host6: Vec<Be32> =
+            owners().filter(|address| is_host_alias(*address)).map(Be32::new).collect();
         if !wanted.is_empty() {
             let is_wanted = |address| wanted.iter().any(|prefix| prefix.contains(address));
             // The socket programs look ::1 up as 127.0.0.1.
@@ -63,13 +68,12 @@ impl PortAddresses {
                 // Processes of the host reach the mesh at this address.
                 published.push(Be32::new(MESH_SELF));
             }
-            return Self { published, of_host: Vec::new(), bound };
+            return Self { published, of_host: of_host6, bound };
         }
-        let mut of_host: Vec<_> =
-            inputs.node_rules.owned.get(&id).into_iter().flatten().copied().collect();
+        let mut of_host: Vec<_> = owners().collect();
         let published = vec![Be32::ZERO];
-        if of_host.is_empty() {
-            return Self { published, of_host: Vec::new(), bound: vec![Ipv4Addr::UNSPECIFIED] };
+        if of_host.len() == of_host6.len() {
+            return Self { published, of_host: of_host6, bound: vec![Ipv4Addr::UNSPECIFIED] };
         }
         if inputs.host_addr().is_some_and(owned) {
             // Tasks call their host at this address.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use swarmnet_ebpf::abi::{PORT_FLOATING, PORT_OF_HOST};
+use swarmnet_ebpf::alias::is_host_alias;
 use swarmnet_ebpf::map::Ports;
 use tokio::task::spawn_blocking;
 
@@ -19,6 +20,7 @@ use crate::host_ports::port_owners::{EPHEMERAL, Owner, PortId};
 use crate::host_ports::socket_programs::programs;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::diag_message::Listener;
+use crate::netlink::nft_rules::PortAddress;
 use crate::netlink::sock_diag::SockDiag;
 use crate::netlink::sysctl;
 
@@ -49,7 +51,7 @@ impl Reconciler {
     }
 
     /// Returns the listeners that may own ports. This leaves out the placeholders of this daemon,
-    /// and programs that took a port of the mesh while no daemon held it.
+    /// and programs that came after the mesh: beside a placeholder, or while no daemon held the port.
     fn listeners(
         &mut self,
         published: &BTreeSet<PortId>,
@@ -62,7 +64,14 @@ impl Reconciler {
                 |it: &&Listener| served.contains(&id(it)) && self.port_owners.get(id(it)).is_none();
             listeners.iter().filter(is_late).map(|listener| listener.inode).collect()
         });
-        listeners.retain(|listener| !latecomers.contains(&listener.inode));
+        listeners.retain(|listener| {
+            let Listener { protocol, address, port, inode } = *listener;
+            let is_beside_placeholder =
+                self.placeholders.overlaps(PortAddress { protocol, port, address })
+                    && !self.port_owners.knows(listener);
+            // IPv6 has no placeholders: the socket programs refuse later binds, also while no daemon runs.
+            is_host_alias(address) || !(latecomers.contains(&inode) || is_beside_placeholder)
+        });
         listeners
     }
 

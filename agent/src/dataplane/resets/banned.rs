@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnetwork::IpNetwork;
-use swarmnet_ebpf::abi::{Be32, CT_BACK_REV, CT_TO_HOST, CT_TO_TASK, Prefix6Key, VNI_HOST};
+use swarmnet_ebpf::abi::{
+    Be32, CT_BACK_REV, CT_TO_HOST, CT_TO_TASK, LIST_ALIASES, Prefix6Key, VNI_HOST,
+};
 use swarmnet_ebpf::alias::{introduced, is_client6_alias};
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::inject::Injector;
@@ -58,8 +60,10 @@ fn if_banned(maps: &Maps, client: Be32) -> Option<IpAddr> {
         }
         ipv4 => ipv4.into(),
     };
-    let end = maps
-        .get::<Bans>(&Prefix6Key::of_clients(0, real, IpNetwork::from(real).prefix()))
-        .ok()??;
-    (end > now_s() && maps.get::<Peers>(&client).ok()?.is_none()).then_some(real)
+    let has_ban = |list, address: IpAddr| {
+        let key = Prefix6Key::of_clients(list, address, IpNetwork::from(address).prefix());
+        maps.get::<Bans>(&key).ok().flatten().is_some_and(|end| end > now_s())
+    };
+    let is_banned = has_ban(0, real) || has_ban(LIST_ALIASES, client.addr().into());
+    (is_banned && maps.get::<Peers>(&client).ok()?.is_none()).then_some(real)
 }

@@ -126,7 +126,7 @@ static __noinline int admit_packet(struct __sk_buff *skb, __u32 l3, const struct
 	if (!has_mark(skb, MARK_NETFILTER) &&
 	    ((is_syn_ack(p->tcp) && open_of_stack(&k, p->tcp)) || is_for_stack6(skb, p, &k)))
 		return PASS_ON;
-	if (is_banned6(&p->ip.src, port->svc, port->flags))
+	if (is_banned6(&p->ip.src, port->svc, port->flags) || is_banned_alias(k.src))
 		DROP(DROP_BANNED);
 	/* The host refuses at once, so a client with both kinds of address goes on to IPv4. */
 	if (port->flags & PORT_ALLOWLIST &&

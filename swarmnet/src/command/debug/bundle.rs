@@ -1,6 +1,5 @@
 //! `swarmnet debug bundle`.
 
-use std::fs;
 use std::io::{Write, stdout};
 
 use anyhow::Context as _;
@@ -13,7 +12,9 @@ pub(super) fn run(args: &BundleArgs) -> anyhow::Result<()> {
     let bundle: Value = ask(&args.daemon.socket, "POST /swarm/bundle", &[])?;
     let file = args.file.display();
     let text = serde_json::to_string_pretty(&bundle)? + "\n";
-    fs::write(&args.file, &text).with_context(|| format!("writing {file}"))?;
+    super::private_file::create(&args.file)
+        .and_then(|mut output| output.write_all(text.as_bytes()))
+        .with_context(|| format!("writing {file}"))?;
     let nodes = bundle["nodes"].as_object().map_or(0, serde_json::Map::len);
     writeln!(
         stdout(),

@@ -11,6 +11,7 @@ mod ingress;
 mod lb;
 mod overlay;
 mod print;
+mod private_file;
 mod raft;
 mod task;
 mod trace;

@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::net::IpAddr;
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -42,7 +41,7 @@ impl Pcapng {
         let file = if path == Path::new("-") {
             io::stdout().as_fd().try_clone_to_owned().map(File::from)
         } else {
-            File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
+            crate::command::debug::private_file::create(path)
         };
         let file = file.with_context(|| format!("writing {}", path.display()))?;
         ensure!(

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * socket_guard.h: socket calls that processes of the host may not make: binding a port that a service
+ * has published, and sending to the tunnel port without being root.
+ */
+#ifndef SWN_SOCKET_GUARD_H
+#define SWN_SOCKET_GUARD_H
+
+#include "lib/ipv6/alias.h"
+#include "lib/guard.h"
+
+#define SOCK_REFUSE 0
+#define SOCK_ALLOW 1
+#define ADDRESS_IN_USE 98 /* EADDRINUSE */
+#define MAPPED_PREFIX bpf_htonl(0x0000ffff)
+
+/* 1 if a program can choose the error of a call (Linux 6.1); else it is EPERM. Set at load and frozen. */
+volatile const __u32 swn_sets_errors = 0;
+
+/* bpf_set_retval, which the headers of older systems lack. */
+static int (*const set_error)(int error) = (void *)187;
+
+static __always_inline int is_socket_of_host(struct bpf_sock_addr *ctx)
+{
+	struct conf *c = the_conf();
+
+	return c && c->host_netns_cookie == bpf_get_netns_cookie(ctx);
+}
+
+/* True if an unprivileged user would send datagrams that other nodes take for this node's tunnel traffic. */
+static __always_inline int forges_tunnel(struct bpf_sock_addr *ctx)
+{
+	return is_tunnel_port(ctx->protocol, ctx->user_port) && (__u32)bpf_get_current_uid_gid() &&
+	       is_socket_of_host(ctx);
+}
+
+/* Refuses a bind if a service has the port at `addr`, unless the port is kept for a program there. */
+static __noinline int guard_bind(struct bpf_sock_addr *ctx, __be32 addr, int is_wildcard)
+{
+	struct port_key k = { .addr = addr, .port = ctx->user_port, .proto = ctx->protocol, .pad = 0 };
+	struct port *port;
+
+	if (!k.port || !is_socket_of_host(ctx))
+		return SOCK_ALLOW;
+	port = table_lookup(ports, &k);
+	if (port && port->flags & PORT_OF_HOST)
+		return SOCK_ALLOW;
+	/* A port that is published at any address of the host is also published at SWN_MESH_SELF. */
+	port = published_port(is_wildcard ? bpf_htonl(SWN_MESH_SELF) : addr, k.port, k.proto);
+	if (!port || port->flags & PORT_FLOATING)
+		return SOCK_ALLOW;
+	if (swn_sets_errors)
+		set_error(-ADDRESS_IN_USE);
+	return SOCK_REFUSE;
+}
+
+/* The daemon's placeholder conflicts with every IPv4 socket that is not bound to an interface. */
+static __always_inline int guard_bind4(struct bpf_sock_addr *ctx, __be32 addr)
+{
+	return ctx->sk->bound_dev_if ? guard_bind(ctx, addr, !addr) : SOCK_ALLOW;
+}
+
+SEC("cgroup/bind4")
+int sn_bind4(struct bpf_sock_addr *ctx)
+{
+	return guard_bind4(ctx, ctx->user_ip4) ? SOCK_ALLOW : SOCK_REFUSE;
+}
+
+SEC("cgroup/bind6")
+int sn_bind6(struct bpf_sock_addr *ctx)
+{
+	volatile __u32 *word = ctx->user_ip6;
+	struct addr6 addr = { { word[0], word[1], word[2], word[3] } };
+	__u32 network = addr.word[0] | addr.word[1];
+	int verdict;
+
+	if (!network && addr.word[2] == MAPPED_PREFIX)
+		verdict = guard_bind4(ctx, addr.word[3]);
+	else
+		verdict = guard_bind(ctx, host_alias(&addr), !(network | addr.word[2] | addr.word[3]));
+	return verdict ? SOCK_ALLOW : SOCK_REFUSE;
+}
+
+#endif /* SWN_SOCKET_GUARD_H */
