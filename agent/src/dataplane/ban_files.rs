@@ -53,7 +53,10 @@ pub(super) fn write(default_file: &Path, list: &str, bans: &BanList) -> io::Resu
     let path = path_of(default_file, list);
     let is_named = list != DEFAULT_LIST;
     if is_named {
-        fs::create_dir_all(directory(default_file))?;
+        let directory = directory(default_file);
+        fs::create_dir_all(&directory)?;
+        // The directory's own entry must survive a power cut, too.
+        fs::File::open(directory.join(".."))?.sync_all()?;
     }
     // An empty list is written first, so that a power cut cannot bring its bans back.
     replace_synced(&path, &serde_json::to_vec(bans)?, 0o600)?;

@@ -16,7 +16,7 @@ pub const NEVER: u64 = u64::MAX;
 pub const DEFAULT_LIST: &str = "default";
 const LIST_NAME_MAX: usize = 100;
 /// A download that has failed must not end the bans.
-pub const EMPTY_LIST: &str = "the list is empty; to end its bans: swarmnet ban replace /dev/null";
+pub const EMPTY_LIST: &str = "the list is empty; to end its bans, give /dev/null as the file";
 
 /// Banned prefixes, each with the end of its ban in seconds since 1970.
 pub type BanList = BTreeMap<IpNetwork, u64>;

@@ -22,7 +22,10 @@ pub(super) fn run(command: &BanCommand) -> anyhow::Result<()> {
                 "The ban applies on {} only: at its published ports, and for its tasks through any node.",
                 host.display()
             )?;
-            writeln!(stdout(), "For all nodes: swarmnet settings set publish.deny PREFIXES")?;
+            writeln!(
+                stdout(),
+                "For all nodes, add the address to publish.deny in `swarmnet settings`."
+            )?;
             Ok(())
         }
         BanCommand::Replace { file, new } => ban(BanAction::Replace, read(file)?, new),
