@@ -247,6 +247,7 @@ impl Scenario {
         ];
         // The CLI refuses replica options for global modes, and update options for jobs.
         if mode.starts_with("replicated") {
+            words.push("--env 'SLOT_ZERO={{.Node.ID}}'".to_owned());
             words.push(format!("--replicas {}", self.replicas()));
             if self.value("place") == "one-per-node" {
                 words.push("--replicas-max-per-node 1".to_owned());

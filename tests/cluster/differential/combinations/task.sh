@@ -13,6 +13,8 @@ trap 'exit ${STOP_CODE:-143}' TERM
 trap 'exit 0' USR1
 trap 'exit 3' USR2
 trap 'exec dd if=/dev/zero of=/dev/null bs=200M' HUP
+# In slot 0 of a job, the template gives the id of the node, as for a global task.
+[ "${SLOT:?}" != "${SLOT_ZERO:-}" ] || SLOT=0
 # The failing health check fails in the first container of each slot and release.
 if mkdir "/record/${RELEASE:?}-${SLOT:?}"; then
     : >/first
