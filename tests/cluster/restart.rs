@@ -54,13 +54,14 @@ pub(crate) fn history_is_limited(lab: &Lab) {
     lab.docker("swarm update --task-history-limit 2");
     let create = "service create --detach --restart-delay 100ms --name fails";
     lab.docker(&format!("{create} --entrypoint /bin/false whoami"));
-    let first = || tasks(lab, "fails").len() >= 3;
-    wait_for("ended tasks", first);
-    let ended = || tasks(lab, "fails").iter().filter(|task| task.starts_with("Shutdown|")).count();
-    for _ in 0..10 {
-        // One more has ended and is forgotten in the next pass.
-        assert!(ended() <= 4, "{:?}", tasks(lab, "fails"));
-    }
+    let mut seen = std::collections::BTreeSet::new();
+    wait_for("more tasks than the history keeps", || {
+        let listed = lab.docker("service ps --quiet fails");
+        // The limit includes the live task. One more may have ended, and is removed in the next pass.
+        assert!(listed.lines().count() <= 3, "{:?}", tasks(lab, "fails"));
+        seen.extend(listed.lines().map(str::to_owned));
+        seen.len() >= 6
+    });
     lab.docker("service scale --detach fails=0");
     lab.docker("swarm update --task-history-limit 5");
 }
