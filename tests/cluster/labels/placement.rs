@@ -46,7 +46,7 @@ pub(crate) fn tasks_stay_with_their_volumes(lab: &Lab) {
 
     lab.lab_ok(&["kill", "node02", "host"]);
     await_task(lab, "shop_db", "local volume shop_data is on node02: not available for new tasks");
-    let status = lab.on("node01", &[binaries().join("swarmnet").to_str().unwrap(), "status"]);
+    let status = lab.on("master", &[binaries().join("swarmnet").to_str().unwrap(), "status"]);
     assert_contains(&status.text(), "task shop_db.1 waits for its data");
     lab.lab_ok(&["start", "node02", "host"]);
     wait_for("the old data", || {

@@ -23,7 +23,10 @@ pub(crate) fn are_read_and_set(lab: &Lab) {
         assert_eq!(settings(&format!("get {name}")).stdout, "\n");
     }
     assert_contains(&settings("set registry.share-logins yes").stderr, "is not true or false");
-    assert_contains(&settings("get colour").stderr, "use failover.after, log-driver, rebalance");
+    assert_contains(
+        &settings("get colour").stderr,
+        "use failover.after, log-driver, publish.deny, rebalance",
+    );
     assert_contains(&swarmnet(lab, "node01", "settings").stderr, "not a swarm manager");
 }
 
