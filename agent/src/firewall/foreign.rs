@@ -113,8 +113,8 @@ impl Ruleset {
                     chain.rules.truncate(before_accepts(chain).len());
                     chain.drops = false;
                 }
-                chain.rules.retain(|it| {
-                    it.jumps_to(USER_CHAIN) || !is_managed(&table.name, name, it, &bridges)
+                chain.rules.retain(|rule| {
+                    rule.jumps_to(USER_CHAIN) || !is_managed(&table.name, name, rule, &bridges)
                 });
             }
         }
