@@ -9,8 +9,8 @@ use std::time::Duration;
 use swarmnet_model::diagnostics::health::Difference;
 use swarmnet_model::view::{Item, ItemKey};
 use swarmnet_model::{
-    AttachRequest, AttachedNetworks, CallError, CertificateOrder, Clock, Health, LocalNetworks,
-    LogOrder, NetworkId, NodeCertificate, NodeId, NodeView, RelayOrder, TaskId, TaskStatus,
+    AttachRequest, AttachedNetworks, CallError, CertificateCommand, Clock, Health, LocalNetworks,
+    LogCommand, NetworkId, NodeCertificate, NodeId, NodeView, RelayCommand, TaskId, TaskStatus,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -97,7 +97,7 @@ pub struct Agent {
     attacher: NetworkAttacher,
     views: watch::Sender<ReceivedView>,
     managers: watch::Receiver<Vec<(NodeId, String)>>,
-    ordered: watch::Receiver<Option<CertificateOrder>>,
+    certificate_command: watch::Receiver<Option<CertificateCommand>>,
     problem: watch::Receiver<Option<String>>,
     networks: watch::Receiver<Vec<EngineNetwork>>,
     idle: watch::Receiver<bool>,
@@ -114,7 +114,8 @@ impl Agent {
         let view = Arc::new(stored(local.view(&config.node_id)));
         let reporter = Arc::new(Reporter::new(known_statuses(&local, &view)));
         let (views, kept) = (begin_with(&config, view.clone()), watch::Sender::new(view.clone()));
-        let (learned, ordered, facts, networks, idle) = (new(), new(), new(), new(), new());
+        let (learned, certificate_command, facts, networks, idle) =
+            (new(), new(), new(), new(), new());
         let problem = watch::Sender::new(Some(NO_SESSION.to_owned()));
         let ((wake_tx, wakes), standalone) = (mpsc::channel(EVENT_QUEUE), watch::Sender::new(0));
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
@@ -126,7 +127,7 @@ impl Agent {
             attacher: attacher.clone(),
             views: views.clone(),
             managers: learned.subscribe(),
-            ordered: ordered.subscribe(),
+            certificate_command: certificate_command.subscribe(),
             problem: problem.subscribe(),
             networks: networks.subscribe(),
             idle: idle.subscribe(),
@@ -136,7 +137,7 @@ impl Agent {
         };
         let (rest, spawn) = (|| agent.rest.clone(), &agent.children);
         spawn.spawn(follower(&config, attacher.clone(), standalone.subscribe()).run(rest()));
-        let (log_orders, relay_orders) = agent.serve_managers(config.api_socket);
+        let (log_commands, relay_commands) = agent.serve_managers(config.api_socket);
         let runner = Runner::new(RunnerParts {
             engine: Arc::clone(&config.engine),
             wiring: Arc::clone(&config.wiring),
@@ -168,10 +169,10 @@ impl Agent {
             stored: kept.clone(),
             learned,
             certificate: config.certificate,
-            ordered,
+            certificate_command,
             problem,
-            log_orders,
-            relay_orders,
+            log_commands,
+            relay_commands,
             checkup: agent.checkup.clone(),
         };
         spawn.spawn(keep_written(local, config.node_id, kept.subscribe(), reporter, rest()));
@@ -186,7 +187,7 @@ impl Agent {
     fn serve_managers(
         &self,
         api_socket: PathBuf,
-    ) -> (mpsc::Sender<LogOrder>, mpsc::Sender<RelayOrder>) {
+    ) -> (mpsc::Sender<LogCommand>, mpsc::Sender<RelayCommand>) {
         let Checkup { engine, clock, reporter, views, .. } = self.checkup.clone();
         let managers = Arc::clone(&self.attacher.managers);
         let log_parts =
@@ -262,8 +263,8 @@ impl Agent {
 
     /// Returns the certificate that the cluster wants this node to have; `None` until the first
     /// session.
-    pub fn ordered(&self) -> watch::Receiver<Option<CertificateOrder>> {
-        self.ordered.clone()
+    pub fn certificate_command(&self) -> watch::Receiver<Option<CertificateCommand>> {
+        self.certificate_command.clone()
     }
 
     /// Returns the reason why no session with a manager is open; `None` during a session.

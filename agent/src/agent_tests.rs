@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use futures::{Stream, StreamExt};
 use hyper_util::rt::TokioIo;
-use swarmnet_model::diagnostics::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::view::NetworkItem;
 use swarmnet_model::{
     AttachCall, Attachment, CallError, DesiredState, Findings, NodeDescription, TaskState,
@@ -207,8 +207,8 @@ fn message(session: &str, update: &ViewUpdate) -> v1::SessionMessage {
     v1::SessionMessage {
         probe: Vec::new(),
         certificate: Vec::new(),
-        log_order: Vec::new(),
-        relay_order: Vec::new(),
+        log_command: Vec::new(),
+        relay_command: Vec::new(),
         session_id: session.to_owned(),
         heartbeat_period_ms: 100,
         managers: vec![v1::Manager { node_id: "m1".into(), addr: "m1".into() }],
@@ -339,9 +339,9 @@ async fn a_node_that_is_asked_to_probe_its_peers_tells_what_it_found() {
     let stream = leader.session(0).await;
     stream.send(message("s0", &full(1, Vec::new()))).await.unwrap();
     let test = u64::MAX;
-    let probe = document::encode(&ProbeOrder { test, now: None, without_ways: false });
-    let order = v1::SessionMessage { probe, ..v1::SessionMessage::default() };
-    stream.send(order).await.unwrap();
+    let probe = document::encode(&ProbeCommand { test, now: None, without_ways: false });
+    let command = v1::SessionMessage { probe, ..v1::SessionMessage::default() };
+    stream.send(command).await.unwrap();
     let found = hears(&leader.0.found, "findings", Option::is_some).await;
     assert_eq!(found.unwrap().test, test);
     leader.has_applied("s0", 1).await;

@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::managers::received_view::ReceivedView;
 
-/// Time between two looks, in which a device may be plugged in or out.
-const LOOK_PAUSE: Duration = Duration::from_secs(5);
+/// Time between two checks, in which a device may be plugged in or out.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Files that show NVIDIA's driver. Its device files appear only with their first use.
 const GPU_FILES: [&str; 2] = ["dev/nvidiactl", "proc/driver/nvidia/version"];
 /// Programs of NVIDIA's Container Toolkit; without one, the engine refuses `--gpus`.
@@ -43,7 +43,7 @@ pub(crate) async fn follow(
                     return;
                 }
             }
-            () = sleep(LOOK_PAUSE), if !asked.is_empty() => {}
+            () = sleep(POLL_INTERVAL), if !asked.is_empty() => {}
             () = stop.cancelled() => return,
         }
     }

@@ -70,7 +70,7 @@ pub struct Endpoint {
     /// True on an encrypted network, and for the gateway of a task whose ports are encrypted.
     #[serde(default)]
     pub encrypted: bool,
-    /// True for a gateway with a way out by IPv6.
+    /// True for a gateway with egress by IPv6.
     #[serde(default)]
     pub ipv6_egress: bool,
 }

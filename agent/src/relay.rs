@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use swarmnet_model::limits::{RELAYS_PER_NODE_MAX, TASK_STREAMS_PER_NODE_MAX};
-use swarmnet_model::{RelayOrder, RelayShare};
+use swarmnet_model::{RelayCommand, RelayShare};
 use swarmnet_proto::relay;
 use swarmnet_proto::v1::RelayPiece;
 use swarmnet_proto::v1::relay_client::RelayClient;
@@ -20,7 +20,7 @@ use tracing::{debug, warn};
 use crate::managers::KnownManagers;
 
 /// Most waiting requests.
-const ORDERS_QUEUED_MAX: usize = 16;
+const COMMANDS_QUEUED_MAX: usize = 16;
 /// Most pieces waiting for the network.
 const PIECES_QUEUED_MAX: usize = 2;
 
@@ -35,13 +35,17 @@ pub(crate) fn start(
     parts: RelayParts,
     children: &TaskTracker,
     stop: CancellationToken,
-) -> mpsc::Sender<RelayOrder> {
-    let (orders_tx, orders_rx) = mpsc::channel(ORDERS_QUEUED_MAX);
-    children.spawn(run(parts, orders_rx, stop));
-    orders_tx
+) -> mpsc::Sender<RelayCommand> {
+    let (commands_tx, commands_rx) = mpsc::channel(COMMANDS_QUEUED_MAX);
+    children.spawn(run(parts, commands_rx, stop));
+    commands_tx
 }
 
-async fn run(parts: RelayParts, mut orders: mpsc::Receiver<RelayOrder>, stop: CancellationToken) {
+async fn run(
+    parts: RelayParts,
+    mut incoming: mpsc::Receiver<RelayCommand>,
+    stop: CancellationToken,
+) {
     let parts = Arc::new(parts);
     let (mut commands, mut streams) = (JoinSet::new(), JoinSet::new());
     loop {
@@ -49,11 +53,11 @@ async fn run(parts: RelayParts, mut orders: mpsc::Receiver<RelayOrder>, stop: Ca
             () = stop.cancelled() => return,
             Some(_) = commands.join_next() => {}
             Some(_) = streams.join_next() => {}
-            Some(order) = orders.recv() => {
-                let (open, bound) = match order.share {
+            Some(command) = incoming.recv() => {
+                let (open, bound) = match command.share {
                     RelayShare::Commands => (&mut commands, RELAYS_PER_NODE_MAX),
                     // Some more, which carry the refusal to the user.
-                    RelayShare::TaskStreams => (&mut streams, TASK_STREAMS_PER_NODE_MAX + ORDERS_QUEUED_MAX),
+                    RelayShare::TaskStreams => (&mut streams, TASK_STREAMS_PER_NODE_MAX + COMMANDS_QUEUED_MAX),
                 };
                 if open.len() >= bound {
                     warn!(bound, "too many connections of managers");
@@ -61,7 +65,7 @@ async fn run(parts: RelayParts, mut orders: mpsc::Receiver<RelayOrder>, stop: Ca
                 }
                 let parts = Arc::clone(&parts);
                 open.spawn(async move {
-                    if let Err(error) = parts.carry_out(order).await {
+                    if let Err(error) = parts.carry_out(command).await {
                         debug!(error, "a manager's connection to this node broke off");
                     }
                 });
@@ -71,12 +75,12 @@ async fn run(parts: RelayParts, mut orders: mpsc::Receiver<RelayOrder>, stop: Ca
 }
 
 impl RelayParts {
-    async fn carry_out(&self, order: RelayOrder) -> Result<(), String> {
-        let addr = self.managers.address_of(&order.manager);
-        let addr = addr.ok_or_else(|| format!("{} is no manager", order.manager))?;
+    async fn carry_out(&self, command: RelayCommand) -> Result<(), String> {
+        let addr = self.managers.address_of(&command.manager);
+        let addr = addr.ok_or_else(|| format!("{} is no manager", command.manager))?;
         let own = UnixStream::connect(&self.api_socket).await.map_err(|e| e.to_string())?;
         let (pieces_tx, pieces_rx) = mpsc::channel(PIECES_QUEUED_MAX);
-        let first = RelayPiece { id: order.id, ..RelayPiece::default() };
+        let first = RelayPiece { id: command.id, ..RelayPiece::default() };
         pieces_tx.try_send(first).expect("the queue is new and has room for one");
         // A new connection, so that a slow user holds up no other.
         let mut client = RelayClient::new((self.managers.connect)(&addr));

@@ -126,7 +126,7 @@ impl Exchange {
     ///
     /// # Errors
     /// As [`Self::document`].
-    pub(crate) async fn order<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+    pub(crate) async fn typed_body<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
         let bytes = body::read_json(&mut self.request).await?;
         let read =
             serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(&bytes));

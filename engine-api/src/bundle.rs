@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::iter;
 use serde_json::{Map, Value, json};
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::{Node, NodeState};
 use tokio::time::{sleep, timeout};
 
@@ -55,7 +55,7 @@ pub(crate) async fn answer(x: Exchange) -> Answer {
         // An alert has its own clause before the task's error.
         keep_clauses(&mut alert.what, 2);
     }
-    let raft = app.control.look(Question::Raft).await;
+    let raft = app.control.query(Question::Raft).await;
     let mut swarm = json!(present_state(app, tables).await);
     shorten_task_errors(&mut swarm);
     let mut bundle = json!({

@@ -15,10 +15,10 @@ use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use swarmnet_model::diagnostics::event::Event;
-use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::diagnostics::task_stream::StreamOrder;
-use swarmnet_model::network::bans::{Ban, BanOrder};
-use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
+use swarmnet_model::diagnostics::query::Question;
+use swarmnet_model::diagnostics::task_stream::StreamCommand;
+use swarmnet_model::network::bans::{Ban, BanRequest};
+use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Availability, Call, CallError, ClusterSpec, Health,
     LocalNetworks, LogLine, LogOptions, LogSelector, NetworkId, NodeId, NodePort, RelayShare,
@@ -153,8 +153,8 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// Lists or changes the bans of this node.
     ///
     /// # Errors
-    /// Outside a swarm; the order is refused.
-    async fn bans(&self, order: BanOrder) -> Result<Vec<Ban>, CallError>;
+    /// Outside a swarm; the command is refused.
+    async fn bans(&self, command: BanRequest) -> Result<Vec<Ban>, CallError>;
 
     /// Hands the floating addresses of this node over, before a shutdown.
     async fn hand_over(&self);
@@ -165,7 +165,7 @@ pub trait ControlPlane: Send + Sync + 'static {
     ///
     /// # Errors
     /// Outside a swarm; a question to the managers on a worker; no such task on this node.
-    async fn look(&self, question: Question) -> Result<Value, CallError>;
+    async fn query(&self, question: Question) -> Result<Value, CallError>;
 
     /// Returns the log lines of a service or a task from all nodes.
     ///
@@ -188,10 +188,10 @@ pub trait ControlPlane: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Unavailable` if the task does not run here; its port is closed; too many streams.
-    async fn task_stream(&self, order: StreamOrder) -> Result<DuplexStream, CallError>;
+    async fn task_stream(&self, command: StreamCommand) -> Result<DuplexStream, CallError>;
 
-    /// Carries out a manager's order about this node's volumes; the order names the type of the answer.
-    async fn volume_order(&self, order: VolumeOrder) -> Result<Value, CallError>;
+    /// Carries out a manager's command about this node's volumes; the command names the type of the answer.
+    async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError>;
 
     /// Begins this node's part of a pass over a volume, and returns the connection with that part.
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError>;

@@ -78,7 +78,10 @@ fn ambiguous(kind: &str, reference: &str, count: usize) -> CallError {
 mod tests {
     use super::*;
 
-    fn look(reference: &str, objects: &[(&'static str, &'static str)]) -> Result<String, String> {
+    fn resolve_among(
+        reference: &str,
+        objects: &[(&'static str, &'static str)],
+    ) -> Result<String, String> {
         let named =
             objects.iter().map(|(id, name)| Named { id, name, object: (*id).to_owned() }).collect();
         resolve("node", reference, named, same_host).map_err(|error| error.to_string())
@@ -87,19 +90,22 @@ mod tests {
     #[test]
     fn ids_come_before_names_and_names_before_prefixes() {
         let nodes = [("abc1", "web"), ("abd2", "abc1"), ("web9", "x")];
-        assert_eq!(look("abc1", &nodes).unwrap(), "abc1");
-        assert_eq!(look("web", &nodes).unwrap(), "abc1");
-        assert_eq!(look("abd", &nodes).unwrap(), "abd2");
-        assert_eq!(look("ab", &nodes).unwrap_err(), "node ab is ambiguous (2 matches found)");
-        assert_eq!(look("zz", &nodes).unwrap_err(), "node zz not found");
-        assert_eq!(look("", &nodes).unwrap_err(), "node  not found");
+        assert_eq!(resolve_among("abc1", &nodes).unwrap(), "abc1");
+        assert_eq!(resolve_among("web", &nodes).unwrap(), "abc1");
+        assert_eq!(resolve_among("abd", &nodes).unwrap(), "abd2");
+        assert_eq!(
+            resolve_among("ab", &nodes).unwrap_err(),
+            "node ab is ambiguous (2 matches found)"
+        );
+        assert_eq!(resolve_among("zz", &nodes).unwrap_err(), "node zz not found");
+        assert_eq!(resolve_among("", &nodes).unwrap_err(), "node  not found");
     }
 
     #[test]
     fn two_hosts_of_one_name_are_ambiguous() {
         let nodes = [("a1", "node02"), ("b2", "node02")];
         assert_eq!(
-            look("node02", &nodes).unwrap_err(),
+            resolve_among("node02", &nodes).unwrap_err(),
             "node node02 is ambiguous (2 matches found)"
         );
     }
@@ -107,9 +113,9 @@ mod tests {
     #[test]
     fn a_host_answers_to_its_short_and_its_full_name() {
         let nodes = [("a1", "node01"), ("b2", "node02.docker-dca.example")];
-        assert_eq!(look("node01.docker-dca.example", &nodes).unwrap(), "a1");
-        assert_eq!(look("node02", &nodes).unwrap(), "b2");
-        assert!(look("node0", &nodes).is_err());
+        assert_eq!(resolve_among("node01.docker-dca.example", &nodes).unwrap(), "a1");
+        assert_eq!(resolve_among("node02", &nodes).unwrap(), "b2");
+        assert!(resolve_among("node0", &nodes).is_err());
         assert!(!same_host("node01.a", "node01.b"));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Serialize;
-use swarmnet_model::diagnostics::look::{Party, Traffic};
+use swarmnet_model::diagnostics::query::{Party, Traffic};
 use swarmnet_model::{NodeId, Tables};
 
 /// Largest number of flows on the page, the busiest first: more flows would make a browser slow.
@@ -43,8 +43,9 @@ pub(crate) fn rates(before: &Sample, now: &Sample, passed: Duration, tables: &Ta
     let seconds = passed.as_secs_f64().max(0.001);
     let mut flows: BTreeMap<(String, String), Flow> = BTreeMap::new();
     // The counters of a node without an earlier sample also hold older traffic.
-    let looked_at = now.iter().filter_map(|(node, counted)| Some((before.get(node)?, counted)));
-    for (before, flow) in looked_at.flat_map(|(b, counted)| counted.values().map(move |f| (b, f))) {
+    let queried_at = now.iter().filter_map(|(node, counted)| Some((before.get(node)?, counted)));
+    for (before, flow) in queried_at.flat_map(|(b, counted)| counted.values().map(move |f| (b, f)))
+    {
         let old = before.get(&flow.counted_by);
         let per_second = |count: fn(&Traffic) -> u64| {
             let new = count(flow).saturating_sub(old.map_or(0, count));

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use swarmnet_model::diagnostics::event::Event;
-use swarmnet_model::diagnostics::look::RaftFacts;
+use swarmnet_model::diagnostics::query::RaftFacts;
 use swarmnet_model::id::base36;
 use swarmnet_model::limits::{CALL_TIMEOUT, LOG_READERS_MAX, RPC_MESSAGE_BYTES_MAX};
 use swarmnet_model::{
-    Call, CallError, Clock, ClusterId, Code, Connectivity, IdSource, LogOptions, LogOrder,
+    Call, CallError, Clock, ClusterId, Code, Connectivity, IdSource, LogCommand, LogOptions,
     LogSelector, Node, NodeId, RelayShare, Reply, Role, SentCall, Tables, Timestamp,
 };
 use swarmnet_proto::transport::TlsContext;
@@ -40,14 +40,14 @@ use crate::encryption::autolock::Autolock;
 use crate::events::Feed;
 use crate::events::feed::{self, EventStream};
 use crate::forward;
-use crate::forward::orders::Orders;
+use crate::forward::commands::NodeCommands;
 use crate::forward::relay::{RelayService, Relays};
 use crate::ids::OsIds;
 use crate::leader;
 use crate::leader::loops::leader_tasks;
 use crate::leader::manager_address;
 use crate::logs::subscription::{LogStream, Subscription};
-use crate::logs::{Broker, orders, service::LogsService};
+use crate::logs::{Broker, commands, service::LogsService};
 use crate::metrics::ManagerMetrics;
 use crate::metrics::counters::{self, Counters};
 use crate::raft::{Leader, Member, RaftConfig, RaftGroup, RaftView, StartError, certified_manager};
@@ -342,9 +342,9 @@ impl Manager {
         }
     }
 
-    fn orders(&self) -> Orders {
+    fn commands(&self) -> NodeCommands {
         let (group, inbox) = (Arc::clone(&self.group), self.inbox.clone());
-        Orders { group, inbox, tls: self.tls.clone() }
+        NodeCommands { group, inbox, tls: self.tls.clone() }
     }
 
     /// Opens a connection to the API socket of another node.
@@ -356,7 +356,7 @@ impl Manager {
         node: &NodeId,
         share: RelayShare,
     ) -> Result<DuplexStream, CallError> {
-        let connected = self.relays.connect(node, share, &self.orders()).await;
+        let connected = self.relays.connect(node, share, &self.commands()).await;
         connected.map_err(|status| CallError::api(Code::Unavailable, status.message()))
     }
 
@@ -373,10 +373,10 @@ impl Manager {
         })?;
         let manager = self.tls.node_id();
         let resume = BTreeMap::new();
-        let order = LogOrder { subscription, manager, selector, options, resume };
-        let ask = orders::sender(self.orders());
+        let command = LogCommand { subscription, manager, selector, options, resume };
+        let ask = commands::sender(self.commands());
         let (store, stop) = (self.store.clone(), self.cancel.clone());
-        Ok(Subscription::new(reading, store, ask, order, stop).stream())
+        Ok(Subscription::new(reading, store, ask, command, stop).stream())
     }
 
     /// Issues a certificate for this node's key, from this manager's tables. Managers with newer tables may refuse the

@@ -13,7 +13,7 @@ pub struct MapDifference<'a, K, V> {
 }
 
 /// Returns every entry that differs, in the order of the keys. Values that are `Eq` and share an
-/// `Arc` are equal without a look at the data.
+/// `Arc` are equal without a check of the data.
 pub fn differences<'a, K: Ord, V: Eq>(
     old: &'a OrdMap<K, V>,
     new: &'a OrdMap<K, V>,

@@ -57,7 +57,7 @@ pub use cluster::{CaRotation, Cluster, ClusterSpec, JoinTokens, RootCa};
 pub use constraint::{Constraint, ConstraintError};
 pub use diagnostics::connectivity::{Connectivity, Findings};
 pub use diagnostics::health::Health;
-pub use diagnostics::logs::{LogLine, LogOptions, LogOrder, LogSelector, LogSource};
+pub use diagnostics::logs::{LogCommand, LogLine, LogOptions, LogSelector, LogSource};
 pub use document::Document;
 pub use error::{CallError, Code, Layer};
 pub use extensions::Extensions;
@@ -74,10 +74,10 @@ pub use network::node_port::{NodePort, PortOwner};
 pub use network::predefined::PredefinedNetwork;
 pub use network::vni::Vni;
 pub use network::{IpamConfig, Network, NetworkSpec, Subnet};
-pub use node::relay::{RelayOrder, RelayShare};
+pub use node::relay::{RelayCommand, RelayShare};
 pub use node::resources::GenericResource;
 pub use node::{
-    Availability, CertificateOrder, Node, NodeCertificate, NodeDescription, NodeSpec, NodeState,
+    Availability, CertificateCommand, Node, NodeCertificate, NodeDescription, NodeSpec, NodeState,
     NodeStatus, NodeVolumes, Role,
 };
 pub use object_version::Version;

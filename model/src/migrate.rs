@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Docker's files ─► DockerStore ─┐
-//!   Docker's API ──────────────────┴─► ImportedSwarm, ImportedTask ─► Tables, or Obstacles
+//!   Docker's API ──────────────────┴─► ImportedSwarm, ImportedTask ─► Tables, or Blockers
 //! ```
 
 use std::collections::BTreeMap;
@@ -44,17 +44,17 @@ pub struct StoredService {
 
 /// Reason why a swarm cannot move, or a difference after the move, with a remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Obstacle {
+pub struct Blocker {
     pub problem: String,
     pub remedy: String,
 }
 
-impl Obstacle {
+impl Blocker {
     pub fn new(problem: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { problem: problem.into(), remedy: remedy.into() }
     }
 
-    /// Returns the obstacle of an object that swarmnet refuses; `title` is like `service web`.
+    /// Returns the blocker of an object that swarmnet refuses; `title` is like `service web`.
     pub fn refused(title: &str, reason: &str) -> Self {
         Self::new(format!("{title}: {reason}"), "change or remove it in Docker Swarm")
     }

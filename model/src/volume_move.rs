@@ -42,7 +42,7 @@ pub fn origin(name: &str) -> Option<(&str, CopyState)> {
 
 /// Request of a manager to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum VolumeOrder {
+pub enum VolumeCommand {
     /// Answer: [`VolumeFacts`] by name, for the volumes that exist.
     Inspect {
         volumes: Vec<String>,

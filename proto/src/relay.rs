@@ -13,7 +13,7 @@ use crate::v1::RelayPiece;
 /// Bytes of a piece.
 const PIECE_BYTES: usize = 32 << 10;
 /// Interval of the checks whether the user is still connected.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Copies bytes in both directions until both directions have ended. The end of one direction
 /// closes only that direction: `docker exec -i` closes the input and still waits for the output.
@@ -41,11 +41,11 @@ pub async fn carry(
         }
     };
     let receiving = async {
-        let mut looks = interval(LOOK_EVERY);
+        let mut polls = interval(POLL_INTERVAL);
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message.map_err(io::Error::other)?,
-                _ = looks.tick() => {
+                _ = polls.tick() => {
                     // Fails if a user of this process has dropped the other end.
                     let _nothing = write.write(&[]).await?;
                     continue;

@@ -1,4 +1,4 @@
-//! A server falls silent: the time for which another server still sends visitors there.
+//! A server falls silent: the time for which another server still sends clients there.
 
 use swarmnet_tests::harness::lab::{Lab, wait_for};
 use swarmnet_tests::harness::probe::Probe;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use swarmnet_tests::harness::clients::Client;
 
-use crate::ipv6::{ADDRESSES, VISITOR, change_addresses};
+use crate::ipv6::{ADDRESSES, CLIENT6, change_addresses};
 use crate::lab::{CLIENT, HOSTS, Lab, Ran, address, assert_contains, binaries, wait_for};
 
 /// Runs `swarmnet ban` on the worker that has the task.
@@ -43,7 +43,7 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
 
     let open = Vec::from_iter(clients.iter().flat_map(|it| it.connect(1)));
     assert_contains(
-        &ban(lab, &format!("add {CLIENT} {VISITOR} --for 1h")).stdout,
+        &ban(lab, &format!("add {CLIENT} {CLIENT6} --for 1h")).stdout,
         "on node02 only",
     );
     assert_eq!(served(&clients), 0);
@@ -55,9 +55,9 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
     });
     outlive_daemon_and_boot(lab, &clients);
 
-    assert!(ban(lab, &format!("rm {VISITOR}")).ok());
+    assert!(ban(lab, &format!("rm {CLIENT6}")).ok());
     serves(3);
-    assert!(ban(lab, &format!("replace --for 5s <<END\n{VISITOR} # a comment\nEND")).ok());
+    assert!(ban(lab, &format!("replace --for 5s <<END\n{CLIENT6} # a comment\nEND")).ok());
     assert_eq!(served(&clients[3..]), 0);
     serves(6);
     for (list, left) in [("10.20.20.48/29", 3), ("10.20.20.50,fd20::50", 0), ("192.0.2.0/24", 6)] {
@@ -82,7 +82,7 @@ pub(crate) fn have_lists_aliases_and_a_setting(lab: &Lab) {
     change("replace --list public --skip-private <<END\n10.0.0.0/8\n224.0.0.0/3\nEND");
     serves(7);
 
-    let known = swarmnet(&format!("debug client {VISITOR}"));
+    let known = swarmnet(&format!("debug client {CLIENT6}"));
     let alias = known.lines().nth(1).unwrap().split(' ').next().unwrap();
     let open: Vec<_> = clients[3..6].iter().flat_map(|client| client.connect(1)).collect();
     change(&format!("add --list long {alias}"));
@@ -100,7 +100,7 @@ pub(crate) fn have_lists_aliases_and_a_setting(lab: &Lab) {
     change(&format!("rm --list long {alias}"));
     serves(7);
 
-    swarmnet(&format!("settings set publish.deny {CLIENT},{VISITOR}"));
+    swarmnet(&format!("settings set publish.deny {CLIENT},{CLIENT6}"));
     serves(0);
     swarmnet("settings unset publish.deny");
     serves(7);

@@ -57,11 +57,11 @@ pub(crate) fn tasks_reach_the_outside_by_their_node(lab: &Lab) {
     // The engine forwards nothing that no rule accepts; the accept is ours, and comes back.
     let policy = lab.ok("node01", &["iptables", "-S", "FORWARD"]);
     assert_contains(&policy, "-P FORWARD DROP");
-    let has_a_way_out = || seen_by(lab, "node01", "out", &url).contains(&masqueraded);
+    let has_egress = || seen_by(lab, "node01", "out", &url).contains(&masqueraded);
     lab.ok("node01", &["iptables", "-F", "SWARMNET-FORWARD"]);
-    wait_for("the way out after a flush of our chain", has_a_way_out);
+    wait_for("the way out after a flush of our chain", has_egress);
     let _flushed = Flushed::new(lab, "node01");
-    wait_for("the way out after a flush of all", has_a_way_out);
+    wait_for("the way out after a flush of all", has_egress);
     assert!(!reaches(lab, "node01", "out", "169.254.87.1:8080"), "the mesh is for host processes");
 }
 
@@ -85,7 +85,7 @@ pub(crate) fn tasks_reach_their_host_by_the_gateway(lab: &Lab) {
     assert!(!reaches(lab, "node01", "hidden", &format!("169.254.1.1:{PORT}")));
 }
 
-pub(crate) fn internal_networks_have_no_way_out(lab: &Lab) {
+pub(crate) fn internal_networks_have_no_egress(lab: &Lab) {
     lab.form();
     let _outside = Outside::start(lab);
     lab.docker("network create --driver overlay --internal inside");

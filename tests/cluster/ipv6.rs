@@ -1,4 +1,4 @@
-//! IPv6 visitors of published ports.
+//! IPv6 clients of published ports.
 
 use std::net::SocketAddr;
 
@@ -7,9 +7,9 @@ use swarmnet_tests::harness::lab::binaries;
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 use crate::mesh::REQUESTS;
 
-pub(crate) const VISITOR: &str = "fd20::50";
+pub(crate) const CLIENT6: &str = "fd20::50";
 pub(crate) const ADDRESSES: [(&str, &str); 4] = [
-    ("client", VISITOR),
+    ("client", CLIENT6),
     ("master", "fd20::100"),
     ("node01", "fd20::110"),
     ("node02", "fd20::120"),
@@ -40,7 +40,7 @@ pub(crate) fn debug(lab: &Lab, host: &str, line: &str) -> String {
     lab.sh(host, &format!("{} debug {line}", binaries().join("swarmnet").display())).text()
 }
 
-pub(crate) fn visitors_reach_published_ports(lab: &Lab) {
+pub(crate) fn clients_reach_published_ports(lab: &Lab) {
     lab.form();
     let ports = "-p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80";
     lab.create(&format!("--name who --constraint node.hostname==node02 {ports} whoami"));
@@ -59,17 +59,17 @@ pub(crate) fn apps_see_real_addresses(lab: &Lab) {
     let ports = "-p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80";
     lab.create(&format!("--name who {place} {ports} whoami --ipv6"));
     change_addresses(lab, "add");
-    assert_eq!(every_server_answers(lab), VISITOR);
+    assert_eq!(every_server_answers(lab), CLIENT6);
     assert_eq!(seen(lab, "client", "node01:8080").as_deref(), Ok("10.20.20.50"));
     large_transfers_outlive_the_daemon(lab);
-    assert_eq!(seen(lab, "client", &format!("{ENTRY}:8080")).as_deref(), Ok(VISITOR));
+    assert_eq!(seen(lab, "client", &format!("{ENTRY}:8080")).as_deref(), Ok(CLIENT6));
     an_update_loses_no_request(lab);
 
     lab.create(&format!("--name tcp {place} -p 8082:80 whoami --ipv6"));
-    assert_eq!(seen(lab, "client", &format!("{ENTRY}:8082")).as_deref(), Ok(VISITOR));
+    assert_eq!(seen(lab, "client", &format!("{ENTRY}:8082")).as_deref(), Ok(CLIENT6));
     let inside = |line: &str| lab.beside("node02", "tcp", &["sh", "-c", line]).text();
     assert_eq!(inside("ip -6 addr show scope global"), "", "the app has no new address");
-    assert_contains(&inside(&format!("ip route get {VISITOR}")), "unreachable");
+    assert_contains(&inside(&format!("ip route get {CLIENT6}")), "unreachable");
 
     let without = "--sysctl net.ipv6.conf.all.disable_ipv6=1";
     lab.create(&format!("--name off {place} {without} -p 8083:80 whoami --ipv6"));
@@ -90,13 +90,13 @@ pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
     lab.set_options("node02", "ipv6-egress = true");
     lab.create(&format!("--name who {place} -p 8080:80 -p 8080:80/udp -p mode=host,published=8081,target=80 whoami --ipv6"));
     let call = |service, query: &str| {
-        let url = format!("http://[{VISITOR}]:8099/{query}");
+        let url = format!("http://[{CLIENT6}]:8099/{query}");
         lab.beside("node02", service, &["curl", "-gsm", "20", &url])
     };
     wait_for("an answer from outside", || call("who", "").stdout.contains("Remote: [fd20::120]:"));
     assert!(call("who", "?size=10000000").stdout.len() >= 10_000_000);
     assert_eq!(call("old", "").code, Some(7), "a running container stays as it is");
-    assert_eq!(every_server_answers(lab), VISITOR);
+    assert_eq!(every_server_answers(lab), CLIENT6);
     let setting = |key: &str| lab.ok("node02", &["sysctl", "-n", &format!("net.ipv6.conf.{key}")]);
     assert_eq!(setting("eth0.accept_ra").trim(), "2", "the server still listens to its router");
 
@@ -124,7 +124,7 @@ pub(crate) fn containers_reach_the_outside_on_request(lab: &Lab) {
     change_addresses(lab, "del");
 }
 
-/// Returns the visitor as the app sees it.
+/// Returns the client as the app sees it.
 fn every_server_answers(lab: &Lab) -> String {
     let at_servers = ADDRESSES[1..].iter().map(|(_, address)| format!("[{address}]:8080"));
     let places: Vec<_> = at_servers.chain(["[fd20::120]:8081".to_owned()]).collect();
@@ -145,11 +145,11 @@ fn every_server_answers(lab: &Lab) -> String {
 }
 
 fn the_alias_is_explained(lab: &Lab, alias: &str) {
-    for address in [alias, VISITOR] {
+    for address in [alias, CLIENT6] {
         let table = debug(lab, "master", &format!("client {address}"));
         let rows = table.lines().map(|line| line.split_whitespace().take(3).collect::<Vec<_>>());
         let rows: Vec<_> = rows.collect();
-        assert!(HOSTS.iter().all(|host| rows.contains(&vec![alias, VISITOR, host])), "{table}");
+        assert!(HOSTS.iter().all(|host| rows.contains(&vec![alias, CLIENT6, host])), "{table}");
     }
     assert_contains(&debug(lab, "master", "client 2001:db8::1"), "no node remembers");
     assert_contains(&debug(lab, "master", "client 10.0.0.1"), "stands for no IPv6 client");
@@ -177,7 +177,7 @@ fn rules_take_ipv6_prefixes(lab: &Lab) {
     let answers = |at: &str| seen(lab, "client", at).is_ok();
     label("--label-add swarmnet.publish.allow=0.0.0.0/0");
     wait_for("only IPv4 is allowed", || is_refused(lab, &by_ipv6) && answers(by_ipv4));
-    label(&format!("--label-add swarmnet.publish.allow={VISITOR}"));
+    label(&format!("--label-add swarmnet.publish.allow={CLIENT6}"));
     wait_for("only the visitor is allowed", || answers(&by_ipv6) && !answers(by_ipv4));
     assert_eq!(seen(lab, "master", &by_ipv6), Err(Some(7)));
     assert_contains(&debug(lab, "node01", "ingress"), "fd20::50/128");

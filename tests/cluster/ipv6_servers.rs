@@ -3,7 +3,7 @@
 use swarmnet_tests::harness::lab::binaries;
 
 use crate::ipv6::{
-    ADDRESSES, VISITOR, change_addresses, debug, large_transfers_outlive_the_daemon, seen,
+    ADDRESSES, CLIENT6, change_addresses, debug, large_transfers_outlive_the_daemon, seen,
 };
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 
@@ -60,7 +60,7 @@ fn packets_travel_by_ipv6(lab: &Lab) {
         "mtu 1430",
     );
     for (host, address) in &ADDRESSES[1..] {
-        assert_eq!(seen(lab, "client", &format!("[{address}]:8080")).as_deref(), Ok(VISITOR));
+        assert_eq!(seen(lab, "client", &format!("[{address}]:8080")).as_deref(), Ok(CLIENT6));
         assert!(seen(lab, host, "localhost:8080").is_ok(), "{host} calls itself");
     }
     assert_eq!(seen(lab, "client", "node01:8080").as_deref(), Ok("10.20.20.50"));

@@ -1,4 +1,4 @@
-//! Picture of the page in the README: a swarm with a stack and visitors, in a real browser.
+//! Picture of the page in the README: a swarm with a stack and clients, in a real browser.
 //!
 //! `make screenshot` runs this and writes `docs/page.png`.
 
@@ -52,13 +52,13 @@ fn photograph() {
         let tasks = lab.docker(&format!("stack ps --format {format} shop"));
         tasks.lines().filter(|state| state.starts_with("Running")).count() == TASKS
     });
-    let visitors = [("master", 8080), ("node01", 8080), ("node02", 8081)];
-    let visitors = visitors.map(|(host, port)| visitor(&lab, host, port));
+    let clients = [("master", 8080), ("node01", 8080), ("node02", 8081)];
+    let clients = clients.map(|(host, port)| client(&lab, host, port));
     let own = std::env::current_exe().unwrap().display().to_string();
     let ran = lab.on("master", &[&own, VERB, &picture]);
-    for mut visitor in visitors {
-        visitor.kill().unwrap();
-        visitor.wait().unwrap();
+    for mut client in clients {
+        client.kill().unwrap();
+        client.wait().unwrap();
     }
     assert!(ran.ok(), "no picture: {}", ran.text());
     println!("{picture}");
@@ -66,7 +66,7 @@ fn photograph() {
 }
 
 /// Asks a published port again and again, from outside the swarm.
-fn visitor(lab: &Lab, host: &str, port: u16) -> Child {
+fn client(lab: &Lab, host: &str, port: u16) -> Child {
     let url = format!("http://{}:{port}", address(host));
     let visits = format!("while sleep 0.1; do curl -s -m 5 -o /dev/null {url}; done");
     lab.spawn("client", &["timeout", "300", "sh", "-c", &visits])

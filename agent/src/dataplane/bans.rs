@@ -14,7 +14,7 @@ use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{self, LocalAddrs, LocalAddrs6, MapError, Maps};
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::network::bans::{
-    Ban, BanAction, BanLists, BanOrder, NEVER, merged, with_wider_ends,
+    Ban, BanAction, BanLists, BanRequest, NEVER, merged, with_wider_ends,
 };
 use swarmnet_model::view::peers;
 use swarmnet_model::{CallError, Code, Timestamp};
@@ -130,12 +130,12 @@ impl Bans {
         Arc::new(Self { file, unstored, write_failed, maps, views, resets })
     }
 
-    /// Carries an order out, and returns the bans if it asks for them. Blocks for the disk.
+    /// Carries a request out, and returns the bans if it asks for them. Blocks for the disk.
     ///
     /// # Errors
-    /// The order is refused, or the kernel has failed, and the bans stay as they were; or the change is not stored yet.
-    pub fn carry_out(&self, order: &BanOrder) -> Result<Vec<Ban>, CallError> {
-        let name = order.list_name()?;
+    /// The request is refused, or the kernel has failed, and the bans stay as they were; or the change is not stored yet.
+    pub fn carry_out(&self, request: &BanRequest) -> Result<Vec<Ban>, CallError> {
+        let name = request.list_name()?;
         let file = &self.file;
         let mut unstored = self.unstored();
         let maps = self.maps.borrow().clone();
@@ -146,20 +146,21 @@ impl Bans {
         damaged.retain(|file| !unstored.contains_key(&file.list));
         lists.extend(unstored.clone());
         let is_repair =
-            order.action == BanAction::Replace && damaged.iter().any(|file| file.list == name);
+            request.action == BanAction::Replace && damaged.iter().any(|file| file.list == name);
         if let Some(error) = damaged.pop().filter(|_| !is_repair) {
             return Err(BanError::Read(error).into());
         }
         let now = file.now();
-        if order.action == BanAction::List {
-            return Ok(order.rows(&lists, now));
+        if request.action == BanAction::List {
+            return Ok(request.rows(&lists, now));
         }
-        let list = order.apply(&lists, &self.nodes(&maps).map_err(BanError::Map)?, now)?;
+        let list = request.apply(&lists, &self.nodes(&maps).map_err(BanError::Map)?, now)?;
         let before = entries(&lists);
         lists.insert(name.to_owned(), list.clone());
-        self.enforce(&maps, order.action, &before, &entries(&lists)).map_err(BanError::Map)?;
-        self.resets.send_modify(|causes| causes.has_new_bans |= order.action != BanAction::Remove);
-        tracing::info!(action = ?order.action, list = name, bans = list.len(), "bans changed");
+        self.enforce(&maps, request.action, &before, &entries(&lists)).map_err(BanError::Map)?;
+        self.resets
+            .send_modify(|causes| causes.has_new_bans |= request.action != BanAction::Remove);
+        tracing::info!(action = ?request.action, list = name, bans = list.len(), "bans changed");
         unstored.insert(name.to_owned(), list);
         self.store(&mut unstored)?;
         Ok(Vec::new())

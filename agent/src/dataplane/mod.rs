@@ -17,9 +17,9 @@ pub mod gateway_pool;
 pub mod identity;
 pub mod ingress;
 pub mod inputs;
+mod inspect;
 pub mod kernel;
 pub mod loader;
-mod look;
 pub mod lookup;
 pub mod mtu;
 pub mod node_rules;
@@ -85,7 +85,7 @@ pub struct DataPlane {
 struct Inner {
     views: watch::Sender<Option<ReceivedView>>,
     commands: mpsc::Sender<Command>,
-    orders: mpsc::Sender<TestRequest>,
+    probe_requests: mpsc::Sender<TestRequest>,
     applied: watch::Receiver<u64>,
     journal: Arc<JournalFile>,
     pool: Ipv4Network,
@@ -220,7 +220,7 @@ impl Wiring for DataPlane {
             ..Findings::default()
         };
         let (reply_tx, reply_rx) = oneshot::channel();
-        if self.inner.orders.send(TestRequest { test, reply: reply_tx }).await.is_err() {
+        if self.inner.probe_requests.send(TestRequest { test, reply: reply_tx }).await.is_err() {
             return stopped();
         }
         reply_rx.await.unwrap_or_else(|_| stopped())
@@ -228,7 +228,7 @@ impl Wiring for DataPlane {
 
     fn metrics(&self) -> AgentMetrics {
         AgentMetrics {
-            drops: self.maps().map(|maps| look::drops(&maps)).unwrap_or_default(),
+            drops: self.maps().map(|maps| inspect::drops(&maps)).unwrap_or_default(),
             names: self.inner.answered.outcomes(),
             applied: *self.inner.applied.borrow(),
             floating: self.inner.floating.list(),
@@ -236,8 +236,12 @@ impl Wiring for DataPlane {
         }
     }
 
-    async fn look(&self) -> PlaneState {
-        look::look(self.would_do().await, self.maps().as_ref(), self.inner.journal.directory())
+    async fn inspect(&self) -> PlaneState {
+        inspect::inspect(
+            self.would_do().await,
+            self.maps().as_ref(),
+            self.inner.journal.directory(),
+        )
     }
 }
 

@@ -57,7 +57,7 @@ impl DataPlane {
         let kernel_config = config.kernel_config(pool);
         let (views_tx, views_rx) = watch::channel(None);
         let (commands_tx, commands) = mpsc::channel(COMMANDS_MAX);
-        let (orders_tx, orders_rx) = mpsc::channel(1);
+        let (probes_tx, probes_rx) = mpsc::channel(1);
         let (wired_tx, wired_rx) = watch::channel(0);
         let (applied_tx, applied_rx) = watch::channel(0);
         let names = Arc::new(Table::default());
@@ -69,7 +69,7 @@ impl DataPlane {
         let inner = Arc::new(Inner {
             views: views_tx,
             commands: commands_tx,
-            orders: orders_tx,
+            probe_requests: probes_tx,
             applied: applied_rx,
             routes: routes_rx,
             encryption: watch::Sender::default(),
@@ -114,7 +114,7 @@ impl DataPlane {
         };
         plane.age_flows(&reconciler);
         plane.elect_holders(&reconciler, config.clock);
-        plane.serve_probes(&reconciler, orders_rx, mtu_rx);
+        plane.serve_probes(&reconciler, probes_rx, mtu_rx);
         let fed = NameChannels { views: views_rx.clone(), wired: wired_rx, applied: applied_tx };
         plane.serve_names(&reconciler, config.resolver, names, fed);
         let channels = ReconcileChannels { received: views_rx, commands, host_changed };
@@ -140,13 +140,13 @@ impl DataPlane {
     fn serve_probes(
         &self,
         reconciler: &Reconciler,
-        orders: mpsc::Receiver<TestRequest>,
+        probe_requests: mpsc::Receiver<TestRequest>,
         mtu: watch::Receiver<u32>,
     ) {
         let Inner { stop, tasks, maps, views, .. } = &*self.inner;
         let maps = maps.get_or_init(|| reconciler.loaded_maps()).clone();
         let inputs = ProbeInputs { maps, views: views.subscribe(), mtu };
-        tasks.spawn(probe::run(orders, inputs, stop.child_token()));
+        tasks.spawn(probe::run(probe_requests, inputs, stop.child_token()));
     }
 
     /// Starts the DNS server of tasks, and the loop that updates its names from the view.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use serde_json::Value;
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 
 use super::evidence::Evidence;
 use super::{
@@ -36,7 +36,7 @@ pub fn answer(bpffs: &Path, state_dir: &Path, question: &Question) -> Result<Val
             "drops": drops::of(&evidence)?,
             "flows": traffic::of(&evidence)?,
         })),
-        // The API or `NodeControl::look` answers these questions, with the running manager or agent.
+        // The API or `NodeControl::query` answers these questions, with the running manager or agent.
         Question::Client(_)
         | Question::TaskHistory { .. }
         | Question::Raft

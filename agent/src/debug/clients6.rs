@@ -7,7 +7,7 @@ use swarmnet_ebpf::abi::{Be32, Be128, CT_ENTRY_FWD, CT_HAS_ACK};
 use swarmnet_ebpf::alias::is_client6_alias;
 use swarmnet_ebpf::conntrack::now_s;
 use swarmnet_ebpf::map::{Aliases, Ct, CtNew, Ipv6Clients, Ipv6ClientsNew};
-use swarmnet_model::diagnostics::look::Ipv6Client;
+use swarmnet_model::diagnostics::query::Ipv6Client;
 
 use super::DebugError;
 use super::evidence::Evidence;

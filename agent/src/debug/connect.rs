@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
-use swarmnet_model::diagnostics::look::Connected;
+use swarmnet_model::diagnostics::query::Connected;
 
 use super::DebugError;
 use super::evidence::Evidence;

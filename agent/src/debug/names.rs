@@ -3,7 +3,7 @@
 
 use std::net::Ipv4Addr;
 
-use swarmnet_model::diagnostics::look::NameAnswer;
+use swarmnet_model::diagnostics::query::NameAnswer;
 use swarmnet_model::view::networks;
 
 use super::DebugError;

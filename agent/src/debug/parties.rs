@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::VNI_HOST;
-use swarmnet_model::diagnostics::look::Party;
+use swarmnet_model::diagnostics::query::Party;
 use swarmnet_model::view::{Backend, backends, network, services};
 use swarmnet_model::{NetworkId, TaskId};
 

@@ -4,7 +4,7 @@
 use swarmnet_ebpf::abi::{DROP_POLICY, MESH_SELF, VNI_HOST};
 use swarmnet_ebpf::drops::reason_of;
 use swarmnet_ebpf::map::TrafficMap;
-use swarmnet_model::diagnostics::look::{Party, Traffic};
+use swarmnet_model::diagnostics::query::{Party, Traffic};
 
 use super::DebugError;
 use super::evidence::Evidence;

@@ -22,7 +22,7 @@ use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Backends, Conf, Ifaces, LocalAddrs, Nodes};
 use swarmnet_ebpf::program::Dataplane;
 use swarmnet_ebpf::testing::{RunOutcome, TestFrame};
-use swarmnet_model::diagnostics::look::{End, Party, Start, Walk};
+use swarmnet_model::diagnostics::query::{End, Party, Start, Walk};
 use swarmnet_model::view::peers;
 use tokio::runtime::Handle;
 

@@ -212,7 +212,7 @@ fn members_of_a_cluster_find_each_other_before_they_are_healthy() {
 }
 
 #[test]
-fn a_name_of_several_stacks_means_that_of_the_askers_own() {
+fn a_name_of_several_stacks_means_that_of_the_clients_own() {
     let world = "
         network a_private 10.0.1.0/24
         network shared 10.0.2.0/24
@@ -279,7 +279,7 @@ fn a_network_can_be_named() {
 }
 
 #[test]
-fn names_of_networks_the_asker_is_not_on_are_unknown() {
+fn names_of_networks_the_client_is_not_on_are_unknown() {
     check(
         &[
             "302 web A",
@@ -632,7 +632,7 @@ proptest! {
     }
 
     #[test]
-    fn no_question_brings_an_address_of_a_network_the_asker_is_not_on(
+    fn no_question_brings_an_address_of_a_network_the_client_is_not_on(
         labels in proptest::collection::vec(
             prop::sample::select(vec![
                 "web", "www", "db", "sql", "safe", "box", "toolbox", "tasks", "1", "2", "front",

@@ -24,7 +24,7 @@ pub(super) const ENGINE_RESOLVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 1
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
 /// How often the file is checked for a change while upstreams are asked.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Most bytes of a resolv.conf; a longer file is ignored.
 const FILE_MAX: u64 = 64 << 10;
 
@@ -45,7 +45,7 @@ pub(super) struct HostUpstreams {
 
 #[derive(Debug, Default)]
 struct CachedServers {
-    looked: Option<Instant>,
+    checked_at: Option<Instant>,
     /// Device, inode, size and time of change; `None` while there is no file.
     stamp: Option<(u64, u64, u64, i64, i64)>,
     of_host: Arc<[IpAddr]>,
@@ -75,8 +75,8 @@ impl HostUpstreams {
     /// Returns the upstreams in the order of the setting or file; empty if there are none.
     pub(super) fn servers(&self) -> Arc<[IpAddr]> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.looked.is_none_or(|at| at.elapsed() >= LOOK_EVERY) {
-            known.looked = Some(Instant::now());
+        if known.checked_at.is_none_or(|at| at.elapsed() >= POLL_INTERVAL) {
+            known.checked_at = Some(Instant::now());
             let found =
                 fs::metadata(&self.files.resolv_conf).ok().filter(|found| found.len() <= FILE_MAX);
             let stamp = found.map(|f| (f.dev(), f.ino(), f.len(), f.mtime(), f.mtime_nsec()));
@@ -159,7 +159,7 @@ mod tests {
         drop(engine.stdin.take());
         engine.wait().unwrap();
         fs::remove_file(pid_file).unwrap();
-        upstreams.known.lock().unwrap().looked = None;
+        upstreams.known.lock().unwrap().checked_at = None;
         assert_eq!(*upstreams.servers(), wanted);
     }
 

@@ -135,7 +135,7 @@ async fn until(what: &str, done: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn each_asker_is_answered_from_its_own_networks() {
+async fn each_client_is_answered_from_its_own_networks() {
     let bed = TestResolver::start(&[], 9);
     assert_eq!(bed.ask(FRONT, "web A").await, "NoError 10.0.1.2");
     assert_eq!(bed.ask(BACK, "db A").await, "NoError 10.0.2.11");
@@ -211,7 +211,7 @@ async fn a_connection_carries_several_queries_and_may_be_slow() {
 }
 
 #[tokio::test]
-async fn one_asker_cannot_take_all_connections() {
+async fn one_client_cannot_take_all_connections() {
     let bed = TestResolver::start(&[], 9);
     let mut held = Vec::new();
     for _ in 0..16 {
@@ -229,7 +229,7 @@ async fn one_asker_cannot_take_all_connections() {
 }
 
 #[tokio::test]
-async fn one_asker_cannot_take_all_places_of_questions_to_upstreams() {
+async fn one_client_cannot_take_all_places_of_questions_to_upstreams() {
     allow_many_sockets();
     let silent = UdpSocket::bind(("127.77.0.1", 0)).await.unwrap();
     let bed = TestResolver::start(&["127.77.0.1"], silent.local_addr().unwrap().port());

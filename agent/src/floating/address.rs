@@ -336,7 +336,7 @@ impl Address {
                 .filter(|(_, at)| at.elapsed() < IN_USE)
                 .map(|(it, _)| it),
             ready_standbys: self.election.ready_standbys(),
-            peers: self.election.members().standings().collect(),
+            peers: self.election.members().statuses().collect(),
         }
     }
 }

@@ -41,7 +41,7 @@ pub(super) enum Check {
 /// Facts that only the daemon of a node knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "flags of a message")]
-pub(super) struct Standing {
+pub(super) struct MemberStatus {
     pub(super) fitness: Fitness,
     /// Peers to which the path works in both directions.
     pub(super) peers: u8,
@@ -62,7 +62,7 @@ pub(super) struct Advertisement {
     /// MAC of the node in the address's subnet.
     pub(super) mac: Mac,
     /// `None` for a node without a daemon, or with an earlier version.
-    pub(super) standing: Option<Standing>,
+    pub(super) status: Option<MemberStatus>,
     /// Ticks since the node has spoken, and since its daemon has.
     pub(super) age: u8,
     pub(super) daemon_age: u16,
@@ -70,12 +70,12 @@ pub(super) struct Advertisement {
 
 impl Advertisement {
     pub(super) fn encode(&self, address: Be32) -> Vec<u8> {
-        let (state, standing) =
-            (self.state.entry(address.addr().into(), None), self.standing.unwrap_or_default());
-        let Standing { fitness, may_take, sends_beacons, reaches_holder, misses_peer, .. } =
-            standing;
+        let (state, status) =
+            (self.state.entry(address.addr().into(), None), self.status.unwrap_or_default());
+        let MemberStatus { fitness, may_take, sends_beacons, reaches_holder, misses_peer, .. } =
+            status;
         let flags = [
-            self.standing.is_some(),
+            self.status.is_some(),
             fitness.can_serve,
             fitness.reaches_clients,
             fitness.has_majority,
@@ -86,7 +86,7 @@ impl Advertisement {
         ];
         let flags = flags.into_iter().fold(0, |bits, flag| bits << 1 | u8::from(flag));
         let mut bytes = vec![MARK, flags, state.role, state.is_handover];
-        bytes.extend([fitness.services, standing.peers, standing.check as u8, self.age]);
+        bytes.extend([fitness.services, status.peers, status.check as u8, self.age]);
         bytes.extend(
             [address, self.node, state.holder, state.previous]
                 .iter()
@@ -94,7 +94,7 @@ impl Advertisement {
         );
         bytes.put_u64(state.since);
         bytes.put_u32(state.term);
-        bytes.put_u32(standing.allowed_clients);
+        bytes.put_u32(status.allowed_clients);
         bytes.put_u16(self.daemon_age);
         bytes.extend(self.mac);
         bytes
@@ -121,7 +121,7 @@ impl Advertisement {
             misses_peer,
         ] = std::array::from_fn(|bit| flags & 0x80 >> bit != 0);
         let checks = [Check::Unanswered, Check::Lost, Check::Answered];
-        let standing = Standing {
+        let status = MemberStatus {
             fitness: Fitness { can_serve, reaches_clients, services, has_majority },
             peers,
             may_take,
@@ -133,9 +133,9 @@ impl Advertisement {
         };
         let entry =
             Floating { since, term, holder, previous, role, is_handover, ..Floating::default() };
-        let (state, standing) = (State::of(&entry).1, is_known.then_some(standing));
+        let (state, status) = (State::of(&entry).1, is_known.then_some(status));
         let (daemon_age, mac) = (rest.get_u16(), rest.try_into().ok()?);
-        Some((address, Self { node, state, mac, standing, age, daemon_age }))
+        Some((address, Self { node, state, mac, status, age, daemon_age }))
     }
 }
 

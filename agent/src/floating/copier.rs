@@ -20,7 +20,7 @@ use super::channel::{BODY_BYTES_MAX, Sender};
 use super::connection::{Ends, RECORD_BYTES, Route, encode};
 use super::desired::NodeKey;
 
-/// Pause between two looks at the changed connections.
+/// Pause between two checks of the changed connections.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Time in which all connections are sent again, for lost messages and restarted daemons; and the parts of that work.
 pub(super) const REFRESH: Duration = Duration::from_secs(10);

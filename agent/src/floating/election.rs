@@ -4,13 +4,13 @@
 //! is needed: every part of a partition that can serve gets a holder, and [`Takeover::rank`] decides afterwards.
 
 pub(super) mod actions;
-mod standing;
+mod status;
 
 use std::collections::BTreeSet;
 
 use swarmnet_model::Timestamp;
 
-use super::advertisement::{Advertisement, Check, Fitness, Standing};
+use super::advertisement::{Advertisement, Check, Fitness, MemberStatus};
 use super::backends::BackendNodes;
 use super::desired::{Candidacy, NodeKey};
 use super::hook_schedule::{HookSchedule, Situation};
@@ -74,7 +74,7 @@ pub(super) struct Election {
     /// Number that orders the candidates differently for each address.
     salt: u32,
     state: State,
-    standing: Standing,
+    status: MemberStatus,
     members: Members,
     hook: HookSchedule,
     /// First ticks of the role, and of the announcements.
@@ -216,7 +216,7 @@ impl Election {
                 .candidacy
                 .standbys
                 .iter()
-                .any(|it| self.members.standing(*it).is_none_or(|it| it.fitness.can_serve));
+                .any(|it| self.members.status(*it).is_none_or(|it| it.fitness.can_serve));
         let is_outvoted = observed.is_answered
             && self.stands_back(observed)
             && self.since(self.had_majority) > FAILED_AFTER
@@ -264,7 +264,7 @@ impl Election {
     }
 
     fn stand_by(&mut self, observed: &Observed<'_>) {
-        let claims = self.standing.may_take && self.is_vacant() && self.is_first_in_line();
+        let claims = self.status.may_take && self.is_vacant() && self.is_first_in_line();
         let claim = if self.state.takeover.at.is_none() { FIRST_CLAIM } else { CLAIM };
         let claim = claim + TURN * self.unheard_before(observed);
         match self.state.role {
@@ -283,9 +283,9 @@ impl Election {
 
     /// Counts the standbys that go first in a subnet, although this node and its minority do not hear them.
     fn unheard_before(&self, observed: &Observed<'_>) -> u64 {
-        let races = observed.probe == Probe::Neighbor && !self.standing.fitness.has_majority;
+        let races = observed.probe == Probe::Neighbor && !self.status.fitness.has_majority;
         let goes_first = |it: &&NodeKey| {
-            self.members.standing(**it).is_none()
+            self.members.status(**it).is_none()
                 && self.state.takeover.holder != Some(**it)
                 && self.priority(**it) > self.priority(self.own)
         };
@@ -297,27 +297,27 @@ impl Election {
         if holder.role == Role::Leaving {
             return self
                 .members
-                .standing(node)
-                .is_none_or(|it| !it.may_take || it.fitness < self.standing.fitness);
+                .status(node)
+                .is_none_or(|it| !it.may_take || it.fitness < self.status.fitness);
         }
         // Without its daemon, a holder finishes no takeover, and notices no broken path.
         let is_blind = holder.role == Role::Taking
-            || !self.standing.reaches_holder
-            || self.members.standings().any(|(_, it)| !it.reaches_holder);
+            || !self.status.reaches_holder
+            || self.members.statuses().any(|(_, it)| !it.reaches_holder);
         self.since(self.members.get(node).daemon_heard)
             > if is_blind { UNFIT_AFTER } else { DAEMON_LOST_AFTER }
     }
 
-    /// True if no other candidate goes first. Those of earlier versions have no standing, and only their claims tell.
+    /// True if no other candidate goes first. Those of earlier versions have no status, and only their claims tell.
     fn is_first_in_line(&self) -> bool {
         // A former holder still has the flows of its clients.
-        let place = |node, state: State, it: Standing| {
+        let place = |node, state: State, it: MemberStatus| {
             (it.fitness, state.takeover.holder == Some(node), it.peers, self.priority(node))
         };
-        self.members.states().all(|(node, state)| match self.members.standing(node) {
+        self.members.states().all(|(node, state)| match self.members.status(node) {
             _ if state.role.holds() => true,
             Some(it) => {
-                !it.may_take || place(node, state, it) < place(self.own, self.state, self.standing)
+                !it.may_take || place(node, state, it) < place(self.own, self.state, self.status)
             }
             None => state.role != Role::Claiming || self.priority(node) < self.priority(self.own),
         })
@@ -325,8 +325,8 @@ impl Election {
 
     /// Returns the fitness of a candidate that is fitter than this node.
     fn fitter(&self) -> Option<Fitness> {
-        let candidates = self.members.standings().filter(|(_, it)| it.may_take);
-        candidates.map(|(_, it)| it.fitness).find(|it| *it > self.standing.fitness)
+        let candidates = self.members.statuses().filter(|(_, it)| it.may_take);
+        candidates.map(|(_, it)| it.fitness).find(|it| *it > self.status.fitness)
     }
 
     /// Gives the address up, and forgets the term as in a reboot, so that the node takes nothing back.
@@ -359,9 +359,9 @@ impl Election {
         let silent_standbys: BTreeSet<_> =
             standbys.filter(|it| self.members.is_silent(*it)).collect();
         let check =
-            self.members.standings().map(|(_, it)| it.check).fold(self.standing.check, Check::max);
+            self.members.statuses().map(|(_, it)| it.check).fold(self.status.check, Check::max);
         // Only one part of a partition has most of the daemons, so no two holders take turns.
-        let heard = self.members.standings().count();
+        let heard = self.members.statuses().count();
         let is_unchecked = check < Check::Lost
             && 2 * heard >= self.members.counted(observed.candidacy).count()
             && !silent_standbys.is_empty();

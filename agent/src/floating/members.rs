@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::advertisement::{Advertisement, Standing};
+use super::advertisement::{Advertisement, MemberStatus};
 use super::desired::{Candidacy, NodeKey};
 use super::state::{Role, State, Takeover};
 use super::ticks::{FAILED_AFTER, QUERY_AFTER, SECOND, START};
@@ -29,7 +29,7 @@ pub(super) enum Speaker {
 pub(super) struct Member {
     pub(super) state: State,
     pub(super) mac: Mac,
-    standing: Option<(Standing, u64)>,
+    status: Option<(MemberStatus, u64)>,
     heard: u64,
     pub(super) daemon_heard: u64,
     /// Last answer of the node's programs, which shows that the path works in both directions.
@@ -84,7 +84,7 @@ impl Members {
             }
             Speaker::Programs => u16::MAX,
         };
-        self.learn(&Advertisement { node, state, mac, standing: None, age: 0, daemon_age })
+        self.learn(&Advertisement { node, state, mac, status: None, age: 0, daemon_age })
     }
 
     /// Takes what is newer in an advertisement; returns true if its node has just yielded.
@@ -92,8 +92,8 @@ impl Members {
         let (heard, daemon_heard) =
             (self.tick - u64::from(it.age), self.tick - u64::from(it.daemon_age));
         let known = self.nodes.entry(it.node).or_default();
-        if it.standing.is_some() && known.standing.is_none_or(|(_, at)| at <= daemon_heard) {
-            known.standing = it.standing.zip(Some(daemon_heard));
+        if it.status.is_some() && known.status.is_none_or(|(_, at)| at <= daemon_heard) {
+            known.status = it.status.zip(Some(daemon_heard));
         }
         // The daemon of a holder that is new to this node gets its full time.
         let is_new = known.heard == 0 && it.daemon_age == u16::MAX;
@@ -147,17 +147,20 @@ impl Members {
         known.state.role != Role::Leaving && self.is_fresh(known.daemon_heard)
     }
 
-    pub(super) fn standings(&self) -> impl Iterator<Item = (NodeKey, Standing)> {
-        self.standings_within(FAILED_AFTER)
+    pub(super) fn statuses(&self) -> impl Iterator<Item = (NodeKey, MemberStatus)> {
+        self.statuses_within(FAILED_AFTER)
     }
 
-    pub(super) fn standings_within(&self, time: u64) -> impl Iterator<Item = (NodeKey, Standing)> {
-        let known = self.nodes.iter().filter_map(|(node, it)| Some((*node, it.standing?)));
+    pub(super) fn statuses_within(
+        &self,
+        time: u64,
+    ) -> impl Iterator<Item = (NodeKey, MemberStatus)> {
+        let known = self.nodes.iter().filter_map(|(node, it)| Some((*node, it.status?)));
         known.filter(move |(_, (_, at))| self.tick - at < time).map(|(node, (it, _))| (node, it))
     }
 
-    pub(super) fn standing(&self, node: NodeKey) -> Option<Standing> {
-        self.get(node).standing.filter(|(_, at)| self.is_fresh(*at)).map(|(it, _)| it)
+    pub(super) fn status(&self, node: NodeKey) -> Option<MemberStatus> {
+        self.get(node).status.filter(|(_, at)| self.is_fresh(*at)).map(|(it, _)| it)
     }
 
     /// Returns the advertisements about other nodes.
@@ -166,7 +169,7 @@ impl Members {
             let Member { mac, heard, daemon_heard, .. } = self.get(node);
             let age = (self.tick - heard).try_into().unwrap_or(u8::MAX);
             let daemon_age = (self.tick - daemon_heard).try_into().unwrap_or(u16::MAX);
-            Advertisement { node, state, mac, standing: self.standing(node), age, daemon_age }
+            Advertisement { node, state, mac, status: self.status(node), age, daemon_age }
         })
     }
 
@@ -195,7 +198,7 @@ impl Members {
 
     /// False if other nodes send beacons in the address's subnet, and none of them confirms those of this node.
     pub(super) fn is_confirmed(&self) -> bool {
-        let mut senders = self.standings().filter(|(_, it)| it.sends_beacons).peekable();
+        let mut senders = self.statuses().filter(|(_, it)| it.sends_beacons).peekable();
         senders.peek().is_none()
             || senders.any(|(node, _)| self.tick - self.get(node).confirmed < BEACON_LIFE)
     }

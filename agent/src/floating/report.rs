@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use swarmnet_model::diagnostics::floating::FloatingAddress;
 use swarmnet_model::diagnostics::health::{Alert, HOOK_FAILS};
 
-use super::advertisement::{Check, Standing};
+use super::advertisement::{Check, MemberStatus};
 use super::desired::{Desired, NodeKey};
 use super::state::{Role, State};
 use crate::netlink::link::Mac;
@@ -34,7 +34,7 @@ pub(super) struct AddressReport {
     /// Address of this node into which the cloud translates, if ports are closed there.
     pub(super) closed_anchor: Option<Ipv4Addr>,
     pub(super) ready_standbys: Vec<NodeKey>,
-    pub(super) peers: Vec<(NodeKey, Standing)>,
+    pub(super) peers: Vec<(NodeKey, MemberStatus)>,
 }
 
 fn name(nodes: &Nodes, node: NodeKey) -> String {
@@ -185,7 +185,8 @@ impl AddressReport {
     }
 
     fn other_clients(&self, host: &str, address: IpAddr, desired: &Desired) -> Option<Alert> {
-        let differs = |it: &Standing| it.may_take && it.allowed_clients != desired.allowed_clients;
+        let differs =
+            |it: &MemberStatus| it.may_take && it.allowed_clients != desired.allowed_clients;
         let (node, _) = self.peers.iter().find(|(_, it)| differs(it))?;
         let what = format!(
             "the option allowed-clients differs from that of {}, a standby for the floating address {address}",

@@ -19,7 +19,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::diagnostics::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{Clock, Findings, Task, TaskState, Timestamp};
@@ -34,9 +34,9 @@ use disk_space::DiskSpace;
 pub use disk_space::full_disk;
 use judge::{NodeObservations, judge};
 
-/// Time between two looks at the data plane: a pass in progress ends in that time, and ongoing
+/// Time between two checks of the data plane: a pass in progress ends in that time, and ongoing
 /// drops increase.
-pub(crate) const SECOND_LOOK: Duration = Duration::from_secs(1);
+pub(crate) const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Folder in the state directory for the files of a move from Docker Swarm.
 pub const MOVE_FOLDER: &str = "docker-swarm";
@@ -73,13 +73,13 @@ pub struct Checkup {
 
 impl Checkup {
     /// Returns the alerts of this node and the results of the connectivity test.
-    pub async fn findings(&self, order: &ProbeOrder) -> Findings {
+    pub async fn findings(&self, command: &ProbeCommand) -> Findings {
         // Orders without a time ask only for the connectivity test.
-        let Some(now) = order.now else { return self.wiring.probe(order.test).await };
-        let untested = || Findings { test: order.test, ..Findings::default() };
+        let Some(now) = command.now else { return self.wiring.probe(command.test).await };
+        let untested = || Findings { test: command.test, ..Findings::default() };
         let ways = async {
-            let tested = timeout(WAYS, self.wiring.probe(order.test));
-            if order.without_ways {
+            let tested = timeout(WAYS, self.wiring.probe(command.test));
+            if command.without_ways {
                 untested()
             } else {
                 tested.await.unwrap_or_else(|_| untested())
@@ -93,7 +93,7 @@ impl Checkup {
     /// request.
     pub async fn alerts(&self, managers_time: Option<Timestamp>) -> Vec<Alert> {
         let clock_ahead = managers_time.map_or(0, |theirs| self.clock.now().0 - theirs.0);
-        let before = self.wiring.look().await;
+        let before = self.wiring.inspect().await;
         let pids = self.task_pids();
         let segments = retransmissions::read(&pids);
         let (silent_name_servers, engine_answers, of_daemon, unreachable_ports, ()) = tokio::join!(
@@ -101,9 +101,9 @@ impl Checkup {
             self.engine_answers(),
             timeout(ENGINE_ANSWER, (self.daemon_checks)(self.hostname.clone())),
             own_ports::unreachable(&before.open_ports),
-            sleep(SECOND_LOOK)
+            sleep(RECHECK_DELAY)
         );
-        let now = self.wiring.look().await;
+        let now = self.wiring.inspect().await;
         let mut alerts = judge(&NodeObservations {
             hostname: &self.hostname,
             engine_answers,

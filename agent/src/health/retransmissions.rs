@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-/// Fewest retransmissions between two looks that are worth an alert.
+/// Fewest retransmissions between two checks that are worth an alert.
 const COUNT_MIN: u64 = 10;
 const PERCENT_MIN: u64 = 20;
 
@@ -36,7 +36,7 @@ fn counter(text: &str, name: &str) -> Option<u64> {
     pairs.find(|(other, _)| *other == name)?.1.parse().ok()
 }
 
-/// Returns the task with the largest share of retransmissions between two looks, in percent.
+/// Returns the task with the largest share of retransmissions between two checks, in percent.
 pub(super) fn worst(
     before: &BTreeMap<String, Segments>,
     now: BTreeMap<String, Segments>,

@@ -7,7 +7,7 @@ use swarmnet_model::view::tasks;
 use swarmnet_model::{ItemKey, NodeView, TaskId, TaskState};
 use tokio::time::sleep;
 
-use super::{Checkup, SECOND_LOOK};
+use super::{Checkup, RECHECK_DELAY};
 use crate::error::chain;
 use crate::managers::task_reports::Reporter;
 
@@ -18,7 +18,7 @@ impl Checkup {
         if before.is_empty() {
             return before;
         }
-        sleep(SECOND_LOOK).await;
+        sleep(RECHECK_DELAY).await;
         let mut now = self.compared().await;
         now.retain(|difference| before.contains(difference));
         now
@@ -31,7 +31,7 @@ impl Checkup {
             let what = format!("this node works by what it was told before: {problem}");
             found.push(Difference::new(Sources::ManagersAndNode, what));
         }
-        let state = self.wiring.look().await;
+        let state = self.wiring.inspect().await;
         let kernel = state.differences.into_iter();
         found.extend(kernel.map(|what| Difference::new(Sources::NodeAndKernel, what)));
         match self.engine.task_containers(&received.node_id).await {

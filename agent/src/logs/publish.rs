@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swarmnet_model::limits::{LOG_BATCH_BYTES, LOG_MESSAGE_BYTES_MAX};
 use swarmnet_model::view::tasks;
-use swarmnet_model::{Clock, ItemKey, LogOrder, Task, TaskId, TaskState, TaskStatus};
+use swarmnet_model::{Clock, ItemKey, LogCommand, Task, TaskId, TaskState, TaskStatus};
 use swarmnet_proto::logs::cost;
 use swarmnet_proto::v1;
 use swarmnet_proto::v1::logs_client::LogsClient;
@@ -45,9 +45,13 @@ const LINES_QUEUED_MAX: usize = 16;
 ///
 /// # Errors
 /// The manager refuses, or cannot be reached.
-pub(super) async fn publish(parts: &LogParts, addr: &str, order: LogOrder) -> Result<(), Status> {
+pub(super) async fn publish(
+    parts: &LogParts,
+    addr: &str,
+    command: LogCommand,
+) -> Result<(), Status> {
     let (batches_tx, batches_rx) = mpsc::channel(1);
-    let subscription = order.subscription.clone();
+    let subscription = command.subscription.clone();
     let first = v1::LogBatch { subscription, lines: Vec::new() };
     batches_tx.try_send(first).expect("the queue is new and has room for one");
     // A new connection, so that a stalled reader holds up no other call.
@@ -60,7 +64,10 @@ pub(super) async fn publish(parts: &LogParts, addr: &str, order: LogOrder) -> Re
     let (lines_tx, lines_rx) = mpsc::channel(LINES_QUEUED_MAX);
     let sent = async {
         // Both futures end: `read_all` with the last log, `send_batches` when all readers are dropped.
-        tokio::join!(read_all(parts, order, lines_tx), send_batches(lines_rx, batches_tx, &credit));
+        tokio::join!(
+            read_all(parts, command, lines_tx),
+            send_batches(lines_rx, batches_tx, &credit)
+        );
     };
     tokio::select! {
         ended = take_credits(&mut credits, &credit) => return ended,
@@ -116,23 +123,23 @@ async fn send_batches(
 }
 
 /// Reads the logs of all requested tasks.
-async fn read_all(parts: &LogParts, order: LogOrder, lines: mpsc::Sender<v1::LogLine>) {
+async fn read_all(parts: &LogParts, command: LogCommand, lines: mpsc::Sender<v1::LogLine>) {
     let reader = LogReader {
         engine: Arc::clone(&parts.engine),
         clock: Arc::clone(&parts.clock),
-        options: order.options.clone(),
+        options: command.options.clone(),
         lines,
     };
-    if order.options.follow {
-        follow(parts, &order, reader).await;
+    if command.options.follow {
+        follow(parts, &command, reader).await;
     } else {
-        let sources = new_sources(parts, &order, &mut BTreeSet::new());
-        merge::read_in_order(&reader, sources, &order.resume).await;
+        let sources = new_sources(parts, &command, &mut BTreeSet::new());
+        merge::read_in_order(&reader, sources, &command.resume).await;
     }
 }
 
 /// Reads the logs as they grow, including logs of new tasks.
-async fn follow(parts: &LogParts, order: &LogOrder, mut reader: LogReader) {
+async fn follow(parts: &LogParts, command: &LogCommand, mut reader: LogReader) {
     let open = Arc::new(Semaphore::new(OPEN_LOGS_MAX));
     let (mut views, mut reported) = (parts.views.clone(), parts.reporter.changes());
     let mut begun = BTreeSet::new();
@@ -140,8 +147,8 @@ async fn follow(parts: &LogParts, order: &LogOrder, mut reader: LogReader) {
     loop {
         views.mark_unchanged();
         reported.mark_unchanged();
-        for source in new_sources(parts, order, &mut begun) {
-            let last = order.resume.get(&source.task_id).copied();
+        for source in new_sources(parts, command, &mut begun) {
+            let last = command.resume.get(&source.task_id).copied();
             let (reader, open) = (reader.clone(), Arc::clone(&open));
             reading.spawn(async move {
                 let _turn = open.acquire_owned().await.expect("the semaphore is never closed");
@@ -161,7 +168,7 @@ async fn follow(parts: &LogParts, order: &LogOrder, mut reader: LogReader) {
 /// Returns the requested containers whose log is not being read yet.
 fn new_sources(
     parts: &LogParts,
-    order: &LogOrder,
+    command: &LogCommand,
     begun: &mut BTreeSet<TaskId>,
 ) -> Vec<ContainerLog> {
     // A separate statement, because the borrow is a lock.
@@ -169,7 +176,7 @@ fn new_sources(
     begun.retain(|id| view.contains_key(&ItemKey::Task(id.clone())));
     let wanted = tasks(&view).map(|assigned| &assigned.task);
     let mut sources = Vec::new();
-    for task in wanted.filter(|task| order.selector.covers(task) && !begun.contains(&task.id)) {
+    for task in wanted.filter(|task| command.selector.covers(task) && !begun.contains(&task.id)) {
         let own = parts.reporter.status(&task.id);
         if let Some(container) = container_of(task, own) {
             sources.push(ContainerLog::new(task, container));

@@ -135,9 +135,9 @@ impl Scene {
         id
     }
 
-    fn order(follow: bool) -> LogOrder {
+    fn command(follow: bool) -> LogCommand {
         let options = LogOptions { stdout: true, follow, tail: Some(9), ..LogOptions::default() };
-        LogOrder {
+        LogCommand {
             subscription: "s1".to_owned(),
             manager: NodeId::from_text("m1"),
             selector: LogSelector::Service(ServiceId::from_text("web")),
@@ -146,9 +146,9 @@ impl Scene {
         }
     }
 
-    fn publish(&self, order: LogOrder) -> JoinSet<Result<(), Status>> {
+    fn publish(&self, command: LogCommand) -> JoinSet<Result<(), Status>> {
         let (parts, mut running) = (Arc::clone(&self.parts), JoinSet::new());
-        running.spawn(async move { publish(&parts, "m1", order).await });
+        running.spawn(async move { publish(&parts, "m1", command).await });
         running
     }
 
@@ -174,7 +174,7 @@ async fn the_lines_of_the_services_tasks_are_sent_and_the_call_ends() {
     let mute = scene.add("web", 2);
     scene.add("other", 1);
     scene.engine.set_written(&web, &frame("hello"));
-    let mut running = scene.publish(Scene::order(false));
+    let mut running = scene.publish(Scene::command(false));
     assert_eq!(scene.batch().await.subscription, "s1");
     scene.give(LOG_WINDOW_BYTES).await;
     let mut lines = Vec::new();
@@ -202,7 +202,7 @@ async fn lines_of_several_tasks_come_in_the_order_of_time() {
         let written = seconds.map(|second| frame_at(second, &second.to_string())).concat();
         scene.engine.set_written(&task, &written);
     }
-    let _running = scene.publish(Scene::order(false));
+    let _running = scene.publish(Scene::command(false));
     scene.batch().await;
     scene.give(LOG_WINDOW_BYTES).await;
     let mut text = Vec::new();
@@ -218,7 +218,7 @@ async fn without_credit_nothing_is_sent_and_lines_wait_in_the_engine() {
     let web = scene.add("web", 1);
     let written: Vec<u8> = (0..10_000).flat_map(|n| frame(&format!("line {n:05}"))).collect();
     scene.engine.set_written(&web, &written);
-    let _running = scene.publish(Scene::order(false));
+    let _running = scene.publish(Scene::command(false));
     assert!(scene.batch().await.lines.is_empty());
     let mut lines = 0;
     while lines < 10_000 {
@@ -244,7 +244,7 @@ async fn a_followed_service_gets_its_new_tasks_until_the_manager_ends_the_call()
     let mut scene = scene();
     let first = scene.add("web", 1);
     scene.engine.set_written(&first, &frame("first"));
-    let mut running = scene.publish(Scene::order(true));
+    let mut running = scene.publish(Scene::command(true));
     scene.batch().await;
     scene.give(LOG_WINDOW_BYTES).await;
     assert_eq!(scene.line().await, (first.to_string(), "first\n".to_owned()));
@@ -276,7 +276,7 @@ async fn what_has_come_already_is_not_asked_for_again() {
     let web = scene.add("web", 1);
     scene.engine.set_written(&web, &frame("later"));
     let resume = [(web, Timestamp(5_000_000_000))].into();
-    let _running = scene.publish(LogOrder { resume, ..Scene::order(true) });
+    let _running = scene.publish(LogCommand { resume, ..Scene::command(true) });
     scene.batch().await;
     scene.give(LOG_WINDOW_BYTES).await;
     scene.line().await;

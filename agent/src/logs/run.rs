@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use swarmnet_model::LogOrder;
+use swarmnet_model::LogCommand;
 use swarmnet_model::limits::LOG_STREAMS_PER_NODE_MAX;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -14,20 +14,20 @@ use tracing::{debug, warn};
 use super::publish::{LogParts, publish};
 
 /// Most waiting requests; a manager repeats a lost request.
-const ORDERS_QUEUED_MAX: usize = 64;
+const COMMANDS_QUEUED_MAX: usize = 64;
 
 /// Serves log requests until cancelled, which also ends the streams in progress.
 pub(crate) fn start(
     parts: LogParts,
     children: &TaskTracker,
     stop: CancellationToken,
-) -> mpsc::Sender<LogOrder> {
-    let (orders_tx, orders_rx) = mpsc::channel(ORDERS_QUEUED_MAX);
-    children.spawn(run(parts, orders_rx, stop));
-    orders_tx
+) -> mpsc::Sender<LogCommand> {
+    let (commands_tx, commands_rx) = mpsc::channel(COMMANDS_QUEUED_MAX);
+    children.spawn(run(parts, commands_rx, stop));
+    commands_tx
 }
 
-async fn run(parts: LogParts, mut orders: mpsc::Receiver<LogOrder>, stop: CancellationToken) {
+async fn run(parts: LogParts, mut commands: mpsc::Receiver<LogCommand>, stop: CancellationToken) {
     let parts = Arc::new(parts);
     let mut under_way = BTreeSet::new();
     let mut sending = JoinSet::new();
@@ -41,15 +41,15 @@ async fn run(parts: LogParts, mut orders: mpsc::Receiver<LogOrder>, stop: Cancel
                     under_way.clear();
                 }
             },
-            Some(order) = orders.recv() => {
+            Some(command) = commands.recv() => {
                 if under_way.len() >= LOG_STREAMS_PER_NODE_MAX {
                     warn!(bound = LOG_STREAMS_PER_NODE_MAX, "too many readers of logs");
                     continue;
                 }
                 // A user gets the existing lines first, then follows: the second request may arrive
                 // before the first ends.
-                if under_way.insert((order.subscription.clone(), order.options.follow)) {
-                    sending.spawn(carry_out(Arc::clone(&parts), order));
+                if under_way.insert((command.subscription.clone(), command.options.follow)) {
+                    sending.spawn(carry_out(Arc::clone(&parts), command));
                 }
             }
         }
@@ -57,13 +57,13 @@ async fn run(parts: LogParts, mut orders: mpsc::Receiver<LogOrder>, stop: Cancel
 }
 
 /// Serves a request; returns its subscription, and whether the request was to follow.
-async fn carry_out(parts: Arc<LogParts>, order: LogOrder) -> (String, bool) {
-    let subscription = (order.subscription.clone(), order.options.follow);
-    let Some(addr) = parts.managers.address_of(&order.manager) else {
-        debug!(manager = %order.manager, "logs are wanted by an unknown manager");
+async fn carry_out(parts: Arc<LogParts>, command: LogCommand) -> (String, bool) {
+    let subscription = (command.subscription.clone(), command.options.follow);
+    let Some(addr) = parts.managers.address_of(&command.manager) else {
+        debug!(manager = %command.manager, "logs are wanted by an unknown manager");
         return subscription;
     };
-    if let Err(status) = publish(&parts, &addr, order).await {
+    if let Err(status) = publish(&parts, &addr, command).await {
         debug!(manager = addr, %status, "logs not sent to their end");
     }
     subscription

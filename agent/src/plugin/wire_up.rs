@@ -45,7 +45,7 @@ pub struct Plugin {
     pub commands: mpsc::Sender<Command>,
     /// MTU of attachments whose network sets none; it follows the routes to other nodes.
     pub mtu: watch::Receiver<u32>,
-    /// True if new gateways get a way out by IPv6.
+    /// True if new gateways get egress by IPv6.
     pub ipv6_egress: bool,
 }
 

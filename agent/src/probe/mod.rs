@@ -39,7 +39,7 @@ use crate::netlink::tunnel_namespace::INNER_PORT;
 /// Delay with which a peer may learn of the test: its frames are not missed until then.
 const LATE_PEER: Duration = Duration::from_secs(4);
 /// Pause between checks for frames of a late peer.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Most peers tested at a time: each costs a socket, and answers come in bursts.
 const PATHS_AT_ONCE: usize = 64;
 /// Peers that get a bulk transfer: the next ones by id, so that each node gets as many.
@@ -159,7 +159,7 @@ async fn hears(maps: &Maps, node: u32, test: u64, time_limit: Duration) -> bool 
         if last == test || Instant::now() >= deadline {
             return last == test;
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

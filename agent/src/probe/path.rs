@@ -32,7 +32,7 @@ const SEARCH_TIMEOUT: Duration = Duration::from_millis(250);
 const BULK: u32 = 512;
 const BULK_WINDOW: u32 = 32;
 /// Pause between checks for answers; their times come from the kernel.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Next nonce. Starts with the time since boot, so that answers to an earlier process do not match.
 static NONCES: AtomicU64 = AtomicU64::new(0);
@@ -246,7 +246,7 @@ impl<'a> PathProber<'a> {
             if late || answers.count >= burst.enough {
                 return Ok(answers);
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
-use swarmnet_model::diagnostics::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::limits::{RPC_MESSAGE_BYTES_MAX, STATUSES_PER_REPORT, VOLUME_RECORDS_MAX};
 use swarmnet_model::network::encryption::NodeEncryption;
 use swarmnet_model::node::host_network::HostNetwork;
@@ -217,15 +217,15 @@ impl Sessions {
         let (session_id, period) = (first.session_id.clone(), first.heartbeat_period_ms);
         self.assignment.session_begins();
         self.generations().session_begins();
-        // Holds a single order: a further test waits for the current test.
-        let (orders_tx, orders_rx) = mpsc::channel(1);
+        // Holds a single command: a further test waits for the current test.
+        let (commands_tx, commands_rx) = mpsc::channel(1);
         let (assignment, generations) = (&mut self.assignment, &self.generations);
         let incoming = Incoming::default();
         let mut reader = SessionReader {
             parts: &self.parts,
             assignment,
             generations,
-            orders: orders_tx,
+            commands: commands_tx,
             incoming,
         };
         if let Err(error) = reader.take(first) {
@@ -242,7 +242,7 @@ impl Sessions {
         let described = self.description.clone();
         let Err(error) = tokio::select! {
             ended = reader.read(stream) => ended,
-            ended = link.probe(orders_rx, &self.parts.checkup) => ended,
+            ended = link.probe(commands_rx, &self.parts.checkup) => ended,
             ended = link.beat(period, source) => ended,
             ended = link.report(generations, applied) => ended,
             ended = link.describe(facts, node_facts, described) => ended,
@@ -369,14 +369,14 @@ impl SessionCalls {
     /// Runs connectivity tests and sends the findings. Lost findings only affect the test itself.
     async fn probe(
         &self,
-        mut orders: mpsc::Receiver<ProbeOrder>,
+        mut commands: mpsc::Receiver<ProbeCommand>,
         checkup: &Checkup,
     ) -> Result<std::convert::Infallible, SessionError> {
         let mut client = self.client.clone();
         loop {
-            let order = orders.recv().await.ok_or(SessionError::Ended)?;
-            info!(test = order.test, "connectivity test");
-            let findings = checkup.findings(&order).await;
+            let command = commands.recv().await.ok_or(SessionError::Ended)?;
+            info!(test = command.test, "connectivity test");
+            let findings = checkup.findings(&command).await;
             let request = v1::ProbedRequest { findings: document::encode(&findings) };
             call("Probed", CALL_DEADLINE, client.probed(request)).await?;
         }

@@ -3,7 +3,9 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use swarmnet_model::{CertificateOrder, LogOrder, NodeCertificate, NodeId, NodeView, RelayOrder};
+use swarmnet_model::{
+    CertificateCommand, LogCommand, NodeCertificate, NodeId, NodeView, RelayCommand,
+};
 use tokio::sync::{mpsc, watch};
 
 use crate::devices::Devices;
@@ -35,11 +37,11 @@ pub struct SessionParts {
     /// Certificate of this node.
     pub certificate: watch::Receiver<NodeCertificate>,
     /// Certificate that the cluster wants this node to have; `None` until the first session.
-    pub ordered: watch::Sender<Option<CertificateOrder>>,
+    pub certificate_command: watch::Sender<Option<CertificateCommand>>,
     /// Reason why no session is open; `None` during a session.
     pub problem: watch::Sender<Option<String>>,
     /// Requests for logs and relayed connections, served by other parts of the agent.
-    pub log_orders: mpsc::Sender<LogOrder>,
-    pub relay_orders: mpsc::Sender<RelayOrder>,
+    pub log_commands: mpsc::Sender<LogCommand>,
+    pub relay_commands: mpsc::Sender<RelayCommand>,
     pub checkup: Checkup,
 }

@@ -1,9 +1,9 @@
-//! Reads the session stream: views, managers and orders for this node.
+//! Reads the session stream: views, managers and commands for this node.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use swarmnet_model::diagnostics::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{NodeId, NodeView, Role};
 use swarmnet_proto::view::Incoming;
@@ -26,7 +26,7 @@ pub(super) struct SessionReader<'a> {
     pub(super) parts: &'a SessionParts,
     pub(super) assignment: &'a mut Assignment,
     pub(super) generations: &'a Mutex<GenerationMap>,
-    pub(super) orders: mpsc::Sender<ProbeOrder>,
+    pub(super) commands: mpsc::Sender<ProbeCommand>,
     pub(super) incoming: Incoming,
 }
 
@@ -56,27 +56,29 @@ impl SessionReader<'_> {
         // The first versions of swarmnet send only a role in this field.
         let word = str::from_utf8(&message.certificate).ok().and_then(Role::from_word);
         if !message.certificate.is_empty() && word.is_none() {
-            let order = Some(document::decode("certificate", &message.certificate)?);
-            self.parts.ordered.send_if_modified(|known| {
-                let changed = *known != order;
-                *known = order;
+            let command = Some(document::decode("certificate", &message.certificate)?);
+            self.parts.certificate_command.send_if_modified(|known| {
+                let changed = *known != command;
+                *known = command;
                 changed
             });
         }
         if !message.probe.is_empty()
-            && let Err(error) = self.orders.try_send(document::decode("probe", &message.probe)?)
+            && let Err(error) = self.commands.try_send(document::decode("probe", &message.probe)?)
         {
             debug!(%error, "connectivity test ignored, two are waiting");
         }
-        if !message.log_order.is_empty()
-            && let Err(error) =
-                self.parts.log_orders.try_send(document::decode("log_order", &message.log_order)?)
+        if !message.log_command.is_empty()
+            && let Err(error) = self
+                .parts
+                .log_commands
+                .try_send(document::decode("log_order", &message.log_command)?)
         {
             debug!(%error, "order of logs ignored, it will come again");
         }
-        if !message.relay_order.is_empty() {
-            let order = document::decode("relay_order", &message.relay_order)?;
-            if let Err(error) = self.parts.relay_orders.try_send(order) {
+        if !message.relay_command.is_empty() {
+            let command = document::decode("relay_order", &message.relay_command)?;
+            if let Err(error) = self.parts.relay_commands.try_send(command) {
                 debug!(%error, "order of a connection ignored");
             }
         }

@@ -14,7 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::obstacle::Obstacle;
+use super::blocker::Blocker;
 use crate::engine::volumes::fillable;
 use crate::engine::{ContainerRequest, Engine, EngineError};
 
@@ -58,9 +58,9 @@ impl ContainerCreator {
         &self,
         task: &TaskId,
         request: &ContainerRequest,
-    ) -> Result<String, Obstacle> {
+    ) -> Result<String, Blocker> {
         let claim = timeout(VOLUME_WAIT, self.claim(fillable(request))).await;
-        let claim = claim.map_err(|_| Obstacle::VolumeNotFilled)?;
+        let claim = claim.map_err(|_| Blocker::VolumeNotFilled)?;
         let (engine, task, request) = (Arc::clone(&self.engine), task.clone(), request.clone());
         let (tell, made) = oneshot::channel();
         self.spawn(async move {
@@ -100,7 +100,7 @@ async fn make(
     engine: &dyn Engine,
     task: &TaskId,
     request: &ContainerRequest,
-) -> Result<String, Obstacle> {
+) -> Result<String, Blocker> {
     let conflict = match engine.create_container(request).await {
         Ok(id) => return Ok(id),
         Err(EngineError::Conflict { message }) => message,
@@ -111,7 +111,7 @@ async fn make(
         Some(known) if known.task_id.as_ref() == Some(task) => Ok(known.id),
         // The engine reserves the name before creating the container. Other conflicts concern
         // volumes.
-        None if conflict.contains(&request.name) => Err(Obstacle::Unfinished),
+        None if conflict.contains(&request.name) => Err(Blocker::Unfinished),
         _ => Err(EngineError::Conflict { message: conflict }.into()),
     }
 }

@@ -9,8 +9,8 @@ use tracing::info;
 
 use super::unused_networks::{NeededNetworks, unused};
 use crate::engine::{Engine, EngineError, EngineNetwork, take_down};
+use crate::task::blocker::Blocker;
 use crate::task::leases::Leases;
-use crate::task::obstacle::Obstacle;
 use crate::wiring::task_networks::DRIVER;
 use crate::wiring::{
     EngineNetworkSpec, GATEWAY_LABEL_VALUE, NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE, TaskNetwork,
@@ -26,9 +26,9 @@ pub struct EngineNetworks {
     engine: Arc<dyn Engine>,
     /// Containers whose networks stay although no task needs them yet.
     leases: Leases,
-    /// Acquired before `looks` by callers that need both.
+    /// Acquired before `refreshes` by callers that need both.
     changes: Semaphore,
-    looks: Semaphore,
+    refreshes: Semaphore,
     seen: watch::Sender<Vec<EngineNetwork>>,
 }
 
@@ -38,21 +38,21 @@ impl EngineNetworks {
         leases: Leases,
         seen: watch::Sender<Vec<EngineNetwork>>,
     ) -> Self {
-        let (changes, looks) = (Semaphore::new(1), Semaphore::new(1));
-        Self { engine, leases, changes, looks, seen }
+        let (changes, refreshes) = (Semaphore::new(1), Semaphore::new(1));
+        Self { engine, leases, changes, refreshes, seen }
     }
 
     /// Lists the engine's networks.
     pub(super) async fn refresh(&self) -> Result<(), EngineError> {
-        let _look = turn(&self.looks).await;
-        self.look().await
+        let _permit = turn(&self.refreshes).await;
+        self.read_networks().await
     }
 
     /// Creates the missing networks of a task.
     ///
     /// # Errors
     /// `ForeignNetwork` if another network, not the agent's, has the name.
-    pub(crate) async fn ensure(&self, wanted: &TaskNetworks) -> Result<(), Obstacle> {
+    pub(crate) async fn ensure(&self, wanted: &TaskNetworks) -> Result<(), Blocker> {
         if wanted.networks.is_empty() && wanted.node_networks.is_empty() {
             return Ok(());
         }
@@ -89,8 +89,8 @@ impl EngineNetworks {
     /// again.
     pub(super) async fn remove_unused(&self, needed: &NeededNetworks) -> Result<(), EngineError> {
         let _change = turn(&self.changes).await;
-        let _look = turn(&self.looks).await;
-        self.look().await?;
+        let _permit = turn(&self.refreshes).await;
+        self.read_networks().await?;
         let unused: Vec<EngineNetwork> =
             unused(&self.seen.borrow(), needed).into_iter().cloned().collect();
         for network in unused {
@@ -128,7 +128,7 @@ impl EngineNetworks {
         self.seen.borrow().is_empty()
     }
 
-    async fn look(&self) -> Result<(), EngineError> {
+    async fn read_networks(&self) -> Result<(), EngineError> {
         self.seen.send_replace(self.engine.networks().await?);
         Ok(())
     }
@@ -155,12 +155,10 @@ async fn turn(turns: &Semaphore) -> SemaphorePermit<'_> {
     turns.acquire().await.expect("the semaphore is never closed")
 }
 
-fn made(name: &str, outcome: Result<String, EngineError>) -> Result<(), Obstacle> {
+fn made(name: &str, outcome: Result<String, EngineError>) -> Result<(), Blocker> {
     match outcome {
         Ok(_) => Ok(()),
-        Err(EngineError::Conflict { .. }) => {
-            Err(Obstacle::ForeignNetwork { name: name.to_owned() })
-        }
+        Err(EngineError::Conflict { .. }) => Err(Blocker::ForeignNetwork { name: name.to_owned() }),
         Err(error) => Err(error.into()),
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct TaskEntry {
     pub(super) memory: TaskMemory,
     /// Time at which the task was asked to end.
     ending_since: Option<Instant>,
-    /// True if an event concerns the task since the last look.
+    /// True if an event concerns the task since the last check.
     dirty: bool,
     /// Cancels the current work; present while a worker has the task.
     working: Option<CancellationToken>,

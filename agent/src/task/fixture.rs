@@ -158,7 +158,7 @@ impl Wiring for FakeWiring {
         AgentMetrics::default()
     }
 
-    async fn look(&self) -> PlaneState {
+    async fn inspect(&self) -> PlaneState {
         PlaneState::default()
     }
 }

@@ -27,8 +27,8 @@ use crate::managers::{Client, KnownManagers};
 
 /// Time between two checks of the ages and the disk, while images are unused.
 const CHECK_PERIOD: Duration = Duration::from_secs(60);
-/// Shortest time between two looks at the view.
-const LOOK_PAUSE: Duration = Duration::from_secs(2);
+/// Shortest time between two checks of the view.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Most images in one question to the managers, which must stay a short message.
 const IMAGES_PER_CHECK: usize = 16;
 
@@ -135,7 +135,7 @@ impl ImageCleanup {
             if let Err(error) = self.store.pulls(|image, at| self.leave_to_user(image, at)).await {
                 debug!(%error, "pulls of users not followed");
             }
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -178,7 +178,7 @@ impl ImageCleanup {
                 _ = pulled.changed() => {}
                 () = sleep_until(next_check), if !idle.is_empty() => {}
             }
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -237,7 +237,7 @@ impl ImageCleanup {
             if names.iter().any(|name| named.contains(name)) {
                 continue;
             }
-            // Before the last look at the view: a later task waits for the removal, and pulls again.
+            // Before the last check of the view: a later task waits for the removal, and pulls again.
             let names: Vec<_> = names.iter().map(|name| canonical(name)).collect();
             self.removing.send_replace(names.clone());
             let of_tasks = images_of_tasks(&views.borrow());

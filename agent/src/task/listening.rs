@@ -24,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// A single port is enough: many images are published with ports that their configuration does not
 /// use.
 pub(super) async fn wait(pid: i64, ports: &[PublishedPort]) {
-    let looks = async {
+    let polls = async {
         let mut pause = PAUSE_MIN;
         while is_awaited(pid, ports) {
             sleep(pause).await;
@@ -32,7 +32,7 @@ pub(super) async fn wait(pid: i64, ports: &[PublishedPort]) {
         }
     };
     // After the time limit the task counts as serving: readiness is then the program's own matter.
-    let _late = timeout_at(Instant::now() + TIMEOUT, looks).await;
+    let _late = timeout_at(Instant::now() + TIMEOUT, polls).await;
 }
 
 fn is_awaited(pid: i64, ports: &[PublishedPort]) -> bool {

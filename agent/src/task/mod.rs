@@ -13,6 +13,7 @@
 //! recognised by labels, so a restart of the daemon starts and stops no container; removal begins
 //! only after a session's first full view.
 
+mod blocker;
 mod creation;
 pub(crate) mod engine_networks;
 mod entry;
@@ -22,7 +23,6 @@ mod images;
 pub mod inherited_volumes;
 pub mod leases;
 mod listening;
-mod obstacle;
 mod predefined;
 mod prepare;
 pub mod runner;

@@ -11,11 +11,11 @@ use swarmnet_model::template::TemplateContext;
 use swarmnet_model::{NodeId, NodeView, Task};
 use tokio::sync::watch;
 
+use super::blocker::Blocker;
 use super::creation::ContainerCreator;
 use super::engine_networks::EngineNetworks;
 use super::images::{ImagePuller, Logins};
 use super::inherited_volumes::Inheritance;
-use super::obstacle::Obstacle;
 use super::predefined::predefined;
 use crate::engine::container::{ContainerRequest, container_request};
 use crate::engine::facts::EngineFacts;
@@ -66,14 +66,14 @@ impl Preparer {
     /// Also returns warnings for the user about a container that can run all the same.
     ///
     /// # Errors
-    /// `Obstacle`; completed parts stay, and the next attempt continues from there.
+    /// `Blocker`; completed parts stay, and the next attempt continues from there.
     pub(super) async fn prepare(
         &self,
         task: &Task,
         logins: &Logins,
         view: &NodeView,
         container: Option<&ContainerFacts>,
-    ) -> Result<(PreparedTask, Vec<String>), Obstacle> {
+    ) -> Result<(PreparedTask, Vec<String>), Blocker> {
         let facts = self.engine_facts()?;
         let node_networks = task.spec.node_networks.clone();
         let networks = match predefined(task, &facts) {
@@ -101,7 +101,7 @@ impl Preparer {
                 // Runs in parallel, so that an error is reported before the end of a long pull.
                 let ((), outdated, ()) = tokio::try_join!(
                     self.networks.ensure(&networks),
-                    self.images.ensure_all(&task.spec.container, logins).map_err(Obstacle::Image),
+                    self.images.ensure_all(&task.spec.container, logins).map_err(Blocker::Image),
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
                 warnings.extend(outdated);
@@ -150,7 +150,7 @@ impl Preparer {
         id: &str,
         connected: &[String],
         request: &ContainerRequest,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<(), Blocker> {
         let missing =
             request.further.iter().filter(|endpoint| !connected.contains(&endpoint.network));
         for endpoint in missing {
@@ -167,7 +167,7 @@ fn write_hosts(
     networks: &TaskNetworks,
     request: &ContainerRequest,
     id: &str,
-) -> Result<(), Obstacle> {
+) -> Result<(), Blocker> {
     let Some(path) = &networks.hosts else { return Ok(()) };
     let short = id.get(..HOSTNAME_LENGTH).unwrap_or(id);
     let hostname = request.body.hostname.as_deref().unwrap_or(short);

@@ -165,7 +165,7 @@ impl Runner {
                     Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
                     Err(_) => {}
                 },
-                () = sleep_until(self.safety.due_at()) => self.look_at_part(),
+                () = sleep_until(self.safety.due_at()) => self.inspect_part(),
                 Ok(()) = self.engine.changed() => self.take_engine(),
                 () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
                 () = stop.cancelled() => return,
@@ -208,10 +208,10 @@ impl Runner {
         self.safety.note_event();
         match wake {
             Wake::All => {
-                self.look_at_live(|_| true);
+                self.inspect_live(|_| true);
                 // A container of an ended task may run again; the check is not urgent.
                 self.thorough = safety::PARTS;
-                self.look_around();
+                self.inspect_all();
             }
             Wake::EngineStopped => {
                 self.worker.engine_stops.fetch_add(1, Ordering::Relaxed);
@@ -225,7 +225,7 @@ impl Runner {
 
     /// Checks the tasks of the current part of the safety period. Ended tasks are covered by
     /// events.
-    fn look_at_part(&mut self) {
+    fn inspect_part(&mut self) {
         let part = self.safety.take_part();
         let is_next = |id: &TaskId| seed(id.as_str()) % u64::from(safety::PARTS) == u64::from(part);
         if self.thorough > 0 {
@@ -233,7 +233,7 @@ impl Runner {
             let next = self.entries.iter_mut().filter(|(id, _)| is_next(id));
             next.for_each(|(_, entry)| entry.touch());
         } else {
-            self.look_at_live(is_next);
+            self.inspect_live(is_next);
         }
         if self.safety.is_quiet() {
             // An ended process shows without a question to the engine.
@@ -242,11 +242,11 @@ impl Runner {
             ended.for_each(|(_, entry)| entry.touch());
         }
         if self.safety.includes_leftovers(part) {
-            self.look_around();
+            self.inspect_all();
         }
     }
 
-    fn look_at_live(&mut self, concerns: impl Fn(&TaskId) -> bool) {
+    fn inspect_live(&mut self, concerns: impl Fn(&TaskId) -> bool) {
         let reporter = &self.worker.reporter;
         let is_over = |id| reporter.status(id).is_some_and(|status| status.state.is_terminal());
         for (id, entry) in &mut self.entries {
@@ -263,12 +263,12 @@ impl Runner {
             self.absence.end();
         } else {
             self.absence.begin(self.entries.keys());
-            self.look_at_live(|_| true);
+            self.inspect_live(|_| true);
         }
     }
 
     /// Looks for leftovers: files, containers without a task, unused networks.
-    fn look_around(&mut self) {
+    fn inspect_all(&mut self) {
         self.remove_files();
         self.search();
         if self.collect_at.is_none() {

@@ -20,7 +20,7 @@ use super::turns::CallLimit;
 use crate::engine::{ContainerFacts, ContainerState, EXIT_CODE_LOST, Engine, EngineError, Health};
 use crate::error::chain;
 use crate::managers::task_reports::Reporter;
-use crate::task::obstacle::TIMEOUT;
+use crate::task::blocker::TIMEOUT;
 use crate::task::step_input::{Action, Goal, PreparedTask, StepInput, is_running};
 use crate::wiring::Wiring;
 
@@ -105,7 +105,7 @@ pub(super) struct Worker {
 /// Result of an action.
 enum ActionResult {
     /// Look at the container and step again.
-    Look,
+    Inspect,
     End(NextJob),
 }
 
@@ -163,7 +163,7 @@ impl Worker {
 
     async fn steps(&self, job: &mut Job) -> Result<NextJob, EngineError> {
         loop {
-            let container = self.look(job).await?;
+            let container = self.inspect(job).await?;
             if self.status(job).is_engine_away() && !container.as_ref().is_some_and(is_running) {
                 // Only its facts tell whether the returned engine has ended the container.
                 self.preparer.engine_facts()?;
@@ -171,7 +171,7 @@ impl Worker {
             self.admit_clients6(job, container.as_ref()).await;
             let action = self.settle(job, container.as_ref());
             match self.act(job, action, container.as_ref()).await? {
-                ActionResult::Look => {}
+                ActionResult::Inspect => {}
                 ActionResult::End(next) => return Ok(next),
             }
         }
@@ -179,7 +179,7 @@ impl Worker {
 
     /// Returns the task's container. A container with the right name but without the task's label
     /// is ignored.
-    async fn look(&self, job: &mut Job) -> Result<Option<ContainerFacts>, EngineError> {
+    async fn inspect(&self, job: &mut Job) -> Result<Option<ContainerFacts>, EngineError> {
         let name = job.task.as_deref().map(Task::container_name);
         // Read before the request: the engine may stop directly after its answer.
         let engine_stops = self.engine_stops.load(Ordering::Relaxed);
@@ -326,7 +326,7 @@ impl Worker {
                 self.removals.run(self.engine.remove_container(&container)).await?;
             }
         }
-        Ok(ActionResult::Look)
+        Ok(ActionResult::Inspect)
     }
 
     async fn prepare(&self, job: &mut Job, container: Option<&ContainerFacts>) -> ActionResult {
@@ -341,11 +341,9 @@ impl Worker {
                 job.memory.warning = (!warnings.is_empty()).then(|| warnings.join("; "));
                 job.memory.hindered_since = None;
                 job.memory.released = false;
-                ActionResult::Look
+                ActionResult::Inspect
             }
-            Err(obstacle) => {
-                self.obstructed(job, &obstacle, obstacle.reason(), obstacle.time_limit())
-            }
+            Err(blocker) => self.obstructed(job, &blocker, blocker.reason(), blocker.time_limit()),
         }
     }
 
@@ -353,22 +351,22 @@ impl Worker {
     fn obstructed(
         &self,
         job: &mut Job,
-        obstacle: &dyn std::error::Error,
+        blocker: &dyn std::error::Error,
         reason: Option<TaskReason>,
         time_limit: Duration,
     ) -> ActionResult {
         let since = *job.memory.hindered_since.get_or_insert_with(Instant::now);
         if job.goal.is_end() || since.elapsed() < time_limit {
-            self.hinder(job, obstacle);
+            self.hinder(job, blocker);
             return ActionResult::End(NextJob::Retry);
         }
-        self.refuse(job, reason, &chain(obstacle));
-        ActionResult::Look
+        self.refuse(job, reason, &chain(blocker));
+        ActionResult::Inspect
     }
 
     async fn start(&self, job: &mut Job, container: &str) -> ActionResult {
         match self.starts.run(self.engine.start_container(container)).await {
-            Ok(()) => ActionResult::Look,
+            Ok(()) => ActionResult::Inspect,
             Err(error) => {
                 let time_limit = if error.is_temporary() { TIMEOUT } else { Duration::ZERO };
                 self.obstructed(job, &error, None, time_limit)

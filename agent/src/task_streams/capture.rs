@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use swarmnet_ebpf::netns;
 use swarmnet_model::diagnostics::task_stream::{
-    CaptureOrder, CapturePeer, Packet, Record, SLL_BYTES,
+    CaptureCommand, CapturePeer, Packet, Record, SLL_BYTES,
 };
 use swarmnet_model::view::owners::{Owner, Owners};
 use swarmnet_model::view::{assigned, tasks};
@@ -32,7 +32,7 @@ const RECORDS_QUEUED_MAX: usize = 32;
 struct Capture {
     sandboxes: Sandboxes,
     clock: Arc<dyn Clock>,
-    order: CaptureOrder,
+    command: CaptureCommand,
     owners: RwLock<Owners>,
     records: mpsc::Sender<Bytes>,
     stop: CancellationToken,
@@ -42,13 +42,13 @@ struct Capture {
 pub(super) async fn run(
     sandboxes: Sandboxes,
     clock: Arc<dyn Clock>,
-    order: CaptureOrder,
+    command: CaptureCommand,
     client: DuplexStream,
 ) -> io::Result<()> {
     let ((mut from_client, to_client), (records, queue)) =
         (split(client), mpsc::channel(RECORDS_QUEUED_MAX));
     let (owners, stop) = Default::default();
-    let capture = Arc::new(Capture { sandboxes, clock, order, owners, records, stop });
+    let capture = Arc::new(Capture { sandboxes, clock, command, owners, records, stop });
     let following = async move {
         let _stops_the_threads = capture.stop.clone().drop_guard();
         tokio::select! {
@@ -74,7 +74,7 @@ impl Capture {
                 tried.retain(|id| assigned(&view, id).is_some());
             }
             let new = tasks(&view).map(|it| &it.task).filter(|it| {
-                self.order.tasks.selects(it)
+                self.command.tasks.selects(it)
                     && !tried.contains(&it.id)
                     && self.sandboxes.container(&it.id).is_some()
             });
@@ -111,7 +111,7 @@ impl Capture {
         if netns::inside(&sandbox.netns, netns::current_cookie)? == netns::current_cookie()? {
             return Err(io::Error::other("it is on the host's network; use tcpdump on its node"));
         }
-        let mut socket = netns::inside(&sandbox.netns, || PacketSocket::open(self.order.port))?;
+        let mut socket = netns::inside(&sandbox.netns, || PacketSocket::open(self.command.port))?;
         let gateway =
             self.sandboxes.reporter.status(&task.id).and_then(|it| it.gateway).map(IpAddr::V4);
         self.send(
@@ -153,7 +153,7 @@ impl Capture {
         let owner = |address| owners.get(&task.attachments, address);
         let far_end = ends.map(|it| it[usize::from(is_outgoing)]);
         if !self
-            .order
+            .command
             .peer
             .as_ref()
             .is_none_or(|peer| far_end.is_some_and(|it| is_peer(peer, it, owner(it))))

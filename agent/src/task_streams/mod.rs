@@ -9,7 +9,7 @@ mod sandboxes;
 
 use std::sync::Arc;
 
-use swarmnet_model::diagnostics::task_stream::StreamOrder;
+use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::limits::TASK_STREAMS_PER_NODE_MAX;
 use swarmnet_model::{CallError, Clock};
 use tokio::io::{DuplexStream, duplex};
@@ -46,23 +46,23 @@ impl TaskStreams {
         }
     }
 
-    /// Carries an order out.
+    /// Carries a command out.
     ///
     /// # Errors
     /// `Unavailable` if the task does not run here; its port is closed; too many streams.
-    pub async fn open(&self, order: StreamOrder) -> Result<DuplexStream, CallError> {
-        tracing::info!(?order, "opening a stream into tasks of this node");
+    pub async fn open(&self, command: StreamCommand) -> Result<DuplexStream, CallError> {
+        tracing::info!(?command, "opening a stream into tasks of this node");
         let (own, theirs) = duplex(BUFFER_BYTES);
-        match order {
-            StreamOrder::Connect { task, port } => {
+        match command {
+            StreamCommand::Connect { task, port } => {
                 let connection = connect::open(&self.sandboxes, &task, port.get()).await?;
                 self.streams.spawn(connection.carry(own));
             }
-            StreamOrder::Capture(order) => {
+            StreamCommand::Capture(command) => {
                 self.streams.spawn(capture::run(
                     self.sandboxes.clone(),
                     Arc::clone(&self.clock),
-                    order,
+                    command,
                     own,
                 ));
             }

@@ -192,5 +192,5 @@ pub trait Wiring: Send + Sync + 'static {
     fn metrics(&self) -> AgentMetrics;
 
     /// Returns the state of the data plane for health checks.
-    async fn look(&self) -> PlaneState;
+    async fn inspect(&self) -> PlaneState;
 }

@@ -30,7 +30,7 @@ pub const GATEWAY_VALUE: &str = "gateway";
 /// lists.
 const SHORT_ID: usize = 12;
 
-/// True if the task needs a gateway address: as its way out, for published ports, or in place of the
+/// True if the task needs a gateway address: as its egress, for published ports, or in place of the
 /// engine's bridge. A task on a network such as macvlan leaves by that network's router.
 pub fn needs_gateway(task: &Task, view: &NodeView) -> bool {
     !all_internal(&task.attachments, view) && !leaves_by_node_network(task)
@@ -54,7 +54,7 @@ pub fn has_encrypted_ports(task: &Task, view: &NodeView) -> bool {
         || task.has_ingress_ports() && encryption_scope(view) == EncryptionScope::AllPorts
 }
 
-/// True if all attachments are to internal networks, so that the task has no way out; false without
+/// True if all attachments are to internal networks, so that the task has no egress; false without
 /// any attachment.
 pub fn all_internal(attachments: &[Attachment], view: &NodeView) -> bool {
     let internal = |a: &Attachment| network(view, &a.network_id).is_some_and(|n| n.internal);

@@ -194,7 +194,7 @@ async fn wired_containers_answer(mut host: Host, attach: Attach) {
     drain_and_leave(&host, &plane, view, &tasks).await;
 }
 
-/// Others change our things: the next look finds it, and the pass after it has nothing to do.
+/// Others change our things: the next check finds it, and the pass after it has nothing to do.
 async fn damage_is_repaired(plane: &DataPlane) {
     let name = devices().into_iter().find(|name| name.starts_with("swg")).unwrap();
     let routes = || run("ip", &["route", "show", "table", "all"]);
@@ -205,7 +205,7 @@ async fn damage_is_repaired(plane: &DataPlane) {
     run("ip", &["link", "del", &to_resolver]);
     run("ip", &["link", "add", "swo0dead000", "type", "veth", "peer", "name", "swp0dead000"]);
     let end = std::time::Instant::now() + DEADLINE;
-    // A look may be under way that has seen half of it; asking makes another one follow.
+    // A check may be under way that has seen half of it; asking makes another one follow.
     while !plane.pending().await.unwrap().is_empty() || routes() != before {
         assert!(std::time::Instant::now() < end, "{:?}\n{}", plane.pending().await, routes());
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;

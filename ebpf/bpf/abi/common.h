@@ -19,7 +19,7 @@
 #define SWN_MAX_DROPS 64
 #define SWN_CLAIM_TRIES 32
 #define SWN_MAX_FLOODED 256 /* attachments of one network on this node that get a broadcast */
-#define SWN_MAX_DNS_CLIENTS 8192 /* addresses in SWN_ASKERS: one per lidx */
+#define SWN_MAX_DNS_CLIENTS 8192 /* addresses of DNS clients: one per lidx */
 
 #define SWN_RECENT_DATAGRAMS 4096
 #define SWN_DNS_PORT 53

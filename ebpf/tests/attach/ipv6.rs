@@ -104,7 +104,7 @@ fn tasks_see_one_alias_or_the_real_address_whatever_the_devices_offload() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn visitors_come_by_devices_without_ethernet_headers() {
+fn clients_come_by_devices_without_ethernet_headers() {
     let lab = with_listeners(Lab::new_serving("6tun", &["t1", "t3"]));
     connect_by_tun(&lab);
     add_address(&lab, "c", "tun0", "fd08::2");
@@ -115,21 +115,21 @@ fn visitors_come_by_devices_without_ethernet_headers() {
 
 /// Puts the client `t5` behind the router `c`, on a link with the smallest MTU of IPv6.
 fn behind_a_narrow_link(lab: &Lab) {
-    let (router, visitor) = (lab.ns("c"), lab.ns("t5"));
-    must(&format!("ip netns add {visitor}"));
-    must(&format!("ip -n {router} link add far type veth peer name eth0 netns {visitor}"));
+    let (router, client) = (lab.ns("c"), lab.ns("t5"));
+    must(&format!("ip netns add {client}"));
+    must(&format!("ip -n {router} link add far type veth peer name eth0 netns {client}"));
     must(&format!("ip -n {router} link set far mtu 1280 up"));
     // The client announces long segments, but sends short ones.
-    must(&format!("ip -n {visitor} link set eth0 up"));
+    must(&format!("ip -n {client} link set eth0 up"));
     add_address(lab, "c", "far", "fd30::1");
     add_address(lab, "t5", "eth0", "fd30::5");
-    must(&format!("ip -n {visitor} route add default via fd30::1 mtu 1280 advmss 1440"));
+    must(&format!("ip -n {client} route add default via fd30::1 mtu 1280 advmss 1440"));
     must(&format!("ip netns exec {router} sysctl -qw net.ipv6.conf.all.forwarding=1"));
 }
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn tasks_learn_the_mtu_of_the_way_to_a_visitor() {
+fn tasks_learn_the_mtu_of_the_way_to_a_client() {
     let lab = with_listeners(dual_stack("6mtu"));
     behind_a_narrow_link(&lab);
     alias_seen(&lab, "t5", PORT);
@@ -157,7 +157,7 @@ pub(crate) fn ask(lab: &Lab, from: &str, to: &str) -> Result<SocketAddr, ErrorKi
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn visitors_are_refused_at_once_if_nobody_listens() {
+fn clients_are_refused_at_once_if_nobody_listens() {
     let lab = dual_stack("6no");
     for backends in [&[][..], &[2], &[4]] {
         lab.serve_by(backends);
@@ -168,7 +168,7 @@ fn visitors_are_refused_at_once_if_nobody_listens() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn the_host_calls_its_own_addresses_and_its_programs_keep_their_visitors() {
+fn the_host_calls_its_own_addresses_and_its_programs_keep_their_clients() {
     let lab = dual_stack("6own");
     attach_sockets(&lab.hosts[0]);
     lab.serve_by(&[3]);
@@ -197,15 +197,14 @@ fn the_host_calls_its_own_addresses_and_its_programs_keep_their_visitors() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn a_flood_of_new_addresses_takes_nothing_from_an_idle_visitor() {
+fn a_flood_of_new_addresses_takes_nothing_from_an_idle_client() {
     let lab = dual_stack("6fl");
     lab.serve_by(&[4]);
     let listener = inside(&lab.ns("t4"), || TcpListener::bind("0.0.0.0:80").unwrap());
-    let mut visitor = inside(&lab.ns("c"), || TcpStream::connect(PORT).unwrap());
+    let mut client = inside(&lab.ns("c"), || TcpStream::connect(PORT).unwrap());
     let mut server = listener.accept().unwrap().0;
     let maps = lab.hosts[0].maps();
-    let key =
-        *maps.entries::<Ipv6Clients>().unwrap().keys().next().expect("an established visitor");
+    let key = *maps.entries::<Ipv6Clients>().unwrap().keys().next().expect("an established client");
     must(&format!("ip netns exec {} sysctl -qw net.ipv6.ip_nonlocal_bind=1", lab.ns("c")));
     inside(&lab.ns("c"), || {
         for n in 0..50_000 {
@@ -221,6 +220,6 @@ fn a_flood_of_new_addresses_takes_nothing_from_an_idle_visitor() {
     maps.delete::<Ipv6ClientsNew>(&key).unwrap();
     assert_eq!(maps.entries::<Ipv6Clients>().unwrap().len(), 1);
     server.write_all(b"news").unwrap();
-    visitor.set_read_timeout(Some(DEADLINE)).unwrap();
-    visitor.read_exact(&mut [0; 4]).unwrap();
+    client.set_read_timeout(Some(DEADLINE)).unwrap();
+    client.read_exact(&mut [0; 4]).unwrap();
 }

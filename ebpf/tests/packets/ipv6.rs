@@ -13,7 +13,7 @@ use crate::outer;
 use crate::step::{has_checksum_complete, is_linux, reasons};
 use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
-const VISITOR: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
+const CLIENT6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
 /// SipHash-1-3 of the client with the key zero. Nodes of all versions must compute the same.
 pub(crate) const ALIAS: Ipv4Addr = Ipv4Addr::new(255, 234, 129, 225);
 const HOST: Ipv6Addr = Ipv6Addr::new(0xfd20, 0, 0, 0, 0, 0, 0, 0x100);
@@ -54,7 +54,7 @@ pub(crate) fn between(ends: [Ipv6Addr; 2], hops: u8, text: &str) -> Vec<u8> {
 }
 
 pub(crate) fn request(text: &str) -> Vec<u8> {
-    between([VISITOR, HOST], 64, text)
+    between([CLIENT6, HOST], 64, text)
 }
 
 /// Runs a packet; returns the packet that leaves, or `pass` or `drop` with the counted reasons.
@@ -102,7 +102,7 @@ fn assert_arrives(world: &World, packet: &[u8], beginning: &str) {
 fn establish(world: &World) {
     assert_arrives(world, &request("tcp 4000 > 30000 S"), "tcp ALIAS:4000 > 172.31.0.4:80 S");
     let answer = reply(world, "tcp 172.31.0.4:80 > ALIAS:4000 SA");
-    assert_eq!(answer, Ok(between([HOST, VISITOR], 63, "tcp 30000 > 4000 SA")));
+    assert_eq!(answer, Ok(between([HOST, CLIENT6], 63, "tcp 30000 > 4000 SA")));
     assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 0, "the address may be forged");
     assert_arrives(world, &request("tcp 4000 > 30000 A"), "tcp ALIAS:4000 > 172.31.0.4:80 A");
     assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 1);
@@ -110,7 +110,7 @@ fn establish(world: &World) {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
+fn a_client_is_kept_until_its_flow_closes_or_expires() {
     let world = dual_stack();
     establish(&world);
     reply(&world, "tcp 172.31.0.4:80 > ALIAS:4000 FA").unwrap();
@@ -118,7 +118,7 @@ fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
     reply(&world, "tcp 172.31.0.4:80 > ALIAS:4000 A").unwrap();
     assert_eq!(world.maps.entries::<Ipv6Clients>().unwrap().len(), 0);
     let remembered = world.maps.get::<Aliases>(&Be32::new(ALIAS)).unwrap();
-    assert_eq!(remembered.unwrap().addr.addr(), VISITOR);
+    assert_eq!(remembered.unwrap().addr.addr(), CLIENT6);
 
     establish(&world);
     conntrack::collect(&world.maps, conntrack::now_s()).unwrap();
@@ -129,7 +129,7 @@ fn a_visitor_is_kept_until_its_flow_closes_or_expires() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn a_visitor_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
+fn a_client_with_the_alias_and_port_of_an_open_flow_gets_nothing_of_it() {
     let world = dual_stack();
     establish(&world);
     let (key, own) = world.maps.entries::<Ipv6Clients>().unwrap().pop_first().unwrap();
@@ -145,18 +145,18 @@ fn errors_are_translated_with_their_quotes() {
     let world = dual_stack();
     assert_arrives(&world, &request("udp 4000 > 30000"), "udp ALIAS:4000 > 172.31.0.4:80");
     let sent = reply(&world, "udp 172.31.0.4:80 > ALIAS:4000").unwrap();
-    assert_eq!(sent, between([HOST, VISITOR], 63, "udp 30000 > 4000"));
+    assert_eq!(sent, between([HOST, CLIENT6], 63, "udp 30000 > 4000"));
     let router = "2001:db8:1::1".parse().unwrap();
     let too_big = |quote: &[u8]| {
         packet6([router, HOST], 64, ICMP6, &[&[2, 0, 0, 0, 0, 0, 5, 0], quote].concat())
     };
     assert_arrives(&world, &too_big(&sent), "needfrag ALIAS > 172.31.0.4 mtu=1252");
-    let of_host = between([HOST, VISITOR], 63, "udp 30000 > 4001");
+    let of_host = between([HOST, CLIENT6], 63, "udp 30000 > 4001");
     assert_eq!(visit(&world, &too_big(&of_host)), "pass");
 
     let closed = "unreach 172.31.0.4 > ALIAS about (udp ALIAS:4000 > 172.31.0.4:80)";
     let error = reply(&world, closed).unwrap();
-    assert_eq!(error, packet6([HOST, VISITOR], 63, ICMP6, &error[40..]), "header and checksum");
+    assert_eq!(error, packet6([HOST, CLIENT6], 63, ICMP6, &error[40..]), "header and checksum");
     assert_eq!(error[40..42], [1, 4], "port unreachable");
     assert_eq!(error[56..92], request("udp 4000 > 30000")[8..44], "quoted addresses and ports");
 }
@@ -198,11 +198,11 @@ fn other_packets_stay_the_hosts() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn an_allowed_visitor_must_come_by_the_device_of_its_route() {
+fn an_allowed_client_must_come_by_the_device_of_its_route() {
     let world = dual_stack();
     world.publish(30000, TCP, 80, PORT_ALLOWLIST);
     let key = |owner, bits: u32| {
-        let net = Ipv6Addr::from_bits(VISITOR.to_bits() & !(u128::MAX >> bits));
+        let net = Ipv6Addr::from_bits(CLIENT6.to_bits() & !(u128::MAX >> bits));
         Prefix6Key { prefixlen: 32 + bits, owner, addr: Be128::new(net) }
     };
     let add_route = |device, bits| {
@@ -246,11 +246,11 @@ fn refusal_of_older_node(packet: &[u8]) -> Vec<u8> {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn the_first_packets_introduce_a_visitor_to_the_node_of_its_task() {
+fn the_first_packets_introduce_a_client_to_the_node_of_its_task() {
     let world = dual_stack();
     world.mesh_to(&[52]);
     let syn = run(&world, "up", &request("tcp 4000 > 30000 S")).unwrap();
-    assert_eq!(syn[34..54], [&[30, 20, 0, 0][..], &VISITOR.octets()].concat());
+    assert_eq!(syn[34..54], [&[30, 20, 0, 0][..], &CLIENT6.octets()].concat());
     let answer = frame::packet(&format!("tcp 172.31.0.8:80 > {ALIAS}:4000 SA"));
     run(&world, "net 1 2", &answer).unwrap();
     assert_eq!(run(&world, "up", &request("tcp 4000 > 30000 A")).unwrap()[14], 0x45, "no option");
@@ -259,7 +259,7 @@ fn the_first_packets_introduce_a_visitor_to_the_node_of_its_task() {
     let error = run(&world, "net 1 2", &refusal_of_older_node(&datagram[14..])).unwrap();
     assert_eq!(
         error[14..],
-        packet6([HOST, VISITOR], 63, ICMP6, &error[54..]),
+        packet6([HOST, CLIENT6], 63, ICMP6, &error[54..]),
         "header and checksum"
     );
     assert_eq!(error[70..106], request("udp 4000 > 30000")[8..44], "quoted addresses and ports");
@@ -272,18 +272,18 @@ fn the_first_packets_introduce_a_visitor_to_the_node_of_its_task() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn a_task_answers_by_ipv6_only_its_visitors() {
+fn a_task_answers_by_ipv6_only_its_clients() {
     let (world, _socket) = with_listener();
     let answer = |ends, port| between(ends, 64, &format!("tcp 80 > {port} SA"));
     let syn = run(&world, "up", &request("tcp 4000 > 30000 S")).unwrap();
-    assert_eq!(syn[14..], between([VISITOR, TASK6], 63, "tcp 4000 > 80 S"));
-    let sent = run(&world, "bg", &answer([TASK6, VISITOR], 4000)).unwrap();
-    assert_eq!(sent[14..], between([HOST, VISITOR], 63, "tcp 30000 > 4000 SA"));
+    assert_eq!(syn[14..], between([CLIENT6, TASK6], 63, "tcp 4000 > 80 S"));
+    let sent = run(&world, "bg", &answer([TASK6, CLIENT6], 4000)).unwrap();
+    assert_eq!(sent[14..], between([HOST, CLIENT6], 63, "tcp 30000 > 4000 SA"));
     for (place, packet, verdict) in [
-        ("bg", answer([TASK6, VISITOR], 4001), "drop CT_INVALID"),
+        ("bg", answer([TASK6, CLIENT6], 4001), "drop CT_INVALID"),
         ("bg", answer([TASK6, HOST], 4000), "drop CT_INVALID"),
-        ("bg", answer([HOST, VISITOR], 4000), "drop IPV6_OFF"),
-        ("tg", answer([TASK6, VISITOR], 4000), "drop IPV6_OFF"),
+        ("bg", answer([HOST, CLIENT6], 4000), "drop IPV6_OFF"),
+        ("tg", answer([TASK6, CLIENT6], 4000), "drop IPV6_OFF"),
     ] {
         assert_eq!(run(&world, place, &packet).unwrap_err(), verdict);
     }
@@ -388,19 +388,19 @@ fn ipv6_of_another_node_is_delivered_from_the_uplink_if_the_kernel_can() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn the_way_out_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() {
+fn the_egress_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() {
     let (world, _socket) = with_listener();
     let call = |ends, port| between(ends, 64, &format!("tcp {port} > 443 S"));
-    assert_eq!(run(&world, "bg", &call([TASK6, VISITOR], 5000)).unwrap_err(), "drop CT_INVALID");
+    assert_eq!(run(&world, "bg", &call([TASK6, CLIENT6], 5000)).unwrap_err(), "drop CT_INVALID");
     world.iface(BG, 0, "172.31.0.4", 4, IFACE_GW | IFACE_IPV6);
-    let sent = run(&world, "bg", &call([TASK6, VISITOR], 5000)).unwrap();
-    assert_eq!((&sent[..6], &sent[14..]), (&HOST_MAC[..], &call([TASK6, VISITOR], 5000)[..]));
+    let sent = run(&world, "bg", &call([TASK6, CLIENT6], 5000)).unwrap();
+    assert_eq!((&sent[..6], &sent[14..]), (&HOST_MAC[..], &call([TASK6, CLIENT6], 5000)[..]));
     let neighbor = gateway6(Ipv4Addr::new(172, 31, 0, 3));
     for (packet, reason) in [
-        (call([neighbor, VISITOR], 5000), "SPOOF_IP"),
+        (call([neighbor, CLIENT6], 5000), "SPOOF_IP"),
         (call([TASK6, neighbor], 5000), "GW_ISOLATION"),
         (call([TASK6, "ff02::1".parse().unwrap()], 5000), "MCAST_BCAST"),
-        (call([TASK6, VISITOR], 80), "CT_INVALID"),
+        (call([TASK6, CLIENT6], 80), "CT_INVALID"),
     ] {
         assert_eq!(run(&world, "bg", &packet), Err(format!("drop {reason}")));
     }
@@ -411,7 +411,7 @@ fn the_way_out_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() 
 #[ignore = "needs root; run by make test"]
 fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() {
     let world = World::new();
-    let (alias, addr6) = (Be32::new(node_alias(VISITOR.into())), Be128::new(VISITOR));
+    let (alias, addr6) = (Be32::new(node_alias(CLIENT6.into())), Be128::new(CLIENT6));
     let node = Node { addr: alias, addr6, src6: Be128::new(HOST), uplink: UP, ..Node::default() };
     world.maps.set::<Nodes>(&1, &node).unwrap();
     world.maps.set::<Peers>(&alias, &Peer { node: 1, ipv6: 1 }).unwrap();
@@ -420,7 +420,7 @@ fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() 
     let sent = run(&world, "host", &outer("10.20.20.100")).unwrap();
     assert_eq!(
         (sent[20], &sent[22..54]),
-        (44, &[HOST, VISITOR].map(|it| it.octets()).concat()[..])
+        (44, &[HOST, CLIENT6].map(|it| it.octets()).concat()[..])
     );
     assert_eq!(run(&world, "host", &outer("10.20.20.7")).unwrap_err(), "drop NO_ENDPOINT");
     world.maps.set::<Nodes>(&1, &Node { uplink: 0, ..node }).unwrap();
@@ -435,6 +435,6 @@ fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() 
 fn an_internal_network_has_no_egress_by_ipv6() {
     let world = World::new();
     world.iface(BG, 0, "172.31.0.4", 4, IFACE_GW | IFACE_IPV6 | IFACE_INTERNAL);
-    let call = between([TASK6, VISITOR], 64, "tcp 5000 > 443 S");
+    let call = between([TASK6, CLIENT6], 64, "tcp 5000 > 443 S");
     assert_eq!(run(&world, "bg", &call).unwrap_err(), "drop GW_ISOLATION");
 }

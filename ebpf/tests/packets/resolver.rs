@@ -112,7 +112,7 @@ fn nobody_asks_in_the_name_of_another() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn only_the_resolver_speaks_to_askers() {
+fn only_the_resolver_speaks_to_clients() {
     World::new().check(
         "
         dns: udp 10.20.20.100:53 > 169.254.192.1:4000 => drop RESOLVER_ONLY

@@ -17,7 +17,7 @@ pub(crate) const ATTACHMENT_OPTION: &str = "swarmnet.task";
 /// Endpoint option on the engine's bridge, where the bridge is a container's way out of the node in
 /// place of the gateway network, because the engine publishes ports by the bridge. Hidden from
 /// users together with the endpoint.
-const WAY_OUT_OPTION: &str = "swarmnet.way-out";
+const EGRESS_OPTION: &str = "swarmnet.way-out";
 /// Endpoint option for the interface name in the container, since API 1.49.
 pub(crate) const INTERFACE_NAME_OPTION: &str = "com.docker.network.endpoint.ifname";
 /// Default network of every engine, unless the operator has disabled the network.
@@ -235,14 +235,14 @@ impl EngineEndpoint {
 }
 
 /// Returns the endpoint by which a container with published ports leaves the node.
-pub(crate) fn publishing_way_out() -> EngineEndpoint {
-    let settings = json!({ "DriverOpts": { WAY_OUT_OPTION: BRIDGE } });
+pub(crate) fn publishing_egress() -> EngineEndpoint {
+    let settings = json!({ "DriverOpts": { EGRESS_OPTION: BRIDGE } });
     EngineEndpoint { network: BRIDGE.to_owned(), settings }
 }
 
 /// True if the endpoint serves only as the way out of the node.
-pub(crate) fn is_way_out(endpoint: &Value) -> bool {
-    !endpoint["DriverOpts"][WAY_OUT_OPTION].is_null()
+pub(crate) fn is_egress(endpoint: &Value) -> bool {
+    !endpoint["DriverOpts"][EGRESS_OPTION].is_null()
 }
 
 /// Replaces all endpoints in a create request; `None` without endpoints.
@@ -302,9 +302,9 @@ pub(crate) struct ContainerNetworks {
     /// Engine names of the container's swarm networks.
     pub(crate) swarm: Vec<String>,
     /// Engine network that serves only as the container's way out of the node.
-    pub(crate) way_out: Option<String>,
+    pub(crate) egress: Option<String>,
     /// True if this endpoint belongs to a task, and carries its published ports.
-    is_way_out_of_task: bool,
+    is_egress_of_task: bool,
     /// True if the container is on a network of the engine's own.
     pub(crate) on_engine_network: bool,
     pub(crate) has_net_admin: bool,
@@ -327,8 +327,8 @@ impl ContainerNetworks {
                 .is_ok_and(|it| it.publishes()),
             attachment: None,
             swarm: Vec::new(),
-            way_out: None,
-            is_way_out_of_task: false,
+            egress: None,
+            is_egress_of_task: false,
             on_engine_network: false,
             has_net_admin: has_net_admin(&container["HostConfig"]),
             nameservers: Vec::new(),
@@ -344,9 +344,9 @@ impl ContainerNetworks {
             if let Some(id) = attachment.filter(|_| !is_of_task) {
                 facts.attachment = Some(TaskId::from_text(id));
             }
-            if local.is_gateway(name) || is_way_out(endpoint) {
-                facts.way_out = Some(name.clone());
-                facts.is_way_out_of_task = is_of_task;
+            if local.is_gateway(name) || is_egress(endpoint) {
+                facts.egress = Some(name.clone());
+                facts.is_egress_of_task = is_of_task;
             } else if attachment.is_some() || local.by_engine(name).is_some() {
                 facts.swarm.push(name.clone());
             } else {
@@ -358,10 +358,10 @@ impl ContainerNetworks {
 
     /// Returns the way out of the node if a disconnection from `engine_name` has to remove the way
     /// out, too, because only internal networks are left.
-    pub(crate) fn lost_way_out(&self, engine_name: &str, local: &LocalNetworks) -> Option<&str> {
+    pub(crate) fn lost_egress(&self, engine_name: &str, local: &LocalNetworks) -> Option<&str> {
         let internal = |name: &String| local.by_engine(name).is_some_and(|left| left.internal);
         let shut_in = self.swarm.iter().filter(|name| *name != engine_name).all(internal);
-        self.way_out.as_deref().filter(|_| shut_in && !self.is_way_out_of_task)
+        self.egress.as_deref().filter(|_| shut_in && !self.is_egress_of_task)
     }
 }
 
@@ -510,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_out_goes_with_the_last_network_that_is_not_internal() {
+    fn the_egress_goes_with_the_last_network_that_is_not_internal() {
         let network = |name: &str, internal| LocalNetwork {
             id: NetworkId::from_text(name),
             name: name.to_owned(),
@@ -539,7 +539,7 @@ mod tests {
             (&["out.abc", "more.abc", "in.abc", "gw"], "out.abc", false),
             (&["in.abc"], "in.abc", false),
         ] {
-            let lost = facts(names).lost_way_out(leaves, &local).is_some();
+            let lost = facts(names).lost_egress(leaves, &local).is_some();
             assert_eq!(lost, goes, "{names:?} {leaves}");
         }
     }
@@ -560,20 +560,20 @@ mod tests {
         });
         let facts = ContainerNetworks::read(&container, &local);
         assert_eq!(
-            (facts.name.as_str(), facts.attachment, facts.way_out, facts.on_engine_network),
+            (facts.name.as_str(), facts.attachment, facts.egress, facts.on_engine_network),
             ("web", Some(TaskId::from_text("t1")), Some("swarmnet_gateway".to_owned()), false)
         );
         assert_eq!(facts.swarm, ["n1.abc"]);
         assert_eq!(facts.nameservers, ["192.0.2.1"]);
         let plain = json!({"NetworkSettings": {"Networks": {"bridge": {"DriverOpts": null}}}});
         assert!(ContainerNetworks::read(&plain, &local).on_engine_network);
-        let way_out = publishing_way_out();
+        let egress = publishing_egress();
         let published = json!({
             "HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}},
-            "NetworkSettings": {"Networks": {"bridge": way_out.settings}},
+            "NetworkSettings": {"Networks": {"bridge": egress.settings}},
         });
         let facts = ContainerNetworks::read(&published, &local);
-        assert_eq!(facts.way_out.as_deref(), Some("bridge"));
+        assert_eq!(facts.egress.as_deref(), Some("bridge"));
         assert!(facts.publishes && !facts.on_engine_network);
     }
 

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 use swarmnet_model::defaults::TASK_FILES;
 use swarmnet_model::{LocalNetwork, LocalNetworks};
 
-use crate::convert::attachment::{hide_options, hide_own_mounts, is_way_out};
+use crate::convert::attachment::{hide_options, hide_own_mounts, is_egress};
 
 /// Label of a task's container.
 const TASK_LABEL: &str = "com.docker.swarm.task.id";
@@ -56,7 +56,7 @@ fn add(
     mut endpoint: Value,
     local: &LocalNetworks,
 ) {
-    if local.is_gateway(&name) || is_way_out(&endpoint) {
+    if local.is_gateway(&name) || is_egress(&endpoint) {
         return;
     }
     let by_id = endpoint["NetworkID"].as_str().and_then(|id| local.by_engine(id));

@@ -9,7 +9,7 @@ mod objects;
 mod services;
 mod tasks;
 
-use swarmnet_model::migrate::{DockerStore, ImportedSwarm, Obstacle};
+use swarmnet_model::migrate::{Blocker, DockerStore, ImportedSwarm};
 use swarmnet_model::{FileObjectKind, NodeId};
 
 use answers::title;
@@ -17,7 +17,7 @@ pub use answers::{DockerAnswers, list, text};
 pub use services::unfinished_update;
 pub use tasks::tasks;
 
-/// Returns the objects that can move, and the obstacles. Nodes in `absent` count as down.
+/// Returns the objects that can move, and the blockers. Nodes in `absent` count as down.
 ///
 /// # Errors
 /// The swarm's own settings cannot move.
@@ -26,15 +26,15 @@ pub fn swarm(
     store: &DockerStore,
     absent: &[NodeId],
     swarmnet_version: &str,
-) -> Result<(ImportedSwarm, Vec<Obstacle>), Obstacle> {
+) -> Result<(ImportedSwarm, Vec<Blocker>), Blocker> {
     let cluster = members::cluster(answers, store);
-    let cluster = cluster.map_err(|error| Obstacle::refused("the swarm", error.message()))?;
+    let cluster = cluster.map_err(|error| Blocker::refused("the swarm", error.message()))?;
     let mut swarm = ImportedSwarm { cluster, nodes: Vec::new(), objects: Vec::new() };
-    let mut obstacles = unlisted(answers, store);
+    let mut blockers = unlisted(answers, store);
     for node in &answers.nodes {
         match members::node(node, absent, swarmnet_version) {
             Ok(node) => swarm.nodes.push(node),
-            Err(error) => obstacles.push(Obstacle::refused(&title("node", node), error.message())),
+            Err(error) => blockers.push(Blocker::refused(&title("node", node), error.message())),
         }
     }
     let networks = objects::with_unique_vnis(&answers.networks);
@@ -54,27 +54,27 @@ pub fn swarm(
         };
         match converted {
             Ok(object) => swarm.objects.push(object),
-            Err(error) => obstacles.push(Obstacle::refused(&title(kind, object), error.message())),
+            Err(error) => blockers.push(Blocker::refused(&title(kind, object), error.message())),
         }
     }
-    Ok((swarm, obstacles))
+    Ok((swarm, blockers))
 }
 
 /// Returns the stored objects that the API's lists lack.
-fn unlisted(answers: &DockerAnswers, store: &DockerStore) -> Vec<Obstacle> {
+fn unlisted(answers: &DockerAnswers, store: &DockerStore) -> Vec<Blocker> {
     let (services, networks) = (answers::ids(&answers.services), answers::ids(&answers.networks));
     let services = store.services.iter().filter(|(id, _)| !services.contains(id.as_str()));
     let services = services.map(|(_, service)| {
-        Obstacle::refused(&format!("service {}", service.name), "plugin services are not supported")
+        Blocker::refused(&format!("service {}", service.name), "plugin services are not supported")
     });
     let networks = store.networks.iter().filter(|(id, name)| {
         !networks.contains(id.as_str()) && !matches!(name.as_str(), "bridge" | "host")
     });
     let networks = networks.map(|(_, name)| {
-        Obstacle::new(format!("Docker Swarm does not list its network {name}"), "try again")
+        Blocker::new(format!("Docker Swarm does not list its network {name}"), "try again")
     });
     let volumes = store.volumes.values().map(|name| {
-        Obstacle::refused(&format!("volume {name}"), "cluster volumes are not supported")
+        Blocker::refused(&format!("volume {name}"), "cluster volumes are not supported")
     });
     services.chain(networks).chain(volumes).collect()
 }
@@ -89,13 +89,13 @@ mod tests {
     use crate::convert::network::VNI_OPTION;
 
     fn problems(answers: &DockerAnswers, store: &DockerStore) -> Vec<String> {
-        let obstacles =
+        let blockers =
             swarm(answers, store, &[], "0.2.0").map_or_else(|it| vec![it], |(_, all)| all);
-        obstacles.into_iter().map(|obstacle| obstacle.problem).collect()
+        blockers.into_iter().map(|blocker| blocker.problem).collect()
     }
 
     #[test]
-    fn objects_that_only_the_api_or_only_the_files_have_are_obstacles() {
+    fn objects_that_only_the_api_or_only_the_files_have_are_blockers() {
         let secret =
             |name, driver| json!({"ID": name, "Spec": {"Name": name, "Driver": {"Name": driver}}});
         let answers = DockerAnswers {
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn an_external_or_changing_authority_is_an_obstacle() {
+    fn an_external_or_changing_authority_is_a_blocker() {
         let of = |swarm: Value| {
             problems(&DockerAnswers { swarm, ..DockerAnswers::default() }, &DockerStore::default())
                 .concat()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use swarmnet_model::migrate::{
-    DockerStore, ImportedObject, ImportedService, ImportedTask, Obstacle,
+    Blocker, DockerStore, ImportedObject, ImportedService, ImportedTask,
 };
 use swarmnet_model::{
     Call, EndpointSpec, JobStatus, NetworkId, PortSpec, PredefinedNetwork, PublishMode,
@@ -43,9 +43,9 @@ pub(super) fn service(
     Ok(ImportedObject { service: Some(state), ..imported("service", old, call) })
 }
 
-/// Returns an obstacle while tasks may run with an older spec: a move would give all tasks the
+/// Returns a blocker while tasks may run with an older spec: a move would give all tasks the
 /// newest spec, which may be the one that fails.
-pub fn unfinished_update(service: &Value, tasks: &[ImportedTask]) -> Option<Obstacle> {
+pub fn unfinished_update(service: &Value, tasks: &[ImportedTask]) -> Option<Blocker> {
     let (name, state) = (text(&service["Spec"]["Name"]), text(&service["UpdateStatus"]["State"]));
     let remedy = match state {
         "" | "completed" | "rollback_completed" => return None,
@@ -60,7 +60,7 @@ pub fn unfinished_update(service: &Value, tasks: &[ImportedTask]) -> Option<Obst
     {
         return None;
     }
-    Some(Obstacle::new(format!("service {name}: its update has not ended ({state})"), remedy))
+    Some(Blocker::new(format!("service {name}: its update has not ended ({state})"), remedy))
 }
 
 fn spec(

@@ -13,7 +13,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use serde::Serialize;
 use swarmnet_model::diagnostics::health::Severity;
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::{Health, Tables, Version};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -154,7 +154,7 @@ fn floating(app: Arc<App>) -> BoxStream<'static, Bytes> {
     unfold((app, None), |(app, sent)| async move {
         loop {
             sleep(STATE_EVERY).await;
-            let addresses = app.control.look(Question::Floating).await.ok();
+            let addresses = app.control.query(Question::Floating).await.ok();
             if addresses.is_some() && addresses != sent {
                 return Some((event("floating", &addresses), (app, addresses)));
             }

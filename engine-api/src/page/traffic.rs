@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::iter;
 use swarmnet_model::diagnostics::flows::{Flow, Verdict};
-use swarmnet_model::diagnostics::look::{Question, Traffic};
 use swarmnet_model::diagnostics::open_connections::OpenConnections;
+use swarmnet_model::diagnostics::query::{Question, Traffic};
 use swarmnet_model::{NodeId, NodeState, Tables};
 use tokio::time::{Instant, timeout};
 

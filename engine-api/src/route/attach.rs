@@ -93,13 +93,13 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
     let labels = serde_json::from_value(document["Labels"].clone()).unwrap_or_default();
     refuse_all(&labels, "no effect on a standalone container: isolate its network")
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let needs_way_out = named.iter().all(|network| network.of_swarm);
+    let needs_egress = named.iter().all(|network| network.of_swarm);
     let wanted: Result<Vec<_>, _> = of_swarm().map(|network| body.wanted(&network.name)).collect();
     let request = AttachRequest {
         id: TaskId::generate(&mut rand::random::<u128>),
         name: x.query.get("name").trim_start_matches('/').to_owned(),
         networks: wanted?,
-        gateway: needs_way_out && !body.publishes(),
+        gateway: needs_egress && !body.publishes(),
         has_net_admin: convert::has_net_admin(&document["HostConfig"]),
         dns: body.dns(),
     };
@@ -111,9 +111,9 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
         }
         attached => attached?,
     };
-    let way_out = way_out(&x.app, &attached, needs_way_out && body.publishes());
+    let egress = egress(&x.app, &attached, needs_egress && body.publishes());
     let mut endpoints = endpoints(&document, &named, &attached);
-    endpoints.extend(way_out);
+    endpoints.extend(egress);
     let (at_once, further) = endpoints.split_at(endpoints.len().min(at_once_max(&x)));
     let made = match convert::create(&document, at_once, &attached.resolv_conf) {
         Some(creation) => make(&x, &creation, further).await,
@@ -176,7 +176,7 @@ async fn release_attachment(app: &App, id: &TaskId, network: Option<&NetworkId>)
 /// Returns the endpoint that leads out of the node: on the gateway network, if the agent has
 /// assigned such an address. The engine publishes ports by its own bridges only; as in Docker,
 /// ports of an internal network stay closed.
-fn way_out(app: &App, attached: &AttachedNetworks, publishes: bool) -> Option<EngineEndpoint> {
+fn egress(app: &App, attached: &AttachedNetworks, publishes: bool) -> Option<EngineEndpoint> {
     let view = app.control.local_networks().view;
     let leads_out = |given: &AttachedEndpoint| {
         let known = given.network_id.as_ref().and_then(|id| network(&view, id));
@@ -184,8 +184,9 @@ fn way_out(app: &App, attached: &AttachedNetworks, publishes: bool) -> Option<En
     };
     match &attached.gateway {
         Some(given) => Some(EngineEndpoint::of(given, json!({}))),
-        None => (publishes && attached.endpoints.iter().any(leads_out))
-            .then(convert::publishing_way_out),
+        None => {
+            (publishes && attached.endpoints.iter().any(leads_out)).then(convert::publishing_egress)
+        }
     }
 }
 
@@ -289,14 +290,14 @@ pub(crate) async fn connect(mut x: Exchange, reference: &str) -> Answer {
     let container = container_networks(&x, &body.container).await?;
     check_may_connect(&x, &container, &swarm, reference)?;
     let id = container.attachment.clone();
-    let needs_way_out = container.way_out.is_none() && !container.on_engine_network;
+    let needs_egress = container.egress.is_none() && !container.on_engine_network;
     let attached = ask(
         &x.app,
         AttachRequest {
             id: id.unwrap_or_else(|| TaskId::generate(&mut rand::random::<u128>)),
             name: container.name.clone(),
             networks: vec![convert::wanted(reference, Some(&body.endpoint))?],
-            gateway: needs_way_out && !container.publishes,
+            gateway: needs_egress && !container.publishes,
             has_net_admin: container.has_net_admin,
             dns: DnsConfig { nameservers: container.nameservers.clone(), ..DnsConfig::default() },
         },
@@ -306,8 +307,7 @@ pub(crate) async fn connect(mut x: Exchange, reference: &str) -> Answer {
     let settings = document["EndpointConfig"].clone();
     let overlay =
         attached.endpoints.iter().map(|given| EngineEndpoint::of(given, settings.clone()));
-    for endpoint in overlay.chain(way_out(&x.app, &attached, needs_way_out && container.publishes))
-    {
+    for endpoint in overlay.chain(egress(&x.app, &attached, needs_egress && container.publishes)) {
         outcome = connect_engine(&x, &container.id, &endpoint).await;
         if !outcome.as_ref().is_ok_and(BufferedAnswer::is_success) {
             undo_connect(&x, &container, &attached).await;
@@ -353,7 +353,7 @@ async fn container_networks(x: &Exchange, container: &str) -> Result<ContainerNe
     Ok(ContainerNetworks::read(&inspected, &x.app.control.local_networks()))
 }
 
-/// Disconnects a container from a network, and from the way out if only internal networks are left.
+/// Disconnects a container from a network, and from the egress if only internal networks are left.
 pub(crate) async fn disconnect(mut x: Exchange, reference: &str) -> Answer {
     let bytes = body::read(&mut x.request).await?;
     let swarm = SwarmNetworks::read(&x.app).await;
@@ -380,8 +380,8 @@ pub(crate) async fn disconnect(mut x: Exchange, reference: &str) -> Answer {
     if !off.is_success() {
         return off.relayed();
     }
-    if let Some(way_out) = container.lost_way_out(&there.engine_name, &local) {
-        disconnect_engine(&x, &container.id, way_out, true).await?;
+    if let Some(egress) = container.lost_egress(&there.engine_name, &local) {
+        disconnect_engine(&x, &container.id, egress, true).await?;
     }
     if let Some(id) = &container.attachment {
         let all = container.swarm.len() == 1;
@@ -406,7 +406,7 @@ async fn change_engine_network(x: Exchange, bytes: Bytes, reference: &str) -> An
         Ok(container) if !container.swarm.is_empty() => container,
         Ok(_) | Err(_) => return forward_read(x, bytes).await,
     };
-    if let Some(hidden) = &before.way_out
+    if let Some(hidden) = &before.egress
         && x.path.rest.ends_with("/connect")
         && x.app.engine.get_json(&format!("/networks/{}", encode(reference))).await?["Name"]
             == *hidden
@@ -423,7 +423,7 @@ async fn restore_egress(
     x: &Exchange,
     container: &ContainerNetworks,
 ) -> Result<Option<BufferedAnswer>, ApiError> {
-    let lacks_egress = container.way_out.is_none() && !container.on_engine_network;
+    let lacks_egress = container.egress.is_none() && !container.on_engine_network;
     let Some(id) = container.attachment.clone().filter(|_| lacks_egress) else { return Ok(None) };
     let dns = DnsConfig { nameservers: container.nameservers.clone(), ..DnsConfig::default() };
     let name = container.name.clone();
@@ -439,7 +439,7 @@ async fn restore_egress(
         },
     )
     .await?;
-    match way_out(&x.app, &attached, container.publishes) {
+    match egress(&x.app, &attached, container.publishes) {
         Some(endpoint) => connect_engine(x, &container.id, &endpoint).await.map(Some),
         None => Ok(None),
     }

@@ -18,7 +18,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(50);
 pub(super) async fn warning(app: &App) -> Option<String> {
     let deadline = Instant::now() + REPORTS_WAIT;
     let has_reported =
-        |node: &Arc<Node>| node.tunnel_key().is_some() || node.encryption_obstacle().is_some();
+        |node: &Arc<Node>| node.tunnel_key().is_some() || node.encryption_blocker().is_some();
     loop {
         let tables = app.tables().await.ok()?;
         if ready_nodes(&tables).all(has_reported) || Instant::now() >= deadline {
@@ -34,7 +34,7 @@ fn ready_nodes(tables: &Tables) -> impl Iterator<Item = &Arc<Node>> {
 
 fn unable_nodes(tables: &Tables) -> Option<String> {
     let named =
-        |node: &Arc<Node>| Some(format!("{} ({})", node.hostname(), node.encryption_obstacle()?));
+        |node: &Arc<Node>| Some(format!("{} ({})", node.hostname(), node.encryption_blocker()?));
     let mut unable: Vec<_> = ready_nodes(tables).filter_map(named).collect();
     unable.sort();
     (!unable.is_empty()).then(|| {

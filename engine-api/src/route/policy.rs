@@ -6,8 +6,8 @@ use futures::StreamExt as _;
 use http::StatusCode;
 use serde::Deserialize;
 use swarmnet_model::diagnostics::flows::{FlowSum, Flows, NodeFlows};
-use swarmnet_model::diagnostics::look::Question;
 use swarmnet_model::diagnostics::open_connections::{OpenConnections, OpenSum};
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::limits::BAN_LIST_BYTES_MAX;
 use swarmnet_model::policy::protection::ServicePolicy;
 use swarmnet_model::policy::suggest::Stack;
@@ -59,7 +59,7 @@ pub(crate) async fn bans(mut x: Exchange) -> Answer {
 }
 
 pub(crate) async fn set(mut x: Exchange) -> Answer {
-    let SetRequest { network, labels } = x.order().await?;
+    let SetRequest { network, labels } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     // An older leader cannot read the call, and would not say why.
     tables.require(Feature::NetworkPolicy)?;
@@ -69,7 +69,7 @@ pub(crate) async fn set(mut x: Exchange) -> Answer {
 }
 
 pub(crate) async fn suggest(mut x: Exchange) -> Answer {
-    let SuggestRequest { stack, since_seconds } = x.order().await?;
+    let SuggestRequest { stack, since_seconds } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     let stack = Stack::find(&tables, &stack)
         .ok_or_else(|| ApiError::not_found(format!("stack {stack} not found")))?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::iter;
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::name::short_list;
 use swarmnet_model::view::services;
 use swarmnet_model::{EndpointSpec, NodePort, NodeState, PortOwner, Tables};

@@ -7,7 +7,7 @@ use http::StatusCode;
 use ipnetwork::Ipv4Network;
 use serde_json::{Value, json};
 use swarmnet_model::defaults::CONTROL_PORT;
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::{Call, CallError, ClusterSpec, RootCa, SecretText};
 use tokio::time::timeout;
 
@@ -162,7 +162,7 @@ pub(crate) async fn health(x: Exchange) -> Answer {
 
 /// Returns differences on this node for `swarmnet debug verify`; a route of swarmnet's own.
 pub(crate) async fn verify(x: Exchange) -> Answer {
-    reply::ok(&bounded(x.app.control.look(Question::Differences)).await?)
+    reply::ok(&bounded(x.app.control.query(Question::Differences)).await?)
 }
 
 /// Gives a port to the routing mesh for `swarmnet port take`; a route of swarmnet's own.
@@ -182,7 +182,7 @@ pub(crate) async fn hand_over(x: Exchange) -> Answer {
 
 /// Tests the tunnels between nodes for `swarmnet connectivity test`; a route of swarmnet's own.
 pub(crate) async fn test_connectivity(x: Exchange) -> Answer {
-    reply::ok(&bounded(x.app.control.look(Question::Connectivity)).await?)
+    reply::ok(&bounded(x.app.control.query(Question::Connectivity)).await?)
 }
 
 pub(crate) async fn update(mut x: Exchange) -> Answer {

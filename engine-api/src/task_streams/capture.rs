@@ -11,7 +11,7 @@ use futures::stream::{FuturesUnordered, poll_fn};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use swarmnet_model::diagnostics::task_stream::{
-    CaptureOrder, CaptureRequest, RECORD_BYTES_MAX, Record, StreamOrder, TaskSelector,
+    CaptureCommand, CaptureRequest, RECORD_BYTES_MAX, Record, StreamCommand, TaskSelector,
 };
 use swarmnet_model::{Node, NodeId, Tables};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, split};
@@ -31,7 +31,7 @@ const TRY_AGAIN: Duration = Duration::from_secs(1);
 const RECORDS_QUEUED_MAX: usize = 32;
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
-    let request: CaptureRequest = x.order().await?;
+    let request: CaptureRequest = x.typed_body().await?;
     let (app, tables) = (Arc::clone(&x.app), x.app.tables().await?);
     let tasks = target::find(&tables, &request.target)?;
     let peer = request.peer.as_ref().map(|it| target::peer(&tables, &tasks, it)).transpose()?;
@@ -42,7 +42,9 @@ pub(crate) async fn answer(mut x: Exchange) -> Answer {
         .reduce(Result::or)
         .transpose()?;
     tracing::info!(?request, "capturing packets");
-    upgraded(x, move |client| serve(app, CaptureOrder { tasks, peer, port: request.port }, client))
+    upgraded(x, move |client| {
+        serve(app, CaptureCommand { tasks, peer, port: request.port }, client)
+    })
 }
 
 fn nodes(tables: &Tables, selector: &TaskSelector) -> BTreeMap<NodeId, Arc<Node>> {
@@ -53,10 +55,10 @@ fn nodes(tables: &Tables, selector: &TaskSelector) -> BTreeMap<NodeId, Arc<Node>
         .collect()
 }
 
-async fn serve(app: Arc<App>, order: CaptureOrder, client: Upgraded) -> io::Result<()> {
+async fn serve(app: Arc<App>, command: CaptureCommand, client: Upgraded) -> io::Result<()> {
     let ((mut from_client, to_client), (records, mut queue)) =
         (split(TokioIo::new(client)), mpsc::channel(RECORDS_QUEUED_MAX));
-    let capture = Capture { app, order, records, stop: CancellationToken::new() };
+    let capture = Capture { app, command, records, stop: CancellationToken::new() };
     let following = async move {
         let stopping = async {
             let _closed = from_client.read_u8().await;
@@ -72,14 +74,18 @@ async fn serve(app: Arc<App>, order: CaptureOrder, client: Upgraded) -> io::Resu
 
 struct Capture {
     app: Arc<App>,
-    order: CaptureOrder,
+    command: CaptureCommand,
     records: mpsc::Sender<Bytes>,
     stop: CancellationToken,
 }
 
 impl Capture {
     fn nodes(&self) -> BTreeMap<NodeId, Arc<Node>> {
-        self.app.control.known_tables().map(|it| nodes(&it, &self.order.tasks)).unwrap_or_default()
+        self.app
+            .control
+            .known_tables()
+            .map(|it| nodes(&it, &self.command.tasks))
+            .unwrap_or_default()
     }
 
     async fn follow(&self) {
@@ -104,7 +110,7 @@ impl Capture {
         let has_task = tables
             .tasks
             .on(id)
-            .any(|it| self.order.tasks.selects(it) && !it.status.state.is_terminal());
+            .any(|it| self.command.tasks.selects(it) && !it.status.state.is_terminal());
         tables.nodes.get(id).filter(|_| has_task).cloned()
     }
 
@@ -114,12 +120,15 @@ impl Capture {
         while !self.stop.is_cancelled()
             && let Some(node) = self.node(&id)
         {
-            let why = match node::open(&self.app, &node, StreamOrder::Capture(self.order.clone()))
-                .await
-            {
-                Ok((stream, _place)) => self.pass_on(stream).await.err().map(|it| it.to_string()),
-                Err(error) => (!is_in_gap).then(|| error.message().to_owned()),
-            };
+            let why =
+                match node::open(&self.app, &node, StreamCommand::Capture(self.command.clone()))
+                    .await
+                {
+                    Ok((stream, _place)) => {
+                        self.pass_on(stream).await.err().map(|it| it.to_string())
+                    }
+                    Err(error) => (!is_in_gap).then(|| error.message().to_owned()),
+                };
             if let Some(why) = why {
                 let gap = Record::Gap(format!("packets on {} are missing: {why}", node.hostname()));
                 is_in_gap = self.records.send(gap.encode(&[]).into()).await.is_ok();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use http::header::UPGRADE;
-use swarmnet_model::diagnostics::task_stream::{ForwardRequest, StreamOrder};
+use swarmnet_model::diagnostics::task_stream::{ForwardRequest, StreamCommand};
 use swarmnet_model::{Node, NodeState, TaskId, TaskState};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
@@ -21,7 +21,7 @@ const SUCCESSOR: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(250);
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
-    let request: ForwardRequest = x.order().await?;
+    let request: ForwardRequest = x.typed_body().await?;
     if !x.request.headers().contains_key(UPGRADE) {
         choose(&x.app, &request.target).await?;
         return reply::empty(StatusCode::OK);
@@ -52,7 +52,7 @@ async fn connect(
     let none = || ApiError::unavailable(format!("{target} has no running task"));
     let (task, node) = choose(app, target).await?.ok_or_else(none)?;
     let opened =
-        node::open(app, &node, StreamOrder::Connect { task: task.clone(), port: *port }).await?;
+        node::open(app, &node, StreamCommand::Connect { task: task.clone(), port: *port }).await?;
     tracing::info!(name = target, %task, %port, node = node.hostname(), "forwarding a connection");
     Ok(opened)
 }

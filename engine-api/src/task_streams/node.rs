@@ -1,9 +1,9 @@
-//! Order for a stream, from a manager to a node: both ends.
+//! Command for a stream, from a manager to a node: both ends.
 
 use std::sync::Arc;
 
 use http::StatusCode;
-use swarmnet_model::diagnostics::task_stream::StreamOrder;
+use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::limits::{CALL_TIMEOUT, TASK_STREAMS_PER_MANAGER_MAX};
 use swarmnet_model::{Feature, Node, RelayShare};
 use tokio::sync::OwnedSemaphorePermit;
@@ -15,7 +15,7 @@ use crate::other_node;
 use crate::reply::Answer;
 use crate::stream::{ByteStream, copy, upgraded};
 
-/// Checks that this manager may and can order streams from a node.
+/// Checks that this manager may and can request streams from a node.
 pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
     let host = node.hostname();
     if other_node::is_other(app, &node.id) && !app.remote_containers {
@@ -35,7 +35,7 @@ pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
 pub(super) async fn open(
     app: &App,
     node: &Node,
-    order: StreamOrder,
+    command: StreamCommand,
 ) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
     check(app, node)?;
     let place = Arc::clone(&app.task_streams).try_acquire_owned().map_err(|_| {
@@ -45,10 +45,10 @@ pub(super) async fn open(
         ApiError::new(StatusCode::TOO_MANY_REQUESTS, text)
     })?;
     if !other_node::is_other(app, &node.id) {
-        return Ok((Box::new(app.control.task_stream(order).await?), place));
+        return Ok((Box::new(app.control.task_stream(command).await?), place));
     }
     let opening =
-        other_node::upgrade(app, &node.id, RelayShare::TaskStreams, "/swarm/task-stream", &order);
+        other_node::upgrade(app, &node.id, RelayShare::TaskStreams, "/swarm/task-stream", &command);
     Ok((
         timeout(CALL_TIMEOUT, opening).await.map_err(|late| other_node::away(&node.id, late))??,
         place,
@@ -56,7 +56,7 @@ pub(super) async fn open(
 }
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
-    let order = x.order().await?;
-    let own = x.app.control.task_stream(order).await?;
+    let command = x.typed_body().await?;
+    let own = x.app.control.task_stream(command).await?;
     upgraded(x, |manager| copy(manager, own))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::stream::iter;
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::{Node, NodeId, NodeState};
 use tokio::time::timeout;
 
@@ -30,7 +30,7 @@ pub(crate) async fn ask<T: DeserializeOwned>(
     let answer = if other_node::is_other(app, node) {
         other_node::post(app, node, "/swarm/look", question).await?
     } else {
-        app.control.look(question.clone()).await?
+        app.control.query(question.clone()).await?
     };
     other_node::typed(node, answer)
 }

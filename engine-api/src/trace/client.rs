@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use futures::StreamExt as _;
 use swarmnet_model::NodeState;
-use swarmnet_model::diagnostics::look::{ClientAnswer, Ipv6Client, Question};
+use swarmnet_model::diagnostics::query::{ClientAnswer, Ipv6Client, Question};
 
 use super::ask::ask_each;
 use crate::app::App;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use swarmnet_model::NodeId;
-use swarmnet_model::diagnostics::look::{Connected, Loss, Question};
+use swarmnet_model::diagnostics::query::{Connected, Loss, Question};
 
 use super::Tracer;
 use super::ask::ask;

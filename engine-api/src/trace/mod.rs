@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use serde_json::Value;
-use swarmnet_model::diagnostics::look::{
+use swarmnet_model::diagnostics::query::{
     End, Loss, NameAnswer, Question, Start, Trace, TraceRequest, TraceStep, Walk,
 };
 use swarmnet_model::{Node, NodeId, PredefinedNetwork, Tables, Task};
@@ -34,7 +34,7 @@ const NODES_MAX: usize = 3;
 
 /// Answers a question about the data plane, from another node or from `swarmnet debug`; a route of
 /// swarmnet's own.
-pub(crate) async fn look(mut x: Exchange) -> Answer {
+pub(crate) async fn query(mut x: Exchange) -> Answer {
     let bytes = body::read_json(&mut x.request).await?;
     let question: Question = serde_json::from_slice(&bytes)
         .map_err(|error| ApiError::bad_request(format!("no such question: {error}")))?;
@@ -48,7 +48,7 @@ pub(crate) async fn look(mut x: Exchange) -> Answer {
     // A manager knows the node of the task.
     match placed(&x.app, &question) {
         Some((node, question)) => reply::ok(&ask::<Value>(&x.app, &node, &question).await?),
-        None => reply::ok(&x.app.control.look(question).await?),
+        None => reply::ok(&x.app.control.query(question).await?),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::error::ApiError;
-use swarmnet_model::diagnostics::look::Loss;
+use swarmnet_model::diagnostics::query::Loss;
 use swarmnet_model::{
     Node, NodeState, Protocol, PublishMode, PublishedPort, Service, Tables, Task, TaskState,
 };

@@ -7,12 +7,12 @@ use futures::StreamExt as _;
 use futures::stream::iter;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{
-    CopyState, ListedVolume, OtherCopy, VolumeFacts, VolumeOrder, origin,
+    CopyState, ListedVolume, OtherCopy, VolumeCommand, VolumeFacts, origin,
 };
 use swarmnet_model::{Node, NodeId, NodeState, Tables, TaskState};
 use tokio::time::timeout;
 
-use super::node::order;
+use super::node::command;
 use crate::app::{App, Exchange};
 use crate::reply::{self, Answer};
 
@@ -43,7 +43,7 @@ pub(crate) async fn list(x: Exchange) -> Answer {
 async fn measure(app: &App, node: NodeId, listed: Vec<&mut ListedVolume>) {
     let volumes = listed.iter().map(|it| it.name.clone()).collect();
     let facts: BTreeMap<String, VolumeFacts> =
-        order(app, &node, VolumeOrder::Inspect { volumes }).await.unwrap_or_default();
+        command(app, &node, VolumeCommand::Inspect { volumes }).await.unwrap_or_default();
     for volume in listed {
         volume.bytes = facts.get(&volume.name).map(|it| it.bytes);
     }

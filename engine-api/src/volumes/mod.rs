@@ -8,5 +8,5 @@ mod plan;
 mod routes;
 
 pub(crate) use list::list;
-pub(crate) use node::{answer_order, answer_pass};
+pub(crate) use node::{answer_command, answer_pass};
 pub(crate) use routes::{accept_loss, move_volumes};

@@ -9,7 +9,7 @@ use futures::TryFutureExt as _;
 use serde::de::DeserializeOwned;
 use swarmnet_model::limits::{CALL_TIMEOUT, VOLUME_MOVE_LEASE};
 use swarmnet_model::volume_move::{
-    IncomingCopy, MoveProgress, VolumeFacts, VolumeOrder, VolumePass, size_text,
+    IncomingCopy, MoveProgress, VolumeCommand, VolumeFacts, VolumePass, size_text,
 };
 use swarmnet_model::{Call, MoveId, MovePhase, NodeId, NodeState, Tables, VolumeCall, VolumeMove};
 use tokio::sync::mpsc;
@@ -126,9 +126,11 @@ impl Mover<'_> {
         let aborted = self.call(VolumeCall::Abort(moved.id.clone())).await;
         for copy in copies(moved) {
             // The next move to this node removes a copy that is left.
-            let _removed =
-                timeout(CALL_TIMEOUT, self.order::<()>(&moved.to, VolumeOrder::Discard { copy }))
-                    .await;
+            let _removed = timeout(
+                CALL_TIMEOUT,
+                self.command::<()>(&moved.to, VolumeCommand::Discard { copy }),
+            )
+            .await;
         }
         aborted.ok()?;
         let tables = self.app.tables().await.ok()?;
@@ -144,7 +146,7 @@ impl Mover<'_> {
         let (facts, to) = (self.inspect(moved).await?, self.host(&moved.to));
         let total = facts.values().map(|it| it.bytes).sum();
         for copy in copies(moved) {
-            self.order::<()>(&moved.to, VolumeOrder::Prepare { copy, bytes: total }).await?;
+            self.command::<()>(&moved.to, VolumeCommand::Prepare { copy, bytes: total }).await?;
         }
         for (name, facts) in &facts {
             self.say(format!(
@@ -168,8 +170,8 @@ impl Mover<'_> {
         self.settle(moved).await?;
         for (copy, facts) in copies(moved).zip(self.inspect(moved).await?.into_values()) {
             let (name, activate) =
-                (copy.volume.clone(), VolumeOrder::Activate { copy, labels: facts.labels });
-            if let Some(older) = self.order::<Option<String>>(&moved.to, activate).await? {
+                (copy.volume.clone(), VolumeCommand::Activate { copy, labels: facts.labels });
+            if let Some(older) = self.command::<Option<String>>(&moved.to, activate).await? {
                 self.say(format!("what {name} held on {to} before is kept as {older}"));
             }
         }
@@ -187,7 +189,7 @@ impl Mover<'_> {
     async fn inspect(&self, moved: &VolumeMove) -> Outcome<BTreeMap<String, VolumeFacts>> {
         let volumes = moved.volumes.iter().cloned().collect();
         let facts: BTreeMap<String, VolumeFacts> =
-            self.order(&moved.from, VolumeOrder::Inspect { volumes }).await?;
+            self.command(&moved.from, VolumeCommand::Inspect { volumes }).await?;
         if !facts.keys().eq(&moved.volumes) {
             return Err("a volume has been removed".to_owned());
         }
@@ -257,16 +259,16 @@ impl Mover<'_> {
         }
     }
 
-    /// Waits until `obstacle` finds none; after the time limit, the obstacle is the error.
+    /// Waits until `blocker` finds none; after the time limit, the blocker is the error.
     async fn wait(
         &self,
         time_limit: Duration,
-        obstacle: impl Fn(&Tables) -> Outcome<Option<String>>,
+        blocker: impl Fn(&Tables) -> Outcome<Option<String>>,
     ) -> Outcome {
         let deadline = Instant::now() + time_limit;
-        while let Some(obstacle) = obstacle(&*self.known()?)? {
+        while let Some(blocker) = blocker(&*self.known()?)? {
             if Instant::now() > deadline {
-                return Err(format!("after {} s, {obstacle}", time_limit.as_secs()));
+                return Err(format!("after {} s, {blocker}", time_limit.as_secs()));
             }
             sleep(POLL).await;
         }
@@ -277,8 +279,12 @@ impl Mover<'_> {
         self.app.ask(Call::Volume(call)).await.map(drop).map_err(text)
     }
 
-    async fn order<T: DeserializeOwned>(&self, node: &NodeId, order: VolumeOrder) -> Outcome<T> {
-        node::order(self.app, node, order).await.map_err(|error| self.about(node, &error))
+    async fn command<T: DeserializeOwned>(
+        &self,
+        node: &NodeId,
+        command: VolumeCommand,
+    ) -> Outcome<T> {
+        node::command(self.app, node, command).await.map_err(|error| self.about(node, &error))
     }
 
     fn about(&self, node: &NodeId, error: &ApiError) -> String {

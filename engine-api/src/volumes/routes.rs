@@ -24,7 +24,7 @@ const LINES_QUEUED_MAX: usize = 256;
 
 /// Moves volumes, and answers with a line of JSON for each step. A client that leaves ends the move.
 pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
-    let request = x.order().await?;
+    let request = x.typed_body().await?;
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMoves)?;
     let plan = plan(&tables, &request)?;
@@ -43,7 +43,7 @@ pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
 
 /// Ends the fault about a volume that was lost with its node. The body is the volume's name.
 pub(crate) async fn accept_loss(mut x: Exchange) -> Answer {
-    let volume = x.order().await?;
+    let volume = x.typed_body().await?;
     x.app.ask(Call::Volume(VolumeCall::AcceptLoss { volume })).await?;
     reply::ok(&json!({}))
 }

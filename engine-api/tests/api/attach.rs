@@ -190,7 +190,7 @@ async fn a_plain_container_is_a_task_for_those_who_ask_for_attachments() {
 }
 
 #[tokio::test]
-async fn a_plain_container_that_publishes_ports_has_the_engines_bridge_as_its_way_out() {
+async fn a_plain_container_that_publishes_ports_has_the_engines_bridge_as_its_egress() {
     let bed = Bed::with(FakeControl::manager().with_local_overlay());
     make_attachable(&bed);
     let mut body = mode("dca-overlay");

@@ -14,12 +14,12 @@ use swarmnet_engine_api::{
 };
 use swarmnet_model::cluster::{Cluster, JoinTokens, RootCa};
 use swarmnet_model::diagnostics::event::Event;
-use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::diagnostics::task_stream::StreamOrder;
-use swarmnet_model::network::bans::{Ban, BanOrder};
+use swarmnet_model::diagnostics::query::Question;
+use swarmnet_model::diagnostics::task_stream::StreamCommand;
+use swarmnet_model::network::bans::{Ban, BanRequest};
 use swarmnet_model::node::ManagerMember;
 use swarmnet_model::view::{Backend, NetworkItem, NetworkShown, Peer};
-use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
+use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedEndpoint, AttachedNetworks, Attachment, Call, CallError, ClusterId,
     ClusterSpec, Code, DesiredState, Health, LocalNetwork, LocalNetworks, LogLine, LogOptions,
@@ -260,17 +260,17 @@ impl ControlPlane for FakeControl {
         Ok(())
     }
 
-    async fn task_stream(&self, _order: StreamOrder) -> Result<DuplexStream, CallError> {
+    async fn task_stream(&self, _command: StreamCommand) -> Result<DuplexStream, CallError> {
         Err(CallError::deadline())
     }
 
-    async fn bans(&self, _order: BanOrder) -> Result<Vec<Ban>, CallError> {
+    async fn bans(&self, _command: BanRequest) -> Result<Vec<Ban>, CallError> {
         Ok(Vec::new())
     }
 
     async fn hand_over(&self) {}
 
-    async fn volume_order(&self, _order: VolumeOrder) -> Result<Value, CallError> {
+    async fn volume_command(&self, _command: VolumeCommand) -> Result<Value, CallError> {
         Err(CallError::api(Code::NotFound, "a test has no volumes"))
     }
 
@@ -278,7 +278,7 @@ impl ControlPlane for FakeControl {
         Err(CallError::api(Code::NotFound, "a test has no volumes"))
     }
 
-    async fn look(&self, _question: Question) -> Result<Value, CallError> {
+    async fn query(&self, _question: Question) -> Result<Value, CallError> {
         Err(CallError::api(Code::NotFound, "a test has no data plane"))
     }
 

@@ -194,7 +194,7 @@ fn attachment(
         let text = format!("network {} not manually attachable", wanted.network);
         return Err(CallError::manager(Code::PermissionDenied, text));
     }
-    if let Some(text) = tables.nodes.get(&container.node_id).and_then(|it| obstacle(it, network)) {
+    if let Some(text) = tables.nodes.get(&container.node_id).and_then(|it| blocker(it, network)) {
         return Err(CallError::manager(Code::FailedPrecondition, text));
     }
     let asked = asked_address(network, wanted)?;
@@ -221,7 +221,7 @@ fn attachment(
 }
 
 /// Returns the reason why a node cannot take part in a network.
-fn obstacle(node: &Node, network: &Network) -> Option<String> {
+fn blocker(node: &Node, network: &Network) -> Option<String> {
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
         return Some("the swarmnet of this node is too old for IPv6".to_owned());
     }
@@ -230,7 +230,7 @@ fn obstacle(node: &Node, network: &Network) -> Option<String> {
             "the swarmnet of this node is too old for network policy: upgrade it".to_owned(),
         );
     }
-    let reason = node.encryption_obstacle().filter(|_| network.encrypted)?;
+    let reason = node.encryption_blocker().filter(|_| network.encrypted)?;
     Some(format!("this node cannot encrypt: {reason}"))
 }
 

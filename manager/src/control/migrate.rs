@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use swarmnet_model::migrate::{
-    ImportedObject, ImportedService, ImportedSwarm, ImportedTask, Obstacle,
+    Blocker, ImportedObject, ImportedService, ImportedSwarm, ImportedTask,
 };
 use swarmnet_model::{
     Attachment, DesiredState, FileObjectId, IdSource, NetworkId, Node, NodeState, Service,
@@ -25,10 +25,10 @@ pub fn import(
     tasks: &[ImportedTask],
     now: Timestamp,
     ids: &mut dyn IdSource,
-) -> (Tables, Vec<Obstacle>) {
-    let (mut tables, mut obstacles) = (Tables::default(), Vec::new());
+) -> (Tables, Vec<Blocker>) {
+    let (mut tables, mut blockers) = (Tables::default(), Vec::new());
     let mut note = |title: &str, written: Result<(), String>| {
-        obstacles.extend(written.err().map(|reason| Obstacle::refused(title, &reason)));
+        blockers.extend(written.err().map(|reason| Blocker::refused(title, &reason)));
     };
     let created_at = swarm.cluster.created_at;
     let cluster = Change::PutCluster { cluster: Box::new(swarm.cluster), expected: None };
@@ -50,7 +50,7 @@ pub fn import(
             .collect();
         note(&format!("task {}", old.id), write(&mut tables, created_at, changes));
     }
-    (tables, obstacles)
+    (tables, blockers)
 }
 
 fn write(tables: &mut Tables, at: Timestamp, changes: Vec<Change>) -> Result<(), String> {

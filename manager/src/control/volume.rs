@@ -114,7 +114,7 @@ fn check(tables: &Tables, moved: &VolumeMove) -> Result<(), CallError> {
     let (source, target) = (ready_node(tables, &moved.from)?, ready_node(tables, &moved.to)?);
     let (all, host, mut slots) = (ServiceVolumes::of(tables), target.hostname(), BTreeMap::new());
     for name in &moved.volumes {
-        let obstacle = if source.id == target.id {
+        let blocker = if source.id == target.id {
             Some(format!("it is on {host} already"))
         } else if target.has_shared_volume(name) {
             Some(format!("{host} has a volume of this name on shared storage"))
@@ -125,8 +125,8 @@ fn check(tables: &Tables, moved: &VolumeMove) -> Result<(), CallError> {
         } else {
             all.users_on(name, source).find_map(|user| reason_to_stay(tables, user))
         };
-        if let Some(obstacle) = obstacle {
-            return Err(refused(format!("volume {name} cannot move: {obstacle}")));
+        if let Some(blocker) = blocker {
+            return Err(refused(format!("volume {name} cannot move: {blocker}")));
         }
         slots.extend(all.users_on(name, source).map(|user| (&user.task.id, *user)));
     }

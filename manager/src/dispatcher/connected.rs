@@ -22,15 +22,21 @@ pub(super) struct ConnectedNode {
     pub(super) session: Session,
     pub(super) stream: mpsc::Sender<v1::SessionMessage>,
     pub(super) managers: Vec<v1::Manager>,
-    /// Role and cluster from which the last certificate order was made.
-    pub(super) certificate_order: Option<(Role, Arc<Cluster>)>,
+    /// Role and cluster from which the last certificate command was made.
+    pub(super) certificate_command: Option<(Role, Arc<Cluster>)>,
     /// Start of the pause in which the node gets no updates, because the session is slow.
     pub(super) behind_since: Option<Instant>,
 }
 
 impl ConnectedNode {
     pub(super) fn new(session: Session, stream: mpsc::Sender<v1::SessionMessage>) -> Self {
-        Self { session, stream, managers: Vec::new(), certificate_order: None, behind_since: None }
+        Self {
+            session,
+            stream,
+            managers: Vec::new(),
+            certificate_command: None,
+            behind_since: None,
+        }
     }
 
     /// Notes whether `QUEUED_MAX` messages wait; true if the node must get no update now.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use swarmnet_model::diagnostics::connectivity::ProbeOrder;
+use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::limits::{CONNECTIVITY_BOUND, CONNECTIVITY_NODES_MAX};
 use swarmnet_model::{CallError, Code, Connectivity, Findings, IdSource, NodeId, Timestamp};
 use swarmnet_proto::document;
@@ -69,11 +69,11 @@ pub(super) async fn ask_nodes(
     let test = (ids.bits() & u128::from(u64::MAX)).try_into().unwrap_or(u64::MAX);
     let busy = || CallError::manager(Code::FailedPrecondition, "a connectivity test goes on");
     let (_guard, mut findings) = inbox.test.begin(test, nodes).ok_or_else(busy)?;
-    let order = document::encode(&ProbeOrder { test, now, without_ways: !test_paths });
+    let command = document::encode(&ProbeCommand { test, now, without_ways: !test_paths });
     let (reply_tx, reply_rx) = oneshot::channel();
     let not_leading = |_| CallError::no_leader();
     inbox
-        .ask(LoopRequest::Probe { order, reply: reply_tx })
+        .ask(LoopRequest::Probe { command, reply: reply_tx })
         .await
         .map_err(|_| CallError::no_leader())?;
     let asked = reply_rx.await.map_err(not_leading)?;

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use swarmnet_model::defaults::{HEARTBEAT_PERIOD, HEARTBEATS_MISSED_MAX};
 use swarmnet_model::limits::WITHDRAW_BOUND;
-use swarmnet_model::{CertificateOrder, Cluster, IdSource, NodeId, Role, Tables, TaskId, Version};
+use swarmnet_model::{
+    CertificateCommand, Cluster, IdSource, NodeId, Role, Tables, TaskId, Version,
+};
 use swarmnet_proto::{document, v1};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -34,10 +36,10 @@ pub enum LoopRequest {
     Applied { node_id: NodeId, session_id: String, generation: u64 },
     /// Has every node with a session probe the paths to its peers; the reply names the nodes that
     /// were asked.
-    Probe { order: Vec<u8>, reply: oneshot::Sender<BTreeSet<NodeId>> },
-    /// Sends orders to nodes. An order for a node without a session is dropped; the caller repeats
+    Probe { command: Vec<u8>, reply: oneshot::Sender<BTreeSet<NodeId>> },
+    /// Sends commands to nodes. A command for a node without a session is dropped; the caller repeats
     /// it.
-    Order { orders: Vec<v1::NodeOrder> },
+    SendCommands { commands: Vec<v1::NodeCommand> },
     /// The node leaves the swarm: the session ends, and the node is down until the next session
     /// opens.
     Leave { node_id: NodeId },
@@ -173,11 +175,11 @@ impl Dispatcher {
                 }
                 return self.draining.len() > self.withdrawn.len();
             }
-            LoopRequest::Probe { order, reply } => {
+            LoopRequest::Probe { command, reply } => {
                 // The caller may have given up; then the nodes' findings are dropped.
-                let _ = reply.send(self.probe(&order));
+                let _ = reply.send(self.probe(&command));
             }
-            LoopRequest::Order { orders } => self.order(orders),
+            LoopRequest::SendCommands { commands } => self.send_commands(commands),
             LoopRequest::Leave { node_id } => {
                 tracing::info!(node.id = %node_id, "node leaves the swarm");
                 self.connected.remove(&node_id);
@@ -190,25 +192,25 @@ impl Dispatcher {
 
     /// Sends the question to all nodes with a session. A session with a full queue counts as a node
     /// that does not answer.
-    fn probe(&self, order: &[u8]) -> BTreeSet<NodeId> {
+    fn probe(&self, command: &[u8]) -> BTreeSet<NodeId> {
         let message = |connected: &ConnectedNode| v1::SessionMessage {
             session_id: connected.session.id.clone(),
-            probe: order.to_vec(),
+            probe: command.to_vec(),
             ..v1::SessionMessage::default()
         };
         let asked = self.connected.iter().filter(|(_, c)| c.stream.try_send(message(c)).is_ok());
         asked.map(|(node_id, _)| node_id.clone()).collect()
     }
 
-    fn order(&self, orders: Vec<v1::NodeOrder>) {
-        for v1::NodeOrder { node_id, log, relay } in orders {
+    fn send_commands(&self, commands: Vec<v1::NodeCommand>) {
+        for v1::NodeCommand { node_id, log, relay } in commands {
             let Some(connected) = self.connected.get(&NodeId::from_text(&*node_id)) else {
                 continue;
             };
             let message = v1::SessionMessage {
                 session_id: connected.session.id.clone(),
-                log_order: log,
-                relay_order: relay,
+                log_command: log,
+                relay_command: relay,
                 ..Default::default()
             };
             if let Err(error) = connected.stream.try_send(message) {
@@ -363,16 +365,16 @@ impl Dispatcher {
                 return !is_stuck && !connected.stream.is_closed();
             }
             let update = connected.session.advance(views.of(node_id), cache);
-            let order = order(tables, node_id);
-            let known = is_same_order(connected.certificate_order.as_ref(), order.as_ref());
-            connected.certificate_order = order;
+            let command = certificate_command(tables, node_id);
+            let known = is_same_command(connected.certificate_command.as_ref(), command.as_ref());
+            connected.certificate_command = command;
             if update.is_none() && connected.managers == managers && known {
                 return !connected.stream.is_closed();
             }
             connected.managers.clone_from(&managers);
-            let order = connected.certificate_order.as_ref().filter(|_| !known);
+            let command = connected.certificate_command.as_ref().filter(|_| !known);
             let session = &connected.session.id;
-            let certificate = order.map(|order| document::encode(&certificate(order)));
+            let certificate = command.map(|command| document::encode(&certificate(command)));
             let mut message = message(session, interval, &managers);
             message.certificate = certificate.unwrap_or_default();
             let has_tasks = update.as_ref().is_some_and(|update| update.has_tasks);
@@ -407,11 +409,14 @@ impl Dispatcher {
     }
 }
 
-fn order(tables: &Tables, node_id: &NodeId) -> Option<(Role, Arc<Cluster>)> {
+fn certificate_command(tables: &Tables, node_id: &NodeId) -> Option<(Role, Arc<Cluster>)> {
     Some((tables.nodes.get(node_id)?.next_role(), Arc::clone(tables.cluster.as_ref()?)))
 }
 
-fn is_same_order(one: Option<&(Role, Arc<Cluster>)>, other: Option<&(Role, Arc<Cluster>)>) -> bool {
+fn is_same_command(
+    one: Option<&(Role, Arc<Cluster>)>,
+    other: Option<&(Role, Arc<Cluster>)>,
+) -> bool {
     let (Some((role, one)), Some((other_role, other))) = (one, other) else {
         return one.is_none() && other.is_none();
     };
@@ -422,8 +427,8 @@ fn is_same_order(one: Option<&(Role, Arc<Cluster>)>, other: Option<&(Role, Arc<C
 
 /// Returns the role of the certificate that a node must have, and the root certificate that the
 /// node must trust.
-fn certificate((role, cluster): &(Role, Arc<Cluster>)) -> CertificateOrder {
-    CertificateOrder {
+fn certificate((role, cluster): &(Role, Arc<Cluster>)) -> CertificateCommand {
+    CertificateCommand {
         role: *role,
         issued_since: issued_since(cluster),
         root_ca_pem: cluster.root_ca.certificate_pem.clone(),

@@ -78,10 +78,10 @@ impl Feed {
 /// Watches the cluster's state until cancelled; then every listener's stream ends.
 pub async fn run(feed: Feed, group: Arc<RaftGroup>, store: Store, stop: CancellationToken) {
     let mut tables = store.watch();
-    let look = |tables| ClusterState { tables, raft: group.view() };
+    let state_of = |tables| ClusterState { tables, raft: group.view() };
     // A separate statement: the borrow is a lock.
     let first = tables.borrow_and_update().clone();
-    let mut before = look(first);
+    let mut before = state_of(first);
     let mut ticks = interval(RAFT_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -100,7 +100,7 @@ pub async fn run(feed: Feed, group: Arc<RaftGroup>, store: Store, stop: Cancella
             break;
         }
         let newest = tables.borrow_and_update().clone();
-        let after = look(newest);
+        let after = state_of(newest);
         // Objects in the first known state of the cluster are not new.
         if before.tables.cluster.is_some() {
             feed.add(events(&before, &after, store.now()));

@@ -4,8 +4,8 @@
 //! that it does not lead. A call without an answer is sent again, to the next leader: the call's id
 //! tells whether it was already carried out.
 
+pub(crate) mod commands;
 mod join_raft;
-pub(crate) mod orders;
 pub(crate) mod relay;
 
 use std::collections::BTreeMap;
@@ -21,9 +21,9 @@ use swarmnet_proto::transport::{PeerAddr, TlsContext};
 use swarmnet_proto::v1::control_client::ControlClient;
 use swarmnet_proto::v1::control_server::Control;
 use swarmnet_proto::v1::{
-    ControlRequest, ControlResponse, JoinRaftRequest, JoinRaftResponse, ManagerSeen,
-    ManagersRequest, ManagersResponse, NodeOrder, OrdersRequest, OrdersResponse, ReadIndexRequest,
-    ReadIndexResponse, TestConnectivityRequest, TestConnectivityResponse,
+    CommandsRequest, CommandsResponse, ControlRequest, ControlResponse, JoinRaftRequest,
+    JoinRaftResponse, ManagerSeen, ManagersRequest, ManagersResponse, NodeCommand,
+    ReadIndexRequest, ReadIndexResponse, TestConnectivityRequest, TestConnectivityResponse,
 };
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -108,11 +108,13 @@ impl Control for ControlService {
 
     async fn order(
         &self,
-        request: Request<OrdersRequest>,
-    ) -> Result<Response<OrdersResponse>, Status> {
+        request: Request<CommandsRequest>,
+    ) -> Result<Response<CommandsResponse>, Status> {
         self.tls.require(&request, &[Role::Manager])?;
-        self.inbox.ask(LoopRequest::Order { orders: request.into_inner().orders }).await?;
-        Ok(Response::new(OrdersResponse {}))
+        self.inbox
+            .ask(LoopRequest::SendCommands { commands: request.into_inner().commands })
+            .await?;
+        Ok(Response::new(CommandsResponse {}))
     }
 
     async fn read_index(
@@ -198,12 +200,12 @@ pub async fn test_connectivity(tls: &TlsContext, addr: &str) -> Result<Connectiv
         .map_err(|_| CallError::no_leader())?
 }
 
-/// Has the manager at `addr` put orders into the sessions of nodes. The caller sets the deadline.
+/// Has the manager at `addr` put commands into the sessions of nodes. The caller sets the deadline.
 ///
 /// # Errors
 /// The manager does not lead or cannot be reached.
-pub async fn order(tls: &TlsContext, addr: &str, orders: Vec<NodeOrder>) -> Result<(), Status> {
-    client(tls, addr).order(OrdersRequest { orders }).await.map(drop)
+pub async fn send_commands(tls: &TlsContext, addr: &str, commands: Vec<NodeCommand>) -> Result<(), Status> {
+    client(tls, addr).order(CommandsRequest { commands }).await.map(drop)
 }
 
 /// Asks the manager at `addr` for the log index that a read must have applied.

@@ -1,12 +1,12 @@
 //! Connections from this manager to the API sockets of other nodes.
 //!
 //! ```text
-//!   docker exec ─► engine-api ─► connect ──order──► leader ──session──► agent
+//!   docker exec ─► engine-api ─► connect ──command──► leader ──session──► agent
 //!                                   ▲                                    │ its node's API socket
 //!                                   └─────────────── Carry ◄─────────────┘
 //! ```
 //!
-//! Invariant: only the node that got the order can open the connection, and only once.
+//! Invariant: only the node that got the command can open the connection, and only once.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use swarmnet_model::id::base36;
-use swarmnet_model::{IdSource, NodeId, RelayOrder, RelayShare, Role};
+use swarmnet_model::{IdSource, NodeId, RelayCommand, RelayShare, Role};
 use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::relay_server::Relay;
-use swarmnet_proto::v1::{NodeOrder, RelayPiece};
+use swarmnet_proto::v1::{NodeCommand, RelayPiece};
 use swarmnet_proto::{document, relay};
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::{mpsc, oneshot};
@@ -26,18 +26,18 @@ use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::forward::orders::Orders;
+use crate::forward::commands::NodeCommands;
 use crate::ids::OsIds;
 
-/// Longest wait for the connection after the order, and for its first message.
+/// Longest wait for the connection after the command, and for its first message.
 const ARRIVAL: Duration = Duration::from_secs(5);
-const ORDER_AGAIN: Duration = Duration::from_millis(500);
+const COMMAND_REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// Buffer between a relay and its user, in bytes.
 const BUFFER_BYTES: usize = 64 << 10;
 /// Messages queued for the network.
 const PIECES_QUEUED_MAX: usize = 2;
 
-/// Connections that this manager waits for, by order id.
+/// Connections that this manager waits for, by command id.
 #[derive(Clone, Default)]
 pub(crate) struct Relays(Arc<Mutex<BTreeMap<String, AwaitedConnection>>>);
 
@@ -46,10 +46,10 @@ struct AwaitedConnection {
     user: oneshot::Sender<DuplexStream>,
 }
 
-/// Removes the order when dropped: the user has the connection, or has given up.
-struct OrderGuard<'a>(&'a Relays, String);
+/// Removes the command when dropped: the user has the connection, or has given up.
+struct CommandGuard<'a>(&'a Relays, String);
 
-impl Drop for OrderGuard<'_> {
+impl Drop for CommandGuard<'_> {
     fn drop(&mut self) {
         self.0.lock().remove(&self.1);
     }
@@ -64,23 +64,23 @@ impl Relays {
         &self,
         node: &NodeId,
         share: RelayShare,
-        orders: &Orders,
+        commands: &NodeCommands,
     ) -> Result<DuplexStream, Status> {
         let id = base36(OsIds.bits());
         let (user_tx, user_rx) = oneshot::channel();
         self.lock().insert(id.clone(), AwaitedConnection { node: node.clone(), user: user_tx });
-        let _guard = OrderGuard(self, id.clone());
-        let order = RelayOrder { id, manager: orders.tls.node_id(), share };
-        let relay = document::encode(&order);
-        let order = NodeOrder { node_id: node.to_string(), log: Vec::new(), relay };
+        let _guard = CommandGuard(self, id.clone());
+        let command = RelayCommand { id, manager: commands.tls.node_id(), share };
+        let relay = document::encode(&command);
+        let command = NodeCommand { node_id: node.to_string(), log: Vec::new(), relay };
         // Repeated, because the node may have no session at the moment. A second connection for the same order is
         // refused.
         let ordering = async {
             loop {
-                if let Err(status) = orders.send(vec![order.clone()]).await {
+                if let Err(status) = commands.send(vec![command.clone()]).await {
                     tracing::debug!(%status, "order of a connection not sent");
                 }
-                sleep(ORDER_AGAIN).await;
+                sleep(COMMAND_REPEAT_INTERVAL).await;
             }
         };
         let late = || Status::deadline_exceeded("the managers have no connection with it");
@@ -90,7 +90,7 @@ impl Relays {
         }
     }
 
-    /// Returns the sender that waits for this connection, if the order went to `node`.
+    /// Returns the sender that waits for this connection, if the command went to `node`.
     fn take(&self, id: &str, node: &NodeId) -> Option<oneshot::Sender<DuplexStream>> {
         let mut awaited = self.lock();
         let is_asked = awaited.get(id).is_some_and(|awaited| awaited.node == *node);

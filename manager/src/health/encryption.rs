@@ -25,7 +25,7 @@ pub(super) fn alerts(tables: &Tables) -> Vec<Alert> {
         || published
             .any(|task| scope == EncryptionScope::AllPorts || tables.is_on_encrypted_network(task));
     let alert = if is_noticed { Alert::fault } else { Alert::risk };
-    let unable = ready().filter_map(|node| Some((node.hostname(), node.encryption_obstacle()?)));
+    let unable = ready().filter_map(|node| Some((node.hostname(), node.encryption_blocker()?)));
     unable
         .map(|(host, reason)| {
             alert(host, format!("this node cannot encrypt: {reason}"), EFFECT, REMEDY)

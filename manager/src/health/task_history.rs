@@ -1,6 +1,6 @@
 //! Pure: history of a task for users: when the task reached each state, and why nodes refuse it.
 
-use swarmnet_model::diagnostics::look::TaskHistory;
+use swarmnet_model::diagnostics::query::TaskHistory;
 use swarmnet_model::{Tables, Task, TaskState};
 
 use crate::scheduler::Scheduler;

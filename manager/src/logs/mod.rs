@@ -2,11 +2,11 @@
 //!
 //! Owns: the readers of this manager ([`broker`]), the choice of nodes to ask ([`plan`]), the
 //! stream of a reader ([`subscription`]) and the order of its lines ([`merge`]), the way of
-//! orders to the leader ([`orders`]), the gRPC service ([`service`]). Does not own: the lines
+//! commands to the leader ([`commands`]), the gRPC service ([`service`]). Does not own: the lines
 //! (agents read them from their engines), the output format for Docker's users (`engine-api`).
 //!
 //! ```text
-//!   reader ─► subscription ──order──► leader ──session──► agent
+//!   reader ─► subscription ──command──► leader ──session──► agent
 //!      ▲                                                    │ reads its engine's logs
 //!      └── bounded queue ◄── Publish (credit) ◄─────────────┘
 //! ```
@@ -17,8 +17,8 @@
 //! matters only while nodes are being asked.
 
 pub mod broker;
+pub mod commands;
 mod merge;
-pub mod orders;
 mod plan;
 pub mod service;
 pub mod subscription;

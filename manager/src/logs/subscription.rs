@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream, StreamExt, unfold};
 use swarmnet_model::{
-    CallError, Code, LogLine, LogOrder, LogSource, NodeId, Tables, TaskId, Timestamp,
+    CallError, Code, LogCommand, LogLine, LogSource, NodeId, Tables, TaskId, Timestamp,
 };
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -20,8 +20,9 @@ use crate::store::Store;
 /// Interval at which a following reader looks for new tasks and nodes.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Has the leader put orders into sessions. No result: the events of the nodes show the success.
-pub type SendOrders = Arc<dyn Fn(Vec<(NodeId, LogOrder)>) -> BoxFuture<'static, ()> + Send + Sync>;
+/// Has the leader put commands into sessions. No result: the events of the nodes show the success.
+pub type SendCommands =
+    Arc<dyn Fn(Vec<(NodeId, LogCommand)>) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Batches of lines for a reader; the stream ends after an error.
 pub type LogStream = std::pin::Pin<Box<dyn Stream<Item = Result<Vec<LogLine>, CallError>> + Send>>;
@@ -30,11 +31,11 @@ pub type LogStream = std::pin::Pin<Box<dyn Stream<Item = Result<Vec<LogLine>, Ca
 pub struct Subscription {
     reading: LogReceiver,
     store: Store,
-    ask: SendOrders,
+    ask: SendCommands,
     asking: FuturesUnordered<BoxFuture<'static, ()>>,
     progress: NodeProgress,
-    /// Order to all nodes; each node also gets the times to resume from.
-    order: LogOrder,
+    /// Command to all nodes; each node also gets the times to resume from.
+    command: LogCommand,
     /// Snapshot of the last plan. A reader that does not follow stays with the first snapshot.
     last_tables: Option<Arc<Tables>>,
     /// True if the reader wants the existing lines first and then follows.
@@ -60,21 +61,21 @@ impl Subscription {
     pub fn new(
         reading: LogReceiver,
         store: Store,
-        ask: SendOrders,
-        mut order: LogOrder,
+        ask: SendCommands,
+        mut command: LogCommand,
         stop: CancellationToken,
     ) -> Self {
         let tables = store.snapshot();
-        let tasks = || order.selector.tasks(&tables);
+        let tasks = || command.selector.tasks(&tables);
         // Terminal output has no timestamps, so the nodes could not resume after a given line.
-        let ordered = order.options.tail != Some(0) && !tasks().any(|t| t.spec.container.tty);
+        let commanded = command.options.tail != Some(0) && !tasks().any(|t| t.spec.container.tty);
         // The node of a single task selects the newest lines itself.
         let several = tasks().nth(1).is_some();
-        let options = &mut order.options;
-        let then_follow = options.follow && ordered;
+        let options = &mut command.options;
+        let then_follow = options.follow && commanded;
         options.follow &= !then_follow;
         let newest =
-            options.tail.filter(|_| several && ordered && !options.follow).map(NewestLines::new);
+            options.tail.filter(|_| several && commanded && !options.follow).map(NewestLines::new);
         Self {
             then_follow,
             late: None,
@@ -87,7 +88,7 @@ impl Subscription {
             ask,
             asking: FuturesUnordered::new(),
             progress: NodeProgress::default(),
-            order,
+            command,
             last_tables: None,
             resume: BTreeMap::new(),
             due: Instant::now(),
@@ -107,7 +108,7 @@ impl Subscription {
 
     async fn next(&mut self) -> Option<Result<Vec<LogLine>, CallError>> {
         loop {
-            if let Some(lines) = self.pass().or_else(|| self.ordered()) {
+            if let Some(lines) = self.pass().or_else(|| self.commanded()) {
                 return Some(Ok(lines));
             }
             if self.finished {
@@ -137,7 +138,7 @@ impl Subscription {
         if !std::mem::take(&mut self.then_follow) {
             return false;
         }
-        self.order.options.follow = true;
+        self.command.options.follow = true;
         self.late = Some(self.progress.begin_again());
         (self.finished, self.due) = (false, Instant::now());
         true
@@ -145,7 +146,7 @@ impl Subscription {
 
     /// Makes a new plan after an event or a timeout; returns warnings for the reader.
     fn pass(&mut self) -> Option<Vec<LogLine>> {
-        let (now, follow) = (Instant::now(), self.order.options.follow);
+        let (now, follow) = (Instant::now(), self.command.options.follow);
         let events = self.reading.events();
         if events.is_empty() && now < self.due {
             return None;
@@ -161,9 +162,9 @@ impl Subscription {
             Some(first) if !follow => Arc::clone(first),
             Some(_) | None => self.store.snapshot(),
         };
-        let plan = self.progress.plan(&tables, &self.order.selector, follow, now);
+        let plan = self.progress.plan(&tables, &self.command.selector, follow, now);
         self.last_tables = Some(Arc::clone(&tables));
-        self.due = self.next_look(&plan, now);
+        self.due = self.next_poll(&plan, now);
         self.ask(&plan);
         self.resume.retain(|task, _| tables.tasks.contains_key(task));
         let missing = plan.missing.iter();
@@ -175,7 +176,7 @@ impl Subscription {
     }
 
     /// Returns the lines that are next by time.
-    fn ordered(&mut self) -> Option<Vec<LogLine>> {
+    fn commanded(&mut self) -> Option<Vec<LogLine>> {
         let mut lines = self.merge.take(&self.awaited);
         let waiting = self.merge.nodes();
         self.batches.retain(|batch| waiting.contains(&batch.node));
@@ -185,32 +186,32 @@ impl Subscription {
         (!lines.is_empty()).then_some(lines)
     }
 
-    fn next_look(&self, plan: &LogPlan, now: Instant) -> Instant {
+    fn next_poll(&self, plan: &LogPlan, now: Instant) -> Instant {
         // Practically never: a reader that does not follow waits only for its nodes.
         let never = now + Duration::from_secs(3_600);
-        let look = if self.order.options.follow { now + FOLLOW_INTERVAL } else { never };
-        plan.wake_at.map_or(look, |at| at.min(look))
+        let poll_at = if self.command.options.follow { now + FOLLOW_INTERVAL } else { never };
+        plan.wake_at.map_or(poll_at, |at| at.min(poll_at))
     }
 
     fn ask(&mut self, plan: &LogPlan) {
         if plan.ask.is_empty() {
             return;
         }
-        let order = |node: &NodeId| {
+        let command = |node: &NodeId| {
             let own = |task: &TaskId| {
                 let known = self.last_tables.as_ref().and_then(|tables| tables.tasks.get(task));
                 known.is_some_and(|task| task.node_id.as_ref() == Some(node))
             };
             let resume = self.resume.iter().filter(|(task, _)| own(task));
             let resume = resume.map(|(task, time)| (task.clone(), *time)).collect();
-            let mut order = LogOrder { resume, ..self.order.clone() };
+            let mut command = LogCommand { resume, ..self.command.clone() };
             if self.late.as_ref().is_some_and(|late| !late.contains(node)) {
-                order.options.tail = None;
+                command.options.tail = None;
             }
-            (node.clone(), order)
+            (node.clone(), command)
         };
-        let orders = plan.ask.iter().map(order).collect();
-        self.asking.push((self.ask)(orders));
+        let commands = plan.ask.iter().map(command).collect();
+        self.asking.push((self.ask)(commands));
     }
 
     fn put(&mut self, mut batch: LineBatch) {
@@ -274,16 +275,16 @@ mod tests {
             assert!(sending.send(vec![line.clone()]).await);
             sending.complete();
         };
-        let order = LogOrder {
+        let command = LogCommand {
             subscription: "s".to_owned(),
             manager: NodeId::from_text("m1"),
             selector,
             options: LogOptions::default(),
             resume: BTreeMap::new(),
         };
-        let ask: SendOrders = Arc::new(|_| Box::pin(async {}));
+        let ask: SendCommands = Arc::new(|_| Box::pin(async {}));
         let store = Store::in_memory(world.tables, Arc::new(StillClock));
-        let reader = Subscription::new(reading, store, ask, order, CancellationToken::new());
+        let reader = Subscription::new(reading, store, ask, command, CancellationToken::new());
         let (batches, ()) = tokio::join!(reader.stream().collect::<Vec<_>>(), node);
         let lines = batches.into_iter().flat_map(Result::unwrap);
         let texts: Vec<_> = lines.map(|line| String::from_utf8(line.text).unwrap()).collect();

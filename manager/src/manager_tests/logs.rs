@@ -1,7 +1,7 @@
 //! Tests of logs through whole managers: a reader on a follower, and a node simulated by the test.
 
 use futures::StreamExt;
-use swarmnet_model::{LogOptions, LogOrder, LogSelector, NodeDescription, ServiceId, TaskId};
+use swarmnet_model::{LogCommand, LogOptions, LogSelector, NodeDescription, ServiceId, TaskId};
 use swarmnet_proto::v1::dispatcher_client::DispatcherClient;
 use swarmnet_proto::v1::logs_client::LogsClient;
 use swarmnet_proto::{document, v1};
@@ -26,13 +26,13 @@ async fn session(tls: &TlsContext, leader: &Host) -> Streaming<v1::SessionMessag
     timeout(TIMEOUT, client.session(request)).await.unwrap().unwrap().into_inner()
 }
 
-/// Waits for an order to send logs.
-async fn order(session: &mut Streaming<v1::SessionMessage>) -> LogOrder {
+/// Waits for a command to send logs.
+async fn command(session: &mut Streaming<v1::SessionMessage>) -> LogCommand {
     let asked = async {
         loop {
             let message = session.message().await.unwrap().unwrap();
-            if !message.log_order.is_empty() {
-                return document::decode("log_order", &message.log_order).unwrap();
+            if !message.log_command.is_empty() {
+                return document::decode("log_order", &message.log_command).unwrap();
             }
         }
     };
@@ -112,10 +112,10 @@ impl Scene {
         self.hosts[1].manager().logs(selector, options).unwrap()
     }
 
-    /// Polls the reader's stream until the node gets an order.
-    async fn asked(&mut self, stream: &mut LogStream) -> LogOrder {
+    /// Polls the reader's stream until the node gets a command.
+    async fn asked(&mut self, stream: &mut LogStream) -> LogCommand {
         tokio::select! {
-            order = order(&mut self.sessions[0]) => order,
+            command = command(&mut self.sessions[0]) => command,
             lines = stream.next() => panic!("nobody was asked and this came: {lines:?}"),
         }
     }
@@ -132,12 +132,12 @@ async fn a_reader_on_a_follower_gets_the_lines_of_the_node() {
     let mut scene = Scene::new().await;
     let task = scene.task().unwrap();
     let mut stream = scene.read(false);
-    let order = scene.asked(&mut stream).await;
-    assert_eq!(order.manager, NodeId::from_text("m2"), "the lines go straight to the reader");
+    let command = scene.asked(&mut stream).await;
+    assert_eq!(command.manager, NodeId::from_text("m2"), "the lines go straight to the reader");
     let (sender, mut credit) =
-        publish(&scene.workers[0], &scene.hosts[1], &order.subscription).await.unwrap();
+        publish(&scene.workers[0], &scene.hosts[1], &command.subscription).await.unwrap();
     assert!(credit.message().await.unwrap().unwrap().bytes > 0);
-    let second = publish(&scene.workers[0], &scene.hosts[1], &order.subscription).await;
+    let second = publish(&scene.workers[0], &scene.hosts[1], &command.subscription).await;
     assert_eq!(second.err(), Some(GrpcCode::NotFound), "a node sends once");
     sender.send(line(&task, "one\n")).await.unwrap();
     assert_eq!(next(&mut stream).await.as_deref(), Some("one\n"));
@@ -154,9 +154,9 @@ async fn a_node_is_believed_about_its_own_tasks_only() {
     let mut scene = Scene::new().await;
     let task = scene.task().unwrap();
     let mut stream = scene.read(true);
-    let order = scene.asked(&mut stream).await;
+    let command = scene.asked(&mut stream).await;
     let (sender, mut credit) =
-        publish(&scene.workers[1], &scene.hosts[1], &order.subscription).await.unwrap();
+        publish(&scene.workers[1], &scene.hosts[1], &command.subscription).await.unwrap();
     credit.message().await.unwrap();
     sender.send(line(&task, "forged\n")).await.unwrap();
     let refused = timeout(TIMEOUT, credit.message()).await.unwrap().unwrap_err();
@@ -164,7 +164,7 @@ async fn a_node_is_believed_about_its_own_tasks_only() {
     let unknown = publish(&scene.workers[0], &scene.hosts[1], "guessed").await;
     assert_eq!(unknown.err(), Some(GrpcCode::NotFound));
     let (sender, _credit) =
-        publish(&scene.workers[0], &scene.hosts[1], &order.subscription).await.unwrap();
+        publish(&scene.workers[0], &scene.hosts[1], &command.subscription).await.unwrap();
     sender.send(line(&task, "true\n")).await.unwrap();
     assert_eq!(next(&mut stream).await.as_deref(), Some("true\n"));
     scene.end().await;

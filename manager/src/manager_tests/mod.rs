@@ -447,7 +447,7 @@ async fn a_minority_neither_writes_nor_reads_as_current() {
     assert_eq!(alone.read().await.unwrap_err().code, Code::NoLeader);
     eventually("it says so", || alone.raft_view().leader.is_none()).await;
     // The old leader's loops end, because a new leader may give the nodes other tasks.
-    let serves = || forward::order(&hosts[0].tls, &hosts[0].addr, vec![]);
+    let serves = || forward::send_commands(&hosts[0].tls, &hosts[0].addr, vec![]);
     let ended = async { while serves().await.is_ok() {} };
     assert!(timeout(TIMEOUT, ended).await.is_ok(), "a leader without a majority serves on");
     let remove = Call::RemoveNode { id: NodeId::from_text("m3"), force: true };
@@ -456,7 +456,8 @@ async fn a_minority_neither_writes_nor_reads_as_current() {
     hosts[1].restart().await;
     eventually("two of three lead", || leader_of(&hosts[..2]).is_some()).await;
     let leader = leader_of(&hosts[..2]).unwrap();
-    let begun = async { while forward::order(&leader.tls, &leader.addr, vec![]).await.is_err() {} };
+    let begun =
+        async { while forward::send_commands(&leader.tls, &leader.addr, vec![]).await.is_err() {} };
     assert!(timeout(TIMEOUT, begun).await.is_ok(), "the leader does not serve");
     assert!(hosts[0].manager().read().await.unwrap().nodes.contains_key(&NodeId::from_text("m3")));
     hosts[0].kill().await;

@@ -54,18 +54,18 @@ fn constraints_that_the_service_has_no_more_move_nothing() {
     relabel(&mut world, "n1", "a", "2");
     assert_eq!(world.step(plan) + &world.step(orchestrator::plan), "");
     let mut enforcer = super::Enforcer::default();
-    let mut look = |world: &World| {
+    let mut examine = |world: &World| {
         crate::world::show(&enforcer.plan(&world.tables, world.now, &mut || 7).changes)
     };
-    assert_eq!(look(&world), "");
+    assert_eq!(examine(&world), "");
 
     // An update brings the service's tasks to nodes with the other label, some at a time.
     relabel(&mut world, "n1", "b", "2");
-    assert_eq!(look(&world), "");
+    assert_eq!(examine(&world), "");
     assert!(world.step(orchestrator::plan).contains("create web.1 #1 ready"));
 
     ask(&mut world, "node.labels.a==1");
-    assert_eq!(look(&world), "reject t1\n", "the service has this constraint again");
+    assert_eq!(examine(&world), "reject t1\n", "the service has this constraint again");
 }
 
 #[test]

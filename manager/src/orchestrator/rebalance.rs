@@ -21,8 +21,8 @@ use crate::plan::Plan;
 use crate::scheduler::Balance;
 use crate::store::Change;
 
-/// Shortest time between two looks at the cluster.
-const LOOK_PAUSE: Duration = Duration::from_secs(10);
+/// Shortest time between two checks of the cluster.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Time without a change that a service, and a node, need before a move.
 const REST: Duration = Duration::from_secs(20);
 /// Time after a failed move in which the service stays where it is.
@@ -31,17 +31,17 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(3600);
 /// Rebalancer of a leader.
 #[derive(Default)]
 pub struct Rebalancer {
-    looked_at: Timestamp,
+    checked_at: Timestamp,
 }
 
 impl Rebalancer {
-    /// Plans as [`rebalance`] does, after a pause since the last look.
+    /// Plans as [`rebalance`] does, after a pause since the last check.
     pub fn plan(&mut self, tables: &Tables, now: Timestamp, ids: &mut dyn IdSource) -> Plan {
-        let next = self.looked_at.plus(LOOK_PAUSE);
-        if (self.looked_at..next).contains(&now) {
+        let next = self.checked_at.plus(POLL_INTERVAL);
+        if (self.checked_at..next).contains(&now) {
             return Plan { changes: Vec::new(), wake_at: Some(next) };
         }
-        self.looked_at = now;
+        self.checked_at = now;
         rebalance(tables, now, ids)
     }
 }

@@ -48,7 +48,7 @@ impl<'a> ServicePass<'a> {
         self.retry_failed(service, &progress);
         self.begin_outdated(service, &progress);
         if !slots.iter().any(|(tended, _)| *tended) {
-            self.report_obstacle(service, &progress);
+            self.report_blocker(service, &progress);
             self.complete(service, &progress, started_at);
         }
     }
@@ -97,14 +97,14 @@ impl<'a> ServicePass<'a> {
     }
 
     fn in_progress(&self) -> String {
-        match &self.update_policy.obstacle {
+        match &self.update_policy.blocker {
             Some(why) => format!("update in progress ({why})"),
             None => "update in progress".to_owned(),
         }
     }
 
     /// Reports in the update status why no node takes a new task. The old task serves until then.
-    fn report_obstacle(&mut self, service: &Service, progress: &UpdateProgress<'_, 'a>) {
+    fn report_blocker(&mut self, service: &Service, progress: &UpdateProgress<'_, 'a>) {
         let updating = |status: &&UpdateStatus| status.state == UpdateState::Updating;
         let Some(status) = service.update_status.as_ref().filter(updating) else { return };
         let mut waits = progress.attempts.iter().filter(|attempt| !attempt.old.is_empty());

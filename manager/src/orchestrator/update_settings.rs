@@ -8,7 +8,7 @@ use swarmnet_model::{Service, Tables, UpdateConfig, UpdateOrder, UpdateState};
 pub(super) struct UpdatePolicy {
     pub(super) config: UpdateConfig,
     /// Reason why the old task of a slot stops first although the spec asks for start-first.
-    pub(super) obstacle: Option<StopsFirst>,
+    pub(super) blocker: Option<StopsFirst>,
 }
 
 impl UpdatePolicy {
@@ -18,12 +18,12 @@ impl UpdatePolicy {
         let spec = &service.spec;
         let config = if rolls_back { &spec.rollback } else { &spec.update };
         let config = config.clone().unwrap_or_default();
-        let obstacle = update_rules::stops_first(spec, &config, tables);
-        Self { config, obstacle }
+        let blocker = update_rules::stops_first(spec, &config, tables);
+        Self { config, blocker }
     }
 
     /// True if new tasks run before old ones stop.
     pub(super) fn starts_first(&self) -> bool {
-        self.config.order == UpdateOrder::StartFirst && self.obstacle.is_none()
+        self.config.order == UpdateOrder::StartFirst && self.blocker.is_none()
     }
 }

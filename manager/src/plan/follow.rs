@@ -33,12 +33,12 @@ impl Follower {
         Self { matters, tables: Tables::default(), dirty: BTreeSet::new(), wakes: BTreeMap::new() }
     }
 
-    /// Calls `look`, with the service's tasks sorted by id, for every service that may need changes.
+    /// Calls `examine`, with the service's tasks sorted by id, for every service that may need changes.
     pub(crate) fn pass(
         &mut self,
         tables: &Tables,
         now: Timestamp,
-        mut look: impl FnMut(&ServiceId, &[&Task], &mut Plan),
+        mut examine: impl FnMut(&ServiceId, &[&Task], &mut Plan),
     ) -> Plan {
         self.follow(tables);
         let due = self.wakes.iter().filter(|(_, at)| **at <= now).map(|(id, _)| id.clone());
@@ -51,7 +51,7 @@ impl Follower {
             }
             let tasks = Vec::from_iter(tables.tasks.of(&id));
             let mut service_plan = Plan::default();
-            look(&id, &tasks, &mut service_plan);
+            examine(&id, &tasks, &mut service_plan);
             match service_plan.wake_at {
                 Some(at) => self.wakes.insert(id.clone(), at),
                 None => self.wakes.remove(&id),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_model::diagnostics::look::RaftFacts;
+use swarmnet_model::diagnostics::query::RaftFacts;
 use swarmnet_model::{NodeId, Tables};
 
 use super::types::Metrics;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::error::{InitializeError, RaftError};
-use swarmnet_model::diagnostics::look::RaftFacts;
+use swarmnet_model::diagnostics::query::RaftFacts;
 use swarmnet_model::{ClusterId, Tables};
 use swarmnet_proto::transport::TlsContext;
 use tokio::sync::{oneshot, watch};

@@ -253,7 +253,7 @@ impl<'t> TaskNeeds<'t> {
             return "no answer from the engine of".to_owned();
         }
         let device = || Some(format!("device {}", self.missing_device(node)?));
-        match (self.missing_plugin(node).or_else(device), node.encryption_obstacle()) {
+        match (self.missing_plugin(node).or_else(device), node.encryption_blocker()) {
             (Some(missing), _) => format!("{missing} is not on"),
             (None, Some(reason)) => format!("no encryption ({reason}) on"),
             (None, None) => "no key yet on".to_owned(),

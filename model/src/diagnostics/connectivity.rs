@@ -1,4 +1,4 @@
-//! Pure: the connectivity test: orders to nodes, findings of nodes, and the result for the user.
+//! Pure: the connectivity test: commands to nodes, findings of nodes, and the result for the user.
 
 use std::net::IpAddr;
 
@@ -8,9 +8,9 @@ use crate::clock::Timestamp;
 use crate::diagnostics::health::Alert;
 use crate::id::NodeId;
 
-/// Order to a node to send test frames to all peers.
+/// Command to a node to send test frames to all peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeOrder {
+pub struct ProbeCommand {
     /// Number of the test; frames and findings with another number are ignored.
     pub test: u64,
     /// Time of the leader's clock.

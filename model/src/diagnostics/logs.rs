@@ -58,9 +58,9 @@ pub struct LogOptions {
     pub details: bool,
 }
 
-/// Order to a node to send the logs of its tasks.
+/// Command to a node to send the logs of its tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LogOrder {
+pub struct LogCommand {
     /// Random id that nobody can guess: a node that knows the id has received this order.
     pub subscription: String,
     /// Manager of the reader, which receives the lines.

@@ -6,6 +6,6 @@ pub mod floating;
 pub mod flows;
 pub mod health;
 pub mod logs;
-pub mod look;
 pub mod open_connections;
+pub mod query;
 pub mod task_stream;

@@ -52,15 +52,15 @@ impl TaskSelector {
     }
 }
 
-/// Order of a manager to a task's node.
+/// Command of a manager to a task's node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum StreamOrder {
+pub enum StreamCommand {
     Connect { task: TaskId, port: NonZeroU16 },
-    Capture(CaptureOrder),
+    Capture(CaptureCommand),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct CaptureOrder {
+pub struct CaptureCommand {
     pub tasks: TaskSelector,
     pub peer: Option<CapturePeer>,
     pub port: Option<NonZeroU16>,

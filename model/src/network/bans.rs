@@ -26,7 +26,7 @@ pub type BanLists = BTreeMap<String, BanList>;
 /// Request of `swarmnet ban`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct BanOrder {
+pub struct BanRequest {
     pub action: BanAction,
     /// Lines with addresses and prefixes. As in public block lists, `#` and ` ;` begin a comment.
     pub prefixes: String,
@@ -58,7 +58,7 @@ pub struct Ban {
     pub list: String,
 }
 
-impl BanOrder {
+impl BanRequest {
     /// Returns the name of the list, which is also the name of its file.
     ///
     /// # Errors
@@ -77,7 +77,7 @@ impl BanOrder {
         Ok(name)
     }
 
-    /// Returns the order's list after the change. `nodes` are the addresses of nodes, with their names.
+    /// Returns the request's list after the change. `nodes` are the addresses of nodes, with their names.
     ///
     /// # Errors
     /// The first prefix that is wrong, has a node, or is not banned; or a limit.
@@ -158,7 +158,7 @@ fn refuse_nodes(prefix: IpNetwork, nodes: &BTreeMap<IpAddr, String>) -> Result<(
 fn not_banned(lists: &BanLists, name: &str, prefix: IpNetwork, now: u64) -> CallError {
     let covers =
         |ban: &Ban| ban.prefix.prefix() <= prefix.prefix() && ban.prefix.contains(prefix.ip());
-    let hint = match BanOrder::default().rows(lists, now).into_iter().find(covers) {
+    let hint = match BanRequest::default().rows(lists, now).into_iter().find(covers) {
         Some(ban) if ban.list == name => format!("; it is a part of the ban {}", ban.prefix),
         Some(ban) => format!("; --list {} has the ban {}", ban.list, ban.prefix),
         None => String::new(),
@@ -191,16 +191,21 @@ mod tests {
     use super::BanAction::*;
     use super::*;
 
-    fn order(list: &str, action: BanAction, text: &str) -> BanOrder {
-        BanOrder { action, prefixes: text.into(), list: Some(list.into()), ..BanOrder::default() }
+    fn request(list: &str, action: BanAction, text: &str) -> BanRequest {
+        BanRequest {
+            action,
+            prefixes: text.into(),
+            list: Some(list.into()),
+            ..BanRequest::default()
+        }
     }
 
-    fn result_of(orders: impl IntoIterator<Item = BanOrder>) -> String {
+    fn result_of(requests: impl IntoIterator<Item = BanRequest>) -> String {
         let nodes = [([10, 0, 0, 1].into(), "n1".to_owned())].into();
         let mut lists = BanLists::new();
-        for (order, now) in orders.into_iter().zip(0..) {
-            match order.apply(&lists, &nodes, now) {
-                Ok(list) => lists.insert(order.list.unwrap(), list),
+        for (request, now) in requests.into_iter().zip(0..) {
+            match request.apply(&lists, &nodes, now) {
+                Ok(list) => lists.insert(request.list.unwrap(), list),
                 Err(error) => return error.message,
             };
         }
@@ -209,24 +214,24 @@ mod tests {
             .collect()
     }
 
-    fn after(orders: &[(BanAction, &str, Option<u64>)]) -> String {
-        result_of(orders.iter().map(|&(action, text, seconds)| BanOrder {
+    fn after(requests: &[(BanAction, &str, Option<u64>)]) -> String {
+        result_of(requests.iter().map(|&(action, text, seconds)| BanRequest {
             seconds,
-            ..order(DEFAULT_LIST, action, text)
+            ..request(DEFAULT_LIST, action, text)
         }))
     }
 
     #[test]
     fn a_change_of_one_list_ends_no_ban_of_another() {
-        let long = || order("long", Add, "1.1.1.1");
-        let short = || BanOrder { seconds: Some(5), ..order("short", Add, "1.1.1.1") };
-        for last in [short(), order("short", Remove, "1.1.1.1"), order("short", Replace, "")] {
+        let long = || request("long", Add, "1.1.1.1");
+        let short = || BanRequest { seconds: Some(5), ..request("short", Add, "1.1.1.1") };
+        for last in [short(), request("short", Remove, "1.1.1.1"), request("short", Replace, "")] {
             assert_eq!(result_of([long(), short(), last]), "1.1.1.1/32:99 ");
         }
-        assert_eq!(result_of([long(), short(), order("long", Replace, "")]), "1.1.1.1/32:6 ");
-        assert!(result_of([long(), order("short", Remove, "1.1.1.1")]).contains("--list long"));
+        assert_eq!(result_of([long(), short(), request("long", Replace, "")]), "1.1.1.1/32:6 ");
+        assert!(result_of([long(), request("short", Remove, "1.1.1.1")]).contains("--list long"));
         for name in ["", "..", "a/b"] {
-            assert!(result_of([order(name, Add, "1.1.1.1")]).starts_with("--list: "));
+            assert!(result_of([request(name, Add, "1.1.1.1")]).starts_with("--list: "));
         }
     }
 
@@ -239,8 +244,8 @@ mod tests {
 
     #[test]
     fn private_ranges_are_skipped_on_request() {
-        let list = order("public", Replace, "10.0.0.0/8\n100.64.0.0/10\n1.2.3.0/24\nfd00::/8");
-        assert_eq!(result_of([BanOrder { skip_private: true, ..list }]), "1.2.3.0/24:99 ");
+        let list = request("public", Replace, "10.0.0.0/8\n100.64.0.0/10\n1.2.3.0/24\nfd00::/8");
+        assert_eq!(result_of([BanRequest { skip_private: true, ..list }]), "1.2.3.0/24:99 ");
     }
 
     #[test]

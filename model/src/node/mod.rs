@@ -162,7 +162,7 @@ pub struct NodeCertificate {
 
 /// Certificate that the managers want a node to have, and the authorities that the node must trust.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CertificateOrder {
+pub struct CertificateCommand {
     pub role: Role,
     /// Oldest accepted version: a certificate from an earlier state of the cluster is renewed at
     /// once.

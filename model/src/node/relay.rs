@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::NodeId;
 
-/// Order to a node to connect the node's API socket with a manager.
+/// Command to a node to connect the node's API socket with a manager.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RelayOrder {
+pub struct RelayCommand {
     /// Random id that nobody can guess: a node that knows the id has received this order.
     pub id: String,
     /// Manager that waits for the connection.

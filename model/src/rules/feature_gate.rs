@@ -17,7 +17,7 @@ impl Node {
     }
 
     /// Returns the reason why the node cannot encrypt; `None` if it can, or has yet to report.
-    pub fn encryption_obstacle(&self) -> Option<&str> {
+    pub fn encryption_blocker(&self) -> Option<&str> {
         match &self.description.as_ref()?.encryption {
             Some(NodeEncryption::Unable { reason }) => Some(reason),
             None if !self.supports(Feature::EncryptedNetworks) => Some("its swarmnet is too old"),

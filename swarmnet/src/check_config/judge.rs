@@ -95,7 +95,7 @@ pub(crate) struct Finding {
 pub(crate) enum CheckMark {
     Good,
     /// Works, but may surprise the user.
-    Look,
+    Warning,
     /// Does not work.
     Bad,
 }
@@ -104,7 +104,7 @@ impl fmt::Display for CheckMark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Good => "✓",
-            Self::Look => "!",
+            Self::Warning => "!",
             Self::Bad => "✗",
         })
     }
@@ -112,7 +112,7 @@ impl fmt::Display for CheckMark {
 
 impl Finding {
     fn of_alert(Alert { severity, what, effect, remedy, .. }: &Alert) -> Self {
-        let mark = if *severity == Severity::Fault { CheckMark::Bad } else { CheckMark::Look };
+        let mark = if *severity == Severity::Fault { CheckMark::Bad } else { CheckMark::Warning };
         Self { mark, what: format!("{what}: {effect}"), remedy: remedy.clone() }
     }
 
@@ -120,8 +120,8 @@ impl Finding {
         Self { mark: CheckMark::Good, what: what.into(), remedy: String::new() }
     }
 
-    fn look(what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { mark: CheckMark::Look, what: what.into(), remedy: remedy.into() }
+    fn warning(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { mark: CheckMark::Warning, what: what.into(), remedy: remedy.into() }
     }
 
     fn bad(what: impl Into<String>, remedy: impl Into<String>) -> Self {
@@ -154,7 +154,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     if facts.encrypts {
         findings.extend(port_is_open(facts, (Protocol::Udp, facts.encryption_port)));
     }
-    findings.extend(facts.firewall.lacks_zone().then(way_out));
+    findings.extend(facts.firewall.lacks_zone().then(remedy));
     findings.extend(mtu(facts));
     findings.extend(facts.lacks_gpu_toolkit.then(gpu_toolkit));
     findings.push(clock(facts));
@@ -171,7 +171,7 @@ pub(super) fn before_install(facts: &MachineFacts) -> Vec<Finding> {
         later.extend(engine(facts));
     }
     let mut findings = judge(facts);
-    findings.iter_mut().filter(|it| later.contains(it)).for_each(|it| it.mark = CheckMark::Look);
+    findings.iter_mut().filter(|it| later.contains(it)).for_each(|it| it.mark = CheckMark::Warning);
     findings
 }
 
@@ -234,11 +234,11 @@ fn encryption(facts: &MachineFacts) -> Finding {
     // The engine frees the port when it leaves its own swarm.
     let taken = taken.filter(|_| facts.engine != EngineState::InSwarm);
     match (facts.has_wireguard, taken) {
-        (false, _) => Finding::look(
+        (false, _) => Finding::warning(
             "the kernel has no WireGuard, so containers of encrypted networks do not run here",
             "install the package with the kernel's modules, then: modprobe wireguard",
         ),
-        (true, Some(UsedPort { holder, .. })) => Finding::look(
+        (true, Some(UsedPort { holder, .. })) => Finding::warning(
             format!(
                 "port {port}/udp, which encrypted networks need, is in use by {}",
                 holder.as_deref().unwrap_or("a network device")
@@ -256,7 +256,7 @@ fn engine(facts: &MachineFacts) -> Vec<Finding> {
         EngineState::Ready { version, live_restore } => {
             let restore = match live_restore {
                 true => Finding::good("containers run on while the Docker Engine restarts"),
-                false => Finding::look(
+                false => Finding::warning(
                     "when the Docker Engine restarts, its containers stop",
                     "write \"live-restore\": true into /etc/docker/daemon.json, then: systemctl reload docker",
                 ),
@@ -272,7 +272,7 @@ fn engine(facts: &MachineFacts) -> Vec<Finding> {
 }
 
 fn forwarding6() -> Finding {
-    Finding::look(
+    Finding::warning(
         "this machine will forward IPv6, for ipv6-egress or for its firewall rules; systemd-networkd then ignores its router",
         "if the router announces your addresses or routes, set IPv6AcceptRA=yes (netplan: accept-ra: true)",
     )
@@ -314,13 +314,13 @@ fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
         Verdict::Accept => {
             Finding::good(format!("the firewall accepts {port}/{protocol} from {from}"))
         }
-        Verdict::Unknown(chain) => Finding::look(
+        Verdict::Unknown(chain) => Finding::warning(
             format!(
                 "it is unknown whether the firewall accepts {port}/{protocol} from {from}: see {chain}"
             ),
             remedy,
         ),
-        Verdict::Drop(chain) => Finding::look(
+        Verdict::Drop(chain) => Finding::warning(
             format!("the firewall drops {port}/{protocol} from {from}, in {chain}"),
             remedy,
         ),
@@ -328,14 +328,14 @@ fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
 }
 
 fn gpu_toolkit() -> Finding {
-    Finding::look(
+    Finding::warning(
         "NVIDIA's driver is there without its Container Toolkit, so tasks with swarmnet.gpus do not come here",
         "install nvidia-container-toolkit, then restart the Docker Engine",
     )
 }
 
-fn way_out() -> Finding {
-    Finding::look(
+fn remedy() -> Finding {
+    Finding::warning(
         "firewalld may refuse the packets of containers to the outside",
         "install the package, which has a zone for them, then: firewall-cmd --reload",
     )
@@ -357,14 +357,14 @@ fn mtu(facts: &MachineFacts) -> Option<Finding> {
     let remedy = format!("raise it, if your network carries more: ip link set {name} mtu BYTES");
     Some(match inside {
         MTU_MIN.. => Finding::good(what),
-        _ => Finding::look(what, remedy),
+        _ => Finding::warning(what, remedy),
     })
 }
 
 fn clock(facts: &MachineFacts) -> Finding {
     match facts.keeps_time {
         true => Finding::good("a program keeps the clock right"),
-        false => Finding::look(
+        false => Finding::warning(
             "no program is known to keep the clock right, and certificates depend on it",
             "apt install systemd-timesyncd, if nothing else sets the clock",
         ),
@@ -373,7 +373,7 @@ fn clock(facts: &MachineFacts) -> Finding {
 
 fn addresses(facts: &MachineFacts) -> Finding {
     if let Some(error) = &facts.network_error {
-        return Finding::look(
+        return Finding::warning(
             format!("interfaces and routes are not checked: {error}"),
             "try again as root",
         );
@@ -382,7 +382,7 @@ fn addresses(facts: &MachineFacts) -> Finding {
     let wider = |network: &&Ipv4Network| network.prefix() > 0 && pool.is_subnet_of(**network);
     match facts.networks.iter().find(wider) {
         None => Finding::good(format!("{pool} has room for the networks of containers")),
-        Some(network) => Finding::look(
+        Some(network) => Finding::warning(
             format!(
                 "this machine has a route to {network}, from which networks of containers get their addresses"
             ),
@@ -394,7 +394,7 @@ fn addresses(facts: &MachineFacts) -> Finding {
 fn docker_socket(holder: SocketHolder) -> Finding {
     match holder {
         SocketHolder::Swarmnet => Finding::good("docker commands reach the swarm"),
-        SocketHolder::Engine => Finding::look(
+        SocketHolder::Engine => Finding::warning(
             "docker commands reach the Docker Engine, not the swarm",
             "swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for commands about it",
         ),

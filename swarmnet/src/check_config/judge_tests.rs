@@ -94,7 +94,7 @@ fn everything_in_the_way_is_told_with_its_remedy() {
 }
 
 #[test]
-fn obstacles_to_encryption_are_worth_a_look() {
+fn blockers_to_encryption_are_worth_a_look() {
     let without = told(&MachineFacts { has_wireguard: false, ..facts() });
     assert!(without.starts_with("! the kernel has no WireGuard"), "{without}");
     let holder = Some("consul (pid 7)".to_owned());

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use swarmnet_model::limits::BAN_LIST_BYTES_MAX;
-use swarmnet_model::network::bans::{Ban, BanAction, BanOrder, EMPTY_LIST};
+use swarmnet_model::network::bans::{Ban, BanAction, BanRequest, EMPTY_LIST};
 
 use super::api::ask_json;
 use crate::cli::output::{print_rows, stdout};
@@ -30,17 +30,17 @@ pub(super) fn run(command: &BanCommand) -> anyhow::Result<()> {
         }
         BanCommand::Replace { file, new } => ban(BanAction::Replace, read(file)?, new),
         BanCommand::Rm { prefixes, target } => {
-            let order = BanOrder {
+            let request = BanRequest {
                 action: BanAction::Remove,
                 prefixes: lines(prefixes)?,
                 list: target.list.clone(),
-                ..BanOrder::default()
+                ..BanRequest::default()
             };
-            send(&target.daemon, &order).map(drop)
+            send(&target.daemon, &request).map(drop)
         }
         BanCommand::Ls { list, query } => {
             let bans =
-                send(&query.daemon, &BanOrder { list: list.clone(), ..BanOrder::default() })?;
+                send(&query.daemon, &BanRequest { list: list.clone(), ..BanRequest::default() })?;
             print_rows(query.output, &bans, &["PREFIX", "ENDS", "LIST"], row)
         }
     }
@@ -55,12 +55,12 @@ fn ban(action: BanAction, prefixes: String, new: &NewBans) -> anyhow::Result<()>
     let seconds = new.time.map(|time| time.as_secs());
     ensure!(seconds != Some(0), "--for must be at least 1s; leave it out for a ban without an end");
     let list = new.target.list.clone();
-    let order = BanOrder { action, prefixes, seconds, list, skip_private: new.skip_private };
-    send(&new.target.daemon, &order).map(drop)
+    let request = BanRequest { action, prefixes, seconds, list, skip_private: new.skip_private };
+    send(&new.target.daemon, &request).map(drop)
 }
 
-fn send(daemon: &DaemonSocket, order: &BanOrder) -> anyhow::Result<Vec<Ban>> {
-    ask_json(&daemon.socket, "POST /swarm/bans", order)
+fn send(daemon: &DaemonSocket, request: &BanRequest) -> anyhow::Result<Vec<Ban>> {
+    ask_json(&daemon.socket, "POST /swarm/bans", request)
 }
 
 fn lines(prefixes: &[String]) -> anyhow::Result<String> {

@@ -22,7 +22,7 @@ pub(super) fn run(action: &DockerSocketAction) -> anyhow::Result<()> {
     if chosen == Some(SocketHolder::Swarmnet) {
         // Needed first: only then the engine answers at the path used by the check.
         settle(&socket)?;
-        refuse_obstacles(&config)?;
+        refuse_blockers(&config)?;
     }
     if let Some(holder) = chosen {
         socket.choose(holder)?;
@@ -45,7 +45,7 @@ fn settle(socket: &DockerSocket) -> anyhow::Result<SocketHolder> {
 
 /// Refuses if the engine is in its own swarm, because docker commands for that swarm would no
 /// longer reach it; or if it has an authorization plugin, which commands about the swarm would pass by.
-fn refuse_obstacles(config: &Config) -> anyhow::Result<()> {
+fn refuse_blockers(config: &Config) -> anyhow::Result<()> {
     let runtime = super::api::runtime()?;
     let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).get("/info"));
     if let Some(alert) = info.ok().and_then(|info| setup::authorization(&info, "")) {

@@ -15,7 +15,7 @@ use swarmnet_agent::health::DaemonChecks;
 use swarmnet_agent::task::image_cleanup::ImageCleanupConfig;
 use swarmnet_agent::{Agent, AgentConfig};
 use swarmnet_model::defaults::TASK_FILES;
-use swarmnet_model::{CertificateOrder, NodeId};
+use swarmnet_model::{CertificateCommand, NodeId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -144,8 +144,8 @@ impl AgentRole for RunningAgent {
         self.heard.subscribe()
     }
 
-    fn ordered(&self) -> watch::Receiver<Option<CertificateOrder>> {
-        self.local.agent.ordered()
+    fn certificate_command(&self) -> watch::Receiver<Option<CertificateCommand>> {
+        self.local.agent.certificate_command()
     }
 
     fn is_renamed(&self) -> bool {

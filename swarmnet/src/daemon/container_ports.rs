@@ -14,9 +14,9 @@ use tokio::time::sleep;
 
 use crate::engine::api::{Api, ApiFailure, elements, text};
 
-/// Time between two looks, which must agree: a container is gone for a moment in `docker restart` and
+/// Time between two checks, which must agree: a container is gone for a moment in `docker restart` and
 /// in `docker compose up`.
-const LOOK_PAUSE: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Runs until dropped. Asks the engine only while a container has a port that a service publishes.
 pub(crate) async fn release(plane: DataPlane, engine: Api) {
@@ -40,7 +40,7 @@ pub(crate) async fn release(plane: DataPlane, engine: Api) {
             }
         }
         unclaimed_before = &unclaimed - &unclaimed_before;
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -18,10 +18,10 @@ use swarmnet_manager::Manager;
 use swarmnet_manager::health::task_history::history;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
-use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::diagnostics::task_stream::StreamOrder;
-use swarmnet_model::network::bans::{Ban, BanOrder};
-use swarmnet_model::volume_move::{VolumeOrder, VolumePass};
+use swarmnet_model::diagnostics::query::Question;
+use swarmnet_model::diagnostics::task_stream::StreamCommand;
+use swarmnet_model::network::bans::{Ban, BanRequest};
+use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
     LogOptions, LogSelector, NetworkId, NodeId, NodePort, RelayShare, Reply, Role, SecretText,
@@ -195,13 +195,13 @@ impl ControlPlane for NodeControl {
         self.manager()?.connect_to(node, share).await
     }
 
-    async fn task_stream(&self, order: StreamOrder) -> Result<DuplexStream, CallError> {
-        self.agent()?.agent.task_streams().open(order).await
+    async fn task_stream(&self, command: StreamCommand) -> Result<DuplexStream, CallError> {
+        self.agent()?.agent.task_streams().open(command).await
     }
 
-    async fn volume_order(&self, order: VolumeOrder) -> Result<Value, CallError> {
+    async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError> {
         self.agent()?;
-        self.volumes.carry_out(order).await.map_err(|it| unanswered(&*it))
+        self.volumes.carry_out(command).await.map_err(|it| unanswered(&*it))
     }
 
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError> {
@@ -224,9 +224,11 @@ impl ControlPlane for NodeControl {
         )
     }
 
-    async fn bans(&self, order: BanOrder) -> Result<Vec<Ban>, CallError> {
+    async fn bans(&self, command: BanRequest) -> Result<Vec<Ban>, CallError> {
         let bans = self.agent()?.data_plane.bans();
-        spawn_blocking(move || bans.carry_out(&order)).await.map_err(|error| unanswered(&error))?
+        spawn_blocking(move || bans.carry_out(&command))
+            .await
+            .map_err(|error| unanswered(&error))?
     }
 
     async fn hand_over(&self) {
@@ -244,7 +246,7 @@ impl ControlPlane for NodeControl {
         clippy::wildcard_enum_match_arm,
         reason = "the data plane answers all other questions; its match names every one"
     )]
-    async fn look(&self, question: Question) -> Result<Value, CallError> {
+    async fn query(&self, question: Question) -> Result<Value, CallError> {
         match question {
             Question::TaskHistory { task } => {
                 let tables = self.manager()?.read().await?;

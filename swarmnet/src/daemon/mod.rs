@@ -49,9 +49,9 @@ pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Most connections for metrics; Prometheus needs one.
 const METRICS_CONNECTIONS_MAX: usize = 16;
 /// Period of the engine check for the log; the engine starts two programs for each answer.
-const ENGINE_LOOK: Duration = Duration::from_secs(20);
+const ENGINE_POLL_INTERVAL: Duration = Duration::from_secs(20);
 /// The same period while the engine is ready: the agent logs its loss at once.
-const READY_ENGINE_LOOK: Duration = Duration::from_secs(300);
+const READY_ENGINE_POLL_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Runs until SIGTERM or SIGINT.
 ///
@@ -174,7 +174,7 @@ async fn watch_engine(socket: PathBuf, stop: CancellationToken) {
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(if is_ready { READY_ENGINE_LOOK } else { ENGINE_LOOK }) => {}
+            () = tokio::time::sleep(if is_ready { READY_ENGINE_POLL_INTERVAL } else { ENGINE_POLL_INTERVAL }) => {}
         }
     }
 }

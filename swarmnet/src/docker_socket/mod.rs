@@ -43,15 +43,15 @@ pub(crate) use plan::SocketHolder;
 
 /// Period in which the names are checked while they are not as chosen. An engine needs longer from
 /// its start until it starts containers, which may mount the socket.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longest pause between two checks while the kernel reports no change of the names.
-const LOOK_SETTLED: Duration = Duration::from_secs(60);
+const SETTLED_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// Equal checks before an engine's new socket is moved aside: the engine may still be creating the
 /// socket.
-const LOOKS_FOR_A_NEW_SOCKET: u32 = 2;
+const POLLS_FOR_A_NEW_SOCKET: u32 = 2;
 /// Equal checks before any other change. A starting engine removes the file at the usual path and
 /// binds a moment later, which would fail if a new file were there.
-const LOOKS_OTHERWISE: u32 = 20;
+const POLLS_OTHERWISE: u32 = 20;
 const CHOICE: &str = "docker-socket";
 const TAKEN: &str = "swarmnet\n";
 const RELEASED: &str = "engine\n";
@@ -159,15 +159,15 @@ impl DockerSocket {
 
     /// Checks and restores the chosen names until cancelled.
     pub(crate) async fn keep(self, at_end: AtEnd, stop: CancellationToken) {
-        let (mut due, mut looks, mut complaint) = (Vec::new(), 0, String::new());
+        let (mut due, mut polls, mut complaint) = (Vec::new(), 0, String::new());
         loop {
             // Begins before the check, so that no change is missed.
             let watch = self.watch();
             let result = self.due().and_then(|(holder, actions)| {
-                looks = if actions == due { looks + 1 } else { 1 };
+                polls = if actions == due { polls + 1 } else { 1 };
                 due = actions;
                 match due.first() {
-                    Some(first) if looks >= time_limit(*first) => self.settle(holder),
+                    Some(first) if polls >= time_limit(*first) => self.settle(holder),
                     _ => Ok(()),
                 }
             });
@@ -178,9 +178,9 @@ impl DockerSocket {
             let is_settled = due.is_empty() && complaint.is_empty();
             let pause = async {
                 if let Some(mut watch) = watch.ok().filter(|_| is_settled) {
-                    drop(timeout(LOOK_SETTLED, watch.changed()).await);
+                    drop(timeout(SETTLED_POLL_INTERVAL, watch.changed()).await);
                 }
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             };
             if stop.run_until_cancelled(pause).await.is_none() {
                 break;
@@ -230,7 +230,7 @@ impl DockerSocket {
     }
 
     fn plan(&self, holder: SocketHolder) -> anyhow::Result<Vec<Action>> {
-        Ok(plan::plan(holder, observe::look(&self.paths)?))
+        Ok(plan::plan(holder, observe::read_names(&self.paths)?))
     }
 
     /// Locks the state directory, because daemon and command may change the names at the same time.
@@ -244,9 +244,9 @@ impl DockerSocket {
 
 fn time_limit(first: Action) -> u32 {
     match first {
-        Action::LinkEngine(SocketName::Aside, _) => LOOKS_FOR_A_NEW_SOCKET,
+        Action::LinkEngine(SocketName::Aside, _) => POLLS_FOR_A_NEW_SOCKET,
         Action::LinkEngine(SocketName::Usual, _) | Action::TakeUsual | Action::Remove(_) => {
-            LOOKS_OTHERWISE
+            POLLS_OTHERWISE
         }
     }
 }

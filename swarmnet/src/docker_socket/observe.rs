@@ -16,7 +16,7 @@ use crate::docker_socket::paths::Paths;
 ///
 /// # Errors
 /// A file at one of the paths is not a socket.
-pub(super) fn look(paths: &Paths) -> anyhow::Result<SocketNames> {
+pub(super) fn read_names(paths: &Paths) -> anyhow::Result<SocketNames> {
     let (own, usual, aside) = (file(&paths.api)?, file(&paths.usual)?, file(&paths.aside)?);
     let is_own = |file: Option<FileId>| file.is_some() && file == own;
     let settled = usual == aside || is_own(usual);

@@ -155,11 +155,11 @@ async fn a_name_that_is_missing_is_given_again_but_not_at_once() {
     let usual = machine.path("docker.sock");
     let keeping = machine.socket.clone().keep(AtEnd::Ends, stop.clone());
     let removing = async {
-        sleep(LOOK * 2).await;
+        sleep(POLL_INTERVAL * 2).await;
         fs::remove_file(&usual).unwrap();
-        sleep(LOOK * (LOOKS_OTHERWISE / 2)).await;
+        sleep(POLL_INTERVAL * (POLLS_OTHERWISE / 2)).await;
         assert!(!usual.exists(), "an engine that starts could not bind");
-        sleep(LOOK * LOOKS_OTHERWISE).await;
+        sleep(POLL_INTERVAL * POLLS_OTHERWISE).await;
         machine.expect_taken();
         stop.cancel();
     };

@@ -11,7 +11,7 @@ use swarmnet_agent::http_client::{request, send};
 use swarmnet_engine_api::migrate::list;
 pub(crate) use swarmnet_engine_api::migrate::text;
 use swarmnet_model::NodeId;
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use tokio::time::timeout;
 
 /// Time limit of a call; Docker's own limit for a call to its managers is 20 seconds.

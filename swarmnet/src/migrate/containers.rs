@@ -18,9 +18,9 @@ use crate::engine::api::{Api, ApiFailure, text, unless_missing};
 const INGRESS_SETUP: Duration = Duration::from_secs(40);
 /// Time for the rest of the setup, and for the setups that have queued behind it. The API shows neither.
 const QUEUED_SETUPS: Duration = Duration::from_secs(5);
-/// Time limit for a look at a local network. For other networks, the engine asks managers that may be gone.
+/// Time limit for a check of a local network. For other networks, the engine asks managers that may be gone.
 const LOCAL_ANSWER: Duration = Duration::from_secs(3);
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Stops the containers of all tasks at once, each within its grace period; leaving would kill them.
 pub(super) async fn stop_tasks(
@@ -51,7 +51,7 @@ pub(super) async fn await_ingress(engine: &Api, id: Option<&str>) {
         return;
     }
     while Instant::now() < deadline && is_busy().await {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     sleep(QUEUED_SETUPS).await;
 }

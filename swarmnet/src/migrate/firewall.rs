@@ -15,7 +15,7 @@ use swarmnet_agent::firewall::ruleset::{Rule, Ruleset, fits, number_of};
 use swarmnet_agent::netlink::nft_ports::dnat_address;
 use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_model::Protocol;
-use swarmnet_model::migrate::Obstacle;
+use swarmnet_model::migrate::Blocker;
 
 use crate::engine::api::{elements, text};
 
@@ -153,8 +153,8 @@ impl NodeFirewall {
         (!parts.is_empty()).then(|| parts.join(", and "))
     }
 
-    /// Returns an obstacle for each port that the move would open or close for some clients.
-    pub(crate) fn obstacles(&self) -> Vec<Obstacle> {
+    /// Returns a blocker for each port that the move would open or close for some clients.
+    pub(crate) fn blockers(&self) -> Vec<Blocker> {
         let clients = self.clients();
         let of_port =
             |port| self.change_by_ipv4(port, &clients).or_else(|| self.opening_by_ipv6(port));
@@ -196,7 +196,7 @@ impl NodeFirewall {
         call.at_service(&self.rules, port.to.port.unwrap_or(port.published))
     }
 
-    fn change_by_ipv4(&self, port: &DockerPort, clients: &[IpAddr]) -> Option<Obstacle> {
+    fn change_by_ipv4(&self, port: &DockerPort, clients: &[IpAddr]) -> Option<Blocker> {
         let name = format!("{}/{}", port.published, port.protocol);
         let problem = clients.iter().flat_map(|client| self.calls(port, *client)).find_map(|call| {
             match (call.translated(&self.rules, port.to), self.after(&call, port)) {
@@ -219,11 +219,11 @@ impl NodeFirewall {
                 dnat_address(Family::Ipv4)
             ),
         };
-        Some(Obstacle::new(problem, remedy))
+        Some(Blocker::new(problem, remedy))
     }
 
-    /// Returns an obstacle if the internet would get by IPv6 what it does not get by IPv4.
-    fn opening_by_ipv6(&self, port: &DockerPort) -> Option<Obstacle> {
+    /// Returns a blocker if the internet would get by IPv6 what it does not get by IPv4.
+    fn opening_by_ipv6(&self, port: &DockerPort) -> Option<Blocker> {
         let [ipv4, ipv6] = Family::BOTH.map(|family| self.calls(port, public_address(family)));
         ipv4.iter()
             .find(|call| matches!(call.translated(&self.rules, port.to), Verdict::Drop(_)))?;
@@ -234,7 +234,7 @@ impl NodeFirewall {
             !was_open && self.after(call, port) == Verdict::Accept
         })?;
         let DockerPort { protocol, published, .. } = port;
-        Some(Obstacle::new(
+        Some(Blocker::new(
             format!(
                 "the move would open port {published}/{protocol} to IPv6 clients: the firewall closes it only for IPv4"
             ),
@@ -280,18 +280,18 @@ mod tests {
     }
 
     fn problems(node: &NodeFirewall) -> String {
-        node.obstacles().iter().map(|it| format!("{}\n", it.problem)).collect()
+        node.blockers().iter().map(|it| format!("{}\n", it.problem)).collect()
     }
 
     #[test]
     fn rules_for_private_ranges_hold_unless_the_firewall_is_bypassed() {
         let node = node(&["-s 10.0.0.0/8 -j RETURN", "-d 172.16.0.0/12 -p tcp -j DROP"]);
         assert_eq!((node.notes(), problems(&node)), (vec![], String::new()));
-        assert_eq!(NodeFirewall { mode: FirewallMode::Bypass, ..node }.obstacles().len(), 2);
+        assert_eq!(NodeFirewall { mode: FirewallMode::Bypass, ..node }.blockers().len(), 2);
     }
 
     #[test]
-    fn a_rule_for_the_bridge_is_an_obstacle_until_it_has_its_replacement() {
+    fn a_rule_for_the_bridge_is_a_blocker_until_it_has_its_replacement() {
         for (old, new) in
             [("-o docker_gwbridge", "-o swn-host"), ("-d 172.18.0.3/32", "-d 172.31.240.0/32")]
         {
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_would_close_is_an_obstacle() {
+    fn a_port_that_would_close_is_a_blocker() {
         let node = node(&["-d 172.18.0.2/32 -j ACCEPT", "-d 172.16.0.0/12 -j DROP"]);
         assert!(problems(&node).contains("would drop clients of port 443/tcp"));
     }
@@ -316,7 +316,7 @@ mod tests {
     fn a_closed_port_does_not_open_by_ipv6() {
         let mut node = node(&["-p tcp -m conntrack --ctorigdstport 443 -j DROP"]);
         node.addresses.push(("2001:db8::1".parse().unwrap(), "eth0".to_owned()));
-        let remedy = node.obstacles()[0].remedy.replace("ip6tables -I", "-A");
+        let remedy = node.blockers()[0].remedy.replace("ip6tables -I", "-A");
         let listing = format!("*filter\n:FORWARD ACCEPT [0:0]\n{remedy}\n");
         node.rules.tables.extend(tables("ip6tables", Family::Ipv6, &listing));
         assert_eq!(problems(&node), "");

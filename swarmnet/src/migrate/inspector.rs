@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use serde_json::Value;
 use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
-use swarmnet_model::diagnostics::look::Question;
+use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::rules::local_volumes::is_anonymous;
 use tokio::net::TcpStream;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
-use swarmnet_model::migrate::{AnonymousVolumes, Obstacle};
+use swarmnet_model::migrate::{AnonymousVolumes, Blocker};
 use swarmnet_model::rules::local_volumes::is_anonymous;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,9 +47,9 @@ pub(super) struct Mount {
 /// Result of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Verdict {
-    pub(crate) differences: Vec<Obstacle>,
+    pub(crate) differences: Vec<Blocker>,
     /// Containers and ports that are not back, or not yet.
-    pub(crate) missing: Vec<Obstacle>,
+    pub(crate) missing: Vec<Blocker>,
     /// Steps for the user that are no fault of the move.
     pub(crate) notes: Vec<String>,
 }
@@ -61,7 +61,7 @@ impl Verdict {
 
     /// Adds the verdict of a node.
     pub(crate) fn add(&mut self, host: &str, other: Self) {
-        let named = |it: Obstacle| Obstacle::new(format!("{host}: {}", it.problem), it.remedy);
+        let named = |it: Blocker| Blocker::new(format!("{host}: {}", it.problem), it.remedy);
         self.differences.extend(other.differences.into_iter().map(named));
         self.missing.extend(other.missing.into_iter().map(named));
         self.notes.extend(other.notes.iter().map(|note| format!("{host}: {note}")));
@@ -108,7 +108,7 @@ impl Inventory {
         }
         for (addr, owner) in self.ports.iter().filter(|(addr, _)| !now.ports.contains_key(addr)) {
             let problem = format!("port {addr} of {owner} accepts no connection");
-            verdict.missing.push(Obstacle::new(
+            verdict.missing.push(Blocker::new(
                 problem,
                 format!("check that {owner} runs, and publishes the port"),
             ));
@@ -142,7 +142,7 @@ fn compare_task(old: &Container, service: &str, now: &Inventory, verdict: &mut V
             let remedy = format!(
                 "copy the files, or mount them: docker service update --mount-add source={source},target={path} {service}"
             );
-            verdict.differences.push(Obstacle::new(
+            verdict.differences.push(Blocker::new(
                 format!("task {name} no longer has {source} at {path}"),
                 remedy,
             ));
@@ -150,7 +150,7 @@ fn compare_task(old: &Container, service: &str, now: &Inventory, verdict: &mut V
             let remedy = format!(
                 "docker service ps --no-trunc {service}; if it runs elsewhere, add a constraint for this node"
             );
-            verdict.missing.push(Obstacle::new(
+            verdict.missing.push(Blocker::new(
                 format!("task {name} does not run beside its data in {source}"),
                 remedy,
             ));
@@ -163,14 +163,14 @@ fn compare_standalone(old: &Container, now: &Inventory, verdict: &mut Verdict) {
     let new = now.containers.iter().find(|it| it.service.is_none() && it.name == *name);
     let again = "remove the container, and create it again";
     if old.needs_swarmnet && new.is_none_or(|new| new.id == old.id) {
-        verdict.differences.push(Obstacle::new(
+        verdict.differences.push(Blocker::new(
             format!("container {name} was created on a network of swarmnet"),
             again,
         ));
         return;
     }
     let Some(new) = new else {
-        verdict.missing.push(Obstacle::new(
+        verdict.missing.push(Blocker::new(
             format!("container {name} does not run"),
             format!("docker start {name}"),
         ));
@@ -180,17 +180,17 @@ fn compare_standalone(old: &Container, now: &Inventory, verdict: &mut Verdict) {
         let remedy = format!("docker network connect {network} {name}");
         verdict
             .missing
-            .push(Obstacle::new(format!("container {name} is not on network {network}"), remedy));
+            .push(Blocker::new(format!("container {name} is not on network {network}"), remedy));
     }
     for port in old.ports.difference(&new.ports) {
-        verdict.missing.push(Obstacle::new(
+        verdict.missing.push(Blocker::new(
             format!("container {name} does not publish its port {port}"),
             again,
         ));
     }
     for (path, source) in old.data().filter(|(path, source)| !new.has_mount(path, source)) {
         let remedy = format!("{again} with -v {source}:{path}");
-        verdict.differences.push(Obstacle::new(
+        verdict.differences.push(Blocker::new(
             format!("container {name} no longer has {source} at {path}"),
             remedy,
         ));

@@ -4,7 +4,7 @@
 //! what needs the inside of other crates: the conversion of objects (`engine-api/src/migrate`), and their import
 //! (`manager/src/control/migrate.rs`).
 //!
-//! `swarmnet move` checks, asks, and writes an order. The daemon carries the order out, so a move outlives the
+//! `swarmnet move` checks, asks, and writes a command. The daemon carries the command out, so a move outlives the
 //! terminal and reboots. `plan.rs` has the stages.
 //!
 //! ```text
@@ -19,6 +19,7 @@
 mod advice;
 mod anonymous_volumes;
 pub(crate) mod command;
+mod command_watch;
 mod containers;
 mod docker_node;
 mod empty_network;
@@ -29,7 +30,6 @@ mod inventory;
 mod liveness;
 mod membership;
 pub(crate) mod mover;
-mod order_watch;
 mod pause;
 mod plan;
 mod record;

@@ -1,4 +1,4 @@
-//! Loop of the daemon that carries out the steps of a move. Without an order it only watches the state directory.
+//! Loop of the daemon that carries out the steps of a move. Without a command it only watches the state directory.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::command_watch::CommandWatch;
 use super::docker_node::{DockerNode, unlock_key};
 use super::folder_copy::OpenFolder;
 use super::inspector::Inspector;
-use super::order_watch::OrderWatch;
-use super::plan::{self, Order, Stage, Step};
+use super::plan::{self, MoveCommand, Stage, Step};
 use super::record::{MoveFolder, Progress};
 use super::{
     anonymous_volumes, containers, liveness, membership, pause, replicas, standalone_containers,
@@ -83,17 +83,17 @@ impl Mover {
         }
     }
 
-    /// Carries out the next step, or waits for an order.
+    /// Carries out the next step, or waits for a command.
     async fn turn(&mut self) -> anyhow::Result<()> {
-        // Begins before the order is read, so that no order is missed.
-        let mut orders = OrderWatch::of(&self.folder);
-        let (order, progress) = (self.folder.order()?, self.folder.progress()?);
-        let step = order.as_ref().and_then(|order| plan::next(order, progress.stage));
-        let (Some(order), Some(step)) = (order, step) else {
-            orders.changed().await;
+        // Begins before the command is read, so that no command is missed.
+        let mut commands = CommandWatch::of(&self.folder);
+        let (command, progress) = (self.folder.command()?, self.folder.progress()?);
+        let step = command.as_ref().and_then(|command| plan::next(command, progress.stage));
+        let (Some(command), Some(step)) = (command, step) else {
+            commands.changed().await;
             return Ok(());
         };
-        let stage = match self.step(step, &order, &progress, &mut orders).await {
+        let stage = match self.step(step, &command, &progress, &mut commands).await {
             Ok(Some(stage)) => stage,
             Ok(None) => return Ok(self.folder.remove()?),
             Err(error) if matches!(step, Step::Pause | Step::Stop) && !error.is::<ApiFailure>() => {
@@ -101,10 +101,10 @@ impl Mover {
             }
             Err(error) => {
                 let is_overtaken = progress.stage == Stage::Pausing && self.is_overtaken().await;
-                if !is_overtaken || self.folder.order()? == Some(Order::Back) {
+                if !is_overtaken || self.folder.command()? == Some(MoveCommand::Back) {
                     return Err(error);
                 }
-                self.folder.give(&Order::Follow)?;
+                self.folder.give(&MoveCommand::Follow)?;
                 Stage::Unprepared
             }
         };
@@ -119,13 +119,14 @@ impl Mover {
     async fn step(
         &mut self,
         step: Step,
-        order: &Order,
+        command: &MoveCommand,
         progress: &Progress,
-        orders: &mut OrderWatch,
+        commands: &mut CommandWatch,
     ) -> anyhow::Result<Option<Stage>> {
         let node = self.observe(step).await?;
         let id = progress.node_id.as_ref().unwrap_or(&node.id);
-        let absent = if let Order::Lead { absent } = order { absent.as_slice() } else { &[] };
+        let absent =
+            if let MoveCommand::Lead { absent } = command { absent.as_slice() } else { &[] };
         Ok(Some(match step {
             Step::Prepare | Step::AwaitManager if !node.is_in_swarm() => {
                 return self.forget().await;
@@ -135,7 +136,7 @@ impl Mover {
                 return Err(ApiFailure::not_active(&node.state).into());
             }
             Step::Prepare => self.prepare(&node).await?,
-            Step::AwaitManager => self.await_manager(&node, orders).await?,
+            Step::AwaitManager => self.await_manager(&node, commands).await?,
             Step::BeginPause => {
                 self.folder.note(|it| {
                     (it.has_paused, it.refusal, it.warnings) = (true, None, Vec::new())
@@ -195,8 +196,8 @@ impl Mover {
         files::empty_draft(&self.folder.staged())?;
         files::empty_draft(&self.folder.copy())?;
         self.folder.note(|progress| progress.refusal = Some(format!("{error:#}")))?;
-        if self.folder.order()? != Some(Order::Back) {
-            self.folder.give(&Order::Follow)?;
+        if self.folder.command()? != Some(MoveCommand::Back) {
+            self.folder.give(&MoveCommand::Follow)?;
         }
         Ok(())
     }
@@ -235,12 +236,12 @@ impl Mover {
     async fn await_manager(
         &mut self,
         node: &DockerNode,
-        orders: &mut OrderWatch,
+        commands: &mut CommandWatch,
     ) -> anyhow::Result<Stage> {
         let has_moved = tokio::select! {
             has_moved = waiting::has_manager_moved(node, WAIT_ROUND) => has_moved?,
             shown = self.show_readiness(node) => shown.map(|()| false)?,
-            () = orders.changed() => false,
+            () = commands.changed() => false,
         };
         if has_moved || self.staged_from != Some(node.key_files()?) {
             // Docker may have renewed the certificate, or changed role and managers.
@@ -324,8 +325,8 @@ impl Mover {
     ) -> anyhow::Result<()> {
         let survey =
             survey::survey(&self.engine, node, &self.folder.progress()?.tasks, absent).await?;
-        if let Some(obstacle) = survey.obstacles.first() {
-            bail!("{}", obstacle.problem);
+        if let Some(blocker) = survey.blockers.first() {
+            bail!("{}", blocker.problem);
         }
         let (mut services, anonymous) = (
             replicas::of(&survey.tables),

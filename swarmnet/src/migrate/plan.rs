@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use swarmnet_model::NodeId;
 
-/// Order of the user to this node.
+/// Command of the user to this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Order {
+pub(crate) enum MoveCommand {
     /// Move as soon as a manager has moved.
     Follow,
     /// Move now, as the first manager; the swarm does not wait for the absent nodes.
@@ -49,23 +49,22 @@ pub(super) enum Step {
     Forget,
 }
 
-/// Returns the next step; `None` if the order is carried out.
-pub(super) fn next(order: &Order, stage: Stage) -> Option<Step> {
-    Some(match (stage, order) {
-        (Stage::Unprepared | Stage::Waiting, Order::Back) => Step::Forget,
-        (Stage::Unprepared, Order::Follow | Order::Lead { .. }) => Step::Prepare,
-        (Stage::Waiting, Order::Follow) => Step::AwaitManager,
-        (Stage::Waiting, Order::Lead { .. }) => Step::BeginPause,
-        (Stage::Pausing, Order::Lead { .. }) => Step::Pause,
-        (Stage::Stopping, Order::Lead { .. }) => Step::Stop,
-        (Stage::Pausing | Stage::Stopping, Order::Follow | Order::Back) | (Stage::Returning, _) => {
-            Step::Resume
-        }
+/// Returns the next step; `None` if the command is carried out.
+pub(super) fn next(command: &MoveCommand, stage: Stage) -> Option<Step> {
+    Some(match (stage, command) {
+        (Stage::Unprepared | Stage::Waiting, MoveCommand::Back) => Step::Forget,
+        (Stage::Unprepared, MoveCommand::Follow | MoveCommand::Lead { .. }) => Step::Prepare,
+        (Stage::Waiting, MoveCommand::Follow) => Step::AwaitManager,
+        (Stage::Waiting, MoveCommand::Lead { .. }) => Step::BeginPause,
+        (Stage::Pausing, MoveCommand::Lead { .. }) => Step::Pause,
+        (Stage::Stopping, MoveCommand::Lead { .. }) => Step::Stop,
+        (Stage::Pausing | Stage::Stopping, MoveCommand::Follow | MoveCommand::Back)
+        | (Stage::Returning, _) => Step::Resume,
         // Also on the way back: the engine may have deleted a part of its folder.
         (Stage::Leaving, _) => Step::Leave,
-        (Stage::Entering | Stage::Moved, Order::Back) => Step::PutBack,
-        (Stage::Entering, Order::Follow | Order::Lead { .. }) => Step::Enter,
-        (Stage::Moved, Order::Follow | Order::Lead { .. }) => return None,
+        (Stage::Entering | Stage::Moved, MoveCommand::Back) => Step::PutBack,
+        (Stage::Entering, MoveCommand::Follow | MoveCommand::Lead { .. }) => Step::Enter,
+        (Stage::Moved, MoveCommand::Follow | MoveCommand::Lead { .. }) => return None,
     })
 }
 
@@ -74,9 +73,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_orders_and_stages_keep_their_text() {
+    fn stored_commands_and_stages_keep_their_text() {
         let text = r#"[["follow",{"lead":{"absent":["n1"]}},"back"],["unprepared","waiting","pausing","stopping","leaving","entering","moved","returning"]]"#;
-        let read: (Vec<Order>, Vec<Stage>) = serde_json::from_str(text).unwrap();
+        let read: (Vec<MoveCommand>, Vec<Stage>) = serde_json::from_str(text).unwrap();
         assert_eq!(serde_json::to_string(&read).unwrap(), text);
     }
 
@@ -84,7 +83,7 @@ mod tests {
     fn the_way_back_restarts_the_engine_only_once_it_has_begun_to_leave() {
         use Stage::{Entering, Leaving, Moved, Pausing, Stopping, Waiting};
         let steps = [Waiting, Pausing, Stopping, Leaving, Entering, Moved]
-            .map(|stage| next(&Order::Back, stage).unwrap());
+            .map(|stage| next(&MoveCommand::Back, stage).unwrap());
         assert_eq!(format!("{steps:?}"), "[Forget, Resume, Resume, Leave, PutBack, PutBack]");
     }
 }

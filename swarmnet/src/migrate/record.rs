@@ -12,7 +12,7 @@ use swarmnet_model::{NodeId, Timestamp};
 
 use super::folder_copy::CERTIFICATE;
 use super::inventory::Inventory;
-use super::plan::{Order, Stage};
+use super::plan::{MoveCommand, Stage};
 use super::replicas::Replicas;
 use super::standalone_containers::StandaloneEndpoint;
 use crate::files::{self, PRIVATE, StateError};
@@ -81,17 +81,17 @@ impl MoveFolder {
         self.0.join("staged")
     }
 
-    pub(super) fn order_file(&self) -> PathBuf {
+    pub(super) fn command_file(&self) -> PathBuf {
         self.0.join("order.json")
     }
 
-    pub(crate) fn order(&self) -> Result<Option<Order>, StateError> {
-        files::read_json(&self.order_file())
+    pub(crate) fn command(&self) -> Result<Option<MoveCommand>, StateError> {
+        files::read_json(&self.command_file())
     }
 
-    pub(crate) fn give(&self, order: &Order) -> Result<(), StateError> {
+    pub(crate) fn give(&self, command: &MoveCommand) -> Result<(), StateError> {
         files::ensure_directory(&self.0)?;
-        write(&self.order_file(), order)
+        write(&self.command_file(), command)
     }
 
     pub(crate) fn progress(&self) -> Result<Progress, StateError> {
@@ -146,9 +146,9 @@ impl MoveFolder {
         tasks.iter().try_for_each(|(task, volumes)| write(&folder.join(task), volumes))
     }
 
-    /// Removes all files. The order goes first: a crash must not leave an order without its progress.
+    /// Removes all files. The command goes first: a crash must not leave a command without its progress.
     pub(crate) fn remove(&self) -> Result<(), StateError> {
-        files::remove(&self.order_file())?;
+        files::remove(&self.command_file())?;
         files::remove(&self.0)
     }
 }

@@ -23,7 +23,7 @@ use crate::engine::api::{Api, ApiFailure, text};
 const REPLACEMENT_TIME: Duration = Duration::from_secs(10);
 /// Time after which a new leader no longer shows the stored states of nodes and tasks.
 const SETTLING_TIME: Duration = Duration::from_secs(2);
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Restart by the manager that has paused the nodes. Each step can be repeated.
 pub(super) struct Restart<'r> {
@@ -199,7 +199,7 @@ impl Restart<'_> {
             if is_reached(&wanted_tasks(self.engine).await?) {
                 return Ok(true);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(false)
     }

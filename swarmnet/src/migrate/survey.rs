@@ -1,5 +1,5 @@
 //! Survey of a Docker swarm on one of its managers: the tables that the swarm would have in swarmnet, and the
-//! obstacles. Changes nothing.
+//! blockers. Changes nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use swarmnet_engine_api::migrate::{self, DockerAnswers};
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::control;
 use swarmnet_manager::ids::OsIds;
-use swarmnet_model::migrate::{ImportedTask, Obstacle};
+use swarmnet_model::migrate::{Blocker, ImportedTask};
 use swarmnet_model::{Clock, NodeId, Tables};
 
 use super::docker_node::{DockerNode, unlock_key};
@@ -18,15 +18,15 @@ use crate::clock::SystemClock;
 use crate::engine::api::{Api, ApiFailure, text};
 use crate::version::VERSION;
 
-/// Pause before the second reading of a swarm with obstacles: API and files differ for a moment
+/// Pause before the second reading of a swarm with blockers: API and files differ for a moment
 /// after a change.
-const SECOND_LOOK: Duration = Duration::from_secs(1);
+const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Result of a survey.
 pub(crate) struct Survey {
-    /// Complete only without obstacles.
+    /// Complete only without blockers.
     pub(crate) tables: Tables,
-    pub(crate) obstacles: Vec<Obstacle>,
+    pub(crate) blockers: Vec<Blocker>,
     pub(crate) notes: Vec<String>,
 }
 
@@ -45,12 +45,12 @@ pub(crate) async fn survey(
     tasks: &[ImportedTask],
     absent: &[NodeId],
 ) -> anyhow::Result<Survey> {
-    let look = async || convert(answers(engine).await?, node, tasks, absent);
-    match look().await {
-        Ok(survey) if survey.obstacles.is_empty() => return Ok(survey),
-        Ok(_) | Err(_) => tokio::time::sleep(SECOND_LOOK).await,
+    let read_state = async || convert(answers(engine).await?, node, tasks, absent);
+    match read_state().await {
+        Ok(survey) if survey.blockers.is_empty() => return Ok(survey),
+        Ok(_) | Err(_) => tokio::time::sleep(RECHECK_DELAY).await,
     }
-    look().await
+    read_state().await
 }
 
 async fn answers(engine: &Api) -> Result<DockerAnswers, ApiFailure> {
@@ -74,40 +74,39 @@ fn convert(
     absent: &[NodeId],
 ) -> anyhow::Result<Survey> {
     let (store, now) = (node.store(answers.unlock_key.as_ref())?, SystemClock.now());
-    let mut obstacles = Vec::from_iter(other_leader(&answers.nodes, &node.id));
+    let mut blockers = Vec::from_iter(other_leader(&answers.nodes, &node.id));
     answers.nodes = answers.nodes.iter().map(pause::unpaused).collect();
     let mut notes: Vec<_> =
         answers.services.iter().flat_map(|it| advice::notes(it, tasks)).collect();
     let (swarm, refused) = match migrate::swarm(&answers, &store, absent, VERSION) {
         Ok(converted) => converted,
-        Err(obstacle) => {
-            return Ok(Survey { tables: Tables::default(), obstacles: vec![obstacle], notes });
+        Err(blocker) => {
+            return Ok(Survey { tables: Tables::default(), blockers: vec![blocker], notes });
         }
     };
     let (mut tables, invalid) = control::import(swarm, tasks, now, &mut OsIds);
     notes.splice(..0, replicas::notes(&tables));
-    obstacles
-        .extend(answers.services.iter().filter_map(|it| migrate::unfinished_update(it, tasks)));
+    blockers.extend(answers.services.iter().filter_map(|it| migrate::unfinished_update(it, tasks)));
     // The services on a refused network have no fault of their own.
-    let lacks_network = |it: &Obstacle| {
+    let lacks_network = |it: &Blocker| {
         answers.networks.iter().any(|network| {
             it.problem.ends_with(&format!("network {} not found", text(&network["Id"])))
         })
     };
-    obstacles.extend(refused.into_iter().chain(invalid).filter(|it| !lacks_network(it)));
+    blockers.extend(refused.into_iter().chain(invalid).filter(|it| !lacks_network(it)));
     if let Some(cluster) = tables.cluster.as_mut().map(Arc::make_mut) {
         match given_root(&cluster.root_ca, now) {
             Ok(root_ca) => cluster.root_ca = root_ca,
-            Err(error) => obstacles.push(Obstacle::new(
+            Err(error) => blockers.push(Blocker::new(
                 format!("the swarm's certificate authority: {error}"),
                 "docker swarm ca --rotate",
             )),
         }
     }
-    Ok(Survey { tables, obstacles, notes })
+    Ok(Survey { tables, blockers, notes })
 }
 
-fn other_leader(nodes: &[Value], own: &NodeId) -> Option<Obstacle> {
+fn other_leader(nodes: &[Value], own: &NodeId) -> Option<Blocker> {
     let (id, _) = nodes.iter().filter_map(pause::mark).find(|(id, _)| *id != own.as_str())?;
     let leader = nodes.iter().find(|node| node["ID"] == id).map_or(id, advice::hostname);
     let remedy = format!(
@@ -115,5 +114,5 @@ fn other_leader(nodes: &[Value], own: &NodeId) -> Option<Obstacle> {
          --availability active --label-rm {} NODE",
         pause::LABEL
     );
-    Some(Obstacle::new(format!("{leader} has begun the move"), remedy))
+    Some(Blocker::new(format!("{leader} has begun the move"), remedy))
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use swarmnet_agent::Agent;
 use swarmnet_agent::dataplane::DataPlane;
-use swarmnet_model::{CertificateOrder, NodeId};
+use swarmnet_model::{CertificateCommand, NodeId};
 use swarmnet_proto::transport::TlsContext;
 use tokio::sync::watch;
 
@@ -49,7 +49,7 @@ pub(crate) trait AgentRole: Send + Sync + 'static {
 
     /// Returns the certificate that the cluster wants this node to have; `None` until the first
     /// session.
-    fn ordered(&self) -> watch::Receiver<Option<CertificateOrder>>;
+    fn certificate_command(&self) -> watch::Receiver<Option<CertificateCommand>>;
 
     /// Returns whether the host name has changed since the agent reported it to the managers.
     fn is_renamed(&self) -> bool;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use swarmnet_manager::raft::Reachability;
-use swarmnet_model::{Call, CallError, CertificateOrder, Node, NodeSpec, Role};
+use swarmnet_model::{Call, CallError, CertificateCommand, Node, NodeSpec, Role};
 use tokio::time::timeout;
 
 use super::file::NodeFile;
@@ -61,10 +61,10 @@ pub(crate) async fn resign(member: &Member) -> anyhow::Result<()> {
         }
         let spec = NodeSpec { role: Role::Worker, ..node.spec.clone() };
         manager.call(Call::UpdateNode { id, version: node.version, spec }).await?;
-        // The order arrives after Raft has confirmed the removal.
-        let mut ordered = member.agent().ordered();
-        let is_worker = |order: &CertificateOrder| order.role == Role::Worker;
-        ordered.wait_for(|order| order.as_ref().is_some_and(is_worker)).await?;
+        // The command arrives after Raft has confirmed the removal.
+        let mut certificate_command = member.agent().certificate_command();
+        let is_worker = |command: &CertificateCommand| command.role == Role::Worker;
+        certificate_command.wait_for(|command| command.as_ref().is_some_and(is_worker)).await?;
         anyhow::Ok(())
     };
     timeout(RESIGN_TIMEOUT, resigning).await.context("the other managers did not confirm it")?

@@ -142,7 +142,7 @@ impl Member {
             tls: self.tls.clone(),
             files: self.files.clone(),
             managers: addresses.subscribe(),
-            ordered: self.agent.ordered(),
+            certificate_command: self.agent.certificate_command(),
             certified: self.certified.clone(),
         };
         self.background.spawn(keep_renewed(renewal, self.stop.clone()));
@@ -183,7 +183,7 @@ impl Member {
 
     /// Returns whether the host has a new address that this node does not use yet.
     pub(crate) fn has_moved(&mut self) -> bool {
-        self.file.look_around(self.files.state_dir());
+        self.file.refresh_addresses(self.files.state_dir());
         self.file.moved_here().is_some()
     }
 
@@ -222,9 +222,10 @@ impl Member {
     /// Removes a worker's Raft log once its session confirms the role. The certificate alone is not
     /// enough: it may come from a manager that lags behind, and a majority may need the log.
     pub(crate) fn forget_manager(&mut self) {
-        let ordered = self.agent.ordered().borrow().as_ref().map(|order| order.role);
+        let certificate_command =
+            self.agent.certificate_command().borrow().as_ref().map(|command| command.role);
         let state_dir = self.files.state_dir();
-        if (self.acting, ordered) != (Role::Worker, Some(Role::Worker))
+        if (self.acting, certificate_command) != (Role::Worker, Some(Role::Worker))
             || (self.file.raft_id.is_none() && !raft::has_log(state_dir))
         {
             return;

@@ -7,7 +7,7 @@ use swarmnet_manager::Manager;
 use swarmnet_manager::ca::NodeKey;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_model::limits::CALL_TIMEOUT;
-use swarmnet_model::{CertificateOrder, Clock, IdSource, Role, Timestamp};
+use swarmnet_model::{CertificateCommand, Clock, IdSource, Role, Timestamp};
 use swarmnet_proto::transport::join::channel_to_pinned_root;
 use swarmnet_proto::transport::{NodeIdentity, TlsContext};
 use swarmnet_proto::v1::ca_client::CaClient;
@@ -26,7 +26,7 @@ const RENEW_PAUSE: Duration = Duration::from_secs(60);
 const URGENT_PAUSE: Duration = Duration::from_secs(1);
 /// Period in which the clock is checked: it may be set during a wait, by years after a start with a
 /// wrong time.
-const CLOCK_LOOK: Duration = Duration::from_secs(30);
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Inputs of [`keep_renewed`].
 pub(crate) struct Renewal {
@@ -34,7 +34,7 @@ pub(crate) struct Renewal {
     pub(crate) files: IdentityFiles,
     pub(crate) managers: watch::Receiver<Vec<String>>,
     /// Certificate that the cluster wants this node to have; `None` until the first session.
-    pub(crate) ordered: watch::Receiver<Option<CertificateOrder>>,
+    pub(crate) certificate_command: watch::Receiver<Option<CertificateCommand>>,
     /// Role in the current certificate.
     pub(crate) certified: watch::Sender<Role>,
 }
@@ -52,14 +52,14 @@ pub(crate) async fn keep_renewed(mut renewal: Renewal, stop: CancellationToken) 
             () = stop.cancelled() => return,
             () = async { tokio::join!(sleep_until(earliest), until(due)); } => {}
             // If the channel is closed, only the certificate's age counts.
-            Ok(_) = renewal.ordered.wait_for(|order| order.as_ref().is_some_and(|o| !is_met(&tls, o))) => {}
+            Ok(_) = renewal.certificate_command.wait_for(|command| command.as_ref().is_some_and(|o| !is_met(&tls, o))) => {}
         }
-        let order = renewal.ordered.borrow().clone();
-        let met = match order.as_ref().filter(|order| !trusts(&tls, order)) {
-            Some(order) => trust(&renewal, order),
+        let command = renewal.certificate_command.borrow().clone();
+        let met = match command.as_ref().filter(|command| !trusts(&tls, command)) {
+            Some(command) => trust(&renewal, command),
             None => tokio::select! {
                 () = stop.cancelled() => return,
-                renewed = renew(&renewal, order.as_ref().map_or(tls.role(), |order| order.role)) => renewed,
+                renewed = renew(&renewal, command.as_ref().map_or(tls.role(), |command| command.role)) => renewed,
             },
         };
         let Err(error) = met else {
@@ -68,7 +68,7 @@ pub(crate) async fn keep_renewed(mut renewal: Renewal, stop: CancellationToken) 
         };
         tracing::warn!(error = format!("{error:#}"), "node certificate not renewed yet");
         let ended = has_ended(tls.identity().certificate_pem.as_bytes(), SystemClock.now());
-        let urgent = ended || order.is_some_and(|order| !is_met(&tls, &order));
+        let urgent = ended || command.is_some_and(|command| !is_met(&tls, &command));
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(if urgent { URGENT_PAUSE } else { RENEW_PAUSE }) => {}
@@ -83,22 +83,22 @@ async fn until(due: Timestamp) {
         if left.is_zero() {
             return;
         }
-        tokio::time::sleep(left.min(CLOCK_LOOK)).await;
+        tokio::time::sleep(left.min(CLOCK_POLL_INTERVAL)).await;
     }
 }
 
-fn is_met(tls: &TlsContext, order: &CertificateOrder) -> bool {
+fn is_met(tls: &TlsContext, command: &CertificateCommand) -> bool {
     let issued_at = tls.certificate().borrow().issued_at;
-    tls.role() == order.role && issued_at >= order.issued_since && trusts(tls, order)
+    tls.role() == command.role && issued_at >= command.issued_since && trusts(tls, command)
 }
 
-fn trusts(tls: &TlsContext, order: &CertificateOrder) -> bool {
-    tls.identity().root_ca_pem == order.root_ca_pem
+fn trusts(tls: &TlsContext, command: &CertificateCommand) -> bool {
+    tls.identity().root_ca_pem == command.root_ca_pem
 }
 
 /// Replaces the trusted root certificates by the cluster's current ones.
-fn trust(renewal: &Renewal, order: &CertificateOrder) -> anyhow::Result<()> {
-    let root_ca_pem = order.root_ca_pem.clone();
+fn trust(renewal: &Renewal, command: &CertificateCommand) -> anyhow::Result<()> {
+    let root_ca_pem = command.root_ca_pem.clone();
     adopt(renewal, &NodeIdentity { root_ca_pem, ..renewal.tls.identity() })?;
     tracing::info!("this node trusts the swarm's new certificate authority");
     Ok(())
@@ -185,7 +185,7 @@ pub(crate) async fn keep_alive(
     files: IdentityFiles,
     stop: CancellationToken,
 ) {
-    while stop.run_until_cancelled(tokio::time::sleep(CLOCK_LOOK)).await.is_some() {
+    while stop.run_until_cancelled(tokio::time::sleep(CLOCK_POLL_INTERVAL)).await.is_some() {
         revive(&manager, &tls, &files);
     }
 }

@@ -30,7 +30,7 @@ use crate::clock::SystemClock;
 use crate::engine;
 
 /// Period of the check for a failed manager, and for a new address or name of the host.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Relation of the node to a swarm.
 enum Membership {
@@ -143,7 +143,7 @@ impl Node {
                 },
                 () = until(answer_by) => self.answer_late(),
                 () = other_role => self.change_role().await,
-                () = changes.wait(LOOK_EVERY) => if !self.look_after(&mut changes).await { continue },
+                () = changes.wait(POLL_INTERVAL) => if !self.supervise(&mut changes).await { continue },
             }
             self.publish();
         }
@@ -429,7 +429,7 @@ impl Node {
 
     /// Restarts a failed manager, or the whole member after a change of the host's address or name; returns false if
     /// nothing was wrong.
-    async fn look_after(&mut self, changes: &mut interfaces::Changes) -> bool {
+    async fn supervise(&mut self, changes: &mut interfaces::Changes) -> bool {
         let member = match &mut self.membership {
             Membership::Inside(member) => member,
             Membership::Outside if self.error.is_some() => {

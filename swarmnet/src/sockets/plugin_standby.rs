@@ -40,11 +40,11 @@ const END_TIMEOUT: Duration = Duration::from_secs(15);
 const CHECK_EVERY: Duration = Duration::from_secs(60);
 /// Period in which an answering standby looks for a daemon; a starting daemon needs about as long
 /// until it answers.
-const LOOK_EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const END: &[u8] = b"end";
 /// Number of checks for a new standby's socket: ten seconds in total, for a machine that is busy
 /// booting.
-const LISTEN_LOOKS: u32 = 1_000;
+const LISTEN_POLLS: u32 = 1_000;
 const LISTEN_PAUSE: Duration = Duration::from_millis(10);
 
 /// Start of a standby's answers.
@@ -105,7 +105,7 @@ pub(crate) fn start(
 fn launch(config: &Config, plugin: BorrowedFd<'_>, start_at: &StandbyStart) -> io::Result<()> {
     let mut standby = command(config, start_at)?.stdout(plugin.try_clone_to_owned()?).spawn()?;
     let own = i32::try_from(standby.id()).unwrap_or_default();
-    for _ in 0..LISTEN_LOOKS {
+    for _ in 0..LISTEN_POLLS {
         // The peer's pid shows which process listens: an older standby may still exist.
         let listening = UnixStream::connect(control(config))
             .and_then(|stream| Ok(getsockopt(&stream, PeerCredentials)?.pid() == own));
@@ -214,7 +214,7 @@ async fn replaced(state_dir: &Path) {
     // The pause comes first, because a daemon that failed to start holds the lock until it has
     // ended.
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         if files::is_locked(state_dir) {
             return;
         }

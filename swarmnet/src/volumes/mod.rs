@@ -6,8 +6,8 @@
 //! ```
 
 mod archive;
+mod commands;
 mod handle;
-mod orders;
 mod receive;
 mod send;
 mod signature;
@@ -15,4 +15,4 @@ mod signature;
 mod tests;
 mod walk;
 
-pub(crate) use orders::Volumes;
+pub(crate) use commands::Volumes;

@@ -14,7 +14,7 @@ pub(super) const CASES: &[Case] = &[
     gate("udp_is_answered_through_the_mesh", Shared(mesh::udp_is_answered)),
     full("hosts_reach_ports_by_every_name", Shared(mesh::hosts_reach_ports_by_every_name)),
     gate("large_answers_pass_the_tunnel", Shared(mesh::large_answers_pass)),
-    full("ipv6_visitors_reach_published_ports", Shared(ipv6::visitors_reach_published_ports)),
+    full("ipv6_clients_reach_published_ports", Shared(ipv6::clients_reach_published_ports)),
     full("ipv6_apps_see_real_addresses", Shared(ipv6::apps_see_real_addresses)),
     full("ipv6_containers_reach_the_outside_on_request", Shared(ipv6::containers_reach_the_outside_on_request)),
     gate("labels_say_who_may_reach_a_port", Shared(publish::labels_say_who_may_reach_a_port)),

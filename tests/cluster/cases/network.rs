@@ -26,7 +26,7 @@ pub(super) const CASES: &[Case] = &[
     full("a_stack_uses_the_host_network", Shared(own_networks::a_stack_uses_the_host_network)),
     full("a_service_has_addresses_of_the_local_network", Shared(own_networks::a_service_has_addresses_of_the_local_network)),
     full("what_cannot_be_on_the_host_network_is_refused", Shared(own_networks::what_cannot_be_on_the_host_network_is_refused)),
-    full("internal_networks_have_no_way_out", Shared(egress::internal_networks_have_no_way_out)),
+    full("internal_networks_have_no_egress", Shared(egress::internal_networks_have_no_egress)),
     gate("tasks_reach_the_outside_by_their_node", Shared(egress::tasks_reach_the_outside_by_their_node)),
     full("tasks_reach_their_host_by_the_gateway", Shared(egress::tasks_reach_their_host_by_the_gateway)),
     full("tasks_talk_over_an_overlay", Shared(overlay::tasks_talk_over_an_overlay)),

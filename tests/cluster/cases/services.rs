@@ -38,7 +38,7 @@ pub(super) const CASES: &[Case] = &[
     full("files_are_made_and_shown_in_dockers_words", Shared(files::are_made_and_shown_in_dockers_words)),
     full("files_that_change_roll_out_without_a_lost_request", Shared(files::that_change_roll_out_without_a_lost_request)),
     gate("files_are_rotated_by_one_update", Shared(files::are_rotated_by_one_update)),
-    full("labels_keep_visitors_and_addresses", Shared(labels::containers::keep_visitors_and_addresses)),
+    full("labels_keep_clients_and_addresses", Shared(labels::containers::keep_clients_and_addresses)),
     full("labels_start_after_a_healthy_service", Shared(labels::starts::start_after_a_healthy_service)),
     full("labels_run_jobs_by_the_clock", Shared(labels::starts::run_jobs_by_the_clock)),
     full("labels_move_tasks_to_an_empty_node", Shared(labels::placement::move_tasks_to_an_empty_node)),

@@ -11,7 +11,7 @@ pub(super) const CASES: &[Case] = &[
     full("databases_redis_cluster_keeps_every_key", Destructive(databases::redis_cluster_keeps_every_key)),
     full("databases_follow_the_page_to_a_new_node", Destructive(databases::follow_the_page_to_a_new_node)),
     full("volume_moves_keep_files_as_they_are", Destructive(moves::keep_files_as_they_are)).matrix(),
-    full("volume_moves_name_their_obstacles", Destructive(moves::name_their_obstacles)),
+    full("volume_moves_name_their_blockers", Destructive(moves::name_their_blockers)),
     full("volume_moves_outlive_crashes", Destructive(moves::outlive_crashes)),
     full("remedies_end_their_findings", Destructive(remedies::end_their_findings)),
     full("remedies_about_hosts_end_their_findings", Destructive(remedies::about_hosts_end_their_findings)),

@@ -52,7 +52,7 @@ nftables_for_docker() {
     nft add rule inet own through ip saddr 172.16.0.0/12 accept
 }
 
-fail2ban_client() {
+fail2ba_client() {
     PYTHONPATH=$PACKAGES/fail2ban/usr/lib/python3/dist-packages "$PACKAGES/fail2ban/usr/bin/fail2ban-client" \
         -c /run/fail2ban "$@" </dev/null
 }
@@ -66,10 +66,10 @@ fail2ban() {
     printf '%s\n' '[web]' 'enabled = true' 'backend = polling' 'filter =' 'failregex = wrong password from <ADDR>' \
         'logpath = /run/web.log' 'maxretry = 1' 'banaction = iptables-allports' 'chain = DOCKER-USER' >jail.local
     echo "$(date '+%F %T') wrong password from $PUBLIC" >/run/web.log
-    fail2ban_client start
+    fail2ba_client start
 }
 
-fail2ban_ends() { fail2ban_client stop; }
+fail2ban_ends() { fail2ba_client stop; }
 
 ufw() { PYTHONPATH=/run/ufw/usr/lib/python3/dist-packages /run/ufw/usr/sbin/ufw --rootdir=/run/ufw --datadir=/run/ufw "$@"; }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use swarmnet_tests::harness::clients::{Client, Connection};
 
 use super::{BANNED, WHO, await_filtered, reaches, run};
-use crate::ipv6::{VISITOR, change_addresses};
+use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{CLIENT, Lab, wait_for, within};
 
 /// A remote task, a local task, and a port in host mode.
@@ -47,7 +47,7 @@ pub(crate) fn keep_open_ipv6_connections(lab: &Lab) {
     lab.create(WHO);
     change_addresses(lab, "add");
     run(lab, "client", "ip addr add fd20::51/64 dev eth0 nodad preferred_lft 0");
-    switch_under_load(lab, "ip6tables", [VISITOR, "fd20::51"], PORTS6);
+    switch_under_load(lab, "ip6tables", [CLIENT6, "fd20::51"], PORTS6);
 }
 
 fn switch_under_load(lab: &Lab, iptables: &str, [allowed, banned]: [&str; 2], ports: [&str; 3]) {

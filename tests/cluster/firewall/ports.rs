@@ -3,7 +3,7 @@
 use swarmnet_tests::harness::clients::Client;
 
 use super::{WHO, await_filtered, of_manual, page, reaches, run, start_whoami};
-use crate::ipv6::{VISITOR, change_addresses};
+use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{CLIENT, HOSTS, Lab, assert_contains, wait_for};
 use crate::{client_port, floating, host_ports, ipv6, mesh, neighbours, publish, uplinks};
 
@@ -96,8 +96,8 @@ pub(crate) fn look_as_under_docker(lab: &Lab) {
     let calls = [
         (CLIENT, "10.20.20.110"),
         (CLIENT, "10.20.20.200"),
-        (VISITOR, "[fd20::110]"),
-        (VISITOR, "[fd20::200]"),
+        (CLIENT6, "[fd20::110]"),
+        (CLIENT6, "[fd20::200]"),
     ];
     for (port, is_open) in [(9, true), (8080, false), (9, true)] {
         let rule = format!("$it -F DOCKER-USER; $it -I DOCKER-USER -p tcp --dport {port} -j DROP");
@@ -113,7 +113,7 @@ pub(crate) fn outlive_faults_of_the_node(lab: &Lab) {
     always_filter(lab);
     lab.create(WHO);
     change_addresses(lab, "add");
-    let entries = [(CLIENT, "10.20.20.110:8080"), (VISITOR, "[fd20::110]:8080")];
+    let entries = [(CLIENT, "10.20.20.110:8080"), (CLIENT6, "[fd20::110]:8080")];
     for (client, to) in entries {
         wait_for(to, || reaches(lab, client, to));
         run(lab, "node01", &format!("ip route add {client} dev eth0 mtu lock 1280"));

@@ -3,7 +3,7 @@
 use swarmnet_tests::harness::packages;
 
 use super::{page, reaches, run, start_whoami};
-use crate::ipv6::{VISITOR, change_addresses};
+use crate::ipv6::{CLIENT6, change_addresses};
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
 use crate::platforms::swarmnet;
 
@@ -114,7 +114,7 @@ fn traffic_passes(lab: &Lab) {
         lab.docker("exec app.1 nslookup -type=a web.").split_whitespace().last().unwrap()
     );
     wait_for("the overlay", || page(lab, ("master", "app"), &by_vip).len() == 300_000);
-    wait_for("the real address of an IPv6 client", || reaches(lab, VISITOR, "[fd20::100]:8080"));
+    wait_for("the real address of an IPv6 client", || reaches(lab, CLIENT6, "[fd20::100]:8080"));
     for (client, to) in
         [("client", "10.20.20.100"), ("client", "[fd20::100]"), ("node01", "100.64.0.100")]
     {

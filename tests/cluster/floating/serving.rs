@@ -4,7 +4,7 @@ use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::floating::{holder, holders};
 
 use super::{ADDRESS, ADDRESS6, LABEL, PORT, PORT6, create, wait_until_healthy};
-use crate::ipv6::{VISITOR, change_addresses, seen};
+use crate::ipv6::{CLIENT6, change_addresses, seen};
 use crate::lab::{CLIENT, HOSTS, Lab, address, assert_contains, wait_for};
 use crate::platforms::swarmnet;
 
@@ -22,7 +22,7 @@ pub(crate) fn serves_only_the_ports_of_its_services(lab: &Lab) {
         "--name git -p 2222:80 --label {LABEL}={ADDRESS},{ADDRESS6} whoami --ipv6"
     ));
     for (floating, in_url, client) in
-        [(ADDRESS, ADDRESS, CLIENT), (ADDRESS6, "[fd20::200]", VISITOR)]
+        [(ADDRESS, ADDRESS, CLIENT), (ADDRESS6, "[fd20::200]", CLIENT6)]
     {
         assert!(is_reached(lab, floating));
         for port in [8080, 2222] {

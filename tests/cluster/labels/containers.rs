@@ -39,7 +39,7 @@ pub(crate) fn give_devices_and_privileges(lab: &Lab) {
     assert_contains(&wrong, "label swarmnet.shm-size: \"much\" is not a size");
 }
 
-pub(crate) fn keep_visitors_and_addresses(lab: &Lab) {
+pub(crate) fn keep_clients_and_addresses(lab: &Lab) {
     lab.form();
     deploy(lab, "addresses.yml", &[("traefik/whoami", "whoami")]);
     wait_for("three tasks", || nodes(lab, "shop_app").len() == 3);

@@ -98,7 +98,7 @@ pub(crate) fn firewall_backends(lab: &Lab) {
         assert_eq!(has_table, backend == "nftables");
         all_paths_work(lab);
         assert_eq!(lab.ready_nodes(), 3);
-        wait_for("the way out", || has_way_out(lab));
+        wait_for("the way out", || has_egress(lab));
         let call = format!("run --rm busybox {WHOAMI} call --count 1 {} 8110", address("node02"));
         if has_table {
             a_forward_policy_counts(lab);
@@ -113,7 +113,7 @@ pub(crate) fn firewall_backends(lab: &Lab) {
     }
 }
 
-fn has_way_out(lab: &Lab) -> bool {
+fn has_egress(lab: &Lab) -> bool {
     lab.beside("node02", "every", &["ping", "-c", "1", "-W", "2", CLIENT]).ok()
 }
 
@@ -121,12 +121,12 @@ fn has_way_out(lab: &Lab) -> bool {
 fn a_forward_policy_counts(lab: &Lab) {
     let nft = |line: &str| lab.ok("node02", &["nft", line]);
     nft("table ip own { chain forward { type filter hook forward priority 0; policy drop; }; }");
-    assert!(!has_way_out(lab));
+    assert!(!has_egress(lab));
     wait_for("the closed port", || lab.curl("client", "http://node02:8110/").is_empty());
     nft("add rule ip own forward ct status dnat accept");
     all_paths_work(lab);
     nft(r#"add rule ip own forward iifname "swg*" accept"#);
     nft(r#"add rule ip own forward oifname "swg*" ct state established,related accept"#);
-    assert!(has_way_out(lab));
+    assert!(has_egress(lab));
     nft("delete table ip own");
 }

@@ -73,7 +73,7 @@ pub(crate) fn keep_files_as_they_are(lab: &Lab) {
     assert_eq!(lab.docker("service ps --quiet bystander"), bystander);
 }
 
-pub(crate) fn name_their_obstacles(lab: &Lab) {
+pub(crate) fn name_their_blockers(lab: &Lab) {
     create_writer(lab, "db", "");
     let task = lab.docker("service ps --quiet db");
     assert_refused(lab, "node01", "db node02", "not a swarm manager");

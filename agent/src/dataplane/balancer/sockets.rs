@@ -70,7 +70,7 @@ pub async fn run(sockets: SocketSweep, stop: CancellationToken) {
         tokio::time::sleep(BATCH).await;
     };
     while stop.run_until_cancelled(backend_left()).await.is_some() {
-        match look(&sockets).await {
+        match sweep_namespaces(&sockets).await {
             Ok(SweepCounts { ended, remaining }) => {
                 if ended > 0 {
                     tracing::info!(
@@ -98,7 +98,7 @@ pub async fn run(sockets: SocketSweep, stop: CancellationToken) {
     }
 }
 
-async fn look(sockets: &SocketSweep) -> Result<SweepCounts, SweepError> {
+async fn sweep_namespaces(sockets: &SocketSweep) -> Result<SweepCounts, SweepError> {
     let Some(maps) = sockets.maps.borrow().clone() else { return Ok(SweepCounts::default()) };
     let journal = sockets.journal.read();
     let paths: BTreeSet<PathBuf> =
@@ -117,10 +117,10 @@ fn sweep(maps: &Maps, sandboxes: &BTreeSet<PathBuf>) -> Result<SweepCounts, Swee
     let services = services(maps, &remembered)?;
     let stale = stale(&remembered, &services, &maps.entries::<Backends>()?);
     let own = Path::new("the host's network");
-    let mut looked = SweepCounts::default();
-    end(&remembered, &stale, &mut looked).map_err(failed_in(own))?;
+    let mut totals = SweepCounts::default();
+    end(&remembered, &stale, &mut totals).map_err(failed_in(own))?;
     for path in sandboxes {
-        match netns::inside(path, || end(&remembered, &stale, &mut looked)) {
+        match netns::inside(path, || end(&remembered, &stale, &mut totals)) {
             Ok(()) => {}
             // The sandbox does not exist yet, or has gone with its sockets. The engine mounts the
             // namespace on a plain file, so a plain file is a sandbox that is not made yet.
@@ -132,7 +132,7 @@ fn sweep(maps: &Maps, sandboxes: &BTreeSet<PathBuf>) -> Result<SweepCounts, Swee
     for key in &stale {
         maps.delete::<SockRev>(key)?;
     }
-    Ok(looked)
+    Ok(totals)
 }
 
 fn failed_in(place: &Path) -> impl FnOnce(io::Error) -> SweepError {
@@ -154,15 +154,15 @@ fn services(maps: &Maps, remembered: &SocketTargets) -> Result<BTreeMap<u32, Ser
 fn end(
     remembered: &SocketTargets,
     stale: &BTreeSet<SockKey>,
-    looked: &mut SweepCounts,
+    totals: &mut SweepCounts,
 ) -> io::Result<()> {
     let diag = SockDiag::open()?;
     for socket in diag.connected()? {
         let key = key_of(&socket);
         if stale.contains(&key) {
-            looked.ended += usize::from(diag.destroy(&socket)?);
+            totals.ended += usize::from(diag.destroy(&socket)?);
         } else if remembered.contains_key(&key) {
-            looked.remaining += 1;
+            totals.remaining += 1;
         }
     }
     Ok(())

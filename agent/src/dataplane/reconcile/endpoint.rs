@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_out_comes_last_in_either_order_of_devices() {
+    fn the_egress_comes_last_in_either_order_of_devices() {
         let of = |last| last_indexes([172, 31, 255, last].into());
         assert_eq!(of(255), (0x1fff_fffe, 0x1fff_ffff));
         assert_eq!(of(1), (0x1fff_01fe, 0x1fff_01ff));

@@ -8,10 +8,10 @@ use crate::dataplane::reconcile::scope::SettledView;
 
 /// Interval at which the host is read without any event, to find changes that the kernel does not
 /// report, such as those of BPF maps.
-pub(crate) const LOOK_EVERY_QUIET: Duration = Duration::from_secs(60);
+pub(crate) const QUIET_HOST_READ_INTERVAL: Duration = Duration::from_secs(60);
 /// The same interval while such a change is expected: a program has a published port, a table is
 /// full, or the swarm encrypts.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const HOST_READ_INTERVAL: Duration = Duration::from_secs(10);
 /// Longest pause between two readings of the whole large maps.
 const READ_BACK_MAX: Duration = Duration::from_secs(60);
 
@@ -39,14 +39,14 @@ impl RoundMemory {
     }
 
     /// True if the host was read within `interval`.
-    pub(crate) fn has_looked(&self, interval: Duration) -> bool {
+    pub(crate) fn has_read_host(&self, interval: Duration) -> bool {
         self.seen.as_ref().is_some_and(|(_, at)| at.elapsed() < interval)
     }
 
     pub(super) fn was_read_back(&mut self, took: Duration) {
-        let pause = (took * READ_BACK_SHARE).clamp(LOOK_EVERY, READ_BACK_MAX);
+        let pause = (took * READ_BACK_SHARE).clamp(HOST_READ_INTERVAL, READ_BACK_MAX);
         // The time is a little earlier than the next regular pass, so that this pass does not find
         // it a moment too early.
-        self.read_back_at = Some(Instant::now() + pause - LOOK_EVERY / 10);
+        self.read_back_at = Some(Instant::now() + pause - HOST_READ_INTERVAL / 10);
     }
 }

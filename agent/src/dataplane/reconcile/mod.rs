@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::dataplane::reconcile::memory::LOOK_EVERY;
+use crate::dataplane::reconcile::memory::HOST_READ_INTERVAL;
 use crate::dataplane::reconcile::pass::{PassResult, Reconciler};
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::managers::received_view::ReceivedView;
@@ -66,14 +66,16 @@ pub async fn run(
                 follows = commands.iter().all(|command| matches!(command, Command::Join(_)));
                 handle(&mut reconciler, &mut received, commands).await;
             }
-            Wakeup::Timer if reconciler.awaits_sandboxes() && last_pass.elapsed() < LOOK_EVERY => {
+            Wakeup::Timer
+                if reconciler.awaits_sandboxes() && last_pass.elapsed() < HOST_READ_INTERVAL =>
+            {
                 pause = (pause * 5 / 4).min(SANDBOX_POLL_MAX);
                 continue;
             }
             Wakeup::View(true) | Wakeup::Host | Wakeup::Timer => {}
         }
         let Some(mut received) = received else {
-            pause = LOOK_EVERY;
+            pause = HOST_READ_INTERVAL;
             continue;
         };
         let result = if follows {
@@ -82,7 +84,7 @@ pub async fn run(
             reconciler.pass(&mut received).await
         };
         last_pass = Instant::now();
-        pause = next_pause(&result, &mut retry, reconciler.look_interval());
+        pause = next_pause(&result, &mut retry, reconciler.host_read_interval());
     }
 }
 

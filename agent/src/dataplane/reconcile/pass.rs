@@ -27,7 +27,9 @@ use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::loader::Loader;
 use crate::dataplane::node_rules::NodeRules;
 use crate::dataplane::numbers_file::NumbersFile;
-use crate::dataplane::reconcile::memory::{LOOK_EVERY, LOOK_EVERY_QUIET, RoundMemory};
+use crate::dataplane::reconcile::memory::{
+    HOST_READ_INTERVAL, QUIET_HOST_READ_INTERVAL, RoundMemory,
+};
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::dataplane::reconcile::teardown;
 use crate::dataplane::resets::causes::Causes;
@@ -135,11 +137,11 @@ pub struct Reconciler {
     pub(crate) resets: watch::Sender<Causes>,
     /// Failures that were logged: the same text is not logged again every few seconds.
     pub(crate) reported: BTreeSet<String>,
-    /// Obstacles since the last reading of the whole maps, such as a port that another program
+    /// Blockers since the last reading of the whole maps, such as a port that another program
     /// holds; the log has them.
-    pub(crate) obstacles: BTreeSet<String>,
-    /// Obstacles between the two last readings of the whole maps.
-    pub(crate) earlier_obstacles: BTreeSet<String>,
+    pub(crate) blockers: BTreeSet<String>,
+    /// Blockers between the two last readings of the whole maps.
+    pub(crate) earlier_blockers: BTreeSet<String>,
 }
 
 impl Reconciler {
@@ -218,8 +220,8 @@ impl Reconciler {
             backends_left: Arc::default(),
             resets: watch::Sender::default(),
             reported: BTreeSet::new(),
-            obstacles: BTreeSet::new(),
-            earlier_obstacles: BTreeSet::new(),
+            blockers: BTreeSet::new(),
+            earlier_blockers: BTreeSet::new(),
         })
     }
 
@@ -242,7 +244,7 @@ impl Reconciler {
 
     /// Brings the kernel to a newer view. For a change of services alone, the host is not read.
     pub async fn follow(&mut self, received: &mut ReceivedView) -> PassResult {
-        if self.memory.has_looked(self.look_interval()) {
+        if self.memory.has_read_host(self.host_read_interval()) {
             self.run(received, false).await
         } else {
             self.pass(received).await
@@ -250,20 +252,20 @@ impl Reconciler {
     }
 
     /// Returns the longest time between two readings of the host.
-    pub(crate) fn look_interval(&self) -> Duration {
+    pub(crate) fn host_read_interval(&self) -> Duration {
         // The host's monitors do not see the namespace of the encrypted tunnel.
         let is_quiet = self.taken_over
             && self.port_owners.is_empty()
-            && self.obstacles.is_empty()
+            && self.blockers.is_empty()
             && self.encryption.borrow().is_none();
-        if is_quiet { LOOK_EVERY_QUIET } else { LOOK_EVERY }
+        if is_quiet { QUIET_HOST_READ_INTERVAL } else { HOST_READ_INTERVAL }
     }
 
-    async fn run(&mut self, received: &mut ReceivedView, look: bool) -> PassResult {
-        let look = self.read_cookies().await || look;
+    async fn run(&mut self, received: &mut ReceivedView, reads_host: bool) -> PassResult {
+        let reads_host = self.read_cookies().await || reads_host;
         let mut last = RoundResult::Settled;
         for _ in 0..ROUNDS_MAX {
-            last = self.round(received, look).await;
+            last = self.round(received, reads_host).await;
             if !matches!(last, RoundResult::Unfinished { .. }) {
                 break;
             }
@@ -272,7 +274,7 @@ impl Reconciler {
         self.take_over().await;
         if last == RoundResult::Settled {
             self.tell_wired(received);
-            if look {
+            if reads_host {
                 self.tell_sandboxes(received);
             }
         }
@@ -299,11 +301,11 @@ impl Reconciler {
         unseen.peek().is_some() && unseen.all(|path| !path.exists())
     }
 
-    /// Logs an obstacle that may stay for good. `swarmnet status` names it as long as it lasts.
+    /// Logs a blocker that may stay for good. `swarmnet status` names it as long as it lasts.
     pub(crate) fn warn_once(&mut self, action: &impl Display, error: &ApplyError, effect: &str) {
         let text = chain(error);
-        let is_known = self.earlier_obstacles.contains(&text);
-        if self.obstacles.len() < REPORTED_MAX && self.obstacles.insert(text.clone()) && !is_known {
+        let is_known = self.earlier_blockers.contains(&text);
+        if self.blockers.len() < REPORTED_MAX && self.blockers.insert(text.clone()) && !is_known {
             tracing::warn!(%action, error = %text, "{effect}");
         }
     }

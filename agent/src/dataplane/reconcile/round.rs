@@ -52,11 +52,15 @@ impl RoundScope {
 }
 
 impl Reconciler {
-    /// Observes, plans and applies once. With `look`, the host is read even if the view changes
+    /// Observes, plans and applies once. With `reads_host`, the host is read even if the view changes
     /// nothing there.
-    pub(crate) async fn round(&mut self, received: &mut ReceivedView, look: bool) -> RoundResult {
+    pub(crate) async fn round(
+        &mut self,
+        received: &mut ReceivedView,
+        reads_host: bool,
+    ) -> RoundResult {
         let began = Instant::now();
-        let without_host = if look { None } else { self.round_without_host(received) };
+        let without_host = if reads_host { None } else { self.round_without_host(received) };
         let (kernel, round) = match without_host {
             Some(found) => found,
             None => match self.round_with_host(received).await {
@@ -121,7 +125,7 @@ impl Reconciler {
         let plans =
             if received.is_complete() { plans } else { plans.without_removals(&round.inputs) };
         if round.part.is_none() {
-            self.earlier_obstacles = std::mem::take(&mut self.obstacles);
+            self.earlier_blockers = std::mem::take(&mut self.blockers);
         }
         let applied = match plans.is_empty() {
             true => Ok(Refusals::default()),

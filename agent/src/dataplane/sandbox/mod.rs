@@ -3,7 +3,7 @@
 //!
 //! Owns: devices `swo…` and `swg…` after Join, the programs on them, host route and neighbour of
 //! gateways, the device `swd…` that leads to the resolver, the maps `ifaces` (without uplinks),
-//! `askers` and `netns`. Does not own: making the pair (`reconcile/endpoint.rs`, during Join), the
+//! `clients` and `netns`. Does not own: making the pair (`reconcile/endpoint.rs`, during Join), the
 //! inside of the sandbox (the engine; `tracking` and `listener` adjust it).
 //!
 //! Our devices are recognised by the prefix of their name. A device without a journal entry is

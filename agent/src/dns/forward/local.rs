@@ -26,9 +26,9 @@ pub(super) struct Ports {
 /// any moment.
 pub(super) async fn engines_ports(container: &ContainerSandbox) -> Option<Ports> {
     let ContainerSandbox { sandbox, own, .. } = container.clone();
-    let look =
+    let resolve_locally =
         move || netns::inside(&sandbox, || if is_elsewhere(&own)? { ports() } else { Ok(None) });
-    match tokio::task::spawn_blocking(look).await {
+    match tokio::task::spawn_blocking(resolve_locally).await {
         Ok(Ok(ports)) => ports,
         Ok(Err(error)) => {
             tracing::debug!(%error, "looking for the engine's resolver in a container");

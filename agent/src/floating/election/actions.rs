@@ -81,11 +81,11 @@ impl Election {
             node: self.own,
             state: self.state,
             mac,
-            standing: Some(self.standing),
+            status: Some(self.status),
             age: 0,
             daemon_age: 0,
         };
-        let needs_all = self.members.standing(to).is_none_or(|it| it.misses_peer);
+        let needs_all = self.members.status(to).is_none_or(|it| it.misses_peer);
         let others = self
             .members
             .advertisements()
@@ -99,10 +99,10 @@ impl Election {
             .previous
             .filter(|it| !takeover.is_handover && self.members.silence(*it) > self.age());
         // A peer that this node misses may announce the address, and give it up unnoticed.
-        let every = if self.standing.misses_peer { SECOND } else { ANNOUNCE_EVERY };
+        let every = if self.status.misses_peer { SECOND } else { ANNOUNCE_EVERY };
         let is_due = age % every == 0 || age.is_power_of_two() && age < 2 * SECOND;
         let announces = is_due
-            && self.standing.fitness.can_serve
+            && self.status.fitness.can_serve
             && self.state.role != Role::Leaving
             && !(observed.is_in_use && age > 0);
         let avoid = failed.filter(|_| self.age().is_multiple_of(SECOND)).map(Action::Avoid);
@@ -118,10 +118,10 @@ impl Election {
         let is_unheard =
             self.members.holder().is_none_or(|(node, _)| self.members.silence(node) >= QUERY_AFTER);
         let may_claim =
-            observed.candidacy.is_standby && self.standing.fitness.can_serve && is_unheard;
+            observed.candidacy.is_standby && self.status.fitness.can_serve && is_unheard;
         match observed.probe {
             Probe::Neighbor if self.state.role.holds() => is_turn(SECOND / 2),
-            _ if self.standing.check == Check::Impossible => false,
+            _ if self.status.check == Check::Impossible => false,
             Probe::Neighbor if may_claim && !observed.is_in_use => {
                 self.since(self.answered) >= QUERY_AFTER
             }
@@ -155,8 +155,8 @@ impl Election {
     }
 
     fn beacons(&self) -> impl Iterator<Item = Action> {
-        let is_due = self.standing.sends_beacons && self.tick().is_multiple_of(BEACON_EVERY);
-        let receivers = self.members.standings().filter(move |(_, it)| is_due && it.sends_beacons);
+        let is_due = self.status.sends_beacons && self.tick().is_multiple_of(BEACON_EVERY);
+        let receivers = self.members.statuses().filter(move |(_, it)| is_due && it.sends_beacons);
         receivers.map(|(to, _)| Action::Beacon { to, confirms: self.members.hears_beacon(to) })
     }
 }

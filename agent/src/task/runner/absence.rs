@@ -25,7 +25,7 @@ pub type Lives = Arc<dyn Fn(&ContainerStatus, Duration) -> bool + Send + Sync>;
 
 /// Unanswered checks of a task whose process has ended, until the engine counts as unavailable. An
 /// engine that is only busy still reports how the container ended.
-const LOOKS_UNTIL_AWAY: u32 = 2;
+const POLLS_UNTIL_AWAY: u32 = 2;
 /// Time between reporting the engine's absence and reporting its ended tasks, so that managers
 /// place the replacements on other nodes.
 const NOTICE: Duration = Duration::from_millis(300);
@@ -77,8 +77,8 @@ impl EngineAbsence {
     pub(super) fn unanswered(&mut self, task: &TaskId, entry: &TaskEntry, worker: &Worker) {
         let Some(status) = self.ended_unseen(task) else { return };
         let now = self.clock.now();
-        let looks = self.gone.entry(task.clone()).or_default();
-        *looks += 1;
+        let polls = self.gone.entry(task.clone()).or_default();
+        *polls += 1;
         let waits = entry.needs_exit_code()
             && status.is_engine_away()
             && !worker.has_engine_stopped(&entry.memory, &status);
@@ -94,7 +94,7 @@ impl EngineAbsence {
                 self.reporter.put(task, step::ended_while_engine_away(&status, now, entry.goal));
             }
             // An engine that is stopping keeps its event stream open, but accepts no new calls.
-            None if *looks >= LOOKS_UNTIL_AWAY => {
+            None if *polls >= POLLS_UNTIL_AWAY => {
                 warn!("the Docker Engine does not answer, and containers have ended");
                 self.facts.send_replace(None);
             }

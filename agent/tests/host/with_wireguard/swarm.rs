@@ -120,10 +120,10 @@ impl Swarm {
 
     /// Connects a client to a second network card of server `a`, which has 192.168.7.1.
     pub(super) fn add_client6(&self) -> Container {
-        let client6 = self.servers[A].add_namespace("visitor");
+        let client6 = self.servers[A].add_namespace("client6");
         self.servers[A].shell(
-            "ip link add eth1 up type veth peer name eth0 netns visitor; ip address add 192.168.7.1/24 dev eth1
-             ip -n visitor address add 192.168.7.2/24 dev eth0; ip -n visitor link set eth0 up",
+            "ip link add eth1 up type veth peer name eth0 netns client6; ip address add 192.168.7.1/24 dev eth1
+             ip -n client6 address add 192.168.7.2/24 dev eth0; ip -n client6 link set eth0 up",
         );
         client6
     }

@@ -79,13 +79,13 @@ fn happen(world: &mut World, event: &Event, watch: &mut Watch) {
         Event::Rounds(count) => {
             for _ in 0..*count {
                 round(world);
-                watch.look(world);
+                watch.examine(world);
                 check_end_of_update(world);
                 world.wait(1);
             }
         }
     }
-    watch.look(world);
+    watch.examine(world);
 }
 
 /// Changes the number of tasks; a job runs again with the new number.
@@ -127,7 +127,7 @@ struct Watch {
 }
 
 impl Watch {
-    fn look(&mut self, world: &World) {
+    fn examine(&mut self, world: &World) {
         for (id, old) in self.before.tasks.iter() {
             let Some(new) = world.tables.tasks.get(id) else { continue };
             assert!(new.status.state >= old.status.state, "{id} went back:\n{}", world.tasks());
@@ -226,7 +226,7 @@ proptest! {
             happen(&mut world, &Event::Fits(node, true), &mut watch);
         }
         world.update_image("web", "final");
-        run(&mut world, |world| watch.look(world));
+        run(&mut world, |world| watch.examine(world));
         assert_reached(&world, lost);
         assert_nothing_is_left_to_plan(&mut world);
     }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use anyhow::ensure;
 use swarmnet_agent::debug::{is_client6_alias, table};
-use swarmnet_model::diagnostics::look::{ClientAnswer, Ipv6Client, Question};
+use swarmnet_model::diagnostics::query::{ClientAnswer, Ipv6Client, Question};
 use swarmnet_model::name::short_list;
 
 use crate::cli::output::stdout;

@@ -1,7 +1,7 @@
 //! `swarmnet debug dns`.
 
 use anyhow::ensure;
-use swarmnet_model::diagnostics::look::{NameAnswer, Question};
+use swarmnet_model::diagnostics::query::{NameAnswer, Question};
 
 use crate::cli::output::stdout;
 use crate::cli::{DnsArgs, Output};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::table;
-use swarmnet_model::diagnostics::look::{Party, Question, Traffic};
+use swarmnet_model::diagnostics::query::{Party, Question, Traffic};
 
 use crate::cli::output::stdout;
 use crate::cli::{FlowsArgs, Output};

@@ -1,6 +1,6 @@
 //! `swarmnet debug raft`.
 
-use swarmnet_model::diagnostics::look::{Question, RaftFacts};
+use swarmnet_model::diagnostics::query::{Question, RaftFacts};
 
 use crate::cli::output::stdout;
 use crate::cli::{DaemonQuery, Output};

@@ -1,6 +1,6 @@
 //! `swarmnet debug task`.
 
-use swarmnet_model::diagnostics::look::{Question, TaskHistory};
+use swarmnet_model::diagnostics::query::{Question, TaskHistory};
 
 use crate::cli::output::stdout;
 use crate::cli::{Output, TaskArgs};

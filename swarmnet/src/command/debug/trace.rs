@@ -1,7 +1,7 @@
 //! `swarmnet debug trace`.
 
 use anyhow::ensure;
-use swarmnet_model::diagnostics::look::{Loss, Trace, TraceRequest};
+use swarmnet_model::diagnostics::query::{Loss, Trace, TraceRequest};
 
 use crate::cli::output::stdout;
 use crate::cli::{Output, TraceArgs};
@@ -49,7 +49,7 @@ fn text(trace: &Trace) -> String {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use swarmnet_model::diagnostics::look::TraceStep;
+    use swarmnet_model::diagnostics::query::TraceStep;
 
     use super::*;
 

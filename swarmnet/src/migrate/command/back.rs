@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use swarmnet_model::Clock;
-use swarmnet_model::migrate::Obstacle;
+use swarmnet_model::migrate::Blocker;
 
 use super::terminal::{confirm, print, print_notes};
 use super::{verify, watch};
@@ -18,7 +18,7 @@ use crate::engine::api::Api;
 use crate::migrate::docker_node::DockerNode;
 use crate::migrate::inspector::Inspector;
 use crate::migrate::inventory::Verdict;
-use crate::migrate::plan::{Order, Stage};
+use crate::migrate::plan::{MoveCommand, Stage};
 use crate::migrate::record::MoveFolder;
 use crate::migrate::replicas::Replicas;
 use crate::node::has_ended;
@@ -46,7 +46,7 @@ pub(crate) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
         print_plan(config).await?;
         confirm("Go back?", args.yes)?;
     }
-    folder.give(&Order::Back)?;
+    folder.give(&MoveCommand::Back)?;
     let progress =
         watch::until(&folder, None, |it| it.stage == Stage::Returning || !folder.path().exists())
             .await?;
@@ -94,14 +94,14 @@ async fn print_plan(config: &Config) -> anyhow::Result<()> {
 async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
     let (folder, inspector) = (MoveFolder::new(&config.state_dir), Inspector::new(config));
     let before = folder.inventory_of_way_back()?.context("the record of this node is gone")?;
-    let look = async || {
+    let read_state = async || {
         let (progress, mut verdict) =
             (folder.progress()?, inspector.after_way_back(&before).await?);
         if progress.stage == Stage::Returning {
             let problem = progress.error.unwrap_or_else(|| "the way back has not ended".to_owned());
             verdict
                 .missing
-                .push(Obstacle::new(problem, "bring all nodes back; journalctl -u swarmnet"));
+                .push(Blocker::new(problem, "bring all nodes back; journalctl -u swarmnet"));
         } else {
             verdict.missing.extend(
                 verify::lacking_replicas(&Api::new(&config.engine), &before.replicas).await?,
@@ -109,7 +109,7 @@ async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
         }
         Ok(verdict)
     };
-    Ok(verify::settle(limit, look).await)
+    Ok(verify::settle(limit, read_state).await)
 }
 
 fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {
@@ -144,7 +144,7 @@ fn restart_engine() -> anyhow::Result<bool> {
 pub(crate) fn forget(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let folder = MoveFolder::new(&config.state_dir);
     let has_moved =
-        folder.progress()?.stage == Stage::Moved && folder.order()? != Some(Order::Back);
+        folder.progress()?.stage == Stage::Moved && folder.command()? != Some(MoveCommand::Back);
     ensure!(has_moved, "this node has no copy of a swarm that has moved");
     confirm("Delete the copy of the old swarm? This node then cannot go back.", args.yes)?;
     folder.remove()?;

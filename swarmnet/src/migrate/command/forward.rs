@@ -10,8 +10,8 @@ use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::diagnostics::health::Severity;
-use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::migrate::Obstacle;
+use swarmnet_model::diagnostics::query::Question;
+use swarmnet_model::migrate::Blocker;
 use swarmnet_model::network::encryption::ENCRYPTED_OPTION;
 use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
@@ -33,7 +33,7 @@ use crate::migrate::firewall::{BRIDGE, NodeFirewall, docker_ports};
 use crate::migrate::inspector::Inspector;
 use crate::migrate::liveness::LiveDaemons;
 use crate::migrate::membership;
-use crate::migrate::plan::{Order, Stage};
+use crate::migrate::plan::{MoveCommand, Stage};
 use crate::migrate::record::{MoveFolder, Progress};
 use crate::migrate::survey::{self, Survey};
 use crate::migrate::waiting::has_manager_moved;
@@ -48,13 +48,13 @@ const SWITCH_TIME: Duration = Duration::from_secs(10);
 pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
     ensure!(
-        folder.order()? != Some(Order::Back),
+        folder.command()? != Some(MoveCommand::Back),
         "this node is on its way back: see swarmnet move --back"
     );
     let node = DockerNode::observe(&engine).await?;
-    match (folder.progress()?.stage, folder.order()?) {
+    match (folder.progress()?.stage, folder.command()?) {
         (Stage::Unprepared | Stage::Waiting, _) => {}
-        (Stage::Pausing | Stage::Stopping, Some(Order::Follow)) => {
+        (Stage::Pausing | Stage::Stopping, Some(MoveCommand::Follow)) => {
             bail!("a failed move is being undone: try again in a moment")
         }
         (Stage::Moved, _) if node.is_in_swarm() => {
@@ -65,7 +65,7 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     ensure!(node.is_in_swarm(), "the Docker Engine is in no swarm, so there is nothing to move");
     let is_late = has_manager_moved(&node, ANSWER_TIME).await?;
     ensure!(is_late || node.state != "locked", "this manager is locked: run docker swarm unlock");
-    let obstacles = local_obstacles(config, &engine, &node).await?;
+    let blockers = local_blockers(config, &engine, &node).await?;
     let inventory = Inspector::new(config).containers().await?;
     print_notes(&inventory.socket_notes());
     for alert in EngineSetup::observe(&engine, &config.socket).await?.alerts("") {
@@ -83,9 +83,9 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
         print_notes(&volumes.iter().map(note).collect::<Vec<_>>());
     }
     if node.is_manager && !is_late {
-        return on_manager(config, args, &node, obstacles).await;
+        return on_manager(config, args, &node, blockers).await;
     }
-    refuse(&obstacles)?;
+    refuse(&blockers)?;
     if args.check {
         println!("✓ This node can move. Run the check on a manager, too: it knows the services.");
     } else if is_late {
@@ -104,7 +104,7 @@ async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
     if key.is_some() {
         membership::stage(&folder, node, key.as_ref()).await?;
     }
-    folder.give(&Order::Follow)?;
+    folder.give(&MoveCommand::Follow)?;
     if let Some(key) = key {
         let waits = |it: &Progress| {
             it.stage > Stage::Entering || it.stage == Stage::Entering && it.error.is_some()
@@ -128,7 +128,7 @@ async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow
         return Ok(());
     }
     let limit = START_TIME.saturating_add(outage);
-    let Some(Order::Lead { absent }) = folder.order()? else {
+    let Some(MoveCommand::Lead { absent }) = folder.command()? else {
         let verdict =
             verify::settle(limit, async || swarmnet.ask(None, &Question::MoveVerdict).await).await;
         return verify::report(
@@ -146,15 +146,15 @@ async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow
     )
 }
 
-async fn local_obstacles(
+async fn local_blockers(
     config: &Config,
     engine: &Api,
     node: &DockerNode,
-) -> anyhow::Result<Vec<Obstacle>> {
+) -> anyhow::Result<Vec<Blocker>> {
     let in_swarm = engine::in_swarm(&config.engine);
     let faults = check_config::run(config, false).await.into_iter();
     let faults = faults.filter(|it| it.mark == CheckMark::Bad && !in_swarm.starts_with(&it.what));
-    let mut obstacles: Vec<_> = faults.map(|it| Obstacle::new(it.what, it.remedy)).collect();
+    let mut blockers: Vec<_> = faults.map(|it| Blocker::new(it.what, it.remedy)).collect();
     let networks = engine.list("/networks").await?;
     if let Some(network) = networks.iter().find(|it| it["Options"].get(ENCRYPTED_OPTION).is_some())
         && !has_wireguard().await
@@ -162,12 +162,12 @@ async fn local_obstacles(
         let name = text(&network["Name"]);
         let problem =
             format!("network {name} is encrypted, and this node's kernel has no WireGuard");
-        obstacles
-            .push(Obstacle::new(problem, "install the kernel's modules, then: modprobe wireguard"));
+        blockers
+            .push(Blocker::new(problem, "install the kernel's modules, then: modprobe wireguard"));
     }
     let firewall = observe_firewall(config, engine).await?;
     print_notes(&firewall.notes());
-    obstacles.extend(firewall.obstacles());
+    blockers.extend(firewall.blockers());
     node.grace_periods()?;
     let socket = DockerSocket::new(config);
     if socket.has_choice() && socket.chosen()? == SocketHolder::Engine {
@@ -177,7 +177,7 @@ async fn local_obstacles(
             config.docker_socket.display()
         );
     }
-    Ok(obstacles)
+    Ok(blockers)
 }
 
 async fn observe_firewall(config: &Config, engine: &Api) -> anyhow::Result<NodeFirewall> {
@@ -197,7 +197,7 @@ async fn observe_firewall(config: &Config, engine: &Api) -> anyhow::Result<NodeF
 }
 
 async fn become_ready(folder: &MoveFolder) -> anyhow::Result<()> {
-    folder.give(&Order::Follow)?;
+    folder.give(&MoveCommand::Follow)?;
     watch::until(folder, Some(watch::STEP_TIME), |progress| progress.stage >= Stage::Waiting)
         .await?;
     println!("✓ This node is ready. Docker Swarm runs as before.");
@@ -208,18 +208,18 @@ async fn on_manager(
     config: &Config,
     args: &MoveArgs,
     node: &DockerNode,
-    local: Vec<Obstacle>,
+    local: Vec<Blocker>,
 ) -> anyhow::Result<()> {
     let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
     let others = unready_nodes(&engine, node, args).await?;
     let tasks = survey::tasks(&engine).await?;
-    let Survey { tables, obstacles, notes } =
+    let Survey { tables, blockers, notes } =
         survey::survey(&engine, node, &tasks, &others.absent).await?;
-    if obstacles.is_empty() {
+    if blockers.is_empty() {
         println!("Your Docker swarm: {}", contents(&tables));
     }
     print_notes(&notes);
-    refuse(&[local, obstacles, others.mistakes].concat())?;
+    refuse(&[local, blockers, others.mistakes].concat())?;
     if args.check {
         others.missing.iter().for_each(|it| println!("! {}\n    to do: {}", it.problem, it.remedy));
         println!("✓ The swarm can move.");
@@ -249,7 +249,7 @@ async fn on_manager(
     let still = await_nodes(&engine, node, args).await?;
     refuse(&[still.missing, still.mistakes].concat())?;
     let services = engine.list("/services").await?;
-    folder.give(&Order::Lead { absent: still.absent })?;
+    folder.give(&MoveCommand::Lead { absent: still.absent })?;
     finish(config, &services, outage).await
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use swarmnet_model::NodeId;
-use swarmnet_model::migrate::Obstacle;
+use swarmnet_model::migrate::Blocker;
 
 use crate::engine::api::text;
 use crate::migrate::advice::hostname;
@@ -14,11 +14,11 @@ pub(super) struct UnreadyNodes {
     /// Servers that the user leaves out.
     pub(super) absent: Vec<NodeId>,
     /// Servers that the move waits for.
-    pub(super) missing: Vec<Obstacle>,
+    pub(super) missing: Vec<Blocker>,
     /// True if a running manager is missing: the move can begin there.
     pub(super) lacks_manager: bool,
     /// Faults of `--without`.
-    pub(super) mistakes: Vec<Obstacle>,
+    pub(super) mistakes: Vec<Blocker>,
 }
 
 /// Sorts the other servers. A name in `without` leaves out only servers that are not ready, because a
@@ -31,7 +31,7 @@ pub(super) fn unready(
 ) -> UnreadyNodes {
     let is_named = |node: &Value, name: &String| hostname(node) == name || node["ID"] == **name;
     let unknown = without.iter().filter(|name| !nodes.iter().any(|node| is_named(node, name)));
-    let mistake = |name| Obstacle::new(format!("--without: {name} is no node"), "docker node ls");
+    let mistake = |name| Blocker::new(format!("--without: {name} is no node"), "docker node ls");
     let mut found =
         UnreadyNodes { mistakes: unknown.map(mistake).collect(), ..UnreadyNodes::default() };
     for node in nodes.iter().filter(|node| {
@@ -48,11 +48,11 @@ pub(super) fn unready(
                 }
             };
             let remedy = format!("{step} there, or leave it out: --without {host}");
-            found.missing.push(Obstacle::new(format!("{host} is {state}"), remedy));
+            found.missing.push(Blocker::new(format!("{host} is {state}"), remedy));
             found.lacks_manager |= manages && !is_ready(node);
         } else if manages {
             let problem = format!("--without: the manager {host} would go on with Docker Swarm");
-            found.mistakes.push(Obstacle::new(problem, format!("docker node demote {host}")));
+            found.mistakes.push(Blocker::new(problem, format!("docker node demote {host}")));
         } else {
             found.absent.push(NodeId::from_text(text(&node["ID"])));
         }

@@ -5,17 +5,17 @@ use std::io::{Write, stdin, stdout};
 use anyhow::ensure;
 use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use swarmnet_model::SecretText;
-use swarmnet_model::migrate::Obstacle;
+use swarmnet_model::migrate::Blocker;
 
 use crate::cli::output::plain;
 
-/// Prints the obstacles with their remedies.
+/// Prints the blockers with their remedies.
 ///
 /// # Errors
-/// There are obstacles.
-pub(super) fn refuse(obstacles: &[Obstacle]) -> anyhow::Result<()> {
-    print(obstacles);
-    ensure!(obstacles.is_empty(), "the swarm cannot move yet; Docker Swarm runs as before");
+/// There are blockers.
+pub(super) fn refuse(blockers: &[Blocker]) -> anyhow::Result<()> {
+    print(blockers);
+    ensure!(blockers.is_empty(), "the swarm cannot move yet; Docker Swarm runs as before");
     Ok(())
 }
 
@@ -41,8 +41,8 @@ pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-pub(super) fn print(obstacles: &[Obstacle]) {
-    for Obstacle { problem, remedy } in obstacles {
+pub(super) fn print(blockers: &[Blocker]) {
+    for Blocker { problem, remedy } in blockers {
         println!("✗ {}\n    to do: {}", plain(problem), plain(remedy));
     }
 }

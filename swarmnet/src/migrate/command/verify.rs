@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde_json::Value;
-use swarmnet_model::diagnostics::look::Question;
-use swarmnet_model::migrate::{ImportedTask, Obstacle};
+use swarmnet_model::diagnostics::query::Question;
+use swarmnet_model::migrate::{Blocker, ImportedTask};
 use swarmnet_model::{NodeId, TaskState};
 use tokio::time::{Instant, sleep};
 
@@ -17,7 +17,7 @@ use crate::migrate::inventory::Verdict;
 
 /// Time for all containers to run again, beside their grace period.
 pub(super) const START_TIME: Duration = Duration::from_secs(120);
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Repeats a check while containers or ports are missing, up to the limit.
 pub(super) async fn settle(
@@ -30,12 +30,12 @@ pub(super) async fn settle(
         if verdict.missing.is_empty() || began.elapsed() > limit {
             return verdict;
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 fn unchecked(error: &anyhow::Error) -> Verdict {
-    let missing = Obstacle::new(format!("not checked: {error:#}"), "run this command on that node");
+    let missing = Blocker::new(format!("not checked: {error:#}"), "run this command on that node");
     Verdict { missing: vec![missing], ..Verdict::default() }
 }
 
@@ -56,7 +56,7 @@ pub(super) fn report(verdict: &Verdict, success: &str) -> anyhow::Result<()> {
 pub(super) async fn lacking_replicas(
     engine: &Api,
     before: &BTreeMap<String, u64>,
-) -> anyhow::Result<Vec<Obstacle>> {
+) -> anyhow::Result<Vec<Blocker>> {
     if before.is_empty() {
         return Ok(Vec::new());
     }
@@ -65,7 +65,7 @@ pub(super) async fn lacking_replicas(
         let wanted = desired.min(*before.get(name)?);
         let remedy = format!("docker service ps --no-trunc {name}");
         (running < wanted)
-            .then(|| Obstacle::new(format!("{name} runs {running} of {wanted} tasks"), remedy))
+            .then(|| Blocker::new(format!("{name} runs {running} of {wanted} tasks"), remedy))
     };
     Ok(engine.list("/services?status=true").await?.iter().filter_map(lack).collect())
 }
@@ -114,7 +114,7 @@ impl SwarmBefore<'_> {
             if running < moved.min(desired) {
                 verdict
                     .missing
-                    .push(Obstacle::new(lack, format!("docker service ps --no-trunc {name}")));
+                    .push(Blocker::new(lack, format!("docker service ps --no-trunc {name}")));
             } else if running < all.min(desired) {
                 verdict
                     .notes
@@ -127,7 +127,7 @@ impl SwarmBefore<'_> {
                 let remedy = format!("docker service update --publish-add {port} {name}");
                 verdict
                     .differences
-                    .push(Obstacle::new(format!("{name} does not publish {port}"), remedy));
+                    .push(Blocker::new(format!("{name} does not publish {port}"), remedy));
             }
         }
         verdict

@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use tokio::time::{Instant, sleep};
 
-use crate::migrate::plan::{Order, Stage};
+use crate::migrate::plan::{MoveCommand, Stage};
 use crate::migrate::record::{MoveFolder, Progress};
 
 /// Time limit for a step that stops no container.
 pub(super) const STEP_TIME: Duration = Duration::from_secs(60);
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Waits for a state of the move, and prints each new error of the daemon.
 ///
@@ -35,7 +35,7 @@ pub(super) async fn until(
             "not done yet: see journalctl -u swarmnet"
         );
         told = progress.error;
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -44,9 +44,9 @@ pub(super) async fn until(
 /// # Errors
 /// The daemon has undone the move.
 pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Progress>> {
-    let given = folder.order()?;
+    let given = folder.command()?;
     let has_ended = |progress: &Progress| {
-        progress.stage == Stage::Moved || folder.order().is_ok_and(|now| now != given)
+        progress.stage == Stage::Moved || folder.command().is_ok_and(|now| now != given)
     };
     let progress = until(folder, None, has_ended).await?;
     if progress.stage == Stage::Moved {
@@ -57,8 +57,8 @@ pub(super) async fn until_moved(folder: &MoveFolder) -> anyhow::Result<Option<Pr
         progress.warnings.iter().for_each(|warning| println!("! {warning}"));
         return Ok(Some(progress));
     }
-    match (folder.order()?, folder.progress()?.refusal) {
-        (Some(Order::Follow), Some(refusal)) => {
+    match (folder.command()?, folder.progress()?.refusal) {
+        (Some(MoveCommand::Follow), Some(refusal)) => {
             let is_undone = |it: &Progress| !matches!(it.stage, Stage::Pausing | Stage::Stopping);
             let undone = until(folder, Some(STEP_TIME), is_undone).await;
             undone.iter().flat_map(|it| &it.warnings).for_each(|warning| println!("! {warning}"));

@@ -128,7 +128,7 @@ async fn a_worker_by_its_certificate_alone_keeps_the_log_of_its_manager() {
     assert!(!node.control.local_node().is_manager);
     let log = node.dir.path().join("state/raft/log.redb");
     assert!(log.exists(), "a majority may need it");
-    node.ordered.send_replace(Some(CertificateOrder {
+    node.certificate_command.send_replace(Some(CertificateCommand {
         role: Role::Worker,
         issued_since: Version(0),
         root_ca_pem: cluster.root_ca.certificate_pem.clone(),

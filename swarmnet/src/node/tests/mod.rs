@@ -9,7 +9,7 @@ use anyhow::Context;
 use async_trait::async_trait;
 use swarmnet_engine_api::{ControlPlane, InitRequest, JoinRequest, LocalState};
 use swarmnet_model::{
-    Availability, Call, CallError, CertificateOrder, ClusterSpec, Code, NetworkId, NodeId, Role,
+    Availability, Call, CallError, CertificateCommand, ClusterSpec, Code, NetworkId, NodeId, Role,
     Version,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -27,12 +27,12 @@ mod force_new_cluster;
 mod identity;
 mod stored_state;
 
-type Ordered = watch::Sender<Option<CertificateOrder>>;
+type CertificateCommands = watch::Sender<Option<CertificateCommand>>;
 
 /// Agents that do nothing; what managers would tell of the node's certificate, the test tells.
-struct IdleAgents(watch::Sender<ManagerAddresses>, Ordered, HostNames);
+struct IdleAgents(watch::Sender<ManagerAddresses>, CertificateCommands, HostNames);
 
-struct IdleAgent(watch::Sender<ManagerAddresses>, Ordered, HostNames);
+struct IdleAgent(watch::Sender<ManagerAddresses>, CertificateCommands, HostNames);
 
 /// The name of the host, and the one that its agent tells the managers.
 type HostNames = watch::Sender<(String, String)>;
@@ -57,7 +57,7 @@ impl AgentRole for IdleAgent {
         self.0.subscribe()
     }
 
-    fn ordered(&self) -> watch::Receiver<Option<CertificateOrder>> {
+    fn certificate_command(&self) -> watch::Receiver<Option<CertificateCommand>> {
         self.1.subscribe()
     }
 
@@ -85,7 +85,7 @@ struct TestNode {
     port: u16,
     control: NodeControl,
     managers: watch::Sender<ManagerAddresses>,
-    ordered: Ordered,
+    certificate_command: CertificateCommands,
     names: HostNames,
     stop: CancellationToken,
     tasks: JoinSet<()>,
@@ -99,12 +99,13 @@ impl TestNode {
     }
 
     async fn start_in(dir: tempfile::TempDir, port: u16) -> Self {
-        let (managers, ordered) = (watch::Sender::new(Vec::new()), watch::Sender::new(None));
+        let (managers, certificate_command) =
+            (watch::Sender::new(Vec::new()), watch::Sender::new(None));
         let names = HostNames::default();
         let (mut node, requests, status) = Node::new(
             dir.path().join("state"),
             dir.path().join("engine.sock"),
-            Arc::new(IdleAgents(managers.clone(), ordered.clone(), names.clone())),
+            Arc::new(IdleAgents(managers.clone(), certificate_command.clone(), names.clone())),
         );
         node.resume().await;
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
@@ -115,7 +116,7 @@ impl TestNode {
         };
         let config = Config::without_file(&Default::default()).unwrap();
         let control = NodeControl::new(directories, &config, requests, status);
-        Self { dir, port, control, managers, ordered, names, stop, tasks }
+        Self { dir, port, control, managers, certificate_command, names, stop, tasks }
     }
 
     async fn stop(mut self) -> (tempfile::TempDir, u16) {
@@ -347,7 +348,7 @@ impl TestNode {
         self.managers.send_replace(members.collect());
         let role = tables.nodes[&self.id()].next_role();
         let cluster = tables.cluster.as_ref().unwrap();
-        self.ordered.send_replace(Some(CertificateOrder {
+        self.certificate_command.send_replace(Some(CertificateCommand {
             role,
             issued_since: Version(0),
             root_ca_pem: cluster.root_ca.certificate_pem.clone(),

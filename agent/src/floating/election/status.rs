@@ -1,7 +1,7 @@
-//! Pure: the standing of this node in an election.
+//! Pure: the status of this node in an election.
 
 use super::{Election, Observed, Probe};
-use crate::floating::advertisement::{Check, Fitness, Standing};
+use crate::floating::advertisement::{Check, Fitness, MemberStatus};
 use crate::floating::desired::NodeKey;
 use crate::floating::ticks::{FAILED_AFTER, SECOND};
 
@@ -12,7 +12,7 @@ const PING_ANSWER_LIFE: u64 = 14;
 const PINGING_MAX: usize = 3;
 
 impl Election {
-    /// Updates the standing, and the ticks at which its conditions have held.
+    /// Updates the status, and the ticks at which its conditions have held.
     pub(super) fn assess(&mut self, observed: &Observed<'_>) {
         let (candidacy, tick) = (observed.candidacy, self.tick());
         let is_willing = candidacy.may_hold && !observed.is_stopping;
@@ -20,7 +20,7 @@ impl Election {
         note(&mut self.answered, observed.is_answered);
         note(&mut self.was_outside, !candidacy.is_member());
         let (fitness, (reached, missed)) = (self.fitness(observed), self.members.count(candidacy));
-        self.standing = Standing {
+        self.status = MemberStatus {
             fitness,
             peers: reached.try_into().unwrap_or(u8::MAX),
             may_take: is_willing
@@ -94,7 +94,7 @@ impl Election {
     pub(in crate::floating) fn ready_standbys(&self) -> Vec<NodeKey> {
         // Nodes that are no members hear of the others once a second.
         let time = if self.since(self.was_outside) == 0 { 3 * SECOND } else { FAILED_AFTER };
-        let all = self.members.standings_within(time).chain([(self.own, self.standing)]);
+        let all = self.members.statuses_within(time).chain([(self.own, self.status)]);
         let ready = all.filter(|(_, it)| it.may_take && it.fitness.reaches_clients);
         ready
             .map(|(node, _)| node)

@@ -21,7 +21,7 @@ pub(super) const MAKING_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Reason why a task is not ready.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Obstacle {
+pub(crate) enum Blocker {
     #[error(transparent)]
     Wiring(#[from] PrepareError),
     #[error(transparent)]
@@ -44,7 +44,7 @@ pub(crate) enum Obstacle {
     VolumeNotFilled,
 }
 
-impl Obstacle {
+impl Blocker {
     pub(super) fn reason(&self) -> Option<TaskReason> {
         matches!(self, Self::Image(_)).then_some(TaskReason::ImageUnavailable)
     }

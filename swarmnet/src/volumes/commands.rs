@@ -1,4 +1,4 @@
-//! Orders of a manager about this node's volumes. The engine creates and removes volumes, and knows their users.
+//! Commands of a manager about this node's volumes. The engine creates and removes volumes, and knows their users.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use swarmnet_model::volume_move::{
-    CopyState, IncomingCopy, VolumeFacts, VolumeOrder, VolumePass, origin, size_text,
+    CopyState, IncomingCopy, VolumeCommand, VolumeFacts, VolumePass, origin, size_text,
 };
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -49,12 +49,12 @@ impl Volumes {
         }
     }
 
-    pub(crate) async fn carry_out(&self, order: VolumeOrder) -> anyhow::Result<Value> {
-        Ok(match order {
-            VolumeOrder::Inspect { volumes } => json!(self.inspect(&volumes).await?),
-            VolumeOrder::Prepare { copy, bytes } => json!(self.prepare(&copy, bytes).await?),
-            VolumeOrder::Activate { copy, labels } => json!(self.activate(&copy, &labels).await?),
-            VolumeOrder::Discard { copy } => {
+    pub(crate) async fn carry_out(&self, command: VolumeCommand) -> anyhow::Result<Value> {
+        Ok(match command {
+            VolumeCommand::Inspect { volumes } => json!(self.inspect(&volumes).await?),
+            VolumeCommand::Prepare { copy, bytes } => json!(self.prepare(&copy, bytes).await?),
+            VolumeCommand::Activate { copy, labels } => json!(self.activate(&copy, &labels).await?),
+            VolumeCommand::Discard { copy } => {
                 let _names = self.names.lock().await;
                 json!(self.engine.delete(&path_of(&copy.name())?).await?)
             }

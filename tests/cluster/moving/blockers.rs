@@ -10,7 +10,7 @@ pub(crate) fn are_named(engine: Engine) {
     swarm.get_ready(&["node01"]);
     swarm.create_database("node01");
     objects_are_named(swarm);
-    an_ended_one_shot_service_is_no_obstacle(swarm);
+    an_ended_one_shot_service_is_no_blocker(swarm);
     a_node_without_its_daemon_is_not_ready(swarm);
     an_undone_move_starts_tasks_beside_their_data(swarm);
     a_failed_move_is_undone(swarm);
@@ -67,7 +67,7 @@ fn objects_are_named(swarm: &DockerSwarm) {
     assert_contains(&swarm.line("master", "swarmnet move --check"), "! node02 is not ready");
 }
 
-fn an_ended_one_shot_service_is_no_obstacle(swarm: &DockerSwarm) {
+fn an_ended_one_shot_service_is_no_blocker(swarm: &DockerSwarm) {
     swarm.line(
         "master",
         &format!("docker service create {QUICK} --name once --restart-condition none busybox true"),
@@ -88,7 +88,7 @@ fn a_node_without_its_daemon_is_not_ready(swarm: &DockerSwarm) {
     swarm.0.lab_ok(&["start", "node01", "daemon"]);
 }
 
-/// An obstacle appears while master stops its containers.
+/// A blocker appears while master stops its containers.
 fn an_undone_move_starts_tasks_beside_their_data(swarm: &DockerSwarm) {
     swarm.activate(&["master"]);
     swarm.line(

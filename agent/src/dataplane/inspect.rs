@@ -17,7 +17,7 @@ use crate::wiring::plane_state::{Dropped, OwnedPort, PlaneState};
 
 /// Reads the drop counters and the files in `directory`; `pending` are the changes that a pass
 /// would make now.
-pub(super) fn look(
+pub(super) fn inspect(
     pending: Result<Vec<PendingChange>, DataPlaneError>,
     maps: Option<&Maps>,
     directory: &Path,
