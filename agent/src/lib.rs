@@ -27,7 +27,7 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   host_ports     etc_files     endpoint_journal     files     probe     relay     devices     firewall
 //!   ──────────────────────────────────────────────────────────────────────────────
-//!   managers: addresses, view, task reports     netlink: the kernel's network     replace_file     http_client
+//!   managers: addresses, view, task reports     netlink: the kernel's network     replace_file
 //! ```
 
 pub mod agent;
@@ -46,7 +46,6 @@ pub mod firewall;
 pub mod floating;
 pub mod health;
 pub mod host_ports;
-pub mod http_client;
 mod local_networks;
 mod logs;
 pub mod managers;

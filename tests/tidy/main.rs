@@ -22,10 +22,14 @@ const FILE_LINES_MAX: usize = 500;
 const ARROWS: &[(&str, &[&str])] = &[
     ("swarmnet-model", &[]),
     ("swarmnet-ebpf", &[]),
+    ("swarmnet-docker-client", &[]),
     ("swarmnet-proto", &["swarmnet-model"]),
     ("swarmnet-manager", &["swarmnet-model", "swarmnet-proto"]),
-    ("swarmnet-agent", &["swarmnet-model", "swarmnet-proto", "swarmnet-ebpf"]),
-    ("swarmnet-engine-api", &["swarmnet-model"]),
+    (
+        "swarmnet-agent",
+        &["swarmnet-model", "swarmnet-proto", "swarmnet-ebpf", "swarmnet-docker-client"],
+    ),
+    ("swarmnet-engine-api", &["swarmnet-model", "swarmnet-docker-client"]),
     (
         "swarmnet",
         &[
@@ -34,6 +38,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "swarmnet-manager",
             "swarmnet-agent",
             "swarmnet-ebpf",
+            "swarmnet-docker-client",
             "swarmnet-engine-api",
         ],
     ),

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use super::EngineError;
 use super::response::refusal;
-use crate::http_client::{self, Request, Response};
+use swarmnet_docker_client::transport::{self, Request, Response};
 
 /// Sends a request such as `GET /info`, and returns its answer.
 pub(super) async fn call(
@@ -22,12 +22,12 @@ pub(super) async fn call(
 }
 
 pub(super) fn request(line: &str, json: Option<&Value>) -> Result<Request, EngineError> {
-    http_client::request(line, json).map_err(away)
+    transport::request(line, json).map_err(away)
 }
 
 /// Returns a successful response, whose body may be a stream.
 pub(super) async fn open(socket: &Path, request: Request) -> Result<Response, EngineError> {
-    let response = http_client::send(socket, request).await.map_err(away)?;
+    let response = transport::send(socket, request).await.map_err(away)?;
     match response.status {
         200..300 => Ok(response),
         status => Err(refusal(status, &response.message().await)),

@@ -33,7 +33,9 @@ impl NodeCommands {
         let sent = async {
             match self.group.await_leader(DEADLINE).await {
                 Leader::Own => self.inbox.ask(LoopRequest::SendCommands { commands }).await,
-                Leader::Other(leader) => forward::send_commands(&self.tls, &leader.addr, commands).await,
+                Leader::Other(leader) => {
+                    forward::send_commands(&self.tls, &leader.addr, commands).await
+                }
                 Leader::Unknown => Err(Status::unavailable("the swarm does not have a leader")),
             }
         };

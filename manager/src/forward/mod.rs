@@ -204,7 +204,11 @@ pub async fn test_connectivity(tls: &TlsContext, addr: &str) -> Result<Connectiv
 ///
 /// # Errors
 /// The manager does not lead or cannot be reached.
-pub async fn send_commands(tls: &TlsContext, addr: &str, commands: Vec<NodeCommand>) -> Result<(), Status> {
+pub async fn send_commands(
+    tls: &TlsContext,
+    addr: &str,
+    commands: Vec<NodeCommand>,
+) -> Result<(), Status> {
     client(tls, addr).order(CommandsRequest { commands }).await.map(drop)
 }
 

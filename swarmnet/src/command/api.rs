@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{from_value, to_value};
-use swarmnet_agent::http_client::{Request, Response, Upgraded, request, send, upgrade};
+use swarmnet_docker_client::transport::{Request, Response, Upgraded, request, send, upgrade};
 use swarmnet_model::limits::MEMBERSHIP_CALL;
 use tokio::net::UnixStream;
 use tokio::runtime::{Builder, Runtime};

@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use nix::sys::socket::{Shutdown, shutdown};
 use nix::unistd::{dup2_stderr, dup2_stdout};
 use serde_json::Value;
-use swarmnet_agent::http_client::Upgraded;
+use swarmnet_docker_client::transport::Upgraded;
 use swarmnet_model::diagnostics::task_stream::ForwardRequest;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, split, stdin, stdout};
 use tokio::net::{TcpListener, TcpStream};

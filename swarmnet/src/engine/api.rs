@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_agent::engine::EngineError;
-use swarmnet_agent::http_client::{request, send};
+use swarmnet_docker_client::transport::{request, send};
 use swarmnet_engine_api::migrate::list;
 pub(crate) use swarmnet_engine_api::migrate::text;
 use swarmnet_model::NodeId;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value;
-use swarmnet_agent::http_client::{request, send};
+use swarmnet_docker_client::transport::{request, send};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 

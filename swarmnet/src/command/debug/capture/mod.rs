@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures::StreamExt as _;
-use swarmnet_agent::http_client::Upgraded;
+use swarmnet_docker_client::transport::Upgraded;
 use swarmnet_model::TaskId;
 use swarmnet_model::diagnostics::task_stream::{CaptureRequest, Record};
 use tokio::io::{AsyncWriteExt as _, WriteHalf, split};

@@ -1,0 +1,3 @@
+//! Client of Docker's API.
+
+pub mod transport;
