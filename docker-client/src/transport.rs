@@ -1,4 +1,4 @@
-//! HTTP client for Docker's API, at the socket of an engine or of swarmnet. Callers set the deadlines.
+//! HTTP requests over one connection each. Callers set the deadlines.
 
 use std::io;
 use std::path::Path;
@@ -10,6 +10,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::handshake;
 use hyper::header::{CONNECTION, HeaderValue, UPGRADE};
 use hyper_util::rt::TokioIo;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
@@ -18,7 +19,7 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 use tokio_util::io::StreamReader;
 
 /// Most bytes of a whole body; all objects of a large cluster take less.
-const BODY_BYTES_MAX: u64 = 1 << 30;
+pub(crate) const BODY_BYTES_MAX: u64 = 1 << 30;
 /// Most bytes in a line of a stream; engines write a few hundred.
 const LINE_BYTES_MAX: usize = 1 << 20;
 
@@ -78,7 +79,7 @@ pub async fn upgrade(socket: UnixStream, mut request: Request) -> io::Result<Upg
     let upgraded = async move {
         let response = sender.send_request(request).await.map_err(io::Error::other)?;
         let status = response.status().as_u16();
-        if status == 101 {
+        if status == hyper::StatusCode::SWITCHING_PROTOCOLS {
             return hyper::upgrade::on(response).await.map(TokioIo::new).map_err(io::Error::other);
         }
         let body = response.into_body().into_data_stream().map_err(io::Error::other).boxed();
@@ -87,19 +88,35 @@ pub async fn upgrade(socket: UnixStream, mut request: Request) -> io::Result<Upg
     tokio::join!(upgraded, connection.with_upgrades()).0
 }
 
+#[derive(Deserialize)]
+struct ErrorBody {
+    message: String,
+}
+
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> serde_json::Result<T> {
+    serde_json::from_slice(if body.is_empty() { b"null" } else { body })
+}
+
 impl Response {
     /// Returns the body as JSON; null for an empty one.
     pub async fn json<T: DeserializeOwned>(self) -> io::Result<T> {
+        Ok(parse(&self.bytes(BODY_BYTES_MAX).await?)?)
+    }
+
+    /// Returns the body, which is cut off after `limit` bytes.
+    pub(crate) async fn bytes(self, limit: u64) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
-        StreamReader::new(self.body).take(BODY_BYTES_MAX).read_to_end(&mut bytes).await?;
-        Ok(serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes })?)
+        StreamReader::new(self.body).take(limit).read_to_end(&mut bytes).await?;
+        Ok(bytes)
     }
 
     /// Returns the message of an error response.
     pub async fn message(self) -> String {
-        let unnamed = format!("HTTP status {}", self.status);
-        let body: Value = self.json().await.unwrap_or_default();
-        body["message"].as_str().map_or(unnamed, str::to_owned)
+        let status = self.status;
+        match self.json().await {
+            Ok(ErrorBody { message }) => message,
+            Err(_) => format!("HTTP status {status}"),
+        }
     }
 
     /// Returns each line as it arrives; null for a line that is no JSON.

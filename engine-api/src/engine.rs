@@ -1,5 +1,5 @@
-//! Client of the node's Docker Engine: one HTTP connection per request over the engine's Unix
-//! socket.
+//! The node's Docker Engine, for the API server: forwards requests over one connection each, and tracks
+//! whether the engine answers. The server's own requests use the shared client.
 //!
 //! A connection per request makes upgrades, half-sent bodies and disconnected clients simple: the
 //! connection ends together with the request. The cost is some 50 µs.
@@ -12,19 +12,21 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{HOST, HeaderValue};
-use http::{Method, Request, Response, StatusCode};
+use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use swarmnet_docker_client::{Api, Cause};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
-use crate::body::{self, Body};
+use crate::body::Body;
 use crate::error::ApiError;
 use crate::limits::{
     ENGINE_ANSWER, ENGINE_ANSWER_AFTER_FAILURE, ENGINE_ANSWER_BYTES_MAX, ENGINE_CONNECT,
@@ -34,6 +36,7 @@ use crate::version::{ApiVersion, EngineRange};
 
 /// API version of swarmnet's own requests to the engine.
 const INTERNAL_VERSION: ApiVersion = ApiVersion::new(1, 41);
+const UNREACHABLE: &str = "Cannot connect to the Docker Engine on this node";
 const UNREADABLE: &str = "The Docker Engine on this node gave an answer that cannot be read";
 
 /// Facts about the engine, known without a request.
@@ -117,7 +120,7 @@ impl Engine {
         let stream = match timeout(ENGINE_CONNECT, UnixStream::connect(&self.socket)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(_)) | Err(_) => {
-                return Err(self.failed("Cannot connect to the Docker Engine on this node"));
+                return Err(self.failed(UNREACHABLE));
             }
         };
         let answer = exchange(stream, request, &self.tracker).await;
@@ -133,6 +136,11 @@ impl Engine {
         self.get_json_within(format!("/v{version}{path}"), self.time_limit(ENGINE_ANSWER)).await
     }
 
+    /// Reads an object like [`Self::get_json`], for a decision of swarmnet.
+    pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiError> {
+        serde_json::from_value(self.get_json(path).await?).map_err(|_| self.failed(UNREADABLE))
+    }
+
     fn time_limit(&self, usual: Duration) -> Duration {
         if self.answers.load(Ordering::Relaxed) { usual } else { ENGINE_ANSWER_AFTER_FAILURE }
     }
@@ -146,24 +154,25 @@ impl Engine {
         path: String,
         deadline: Duration,
     ) -> Result<Value, ApiError> {
-        let request = Request::builder()
-            .method(Method::GET)
-            .uri(path)
-            .body(body::empty())
-            .map_err(|error| ApiError::bad_request(format!("invalid path: {error}")))?;
-        let answer = async {
-            let answer = self.send(request).await?;
-            let status = answer.response.status();
-            Ok::<_, ApiError>((status, self.collect(answer.response).await?))
-        };
-        let (status, bytes) = timeout(deadline, answer)
-            .await
-            .map_err(|_| self.failed("The Docker Engine on this node did not answer in time"))??;
-        self.answers.store(true, Ordering::Relaxed);
-        match serde_json::from_slice::<Value>(&bytes) {
-            Ok(value) if !status.is_success() => Err(refusal(status, &value)),
-            Ok(value) => Ok(value),
-            Err(_) => Err(self.failed(UNREADABLE)),
+        let api = Api::new(&self.socket).within(deadline);
+        let answer = api.with_body_limit(ENGINE_ANSWER_BYTES_MAX as u64).get(&path).await;
+        match answer.map_err(|failure| failure.cause) {
+            Ok(value) => {
+                self.answers.store(true, Ordering::Relaxed);
+                Ok(value)
+            }
+            Err(Cause::Refused { status, message }) => {
+                self.answers.store(true, Ordering::Relaxed);
+                let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);
+                Err(ApiError::new(status, message))
+            }
+            Err(cause @ Cause::InvalidPath(_)) => Err(ApiError::bad_request(cause.to_string())),
+            Err(Cause::NoConnection(_)) => Err(self.failed(UNREACHABLE)),
+            Err(Cause::BrokenOff(error)) => Err(self.broke_off(error)),
+            Err(Cause::Unreadable(_)) => Err(self.failed(UNREADABLE)),
+            Err(Cause::TimedOut { .. }) => {
+                Err(self.failed("The Docker Engine on this node did not answer in time"))
+            }
         }
     }
 
@@ -217,10 +226,4 @@ pub(crate) async fn exchange(
     }));
     let response = sender.send_request(request).await?;
     Ok(EngineAnswer { response, connection })
-}
-
-/// Returns an error with the status and text of the engine's refusal.
-fn refusal(status: StatusCode, value: &Value) -> ApiError {
-    let message = value.get("message").and_then(Value::as_str).unwrap_or("no reason given");
-    ApiError::new(status, message)
 }

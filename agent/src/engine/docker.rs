@@ -18,6 +18,9 @@ use bollard::query_parameters::{
 use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::stream::{BoxStream, StreamExt};
 use serde_json::{Value, json};
+use swarmnet_docker_client::objects::{Created, Network};
+use swarmnet_docker_client::transport::request;
+use swarmnet_docker_client::{Api, Cause, Document};
 use swarmnet_model::{
     LogOptions, NodeId, NodeNetworkAttachment, PredefinedNetwork, SecretText, TaskId,
 };
@@ -28,10 +31,10 @@ use super::events::{EngineEvent, NODE_ID_LABEL, TASK_ID_LABEL, engine_event};
 use super::facts::{EngineFacts, ExtraFacts, ManagedPlugin, engine_facts};
 use super::image::pull_reference;
 use super::pull::{PullRequest, escaped};
-use super::response::{container_facts, engine_error, engine_network, standalone_container};
+use super::response::{away, container_facts, engine_error, engine_network, standalone_container};
 use super::{
     ContainerFacts, Engine, EngineError, EngineNetwork, EngineVolume, LogBytes,
-    StandaloneContainer, legacy_plugins, raw, unsupported,
+    StandaloneContainer, legacy_plugins, unsupported,
 };
 use crate::wiring::{EngineNetworkSpec, NETWORK_LABEL};
 
@@ -128,9 +131,15 @@ impl DockerEngine {
 
     async fn post(&self, path: &str, body: &Value) -> Result<String, EngineError> {
         let version = self.client().await?.client_version();
-        let line = format!("POST /v{}.{}{path}", version.major_version, version.minor_version);
-        let answer = raw::call(&self.socket, &line, Some(body), CHANGE_DEADLINE).await;
-        Ok(answer.map_err(|error| self.noted(error))?["Id"].as_str().unwrap_or_default().to_owned())
+        let path = format!("/v{}.{}{path}", version.major_version, version.minor_version);
+        let answer = self.api(CHANGE_DEADLINE).call("POST", &path, Some(body)).await;
+        let created: Option<Created> = answer.map_err(|failure| self.noted(failure.into()))?;
+        Ok(created.unwrap_or_default().id)
+    }
+
+    /// Returns the client for requests that `bollard` does not support.
+    fn api(&self, deadline: Duration) -> Api {
+        Api::new(&self.socket).within(deadline)
     }
 }
 
@@ -171,12 +180,14 @@ impl DockerEngine {
     ///
     /// Not with `bollard`, which rejects the whole list if a plugin has an option without a value.
     async fn managed_plugins(&self) -> Vec<ManagedPlugin> {
-        match raw::call(&self.socket, "GET /plugins", None, READ_DEADLINE).await {
-            Ok(list) => serde_json::from_value(list).unwrap_or_else(|error| {
-                tracing::warn!(%error, "the engine's list of plugins cannot be read");
+        match self.api(READ_DEADLINE).list("/plugins").await {
+            Ok(plugins) => plugins,
+            Err(failure) => {
+                if let Cause::Unreadable(error) = failure.cause {
+                    tracing::warn!(%error, "the engine's list of plugins cannot be read");
+                }
                 Vec::new()
-            }),
-            Err(_) => Vec::new(),
+            }
         }
     }
 }
@@ -293,12 +304,8 @@ impl Engine for DockerEngine {
     }
 
     async fn volume(&self, name: &str) -> Result<Option<EngineVolume>, EngineError> {
-        let line = format!("GET /volumes/{}", escaped(name));
-        match raw::call(&self.socket, &line, None, READ_DEADLINE).await {
-            Ok(volume) => serde_json::from_value(volume).map(Some).map_err(raw::away),
-            Err(EngineError::Missing { .. }) => Ok(None),
-            Err(error) => Err(self.noted(error)),
-        }
+        let path = format!("/volumes/{}", escaped(name));
+        self.api(READ_DEADLINE).find(&path).await.map_err(|failure| self.noted(failure.into()))
     }
 
     async fn connect(&self, id: &str, endpoint: &EndpointRequest) -> Result<(), EngineError> {
@@ -372,19 +379,18 @@ impl Engine for DockerEngine {
         network: &NodeNetworkAttachment,
     ) -> Result<String, EngineError> {
         let spec = &network.spec;
-        let written: Value = serde_json::from_str(&spec.document.0).unwrap_or_default();
+        let written: Document<Network> = serde_json::from_str(&spec.document.0).unwrap_or_default();
         // The configuration is copied, because the engine accepts no label together with
         // `ConfigFrom`, and the agent finds its networks by label.
-        let given = match written["ConfigFrom"]["Network"].as_str().filter(|name| !name.is_empty())
-        {
-            Some(name) => {
+        let given = match written.config_from.network.as_str() {
+            "" => written.json().clone(),
+            name => {
                 let call = |docker: Docker| async move {
                     docker.inspect_network(name, None::<InspectNetworkOptions>).await
                 };
                 let found = self.call(READ_DEADLINE, call).await?;
                 serde_json::to_value(found).unwrap_or_default()
             }
-            None => written,
         };
         let body = json!({
             "Name": spec.name, "CheckDuplicate": true, "Driver": spec.driver,
@@ -405,10 +411,9 @@ impl Engine for DockerEngine {
         let (major, minor) = (version.major_version, version.minor_version);
         let query = log_query(wanted);
         let line = format!("GET /v{major}.{minor}/containers/{container}/logs?{query}");
-        let answer =
-            raw::within(READ_DEADLINE, raw::open(&self.socket, raw::request(&line, None)?));
-        let body = answer.await.map_err(|error| self.noted(error))?.body;
-        Ok(body.map(|data| data.map_err(raw::away)).boxed())
+        let answer = self.api(READ_DEADLINE).open(request(&line, None).map_err(away)?).await;
+        let response = answer.map_err(|failure| self.noted(failure.into()))?;
+        Ok(response.body.map(|data| data.map_err(away)).boxed())
     }
 
     async fn events(&self) -> Result<BoxStream<'static, EngineEvent>, EngineError> {

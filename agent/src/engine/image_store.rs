@@ -1,16 +1,21 @@
 //! Inspects and removes images of the Docker Engine, for the cleanup of images.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
+use bollard::models::EventMessage;
 use futures::TryStreamExt as _;
 use nix::sys::statvfs::statvfs;
-use serde_json::Value;
+use serde::de::IgnoredAny;
+use swarmnet_docker_client::Api;
+use swarmnet_docker_client::objects::Image;
+use swarmnet_docker_client::transport::request;
 use swarmnet_model::Timestamp;
 
+use super::EngineError;
 use super::pull::escaped;
-use super::{EngineError, raw};
+use super::response::away;
 
 /// Deadline of a call: removing an image waits for the disk.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -29,44 +34,40 @@ pub(crate) struct EngineImage {
 /// Images of the engine at a unix socket.
 #[derive(Clone, Debug)]
 pub struct ImageStore {
-    socket: PathBuf,
+    api: Api,
 }
 
 impl ImageStore {
-    pub fn new(socket: PathBuf) -> Self {
-        Self { socket }
+    pub fn new(socket: &Path) -> Self {
+        Self { api: Api::new(socket).within(DEADLINE) }
     }
 
     /// Returns the image with this reference or id, or `None`.
     pub(crate) async fn inspect(&self, image: &str) -> Result<Option<EngineImage>, EngineError> {
         let path = format!("/images/{}/json", escaped(image));
-        let found = match self.call(&format!("GET {path}")).await {
-            Err(EngineError::Missing { .. }) => return Ok(None),
-            answer => answer?,
-        };
-        Ok(Some(EngineImage {
-            id: found["Id"].as_str().unwrap_or_default().to_owned(),
-            has_tags: elements(&found["RepoTags"])
-                .filter_map(Value::as_str)
-                .any(|it| !it.contains('@')),
-            digests: elements(&found["RepoDigests"]).filter_map(text).collect(),
-        }))
+        let Some(found) = self.api.find::<Image>(&path).await? else { return Ok(None) };
+        let has_tags = found.repo_tags.iter().any(|tag| !tag.contains('@'));
+        Ok(Some(EngineImage { id: found.id, has_tags, digests: found.repo_digests }))
     }
 
     /// Returns the ids of the images of all containers, including stopped containers.
     pub(crate) async fn used(&self) -> Result<BTreeSet<String>, EngineError> {
-        let containers = self.call("GET /containers/json?all=1").await?;
-        Ok(elements(&containers).filter_map(|container| text(&container["ImageID"])).collect())
+        let containers = self.api.all_containers().await?;
+        Ok(containers.into_iter().map(|container| container.image_id).collect())
     }
 
     /// Returns the use of the disk with the images in percent, as `df` counts.
     pub(crate) async fn disk_use(&self) -> Result<u64, EngineError> {
-        let info = self.call("GET /info").await?;
-        let in_containerd = info["DriverStatus"].to_string().contains("io.containerd.snapshotter");
+        let info = self.api.info().await?;
+        let in_containerd = info
+            .driver_status
+            .iter()
+            .flatten()
+            .any(|text| text.contains("io.containerd.snapshotter"));
         let folders = in_containerd
             .then_some(CONTAINERD_FOLDER)
             .into_iter()
-            .chain(info["DockerRootDir"].as_str());
+            .chain([info.docker_root_dir.as_str()]);
         let percents = folders.filter_map(|folder| {
             let disk = statvfs(folder).ok()?;
             let used = disk.blocks().saturating_sub(disk.blocks_free());
@@ -82,10 +83,13 @@ impl ImageStore {
         pulled: impl Fn(String, Timestamp) -> F,
     ) -> Result<(), EngineError> {
         let filters = escaped(r#"{"type":["image"],"event":["pull"]}"#);
-        let request = raw::request(&format!("GET /events?since=1&filters={filters}"), None)?;
-        let mut events = raw::open(&self.socket, request).await?.json_lines();
-        while let Some(event) = events.try_next().await.map_err(raw::away)? {
-            if let Some((image, at)) = text(&event["Actor"]["ID"]).zip(event["timeNano"].as_i64()) {
+        let request =
+            request(&format!("GET /events?since=1&filters={filters}"), None).map_err(away)?;
+        let mut events = self.api.open(request).await?.json_lines();
+        while let Some(event) = events.try_next().await.map_err(away)? {
+            let event: EventMessage = serde_json::from_value(event).unwrap_or_default();
+            let image = event.actor.and_then(|actor| actor.id);
+            if let Some((image, at)) = image.zip(event.time_nano) {
                 pulled(image, Timestamp(at)).await?;
             }
         }
@@ -94,18 +98,8 @@ impl ImageStore {
 
     /// Removes a reference, and the image with its last reference. Never by force.
     pub(crate) async fn remove(&self, image: &str) -> Result<(), EngineError> {
-        self.call(&format!("DELETE /images/{}", escaped(image))).await.map(drop)
+        let path = format!("/images/{}", escaped(image));
+        self.api.call::<IgnoredAny>("DELETE", &path, None).await?;
+        Ok(())
     }
-
-    async fn call(&self, line: &str) -> Result<Value, EngineError> {
-        raw::call(&self.socket, line, None, DEADLINE).await
-    }
-}
-
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> Option<String> {
-    value.as_str().map(str::to_owned)
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Deserializer};
+use swarmnet_docker_client::objects::nullable;
 use swarmnet_model::{LogOptions, NodeId, NodeNetworkAttachment, SecretText, TaskId};
 
 use super::container::{ContainerRequest, EndpointRequest};
@@ -127,10 +128,6 @@ pub struct StandaloneContainer {
 
 /// Log of a container in the engine's format: framed, or raw if the container has a terminal.
 pub type LogBytes = BoxStream<'static, Result<Bytes, EngineError>>;
-
-fn nullable<'de, D: Deserializer<'de>>(options: D) -> Result<BTreeMap<String, String>, D::Error> {
-    Ok(Option::deserialize(options)?.unwrap_or_default())
-}
 
 /// Container engine for the agent's tasks.
 #[async_trait]

@@ -92,11 +92,18 @@ fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<Nod
     Ok(NodeVolumes { local, empty, shared: bounded_by(shared, NAME_LIST_BYTES_MAX) })
 }
 
+/// Content of a volume's `opts.json`.
+#[derive(Default, serde::Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct VolumeOptions {
+    mount_device: String,
+}
+
 /// True for a volume that is a mount of something else, such as NFS.
 fn has_options(volume: &Path) -> bool {
     let text = std::fs::read(volume.join("opts.json")).unwrap_or_default();
-    let options: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
-    options["MountDevice"].as_str().is_some_and(|device| !device.is_empty())
+    let options: VolumeOptions = serde_json::from_slice(&text).unwrap_or_default();
+    !options.mount_device.is_empty()
 }
 
 fn bounded_by(mut names: BTreeSet<String>, bytes_max: usize) -> BTreeSet<String> {

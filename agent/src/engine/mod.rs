@@ -25,7 +25,6 @@ mod legacy_plugins;
 mod local_volumes;
 mod mounts;
 mod pull;
-mod raw;
 mod response;
 mod unsupported;
 pub(crate) mod volumes;

@@ -4,12 +4,17 @@
 use std::path::Path;
 use std::time::Duration;
 
+use bollard::models::ErrorDetail;
 use futures::{TryFutureExt as _, TryStreamExt as _};
 use hyper::header::HeaderValue;
+use serde::Deserialize;
+use swarmnet_docker_client::Api;
+use swarmnet_docker_client::transport::request;
 use swarmnet_model::SecretText;
+use tokio::time::timeout;
 
 use super::EngineError;
-use super::raw::{away, open, request, within};
+use super::response::away;
 
 /// Request to pull an image, with its time limits.
 pub(super) struct PullRequest<'a> {
@@ -21,22 +26,34 @@ pub(super) struct PullRequest<'a> {
     pub(super) idle: Duration,
 }
 
+/// Line of the engine's answer. Newer engines report a failure only in `error_detail`.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Progress {
+    error: Option<String>,
+    error_detail: Option<ErrorDetail>,
+}
+
 impl PullRequest<'_> {
     /// Pulls the image.
     ///
     /// # Errors
     /// `Refused` with the text of the registry or engine, `TimedOut`, `Away`.
     pub(super) async fn run(self, socket: &Path) -> Result<(), EngineError> {
-        let mut request = request(&format!("POST {}", self.path), None)?;
+        let mut request = request(&format!("POST {}", self.path), None).map_err(away)?;
         if let Some(credentials) = self.credentials {
             let mut value = HeaderValue::from_str(credentials.expose()).map_err(away)?;
             value.set_sensitive(true);
             request.headers_mut().insert("X-Registry-Auth", value);
         }
-        let mut lines = within(self.first, open(socket, request)).await?.json_lines();
-        while let Some(progress) = within(self.idle, lines.try_next().map_err(away)).await? {
-            let detail = progress["errorDetail"]["message"].as_str();
-            if let Some(message) = detail.or(progress["error"].as_str()) {
+        let mut lines = Api::new(socket).within(self.first).open(request).await?.json_lines();
+        let is_idle = |_| EngineError::TimedOut { after: self.idle };
+        while let Some(line) =
+            timeout(self.idle, lines.try_next().map_err(away)).await.map_err(is_idle)??
+        {
+            let progress: Progress = serde_json::from_value(line).unwrap_or_default();
+            let detail = progress.error_detail.and_then(|detail| detail.message);
+            if let Some(message) = detail.or(progress.error) {
                 return Err(EngineError::Refused { message: message.trim().to_owned() });
             }
         }

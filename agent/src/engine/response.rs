@@ -6,6 +6,7 @@ use bollard::models::{
     ContainerSummary, ContainerSummaryStateEnum as SummaryState, EndpointSettings,
     HealthStatusEnum, Network,
 };
+use swarmnet_docker_client::{ApiFailure, Cause};
 use swarmnet_model::TaskId;
 
 use super::events::TASK_ID_LABEL;
@@ -25,6 +26,23 @@ pub(super) fn refusal(status: u16, message: &str) -> EngineError {
         409 => EngineError::Conflict { message },
         503 => EngineError::Away { reason: message },
         _ => EngineError::Refused { message },
+    }
+}
+
+pub(super) fn away(error: impl std::fmt::Display) -> EngineError {
+    EngineError::Away { reason: error.to_string() }
+}
+
+impl From<ApiFailure> for EngineError {
+    fn from(failure: ApiFailure) -> Self {
+        match failure.cause {
+            Cause::Refused { status, message } => refusal(status, &message),
+            Cause::TimedOut { after } => Self::TimedOut { after },
+            Cause::InvalidPath(error) | Cause::NoConnection(error) | Cause::BrokenOff(error) => {
+                away(error)
+            }
+            Cause::Unreadable(error) => away(error),
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use ipnetwork::Ipv4Network;
+use swarmnet_docker_client::objects::Network;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::view::{Backend, NetworkItem, NodeView, backends, encryption_scope, network};
 use swarmnet_model::{Attachment, NodeId, PredefinedNetwork, Task, TaskId};
@@ -41,9 +42,8 @@ pub fn needs_gateway(task: &Task, view: &NodeView) -> bool {
 /// True if the task is on a network of the engine's own drivers that is not internal.
 pub fn leaves_by_node_network(task: &Task) -> bool {
     task.spec.node_networks.iter().any(|network| {
-        let written: serde_json::Value =
-            serde_json::from_str(&network.spec.document.0).unwrap_or_default();
-        written["Internal"] != true
+        let written: Network = serde_json::from_str(&network.spec.document.0).unwrap_or_default();
+        !written.internal
     })
 }
 

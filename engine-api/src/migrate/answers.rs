@@ -1,9 +1,9 @@
 //! Pure: answers of a Docker Swarm manager's API, and their common fields.
 
-use std::collections::BTreeSet;
-
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use swarmnet_docker_client::Document;
+use swarmnet_docker_client::objects::{FileObject, Network, Node, Service, Swarm};
 use swarmnet_model::migrate::ImportedObject;
 use swarmnet_model::{Call, SecretText, Timestamp};
 
@@ -13,43 +13,23 @@ use crate::json::{self, Shape};
 /// Objects of a Docker swarm, as the API lists them.
 #[derive(Clone, Default)]
 pub struct DockerAnswers {
-    pub swarm: Value,
+    pub swarm: Swarm,
     /// `None` without autolock.
     pub unlock_key: Option<SecretText>,
-    pub nodes: Vec<Value>,
+    pub nodes: Vec<Node>,
     /// Only networks with the scope `swarm`.
-    pub networks: Vec<Value>,
-    pub secrets: Vec<Value>,
-    pub configs: Vec<Value>,
-    pub services: Vec<Value>,
+    pub networks: Vec<Document<Network>>,
+    pub secrets: Vec<FileObject>,
+    pub configs: Vec<FileObject>,
+    pub services: Vec<Service>,
 }
 
-/// Returns a JSON string; empty for any other value.
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+pub(super) fn time(text: &str) -> Timestamp {
+    Timestamp::from_rfc3339(text).unwrap_or(Timestamp::UNSET)
 }
 
-/// Returns the elements of a JSON array; none for any other value.
-pub fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
-}
-
-pub(super) fn time(value: &Value) -> Timestamp {
-    Timestamp::from_rfc3339(text(value)).unwrap_or(Timestamp::UNSET)
-}
-
-/// Returns an object's id; networks spell the key in their own way.
-pub(super) fn id(object: &Value) -> &str {
-    text(object.get("ID").unwrap_or(&object["Id"]))
-}
-
-pub(super) fn ids(objects: &[Value]) -> BTreeSet<&str> {
-    objects.iter().map(id).collect()
-}
-
-pub(super) fn title(kind: &str, object: &Value) -> String {
-    let name = [&object["Name"], &object["Spec"]["Name"]].into_iter().find_map(Value::as_str);
-    format!("{kind} {}", name.unwrap_or(id(object)))
+pub(super) fn title(kind: &str, name: &str, id: &str) -> String {
+    format!("{kind} {}", if name.is_empty() { id } else { name })
 }
 
 /// Returns a part of an answer in the form of a request's document: without nulls.
@@ -61,10 +41,14 @@ pub(super) fn body<T: Shape + DeserializeOwned>(part: &Value) -> Result<T, ApiEr
     json::typed(&document::<T>(part)?)
 }
 
-pub(super) fn imported(kind: &str, object: &Value, call: Call) -> ImportedObject {
-    let created_at = time(object.get("CreatedAt").unwrap_or(&object["Created"]));
-    let (title, id) = (title(kind, object), id(object).to_owned());
-    ImportedObject { title, id, created_at, call, service: None }
+pub(super) fn imported(title: &str, id: &str, created_at: &str, call: Call) -> ImportedObject {
+    ImportedObject {
+        title: title.to_owned(),
+        id: id.to_owned(),
+        created_at: time(created_at),
+        call,
+        service: None,
+    }
 }
 
 /// Returns the error for an object whose newest state is not in the files of this manager.

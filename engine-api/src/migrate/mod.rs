@@ -9,11 +9,16 @@ mod objects;
 mod services;
 mod tasks;
 
+use std::collections::BTreeSet;
+
+use swarmnet_model::migrate::ImportedObject;
 use swarmnet_model::migrate::{Blocker, DockerStore, ImportedSwarm};
 use swarmnet_model::{FileObjectKind, NodeId};
 
 use answers::title;
-pub use answers::{DockerAnswers, list, text};
+
+use crate::error::ApiError;
+pub use answers::DockerAnswers;
 pub use services::unfinished_update;
 pub use tasks::tasks;
 
@@ -34,35 +39,43 @@ pub fn swarm(
     for node in &answers.nodes {
         match members::node(node, absent, swarmnet_version) {
             Ok(node) => swarm.nodes.push(node),
-            Err(error) => blockers.push(Blocker::refused(&title("node", node), error.message())),
+            Err(error) => blockers
+                .push(Blocker::refused(&title("node", &node.spec.name, &node.id), error.message())),
         }
     }
-    let networks = objects::with_unique_vnis(&answers.networks);
-    let kinds = [
-        ("network", &networks),
-        ("secret", &answers.secrets),
-        ("config", &answers.configs),
-        ("service", &answers.services),
-    ];
-    for (kind, object) in kinds.iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)))
+    let mut add = |title: &str, convert: Converter<'_>| match convert(&swarm.objects) {
+        Ok(object) => swarm.objects.push(object),
+        Err(error) => blockers.push(Blocker::refused(title, error.message())),
+    };
+    for network in objects::with_unique_vnis(&answers.networks) {
+        let title = title("network", &network.name, &network.id);
+        add(&title, &|_| objects::network(&title, &network));
+    }
+    for (kind, files) in
+        [(FileObjectKind::Secret, &answers.secrets), (FileObjectKind::Config, &answers.configs)]
     {
-        let converted = match *kind {
-            "network" => objects::network(object),
-            "secret" => objects::file(FileObjectKind::Secret, object, store),
-            "config" => objects::file(FileObjectKind::Config, object, store),
-            _ => services::service(object, store, &swarm.objects),
-        };
-        match converted {
-            Ok(object) => swarm.objects.push(object),
-            Err(error) => blockers.push(Blocker::refused(&title(kind, object), error.message())),
+        for file in files {
+            let title = title(kind.as_str(), &file.spec.name, &file.id);
+            add(&title, &|_| objects::file(&title, kind, file, store));
         }
+    }
+    // Services come last, because they refer to the other objects.
+    for service in &answers.services {
+        let title = title("service", &service.spec.name, &service.id);
+        add(&title, &|before| services::service(&title, service, store, before));
     }
     Ok((swarm, blockers))
 }
 
+/// Converts one object, given those that are already converted.
+type Converter<'c> = &'c dyn Fn(&[ImportedObject]) -> Result<ImportedObject, ApiError>;
+
 /// Returns the stored objects that the API's lists lack.
 fn unlisted(answers: &DockerAnswers, store: &DockerStore) -> Vec<Blocker> {
-    let (services, networks) = (answers::ids(&answers.services), answers::ids(&answers.networks));
+    let services: BTreeSet<_> =
+        answers.services.iter().map(|service| service.id.as_str()).collect();
+    let networks: BTreeSet<_> =
+        answers.networks.iter().map(|network| network.id.as_str()).collect();
     let services = store.services.iter().filter(|(id, _)| !services.contains(id.as_str()));
     let services = services.map(|(_, service)| {
         Blocker::refused(&format!("service {}", service.name), "plugin services are not supported")
@@ -88,6 +101,10 @@ mod tests {
     use super::*;
     use crate::convert::network::VNI_OPTION;
 
+    fn typed<T: serde::de::DeserializeOwned>(json: Value) -> T {
+        serde_json::from_value(json).unwrap()
+    }
+
     fn problems(answers: &DockerAnswers, store: &DockerStore) -> Vec<String> {
         let blockers =
             swarm(answers, store, &[], "0.2.0").map_or_else(|it| vec![it], |(_, all)| all);
@@ -99,8 +116,8 @@ mod tests {
         let secret =
             |name, driver| json!({"ID": name, "Spec": {"Name": name, "Driver": {"Name": driver}}});
         let answers = DockerAnswers {
-            secrets: vec![secret("new", ""), secret("far", "vault")],
-            services: vec![json!({"ID": "web", "Version": {"Index": 2}})],
+            secrets: vec![typed(secret("new", "")), typed(secret("far", "vault"))],
+            services: vec![typed(json!({"ID": "web", "Version": {"Index": 2}}))],
             ..DockerAnswers::default()
         };
         let stored = |name: &str| {
@@ -128,8 +145,11 @@ mod tests {
     #[test]
     fn an_external_or_changing_authority_is_a_blocker() {
         let of = |swarm: Value| {
-            problems(&DockerAnswers { swarm, ..DockerAnswers::default() }, &DockerStore::default())
-                .concat()
+            problems(
+                &DockerAnswers { swarm: typed(swarm), ..DockerAnswers::default() },
+                &DockerStore::default(),
+            )
+            .concat()
         };
         assert!(of(json!({"Spec": {"CAConfig": {"ExternalCAs": [{}]}}})).contains("external"));
         assert!(of(json!({"RootRotationInProgress": true})).contains("rotation"));
@@ -138,7 +158,7 @@ mod tests {
     #[test]
     fn a_network_with_the_vni_of_another_comes_last_and_gets_a_new_one() {
         let network =
-            |id, vnis| json!({"Id": id, "Driver": "overlay", "Options": {VNI_OPTION: vnis}});
+            |id, vnis| typed(json!({"Id": id, "Driver": "overlay", "Options": {VNI_OPTION: vnis}}));
         let networks = vec![network("a", "4097,4098"), network("b", "4097"), network("c", "4098")];
         let answers = DockerAnswers { networks, ..DockerAnswers::default() };
         let (swarm, _) = swarm(&answers, &DockerStore::default(), &[], "").unwrap();

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
+use swarmnet_docker_client::Document;
+use swarmnet_docker_client::objects::{FileObject, Network};
 use swarmnet_model::migrate::{DockerStore, ImportedObject};
 use swarmnet_model::{Call, FileData, FileObjectKind};
 
-use super::answers::{body, document, id, imported, not_on_disk, text};
+use super::answers::{body, document, imported, not_on_disk};
 use crate::convert::file_object;
 use crate::convert::network::VNI_OPTION;
 use crate::convert::network_spec::{self, NetworkBody};
@@ -31,17 +33,22 @@ const REQUEST_KEYS: [&str; 11] = [
 
 /// Returns the networks with a single VNI each; Docker has one for each subnet. Networks without a
 /// VNI of their own come last, so that they get a free one.
-pub(super) fn with_unique_vnis(networks: &[Value]) -> Vec<Value> {
+pub(super) fn with_unique_vnis(networks: &[Document<Network>]) -> Vec<Document<Network>> {
     let (mut taken, mut kept, mut renumbered) = (BTreeSet::new(), Vec::new(), Vec::new());
     for old in networks {
         let mut network = old.clone();
-        match text(&old["Options"][VNI_OPTION]).split(',').next().filter(|vni| !vni.is_empty()) {
-            Some(vni) if taken.insert(vni) => {
-                network["Options"][VNI_OPTION] = json!(vni);
+        let mut options = old.options.clone();
+        let vnis = options.remove(VNI_OPTION).unwrap_or_default();
+        match vnis.split(',').next().filter(|vni| !vni.is_empty()) {
+            Some(vni) if taken.insert(vni.to_owned()) => {
+                options.insert(VNI_OPTION.to_owned(), vni.to_owned());
+                network.set_options(&options);
                 kept.push(network);
             }
             Some(_) | None => {
-                network["Options"].as_object_mut().map(|options| options.shift_remove(VNI_OPTION));
+                if options != old.options {
+                    network.set_options(&options);
+                }
                 renumbered.push(network);
             }
         }
@@ -49,28 +56,29 @@ pub(super) fn with_unique_vnis(networks: &[Value]) -> Vec<Value> {
     [kept, renumbered].concat()
 }
 
-pub(super) fn network(old: &Value) -> Result<ImportedObject, ApiError> {
+pub(super) fn network(title: &str, old: &Document<Network>) -> Result<ImportedObject, ApiError> {
     let request: Map<_, _> =
-        REQUEST_KEYS.map(|key| (key.to_owned(), old[key].clone())).into_iter().collect();
+        REQUEST_KEYS.map(|key| (key.to_owned(), old.json()[key].clone())).into_iter().collect();
     let request = document::<NetworkBody>(&Value::Object(request))?;
     let body: NetworkBody = typed(&request)?;
     let call = match network_spec::node_spec(&body, &request)? {
         Some(spec) => Call::CreateNodeNetwork { spec: Box::new(spec) },
         None => Call::CreateNetwork { spec: Box::new(network_spec::spec(body, &request)?) },
     };
-    Ok(imported("network", old, call))
+    Ok(imported(title, &old.id, &old.created, call))
 }
 
 pub(super) fn file(
+    title: &str,
     kind: FileObjectKind,
-    old: &Value,
+    old: &FileObject,
     store: &DockerStore,
 ) -> Result<ImportedObject, ApiError> {
-    let mut spec = file_object::spec(kind, body(&old["Spec"])?, SHAPES_MAX)?;
+    let mut spec = file_object::spec(kind, body(old.spec.json())?, SHAPES_MAX)?;
     if kind == FileObjectKind::Secret {
-        let bytes = store.secrets.get(id(old)).ok_or_else(not_on_disk)?.clone();
-        let is_template = !text(&old["Spec"]["Templating"]["Name"]).is_empty();
+        let bytes = store.secrets.get(&old.id).ok_or_else(not_on_disk)?.clone();
+        let is_template = !old.spec.templating.name.is_empty();
         spec.data = Some(FileData { bytes, is_template });
     }
-    Ok(imported(kind.as_str(), old, Call::CreateFileObject { spec: Box::new(spec) }))
+    Ok(imported(title, &old.id, &old.created_at, Call::CreateFileObject { spec: Box::new(spec) }))
 }

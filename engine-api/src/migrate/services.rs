@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use swarmnet_docker_client::Document;
+use swarmnet_docker_client::objects::{Endpoint, Service, VirtualIp};
 use swarmnet_model::migrate::{
     Blocker, DockerStore, ImportedObject, ImportedService, ImportedTask,
 };
@@ -11,7 +13,7 @@ use swarmnet_model::{
     ServiceEndpoint, ServiceSpec, Vip,
 };
 
-use super::answers::{body, document, id, imported, list, not_on_disk, text, time};
+use super::answers::{body, document, imported, not_on_disk, time};
 use crate::convert::endpoint;
 use crate::convert::service::{self as convert, ServiceBody};
 use crate::convert::service_document::{complete, gate, set_network_ids};
@@ -21,40 +23,44 @@ use crate::version::SHAPES_MAX;
 
 /// Converts a service; `before` has the networks.
 pub(super) fn service(
-    old: &Value,
+    title: &str,
+    old: &Service,
     store: &DockerStore,
     before: &[ImportedObject],
 ) -> Result<ImportedObject, ApiError> {
-    let version = old["Version"]["Index"].as_u64().unwrap_or_default();
-    let stored = store.services.get(id(old)).filter(|stored| stored.version >= version);
+    let version = old.version.index;
+    let stored = store.services.get(&old.id).filter(|stored| stored.version >= version);
     let registry = stored.ok_or_else(not_on_disk)?.registry.clone();
-    let current = spec(&old["Spec"], store, before)?;
+    let current = spec(old.spec.json(), store, before)?;
     let state = ImportedService {
         // A previous spec that swarmnet refuses could not be rolled back to.
-        previous_spec: old.get("PreviousSpec").and_then(|it| spec(it, store, before).ok()),
+        previous_spec: old
+            .previous_spec
+            .as_ref()
+            .and_then(|previous| spec(previous, store, before).ok()),
         registry,
-        endpoint: service_endpoint(&old["Endpoint"], &current.endpoint)?,
-        job: old.get("JobStatus").map(|job| JobStatus {
-            iteration: job["JobIteration"]["Index"].as_u64().unwrap_or_default(),
-            last_execution: time(&job["LastExecution"]),
+        endpoint: service_endpoint(&old.endpoint, &current.endpoint)?,
+        job: old.job_status.as_ref().map(|job| JobStatus {
+            iteration: job.job_iteration.index,
+            last_execution: time(&job.last_execution),
         }),
     };
     let call = Call::CreateService { spec: Box::new(current), registry_auth: None };
-    Ok(ImportedObject { service: Some(state), ..imported("service", old, call) })
+    Ok(ImportedObject { service: Some(state), ..imported(title, &old.id, &old.created_at, call) })
 }
 
 /// Returns a blocker while tasks may run with an older spec: a move would give all tasks the
 /// newest spec, which may be the one that fails.
-pub fn unfinished_update(service: &Value, tasks: &[ImportedTask]) -> Option<Blocker> {
-    let (name, state) = (text(&service["Spec"]["Name"]), text(&service["UpdateStatus"]["State"]));
+pub fn unfinished_update(service: &Service, tasks: &[ImportedTask]) -> Option<Blocker> {
+    let (name, state) = (service.spec.name.as_str(), service.update_status.state.as_str());
     let remedy = match state {
         "" | "completed" | "rollback_completed" => return None,
         "updating" | "rollback_started" => "wait for its end".to_owned(),
         _ => format!("docker service rollback {name}, or update it with a spec that works"),
     };
     // Docker also pauses the update of a one-shot service, because its new task ends.
-    let began = time(&service["UpdateStatus"]["StartedAt"]);
-    let own = tasks.iter().filter(|task| task.service_id.as_str() == id(service));
+    let began = time(&service.update_status.started_at);
+    let own = tasks.iter().filter(|task| task.service_id.as_str() == service.id);
     let (older, newer): (Vec<_>, Vec<_>) = own.partition(|task| task.created_at < began);
     if older.iter().all(|task| task.state.is_terminal()) && (older.is_empty() || !newer.is_empty())
     {
@@ -87,9 +93,12 @@ fn predefined_ids(store: &DockerStore) -> BTreeMap<String, String> {
 }
 
 /// Returns the VIPs, and the ports with the numbers that Docker has chosen.
-fn service_endpoint(old: &Value, spec: &EndpointSpec) -> Result<ServiceEndpoint, ApiError> {
+fn service_endpoint(
+    old: &Document<Endpoint>,
+    spec: &EndpointSpec,
+) -> Result<ServiceEndpoint, ApiError> {
     let is_open = |port: &PortSpec| port.mode == PublishMode::Ingress && port.published_port == 0;
-    let mut chosen = endpoint::spec(body(old)?)?.ports;
+    let mut chosen = endpoint::spec(body(old.json())?)?.ports;
     chosen.retain(|port| !spec.ports.contains(port));
     let mut ports = spec.ports.clone();
     for port in ports.iter_mut().filter(|port| is_open(port)) {
@@ -99,10 +108,10 @@ fn service_endpoint(old: &Value, spec: &EndpointSpec) -> Result<ServiceEndpoint,
         })?;
         *port = chosen.remove(index);
     }
-    let vip = |vip: &Value| {
-        let network_id = NetworkId::from_text(text(&vip["NetworkID"]));
-        Some(Vip { network_id, address: text(&vip["Addr"]).parse().ok()? })
+    let vip = |vip: &VirtualIp| {
+        let network_id = NetworkId::from_text(&vip.network_id);
+        Some(Vip { network_id, address: vip.addr.parse().ok()? })
     };
-    let vips = list(&old["VirtualIPs"]).iter().filter_map(vip).collect();
+    let vips = old.virtual_ips.iter().filter_map(vip).collect();
     Ok(ServiceEndpoint { spec: spec.clone(), ports, vips, ..ServiceEndpoint::default() })
 }

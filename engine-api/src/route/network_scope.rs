@@ -5,6 +5,7 @@
 //! single network.
 
 use http::StatusCode;
+use swarmnet_docker_client::objects::Network;
 
 use crate::app::App;
 use crate::control_plane::LocalState;
@@ -39,9 +40,12 @@ pub(crate) async fn network_scope(
         let is_unknown = swarm.is_complete() && swarm.find_by_prefix(reference).is_none();
         if is_unknown && !by_name { NetworkScope::Unknown } else { NetworkScope::Swarm }
     };
-    match app.engine.get_json(&format!("/networks/{}", encode(reference))).await {
-        Ok(network) if network["Labels"][PLUGIN_LABEL] == PLACEHOLDER => not_local(),
-        Ok(network) if !by_name || network["Name"] == reference => NetworkScope::Engine,
+    let is_placeholder = |network: &Network| {
+        network.labels.get(PLUGIN_LABEL).is_some_and(|label| label == PLACEHOLDER)
+    };
+    match app.engine.get::<Network>(&format!("/networks/{}", encode(reference))).await {
+        Ok(network) if is_placeholder(&network) => not_local(),
+        Ok(network) if !by_name || network.name == reference => NetworkScope::Engine,
         // The engine also accepts the beginning of an id.
         Ok(_) => NetworkScope::Swarm,
         Err(_) if by_name => NetworkScope::Swarm,

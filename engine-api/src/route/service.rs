@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use serde_json::{Value, json};
+use swarmnet_docker_client::objects::Network as EngineNetwork;
 use swarmnet_model::policy::protection::losses;
 use swarmnet_model::{
     Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
@@ -218,8 +219,8 @@ async fn network_ids(
 
 /// Returns the reason why a service cannot use a network that the swarm does not have.
 async fn explain_unusable_network(app: &App, target: &str, not_found: CallError) -> ApiError {
-    match app.engine.get_json(&format!("/networks/{}", encode(target))).await {
-        Ok(network) if network["Driver"] != PLUGIN_DRIVER => ApiError::forbidden(format!(
+    match app.engine.get::<EngineNetwork>(&format!("/networks/{}", encode(target))).await {
+        Ok(network) if network.driver != PLUGIN_DRIVER => ApiError::forbidden(format!(
             "The network {target} cannot be used with services. Only networks scoped to the swarm \
              can be used, such as those created with the overlay driver."
         )),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use swarmnet_docker_client::objects::Volume;
 use swarmnet_model::service::image_name::is_immutable;
 use swarmnet_model::{Constraint, ServiceMode, ServiceSpec, Tables, rules::local_volumes};
 use tokio::time::timeout;
@@ -70,11 +71,8 @@ async fn local_volumes(engine: &Engine, spec: &ServiceSpec, tables: &Tables) -> 
     let mut warnings = Vec::new();
     for name in volumes_on_several_nodes(spec, tables) {
         // A volume that was created beforehand on each node may be shared.
-        let found = engine.get_json(&format!("/volumes/{}", encode(name))).await;
-        let is_shared = found.is_ok_and(|volume| {
-            volume["Driver"] != "local"
-                || volume["Options"].as_object().is_some_and(|o| !o.is_empty())
-        });
+        let found = engine.get::<Volume>(&format!("/volumes/{}", encode(name))).await;
+        let is_shared = found.is_ok_and(|volume| !volume.is_plain_local());
         if !is_shared {
             warnings.push(format!(
                 "volume {name} is local: each node has its own, and replicas on different nodes do \

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use http::{Method, Response, StatusCode};
+use swarmnet_docker_client::objects::ContainerDetails;
 use tokio::time::timeout;
 
 use crate::app::Exchange;
@@ -75,7 +76,7 @@ impl Container {
     async fn read(x: &Exchange) -> Result<Self, ApiError> {
         let reference = x.path.segments.get(1).map_or("", String::as_str);
         let path = format!("/containers/{}/json", encode(reference));
-        let inspected = x.app.engine.get_json(&path).await?;
+        let inspected: ContainerDetails = x.app.engine.get(&path).await?;
         let asked = match x.query.get("t") {
             "" => None,
             text => Some(text.parse().map_err(|_| {
@@ -83,12 +84,12 @@ impl Container {
                 ApiError::bad_request(text)
             })?),
         };
-        let of_container = inspected["Config"]["StopTimeout"].as_i64();
+        let of_container = inspected.config.stop_timeout;
         let seconds: i64 = asked.or(of_container).unwrap_or(GRACE_SECONDS);
         Ok(Self {
-            id: inspected["Id"].as_str().unwrap_or(reference).to_owned(),
-            runs: inspected["State"]["Running"] == true,
-            auto_remove: inspected["HostConfig"]["AutoRemove"] == true,
+            id: if inspected.id.is_empty() { reference.to_owned() } else { inspected.id },
+            runs: inspected.state.running,
+            auto_remove: inspected.host_config.auto_remove,
             grace: u64::try_from(seconds).ok().map(Duration::from_secs),
         })
     }

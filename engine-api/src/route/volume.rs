@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
+use swarmnet_docker_client::objects::{Volume, VolumeList};
 
 use crate::app::Exchange;
 use crate::error::ApiError;
@@ -53,7 +54,7 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
         return Ok(relay(answer.response, answer.connection));
     }
     let dangling = encode(r#"{"dangling":["true"],"driver":["local"]}"#);
-    let unused = x.app.engine.get_json(&format!("/volumes?filters={dangling}")).await?;
+    let unused = x.app.engine.get(&format!("/volumes?filters={dangling}")).await?;
     let names = names(&unused, &filters);
     let sizes = if names.is_empty() { BTreeMap::new() } else { sizes(&x).await };
     let (mut deleted, mut reclaimed) = (Vec::new(), 0);
@@ -69,10 +70,9 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
 }
 
 /// Returns the names of the volumes in a list that a prune may remove.
-fn names(list: &Value, filters: &Filters) -> Vec<String> {
-    let all = list["Volumes"].as_array().into_iter().flatten();
-    let wanted = all.filter(|volume| is_anonymous(volume) && fits(volume, filters));
-    wanted.filter_map(|volume| Some(volume["Name"].as_str()?.to_owned())).collect()
+fn names(list: &VolumeList, filters: &Filters) -> Vec<String> {
+    let wanted = list.volumes.iter().filter(|volume| is_anonymous(volume) && fits(volume, filters));
+    wanted.map(|volume| volume.name.clone()).collect()
 }
 
 fn wants_all(filters: &Filters) -> Result<bool, ApiError> {
@@ -90,29 +90,24 @@ fn wants_all(filters: &Filters) -> Result<bool, ApiError> {
 
 /// True for a volume with a generated name. A volume with mount options holds data elsewhere: no
 /// engine prunes such a volume.
-fn is_anonymous(volume: &Value) -> bool {
-    let name = volume["Name"].as_str().unwrap_or_default();
+fn is_anonymous(volume: &Volume) -> bool {
+    let name = &volume.name;
     let digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    name.len() == ANONYMOUS_DIGITS
-        && name.bytes().all(digit)
-        && volume["Options"].as_object().is_none_or(serde_json::Map::is_empty)
+    name.len() == ANONYMOUS_DIGITS && name.bytes().all(digit) && volume.options.is_empty()
 }
 
-fn fits(volume: &Value, filters: &Filters) -> bool {
-    let labels = serde_json::from_value(volume["Labels"].clone()).unwrap_or_default();
-    let excluded = filters.has("label!") && filters.labels("label!", &labels);
-    filters.labels("label", &labels) && !excluded
+fn fits(volume: &Volume, filters: &Filters) -> bool {
+    let excluded = filters.has("label!") && filters.labels("label!", &volume.labels);
+    filters.labels("label", &volume.labels) && !excluded
 }
 
 /// Returns the bytes of each volume; empty without the engine's answer.
 async fn sizes(x: &Exchange) -> BTreeMap<String, u64> {
     let path = format!("/v{}/system/df", x.app.engine.version_for(x.version));
     let usage = x.app.engine.get_json_within(path, DISK_USAGE).await.unwrap_or_default();
-    let size = |volume: &Value| {
-        let bytes = volume["UsageData"]["Size"].as_u64()?;
-        Some((volume["Name"].as_str()?.to_owned(), bytes))
-    };
-    usage["Volumes"].as_array().into_iter().flatten().filter_map(size).collect()
+    let usage: VolumeList = serde_json::from_value(usage).unwrap_or_default();
+    let size = |volume: Volume| Some((volume.name, volume.usage_data?.size.try_into().ok()?));
+    usage.volumes.into_iter().filter_map(size).collect()
 }
 
 #[cfg(test)]
@@ -121,7 +116,9 @@ mod tests {
 
     #[test]
     fn a_volume_that_somebody_named_is_not_anonymous() {
-        let volume = |name: &str, options: Value| json!({"Name": name, "Options": options});
+        let volume = |name: &str, options: serde_json::Value| {
+            serde_json::from_value::<Volume>(json!({"Name": name, "Options": options})).unwrap()
+        };
         let made = "5e025e5bd308950ea37a58d5f300b18ac008fc0c6cb0ea193704eb7c08ae7801";
         assert!(is_anonymous(&volume(made, Value::Null)) && is_anonymous(&volume(made, json!({}))));
         assert!(!is_anonymous(&volume(made, json!({"type": "nfs"}))), "its data is elsewhere");

@@ -1,5 +1,6 @@
 //! Refuses volume names that would make the engines reject every task of a service.
 
+use swarmnet_docker_client::objects::Volume;
 use swarmnet_model::ServiceSpec;
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use swarmnet_model::task::container::{Mount, MountKind};
@@ -23,8 +24,8 @@ pub(super) async fn check(
         }
         // Plugins allow other names, and a mount of an existing volume need not name its driver.
         let name = &mount.source;
-        let existing = engine.get_json(&format!("/volumes/{}", encode(name))).await;
-        if !existing.is_ok_and(|volume| volume["Name"] == *name) {
+        let existing = engine.get::<Volume>(&format!("/volumes/{}", encode(name))).await;
+        if !existing.is_ok_and(|volume| volume.name == *name) {
             return Err(ApiError::bad_request(format!(
                 "invalid volume name {name:?} in Mounts[{index}].Source: a local volume needs at least two \
                  characters, of the form [a-zA-Z0-9][a-zA-Z0-9_.-]+. Use type=bind for a directory of the \

@@ -14,6 +14,7 @@ use swarmnet_agent::floating::hook_alert;
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_agent::netlink::{Netlink, sysctl};
+use swarmnet_docker_client::Api;
 use swarmnet_model::Protocol;
 use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 
@@ -25,7 +26,6 @@ use crate::config::Config;
 use crate::config::firewall_mode;
 use crate::docker_socket::DockerSocket;
 use crate::engine;
-use crate::engine::api::Api;
 use crate::engine::setup::EngineSetup;
 
 /// Files that exist while a time synchronisation program runs.
@@ -133,7 +133,7 @@ fn has_program(name: &str) -> bool {
 
 /// True if the engine's settings choose its nftables backend, which Docker Engine 29 brought.
 fn has_nftables_backend() -> bool {
-    engine::settings()["firewall-backend"] == "nftables"
+    engine::settings().firewall_backend.as_deref() == Some("nftables")
 }
 
 #[derive(Default)]

@@ -2,11 +2,11 @@
 //! `/var/run/docker.sock`.
 
 use anyhow::bail;
+use swarmnet_docker_client::Api;
 
 use crate::cli::{DaemonArgs, DockerSocketAction, DockerSocketArgs};
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
-use crate::engine::api::Api;
 use crate::engine::setup;
 use crate::engine::{self, EngineState};
 
@@ -47,7 +47,7 @@ fn settle(socket: &DockerSocket) -> anyhow::Result<SocketHolder> {
 /// longer reach it; or if it has an authorization plugin, which commands about the swarm would pass by.
 fn refuse_blockers(config: &Config) -> anyhow::Result<()> {
     let runtime = super::api::runtime()?;
-    let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).get("/info"));
+    let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).info());
     if let Some(alert) = info.ok().and_then(|info| setup::authorization(&info, "")) {
         bail!("{}, and keeps its socket: {}. To go on, {}", alert.what, alert.effect, alert.remedy);
     }

@@ -4,8 +4,8 @@ use std::fmt::{self, Display};
 
 use anyhow::Context;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
 use swarmnet_agent::debug::table;
+use swarmnet_docker_client::objects::Swarm;
 use swarmnet_model::labels;
 
 use super::api::{ask, ask_json};
@@ -37,7 +37,7 @@ pub(super) fn run(args: &SettingsArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn swarm(daemon: &DaemonSocket) -> anyhow::Result<Value> {
+fn swarm(daemon: &DaemonSocket) -> anyhow::Result<Swarm> {
     ask(&daemon.socket, "GET /swarm", &[])
 }
 
@@ -53,14 +53,12 @@ fn find(name: &str) -> anyhow::Result<&'static str> {
     })
 }
 
-fn value<'s>(swarm: &'s Value, key: &str) -> Option<&'s str> {
-    let spec = &swarm["Spec"];
-    let value = if key == LOG_DRIVER {
-        &spec["TaskDefaults"]["LogDriver"]["Name"]
-    } else {
-        &spec["Labels"][key]
+fn value<'s>(swarm: &'s Swarm, key: &str) -> Option<&'s str> {
+    let value = match key {
+        LOG_DRIVER => &swarm.spec.task_defaults.log_driver.name,
+        label => swarm.spec.labels.get(label)?,
     };
-    value.as_str().filter(|text| !text.is_empty())
+    Some(value.as_str()).filter(|text| !text.is_empty())
 }
 
 fn change(setting: &NamedSetting, wanted: Option<&str>) -> anyhow::Result<()> {
@@ -68,23 +66,22 @@ fn change(setting: &NamedSetting, wanted: Option<&str>) -> anyhow::Result<()> {
     if value(&swarm, key) == wanted {
         return Ok(());
     }
-    let request = format!("POST /swarm/update?version={}", swarm["Version"]["Index"]);
-    let spec = &mut swarm["Spec"];
-    match (key, wanted) {
-        (LOG_DRIVER, _) => {
-            spec["TaskDefaults"]["LogDriver"] = json!({"Name": wanted.unwrap_or_default()})
-        }
-        (_, Some(value)) => spec["Labels"][key] = json!(value),
-        (_, None) => spec["Labels"]
-            .as_object_mut()
-            .into_iter()
-            .for_each(|labels| drop(labels.shift_remove(key))),
+    let request = format!("POST /swarm/update?version={}", swarm.version.index);
+    if key == LOG_DRIVER {
+        swarm.spec.set_log_driver(wanted.unwrap_or_default());
+    } else {
+        let mut labels = swarm.spec.labels.clone();
+        match wanted {
+            Some(value) => labels.insert(key.to_owned(), value.to_owned()),
+            None => labels.remove(key),
+        };
+        swarm.spec.set_labels(&labels);
     }
-    ask_json::<IgnoredAny>(&setting.daemon.socket, &request, spec).map(drop)
+    ask_json::<IgnoredAny>(&setting.daemon.socket, &request, &swarm.spec).map(drop)
 }
 
 /// Settings of a swarm as text.
-struct SettingsTable(Value);
+struct SettingsTable(Swarm);
 
 impl Display for SettingsTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -53,7 +53,7 @@ impl EngineAgents {
             api_socket: config.socket.clone(),
             state_dir: config.state_dir.clone(),
             image_cleanup: config.image_cleanup.then(|| ImageCleanupConfig {
-                store: ImageStore::new(config.engine.clone()),
+                store: ImageStore::new(&config.engine),
                 max_age: config.image_max_age,
             }),
             plane,

@@ -9,11 +9,11 @@ use swarmnet_agent::debug::fill;
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::floating::hook_alert;
 use swarmnet_agent::health::DaemonChecks;
+use swarmnet_docker_client::Api;
 use swarmnet_model::diagnostics::health::Alert;
 use tokio::sync::watch;
 
 use crate::config::Config;
-use crate::engine::api::Api;
 use crate::engine::setup::EngineSetup;
 
 /// Shorter than the agent's wait for all checks, at whose end only the engine can be the slow one.

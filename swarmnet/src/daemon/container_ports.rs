@@ -6,13 +6,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::Value;
 use swarmnet_agent::dataplane::DataPlane;
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::host_ports::port_owners::Owner;
+use swarmnet_docker_client::objects::{ContainerDetails, ContainerSummary};
+use swarmnet_docker_client::{Api, ApiFailure};
 use tokio::time::sleep;
-
-use crate::engine::api::{Api, ApiFailure, elements, text};
 
 /// Time between two checks, which must agree: a container is gone for a moment in `docker restart` and
 /// in `docker compose up`.
@@ -50,19 +49,19 @@ fn is_of_container(owner: &Owner) -> bool {
 
 /// True if a container has the owner's port, or will ask for it again.
 async fn is_claimed(engine: &Api, owner: &Owner) -> Result<bool, ApiFailure> {
-    let inspect = async |id: &str| engine.find(&format!("/containers/{id}/json")).await;
     if let Some(id) = owner.program.container.as_ref().filter(|_| !owner.program.is_engine()) {
-        return Ok(inspect(id).await?.is_some_and(|it| is_unfinished(&it)));
+        return Ok(engine.container(id).await?.is_some_and(|it| is_unfinished(&it)));
     }
-    let listed = engine.list("/containers/json?all=1").await?;
-    if listed.iter().flat_map(|it| elements(&it["Ports"])).any(|it| it["PublicPort"] == owner.port)
-    {
+    let listed = engine.all_containers().await?;
+    if listed.iter().flat_map(|it| it.ports.iter()).any(|it| it.public_port == Some(owner.port)) {
         return Ok(true);
     }
     // The list has no ports of stopped containers. Tasks bind none.
-    let may_bind = |it: &&Value| it["State"] != "running" && it["Labels"][TASK_ID_LABEL].is_null();
+    let may_bind =
+        |it: &&ContainerSummary| !it.is_running() && !it.labels.contains_key(TASK_ID_LABEL);
     for stopped in listed.iter().filter(may_bind) {
-        if inspect(text(&stopped["Id"]))
+        if engine
+            .container(&stopped.id)
             .await?
             .is_some_and(|it| binds(&it, owner.port) && is_unfinished(&it))
         {
@@ -72,17 +71,12 @@ async fn is_claimed(engine: &Api, owner: &Owner) -> Result<bool, ApiFailure> {
     Ok(false)
 }
 
-fn binds(container: &Value, port: u16) -> bool {
-    let bindings = container["HostConfig"]["PortBindings"].as_object().into_iter().flatten();
-    bindings
-        .flat_map(|(_, hosts)| elements(hosts))
-        .any(|it| text(&it["HostPort"]).parse() == Ok(port))
+fn binds(container: &ContainerDetails, port: u16) -> bool {
+    let mut bindings = container.host_config.port_bindings.values().flatten().flatten();
+    bindings.any(|binding| binding.host_port.parse() == Ok(port))
 }
 
-fn is_unfinished(container: &Value) -> bool {
-    !matches!(text(&container["State"]["Status"]), "exited" | "dead" | "removing")
-        || matches!(
-            text(&container["HostConfig"]["RestartPolicy"]["Name"]),
-            "always" | "unless-stopped"
-        )
+fn is_unfinished(container: &ContainerDetails) -> bool {
+    !matches!(container.state.status.as_str(), "exited" | "dead" | "removing")
+        || matches!(container.host_config.restart_policy.name.as_str(), "always" | "unless-stopped")
 }

@@ -1,15 +1,16 @@
 //! Checks the Docker Engine for the daemon: availability, and membership in a swarm of its own.
 //!
 //! Tasks belong to `agent`, pass-through to `engine-api`, and the calls of moves and other checks to
-//! `api.rs`.
+//! `docker-client`.
 
-pub(crate) mod api;
 pub(crate) mod setup;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::Value;
+use swarmnet_docker_client::objects::Info;
 use swarmnet_docker_client::transport::{request, send};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,20 +42,28 @@ pub(crate) async fn ask(socket: &Path) -> EngineState {
 }
 
 fn understand(info: &Value) -> EngineState {
-    match info["Swarm"]["LocalNodeState"].as_str() {
-        _ if !info.is_object() => {
-            EngineState::Away { reason: "its answer cannot be read".to_owned() }
-        }
-        None | Some("" | "inactive") => EngineState::Ready {
-            version: info["ServerVersion"].as_str().unwrap_or_default().to_owned(),
-            live_restore: info["LiveRestoreEnabled"] == true,
+    let Ok(info) = Info::deserialize(info) else {
+        return EngineState::Away { reason: "its answer cannot be read".to_owned() };
+    };
+    match info.swarm.local_node_state.as_str() {
+        "" | "inactive" => EngineState::Ready {
+            version: info.server_version,
+            live_restore: info.live_restore_enabled,
         },
-        Some(_) => EngineState::InSwarm,
+        _ => EngineState::InSwarm,
     }
 }
 
-/// Returns the engine's `daemon.json`; null if the file is missing or cannot be read.
-pub(crate) fn settings() -> Value {
+/// Settings in the engine's `daemon.json`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(crate) struct EngineSettings {
+    pub(crate) firewall_backend: Option<String>,
+    pub(crate) live_restore: Option<bool>,
+}
+
+/// Returns the engine's settings; none if the file is missing or cannot be read.
+pub(crate) fn settings() -> EngineSettings {
     let bytes = std::fs::read("/etc/docker/daemon.json").unwrap_or_default();
     serde_json::from_slice(&bytes).unwrap_or_default()
 }

@@ -4,15 +4,14 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use serde_json::Value;
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::etc_files::engine_dns::EngineDns;
 use swarmnet_agent::host_ports::socket_programs;
 use swarmnet_agent::wiring::task_networks::TASK_OPTION;
+use swarmnet_docker_client::objects::{ContainerDetails, ContainerSummary, Info};
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::Protocol;
 use swarmnet_model::diagnostics::health::Alert;
-
-use crate::engine::api::{Api, ApiFailure, elements, text};
 
 /// Usual TCP ports of the engine, which systemd may hold for it.
 const TCP_PORTS: [u16; 2] = [2375, 2376];
@@ -20,7 +19,7 @@ const TCP_PORTS: [u16; 2] = [2375, 2376];
 #[derive(Debug, Default)]
 pub(crate) struct EngineSetup {
     /// Answer to `GET /info`.
-    info: Value,
+    info: Info,
     is_selinux_enforced: bool,
     tcp_hosts: BTreeSet<String>,
     /// Containers that have mounted the Docker socket before it became swarmnet's.
@@ -31,9 +30,9 @@ pub(crate) struct EngineSetup {
 
 impl EngineSetup {
     pub(crate) async fn observe(engine: &Api, api_socket: &Path) -> Result<Self, ApiFailure> {
-        let running = engine.list("/containers/json").await?;
+        let running = engine.running_containers().await?;
         Ok(Self {
-            info: engine.get("/info").await?,
+            info: engine.info().await?,
             is_selinux_enforced: std::fs::read("/sys/fs/selinux/enforce")
                 .is_ok_and(|it| it == b"1"),
             tcp_hosts: tcp_hosts(),
@@ -44,13 +43,13 @@ impl EngineSetup {
 
     pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
         let mut alerts = Vec::from_iter(authorization(&self.info, host));
-        if text(&self.info["DockerRootDir"]).starts_with("/var/snap/") {
+        if self.info.docker_root_dir.starts_with("/var/snap/") {
             let effect = "it cannot see swarmnet's files, so no task with a network, a port or a secret starts";
             let remedy = "save its volumes, remove the snap, and install docker.io or docker-ce";
             alerts.push(Alert::fault(host, "the Docker Engine is a snap", effect, remedy));
         }
         if self.is_selinux_enforced
-            && elements(&self.info["SecurityOptions"]).any(|it| it == "name=selinux")
+            && self.info.security_options.iter().any(|it| it == "name=selinux")
         {
             let effect = "tasks may not read their secrets, configs, resolv.conf and hosts, which have no label";
             let remedy = "start the engine without selinux-enabled, as docker-ce does by default";
@@ -89,8 +88,8 @@ impl EngineSetup {
 }
 
 /// Returns the alert for authorization plugins in the answer to `GET /info`.
-pub(crate) fn authorization(info: &Value, host: &str) -> Option<Alert> {
-    let names: Vec<&str> = elements(&info["Plugins"]["Authorization"]).map(text).collect();
+pub(crate) fn authorization(info: &Info, host: &str) -> Option<Alert> {
+    let names = &info.plugins.authorization;
     let what = format!("the Docker Engine has the authorization plugin {}", names.join(", "));
     let effect = "swarmnet does not ask it, so every user of swarmnet's socket can run any service";
     let remedy = "stay with Docker Swarm, or take the plugin out of the engine's options";
@@ -115,7 +114,7 @@ fn tcp_hosts() -> BTreeSet<String> {
 
 async fn with_old_socket(
     engine: &Api,
-    running: &[Value],
+    running: &[ContainerSummary],
     api_socket: &Path,
 ) -> Result<Vec<String>, ApiFailure> {
     let (mut names, ours) = (Vec::new(), inode(api_socket));
@@ -123,41 +122,46 @@ async fn with_old_socket(
         let is_ours = |source: &str| {
             source.ends_with(".sock") && ours.is_some() && inode(Path::new(source)) == ours
         };
-        if let Some(mount) = elements(&listed["Mounts"]).find(|it| is_ours(text(&it["Source"])))
-            && let Some(found) =
-                engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
-            && let inside =
-                inodes_inside(&found["State"]["Pid"], text(&mount["Destination"]).as_ref())
+        if let Some(mount) = listed.mounts.iter().find(|it| is_ours(&it.source))
+            && let Some(found) = engine.container(&listed.id).await?
+            && let inside = inodes_inside(found.state.pid, mount.destination.as_ref())
             && !inside.is_empty()
             && inside.into_iter().all(|it| Some(it) != ours)
         {
-            names.push(text(&found["Name"]).trim_start_matches('/').to_owned());
+            names.push(found.name().to_owned());
         }
     }
     Ok(names)
 }
 
-async fn with_closed_ports(engine: &Api, running: &[Value]) -> Result<Vec<String>, ApiFailure> {
-    let has_any = |object: &Value, fits: fn(&Value) -> bool| {
-        object.as_object().is_some_and(|it| it.values().any(fits))
-    };
+async fn with_closed_ports(
+    engine: &Api,
+    running: &[ContainerSummary],
+) -> Result<Vec<String>, ApiFailure> {
     let mut names = Vec::new();
-    for listed in running.iter().filter(|it| it["Labels"][TASK_ID_LABEL].is_null()) {
-        if elements(&listed["Ports"]).all(|port| port["PublicPort"].is_null())
-            && has_any(&listed["NetworkSettings"]["Networks"], |it| {
-                it["IPAMConfig"]["IPv4Address"].is_string()
-            })
-            && let Some(found) =
-                engine.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
-            && has_any(&found["HostConfig"]["PortBindings"], Value::is_array)
-            && has_any(&found["NetworkSettings"]["Networks"], |it| {
-                it["DriverOpts"][TASK_OPTION].is_string()
-            })
+    for listed in running.iter().filter(|listed| may_have_closed_ports(listed)) {
+        if let Some(found) = engine.container(&listed.id).await?
+            && publishes_on_swarm_network(&found)
         {
-            names.push(text(&found["Name"]).trim_start_matches('/').to_owned());
+            names.push(found.name().to_owned());
         }
     }
     Ok(names)
+}
+
+/// True for a standalone container without an open port that has a fixed address, as on a swarm network.
+fn may_have_closed_ports(listed: &ContainerSummary) -> bool {
+    let endpoints = listed.network_settings.networks.values();
+    let mut addresses = endpoints.filter_map(|endpoint| endpoint.ipam_config.as_ref());
+    !listed.labels.contains_key(TASK_ID_LABEL)
+        && listed.ports.iter().all(|port| port.public_port.is_none())
+        && addresses.any(|fixed| fixed.ipv4_address.is_some())
+}
+
+fn publishes_on_swarm_network(container: &ContainerDetails) -> bool {
+    let mut endpoints = container.network_settings.networks.values();
+    container.host_config.port_bindings.values().any(Option::is_some)
+        && endpoints.any(|endpoint| endpoint.driver_opts.contains_key(TASK_OPTION))
 }
 
 fn inode(path: &Path) -> Option<(u64, u64)> {
@@ -168,7 +172,7 @@ fn inode(path: &Path) -> Option<(u64, u64)> {
 ///
 /// Paths come from the mount table, since `target` may have a link such as `/var/run`, which would lead
 /// to the host's file.
-fn inodes_inside(pid: &Value, target: &Path) -> Vec<(u64, u64)> {
+fn inodes_inside(pid: i64, target: &Path) -> Vec<(u64, u64)> {
     let table = std::fs::read(format!("/proc/{pid}/mountinfo")).unwrap_or_default();
     String::from_utf8_lossy(&table)
         .lines()
@@ -187,6 +191,7 @@ mod tests {
     #[test]
     fn a_snap_an_authorization_plugin_and_enforced_selinux_are_named() {
         let told = |info, is_selinux_enforced| {
+            let info = serde_json::from_value(info).unwrap();
             let alerts =
                 EngineSetup { info, is_selinux_enforced, ..EngineSetup::default() }.alerts("a");
             alerts.into_iter().map(|it| it.what).collect::<String>()

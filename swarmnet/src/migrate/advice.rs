@@ -2,23 +2,23 @@
 
 use std::path::Path;
 
-use serde_json::{Value, json};
+use swarmnet_docker_client::Document;
+use swarmnet_docker_client::objects::{Service, ServiceSpec, Task, TaskSpec};
 use swarmnet_model::migrate::ImportedTask;
 
 use super::replicas::{Replicas, Slot};
-use crate::engine::api::{elements, text};
 
 /// Usual address of `docker_gwbridge`, by which containers of Docker Swarm reach their node.
 const GATEWAY_BRIDGE: &str = "172.18.0.1";
 
 /// Returns the notes that a user reads before the move.
-pub(super) fn notes(service: &Value, tasks: &[ImportedTask]) -> Vec<String> {
-    let name = text(&service["Spec"]["Name"]);
+pub(super) fn notes(service: &Service, tasks: &[ImportedTask]) -> Vec<String> {
+    let name = service.spec.name.as_str();
     let mut notes = Vec::new();
-    if is_job(service) && live(service, tasks).next().is_some() {
+    if service.is_job() && live(service, tasks).next().is_some() {
         notes.push(format!("the running tasks of the job {name} begin again"));
     }
-    let spec = service["Spec"].to_string();
+    let spec = service.spec.json().to_string();
     if spec.split(|it: char| !it.is_ascii_digit() && it != '.').any(|word| word == GATEWAY_BRIDGE) {
         notes.push(format!(
             "{name} names {GATEWAY_BRIDGE}; containers will reach their node at 169.254.1.1"
@@ -28,125 +28,104 @@ pub(super) fn notes(service: &Value, tasks: &[ImportedTask]) -> Vec<String> {
 }
 
 /// True if the move has stopped tasks of a service that is no job.
-pub(super) fn has_stopped_tasks(service: &Value, stopped: &[ImportedTask]) -> bool {
-    !is_job(service) && live(service, stopped).next().is_some()
+pub(super) fn has_stopped_tasks(service: &Service, stopped: &[ImportedTask]) -> bool {
+    !service.is_job() && live(service, stopped).next().is_some()
 }
 
-/// Returns the running and the desired tasks of a service that was listed with its status.
-pub(crate) fn task_counts(service: &Value) -> [u64; 2] {
-    ["RunningTasks", "DesiredTasks"]
-        .map(|key| service["ServiceStatus"][key].as_u64().unwrap_or_default())
-}
-
-pub(super) fn replica_count(service: &Value) -> u64 {
-    service["Spec"]["Mode"]["Replicated"]["Replicas"].as_u64().unwrap_or_default()
-}
-
-pub(super) fn scaled(service: &Value, replicas: u64) -> Value {
+pub(super) fn scaled(service: &Service, replicas: u64) -> Service {
     let mut changed = service.clone();
-    changed["Spec"]["Mode"]["Replicated"]["Replicas"] = json!(replicas);
+    changed.spec.set_replicas(replicas);
     changed
 }
 
 /// Returns a service changed so that Docker Swarm starts its stopped tasks again. With `data`, a single
 /// replica is tied to its node, and several are held at 0.
-pub(super) fn for_restart(service: &Value, data: Option<&Replicas>) -> Value {
+pub(super) fn for_restart(service: &Service, data: Option<&Replicas>) -> Service {
     let mut changed = service.clone();
-    let template = &mut changed["Spec"]["TaskTemplate"];
-    match data.map(|it| (it, replica_count(service), it.slots.first())) {
-        None | Some((_, 0, _)) => {}
-        Some((data, 1, Some(slot))) => {
-            pin(template, slot);
-            data.anonymous.iter().for_each(|(target, name)| mount(template, target, name));
+    if let Some(data) = data {
+        match (service.replicas(), data.slots.first()) {
+            (0, _) => {}
+            (1, Some(slot)) => {
+                pin(&mut changed.spec, slot);
+                for (target, name) in &data.anonymous {
+                    mount(&mut changed.spec, target, name);
+                }
+            }
+            _ => return scaled(service, 0),
         }
-        Some(_) => return scaled(service, 0),
     }
-    if matches!(
-        text(&service["Spec"]["TaskTemplate"]["RestartPolicy"]["Condition"]),
-        "none" | "on-failure"
-    ) {
-        template["ForceUpdate"] = json!(template["ForceUpdate"].as_u64().unwrap_or_default() + 1);
+    if matches!(service.spec.task_template.restart_policy.condition.as_str(), "none" | "on-failure")
+    {
+        changed.spec.force_update();
     }
     changed
 }
 
 /// True if Docker has replaced the tasks of a service that [`for_restart`] has changed.
-pub(super) fn has_only_new_tasks(service: &Value, tasks: &[Value]) -> bool {
-    let changed_part = |spec: &'_ Value| {
-        (
-            spec["Placement"]["Constraints"].clone(),
-            spec["ContainerSpec"]["Mounts"].clone(),
-            spec["ForceUpdate"].as_u64().unwrap_or_default(),
-        )
-    };
-    let is_wanted = |task: &&Value| {
-        task["ServiceID"] == service["ID"]
-            && matches!(text(&task["DesiredState"]), "ready" | "running")
-    };
-    let new = changed_part(&service["Spec"]["TaskTemplate"]);
-    tasks.iter().filter(is_wanted).all(|task| changed_part(&task["Spec"]) == new)
+pub(super) fn has_only_new_tasks(service: &Service, tasks: &[Task]) -> bool {
+    let mut wanted = tasks.iter().filter(|task| task.belongs_to(&service.id) && task.is_wanted());
+    wanted.all(|task| has_changes_of(&task.spec, &service.spec.task_template))
 }
 
-pub(crate) fn hostname(node: &Value) -> &str {
-    node["Description"]["Hostname"].as_str().unwrap_or(text(&node["ID"]))
+fn has_changes_of(task: &TaskSpec, template: &TaskSpec) -> bool {
+    task.placement.constraints == template.placement.constraints
+        && task.container_spec.mounts == template.container_spec.mounts
+        && task.force_update == template.force_update
 }
 
 /// Gives a task template a constraint for the slot's node, in place of one for another node.
-fn pin(template: &mut Value, slot: &Slot) {
-    let named_node = |constraint: &Value| {
-        let (key, value) = text(constraint).split_once("==")?;
-        matches!(key.trim(), "node.id" | "node.hostname").then(|| value.trim().to_lowercase())
-    };
-    let constraints = || elements(&template["Placement"]["Constraints"]);
-    if constraints()
-        .filter_map(named_node)
-        .any(|it| it == slot.node.as_str() || it == slot.host.to_lowercase())
-    {
+fn pin(spec: &mut Document<ServiceSpec>, slot: &Slot) {
+    let mut constraints = spec.task_template.placement.constraints.clone();
+    let mut pins = constraints.iter().filter_map(|constraint| named_node(constraint));
+    if pins.any(|node| node == slot.node.as_str() || node == slot.host.to_lowercase()) {
         return;
     }
-    let others = constraints().filter(|it| named_node(it).is_none()).cloned();
-    template["Placement"]["Constraints"] =
-        others.chain([json!(format!("node.id=={}", slot.node))]).collect();
+    constraints.retain(|constraint| named_node(constraint).is_none());
+    constraints.push(format!("node.id=={}", slot.node));
+    spec.set_constraints(&constraints);
+}
+
+fn named_node(constraint: &str) -> Option<String> {
+    let (key, value) = constraint.split_once("==")?;
+    matches!(key.trim(), "node.id" | "node.hostname").then(|| value.trim().to_lowercase())
 }
 
 /// Mounts an anonymous volume by its name, unless the template has something else at the target.
-fn mount(template: &mut Value, target: &str, name: &str) {
-    let mut mounts: Vec<_> = elements(&template["ContainerSpec"]["Mounts"]).cloned().collect();
-    match mounts.iter_mut().find(|it| Path::new(text(&it["Target"])) == Path::new(target)) {
-        Some(own) if own["Type"] == "volume" && text(&own["Source"]).is_empty() => {
-            own["Source"] = json!(name)
-        }
+fn mount(spec: &mut Document<ServiceSpec>, target: &str, name: &str) {
+    let mut mounts = spec.task_template.container_spec.mounts.clone();
+    match mounts.iter_mut().find(|mount| Path::new(&mount.target) == Path::new(target)) {
+        Some(own) if own.kind == "volume" && own.source.is_empty() => own.set_source(name),
         Some(_) => {}
-        None => mounts.push(json!({"Type": "volume", "Source": name, "Target": target})),
+        None => mounts.push(Document::volume(name, target)),
     }
-    template["ContainerSpec"]["Mounts"] = mounts.into();
-}
-
-pub(super) fn is_job(service: &Value) -> bool {
-    service.get("JobStatus").is_some()
+    spec.set_mounts(&mounts);
 }
 
 fn live<'a>(
-    service: &'a Value,
+    service: &'a Service,
     tasks: &'a [ImportedTask],
 ) -> impl Iterator<Item = &'a ImportedTask> {
-    let id = text(&service["ID"]);
+    let id = service.id.as_str();
     tasks.iter().filter(move |task| !task.state.is_terminal() && task.service_id.as_str() == id)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, from_value, json};
     use swarmnet_model::NodeId;
 
     use super::*;
 
     fn running_on(nodes: &[&str]) -> Vec<ImportedTask> {
         let task = |node| json!({"ServiceID": "s", "NodeID": node, "Status": {"State": "running"}});
-        swarmnet_engine_api::migrate::tasks(&nodes.iter().map(task).collect::<Vec<_>>())
+        swarmnet_engine_api::migrate::tasks(
+            &from_value::<Vec<Task>>(nodes.iter().map(task).collect()).unwrap(),
+        )
     }
 
-    fn service(template: &Value) -> Value {
-        json!({"ID": "s", "Spec": {"Name": "db", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": template}})
+    fn service(template: &Value) -> Service {
+        let service = json!({"ID": "s", "Spec": {"Name": "db", "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": template}});
+        from_value(service).unwrap()
     }
 
     #[test]
@@ -161,7 +140,7 @@ mod tests {
             &json!({"Placement": {"Constraints": ["node.role==worker", "node.hostname == two"]}}),
         );
         let pinned = for_restart(&old, Some(&data));
-        let template = &pinned["Spec"]["TaskTemplate"];
+        let template = &pinned.spec.json()["TaskTemplate"];
         assert_eq!(
             template["Placement"]["Constraints"],
             json!(["node.role==worker", "node.id==n1"])
@@ -169,9 +148,11 @@ mod tests {
         assert_eq!(template["ContainerSpec"]["Mounts"][0]["Source"], "4f");
         assert_eq!(for_restart(&pinned, Some(&data)), pinned);
         assert!(has_stopped_tasks(&pinned, &running_on(&["n1"])), "a repeated step waits, too");
-        let task =
-            |state, spec: &Value| json!({"ServiceID": "s", "DesiredState": state, "Spec": spec});
-        let new = task("ready", &pinned["Spec"]["TaskTemplate"]);
+        let task = |state, spec: &Value| {
+            from_value::<Task>(json!({"ServiceID": "s", "DesiredState": state, "Spec": spec}))
+                .unwrap()
+        };
+        let new = task("ready", template);
         assert!(has_only_new_tasks(&pinned, &[new.clone(), task("shutdown", &json!({}))]));
         assert!(!has_only_new_tasks(&pinned, &[new, task("running", &json!({}))]));
         assert_eq!(for_restart(&scaled(&old, 2), Some(&data)), scaled(&old, 0));

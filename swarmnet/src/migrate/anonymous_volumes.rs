@@ -3,17 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
+use swarmnet_docker_client::objects::ContainerSummary;
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::rules::local_volumes::is_anonymous;
-
-use crate::engine::api::{Api, ApiFailure, elements, text};
 
 const LABEL: &str = "swarmnet.move.keeps-volumes";
 
 pub(super) async fn protect(engine: &Api) -> Result<(), ApiFailure> {
-    let containers = engine.list("/containers/json?all=1").await?;
-    let with_label = |label| containers.iter().filter(move |it| it["Labels"].get(label).is_some());
+    let containers = engine.all_containers().await?;
+    let with_label = |label| containers.iter().filter(move |it| it.labels.contains_key(label));
     let kept: BTreeSet<_> = with_label(LABEL).flat_map(volumes).collect();
     let names: BTreeSet<_> = with_label(TASK_ID_LABEL).flat_map(volumes).collect();
     let mount = |name| json!({"Type": "volume", "Source": name, "Target": format!("/{name}")});
@@ -22,17 +22,15 @@ pub(super) async fn protect(engine: &Api) -> Result<(), ApiFailure> {
         return Ok(());
     }
     // Any image will do. The best has no volumes of its own, and some may be gone.
-    let images: BTreeSet<_> = containers
-        .iter()
-        .map(|it| (elements(&it["Mounts"]).count(), text(&it["ImageID"])))
-        .collect();
+    let images: BTreeSet<_> =
+        containers.iter().map(|it| (it.mounts.len(), it.image_id.as_str())).collect();
     let mut created = Ok(());
     for (_, image) in images {
         let host = json!({"NetworkMode": "none", "Mounts": mounts});
         let request =
             json!({"Image": image, "Cmd": ["true"], "Labels": {LABEL: ""}, "HostConfig": host});
         created = engine.post("/containers/create", &request).await;
-        if !created.as_ref().is_err_and(|failure| failure.status.is_some()) {
+        if !created.as_ref().is_err_and(|failure| failure.status().is_some()) {
             break;
         }
     }
@@ -41,15 +39,17 @@ pub(super) async fn protect(engine: &Api) -> Result<(), ApiFailure> {
 
 /// Removes the protecting containers, without their volumes.
 pub(super) async fn release(engine: &Api) -> Result<(), ApiFailure> {
-    let containers = engine.list("/containers/json?all=1").await?;
-    for container in containers.iter().filter(|it| it["Labels"].get(LABEL).is_some()) {
-        engine.delete(&format!("/containers/{}?force=1", text(&container["Id"]))).await?;
+    let containers = engine.all_containers().await?;
+    for container in containers.iter().filter(|it| it.labels.contains_key(LABEL)) {
+        engine.delete(&format!("/containers/{}?force=1", container.id)).await?;
     }
     Ok(())
 }
 
-fn volumes(container: &Value) -> impl Iterator<Item = &str> {
-    elements(&container["Mounts"])
-        .map(|mount| text(&mount["Name"]))
+fn volumes(container: &ContainerSummary) -> impl Iterator<Item = &str> {
+    container
+        .mounts
+        .iter()
+        .filter_map(|mount| mount.name.as_deref())
         .filter(|name| is_anonymous(name))
 }

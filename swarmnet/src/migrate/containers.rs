@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::bail;
-use serde_json::{Value, json};
+use serde_json::json;
 use swarmnet_agent::engine::events::{NODE_ID_LABEL, TASK_ID_LABEL};
+use swarmnet_docker_client::objects::{ContainerSummary, Network};
+use swarmnet_docker_client::{Api, ApiFailure, unless_missing};
 use swarmnet_model::NodeId;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::anonymous_volumes;
-use crate::engine::api::{Api, ApiFailure, text, unless_missing};
 
 /// Time limit for the setup of the ingress network; the engine waits 30 seconds for a silent peer.
 const INGRESS_SETUP: Duration = Duration::from_secs(40);
@@ -30,11 +31,11 @@ pub(super) async fn stop_tasks(
 ) -> Result<(), ApiFailure> {
     anonymous_volumes::protect(engine).await?;
     let mut stops = JoinSet::new();
-    for container in of_tasks(engine, node).await?.iter().filter(|it| it["State"] != "exited") {
-        let grace = grace_periods.get(text(&container["Labels"][TASK_ID_LABEL]));
+    for container in of_tasks(engine, node).await?.iter().filter(|it| it.state != "exited") {
+        let grace = container.labels.get(TASK_ID_LABEL).and_then(|task| grace_periods.get(task));
         let grace = grace.copied().unwrap_or(STOP_GRACE_PERIOD);
         let seconds = grace.as_millis().div_ceil(1_000);
-        let path = format!("/containers/{}/stop?t={seconds}", text(&container["Id"]));
+        let path = format!("/containers/{}/stop?t={seconds}", container.id);
         let engine = engine.longer_by(grace);
         stops.spawn(async move { unless_missing(engine.post(&path, &json!({})).await) });
     }
@@ -46,7 +47,9 @@ pub(super) async fn stop_tasks(
 pub(super) async fn await_ingress(engine: &Api, id: Option<&str>) {
     let Some(path) = id.map(|id| format!("/networks/{id}")) else { return };
     let (engine, deadline) = (engine.within(LOCAL_ANSWER), Instant::now() + INGRESS_SETUP);
-    let is_busy = async || engine.get(&path).await.is_ok_and(|it| it["Containers"] == json!({}));
+    let has_no_endpoint =
+        |network: Network| network.containers.is_some_and(|endpoints| endpoints.is_empty());
+    let is_busy = async || engine.get(&path).await.is_ok_and(has_no_endpoint);
     if !is_busy().await {
         return;
     }
@@ -63,11 +66,10 @@ pub(super) async fn await_ingress(engine: &Api, id: Option<&str>) {
 /// The engine still has a network of Docker Swarm, which its API cannot remove.
 pub(super) async fn remove_remains(engine: &Api, node: &NodeId) -> anyhow::Result<()> {
     for container in of_tasks(engine, node).await? {
-        engine.delete(&format!("/containers/{}?force=1", text(&container["Id"]))).await?;
+        engine.delete(&format!("/containers/{}?force=1", container.id)).await?;
     }
-    if let Some(network) = engine.list("/networks").await?.iter().find(|it| it["Scope"] == "swarm")
-    {
-        let name = text(&network["Name"]);
+    if let Some(network) = engine.networks().await?.iter().find(|it| it.has_swarm_scope()) {
+        let name = network.name.as_str();
         bail!(
             "the Docker Engine keeps the old network {name}; if that lasts: systemctl restart docker"
         );
@@ -75,8 +77,10 @@ pub(super) async fn remove_remains(engine: &Api, node: &NodeId) -> anyhow::Resul
     Ok(())
 }
 
-async fn of_tasks(engine: &Api, node: &NodeId) -> Result<Vec<Value>, ApiFailure> {
-    let mut containers = engine.list("/containers/json?all=1").await?;
-    containers.retain(|container| container["Labels"][NODE_ID_LABEL] == node.as_str());
+async fn of_tasks(engine: &Api, node: &NodeId) -> Result<Vec<ContainerSummary>, ApiFailure> {
+    let mut containers = engine.all_containers().await?;
+    containers.retain(|container| {
+        container.labels.get(NODE_ID_LABEL).is_some_and(|id| id == node.as_str())
+    });
     Ok(containers)
 }

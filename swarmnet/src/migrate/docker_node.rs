@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use super::swarmkit::{self, RaftFiles};
 use anyhow::{Context, ensure};
-use serde_json::Value;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use swarmnet_docker_client::objects::UnlockKey as UnlockKeyAnswer;
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::encryption::autolock::UnlockKey;
 use swarmnet_model::migrate::DockerStore;
@@ -17,7 +20,6 @@ use swarmnet_proto::transport::{NodeIdentity, PeerIdentity};
 
 use super::folder_copy::{CERTIFICATE, KEY, LOGS, ROOT, SETTINGS, SNAPSHOTS, files_in};
 use crate::clock::SystemClock;
-use crate::engine::api::{Api, ApiFailure, elements, text};
 use crate::node::{UserAddresses, manager_identity};
 
 /// Most bytes of Docker's log files, which are read into memory. Docker keeps a few files of 64 MB.
@@ -36,18 +38,36 @@ pub(crate) struct DockerNode {
     addr: String,
 }
 
+/// Content of Docker's file [`SETTINGS`].
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct StoredAddresses {
+    listen_addr: String,
+    advertise_addr: String,
+    data_path_addr: String,
+}
+
+/// Element of Docker's file `state.json`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StoredManager {
+    addr: String,
+}
+
 /// Addresses that the user gave to `docker swarm init` or `join`.
 pub(super) struct DockerAddresses {
-    settings: Value,
+    settings: StoredAddresses,
     /// Address that Docker has chosen, if the user gave none.
     chosen: String,
 }
 
 impl DockerAddresses {
     pub(super) fn of_member(&self) -> UserAddresses<'_> {
-        let setting = |name: &str| text(&self.settings[name]);
-        let (listen, advertise) = (setting("ListenAddr"), setting("AdvertiseAddr"));
-        UserAddresses { listen, advertise, data_path: setting("DataPathAddr") }
+        UserAddresses {
+            listen: &self.settings.listen_addr,
+            advertise: &self.settings.advertise_addr,
+            data_path: &self.settings.data_path_addr,
+        }
     }
 
     /// Returns addresses with an advertise address: the first manager has no manager that would see it.
@@ -60,15 +80,15 @@ impl DockerAddresses {
 
 impl DockerNode {
     pub(crate) async fn observe(engine: &Api) -> Result<Self, ApiFailure> {
-        let info = engine.get("/info").await?;
-        let swarm = &info["Swarm"];
+        let info = engine.info().await?;
+        let swarm = &info.swarm;
         Ok(Self {
-            id: NodeId::from_text(text(&swarm["NodeID"])),
-            state: text(&swarm["LocalNodeState"]).to_owned(),
-            is_manager: swarm["ControlAvailable"] == true,
-            has_live_restore: info["LiveRestoreEnabled"] == true,
-            folder: Path::new(text(&info["DockerRootDir"])).join("swarm"),
-            addr: text(&swarm["NodeAddr"]).to_owned(),
+            id: NodeId::from_text(&swarm.node_id),
+            state: swarm.local_node_state.clone(),
+            is_manager: swarm.control_available,
+            has_live_restore: info.live_restore_enabled,
+            folder: Path::new(&info.docker_root_dir).join("swarm"),
+            addr: swarm.node_addr.clone(),
         })
     }
 
@@ -87,9 +107,8 @@ impl DockerNode {
 
     /// Returns the port on which this manager listens.
     pub(super) fn listen_port(&self) -> anyhow::Result<u16> {
-        let settings = self.read_json(SETTINGS)?;
-        let port =
-            text(&settings["ListenAddr"]).rsplit(':').next().and_then(|port| port.parse().ok());
+        let settings: StoredAddresses = self.read_json(SETTINGS)?;
+        let port = settings.listen_addr.rsplit(':').next().and_then(|port| port.parse().ok());
         port.context("Docker Swarm has stored no listen address")
     }
 
@@ -109,8 +128,8 @@ impl DockerNode {
 
     /// Returns the `host:port` of Docker's managers.
     pub(super) fn managers(&self) -> anyhow::Result<Vec<String>> {
-        let listed = self.read_json("state.json")?;
-        Ok(elements(&listed).map(|manager| text(&manager["addr"]).to_owned()).collect())
+        let listed: Option<Vec<StoredManager>> = self.read_json("state.json")?;
+        Ok(listed.into_iter().flatten().map(|manager| manager.addr).collect())
     }
 
     pub(super) fn addresses(&self) -> anyhow::Result<DockerAddresses> {
@@ -159,15 +178,15 @@ impl DockerNode {
         String::from_utf8(read(&self.folder.join(name))?).with_context(|| format!("reading {name}"))
     }
 
-    fn read_json(&self, name: &str) -> anyhow::Result<Value> {
+    fn read_json<T: DeserializeOwned>(&self, name: &str) -> anyhow::Result<T> {
         serde_json::from_str(&self.read_text(name)?).with_context(|| format!("reading {name}"))
     }
 }
 
 /// Returns the swarm's unlock key; `None` without autolock.
 pub(super) async fn unlock_key(engine: &Api) -> Result<Option<SecretText>, ApiFailure> {
-    let answer = engine.get("/swarm/unlockkey").await?;
-    Ok(Some(text(&answer["UnlockKey"])).filter(|key| !key.is_empty()).map(SecretText::new))
+    let answer: UnlockKeyAnswer = engine.get("/swarm/unlockkey").await?;
+    Ok(Some(answer.unlock_key).filter(|key| !key.is_empty()).map(SecretText::new))
 }
 
 fn read(path: &Path) -> anyhow::Result<Vec<u8>> {

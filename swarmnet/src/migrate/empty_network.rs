@@ -3,14 +3,13 @@
 use serde_json::json;
 use swarmnet_agent::wiring::NETWORK_LABEL;
 use swarmnet_agent::wiring::task_networks::{DRIVER, NETWORK_OPTION};
-
-use crate::engine::api::{Api, ApiFailure};
+use swarmnet_docker_client::{Api, ApiFailure};
 
 /// Creates a network, unless the engine has one with this name or id. By the label, the agent and
 /// `daemon --cleanup` find the network.
 pub(super) async fn ensure(engine: &Api, name: &str, label: &str) -> Result<(), ApiFailure> {
     // `/networks/NAME` would also find a network whose id begins like the name.
-    if engine.list("/networks").await?.iter().any(|it| it["Name"] == name || it["Id"] == name) {
+    if engine.networks().await?.iter().any(|network| network.has_name_or_id(name)) {
         return Ok(());
     }
     let network = json!({

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 
 use ipnetwork::IpNetwork;
-use serde_json::Value;
 use swarmnet_agent::firewall::evaluate::{End, Verdict};
 use swarmnet_agent::firewall::foreign::FirewallMode;
 use swarmnet_agent::firewall::paths::{Incoming, public_address};
@@ -14,10 +13,9 @@ use swarmnet_agent::firewall::ruleset::NumberField::{Destination, DestinationPor
 use swarmnet_agent::firewall::ruleset::{Rule, Ruleset, fits, number_of};
 use swarmnet_agent::netlink::nft_ports::dnat_address;
 use swarmnet_agent::netlink::nft_table::Family;
+use swarmnet_docker_client::objects::{ContainerSummary, ListedPort, Network};
 use swarmnet_model::Protocol;
 use swarmnet_model::migrate::Blocker;
-
-use crate::engine::api::{elements, text};
 
 pub(crate) const BRIDGE: &str = "docker_gwbridge";
 /// Most clients from the rules' own addresses that are tried, most ports, and most named rules.
@@ -49,44 +47,47 @@ pub(crate) struct DockerPort {
 }
 
 /// Returns the ports of the routing mesh, by the engine's rules, and those of the listed containers of tasks.
-pub(crate) fn docker_ports(rules: &Ruleset, bridge: &Value, tasks: &[Value]) -> Vec<DockerPort> {
-    let on_bridge = |id: &str| {
-        text(&bridge["Containers"][id]["IPv4Address"]).parse().ok().map(|it: IpNetwork| it.ip())
-    };
-    let chains = rules
-        .tables
-        .iter()
-        .filter(|it| it.name == "nat")
-        .filter_map(|it| it.chains.get("DOCKER-INGRESS"));
-    let of_mesh = chains.flat_map(|chain| &chain.rules).filter_map(|rule| {
-        let protocol = Protocol::from_name(rule.names(NameField::Protocol).next()?.0)?;
-        let published = u16::try_from(*rule.ranges(DestinationPort).next()?.start()).ok()?;
-        let to = End {
-            interface: Some(BRIDGE),
-            address: on_bridge("ingress-sbox"),
-            port: Some(published),
-        };
-        Some(DockerPort { protocol, published, to, has_proxy: false })
-    });
-    let listed =
-        tasks.iter().flat_map(|task| elements(&task["Ports"]).map(move |port| (task, port)));
-    let of_tasks = listed.filter(|(_, port)| port["IP"] != "::").filter_map(|(task, port)| {
-        let number = |key: &str| u16::try_from(port[key].as_u64()?).ok();
-        let (interface, address) = match on_bridge(text(&task["Id"])) {
-            Some(address) => (BRIDGE, Some(address)),
-            None => (
-                "docker0",
-                text(&task["NetworkSettings"]["Networks"]["bridge"]["IPAddress"]).parse().ok(),
-            ),
-        };
-        let to = End { interface: Some(interface), address, port: number("PrivatePort") };
-        let protocol = Protocol::from_name(text(&port["Type"]))?;
-        Some(DockerPort { protocol, published: number("PublicPort")?, to, has_proxy: true })
-    });
-    let mut ports: Vec<_> = of_mesh.chain(of_tasks).collect();
+pub(crate) fn docker_ports(
+    rules: &Ruleset,
+    bridge: &Network,
+    tasks: &[ContainerSummary],
+) -> Vec<DockerPort> {
+    let nat_tables = rules.tables.iter().filter(|table| table.name == "nat");
+    let chains = nat_tables.filter_map(|table| table.chains.get("DOCKER-INGRESS"));
+    let mesh_rules = chains.flat_map(|chain| &chain.rules);
+    let mut ports: Vec<_> = mesh_rules.filter_map(|rule| mesh_port(rule, bridge)).collect();
+    for task in tasks {
+        // The engine lists each port again for IPv6.
+        let listed = task.ports.iter().filter(|port| port.ip != "::");
+        ports.extend(listed.filter_map(|port| task_port(task, port, bridge)));
+    }
     // Long ranges have high numbers.
     ports.sort_by_key(|port| port.published);
     ports
+}
+
+fn mesh_port(rule: &Rule, bridge: &Network) -> Option<DockerPort> {
+    let protocol = Protocol::from_name(rule.names(NameField::Protocol).next()?.0)?;
+    let published = u16::try_from(*rule.ranges(DestinationPort).next()?.start()).ok()?;
+    let address = address_on(bridge, "ingress-sbox");
+    let to = End { interface: Some(BRIDGE), address, port: Some(published) };
+    Some(DockerPort { protocol, published, to, has_proxy: false })
+}
+
+fn task_port(task: &ContainerSummary, port: &ListedPort, bridge: &Network) -> Option<DockerPort> {
+    let on_docker0 = || task.network_settings.networks.get("bridge")?.ip_address.parse().ok();
+    let (interface, address) = match address_on(bridge, &task.id) {
+        Some(address) => (BRIDGE, Some(address)),
+        None => ("docker0", on_docker0()),
+    };
+    let to = End { interface: Some(interface), address, port: Some(port.private_port) };
+    let protocol = Protocol::from_name(&port.kind)?;
+    Some(DockerPort { protocol, published: port.public_port?, to, has_proxy: true })
+}
+
+fn address_on(network: &Network, container: &str) -> Option<IpAddr> {
+    let member = network.containers.as_ref()?.get(container)?;
+    Some(member.ipv4_address.parse::<IpNetwork>().ok()?.ip())
 }
 
 impl NodeFirewall {
@@ -267,10 +268,14 @@ mod tests {
         let bridge = json!({"Containers": {
             "ingress-sbox": {"IPv4Address": "172.18.0.2/16"}, "db": {"IPv4Address": "172.18.0.3/16"},
         }});
-        let task =
-            json!({"Id": "db", "Ports": [{"PublicPort": 5432, "PrivatePort": 80, "Type": "tcp"}]});
+        let task = json!({"Id": "db", "State": "running", "Labels": {}, "Mounts": [],
+            "Ports": [{"PublicPort": 5432, "PrivatePort": 80, "Type": "tcp"}]});
         NodeFirewall {
-            ports: docker_ports(&rules, &bridge, &[task]),
+            ports: docker_ports(
+                &rules,
+                &serde_json::from_value(bridge).unwrap(),
+                &[serde_json::from_value(task).unwrap()],
+            ),
             rules: rules.of_operator(),
             mode: FirewallMode::Auto,
             addresses: vec![([10, 0, 0, 1].into(), "eth0".to_owned())],

@@ -6,8 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use serde_json::Value;
 use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
+use swarmnet_docker_client::objects::{
+    ContainerDetails, ContainerSummary, MountPoint, Network, Service, Volume,
+};
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::rules::local_volumes::is_anonymous;
@@ -15,13 +18,13 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::advice::{is_job, task_counts};
+use crate::migrate::query::ask;
+
 use super::inventory::{Container, Inventory, Mount, Verdict};
 use super::plan::Stage;
 use super::record::{MoveFolder, Progress};
 use super::replicas::{Replicas, is_data_path, is_on_node};
 use crate::config::Config;
-use crate::engine::api::{Api, ApiFailure, elements, text};
 
 const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
 const TASK_LABEL: &str = "com.docker.swarm.task.name";
@@ -55,7 +58,7 @@ impl Inspector {
 
     /// Returns the running containers, without a test of their ports.
     pub(crate) async fn containers(&self) -> Result<Inventory, ApiFailure> {
-        self.read(&self.engine, Ipv4Addr::LOCALHOST.into(), is_running).await
+        self.read(&self.engine, Ipv4Addr::LOCALHOST.into(), ContainerSummary::is_running).await
     }
 
     /// Returns the inventory of a node in Docker Swarm, given its address and its ingress network.
@@ -64,7 +67,7 @@ impl Inspector {
         addr: IpAddr,
         ingress: Option<&str>,
     ) -> Result<Inventory, ApiFailure> {
-        let mut inventory = self.read(&self.engine, addr, is_running).await?;
+        let mut inventory = self.read(&self.engine, addr, ContainerSummary::is_running).await?;
         if let Some(id) = ingress {
             let network = self
                 .engine
@@ -78,15 +81,19 @@ impl Inspector {
 
     /// Returns the inventory of a node in swarmnet. Ports count if Docker Swarm has served them.
     pub(crate) async fn before_way_back(&self) -> anyhow::Result<Inventory> {
-        let mut inventory =
-            self.read(&self.swarmnet, Ipv4Addr::LOCALHOST.into(), is_running).await?;
+        let mut inventory = self
+            .read(&self.swarmnet, Ipv4Addr::LOCALHOST.into(), ContainerSummary::is_running)
+            .await?;
         inventory.ports = answering(&self.folder.inventory()?.unwrap_or_default().ports).await;
         if self.folder.progress()?.has_paused {
-            let services =
-                self.swarmnet.within(SHORT_TIMEOUT).list("/v1.41/services?status=true").await;
-            let services = services.iter().flatten().filter(|service| !is_job(service));
+            let services = self
+                .swarmnet
+                .within(SHORT_TIMEOUT)
+                .list::<Service>("/v1.41/services?status=true")
+                .await;
+            let services = services.iter().flatten().filter(|service| !service.is_job());
             inventory.replicas = services
-                .map(|it| (text(&it["Spec"]["Name"]).to_owned(), task_counts(it)[0]))
+                .map(|it| (it.spec.name.clone(), it.service_status.running_tasks))
                 .collect();
         }
         for bound in self.bound_to_swarmnet().await? {
@@ -98,17 +105,16 @@ impl Inspector {
 
     /// Returns the standalone containers, also stopped ones, that were created on a network of swarmnet.
     async fn bound_to_swarmnet(&self) -> Result<Vec<Container>, ApiFailure> {
-        let mut networks = self.engine.list("/networks").await?;
+        let mut networks = self.engine.networks().await?;
         networks.retain(|it| {
-            it["Labels"].get(NETWORK_LABEL).is_some_and(|it| it != PLACEHOLDER_LABEL_VALUE)
+            it.labels.get(NETWORK_LABEL).is_some_and(|it| it != PLACEHOLDER_LABEL_VALUE)
         });
         let mut bound = Vec::new();
-        for listed in self.engine.list("/containers/json?all=1").await? {
-            let mode = &listed["HostConfig"]["NetworkMode"];
-            if listed["Labels"][SERVICE_LABEL].is_null()
-                && networks.iter().any(|it| it["Name"] == *mode || it["Id"] == *mode)
-                && let Some(found) =
-                    self.swarmnet.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
+        for listed in self.engine.all_containers().await? {
+            let mode = &listed.host_config.network_mode;
+            if !listed.labels.contains_key(SERVICE_LABEL)
+                && networks.iter().any(|network| network.has_name_or_id(mode))
+                && let Some(found) = self.swarmnet.container(&listed.id).await?
             {
                 bound.push(Container { needs_swarmnet: true, ..self.container(&found).await });
             }
@@ -126,7 +132,7 @@ impl Inspector {
         let verdict = match self.folder.is_verified() {
             true => Verdict::default(),
             false => {
-                self.compare(&self.swarmnet, &before, |it| is_running(it) || has_completed(it))
+                self.compare(&self.swarmnet, &before, |it| it.is_running() || has_completed(it))
                     .await?
             }
         };
@@ -139,8 +145,8 @@ impl Inspector {
     /// Compares the node with its inventory from before the way back. The engine's restart has stopped
     /// standalone containers, so only a task may have completed.
     pub(crate) async fn after_way_back(&self, before: &Inventory) -> Result<Verdict, ApiFailure> {
-        let counts = |it: &Value| {
-            is_running(it) || has_completed(it) && it["Labels"][SERVICE_LABEL].is_string()
+        let counts = |it: &ContainerSummary| {
+            it.is_running() || has_completed(it) && it.labels.contains_key(SERVICE_LABEL)
         };
         self.compare(&self.engine, before, counts).await
     }
@@ -162,13 +168,13 @@ impl Inspector {
 
     /// Returns the present nodes of all replicas, with the anonymous volumes of the nodes that answer.
     async fn replicas(&self) -> anyhow::Result<Vec<Replicas>> {
-        let mut services: Vec<Replicas> = self.swarmnet.ask(None, &Question::Replicas).await?;
+        let mut services: Vec<Replicas> = ask(&self.swarmnet, None, &Question::Replicas).await?;
         let nodes: BTreeSet<_> =
             services.iter().flat_map(|it| &it.slots).map(|it| it.node.clone()).collect();
         let swarmnet = self.swarmnet.within(SHORT_TIMEOUT);
         for node in nodes {
             let found: BTreeMap<String, AnonymousVolumes> =
-                swarmnet.ask(Some(&node), &Question::AnonymousVolumes).await.unwrap_or_default();
+                ask(&swarmnet, Some(&node), &Question::AnonymousVolumes).await.unwrap_or_default();
             services.iter_mut().for_each(|service| service.add_anonymous(&node, &found));
         }
         Ok(services)
@@ -178,7 +184,7 @@ impl Inspector {
         &self,
         api: &Api,
         before: &Inventory,
-        counts: fn(&Value) -> bool,
+        counts: fn(&ContainerSummary) -> bool,
     ) -> Result<Verdict, ApiFailure> {
         let now = self.read(api, Ipv4Addr::LOCALHOST.into(), counts).await?;
         Ok(before.compare(&Inventory { ports: answering(&before.ports).await, ..now }))
@@ -188,15 +194,11 @@ impl Inspector {
         &self,
         api: &Api,
         addr: IpAddr,
-        counts: fn(&Value) -> bool,
+        counts: fn(&ContainerSummary) -> bool,
     ) -> Result<Inventory, ApiFailure> {
         let mut inventory = Inventory::default();
-        for listed in
-            self.engine.list("/containers/json?all=1").await?.iter().filter(|it| counts(it))
-        {
-            let Some(found) =
-                api.find(&format!("/containers/{}/json", text(&listed["Id"]))).await?
-            else {
+        for listed in self.engine.all_containers().await?.iter().filter(|it| counts(it)) {
+            let Some(found) = api.container(&listed.id).await? else {
                 continue;
             };
             let container = self.container(&found).await;
@@ -208,84 +210,70 @@ impl Inspector {
         Ok(inventory)
     }
 
-    async fn container(&self, found: &Value) -> Container {
-        let (labels, settings) = (&found["Config"]["Labels"], &found["NetworkSettings"]);
-        let task = text(&labels[TASK_LABEL])
-            .rsplit_once('.')
-            .map(|(name, _)| name)
-            .filter(|it| !it.contains('/'));
-        let published =
-            members(&settings["Ports"]).filter(|(_, bindings)| elements(bindings).next().is_some());
+    async fn container(&self, found: &ContainerDetails) -> Container {
+        let (labels, settings) = (&found.config.labels, &found.network_settings);
+        let task_name = labels.get(TASK_LABEL).map_or("", String::as_str);
+        let task = task_name.rsplit_once('.').map(|(name, _)| name).filter(|it| !it.contains('/'));
+        let published = settings
+            .ports
+            .iter()
+            .filter(|(_, bindings)| bindings.iter().flatten().next().is_some());
         let mut container = Container {
-            id: text(&found["Id"]).to_owned(),
-            name: task.unwrap_or(text(&found["Name"]).trim_start_matches('/')).to_owned(),
-            service: task.and(labels[SERVICE_LABEL].as_str()).map(str::to_owned),
+            id: found.id.clone(),
+            name: task.unwrap_or(found.name()).to_owned(),
+            service: task.and(labels.get(SERVICE_LABEL)).cloned(),
             ports: published.map(|(port, _)| port.clone()).collect(),
-            networks: members(&settings["Networks"]).map(|(name, _)| name.clone()).collect(),
+            networks: settings.networks.keys().cloned().collect(),
             ..Container::default()
         };
-        for mount in elements(&found["Mounts"]) {
-            let path = Path::new(text(&mount["Source"]));
+        for mount in &found.mounts {
+            let path = Path::new(&mount.source);
             container.mounts_docker_socket |= path.file_name() == self.docker_socket.file_name();
-            let source = mount["Name"].as_str().unwrap_or(text(&mount["Source"])).to_owned();
+            let source = mount.name.as_deref().unwrap_or(&mount.source).to_owned();
             // A volume with the id of its task in its name is meant for this task alone.
             let is_transient = task.is_some()
-                && text(&labels[TASK_LABEL])
-                    .rsplit('.')
-                    .next()
-                    .is_some_and(|id| source.contains(id));
-            let has_data = mount["RW"] == true && !is_transient && self.is_data(mount, path).await;
-            container
-                .mounts
-                .insert(text(&mount["Destination"]).to_owned(), Mount { source, has_data });
+                && task_name.rsplit('.').next().is_some_and(|id| source.contains(id));
+            let has_data = mount.is_writable && !is_transient && self.is_data(mount, path).await;
+            container.mounts.insert(mount.destination.clone(), Mount { source, has_data });
         }
         container
     }
 
-    async fn is_data(&self, mount: &Value, path: &Path) -> bool {
-        match (text(&mount["Type"]), text(&mount["Name"])) {
+    async fn is_data(&self, mount: &MountPoint, path: &Path) -> bool {
+        match (mount.kind.as_str(), mount.name.as_deref().unwrap_or_default()) {
             ("bind", _) => is_data_path(path) && !path.starts_with(&self.state_dir),
             ("volume", name) if is_anonymous(name) => {
                 !path.read_dir().is_ok_and(|mut files| files.next().is_none())
             }
-            ("volume", name) if mount["Driver"] == "local" => {
+            ("volume", name) if mount.driver == "local" => {
                 let volume =
                     self.engine.within(SHORT_TIMEOUT).get(&format!("/volumes/{name}")).await;
-                is_on_node("local", text(&volume.unwrap_or_default()["Options"]["device"]))
+                let volume: Volume = volume.unwrap_or_default();
+                is_on_node("local", volume.options.get("device").map_or("", String::as_str))
             }
             _ => false,
         }
     }
 }
 
-fn is_running(listed: &Value) -> bool {
-    listed["State"] == "running"
-}
-
-fn has_completed(listed: &Value) -> bool {
-    text(&listed["Status"]).starts_with("Exited (0)")
-}
-
-fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    object.as_object().into_iter().flatten()
+fn has_completed(listed: &ContainerSummary) -> bool {
+    listed.status.starts_with("Exited (0)")
 }
 
 /// Returns the TCP ports of a container whose number on the host was chosen by the user.
-fn fixed_ports(container: &Value, addr: IpAddr) -> impl Iterator<Item = SocketAddr> {
-    let tcp = members(&container["HostConfig"]["PortBindings"])
-        .filter(|(port, _)| port.ends_with("/tcp"));
-    tcp.flat_map(|(_, bindings)| elements(bindings)).filter_map(move |binding| {
-        let own = text(&binding["HostIp"]).parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
-        let port = text(&binding["HostPort"]).parse().ok().filter(|port| *port != 0)?;
+fn fixed_ports(container: &ContainerDetails, addr: IpAddr) -> impl Iterator<Item = SocketAddr> {
+    let tcp = container.host_config.port_bindings.iter().filter(|(port, _)| port.ends_with("/tcp"));
+    tcp.flat_map(|(_, bindings)| bindings.iter().flatten()).filter_map(move |binding| {
+        let own = binding.host_ip.parse().ok().filter(|ip: &IpAddr| !ip.is_unspecified());
+        let port = binding.host_port.parse().ok().filter(|port| *port != 0)?;
         Some(SocketAddr::new(own.unwrap_or(addr), port))
     })
 }
 
 /// Returns the ports of the routing mesh, which the ingress network lists as `Target: 80, Publish: 8080`.
-fn mesh_ports(ingress: &Value, addr: IpAddr) -> impl Iterator<Item = (SocketAddr, String)> {
-    members(&ingress["Services"]).flat_map(move |(name, service)| {
-        let numbers = elements(&service["Ports"])
-            .filter_map(|port| text(port).rsplit(' ').next()?.parse().ok());
+fn mesh_ports(ingress: &Network, addr: IpAddr) -> impl Iterator<Item = (SocketAddr, String)> {
+    ingress.services.iter().flat_map(move |(name, service)| {
+        let numbers = service.ports.iter().filter_map(|port| port.rsplit(' ').next()?.parse().ok());
         numbers.map(move |port| (SocketAddr::new(addr, port), name.clone()))
     })
 }

@@ -32,6 +32,7 @@ mod membership;
 pub(crate) mod mover;
 mod pause;
 mod plan;
+mod query;
 mod record;
 pub(crate) mod replicas;
 mod restart;

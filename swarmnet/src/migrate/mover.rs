@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use serde_json::{Value, json};
+use serde_json::json;
+use swarmnet_docker_client::objects::Network;
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_engine_api::LocalState;
 use swarmnet_model::{NodeId, SecretText};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -22,7 +24,6 @@ use super::{
 };
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
-use crate::engine::api::{Api, ApiFailure, text};
 use crate::files;
 use crate::node::{self, Answer, Request, Status};
 
@@ -49,7 +50,7 @@ pub(crate) struct Mover {
     staged_from: Option<SecretText>,
     /// Last answers of the engine, for calls that hang once Docker's managers have lost their majority.
     known_node: Option<DockerNode>,
-    known_networks: Option<Vec<Value>>,
+    known_networks: Option<Vec<Network>>,
 }
 
 impl Mover {
@@ -162,8 +163,8 @@ impl Mover {
         Ok(node)
     }
 
-    async fn networks(&mut self) -> Result<Vec<Value>, ApiFailure> {
-        let listed = self.engine.list("/networks");
+    async fn networks(&mut self) -> Result<Vec<Network>, ApiFailure> {
+        let listed = self.engine.networks();
         let networks = match self.known_networks.clone() {
             Some(known) => timeout(QUORUM_TIMEOUT, listed).await.unwrap_or(Ok(known))?,
             None => listed.await?,
@@ -281,8 +282,8 @@ impl Mover {
     async fn keep_for_way_back(&mut self, node: &DockerNode) -> anyhow::Result<Stage> {
         let networks = self.networks().await?;
         let endpoints = standalone_containers::endpoints(&self.engine, &networks).await?;
-        let ingress = networks.iter().find(|network| network["Ingress"] == true);
-        let ingress = ingress.map(|network| text(&network["Id"]).to_owned());
+        let ingress = networks.iter().find(|network| network.ingress);
+        let ingress = ingress.map(|network| network.id.clone());
         self.folder.note(|it| (it.standalone_endpoints, it.ingress) = (endpoints, ingress))?;
         OpenFolder::open(&node.folder)?.save_as(&self.folder.copy())?;
         Ok(Stage::Leaving)
@@ -404,7 +405,7 @@ impl Mover {
             progress.standalone_endpoints.clone(),
             standalone_containers::local_networks(&self.engine).await?,
         );
-        endpoints.retain(|it| local.iter().all(|network| network["Name"] != *it.network));
+        endpoints.retain(|it| local.iter().all(|network| network.name != *it.network));
         let endpoints = &endpoints;
         let mut warnings = standalone_containers::release(&self.engine, endpoints).await?;
         warnings.extend(standalone_containers::connect(&self.swarmnet, endpoints).await?);

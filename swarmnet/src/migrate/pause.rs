@@ -4,27 +4,28 @@
 //! the order of their ids, each with its version: of two managers that begin at the same time, only one goes on.
 
 use anyhow::bail;
-use serde_json::{Value, json};
+use swarmnet_docker_client::objects::Node;
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::NodeId;
-
-use crate::engine::api::{Api, ApiFailure, text};
 
 pub(super) const LABEL: &str = "swarmnet.move";
 
 /// Returns the leading manager and the former availability of a paused node.
-pub(super) fn mark(node: &Value) -> Option<(&str, &str)> {
-    node["Spec"]["Labels"][LABEL].as_str()?.split_once(':')
+pub(super) fn mark(node: &Node) -> Option<(&str, &str)> {
+    node.spec.labels.get(LABEL)?.split_once(':')
 }
 
 /// Returns a node as it was before the pause.
-pub(super) fn unpaused(node: &Value) -> Value {
+pub(super) fn unpaused(node: &Node) -> Node {
     let mut before = node.clone();
     if let Some((_, availability)) = mark(node) {
         // A user may have drained the node since.
-        if node["Spec"]["Availability"] == "pause" {
-            before["Spec"]["Availability"] = json!(availability);
+        if node.spec.availability == "pause" {
+            before.spec.set_availability(availability);
         }
-        before["Spec"]["Labels"].as_object_mut().map(|labels| labels.shift_remove(LABEL));
+        let mut labels = node.spec.labels.clone();
+        labels.remove(LABEL);
+        before.spec.set_labels(&labels);
     }
     before
 }
@@ -40,12 +41,14 @@ pub(super) async fn pause(engine: &Api, leader: &NodeId) -> anyhow::Result<()> {
             Some(_) => bail!("another manager has begun the move"),
             None => {}
         }
-        let spec = &mut node["Spec"];
-        spec["Labels"][LABEL] = json!(format!("{leader}:{}", text(&spec["Availability"])));
-        if spec["Availability"] == "active" {
-            spec["Availability"] = json!("pause");
+        let spec = &mut node.spec;
+        let mut labels = spec.labels.clone();
+        labels.insert(LABEL.to_owned(), format!("{leader}:{}", spec.availability));
+        spec.set_labels(&labels);
+        if spec.availability == "active" {
+            spec.set_availability("pause");
         }
-        engine.update("nodes", &node).await?;
+        engine.update_node(&node).await?;
     }
     Ok(())
 }
@@ -57,17 +60,17 @@ pub(super) async fn resume(
     only: Option<&NodeId>,
 ) -> Result<(), ApiFailure> {
     for node in sorted_nodes(engine).await?.iter().rev() {
-        if only.is_none_or(|id| node["ID"] == id.as_str())
+        if only.is_none_or(|id| node.id == id.as_str())
             && mark(node).is_some_and(|(marker, _)| marker == leader.as_str())
         {
-            engine.update("nodes", &unpaused(node)).await?;
+            engine.update_node(&unpaused(node)).await?;
         }
     }
     Ok(())
 }
 
-async fn sorted_nodes(engine: &Api) -> Result<Vec<Value>, ApiFailure> {
-    let mut nodes = engine.list("/nodes").await?;
-    nodes.sort_by(|a, b| text(&a["ID"]).cmp(text(&b["ID"])));
+async fn sorted_nodes(engine: &Api) -> Result<Vec<Node>, ApiFailure> {
+    let mut nodes = engine.nodes().await?;
+    nodes.sort_by(|a, b| a.id.cmp(&b.id));
     Ok(nodes)
 }

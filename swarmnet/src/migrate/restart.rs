@@ -6,17 +6,17 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use serde_json::Value;
+use swarmnet_docker_client::objects::{Node, Service, Task};
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::NodeId;
 use swarmnet_model::name::short_list;
 use tokio::time::{Instant, sleep};
 
-use super::advice::{self, replica_count, scaled};
+use super::advice::{self, scaled};
 use super::pause;
 use super::plan::Stage;
 use super::record::{MoveFolder, Progress};
 use super::replicas::Replicas;
-use crate::engine::api::{Api, ApiFailure, text};
 
 /// Time limit for Docker to replace or place tasks. Docker replaces only as many at once as a service's
 /// update may, so the limit can be reached.
@@ -43,11 +43,9 @@ impl Restart<'_> {
             return Ok(());
         }
         let (tasks, mut awaited) = (wanted_tasks(self.engine).await?, Vec::new());
-        for service in self.engine.list("/services").await? {
-            let data = progress
-                .replicas
-                .iter()
-                .find(|it| it.has_data && service["Spec"]["Name"] == *it.service);
+        for service in self.engine.services().await? {
+            let data =
+                progress.replicas.iter().find(|it| it.has_data && service.spec.name == *it.service);
             let is_displaced =
                 !has_left && data.is_some_and(|it| self.is_displaced(&service, it, &tasks));
             if is_displaced || advice::has_stopped_tasks(&service, &stopped) {
@@ -72,46 +70,40 @@ impl Restart<'_> {
     }
 
     /// True if a replica with data on another node waits for a node, for example after an update.
-    fn is_displaced(&self, service: &Value, data: &Replicas, tasks: &[Value]) -> bool {
-        let mut waiting =
-            tasks.iter().filter(|it| it["ServiceID"] == service["ID"] && !is_placed(it));
-        waiting.any(|task| {
-            data.slots.iter().any(|it| task["Slot"] == it.number && it.node != *self.own)
-        })
+    fn is_displaced(&self, service: &Service, data: &Replicas, tasks: &[Task]) -> bool {
+        let mut waiting = tasks.iter().filter(|it| it.belongs_to(&service.id) && !is_placed(it));
+        waiting
+            .any(|task| data.slots.iter().any(|it| task.slot == it.number && it.node != *self.own))
     }
 
-    async fn change(&self, service: &Value, data: Option<&Replicas>) -> anyhow::Result<Value> {
+    async fn change(&self, service: &Service, data: Option<&Replicas>) -> anyhow::Result<Service> {
         let changed = advice::for_restart(service, data);
         if changed == *service {
             return Ok(changed);
         }
         self.folder.note(|progress| {
-            if replica_count(&changed) != replica_count(service) {
-                progress.held.insert(text(&service["ID"]).to_owned(), replica_count(service));
+            if changed.replicas() != service.replicas() {
+                progress.held.insert(service.id.clone(), service.replicas());
             }
             let note =
                 data.and_then(Replicas::note).filter(|note| !progress.warnings.contains(note));
             progress.warnings.extend(note);
         })?;
-        self.engine.update("services", &changed).await?;
+        self.engine.update_service(&changed).await?;
         Ok(changed)
     }
 
     /// Fails while nodes with replicas are not back: the first node would get all tasks.
     pub(super) async fn check_nodes(&self, progress: &Progress) -> anyhow::Result<()> {
-        let has_replicas = |node: &Value| {
-            progress
-                .replicas
-                .iter()
-                .flat_map(|it| &it.slots)
-                .any(|it| node["ID"] == it.node.as_str())
+        let has_replicas = |node: &Node| {
+            progress.replicas.iter().flat_map(|it| &it.slots).any(|it| node.id == it.node.as_str())
         };
-        let mut away = self.engine.list("/nodes").await?;
-        away.retain(|node| pause::mark(node).is_some() && has_replicas(node) && !is_ready(node));
+        let mut away = self.engine.nodes().await?;
+        away.retain(|node| pause::mark(node).is_some() && has_replicas(node) && !node.is_ready());
         ensure!(
             away.is_empty(),
             "Docker Swarm stays paused until these nodes are back: {}",
-            short_list(away.iter().map(advice::hostname))
+            short_list(away.iter().map(Node::hostname))
         );
         Ok(())
     }
@@ -140,25 +132,22 @@ impl Restart<'_> {
         wanted: u64,
         all: &[Replicas],
     ) -> anyhow::Result<Option<String>> {
-        while let Some(service) = self.engine.find(&format!("/services/{id}")).await? {
-            let (name, count) = (text(&service["Spec"]["Name"]), replica_count(&service));
+        while let Some(service) = self.engine.find::<Service>(&format!("/services/{id}")).await? {
+            let (name, count) = (service.spec.name.as_str(), service.replicas());
             let Some(data) = all.iter().find(|it| it.service == name && count < wanted) else {
                 break;
             };
-            let (tasks, nodes) =
-                (wanted_tasks(self.engine).await?, self.engine.list("/nodes").await?);
+            let (tasks, nodes) = (wanted_tasks(self.engine).await?, self.engine.nodes().await?);
             let started: Vec<_> = nodes_of(&tasks, id).collect();
             if count > 0 && started.len() >= data.slots.len() {
-                self.engine.update("services", &scaled(&service, wanted)).await?;
+                self.engine.update_service(&scaled(&service, wanted)).await?;
                 break;
             }
             let next = data.next_slots(&started).into_iter();
             let next: Vec<_> = next
-                .filter_map(|it| {
-                    Some((it, nodes.iter().find(|node| node["ID"] == it.node.as_str())?))
-                })
+                .filter_map(|it| Some((it, nodes.iter().find(|node| node.id == it.node.as_str())?)))
                 .collect();
-            let is_placed = match next.iter().find(|(_, node)| is_ready(node)) {
+            let is_placed = match next.iter().find(|(_, node)| node.is_ready()) {
                 Some((slot, _)) => self.add_replica(&service, &slot.node).await?,
                 None if next.is_empty() => false,
                 None => return Ok(Some(name.to_owned())),
@@ -177,23 +166,23 @@ impl Restart<'_> {
     }
 
     /// Starts one more replica on a node; takes it back and returns false if the node refuses it.
-    async fn add_replica(&self, service: &Value, node: &NodeId) -> anyhow::Result<bool> {
-        let (id, count) = (text(&service["ID"]), replica_count(service));
+    async fn add_replica(&self, service: &Service, node: &NodeId) -> anyhow::Result<bool> {
+        let (id, count) = (service.id.as_str(), service.replicas());
         pause::pause(self.engine, self.own).await?;
         pause::resume(self.engine, self.own, Some(node)).await?;
-        self.engine.update("services", &scaled(service, count + 1)).await?;
+        self.engine.update_service(&scaled(service, count + 1)).await?;
         let is_placed =
             self.await_tasks(|tasks| nodes_of(tasks, id).count() as u64 > count).await?;
         if !is_placed {
             let present = self.engine.get(&format!("/services/{id}")).await?;
-            self.engine.update("services", &scaled(&present, count)).await?;
+            self.engine.update_service(&scaled(&present, count)).await?;
             sleep(SETTLING_TIME).await;
         }
         pause::resume(self.engine, self.own, None).await?;
         Ok(is_placed)
     }
 
-    async fn await_tasks(&self, is_reached: impl Fn(&[Value]) -> bool) -> Result<bool, ApiFailure> {
+    async fn await_tasks(&self, is_reached: impl Fn(&[Task]) -> bool) -> Result<bool, ApiFailure> {
         let deadline = Instant::now() + REPLACEMENT_TIME;
         while Instant::now() < deadline {
             if is_reached(&wanted_tasks(self.engine).await?) {
@@ -205,23 +194,19 @@ impl Restart<'_> {
     }
 }
 
-async fn wanted_tasks(engine: &Api) -> Result<Vec<Value>, ApiFailure> {
-    let mut tasks = engine.list("/tasks").await?;
-    tasks.retain(|task| matches!(text(&task["DesiredState"]), "ready" | "running"));
+async fn wanted_tasks(engine: &Api) -> Result<Vec<Task>, ApiFailure> {
+    let mut tasks = engine.tasks().await?;
+    tasks.retain(Task::is_wanted);
     Ok(tasks)
 }
 
-fn nodes_of<'t>(tasks: &'t [Value], service: &'t str) -> impl Iterator<Item = &'t str> {
+fn nodes_of<'t>(tasks: &'t [Task], service: &'t str) -> impl Iterator<Item = &'t str> {
     tasks
         .iter()
-        .filter(move |task| task["ServiceID"] == service)
-        .filter_map(|task| task["NodeID"].as_str())
+        .filter(move |task| task.belongs_to(service))
+        .filter_map(|task| task.node_id.as_deref())
 }
 
-fn is_placed(task: &Value) -> bool {
-    task["NodeID"].is_string()
-}
-
-fn is_ready(node: &Value) -> bool {
-    node["Status"]["State"] == "ready"
+fn is_placed(task: &Task) -> bool {
+    task.node_id.is_some()
 }

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_agent::wiring::task_networks::DRIVER;
 use swarmnet_agent::wiring::{NETWORK_LABEL, PLACEHOLDER_LABEL_VALUE};
+use swarmnet_docker_client::objects::{ContainerDetails, Network};
+use swarmnet_docker_client::{Api, ApiFailure, unless_missing};
 use swarmnet_model::name::check_dns_name;
 
 use super::empty_network;
-use crate::engine::api::{Api, ApiFailure, text, unless_missing};
 
 /// Standalone container on a swarm network.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -26,38 +27,41 @@ pub(super) struct StandaloneEndpoint {
 /// swarm network of a stopped container.
 pub(super) async fn endpoints(
     engine: &Api,
-    networks: &[Value],
+    networks: &[Network],
 ) -> Result<Vec<StandaloneEndpoint>, ApiFailure> {
-    let local = networks.iter().filter(|network| network["Scope"] != "swarm");
-    let local: BTreeSet<_> = local.flat_map(|it| [text(&it["Name"]), text(&it["Id"])]).collect();
-    let is_of_swarm = |(name, _): &(&String, &Value)| {
-        !local.contains(name.as_str()) && check_dns_name(name).is_ok()
-    };
+    let local = networks.iter().filter(|network| !network.has_swarm_scope());
+    let local: BTreeSet<_> = local.flat_map(|it| [it.name.as_str(), it.id.as_str()]).collect();
+    let is_of_swarm =
+        |name: &String| !local.contains(name.as_str()) && check_dns_name(name).is_ok();
     let mut found = Vec::new();
-    for listed in engine.list("/containers/json?all=1").await? {
-        if listed["Labels"][TASK_ID_LABEL].is_string()
-            || !networks_of(&listed).any(|it| is_of_swarm(&it))
+    for listed in engine.all_containers().await? {
+        if listed.labels.contains_key(TASK_ID_LABEL)
+            || !listed.network_settings.networks.keys().any(is_of_swarm)
         {
             continue;
         }
         // Only an inspection has the aliases.
-        let container = engine.get(&format!("/containers/{}/json", text(&listed["Id"]))).await?;
-        found.extend(networks_of(&container).filter(is_of_swarm).map(|(network, endpoint)| StandaloneEndpoint {
-            container_id: text(&container["Id"]).to_owned(),
-            container_name: text(&container["Name"]).trim_start_matches('/').to_owned(),
-            network: network.clone(),
-            settings: json!({"Aliases": endpoint["Aliases"], "IPAMConfig": endpoint["IPAMConfig"]}),
-        }));
+        let container: ContainerDetails =
+            engine.get(&format!("/containers/{}/json", listed.id)).await?;
+        for (network, endpoint) in
+            container.network_settings.networks.iter().filter(|(name, _)| is_of_swarm(name))
+        {
+            found.push(StandaloneEndpoint {
+                container_id: container.id.clone(),
+                container_name: container.name().to_owned(),
+                network: network.clone(),
+                settings: json!({"Aliases": endpoint.aliases, "IPAMConfig": endpoint.ipam_config}),
+            });
+        }
     }
     Ok(found)
 }
 
 /// Returns the networks of an engine outside Docker Swarm that are not swarmnet's.
-pub(super) async fn local_networks(engine: &Api) -> Result<Vec<Value>, ApiFailure> {
-    let mut networks = engine.list("/networks").await?;
-    networks.retain(|network| {
-        network["Driver"] != DRIVER && network["Labels"].get(NETWORK_LABEL).is_none()
-    });
+pub(super) async fn local_networks(engine: &Api) -> Result<Vec<Network>, ApiFailure> {
+    let mut networks = engine.networks().await?;
+    networks
+        .retain(|network| network.driver != DRIVER && !network.labels.contains_key(NETWORK_LABEL));
     Ok(networks)
 }
 
@@ -76,10 +80,6 @@ pub(super) async fn present_endpoints(
     Ok(endpoints(swarmnet, &local_networks(engine).await?).await?.into_iter().map(known).collect())
 }
 
-fn networks_of(container: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    container["NetworkSettings"]["Networks"].as_object().into_iter().flatten()
-}
-
 /// Connects the containers through the swarm's API; returns a warning for each refusal.
 ///
 /// # Errors
@@ -93,15 +93,15 @@ pub(super) async fn connect(
         let request = json!({"Container": container_id, "EndpointConfig": settings});
         let path = format!("/networks/{network}/connect");
         let Err(failure) = swarm.post(&path, &request).await else { continue };
-        if matches!(failure.status, None | Some(503)) {
+        if failure.is_temporary() {
             return Err(failure);
         }
         // A repeated step finds running containers connected, and users remove containers.
-        let container = swarm.find(&format!("/containers/{container_id}/json")).await?;
-        if container.is_some_and(|it| it["State"]["Running"] != true || !is_on(&it, network)) {
+        let container = swarm.container(container_id).await?;
+        if container.is_some_and(|it| !it.state.running || !it.is_on(network)) {
             warnings.push(format!(
                 "the container {container_name} is no longer on the network {network}: {}",
-                failure.message
+                failure.cause
             ));
         }
     }
@@ -119,10 +119,9 @@ pub(super) async fn release(
 ) -> Result<Vec<String>, ApiFailure> {
     let (mut modes, mut warnings) = (BTreeSet::new(), Vec::new());
     for StandaloneEndpoint { container_id, container_name, network, .. } in endpoints {
-        let path = format!("/containers/{container_id}/json");
-        let Some(container) = engine.find(&path).await? else { continue };
+        let Some(container) = engine.container(container_id).await? else { continue };
         // A stopped container would not start with the old network in its settings.
-        if is_on(&container, network) {
+        if container.is_on(network) {
             let request = json!({"Container": container_id, "Force": true});
             let path = format!("/networks/{network}/disconnect");
             let refused = refusal(unless_missing(engine.post(&path, &request).await))?;
@@ -132,7 +131,7 @@ pub(super) async fn release(
                 )
             }));
         }
-        modes.insert(text(&container["HostConfig"]["NetworkMode"]).to_owned());
+        modes.insert(container.host_config.network_mode.clone());
     }
     // Last, because the engine forces a running container off only a network that does not exist.
     for mode in modes.iter().filter(|mode| check_dns_name(mode).is_ok() && *mode != "default") {
@@ -149,13 +148,9 @@ pub(super) async fn release(
 /// Returns the engine's reason for a refusal; a call without an answer stays an error.
 fn refusal(result: Result<(), ApiFailure>) -> Result<Option<String>, ApiFailure> {
     match result {
-        Err(failure) if failure.status.is_some() => Ok(Some(failure.message)),
+        Err(failure) if failure.status().is_some() => Ok(Some(failure.cause.to_string())),
         other => other.map(|()| None),
     }
-}
-
-fn is_on(container: &Value, network: &str) -> bool {
-    networks_of(container).any(|(name, _)| name == network)
 }
 
 #[cfg(test)]

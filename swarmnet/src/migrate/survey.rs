@@ -4,7 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value;
+use swarmnet_docker_client::Document;
+use swarmnet_docker_client::objects::{Network, Node};
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_engine_api::migrate::{self, DockerAnswers};
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::control;
@@ -15,7 +17,6 @@ use swarmnet_model::{Clock, NodeId, Tables};
 use super::docker_node::{DockerNode, unlock_key};
 use super::{advice, pause, replicas};
 use crate::clock::SystemClock;
-use crate::engine::api::{Api, ApiFailure, text};
 use crate::version::VERSION;
 
 /// Pause before the second reading of a swarm with blockers: API and files differ for a moment
@@ -32,7 +33,7 @@ pub(crate) struct Survey {
 
 /// Returns the swarm's present tasks.
 pub(crate) async fn tasks(engine: &Api) -> Result<Vec<ImportedTask>, ApiFailure> {
-    Ok(migrate::tasks(&engine.list("/tasks").await?))
+    Ok(migrate::tasks(&engine.tasks().await?))
 }
 
 /// Reads the swarm.
@@ -54,16 +55,16 @@ pub(crate) async fn survey(
 }
 
 async fn answers(engine: &Api) -> Result<DockerAnswers, ApiFailure> {
-    let mut networks = engine.list("/networks").await?;
-    networks.retain(|network| network["Scope"] == "swarm");
+    let mut networks = engine.list::<Document<Network>>("/networks").await?;
+    networks.retain(|network| network.has_swarm_scope());
     Ok(DockerAnswers {
         swarm: engine.get("/swarm").await?,
         unlock_key: unlock_key(engine).await?,
-        nodes: engine.list("/nodes").await?,
+        nodes: engine.nodes().await?,
         networks,
         secrets: engine.list("/secrets").await?,
         configs: engine.list("/configs").await?,
-        services: engine.list("/services").await?,
+        services: engine.services().await?,
     })
 }
 
@@ -89,9 +90,10 @@ fn convert(
     blockers.extend(answers.services.iter().filter_map(|it| migrate::unfinished_update(it, tasks)));
     // The services on a refused network have no fault of their own.
     let lacks_network = |it: &Blocker| {
-        answers.networks.iter().any(|network| {
-            it.problem.ends_with(&format!("network {} not found", text(&network["Id"])))
-        })
+        answers
+            .networks
+            .iter()
+            .any(|network| it.problem.ends_with(&format!("network {} not found", network.id)))
     };
     blockers.extend(refused.into_iter().chain(invalid).filter(|it| !lacks_network(it)));
     if let Some(cluster) = tables.cluster.as_mut().map(Arc::make_mut) {
@@ -106,9 +108,9 @@ fn convert(
     Ok(Survey { tables, blockers, notes })
 }
 
-fn other_leader(nodes: &[Value], own: &NodeId) -> Option<Blocker> {
+fn other_leader(nodes: &[Node], own: &NodeId) -> Option<Blocker> {
     let (id, _) = nodes.iter().filter_map(pause::mark).find(|(id, _)| *id != own.as_str())?;
-    let leader = nodes.iter().find(|node| node["ID"] == id).map_or(id, advice::hostname);
+    let leader = nodes.iter().find(|node| node.id == id).map_or(id, Node::hostname);
     let remedy = format!(
         "wait, or run \"swarmnet move --back\" there. If it is lost, for each node: docker node update \
          --availability active --label-rm {} NODE",

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
 use swarmnet_agent::wiring::task_networks::DRIVER;
+use swarmnet_docker_client::objects::Node;
+use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_proto::transport::join::channel_to_pinned_root;
 use swarmnet_proto::v1::GetRootRequest;
 use swarmnet_proto::v1::ca_client::CaClient;
@@ -15,7 +16,6 @@ use tokio::time::{sleep, timeout};
 
 use super::docker_node::DockerNode;
 use super::empty_network;
-use crate::engine::api::{Api, ApiFailure, elements};
 
 const SIGN: &str = "swarmnet_waits";
 /// Pause between two calls to a manager's port.
@@ -30,10 +30,9 @@ pub(super) async fn remove_sign(engine: &Api) -> Result<(), ApiFailure> {
 }
 
 /// True if a node in Docker's list is up and shows the sign.
-pub(crate) fn is_ready(node: &Value) -> bool {
-    let mut plugins = elements(&node["Description"]["Engine"]["Plugins"]);
-    node["Status"]["State"] == "ready"
-        && plugins.any(|it| it["Type"] == "Network" && it["Name"] == DRIVER)
+pub(crate) fn is_ready(node: &Node) -> bool {
+    let mut plugins = node.description.engine.plugins.iter();
+    node.is_ready() && plugins.any(|it| it.kind == "Network" && it.name == DRIVER)
 }
 
 /// Returns whether a manager of this swarm answers as a swarmnet manager within the time. Docker's

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde_json::json;
+use swarmnet_docker_client::ApiFailure;
 use swarmnet_engine_api::LocalState;
 use swarmnet_model::{Clock, NodeId};
 use tokio::time::Instant;
@@ -16,7 +17,6 @@ use super::record::Progress;
 use super::restart::Restart;
 use super::{anonymous_volumes, pause, standalone_containers};
 use crate::clock::SystemClock;
-use crate::engine::api::ApiFailure;
 use crate::node::Request;
 
 /// Longest time for which Docker's nodes stay paused while some are not back.
@@ -117,7 +117,7 @@ impl Mover {
             let started =
                 self.engine.post(&format!("/containers/{}/start", container.id), &json!({})).await;
             warnings.extend(started.err().map(|it| {
-                format!("the container {} does not start: {}", container.name, it.message)
+                format!("the container {} does not start: {}", container.name, it.cause)
             }));
         }
         let is_paused = may_wait && !warnings.is_empty() && began.elapsed() > TIMED_OUT;

@@ -12,6 +12,8 @@ use anyhow::{Context as _, bail, ensure};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
+use swarmnet_docker_client::Api;
+use swarmnet_docker_client::objects::{ContainerSummary, Volume, VolumeList};
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use swarmnet_model::volume_move::{
     CopyState, IncomingCopy, VolumeCommand, VolumeFacts, VolumePass, origin, size_text,
@@ -25,10 +27,12 @@ use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
 use super::send::send;
 use super::signature::Digester;
 use super::walk::{Kind, walk};
-use crate::engine::api::{Api, elements, text};
 
 /// Jobs that read or write volumes at the same time, each in a thread.
 const JOBS_MAX: usize = 32;
+
+/// Unit of `st_blocks`.
+const STAT_BLOCK_BYTES: u64 = 512;
 
 /// Function for a node's part of a pass.
 type Part = fn(&Handle, Digester, &UnixStream) -> io::Result<()>;
@@ -88,26 +92,27 @@ impl Volumes {
             .try_acquire_owned()
             .ok()
             .context("too many volumes are being read at once")?;
-        Ok(spawn_blocking(move || (work(), permit).0))
+        Ok(spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        }))
     }
 
     async fn inspect(&self, names: &[String]) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
-        let (running, mut facts) = (self.engine.list("/containers/json").await?, BTreeMap::new());
+        let (running, mut facts) = (self.engine.running_containers().await?, BTreeMap::new());
         let abandoned = CancellationToken::new();
         let _guard = abandoned.drop_guard_ref();
         for name in names {
-            let Some(volume) = self.engine.find(&path_of(name)?).await? else { continue };
+            let Some(volume) = self.engine.find::<Volume>(&path_of(name)?).await? else { continue };
             let (directory, abandoned) = (directory(&volume)?, abandoned.clone());
             let bytes = self.job(move || disk_usage(&directory, &abandoned))?.await?;
             let bytes = bytes.with_context(|| format!("reading volume {name}"))?;
-            let labels = serde_json::from_value(volume["Labels"].clone()).unwrap_or_default();
-            let standalone_writers = users(&running, name)
-                .filter(|(container, mount)| {
-                    mount["RW"] == true && container["Labels"][TASK_ID_LABEL].is_null()
-                })
-                .map(|(container, _)| name_of(container))
-                .collect();
-            facts.insert(name.clone(), VolumeFacts { bytes, labels, standalone_writers });
+            let writers = running.iter().filter(|container| is_standalone_writer(container, name));
+            let standalone_writers = writers.map(|container| container.name().to_owned()).collect();
+            facts.insert(
+                name.clone(),
+                VolumeFacts { bytes, labels: volume.labels, standalone_writers },
+            );
         }
         Ok(facts)
     }
@@ -115,9 +120,9 @@ impl Volumes {
     async fn prepare(&self, copy: &IncomingCopy, bytes: u64) -> anyhow::Result<()> {
         let _names = self.names.lock().await;
         self.check_unused(&copy.volume).await?;
-        for volume in elements(&self.engine.get("/volumes").await?["Volumes"]) {
-            if origin(text(&volume["Name"])) == Some((&copy.volume, CopyState::Incomplete)) {
-                self.engine.delete(&path_of(text(&volume["Name"]))?).await?;
+        for volume in self.engine.get::<VolumeList>("/volumes").await?.volumes {
+            if origin(&volume.name) == Some((&copy.volume, CopyState::Incomplete)) {
+                self.engine.delete(&path_of(&volume.name)?).await?;
             }
         }
         let incoming = self.create(&copy.name(), &BTreeMap::new()).await?;
@@ -176,9 +181,11 @@ impl Volumes {
     }
 
     async fn check_unused(&self, name: &str) -> anyhow::Result<()> {
-        let running = self.engine.list("/containers/json").await?;
-        if let Some((container, _)) = users(&running, name).next() {
-            bail!("container {} uses its own volume {name}", name_of(container));
+        let running = self.engine.running_containers().await?;
+        if let Some(container) =
+            running.iter().find(|container| container.mounts_of(name).next().is_some())
+        {
+            bail!("container {} uses its own volume {name}", container.name());
         }
         Ok(())
     }
@@ -189,33 +196,25 @@ fn path_of(name: &str) -> anyhow::Result<String> {
     Ok(format!("/volumes/{name}"))
 }
 
-fn directory(volume: &Value) -> anyhow::Result<PathBuf> {
-    let is_plain = volume["Driver"] == "local"
-        && volume["Options"].as_object().is_none_or(serde_json::Map::is_empty);
+fn directory(volume: &Volume) -> anyhow::Result<PathBuf> {
     ensure!(
-        is_plain,
+        volume.is_plain_local(),
         "volume {} has a driver or options that keep its data elsewhere",
-        text(&volume["Name"])
+        volume.name
     );
-    Ok(text(&volume["Mountpoint"]).into())
+    Ok(PathBuf::from(&volume.mountpoint))
 }
 
-/// Returns the containers that mount a volume, each with its mount.
-fn users<'c>(containers: &'c [Value], name: &str) -> impl Iterator<Item = (&'c Value, &'c Value)> {
-    let mounts =
-        containers.iter().flat_map(|it| elements(&it["Mounts"]).map(move |mount| (it, mount)));
-    mounts.filter(move |(_, mount)| mount["Name"] == name)
-}
-
-fn name_of(container: &Value) -> String {
-    text(&container["Names"][0]).trim_start_matches('/').to_owned()
+fn is_standalone_writer(container: &ContainerSummary, volume: &str) -> bool {
+    !container.labels.contains_key(TASK_ID_LABEL)
+        && container.mounts_of(volume).any(|mount| mount.is_writable)
 }
 
 fn disk_usage(directory: &Path, abandoned: &CancellationToken) -> io::Result<u64> {
     let mut bytes = 0;
     walk(&Handle::root(directory)?, |entry| {
         if !matches!(entry.kind, Kind::HardLink(_)) {
-            bytes += entry.handle.metadata.blocks() * 512;
+            bytes += entry.handle.metadata.blocks() * STAT_BLOCK_BYTES;
         }
         if abandoned.is_cancelled() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
     })?;

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use anyhow::Context as _;
 use serde_json::{Value, json};
+use swarmnet_docker_client::objects::{Node, Swarm};
 use swarmnet_model::Role;
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::diagnostics::health::Alert;
@@ -92,8 +93,11 @@ impl Setup<'_> {
         let leader = retry(self.wait, async || observe::swarm(self.hosts, self.manager).await)
             .await?
             .address;
-        let swarm: Value = self.hosts[self.manager].get("/swarm").await?;
-        let token = &swarm["JoinTokens"][if role == Role::Manager { "Manager" } else { "Worker" }];
+        let swarm: Swarm = self.hosts[self.manager].get("/swarm").await?;
+        let token = match role {
+            Role::Manager => swarm.join_tokens.manager,
+            Role::Worker => swarm.join_tokens.worker,
+        };
         let request = json!({"ListenAddr": listen_address(), "AdvertiseAddr": address, "RemoteAddrs": [leader], "JoinToken": token});
         host.post::<Value>("/swarm/join", &request).await.map(drop)
     }
@@ -101,10 +105,10 @@ impl Setup<'_> {
     async fn promote(&self, facts: &HostFacts) -> anyhow::Result<()> {
         let (manager, id) =
             (&self.hosts[self.manager], facts.node.as_deref().context("it is no node")?);
-        let mut node: Value = manager.get(&format!("/nodes/{id}")).await?;
-        *node.pointer_mut("/Spec/Role").context("the node has no role")? = json!("manager");
-        let path = format!("/nodes/{id}/update?version={}", node["Version"]["Index"]);
-        manager.post::<Value>(&path, &node["Spec"]).await.map(drop)
+        let mut node: Node = manager.get(&format!("/nodes/{id}")).await?;
+        node.spec.set_role("manager");
+        let path = format!("/nodes/{id}/update?version={}", node.version.index);
+        manager.post::<Value>(&path, node.spec.json()).await.map(drop)
     }
 }
 

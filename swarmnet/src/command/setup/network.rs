@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, stdin};
 use std::net::{IpAddr, SocketAddr};
 
 use anyhow::{Context as _, ensure};
-use serde_json::Value;
+use swarmnet_docker_client::objects::Swarm;
 use swarmnet_model::Role;
 use swarmnet_model::defaults::{CONTROL_PORT, DATA_PATH_PORT};
 use swarmnet_model::node::host_network::is_public;
@@ -97,8 +97,8 @@ pub(super) async fn try_ports(setup: &Setup<'_>, progress: &Progress<'_>) -> any
 /// Returns the manager's address with the swarm's VXLAN port.
 async fn data_path(setup: &Setup<'_>) -> anyhow::Result<SocketAddr> {
     if let Some(address) = setup.facts[setup.manager].node_address {
-        let swarm: Value = setup.hosts[setup.manager].get("/swarm").await?;
-        let port = swarm["DataPathPort"].as_u64().and_then(|it| it.try_into().ok());
+        let swarm: Swarm = setup.hosts[setup.manager].get("/swarm").await?;
+        let port = Some(swarm.data_path_port).filter(|port| *port != 0);
         return Ok((address, port.unwrap_or(DATA_PATH_PORT)).into());
     }
     Ok((new_addresses(setup).next().context("no host begins the swarm")?.1, DATA_PATH_PORT).into())

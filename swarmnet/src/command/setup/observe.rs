@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context as _, bail, ensure};
 use ipnetwork::IpNetwork;
-use serde_json::Value;
+use swarmnet_docker_client::objects::{Info, Membership, Node};
 use swarmnet_model::Role;
 
 use super::facts::{HostFacts, SwarmFacts};
@@ -13,7 +13,6 @@ use super::installer;
 use super::release::Release;
 use super::ssh::{Host, SHORT};
 use super::wait::retry;
-use crate::engine::api::text;
 
 /// Prints facts as `key=value`. While swarmnet is installed, the engine answers at a second socket.
 const PROBE: &str = r#"command -v docker >/dev/null || { echo install the Docker Engine and its CLI first >&2; exit 1; }
@@ -45,7 +44,7 @@ pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::R
         runs || value("certificate").is_empty(),
         "this host is a node, but swarmnet does not run: see `journalctl -u swarmnet` there, or run install.sh"
     );
-    let swarm = if runs { membership(host, wait).await? } else { Value::Null };
+    let swarm = if runs { membership(host, wait).await? } else { Membership::default() };
     let package = release.package(value("suffix"))?;
     let if_set = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     Ok(HostFacts {
@@ -55,9 +54,9 @@ pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::R
         offered: package.version,
         installed: if_set(value("installed")),
         runs,
-        node: if_set(text(&swarm["NodeID"])),
-        is_manager: swarm["ControlAvailable"] == true,
-        node_address: text(&swarm["NodeAddr"]).parse().ok(),
+        node: if_set(&swarm.node_id),
+        is_manager: swarm.control_available,
+        node_address: swarm.node_addr.parse().ok(),
         sources: BTreeMap::new(),
         answering: BTreeSet::new(),
         ssh_address: value("connection").split(' ').nth(2).and_then(|it| it.parse().ok()),
@@ -66,20 +65,20 @@ pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::R
 }
 
 /// Returns `Swarm` of `docker info`, after a join that is under way.
-async fn membership(host: &Host, wait: u64) -> anyhow::Result<Value> {
+async fn membership(host: &Host, wait: u64) -> anyhow::Result<Membership> {
     let settled = async || {
-        let swarm = host.get::<Value>("/info").await?["Swarm"].take();
+        let swarm = host.get::<Info>("/info").await?.swarm;
         ensure!(
-            swarm["LocalNodeState"] != "pending",
+            swarm.local_node_state != "pending",
             "this node still looks for its managers: see `swarmnet status` there"
         );
         Ok(swarm)
     };
     let swarm = retry(wait, settled).await?;
-    match text(&swarm["LocalNodeState"]) {
+    match swarm.local_node_state.as_str() {
         "active" | "inactive" => Ok(swarm),
         "locked" => bail!("this manager is locked: run `docker swarm unlock` there"),
-        state => bail!("this node is in the state {state:?}: {}", text(&swarm["Error"])),
+        state => bail!("this node is in the state {state:?}: {}", swarm.error),
     }
 }
 
@@ -92,17 +91,15 @@ fn interface_address(line: &str) -> Option<(String, IpNetwork)> {
 
 /// Returns the swarm as the manager `hosts[manager]` knows it.
 pub(super) async fn swarm(hosts: &[Host], manager: usize) -> anyhow::Result<SwarmFacts> {
-    let nodes: Vec<Value> = hosts[manager].get("/nodes").await?;
-    let role =
-        |node: &Value| if node["Spec"]["Role"] == "manager" { Role::Manager } else { Role::Worker };
-    let roles = nodes.iter().map(|node| (text(&node["ID"]).to_owned(), role(node))).collect();
+    let nodes: Vec<Node> = hosts[manager].get("/nodes").await?;
+    let role = |node: &Node| if node.is_manager() { Role::Manager } else { Role::Worker };
+    let roles = nodes.iter().map(|node| (node.id.clone(), role(node))).collect();
     Ok(SwarmFacts { manager, address: leader_address(&nodes)?, roles })
 }
 
-fn leader_address(nodes: &[Value]) -> anyhow::Result<SocketAddr> {
-    let leader =
-        nodes.iter().map(|node| &node["ManagerStatus"]).find(|status| status["Leader"] == true);
-    Ok(text(&leader.context("the swarm has no leader")?["Addr"]).parse()?)
+fn leader_address(nodes: &[Node]) -> anyhow::Result<SocketAddr> {
+    let leader = nodes.iter().map(|node| &node.manager_status).find(|status| status.leader);
+    Ok(leader.context("the swarm has no leader")?.addr.parse()?)
 }
 
 #[cfg(test)]

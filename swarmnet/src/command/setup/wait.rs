@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use anyhow::ensure;
-use serde_json::{Value, json};
+use anyhow::{bail, ensure};
+use serde_json::json;
+use swarmnet_docker_client::objects::{Info, Node, Versions};
 use swarmnet_model::diagnostics::health::{Alert, Severity};
 use swarmnet_model::{Health, Role};
 use tokio::time::{Instant, sleep};
 
 use super::ssh::{Host, SHORT};
-use crate::engine::api::{elements, text};
 
 const SEE_STATUS: &str = "run `swarmnet status` there";
 const PAUSE: Duration = Duration::from_millis(500);
@@ -32,20 +32,17 @@ pub(super) async fn retry<T>(
 
 /// Checks that the managers list a host as ready, and that it has taken its role.
 pub(super) async fn check_ready(host: &Host, manager: &Host, role: Role) -> anyhow::Result<()> {
-    let info: Value = host.get("/info").await?;
-    let state = text(&info["Swarm"]["LocalNodeState"]);
+    let info: Info = host.get("/info").await?;
+    let state = info.swarm.local_node_state.as_str();
     ensure!(state != "locked", "the manager is locked: run `docker swarm unlock` there");
     ensure!(state == "active", "the node is {state}: {SEE_STATUS}");
     // A worker's text must not become part of a request to a manager.
-    let nodes: Value = manager.get("/nodes").await?;
-    let node =
-        elements(&nodes).find(|node| node["ID"] == info["Swarm"]["NodeID"]).unwrap_or(&Value::Null);
-    ensure!(
-        node["Status"]["State"] == "ready",
-        "the managers do not list the node as ready: {SEE_STATUS}"
-    );
-    let manages = node["ManagerStatus"]["Reachability"] == "reachable"
-        && info["Swarm"]["ControlAvailable"] == true;
+    let nodes: Vec<Node> = manager.get("/nodes").await?;
+    let node = nodes.iter().find(|node| node.id == info.swarm.node_id && node.is_ready());
+    let Some(node) = node else {
+        bail!("the managers do not list the node as ready: {SEE_STATUS}")
+    };
+    let manages = node.manager_status.reachability == "reachable" && info.swarm.control_available;
     ensure!(role == Role::Worker || manages, "the node is no reachable manager: {SEE_STATUS}");
     Ok(())
 }
@@ -81,9 +78,8 @@ pub(super) async fn check_daemon(host: &Host, version: &str) -> anyhow::Result<(
         async || host.run("systemctl show --property InvocationID swarmnet", &[], SHORT).await;
     let first = start().await?;
     sleep(SETTLING).await;
-    let answer: Value = host.get("/version").await?;
-    let is_new = elements(&answer["Components"])
-        .any(|it| it["Name"] == "swarmnet" && it["Version"] == version);
+    let answer: Versions = host.get("/version").await?;
+    let is_new = answer.components.iter().any(|it| it.name == "swarmnet" && it.version == version);
     ensure!(is_new, "the running daemon is not {version}: run `systemctl restart swarmnet` there");
     ensure!(
         start().await? == first,

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use swarmnet_docker_client::Api;
 use swarmnet_model::Clock;
 use swarmnet_model::migrate::Blocker;
 
@@ -14,7 +15,6 @@ use crate::cli::MoveArgs;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::engine;
-use crate::engine::api::Api;
 use crate::migrate::docker_node::DockerNode;
 use crate::migrate::inspector::Inspector;
 use crate::migrate::inventory::Verdict;
@@ -114,7 +114,7 @@ async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
 
 fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {
     ensure!(
-        !node.has_live_restore && engine::settings()["live-restore"] != true,
+        !node.has_live_restore && engine::settings().live_restore != Some(true),
         "Docker Swarm does not start with live-restore: write \"live-restore\": false into \
          /etc/docker/daemon.json, then: systemctl reload docker"
     );

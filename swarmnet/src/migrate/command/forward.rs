@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use serde_json::{Value, json};
+use serde_json::json;
 use swarmnet_agent::dataplane::encryption::apply::has_wireguard;
 use swarmnet_agent::dataplane::gateway_pool;
 use swarmnet_agent::debug::firewall::HostFirewall;
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
+use swarmnet_docker_client::Api;
+use swarmnet_docker_client::objects::{Network, Service};
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::diagnostics::health::Severity;
 use swarmnet_model::diagnostics::query::Question;
@@ -26,7 +28,6 @@ use crate::config::Config;
 use crate::config::firewall_mode;
 use crate::docker_socket::{DockerSocket, SocketHolder};
 use crate::engine;
-use crate::engine::api::{Api, text};
 use crate::engine::setup::EngineSetup;
 use crate::migrate::docker_node::DockerNode;
 use crate::migrate::firewall::{BRIDGE, NodeFirewall, docker_ports};
@@ -34,6 +35,7 @@ use crate::migrate::inspector::Inspector;
 use crate::migrate::liveness::LiveDaemons;
 use crate::migrate::membership;
 use crate::migrate::plan::{MoveCommand, Stage};
+use crate::migrate::query::ask;
 use crate::migrate::record::{MoveFolder, Progress};
 use crate::migrate::survey::{self, Survey};
 use crate::migrate::waiting::has_manager_moved;
@@ -118,7 +120,7 @@ async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
 }
 
 /// Waits for the end of the move, and checks its promises: on the leading manager those of all nodes.
-async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow::Result<()> {
+async fn finish(config: &Config, services: &[Service], outage: Duration) -> anyhow::Result<()> {
     let (folder, swarmnet) = (MoveFolder::new(&config.state_dir), Api::new(&config.socket));
     let Some(progress) = watch::until_moved(&folder).await? else {
         bail!("the move was called off")
@@ -130,7 +132,8 @@ async fn finish(config: &Config, services: &[Value], outage: Duration) -> anyhow
     let limit = START_TIME.saturating_add(outage);
     let Some(MoveCommand::Lead { absent }) = folder.command()? else {
         let verdict =
-            verify::settle(limit, async || swarmnet.ask(None, &Question::MoveVerdict).await).await;
+            verify::settle(limit, async || ask(&swarmnet, None, &Question::MoveVerdict).await)
+                .await;
         return verify::report(
             &verdict,
             "The containers, mounts and ports of this node are as before.",
@@ -155,11 +158,11 @@ async fn local_blockers(
     let faults = check_config::run(config, false).await.into_iter();
     let faults = faults.filter(|it| it.mark == CheckMark::Bad && !in_swarm.starts_with(&it.what));
     let mut blockers: Vec<_> = faults.map(|it| Blocker::new(it.what, it.remedy)).collect();
-    let networks = engine.list("/networks").await?;
-    if let Some(network) = networks.iter().find(|it| it["Options"].get(ENCRYPTED_OPTION).is_some())
+    let networks = engine.networks().await?;
+    if let Some(network) = networks.iter().find(|it| it.options.contains_key(ENCRYPTED_OPTION))
         && !has_wireguard().await
     {
-        let name = text(&network["Name"]);
+        let name = network.name.as_str();
         let problem =
             format!("network {name} is encrypted, and this node's kernel has no WireGuard");
         blockers
@@ -182,13 +185,13 @@ async fn local_blockers(
 
 async fn observe_firewall(config: &Config, engine: &Api) -> anyhow::Result<NodeFirewall> {
     let host = HostFirewall::observe().await?;
-    let bridge = engine.find(&format!("/networks/{BRIDGE}")).await?.unwrap_or_default();
-    let mut tasks = engine.list("/containers/json").await?;
-    tasks.retain(|container| container["Labels"][TASK_ID_LABEL].is_string());
+    let bridge: Network = engine.find(&format!("/networks/{BRIDGE}")).await?.unwrap_or_default();
+    let mut tasks = engine.running_containers().await?;
+    tasks.retain(|container| container.labels.contains_key(TASK_ID_LABEL));
     Ok(NodeFirewall {
         ports: docker_ports(&host.rules, &bridge, &tasks),
         mode: firewall_mode::of(config),
-        subnet: text(&bridge["IPAM"]["Config"][0]["Subnet"]).parse().ok(),
+        subnet: bridge.ipam.config.first().and_then(|pool| pool.subnet.parse().ok()),
         pool: gateway_pool::choose(None, config.gateway_pool, &host.snapshot.routes.networks)
             .into(),
         rules: host.rules.of_operator(),
@@ -248,7 +251,7 @@ async fn on_manager(
     // The question may have been open for long.
     let still = await_nodes(&engine, node, args).await?;
     refuse(&[still.missing, still.mistakes].concat())?;
-    let services = engine.list("/services").await?;
+    let services = engine.services().await?;
     folder.give(&MoveCommand::Lead { absent: still.absent })?;
     finish(config, &services, outage).await
 }
@@ -276,7 +279,7 @@ async fn unready_nodes(
     args: &MoveArgs,
 ) -> anyhow::Result<UnreadyNodes> {
     let alive = LiveDaemons::observe(node).await?;
-    Ok(unready(&engine.list("/nodes").await?, &node.id, &args.without, |id| alive.contains(id)))
+    Ok(unready(&engine.nodes().await?, &node.id, &args.without, |id| alive.contains(id)))
 }
 
 async fn await_nodes(

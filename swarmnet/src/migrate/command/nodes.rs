@@ -1,11 +1,9 @@
 //! Pure: sorts the nodes of a Docker swarm by their readiness for the move.
 
-use serde_json::Value;
+use swarmnet_docker_client::objects::Node;
 use swarmnet_model::NodeId;
 use swarmnet_model::migrate::Blocker;
 
-use crate::engine::api::text;
-use crate::migrate::advice::hostname;
 use crate::migrate::waiting::is_ready;
 
 /// Servers that are not ready.
@@ -24,21 +22,22 @@ pub(super) struct UnreadyNodes {
 /// Sorts the other servers. A name in `without` leaves out only servers that are not ready, because a
 /// server that has joined anew shares its name with its former node.
 pub(super) fn unready(
-    nodes: &[Value],
+    nodes: &[Node],
     own: &NodeId,
     without: &[String],
     is_alive: impl Fn(&str) -> bool,
 ) -> UnreadyNodes {
-    let is_named = |node: &Value, name: &String| hostname(node) == name || node["ID"] == **name;
+    let is_named = |node: &Node, name: &String| node.hostname() == name || node.id == **name;
     let unknown = without.iter().filter(|name| !nodes.iter().any(|node| is_named(node, name)));
     let mistake = |name| Blocker::new(format!("--without: {name} is no node"), "docker node ls");
     let mut found =
         UnreadyNodes { mistakes: unknown.map(mistake).collect(), ..UnreadyNodes::default() };
-    for node in nodes.iter().filter(|node| {
-        node["ID"] != own.as_str() && !(is_ready(node) && is_alive(text(&node["ID"])))
-    }) {
-        let (host, is_up) = (hostname(node), node["Status"]["State"] == "ready");
-        let manages = is_up && node["Spec"]["Role"] == "manager";
+    for node in nodes
+        .iter()
+        .filter(|node| node.id != own.as_str() && !(is_ready(node) && is_alive(&node.id)))
+    {
+        let (host, is_up) = (node.hostname(), node.is_ready());
+        let manages = is_up && node.is_manager();
         if !without.iter().any(|name| is_named(node, name)) {
             let (state, step) = match (is_up, is_ready(node)) {
                 (false, _) => ("down", "run \"swarmnet move\""),
@@ -54,7 +53,7 @@ pub(super) fn unready(
             let problem = format!("--without: the manager {host} would go on with Docker Swarm");
             found.mistakes.push(Blocker::new(problem, format!("docker node demote {host}")));
         } else {
-            found.absent.push(NodeId::from_text(text(&node["ID"])));
+            found.absent.push(NodeId::from_text(&node.id));
         }
     }
     found
@@ -77,7 +76,8 @@ mod tests {
             node("old", "a", "worker", "down", "swarmnet"),
             node("new", "a", "worker", "ready", "swarmnet"),
             node("m", "b", "manager", "ready", "overlay"),
-        ];
+        ]
+        .map(|node| serde_json::from_value(node).unwrap());
         let sorted = |names: &[&str]| {
             let names: Vec<_> = names.iter().map(ToString::to_string).collect();
             unready(&nodes, &NodeId::from_text("own"), &names, |_| true)

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
-use serde_json::Value;
+use swarmnet_docker_client::Api;
+use swarmnet_docker_client::objects::Service;
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::migrate::{Blocker, ImportedTask};
 use swarmnet_model::{NodeId, TaskState};
 use tokio::time::{Instant, sleep};
 
 use super::terminal::{print, print_notes};
-use crate::engine::api::{Api, elements, text};
-use crate::migrate::advice::{hostname, task_counts};
+use crate::migrate::query::ask;
+
 use crate::migrate::inventory::Verdict;
 
 /// Time for all containers to run again, beside their grace period.
@@ -60,8 +61,10 @@ pub(super) async fn lacking_replicas(
     if before.is_empty() {
         return Ok(Vec::new());
     }
-    let lack = |service: &Value| {
-        let (name, [running, desired]) = (text(&service["Spec"]["Name"]), task_counts(service));
+    let lack = |service: &Service| {
+        let name = &service.spec.name;
+        let running = service.service_status.running_tasks;
+        let desired = service.service_status.desired_tasks;
         let wanted = desired.min(*before.get(name)?);
         let remedy = format!("docker service ps --no-trunc {name}");
         (running < wanted)
@@ -74,7 +77,7 @@ pub(super) async fn lacking_replicas(
 pub(super) struct SwarmBefore<'b> {
     pub(super) tasks: &'b [ImportedTask],
     /// Empty in a repeated command.
-    pub(super) services: &'b [Value],
+    pub(super) services: &'b [Service],
     pub(super) absent: &'b [NodeId],
 }
 
@@ -83,19 +86,19 @@ impl SwarmBefore<'_> {
     pub(super) async fn compare(&self, swarmnet: &Api) -> anyhow::Result<Verdict> {
         let mut verdict =
             self.compare_services(&swarmnet.list("/v1.41/services?status=true").await?);
-        for node in swarmnet.list("/nodes").await? {
-            let id = NodeId::from_text(text(&node["ID"]));
-            let of_node = match node["Status"]["State"] == "ready" {
+        for node in swarmnet.nodes().await? {
+            let id = NodeId::from_text(&node.id);
+            let of_node = match node.is_ready() {
                 _ if self.absent.contains(&id) => continue,
-                true => swarmnet.ask(Some(&id), &Question::MoveVerdict).await,
-                false => Err(anyhow::anyhow!("{}", text(&node["Status"]["Message"]))),
+                true => ask(swarmnet, Some(&id), &Question::MoveVerdict).await,
+                false => Err(anyhow::anyhow!("{}", node.status.message)),
             };
-            verdict.add(hostname(&node), of_node.unwrap_or_else(|error| unchecked(&error)));
+            verdict.add(node.hostname(), of_node.unwrap_or_else(|error| unchecked(&error)));
         }
         Ok(verdict)
     }
 
-    fn compare_services(&self, services: &[Value]) -> Verdict {
+    fn compare_services(&self, services: &[Service]) -> Verdict {
         let (mut verdict, mut counts) = (Verdict::default(), BTreeMap::<_, (u64, u64)>::new());
         for task in self
             .tasks
@@ -105,10 +108,11 @@ impl SwarmBefore<'_> {
             let (moved, all) = counts.entry(task.service_id.as_str()).or_default();
             (*moved, *all) = (*moved + u64::from(!self.absent.contains(&task.node_id)), *all + 1);
         }
-        let old: BTreeMap<_, _> = self.services.iter().map(|it| (text(&it["ID"]), it)).collect();
+        let old: BTreeMap<_, _> = self.services.iter().map(|it| (it.id.as_str(), it)).collect();
         for service in services {
-            let (id, name) = (text(&service["ID"]), text(&service["Spec"]["Name"]));
-            let [running, desired] = task_counts(service);
+            let (id, name) = (service.id.as_str(), service.spec.name.as_str());
+            let running = service.service_status.running_tasks;
+            let desired = service.service_status.desired_tasks;
             let (moved, all) = counts.get(id).copied().unwrap_or_default();
             let lack = format!("{name} runs {running} of {} tasks", all.min(desired));
             if running < moved.min(desired) {
@@ -135,9 +139,7 @@ impl SwarmBefore<'_> {
 }
 
 /// Returns the ports of a service in the routing mesh, such as `8080:80/tcp`.
-fn published(service: &Value) -> impl Iterator<Item = String> {
-    let ports =
-        elements(&service["Endpoint"]["Ports"]).filter(|port| port["PublishMode"] == "ingress");
-    ports
-        .map(|it| format!("{}:{}/{}", it["PublishedPort"], it["TargetPort"], text(&it["Protocol"])))
+fn published(service: &Service) -> impl Iterator<Item = String> {
+    let ports = service.endpoint.ports.iter().filter(|port| port.publish_mode == "ingress");
+    ports.map(|it| format!("{}:{}/{}", it.published_port, it.target_port, it.protocol.as_str()))
 }
