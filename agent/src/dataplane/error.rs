@@ -3,7 +3,9 @@
 use swarmnet_model::NodePort;
 
 use crate::dataplane::loader::LoadError;
+use crate::error::chain;
 use crate::netlink::NetlinkError;
+use crate::wiring::commands::LoopError;
 
 /// Failed start of the data plane, or failed request to it.
 #[derive(Debug, thiserror::Error)]
@@ -18,10 +20,10 @@ pub enum DataPlaneError {
     Cookie(#[source] std::io::Error),
     #[error("loading the eBPF programs")]
     Load(#[from] LoadError),
-    #[error("reading the kernel's state: {reason}")]
-    Unreadable { reason: String },
-    #[error("taking the data plane down: {reason}")]
-    Teardown { reason: String },
+    #[error("reading the kernel's state: {}", chain(.reason.as_ref()))]
+    Unreadable { reason: LoopError },
+    #[error("taking the data plane down: {}", chain(.reason.as_ref()))]
+    Teardown { reason: LoopError },
     #[error("{program} still listens on port {port}: stop it first")]
     InUse { port: NodePort, program: String },
     #[error("the data plane has stopped")]

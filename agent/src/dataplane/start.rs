@@ -15,17 +15,18 @@ use super::{
 };
 use crate::dataplane::balancer::conntrack;
 use crate::dataplane::balancer::sockets::{self, SocketSweep};
+use crate::dataplane::bans::BanFile;
 use crate::dataplane::ingress::firewall;
-use crate::dataplane::mtu::MTU_AT_FIRST;
 use crate::dataplane::policy::lookups::Lookups;
-use crate::dataplane::reconcile::pass::{Reconciler, ReconcilerParts, ViewChannels};
+use crate::dataplane::reconcile::published::Published;
+use crate::dataplane::reconcile::reconciler::{Reconciler, ReconcilerParts};
 use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox::resolver::renew_route;
 use crate::dataplane::sandbox::tracking;
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
 use crate::etc_files::TaskFiles;
-use crate::floating::{self, FloatingAddresses};
+use crate::floating::{self};
 use crate::netlink::nft_table::Family;
 use crate::plugin::wire_up::Plugin;
 use crate::probe::{self, ProbeInputs, TestRequest};
@@ -55,29 +56,29 @@ impl DataPlane {
             open_journal(&config.state_dir.join("agent")).map_err(DataPlaneError::State)?;
         let (pool, led) = gateway_pool::open(&journal.read(), config.gateway_pool).await?;
         let kernel_config = config.kernel_config(pool);
+        let ban_file = kernel_config.loader.bans.clone();
         let (views_tx, views_rx) = watch::channel(None);
         let (commands_tx, commands) = mpsc::channel(COMMANDS_MAX);
         let (probes_tx, probes_rx) = mpsc::channel(1);
-        let (wired_tx, wired_rx) = watch::channel(0);
+
         let (applied_tx, applied_rx) = watch::channel(0);
         let names = Arc::new(Table::default());
         let resolver = resolver_namespace(&config.resolver).await?;
-        let (mtu_tx, mtu_rx) = watch::channel(MTU_AT_FIRST);
-        // The routes must be known before the first session, because managers choose subnets by
-        // them.
-        let (routes_tx, routes_rx) = watch::channel(led);
+        let published = Published::new(led);
+        let mtu_rx = published.mtu.subscribe();
+        let wired_rx = published.wired.subscribe();
         let inner = Arc::new(Inner {
             views: views_tx,
             commands: commands_tx,
             probe_requests: probes_tx,
             applied: applied_rx,
-            routes: routes_rx,
-            encryption: watch::Sender::default(),
+            routes: published.routes.subscribe(),
+            encryption: published.encryption.clone(),
             owners: watch::Sender::default(),
             journal: Arc::clone(&journal),
             pool,
             files: TaskFiles::of(&config.state_dir).map_err(DataPlaneError::State)?,
-            floating: FloatingAddresses::default(),
+            floating: published.floating.clone(),
             answered: Arc::default(),
             admissions: Semaphore::new(ADMISSIONS_MAX),
             maps: OnceLock::new(),
@@ -92,16 +93,13 @@ impl DataPlane {
         tasks.spawn(flood::run(Arc::clone(&resolver), views_rx.clone(), stop.child_token()));
         let host_changed = Arc::new(Notify::new());
         let parts = ReconcilerParts {
-            channels: ViewChannels { views: views_rx.clone(), wired: wired_tx },
+            views: views_rx.clone(),
             journal: Arc::clone(&journal),
             names: Arc::clone(&names),
             resolver,
             foreign_rules: plane.watch_host(&host_changed).await,
-            floating: plane.inner.floating.clone(),
-            mtu: mtu_tx,
-            routes: routes_tx,
+            published,
             owners: plane.inner.owners.clone(),
-            encryption: plane.inner.encryption.clone(),
         };
         let reconciler = match Reconciler::start(journal.directory(), kernel_config, parts).await {
             Ok(reconciler) => reconciler,
@@ -112,7 +110,7 @@ impl DataPlane {
                 return Err(error);
             }
         };
-        plane.age_flows(&reconciler);
+        plane.age_flows(&reconciler, ban_file);
         plane.elect_holders(&reconciler, config.clock);
         plane.serve_probes(&reconciler, probes_rx, mtu_rx);
         let fed = NameChannels { views: views_rx.clone(), wired: wired_rx, applied: applied_tx };
@@ -177,24 +175,26 @@ impl DataPlane {
     /// Starts the reconcile loop, and the loops that write its rules on the host and in sandboxes.
     fn reconcile(&self, reconciler: Reconciler, channels: ReconcileChannels) {
         let Inner { stop, tasks, .. } = &*self.inner;
-        tasks.spawn(tracking::run(reconciler.sandboxes.subscribe(), stop.child_token()));
-        let rules = firewall::keep_own(reconciler.firewall.subscribe(), reconciler.loaded_maps());
+        tasks.spawn(tracking::run(reconciler.published.sandboxes.subscribe(), stop.child_token()));
+        let rules =
+            firewall::keep_own(reconciler.published.firewall.subscribe(), reconciler.loaded_maps());
         tasks.spawn(stop.child_token().run_until_cancelled_owned(rules));
         tasks.spawn(reconcile::run(reconciler, channels, stop.child_token()));
     }
 
     /// Starts the sweeps for expired flows, for banned clients and for sockets whose backend is gone.
-    fn age_flows(&self, reconciler: &Reconciler) {
+    fn age_flows(&self, reconciler: &Reconciler, file: BanFile) {
         let Inner { stop, tasks, journal, .. } = &*self.inner;
         let maps = || reconciler.loaded_maps();
         tasks.spawn(conntrack::run(maps(), stop.child_token()));
-        let resets = resets::run(reconciler.resets.clone(), maps(), Arc::clone(journal));
+        let resets = resets::run(reconciler.published.resets.clone(), maps(), Arc::clone(journal));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));
-        let (file, views) = (reconciler.loader.bans.clone(), self.inner.views.subscribe());
-        let new = || bans::Bans::new(file, maps(), views, reconciler.resets.clone());
+        let views = self.inner.views.subscribe();
+        let new = || bans::Bans::new(file, maps(), views, reconciler.published.resets.clone());
         let storing = Arc::clone(self.inner.bans.get_or_init(new)).keep_stored();
         tasks.spawn(stop.child_token().run_until_cancelled_owned(storing));
-        let (journal, left) = (Arc::clone(journal), reconciler.backends_left());
+        let (journal, left) =
+            (Arc::clone(journal), Arc::clone(&reconciler.published.backends_left));
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
     }
 }

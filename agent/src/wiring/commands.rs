@@ -9,6 +9,9 @@ use crate::host_ports::port_owners::{Owner, PortId};
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::plugin_error::PluginError;
 
+/// Error of the reconcile loop. It is boxed because this folder must not depend on the data plane.
+pub type LoopError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Change that a pass would make now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingChange {
@@ -33,13 +36,13 @@ pub enum Command {
     /// Disconnects an endpoint; the reply comes when its device is gone.
     Leave { endpoint: String, reply: oneshot::Sender<()> },
     /// Lists the changes that a pass would make now; the list is empty outside a swarm.
-    Pending { reply: oneshot::Sender<Result<Vec<PendingChange>, String>> },
+    Pending { reply: oneshot::Sender<Result<Vec<PendingChange>, LoopError>> },
     /// Gives a port to the mesh that is kept for a program of the host; the reply is the owner if
     /// the program still listens.
     TakePort { port: PortId, reply: oneshot::Sender<Result<(), Owner>> },
     /// Removes the data plane from the kernel; the reply names the first part that could not be
     /// removed.
-    RemoveAll { reply: oneshot::Sender<Result<(), String>> },
+    RemoveAll { reply: oneshot::Sender<Result<(), LoopError>> },
 }
 
 /// Channels to the reconcile loop.

@@ -11,8 +11,8 @@ use swarmnet_model::view::assigned;
 use crate::dataplane::identity::task_tag;
 use crate::dataplane::ingress::claim::claim;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::reconcile::pass::Reconciler;
-use crate::dataplane::reconcile::result::RoundResult;
+use crate::dataplane::reconcile::reconciler::Reconciler;
+use crate::dataplane::reconcile::result::{RoundError, RoundResult};
 use crate::dataplane::reconcile::teardown;
 use crate::dataplane::{overlay, sandbox};
 use crate::endpoint_journal::{Endpoint, device_names};
@@ -53,7 +53,7 @@ impl Reconciler {
         for (Join { endpoint: id, reply, .. }, endpoint) in made {
             let result = match &after {
                 Ok(after) => self.check(after, &id, &endpoint),
-                Err(reason) => Err(PluginError::Wiring { reason: reason.clone() }),
+                Err(error) => Err(wiring_error(error)),
             };
             if result.is_err() {
                 self.leave(received, &id).await;
@@ -78,7 +78,7 @@ impl Reconciler {
         let pair = ensure_pair(Arc::clone(&self.netlink), id, &endpoint);
         if let Err(error) = self.beside(view, pair).await {
             self.leave(received, id).await;
-            return Err(PluginError::Wiring { reason: chain(&error) });
+            return Err(wiring_error(&error));
         }
         Ok(endpoint)
     }
@@ -101,28 +101,29 @@ impl Reconciler {
                     Some((kernel, _)) => Arc::clone(kernel),
                     None => {
                         let reading = self.read_host(received).await;
-                        Arc::new(reading.map_err(|reason| PluginError::Wiring { reason })?)
+                        Arc::new(reading.map_err(|error| wiring_error(&error))?)
                     }
                 };
                 let mut inputs = self.inputs(received, &kernel);
-                self.follow_port_owners(received, &mut inputs, &kernel).await;
-                Ok(claim(&mut self.placeholders, &self.port_owners, &inputs, task)?)
+                self.ports.refresh(received, &mut inputs, &kernel, &mut self.node_rules).await;
+                Ok(claim(&mut self.ports.placeholders, &self.ports.port_owners, &inputs, task)?)
             }
             _ => Ok(()),
         }
     }
 
     /// Runs a pass, and reads what it has made of the sandboxes.
-    async fn wire(&mut self, received: &mut ReceivedView) -> Result<AfterPass, String> {
+    async fn wire(&mut self, received: &mut ReceivedView) -> Result<AfterPass, RoundError> {
         let last = self.pass(received).await.last;
         // The last round of a settled pass has read the host and changed nothing.
-        let seen = self.memory.seen.as_ref().filter(|_| last == RoundResult::Settled);
+        let seen = self.memory.seen.as_ref().filter(|_| last.is_settled());
         let kernel = match seen {
             Some((kernel, _)) => Arc::clone(kernel),
             None => Arc::new(self.read_host(received).await?),
         };
         let inputs = self.inputs(received, &kernel);
-        let there = sandbox::observe::observe(&kernel).map_err(|error| chain(&error))?;
+        let there = sandbox::observe::observe(&kernel)
+            .map_err(|error| RoundError::Observe(error.into()))?;
         let has_peers = inputs.peers().nth(1).is_some();
         Ok(AfterPass { last, kernel, has_peers, wanted: sandbox::desired::desired(&inputs), there })
     }
@@ -130,28 +131,31 @@ impl Reconciler {
     /// Checks that the packets of an endpoint can pass.
     fn check(&self, after: &AfterPass, id: &str, endpoint: &Endpoint) -> Result<(), PluginError> {
         let AfterPass { last, kernel, has_peers, wanted, there } = after;
-        let wiring = |reason| PluginError::Wiring { reason };
+
         if endpoint.encrypted
-            && let Some(NodeEncryption::Unable { reason }) = self.encryption.borrow().clone()
+            && let Some(NodeEncryption::Unable { reason }) =
+                self.published.encryption.borrow().clone()
         {
             return Err(PluginError::NoEncryption { reason });
         }
         let (host, _) = device_names(id, endpoint);
         let policy =
-            kernel.maps.get::<EpPolicies>(&endpoint.lidx).map_err(|error| wiring(chain(&error)))?;
+            kernel.maps.get::<EpPolicies>(&endpoint.lidx).map_err(|error| wiring_error(&error))?;
         // Without the tunnel, the container would run and never hear from other nodes.
         let needs_tunnel = !endpoint.is_gateway() && *has_peers;
-        let right = (!needs_tunnel || kernel.snapshot.links.contains_key(overlay::DEVICE))
-            && policy.is_some_and(|it| {
-                (it.identity.task, it.identity.vni) == (task_tag(&endpoint.task), endpoint.vni)
-            })
-            && there.links.contains_key(&host)
-            && there.links.get(&host) == wanted.links.get(&host)
-            && kernel.snapshot.links.get(&host).is_some_and(|link| {
-                there.ifaces.get(&link.index) == wanted.ifaces.get(&link.index)
-            });
-        let reason = last.reason().map_or_else(|| format!("{host} is not complete"), str::to_owned);
-        if right { Ok(()) } else { Err(wiring(reason)) }
+        let has_tunnel = !needs_tunnel || kernel.snapshot.links.contains_key(overlay::DEVICE);
+        let identity = policy.map(|entry| (entry.identity.task, entry.identity.vni));
+        let has_policy = identity == Some((task_tag(&endpoint.task), endpoint.vni));
+        let has_link =
+            there.links.contains_key(&host) && there.links.get(&host) == wanted.links.get(&host);
+        let index = kernel.snapshot.links.get(&host).map(|link| link.index);
+        let has_entry =
+            index.is_some_and(|index| there.ifaces.get(&index) == wanted.ifaces.get(&index));
+        if has_tunnel && has_policy && has_link && has_entry {
+            return Ok(());
+        }
+        let reason = last.reason().unwrap_or_else(|| format!("{host} is not complete"));
+        Err(PluginError::Wiring { reason })
     }
 
     /// Removes an endpoint's device. After a failure, the next pass removes the device, because no
@@ -172,7 +176,7 @@ impl Reconciler {
         };
         self.names.journal_changed(|| self.journal.read());
         let (host, _) = device_names(id, &endpoint);
-        let (netlink, plane) = (Arc::clone(&self.netlink), self.plane.clone());
+        let (netlink, plane) = (Arc::clone(&self.netlink), self.programs.loaded().cloned());
         let removal = teardown::remove_link(&netlink, plane.as_ref(), &host);
         let removed = match received {
             Some(received) => self.beside(received, removal).await,
@@ -182,6 +186,10 @@ impl Reconciler {
             tracing::warn!(device = %host, error = %chain(&error), "removing a device");
         }
     }
+}
+
+fn wiring_error(error: &dyn std::error::Error) -> PluginError {
+    PluginError::Wiring { reason: chain(error) }
 }
 
 /// Makes the veth pair of an endpoint. A pair of an earlier, unfinished Join is used again if both

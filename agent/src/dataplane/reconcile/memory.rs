@@ -29,13 +29,13 @@ pub(crate) struct RoundMemory {
     /// Time at which the large maps are read as a whole again.
     read_back_at: Option<Instant>,
     /// True if the next round that reads the host also reads the large maps as a whole.
-    pub(super) everything: bool,
+    pub(super) is_read_back_due: bool,
 }
 
 impl RoundMemory {
     /// Begins a pass that reads the host: checks whether the large maps must be read as a whole.
     pub(crate) fn begin(&mut self) {
-        self.everything |= self.read_back_at.is_none_or(|at| at <= Instant::now());
+        self.is_read_back_due |= self.read_back_at.is_none_or(|at| at <= Instant::now());
     }
 
     /// True if the host was read within `interval`.

@@ -6,17 +6,29 @@
 //! the next round writes its index to the maps. Additions go policy → sandbox → encryption → overlay →
 //! balancer → ingress, removals in the reverse order. Nothing is removed before the first complete
 //! view.
+//!
+//! ```text
+//!   pass: chooses a Scope ──► round: Plans ──► apply ──► Outcome ──► Published
+//!     ▲                                                     │
+//!     └──────────────────── RoundMemory ◄───────────────────┘
+//! ```
 
+mod cookies;
 mod endpoint;
+mod failure_log;
 pub mod host_changes;
 mod memory;
+mod outcome;
 pub mod pass;
+mod pending;
 pub mod plans;
 mod port_owners;
+mod programs;
+pub mod published;
+pub mod reconciler;
 pub mod result;
 mod round;
 pub mod scope;
-mod takeover;
 pub mod teardown;
 
 use std::time::{Duration, Instant};
@@ -24,8 +36,8 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::dataplane::reconcile::memory::HOST_READ_INTERVAL;
-use crate::dataplane::reconcile::pass::{PassResult, Reconciler};
-use crate::dataplane::reconcile::result::RoundResult;
+use crate::dataplane::reconcile::pass::PassResult;
+use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::managers::received_view::ReceivedView;
 use crate::wiring::commands::{Command, ReconcileChannels};
 
@@ -121,20 +133,20 @@ async fn handle(
                     Some(received) => reconciler.pending(received).await,
                     None => Ok(Vec::new()),
                 };
-                let _ = reply.send(pending);
+                let _ = reply.send(pending.map_err(Into::into));
             }
             Command::TakePort { port, reply } => {
-                let _ = reply.send(reconciler.take_port(port).await);
+                let _ = reply.send(reconciler.ports.take(port, &mut reconciler.node_rules).await);
             }
             Command::RemoveAll { reply } => {
-                let _ = reply.send(reconciler.remove_all().await);
+                let _ = reply.send(reconciler.remove_all().await.map_err(Into::into));
             }
         }
     }
 }
 
 fn next_pause(result: &PassResult, retry: &mut Duration, settled: Duration) -> Duration {
-    if result.last != RoundResult::Settled {
+    if !result.last.is_settled() {
         let pause = *retry;
         *retry = (*retry * 2).min(RETRY_MAX);
         return pause;

@@ -13,7 +13,7 @@ use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
-use crate::dataplane::reconcile::scope::PartialInputs;
+use crate::dataplane::reconcile::scope::{PartialInputs, Scope};
 use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::{balancer, encryption, ingress, overlay, policy, sandbox};
 use crate::endpoint_journal::JournalFile;
@@ -103,20 +103,15 @@ impl Action {
 #[derive(Clone, Copy)]
 pub struct RoundInput<'a> {
     pub inputs: &'a Inputs,
-    /// Part of the large maps to plan for; `None`: the whole maps.
-    pub part: Option<&'a PartialInputs>,
-    /// False if devices, ports and settings are as the last round left them, and need no plan.
-    pub host: bool,
-    /// False if network policy needs no plan.
-    pub policy: bool,
+    pub scope: &'a Scope,
     /// False for a view from disk.
     pub is_current: bool,
 }
 
 /// Planned changes of one round, with the observed state that later steps need.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Plans {
-    actions: Vec<Action>,
+    pub(super) actions: Vec<Action>,
     pub balancer: balancer::State,
     /// Nodes in the map, if the host was read.
     pub nodes: BTreeMap<u32, Node>,
@@ -148,7 +143,7 @@ impl Plans {
         placeholders: &Placeholders,
     ) -> Result<Self, ApplyError> {
         let mut actions = Vec::new();
-        if input.policy {
+        if input.scope.includes_policy() {
             let Inputs { view, journal, .. } = input.inputs;
             let desired = policy::desired::desired(view, journal);
             let observed = policy::observe::observe(&kernel.maps, &desired, uses_policy(view))?;
@@ -158,7 +153,7 @@ impl Plans {
                     .map(Action::Policy),
             );
         }
-        if input.host {
+        if input.scope.includes_host() {
             let plan = sandbox::plan::plan(
                 &sandbox::desired::desired(input.inputs),
                 &sandbox::observe::observe(kernel)?,
@@ -171,7 +166,7 @@ impl Plans {
             actions.extend(plan.into_iter().map(Action::Encryption));
         }
         let mut plans = Self::entries(input, kernel, actions)?;
-        if input.host {
+        if input.scope.includes_host() {
             let reserved = &input.inputs.journal.reserved_ports;
             let ports = ingress::observe::observe(kernel, placeholders.held(), reserved)?;
             let mut desired = ingress::desired::desired(input.inputs);
@@ -191,15 +186,18 @@ impl Plans {
         kernel: &Kernel,
         mut actions: Vec<Action>,
     ) -> Result<Self, ApplyError> {
-        let inputs = input.part.map_or(input.inputs, |part| &part.new);
+        let inputs = input.scope.part().map_or(input.inputs, |part| &part.new);
         // Without a reading of the host, devices, peers and networks are as the last round left
         // them; comparing them would cost time for every node.
-        let desired =
-            if input.host { overlay::desired::desired } else { overlay::desired::addresses };
+        let desired = if input.scope.includes_host() {
+            overlay::desired::desired
+        } else {
+            overlay::desired::addresses
+        };
         let mut addresses = desired(inputs);
         let services = balancer::desired::desired(inputs);
         let mut before = MapKeys::default();
-        let extent = match input.part {
+        let extent = match input.scope.part() {
             None => ReadExtent::Everything,
             Some(PartialInputs { old, .. }) => {
                 let old_addresses = overlay::desired::addresses(old);
@@ -210,7 +208,7 @@ impl Plans {
             }
         };
         let numbers = &inputs.numbers;
-        let overlays = if input.host {
+        let overlays = if input.scope.includes_host() {
             overlay::observe::observe(kernel, numbers.highest_node(), &extent)?
         } else {
             overlay::observe::addresses(kernel, &extent)?

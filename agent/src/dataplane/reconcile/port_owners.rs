@@ -2,21 +2,25 @@
 //! for the next daemon and for `swarmnet debug ingress`.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
 use swarmnet_ebpf::abi::{PORT_FLOATING, PORT_OF_HOST};
 use swarmnet_ebpf::alias::is_host_alias;
 use swarmnet_ebpf::map::Ports;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use crate::dataplane::ingress::desired;
 use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::Kernel;
-use crate::dataplane::reconcile::pass::Reconciler;
+use crate::dataplane::node_rules::NodeRules;
+use crate::dataplane::reconcile::published::send_if_changed;
+
 use crate::host_ports::owners_file;
-use crate::host_ports::port_owners::{EPHEMERAL, Owner, PortId};
+use crate::host_ports::port_owners::{EPHEMERAL, Owner, PortId, PortOwners};
 use crate::host_ports::socket_programs::programs;
 use crate::managers::received_view::ReceivedView;
 use crate::netlink::diag_message::Listener;
@@ -24,14 +28,49 @@ use crate::netlink::nft_rules::PortAddress;
 use crate::netlink::sock_diag::SockDiag;
 use crate::netlink::sysctl;
 
-impl Reconciler {
+/// Holders of the published ports on this host.
+pub(super) struct HostPorts {
+    /// Sockets by which this daemon holds ports.
+    pub(super) placeholders: Placeholders,
+    /// Other programs that listen on published ports.
+    pub(super) port_owners: PortOwners,
+    /// Owners as last written to the file in `directory`.
+    owners_written: Option<Vec<Owner>>,
+    directory: PathBuf,
+    owners: watch::Sender<Vec<Owner>>,
+    /// Inodes of the sockets with which programs took ports of the mesh between two daemons; `None`
+    /// before the first pass.
+    latecomers: Option<BTreeSet<u32>>,
+}
+
+impl HostPorts {
+    /// Reads the owners that the last daemon has stored.
+    pub(super) fn open(directory: &Path, owners: watch::Sender<Vec<Owner>>) -> Self {
+        Self {
+            placeholders: Placeholders::default(),
+            port_owners: PortOwners::remember(owners_file::read(directory), Instant::now()),
+            owners_written: None,
+            directory: directory.to_path_buf(),
+            owners,
+            latecomers: None,
+        }
+    }
+
+    /// Releases all ports and forgets all owners.
+    pub(super) fn clear(&mut self) {
+        self.placeholders = Placeholders::default();
+        self.port_owners = PortOwners::default();
+        self.write_port_owners();
+    }
+
     /// Asks the kernel for the listeners on published ports, and stops serving these ports at the
     /// listeners' addresses.
-    pub(crate) async fn follow_port_owners(
+    pub(super) async fn refresh(
         &mut self,
         received: &ReceivedView,
         inputs: &mut Inputs,
         kernel: &Kernel,
+        rules: &mut Arc<NodeRules>,
     ) {
         let mut published = desired::published(inputs);
         // Before the managers have sent the complete view, the ports that an earlier daemon served
@@ -47,7 +86,8 @@ impl Reconciler {
         }
         let listeners = self.listeners(&published, &served);
         self.follow_listeners(&published, &listeners).await;
-        inputs.node_rules = Arc::clone(&self.node_rules);
+        self.leave_owned_ports(rules);
+        inputs.node_rules = Arc::clone(rules);
     }
 
     /// Returns the listeners that may own ports. This leaves out the placeholders of this daemon,
@@ -84,13 +124,12 @@ impl Reconciler {
             let found = spawn_blocking(move || programs(&nameless)).await;
             self.port_owners.name(&found.unwrap_or_default());
         }
-        self.leave_owned_ports();
     }
 
-    fn leave_owned_ports(&mut self) {
+    fn leave_owned_ports(&mut self, rules: &mut Arc<NodeRules>) {
         let owned = self.port_owners.ports();
-        if self.node_rules.owned != owned {
-            Arc::make_mut(&mut self.node_rules).owned = owned;
+        if rules.owned != owned {
+            Arc::make_mut(rules).owned = owned;
         }
         self.write_port_owners();
     }
@@ -99,19 +138,23 @@ impl Reconciler {
     ///
     /// # Errors
     /// The program still listens.
-    pub(crate) async fn take_port(&mut self, id: PortId) -> Result<(), Owner> {
+    pub(super) async fn take(
+        &mut self,
+        id: PortId,
+        rules: &mut Arc<NodeRules>,
+    ) -> Result<(), Owner> {
         let published = self.port_owners.published();
         // The program may have ended after the last pass.
         let listeners = self.listeners(&published, &BTreeSet::new());
         self.follow_listeners(&published, &listeners).await;
-        self.port_owners.forget(id)?;
-        self.leave_owned_ports();
-        Ok(())
+        let taken = self.port_owners.forget(id);
+        self.leave_owned_ports(rules);
+        taken
     }
 
-    pub(crate) fn write_port_owners(&mut self) {
+    fn write_port_owners(&mut self) {
         let owners = self.port_owners.owners();
-        self.owners.send_if_modified(|known| std::mem::replace(known, owners.clone()) != owners);
+        send_if_changed(&self.owners, owners.clone());
         if self.owners_written.as_ref() == Some(&owners) {
             return;
         }

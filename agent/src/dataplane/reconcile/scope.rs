@@ -1,4 +1,4 @@
-//! Pure: finds the part of the large maps that a new view changes.
+//! Pure: the scope of a round, and the part of the large maps that a new view changes.
 //!
 //! Addresses, services and backends can be a hundred thousand entries, of which a change affects
 //! ten. If the result of the last round is known, a round works on a part: the services whose items
@@ -17,12 +17,92 @@ use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy, 
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::numbers::{NumberedKeys, Numbers};
 use crate::dataplane::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::Endpoint;
 
 /// Highest number of changed items in a part: beyond it, planning for the whole maps costs less.
 const CHANGED_MAX: usize = 10_000;
+
+/// State that a round reads and plans for.
+#[derive(Debug)]
+pub enum Scope {
+    /// The host, and the whole large maps.
+    Full,
+    /// The host, and the entries that the view changes.
+    HostAndChange(Box<Part>),
+    /// Only the entries that the view changes. Devices, ports and settings are as the last round left them.
+    ChangeOnly(Box<Part>),
+}
+
+/// Change of the view, with the inputs that it concerns.
+#[derive(Debug)]
+pub struct Part {
+    pub inputs: PartialInputs,
+    pub change: ViewChange,
+}
+
+impl Scope {
+    /// Returns the scope of a round that does not read the host; `None` if the change needs that.
+    pub fn without_host(settled: &SettledView, inputs: &Inputs) -> Option<Self> {
+        let change = settled.change(&inputs.view)?;
+        if change.host || !settled.has_same_endpoints(inputs) {
+            return None;
+        }
+        Part::new(settled, inputs, change).map(Self::ChangeOnly)
+    }
+
+    /// Returns the scope of a round that has read the host.
+    pub fn with_host(settled: Option<&SettledView>, inputs: &Inputs) -> Self {
+        let part =
+            settled.and_then(|settled| Part::new(settled, inputs, settled.change(&inputs.view)?));
+        part.map_or(Self::Full, Self::HostAndChange)
+    }
+
+    pub fn includes_host(&self) -> bool {
+        matches!(self, Self::Full | Self::HostAndChange(_))
+    }
+
+    pub fn includes_policy(&self) -> bool {
+        match self {
+            Self::Full | Self::HostAndChange(_) => true,
+            Self::ChangeOnly(part) => part.change.policy,
+        }
+    }
+
+    /// Returns the part of the large maps; `None` for the whole maps.
+    pub fn part(&self) -> Option<&PartialInputs> {
+        match self {
+            Self::Full => None,
+            Self::HostAndChange(part) | Self::ChangeOnly(part) => Some(&part.inputs),
+        }
+    }
+
+    /// Returns the objects that need a number in this round.
+    pub fn wanted(&self, inputs: &Inputs) -> NumberedKeys {
+        match self {
+            Self::Full => inputs.wanted(),
+            Self::HostAndChange(part) => part.inputs.new.wanted(),
+            // A change of the nodes always makes a round read the host.
+            Self::ChangeOnly(part) => part.inputs.new.wanted_without_nodes(),
+        }
+    }
+
+    pub fn set_numbers(&mut self, numbers: &Arc<Numbers>) {
+        if let Self::HostAndChange(part) | Self::ChangeOnly(part) = self {
+            part.inputs.new.numbers = Arc::clone(numbers);
+            part.inputs.old.numbers = Arc::clone(numbers);
+        }
+    }
+}
+
+impl Part {
+    fn new(settled: &SettledView, inputs: &Inputs, change: ViewChange) -> Option<Box<Self>> {
+        let inputs = settled.partial(inputs, &change)?;
+        Some(Box::new(Self { inputs, change }))
+    }
+}
 
 /// View and inputs that the large maps hold.
 #[derive(Clone, Debug)]
@@ -151,17 +231,13 @@ impl SettledView {
         part.backends.extend(members.cloned());
         part
     }
-}
 
-impl SettledView {
     fn members_of<'a>(&'a self, service: &'a ServiceId) -> impl Iterator<Item = &'a TaskId> {
         let first = (service.clone(), TaskId::from_text(""));
         let members = self.members.range(first..).take_while(move |(of, _)| of == service);
         members.map(|(_, task)| task)
     }
-}
 
-impl SettledView {
     /// Adds the tasks whose endpoint on this node came, went or changed, with their services.
     fn add_moved_endpoints(&self, now: &Inputs, part: &mut ChangedPart) {
         if Arc::ptr_eq(&self.inputs.journal, &now.journal)

@@ -384,3 +384,24 @@ fn when_much_differs_there_is_no_part() {
     }
     assert_eq!(settled.change(&view), None);
 }
+
+#[test]
+fn a_round_skips_the_host_only_for_changes_of_backends() {
+    let settled = SettledView::new(a_world().inputs());
+    let scopes = |edit: fn(&mut World)| {
+        let mut world = a_world();
+        edit(&mut world);
+        let inputs = world.inputs();
+        (Scope::without_host(&settled, &inputs), Scope::with_host(Some(&settled), &inputs))
+    };
+    let draining = scopes(|world| world.tasks[0].as_mut().unwrap().state = 2);
+    assert!(matches!(draining, (Some(Scope::ChangeOnly(_)), Scope::HostAndChange(_))));
+    assert!(!draining.0.unwrap().includes_policy());
+    let unpublished = scopes(|world| world.services[1] = Some((1, false)));
+    assert!(matches!(unpublished, (None, Scope::HostAndChange(_))));
+    let disconnected = scopes(|world| world.tasks[1].as_mut().unwrap().joined = false);
+    assert!(matches!(disconnected, (None, Scope::HostAndChange(_))));
+    let own_address_changed = scopes(|world| world.peers = 6);
+    assert!(matches!(own_address_changed, (None, Scope::Full)));
+    assert!(matches!(Scope::with_host(None, &a_world().inputs()), Scope::Full));
+}

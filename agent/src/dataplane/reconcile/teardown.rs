@@ -16,8 +16,22 @@ use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox::hook_of;
 use crate::dataplane::{encryption, overlay};
 use crate::endpoint_journal::JournalFile;
-use crate::error::chain;
+
 use crate::netlink::{Netlink, NetlinkError, sysctl};
+
+/// Part of the data plane that could not be removed.
+#[derive(Debug, thiserror::Error)]
+#[error("{part}")]
+pub struct TeardownError {
+    part: String,
+    source: Box<dyn Error + Send + Sync>,
+}
+
+impl TeardownError {
+    fn new(part: &str, error: impl Error + Send + Sync + 'static) -> Self {
+        Self { part: part.to_owned(), source: Box::new(error) }
+    }
+}
 
 /// Removes the host side of a veth pair, with the pin of its program; an absent device is no error.
 ///
@@ -39,14 +53,14 @@ pub async fn remove_link(
     Ok(netlink.delete_link(link.index).await?)
 }
 
-/// Removes devices, programs, pins, rules and reserved ports; returns a text for each part that
+/// Removes devices, programs, pins, rules and reserved ports; returns an error for each part that
 /// could not be removed.
 pub async fn remove_everything(
     netlink: &Arc<Netlink>,
     plane: Option<&Arc<Dataplane>>,
     resolver: &Arc<Namespace>,
     journal: &JournalFile,
-) -> Vec<String> {
+) -> Vec<TeardownError> {
     let mut failures = Vec::new();
     if let Some(plane) = plane {
         failures.extend(detach_uplinks(netlink, plane, resolver).await);
@@ -65,13 +79,16 @@ pub async fn remove_everything(
     failures
 }
 
-fn failure<E: Error + 'static>(part: &str, removed: Result<(), E>) -> Option<String> {
-    removed.err().map(|error| format!("{part}: {}", chain(&error)))
+fn failure<E: Error + Send + Sync + 'static>(
+    part: &str,
+    removed: Result<(), E>,
+) -> Option<TeardownError> {
+    removed.err().map(|error| TeardownError::new(part, error))
 }
 
-/// Carries out every removal, also after a failure; returns a text for each part that could not be
+/// Carries out every removal, also after a failure; returns an error for each part that could not be
 /// removed.
-async fn try_all<F>(removals: impl IntoIterator<Item = (String, F)>) -> Vec<String>
+async fn try_all<F>(removals: impl IntoIterator<Item = (String, F)>) -> Vec<TeardownError>
 where
     F: Future<Output = Result<(), ApplyError>>,
 {
@@ -86,10 +103,10 @@ async fn detach_uplinks(
     netlink: &Arc<Netlink>,
     plane: &Arc<Dataplane>,
     resolver: &Arc<Namespace>,
-) -> Vec<String> {
+) -> Vec<TeardownError> {
     let kernel = match Kernel::read(netlink, plane, resolver).await {
         Ok(kernel) => kernel,
-        Err(error) => return vec![format!("uplinks: {}", chain(&error))],
+        Err(error) => return vec![TeardownError::new("uplinks", error)],
     };
     let detached = ingress::observe::uplinks(&kernel).into_iter().map(|(index, uplink)| {
         let detached = uplink.hooks().try_for_each(|it| plane.detach(it, &uplink.name, index));
@@ -98,10 +115,10 @@ async fn detach_uplinks(
     try_all(detached).await
 }
 
-async fn remove_devices(netlink: &Netlink, plane: Option<&Arc<Dataplane>>) -> Vec<String> {
+async fn remove_devices(netlink: &Netlink, plane: Option<&Arc<Dataplane>>) -> Vec<TeardownError> {
     let links = match netlink.links().await {
         Ok(links) => links,
-        Err(error) => return vec![format!("devices: {}", chain(&error))],
+        Err(error) => return vec![TeardownError::new("devices", error)],
     };
     let fixed = [overlay::DEVICE, encryption::DEVICE, HOST_DEVICE, HOST_PEER];
     let ours = links.into_keys().filter(|name| hook_of(name).is_some() || fixed.contains(&&**name));
@@ -126,6 +143,7 @@ fn unreserve(journal: &JournalFile) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::chain;
 
     #[tokio::test]
     async fn a_device_that_stays_does_not_keep_the_others() {
@@ -140,7 +158,8 @@ mod tests {
             };
             (format!("device {name}"), removal)
         });
-        assert_eq!(try_all(removals).await, ["device swo1: no free range of 1 slots"]);
+        let failures = Vec::from_iter(try_all(removals).await.iter().map(|error| chain(error)));
+        assert_eq!(failures, ["device swo1: no free range of 1 slots"]);
         assert_eq!(*removed.borrow(), ["swo2", "swo3"]);
     }
 }

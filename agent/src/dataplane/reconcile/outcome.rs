@@ -1,0 +1,140 @@
+//! Pure: what follows from a plan and from the errors of its steps.
+
+use swarmnet_model::network::encryption::NodeEncryption;
+
+use crate::dataplane::kernel::ApplyError;
+use crate::dataplane::reconcile::plans::{Action, ApplyStep, Plans};
+use crate::dataplane::reconcile::result::{RoundError, RoundResult};
+use crate::error::chain;
+
+/// Refusal of the host that may be permanent. The node continues to apply views despite it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Blocker {
+    Port,
+    FullTable,
+    Encryption,
+}
+
+impl Blocker {
+    /// Returns `None` for an error that fails the round.
+    pub(super) fn of(step: &ApplyStep<'_>, error: &ApplyError) -> Option<Self> {
+        if matches!(error, ApplyError::PortTaken { .. } | ApplyError::Uplink { .. }) {
+            Some(Self::Port)
+        } else if error.is_full() {
+            Some(Self::FullTable)
+        } else if matches!(step, ApplyStep::One(action) if action.opens_tunnel()) {
+            Some(Self::Encryption)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn effect(self) -> &'static str {
+        match self {
+            Self::Port => "published ports do not answer everywhere",
+            Self::FullTable => "a table of this node is full",
+            Self::Encryption => "this node cannot encrypt",
+        }
+    }
+}
+
+/// Errors of the steps of a plan.
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    /// Number of entries for which the tables have no room.
+    refused_entries: usize,
+    /// Reason why there is no encrypted tunnel.
+    tunnel_refusal: Option<String>,
+    pub(super) failure: Option<RoundError>,
+}
+
+impl Outcome {
+    pub(super) fn record(&mut self, step: &ApplyStep<'_>, error: ApplyError) {
+        match Blocker::of(step, &error) {
+            // `Plans::unsettled` never waits for these steps.
+            Some(Blocker::Port) => {}
+            Some(Blocker::FullTable) => self.refused_entries += step.count(),
+            Some(Blocker::Encryption) => self.tunnel_refusal = Some(chain(&error)),
+            None => {
+                let failure =
+                    || RoundError::Apply { step: step.to_string(), source: Box::new(error) };
+                self.failure.get_or_insert_with(failure);
+            }
+        }
+    }
+
+    /// Returns the result of a round without a failure.
+    pub(super) fn result(&self, plans: &Plans) -> RoundResult {
+        let refused = self.refused_entries + usize::from(self.tunnel_refusal.is_some());
+        match plans.unsettled(refused) {
+            Some(action) => RoundResult::Unfinished(Box::new(action.clone())),
+            None => RoundResult::Settled,
+        }
+    }
+
+    /// True if the next round must read the host, for the key and the index of the tunnel's device.
+    pub(super) fn outdates_host(&self, plans: &Plans) -> bool {
+        self.tunnel_refusal.is_none() && plans.in_order().any(Action::changes_tunnel)
+    }
+
+    /// True if the next round must read the whole maps, because nothing else finds the entries that they lack.
+    pub(super) fn outdates_maps(&self) -> bool {
+        self.refused_entries > 0
+    }
+
+    /// Returns the report for the managers if the host has refused the encrypted tunnel.
+    pub(super) fn encryption_refusal(&self) -> Option<NodeEncryption> {
+        self.tunnel_refusal.clone().map(|reason| NodeEncryption::Unable { reason })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dataplane::edit::Edit;
+    use crate::dataplane::{encryption, overlay};
+
+    fn removal(vni: u32) -> Action {
+        Action::Overlay(overlay::plan::Action::Vni(Edit::Remove(vni)))
+    }
+
+    fn plans(action: Action) -> Plans {
+        let mut plans = Plans::default();
+        plans.actions.push(action);
+        plans
+    }
+
+    #[test]
+    fn an_applied_change_is_read_back_before_the_node_is_settled() {
+        assert!(Outcome::default().result(&plans(removal(16))).continues());
+        assert!(Outcome::default().result(&Plans::default()).is_settled());
+    }
+
+    #[test]
+    fn a_full_table_settles_the_round_and_forces_a_full_read() {
+        let mut outcome = Outcome::default();
+        assert!(!outcome.outdates_maps());
+        outcome.record(&ApplyStep::One(&removal(16)), ApplyError::NoSlots { count: 1 });
+        assert!(outcome.failure.is_none());
+        assert!(outcome.result(&plans(removal(16))).is_settled());
+        assert!(outcome.outdates_maps());
+    }
+
+    #[test]
+    fn the_first_failed_step_is_the_error_of_the_round() {
+        let mut outcome = Outcome::default();
+        for vni in [16, 17] {
+            let error = ApplyError::Journal(std::io::Error::other("disk full"));
+            outcome.record(&ApplyStep::One(&removal(vni)), error);
+        }
+        let expected = format!("{}: writing the journal: disk full", removal(16));
+        assert_eq!(chain(&outcome.failure.unwrap()), expected);
+    }
+
+    #[test]
+    fn only_a_change_of_the_tunnel_forces_a_read_of_the_host() {
+        let close = Action::Encryption(encryption::plan::Action::Close);
+        assert!(Outcome::default().outdates_host(&plans(close)));
+        assert!(!Outcome::default().outdates_host(&plans(removal(16))));
+    }
+}
