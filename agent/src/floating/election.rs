@@ -2,9 +2,12 @@
 //!
 //! The fittest candidate takes a vacant address, and a holder hands over to a fitter one ([`Fitness`]). No majority
 //! is needed: every part of a partition that can serve gets a holder, and [`Takeover::rank`] decides afterwards.
+//! `election/transitions.rs` has the table of roles and timers.
 
 pub(super) mod actions;
+mod conditions;
 mod status;
+mod transitions;
 
 use std::collections::BTreeSet;
 
@@ -16,27 +19,11 @@ use super::desired::{Candidacy, NodeKey};
 use super::hook_schedule::{HookSchedule, Situation};
 use super::members::{Members, Speaker};
 use super::state::{Role, State, Takeover};
-use super::ticks::{FAILED_AFTER, SECOND, START};
+use super::ticks::{FAILED_AFTER, START, UNKNOWN_AFTER};
 use crate::netlink::link::Mac;
 
-/// Time for which a node claims the address before it takes it; the following times are ticks, too.
-const CLAIM: u64 = 2;
-/// Claim of a node that knows of no holder: a foreign host gets time to answer its probes.
-const FIRST_CLAIM: u64 = SECOND;
-/// Time in which a node sees the answers of another one that has taken the address.
-const TURN: u64 = 3;
-/// Time for which a holder keeps the address without its daemon, whose backends become outdated.
-const DAEMON_LOST_AFTER: u64 = 60 * SECOND;
-/// Time before a handover, in which the tasks of a drained node are withdrawn on all nodes.
-const LEAVE_AFTER: u64 = 4;
-/// Time for which a holder must be less fit. Members notice a failure that concerns all at different ticks.
-const UNFIT_AFTER: u64 = 8;
-/// Time for which a node repeats that it has yielded.
-const YIELD: u64 = 5;
-/// Time without a sign of a second holder after which it has gone; longer than two probes are apart.
-const RIVAL_GONE_AFTER: u64 = 12;
-/// Silence after which no holder is shown; nodes that are no members get few heartbeats.
-const UNKNOWN_AFTER: u64 = 5 * SECOND;
+/// 2^32 divided by the golden ratio.
+const HASH_FACTOR: u32 = 0x9e37_79b1;
 
 /// Way in which a node asks whether the address answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,18 +64,29 @@ pub(super) struct Election {
     status: MemberStatus,
     members: Members,
     hook: HookSchedule,
-    /// First ticks of the role, and of the announcements.
+    timers: Timers,
+}
+
+/// Ticks of past events; 0 stands for "never".
+#[derive(Debug, Default)]
+struct Timers {
     role_began: u64,
     announcing_began: u64,
-    /// Last ticks with a holder, with a second one, with a successor, and with an answer of the address.
+    /// Last tick at which another node was known as the holder.
     holder_heard: u64,
+    /// Last tick at which this holder had a sign of a second one.
     rival_heard: u64,
+    /// Last tick at which this leaving holder heard of a node that is taking the address.
     successor_heard: u64,
+    /// Last tick at which any host answered for the address.
     answered: u64,
-    /// Last ticks at which this node was no member, was a candidate, was the fittest, could serve, and had a majority.
+    /// Last tick at which this node was no member of the election.
     was_outside: u64,
+    /// Last tick at which this node was a candidate, and not stopping.
     was_willing: u64,
+    /// Last tick at which no candidate was fitter.
     was_fittest: u64,
+    /// Last tick at which this node reached a backend.
     could_serve: u64,
     had_majority: u64,
 }
@@ -100,11 +98,7 @@ impl Election {
             // The node's address may have changed.
             state.takeover.holder = Some(own);
         }
-        Self {
-            own,
-            salt,
-            state,
-            hook: HookSchedule::new(START),
+        let timers = Timers {
             role_began: START,
             announcing_began: START,
             holder_heard: START,
@@ -113,12 +107,14 @@ impl Election {
             was_fittest: START,
             could_serve: START,
             had_majority: START,
-            ..Self::default()
-        }
+            ..Timers::default()
+        };
+        Self { own, salt, state, timers, hook: HookSchedule::new(START), ..Self::default() }
     }
 
     pub(super) fn state(&self) -> State {
-        let is_known = self.state.role.holds() || self.since(self.holder_heard) < UNKNOWN_AFTER;
+        let is_known =
+            self.state.role.holds() || self.since(self.timers.holder_heard) < UNKNOWN_AFTER;
         let holder = self.state.takeover.holder.filter(|_| is_known);
         State { takeover: Takeover { holder, ..self.state.takeover }, ..self.state }
     }
@@ -129,7 +125,7 @@ impl Election {
 
     /// True while the hook of the next holder runs.
     pub(super) fn has_successor(&self) -> bool {
-        self.since(self.successor_heard) < FAILED_AFTER
+        self.since(self.timers.successor_heard) < FAILED_AFTER
     }
 
     /// True while the hook should run. If this ends before the hook, the hook must be killed.
@@ -145,14 +141,13 @@ impl Election {
     pub(super) fn end_hook(&mut self, has_succeeded: bool) {
         self.hook.end(self.tick(), has_succeeded);
         if has_succeeded {
-            self.announce();
-            self.state.role = Role::Holding;
+            self.apply_hook_success();
         }
     }
 
     /// Begins the announcements anew, as after a change of the MAC.
     pub(super) fn announce(&mut self) {
-        self.announcing_began = self.tick();
+        self.timers.announcing_began = self.tick();
     }
 
     /// Takes the state of another node into account.
@@ -170,7 +165,7 @@ impl Election {
 
     /// Brings back the clients that a second holder may have attracted.
     pub(super) fn outlive_rival(&mut self) {
-        self.rival_heard = 0;
+        self.timers.rival_heard = 0;
         self.hook.request();
     }
 
@@ -186,172 +181,14 @@ impl Election {
     pub(super) fn advance(&mut self, observed: &Observed<'_>) {
         self.members.advance(observed.candidacy);
         self.assess(observed);
-        if !observed.is_connected {
-            self.give_up();
-        } else if self.state.role.holds() {
-            self.hold(observed);
-        }
-        if !self.state.role.holds() {
-            self.follow();
-            self.stand_by(observed);
-        }
+        self.change_role(observed);
         self.schedule_hook(observed);
-    }
-
-    fn hold(&mut self, observed: &Observed<'_>) {
-        if let Some((node, rival)) = self.members.holder() {
-            self.meet(rival, self.members.will_stay(node));
-        }
-        if observed.is_answered && observed.probe == Probe::Neighbor && !observed.is_in_use {
-            self.rival_heard = self.tick();
-        } else if self.since(self.rival_heard) == RIVAL_GONE_AFTER {
-            self.outlive_rival();
-        }
-        let is_ending = self.since(self.was_willing) > LEAVE_AFTER
-            || self.since(self.was_fittest) > UNFIT_AFTER;
-        // A standby that can serve may not hear this node, and wait until the address stops answering.
-        let is_in_the_way = self.since(self.could_serve) > UNFIT_AFTER
-            && self.fitter().is_none()
-            && observed
-                .candidacy
-                .standbys
-                .iter()
-                .any(|it| self.members.status(*it).is_none_or(|it| it.fitness.can_serve));
-        let is_outvoted = observed.is_answered
-            && self.stands_back(observed)
-            && self.since(self.had_majority) > FAILED_AFTER
-            && self.members.holder().is_none();
-        match self.state.role {
-            Role::Standby | Role::Claiming | Role::Yielded => {}
-            _ if is_outvoted => {
-                self.state.takeover =
-                    Takeover { at: self.state.takeover.at, ..Takeover::default() };
-                self.enter(Role::Standby);
-            }
-            _ if is_in_the_way => self.enter(Role::Standby),
-            Role::Taking if self.is_isolated(observed) => self.enter(Role::Standby),
-            Role::Taking | Role::Holding if is_ending => self.enter(Role::Leaving),
-            Role::Leaving if !is_ending && !self.has_successor() => self.take(observed),
-            Role::Taking | Role::Holding | Role::Leaving => {}
-        }
-    }
-
-    /// Decides between this holder and another one.
-    fn meet(&mut self, rival: State, will_stay: bool) {
-        if rival.role != Role::Leaving {
-            self.rival_heard = self.tick();
-        }
-        let is_outranked = rival.takeover.rank() > self.state.takeover.rank();
-        match (self.state.role, rival.role) {
-            (Role::Leaving, Role::Taking) => self.successor_heard = self.tick(),
-            (Role::Leaving, Role::Holding) => self.enter(Role::Standby),
-            _ if !is_outranked => {}
-            (Role::Leaving, _) => self.enter(Role::Standby),
-            _ if !will_stay => self.state.takeover.term = rival.takeover.term.saturating_add(1),
-            _ => self.enter(Role::Yielded),
-        }
-    }
-
-    /// Notes the holder among the other nodes.
-    fn follow(&mut self) {
-        let has_released =
-            |holder| holder == self.own || self.members.silence(holder) < FAILED_AFTER;
-        if let Some((_, holder)) = self.members.holder() {
-            (self.state.takeover, self.holder_heard) = (holder.takeover, self.tick());
-        } else if self.state.takeover.holder.is_some_and(has_released) {
-            self.holder_heard = 0;
-        }
-    }
-
-    fn stand_by(&mut self, observed: &Observed<'_>) {
-        let claims = self.status.may_take && self.is_vacant() && self.is_first_in_line();
-        let claim = if self.state.takeover.at.is_none() { FIRST_CLAIM } else { CLAIM };
-        let claim = claim + TURN * self.unheard_before(observed);
-        match self.state.role {
-            Role::Standby if claims => self.enter(Role::Claiming),
-            Role::Claiming if !claims => self.enter(Role::Standby),
-            Role::Claiming if self.age() >= claim => self.take(observed),
-            Role::Yielded if self.age() > YIELD => self.enter(Role::Standby),
-            Role::Standby
-            | Role::Claiming
-            | Role::Taking
-            | Role::Holding
-            | Role::Leaving
-            | Role::Yielded => {}
-        }
-    }
-
-    /// Counts the standbys that go first in a subnet, although this node and its minority do not hear them.
-    fn unheard_before(&self, observed: &Observed<'_>) -> u64 {
-        let races = observed.probe == Probe::Neighbor && !self.status.fitness.has_majority;
-        let goes_first = |it: &&NodeKey| {
-            self.members.status(**it).is_none()
-                && self.state.takeover.holder != Some(**it)
-                && self.priority(**it) > self.priority(self.own)
-        };
-        observed.candidacy.standbys.iter().filter(|_| races).filter(goes_first).count() as u64
-    }
-
-    fn is_vacant(&self) -> bool {
-        let Some((node, holder)) = self.members.holder() else { return true };
-        if holder.role == Role::Leaving {
-            return self
-                .members
-                .status(node)
-                .is_none_or(|it| !it.may_take || it.fitness < self.status.fitness);
-        }
-        // Without its daemon, a holder finishes no takeover, and notices no broken path.
-        let is_blind = holder.role == Role::Taking
-            || !self.status.reaches_holder
-            || self.members.statuses().any(|(_, it)| !it.reaches_holder);
-        self.since(self.members.get(node).daemon_heard)
-            > if is_blind { UNFIT_AFTER } else { DAEMON_LOST_AFTER }
-    }
-
-    /// True if no other candidate goes first. Those of earlier versions have no status, and only their claims tell.
-    fn is_first_in_line(&self) -> bool {
-        // A former holder still has the flows of its clients.
-        let place = |node, state: State, it: MemberStatus| {
-            (it.fitness, state.takeover.holder == Some(node), it.peers, self.priority(node))
-        };
-        self.members.states().all(|(node, state)| match self.members.status(node) {
-            _ if state.role.holds() => true,
-            Some(it) => {
-                !it.may_take || place(node, state, it) < place(self.own, self.state, self.status)
-            }
-            None => state.role != Role::Claiming || self.priority(node) < self.priority(self.own),
-        })
     }
 
     /// Returns the fitness of a candidate that is fitter than this node.
     fn fitter(&self) -> Option<Fitness> {
         let candidates = self.members.statuses().filter(|(_, it)| it.may_take);
         candidates.map(|(_, it)| it.fitness).find(|it| *it > self.status.fitness)
-    }
-
-    /// Gives the address up, and forgets the term as in a reboot, so that the node takes nothing back.
-    fn give_up(&mut self) {
-        self.state.takeover = Takeover::default();
-        self.enter(Role::Standby);
-    }
-
-    fn take(&mut self, observed: &Observed<'_>) {
-        let before = self.state.takeover;
-        let term =
-            self.members.states().map(|(_, it)| it.takeover.term).fold(before.term, u32::max);
-        let is_handover = before.holder.is_some_and(|it| self.members.silence(it) < FAILED_AFTER);
-        // A minority is probably the part that is cut off.
-        let is_minority = !is_handover && !self.members.has_half(observed.candidacy);
-        let term = if is_minority { term.saturating_sub(1) } else { term.saturating_add(1) };
-        let (at, holder) = (Some(observed.now), Some(self.own));
-        self.state.takeover = match before.holder == holder {
-            true => Takeover { term, ..before },
-            false => Takeover { term, at, holder, previous: before.holder, is_handover },
-        };
-        (self.was_fittest, self.had_majority) = (self.tick(), self.tick());
-        self.enter(Role::Taking);
-        self.announce();
-        self.hook.request();
     }
 
     fn schedule_hook(&mut self, observed: &Observed<'_>) {
@@ -383,7 +220,7 @@ impl Election {
 
     /// Returns a number that differs for each node, because the factor is odd.
     fn priority(&self, node: NodeKey) -> u32 {
-        (node.addr().to_bits() ^ self.salt).wrapping_mul(0x9e37_79b1)
+        (node.addr().to_bits() ^ self.salt).wrapping_mul(HASH_FACTOR)
     }
 
     fn tick(&self) -> u64 {
@@ -395,10 +232,6 @@ impl Election {
     }
 
     fn age(&self) -> u64 {
-        self.since(self.role_began)
-    }
-
-    fn enter(&mut self, role: Role) {
-        (self.state.role, self.role_began) = (role, self.tick());
+        self.since(self.timers.role_began)
     }
 }

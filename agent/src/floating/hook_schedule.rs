@@ -6,17 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::desired::NodeKey;
-use super::ticks::SECOND;
-
-/// Time from a start, or from a change of the silent standbys, to the repetition.
-const REPEAT_AFTER: u64 = 2 * SECOND;
-/// Longest pause after failures, which grows from a second: clouds limit the rate of calls.
-const RETRY_MAX: u64 = 30 * SECOND;
-/// Shortest and longest pause while the address does not answer. A cloud needs a moment to move its route.
-const DOUBT_MIN: u64 = 3 * SECOND;
-const DOUBT_MAX: u64 = 60 * SECOND;
-/// Time for which a failure makes other candidates fitter.
-const FAILURE_LIFE: u64 = 60 * SECOND;
+use super::ticks::{
+    HOOK_DOUBT_MAX, HOOK_DOUBT_MIN, HOOK_FAILURE_LIFE, HOOK_REPEAT_AFTER, HOOK_RETRY_MAX, SECOND,
+};
 
 /// Facts of a tick.
 pub(super) struct Situation {
@@ -49,7 +41,7 @@ pub(super) struct HookSchedule {
 impl HookSchedule {
     /// Returns the schedule of a daemon that has just started.
     pub(super) fn new(tick: u64) -> Self {
-        Self { repetition: Some(tick + REPEAT_AFTER), ended: tick, ..Self::default() }
+        Self { repetition: Some(tick + HOOK_REPEAT_AFTER), ended: tick, ..Self::default() }
     }
 
     /// Asks for a run that begins after now.
@@ -62,13 +54,13 @@ impl HookSchedule {
     }
 
     pub(super) fn has_failed(&self, tick: u64) -> bool {
-        self.failures > 0 && tick - self.failed < FAILURE_LIFE
+        self.failures > 0 && tick - self.failed < HOOK_FAILURE_LIFE
     }
 
     pub(super) fn advance(&mut self, situation: Situation) {
         let Situation { tick, may_run, silent_standbys, has_half, is_in_doubt } = situation;
         if std::mem::replace(&mut self.silent_standbys, silent_standbys) != self.silent_standbys {
-            self.repetition.get_or_insert(tick + REPEAT_AFTER);
+            self.repetition.get_or_insert(tick + HOOK_REPEAT_AFTER);
         }
         if !may_run {
             if std::mem::take(&mut self.is_running) {
@@ -78,12 +70,12 @@ impl HookSchedule {
         }
         if is_in_doubt {
             self.doubted = tick;
-        } else if tick - self.doubted > 2 * DOUBT_MAX {
+        } else if tick - self.doubted > 2 * HOOK_DOUBT_MAX {
             self.doubts = 0;
         }
         let has_come = |time: Option<u64>| time.is_some_and(|time| time <= tick);
         let is_doubtful =
-            is_in_doubt && tick - self.ended >= pause(DOUBT_MIN, self.doubts, DOUBT_MAX);
+            is_in_doubt && tick - self.ended >= pause(HOOK_DOUBT_MIN, self.doubts, HOOK_DOUBT_MAX);
         let is_repeated =
             self.due.is_none() && (is_doubtful || has_half && has_come(self.repetition));
         if !self.is_running && (has_come(self.due) || is_repeated) {
@@ -97,7 +89,7 @@ impl HookSchedule {
         if has_succeeded {
             self.failures = 0;
         } else {
-            self.due = Some(tick + pause(SECOND, self.failures, RETRY_MAX));
+            self.due = Some(tick + pause(SECOND, self.failures, HOOK_RETRY_MAX));
             (self.failures, self.failed) = (self.failures.saturating_add(1), tick);
         }
     }

@@ -7,15 +7,8 @@ use std::collections::BTreeMap;
 use super::advertisement::{Advertisement, MemberStatus};
 use super::desired::{Candidacy, NodeKey};
 use super::state::{Role, State, Takeover};
-use super::ticks::{FAILED_AFTER, QUERY_AFTER, SECOND, START};
+use super::ticks::{BEACON_LIFE, FAILED_AFTER, FORGET_AFTER, OFF_AFTER, QUERY_AFTER, START};
 use crate::netlink::link::Mac;
-
-/// Silence after which a majority takes a member for switched off, and counts without it.
-const OFF_AFTER: u64 = SECOND;
-/// Time for which a beacon counts.
-const BEACON_LIFE: u64 = SECOND / 2;
-/// Silence after which a node that is no member is forgotten.
-const FORGET_AFTER: u64 = 120 * SECOND;
 
 /// Sender of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

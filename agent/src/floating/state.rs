@@ -8,12 +8,7 @@ use swarmnet_model::Timestamp;
 
 use super::desired::{Interface, NodeKey};
 
-/// Role of a node for one address.
-///
-/// ```text
-///   Standby ──► Claiming ──► Taking ──► Holding ──► Leaving ──► Standby
-///                                          └──────► Yielded ──► Standby
-/// ```
+/// Role of a node for one address. `election/transitions.rs` has the changes between roles.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Role {

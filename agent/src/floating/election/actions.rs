@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use super::{Election, Observed, Probe, UNKNOWN_AFTER};
+use super::{Election, Observed, Probe};
 use crate::floating::advertisement::{Advertisement, Check};
 use crate::floating::desired::NodeKey;
 use crate::floating::state::Role;
-use crate::floating::ticks::{FAILED_AFTER, QUERY_AFTER, SECOND};
+use crate::floating::ticks::{
+    ANNOUNCE_BURST, ANNOUNCE_EVERY, BEACON_EVERY, FAILED_AFTER, PROBE_EVERY, QUERY_AFTER,
+    RIVAL_PROBE_EVERY, SECOND, SLOW_QUERY_EVERY, UNKNOWN_AFTER,
+};
 use crate::netlink::link::Mac;
 
-const ANNOUNCE_EVERY: u64 = 10 * SECOND;
-/// Time between two pings, and between two probes of a neighbour that does not answer.
-const PROBE_EVERY: u64 = SECOND / 4;
-const BEACON_EVERY: u64 = 2;
 /// Backends of a service whose paths are tried in a tick, while none is known to work.
 const BACKENDS_PER_TICK: usize = 4;
+/// Ticks after which the rotation through the backends starts again.
+const BACKEND_TURNS: u64 = 1 << 16;
+/// Low bits of a multiplicative hash, which vary too little.
+const WEAK_HASH_BITS: u32 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::floating) enum Action {
@@ -59,20 +62,23 @@ impl Election {
             actions.extend(self.beacons());
         }
         // The programs of a holder without a daemon answer, and give the address up for a later holder.
-        let is_unsure = self.since(self.holder_heard) > UNKNOWN_AFTER / 2 && age % SECOND == 0;
-        let asks = |node: &NodeKey| {
-            let known = self.members.get(*node);
-            let is_due = match role.holds()
-                || !known.state.role.holds() && self.members.holder().is_some()
-            {
-                true => age % (SECOND / 2) == 0,
-                false => true,
-            };
-            self.since(known.daemon_heard) >= QUERY_AFTER
-                && if takes_part { is_due } else { is_unsure }
-        };
-        actions.extend(others.into_iter().filter(asks).map(Action::Query));
+        others.retain(|node| self.is_query_due(*node, takes_part));
+        actions.extend(others.into_iter().map(Action::Query));
         actions
+    }
+
+    fn is_query_due(&self, node: NodeKey, takes_part: bool) -> bool {
+        let known = self.members.get(node);
+        if self.since(known.daemon_heard) < QUERY_AFTER {
+            return false;
+        }
+        if !takes_part {
+            return self.since(self.timers.holder_heard) > UNKNOWN_AFTER / 2
+                && self.age().is_multiple_of(SECOND);
+        }
+        let has_other_holder =
+            self.state.role.holds() || !known.state.role.holds() && self.members.holder().is_some();
+        !has_other_holder || self.age().is_multiple_of(SLOW_QUERY_EVERY)
     }
 
     /// Returns the advertisements for a node: of this node and of the holders, or all that it may lack.
@@ -94,13 +100,13 @@ impl Election {
     }
 
     fn of_holder(&self, observed: &Observed<'_>) -> impl Iterator<Item = Action> {
-        let (takeover, age) = (self.state.takeover, self.since(self.announcing_began));
+        let (takeover, age) = (self.state.takeover, self.since(self.timers.announcing_began));
         let failed = takeover
             .previous
             .filter(|it| !takeover.is_handover && self.members.silence(*it) > self.age());
         // A peer that this node misses may announce the address, and give it up unnoticed.
         let every = if self.status.misses_peer { SECOND } else { ANNOUNCE_EVERY };
-        let is_due = age % every == 0 || age.is_power_of_two() && age < 2 * SECOND;
+        let is_due = age % every == 0 || age.is_power_of_two() && age < ANNOUNCE_BURST;
         let announces = is_due
             && self.status.fitness.can_serve
             && self.state.role != Role::Leaving
@@ -109,27 +115,31 @@ impl Election {
         avoid.into_iter().chain(announces.then_some(Action::Announce))
     }
 
+    /// Two holders that probe at the same tick both give up, so the turn differs from takeover to takeover.
+    fn is_turn(&self, every: u64) -> bool {
+        let offset = u64::from(self.priority(self.own)).wrapping_mul(self.timers.role_began)
+            >> WEAK_HASH_BITS;
+        (self.tick() + offset).is_multiple_of(every)
+    }
+
     fn is_probe_due(&self, observed: &Observed<'_>) -> bool {
-        // Two holders that probe at the same tick both give up, so the turn differs from takeover to takeover.
-        let is_turn = |every: u64| {
-            let shift = u64::from(self.priority(self.own)).wrapping_mul(self.role_began) >> 20;
-            (self.tick() + shift).is_multiple_of(every)
-        };
         let is_unheard =
             self.members.holder().is_none_or(|(node, _)| self.members.silence(node) >= QUERY_AFTER);
         let may_claim =
             observed.candidacy.is_standby && self.status.fitness.can_serve && is_unheard;
         match observed.probe {
-            Probe::Neighbor if self.state.role.holds() => is_turn(SECOND / 2),
+            Probe::Neighbor if self.state.role.holds() => self.is_turn(RIVAL_PROBE_EVERY),
             _ if self.status.check == Check::Impossible => false,
             Probe::Neighbor if may_claim && !observed.is_in_use => {
-                self.since(self.answered) >= QUERY_AFTER
+                self.since(self.timers.answered) >= QUERY_AFTER
             }
             Probe::Neighbor if may_claim && self.stands_back(observed) => {
-                self.since(self.answered) >= FAILED_AFTER / 2
+                self.since(self.timers.answered) >= FAILED_AFTER / 2
             }
-            Probe::Neighbor => self.since(self.answered) >= SECOND && is_turn(PROBE_EVERY),
-            Probe::Ping | Probe::None => is_turn(PROBE_EVERY),
+            Probe::Neighbor => {
+                self.since(self.timers.answered) >= SECOND && self.is_turn(PROBE_EVERY)
+            }
+            Probe::Ping | Probe::None => self.is_turn(PROBE_EVERY),
         }
     }
 
@@ -140,7 +150,7 @@ impl Election {
         peers: &BTreeSet<NodeKey>,
     ) -> impl Iterator<Item = NodeKey> {
         let mut nodes = peers.clone();
-        let turn = usize::try_from(self.tick() % (1 << 16)).unwrap_or(0) * BACKENDS_PER_TICK;
+        let turn = usize::try_from(self.tick() % BACKEND_TURNS).unwrap_or(0) * BACKENDS_PER_TICK;
         for backends in
             observed.backends.iter().filter(|it| !it.is_empty() && !it.contains(&self.own))
         {

@@ -3,11 +3,10 @@
 use super::{Election, Observed, Probe};
 use crate::floating::advertisement::{Check, Fitness, MemberStatus};
 use crate::floating::desired::NodeKey;
-use crate::floating::ticks::{FAILED_AFTER, SECOND};
+use crate::floating::ticks::{
+    FAILED_AFTER, NEIGHBOR_ANSWER_LIFE, OUTSIDER_STATUS_LIFE, PING_ANSWER_LIFE,
+};
 
-/// Time for which an answer to ARP or neighbour discovery counts, and an answer to ping.
-const NEIGHBOR_ANSWER_LIFE: u64 = 5 * SECOND / 2;
-const PING_ANSWER_LIFE: u64 = 14;
 /// Peers that ping an address, whose holder limits its answers.
 const PINGING_MAX: usize = 3;
 
@@ -17,8 +16,8 @@ impl Election {
         let (candidacy, tick) = (observed.candidacy, self.tick());
         let is_willing = candidacy.may_hold && !observed.is_stopping;
         let note = |last: &mut u64, holds: bool| *last = if holds { tick } else { *last };
-        note(&mut self.answered, observed.is_answered);
-        note(&mut self.was_outside, !candidacy.is_member());
+        note(&mut self.timers.answered, observed.is_answered);
+        note(&mut self.timers.was_outside, !candidacy.is_member());
         let (fitness, (reached, missed)) = (self.fitness(observed), self.members.count(candidacy));
         self.status = MemberStatus {
             fitness,
@@ -39,10 +38,10 @@ impl Election {
             allowed_clients: observed.allowed_clients,
         };
         let is_fittest = self.fitter().is_none();
-        note(&mut self.was_willing, is_willing);
-        note(&mut self.was_fittest, is_fittest);
-        note(&mut self.could_serve, fitness.can_serve);
-        note(&mut self.had_majority, fitness.has_majority);
+        note(&mut self.timers.was_willing, is_willing);
+        note(&mut self.timers.was_fittest, is_fittest);
+        note(&mut self.timers.could_serve, fitness.can_serve);
+        note(&mut self.timers.had_majority, fitness.has_majority);
     }
 
     fn fitness(&self, observed: &Observed<'_>) -> Fitness {
@@ -61,7 +60,7 @@ impl Election {
 
     /// True if the address may have a holder that this node does not know.
     fn waits(&self, observed: &Observed<'_>) -> bool {
-        self.since(self.was_outside) <= FAILED_AFTER
+        self.since(self.timers.was_outside) <= FAILED_AFTER
             || self.state.takeover.at.is_none() && observed.is_in_use
             || self.members.holder().is_none() && self.stands_back(observed)
     }
@@ -69,7 +68,7 @@ impl Election {
     /// True if another host answers for the address in the subnet, while this node lacks most of its peers.
     pub(super) fn stands_back(&self, observed: &Observed<'_>) -> bool {
         observed.probe == Probe::Neighbor
-            && self.since(self.answered) < FAILED_AFTER
+            && self.since(self.timers.answered) < FAILED_AFTER
             && !observed.candidacy.standbys.is_empty()
             && !self.members.has_majority(observed.candidacy)
     }
@@ -83,7 +82,7 @@ impl Election {
             Probe::Ping if holds || is_member && before.count() < PINGING_MAX => PING_ANSWER_LIFE,
             Probe::Neighbor | Probe::Ping | Probe::None => return Check::Impossible,
         };
-        match self.answered {
+        match self.timers.answered {
             0 if observed.probe == Probe::Ping => Check::Unanswered,
             tick if self.since(tick) < life => Check::Answered,
             _ => Check::Lost,
@@ -92,8 +91,11 @@ impl Election {
 
     /// Returns the nodes that could take the address over now.
     pub(in crate::floating) fn ready_standbys(&self) -> Vec<NodeKey> {
-        // Nodes that are no members hear of the others once a second.
-        let time = if self.since(self.was_outside) == 0 { 3 * SECOND } else { FAILED_AFTER };
+        let time = if self.since(self.timers.was_outside) == 0 {
+            OUTSIDER_STATUS_LIFE
+        } else {
+            FAILED_AFTER
+        };
         let all = self.members.statuses_within(time).chain([(self.own, self.status)]);
         let ready = all.filter(|(_, it)| it.may_take && it.fitness.reaches_clients);
         ready
