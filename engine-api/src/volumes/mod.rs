@@ -1,5 +1,6 @@
 //! Routes of `swarmnet volume`. The manager that gets a move leads it, and carries the bytes between the nodes.
 
+mod error;
 mod list;
 mod mover;
 mod node;

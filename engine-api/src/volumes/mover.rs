@@ -15,6 +15,7 @@ use swarmnet_model::{Call, MoveId, MovePhase, NodeId, NodeState, Tables, VolumeC
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::error::{Blocker, MoveError};
 use super::plan::{MovePlan, live_users, not_running, targets};
 use super::{node, pass};
 use crate::app::App;
@@ -23,21 +24,26 @@ use crate::reply::created_id;
 
 const POLL: Duration = Duration::from_millis(50);
 const REPORT_EVERY: Duration = Duration::from_secs(3);
+/// A lease survives one renewal that times out.
+const RENEW_EVERY: Duration = VOLUME_MOVE_LEASE.checked_div(5).unwrap();
+const RENEW_TIMEOUT: Duration = VOLUME_MOVE_LEASE.checked_div(3).unwrap();
 /// Longest wait for tasks to stop, and to start, which includes the pull of an image.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(600);
 /// Passes after the stop. The first copies, and the second verifies; changed hard links may need a further one.
 const FINAL_PASSES_MAX: usize = 4;
 
-/// Result with a text for the user.
-type Outcome<T = ()> = Result<T, String>;
+type Outcome<T = ()> = Result<T, MoveError>;
 
 pub(super) struct Mover<'a> {
     pub(super) app: &'a App,
     pub(super) lines: &'a mpsc::Sender<MoveProgress>,
 }
 
-fn text(error: ApiError) -> String {
-    error.message().to_owned()
+/// Node with the volumes after an abort.
+enum Home {
+    Source,
+    /// A commit whose answer was lost has come before the abort.
+    Target,
 }
 
 fn copies(moved: &VolumeMove) -> impl Iterator<Item = IncomingCopy> {
@@ -67,16 +73,16 @@ impl Mover<'_> {
     }
 
     async fn begin(&self, plan: &MovePlan, volume: &str) -> Outcome<VolumeMove> {
-        let mut refusal = format!("no other active node can take volume {volume}");
-        for to in targets(&*self.app.tables().await.map_err(text)?, plan) {
+        let mut refusal = MoveError::NoTarget { volume: volume.to_owned() };
+        for to in targets(&*self.app.tables().await?, plan) {
             let begin =
                 VolumeCall::Begin { volume: volume.to_owned(), from: plan.from.clone(), to };
             match self.app.ask(Call::Volume(begin)).await.and_then(created_id) {
                 Ok(id) => {
-                    let tables = self.app.tables().await.map_err(text)?;
+                    let tables = self.app.tables().await?;
                     return Ok(record(&tables, &MoveId::from_text(&id))?.clone());
                 }
-                Err(error) => refusal = text(error),
+                Err(error) => refusal = error.into(),
             }
         }
         Err(refusal)
@@ -92,19 +98,27 @@ impl Mover<'_> {
         let copied = tokio::select! {
             copied = self.copy(moved) => copied,
             expired = self.renew(moved) => expired,
-            () = self.lines.closed() => Err("the command has ended".to_owned()),
-            () = self.app.cancel.cancelled() => Err("the daemon stops".to_owned()),
+            () = self.lines.closed() => Err(MoveError::ClientLeft),
+            () = self.app.cancel.cancelled() => Err(MoveError::DaemonStops),
         };
         let committed = match copied {
             Ok(()) => self.call(VolumeCall::Commit(moved.id.clone())).await,
             failed => failed,
         };
-        if let Err(why) = committed {
-            tracing::warn!(volumes = names, from, to, why, "move of volumes failed");
+        if let Err(cause) = committed.map_err(Box::new) {
+            tracing::warn!(
+                volumes = names,
+                from,
+                to,
+                why = cause.to_string(),
+                "move of volumes failed"
+            );
             match self.app.cancel.run_until_cancelled(self.abort(moved)).await.flatten() {
-                Some(true) => {}
-                Some(false) => return Err(format!("{names} stays on {from}: {why}")),
-                None => return Err(format!("{why}; `swarmnet volume ls` shows where {names} is")),
+                Some(Home::Target) => {}
+                Some(Home::Source) => {
+                    return Err(MoveError::Aborted { volumes: names, host: from, cause });
+                }
+                None => return Err(MoveError::Undecided { volumes: names, cause }),
             }
         }
         tracing::info!(volumes = names, from, to, "volumes moved");
@@ -112,8 +126,8 @@ impl Mover<'_> {
         let waiting = self.wait(TASKS_TIMEOUT, |tables| Ok(not_running(tables, &users, &moved.to)));
         tokio::select! {
             started = waiting => started?,
-            () = self.lines.closed() => return Err("the command has ended".to_owned()),
-            () = self.app.cancel.cancelled() => return Err("the daemon stops".to_owned()),
+            () = self.lines.closed() => return Err(MoveError::ClientLeft),
+            () = self.app.cancel.cancelled() => return Err(MoveError::DaemonStops),
         }
         if !users.is_empty() {
             self.say(format!("the users of {names} run on {to}"));
@@ -121,8 +135,8 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Ends the move, and returns whether a commit without an answer has come first; `None` without a leader.
-    async fn abort(&self, moved: &VolumeMove) -> Option<bool> {
+    /// Ends the move, and returns where the volumes are; `None` without a leader.
+    async fn abort(&self, moved: &VolumeMove) -> Option<Home> {
         let aborted = self.call(VolumeCall::Abort(moved.id.clone())).await;
         for copy in copies(moved) {
             // The next move to this node removes a copy that is left.
@@ -134,11 +148,9 @@ impl Mover<'_> {
         }
         aborted.ok()?;
         let tables = self.app.tables().await.ok()?;
-        Some(
-            moved.volumes.iter().all(|name| {
-                tables.volume_records().successor(name, &moved.from) == Some(&moved.to)
-            }),
-        )
+        let is_moved =
+            |name: &String| tables.volume_records().successor(name, &moved.from) == Some(&moved.to);
+        Some(if moved.volumes.iter().all(is_moved) { Home::Target } else { Home::Source })
     }
 
     /// Does all steps before the commit.
@@ -161,13 +173,10 @@ impl Mover<'_> {
         self.pass(moved, 0).await?;
         self.say("stopping the users".to_owned());
         self.call(VolumeCall::Stop(moved.id.clone())).await?;
-        self.wait(TASKS_TIMEOUT, |tables| {
-            Ok((record(tables, &moved.id)?.phase != MovePhase::Stopped)
-                .then(|| "the users have not stopped".to_owned()))
-        })
-        .await?;
+        self.wait(TASKS_TIMEOUT, |tables| running_users(tables, moved)).await?;
         self.say("copying the last changes, and verifying".to_owned());
         self.settle(moved).await?;
+        // A standalone writer may have started during the copy, so the source is inspected again.
         for (copy, facts) in copies(moved).zip(self.inspect(moved).await?.into_values()) {
             let (name, activate) =
                 (copy.volume.clone(), VolumeCommand::Activate { copy, labels: facts.labels });
@@ -175,14 +184,8 @@ impl Mover<'_> {
                 self.say(format!("what {name} held on {to} before is kept as {older}"));
             }
         }
-        self.wait(CALL_TIMEOUT, |tables| {
-            let is_reported = |name: &String| {
-                tables.nodes.get(&moved.to).is_some_and(|it| it.may_have_volume(name))
-            };
-            Ok((!moved.volumes.iter().all(is_reported))
-                .then(|| format!("{to} has not reported the volume")))
-        })
-        .await
+        // The scheduler sends the users only to a node that has reported their volumes.
+        self.wait(CALL_TIMEOUT, |tables| Ok(unreported(tables, moved, &to))).await
     }
 
     /// Returns the facts of all volumes at the source, unless a writer would stay behind.
@@ -191,12 +194,10 @@ impl Mover<'_> {
         let facts: BTreeMap<String, VolumeFacts> =
             self.command(&moved.from, VolumeCommand::Inspect { volumes }).await?;
         if !facts.keys().eq(&moved.volumes) {
-            return Err("a volume has been removed".to_owned());
+            return Err(MoveError::VolumeRemoved);
         }
         match facts.values().flat_map(|it| &it.standalone_writers).next() {
-            Some(writer) => {
-                Err(format!("the standalone container {writer} can write there: stop it first"))
-            }
+            Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone() }),
             None => Ok(facts),
         }
     }
@@ -208,25 +209,17 @@ impl Mover<'_> {
                 return Ok(());
             }
         }
-        Err("the copies keep differing: a program still writes, or the target's file system loses attributes".to_owned())
+        Err(MoveError::KeepsDiffering)
     }
 
     /// Makes a pass over each volume, and returns the number of changes. Shows progress if `total` is known.
     async fn pass(&self, moved: &VolumeMove, total: u64) -> Outcome<u64> {
         let (sent, mut changes) = (AtomicU64::new(0), 0);
         let hosts = [&moved.from, &moved.to].map(|node| self.host(node));
-        let report = async || loop {
-            sleep(REPORT_EVERY).await;
-            if total > 0 {
-                self.show(MoveProgress::Sent {
-                    bytes: sent.load(Ordering::Relaxed).min(total),
-                    total,
-                });
-            }
-        };
+
         for copy in copies(moved) {
             let begin = |node, pass| {
-                node::begin_pass(self.app, node, pass).map_err(move |it| self.about(node, &it))
+                node::begin_pass(self.app, node, pass).map_err(move |error| self.about(node, error))
             };
             let (source, target) = tokio::try_join!(
                 begin(&moved.from, VolumePass::Send(copy.clone())),
@@ -234,27 +227,37 @@ impl Mover<'_> {
             )?;
             changes += tokio::select! {
                 outcome = pass::carry(source, target, &sent, hosts.each_ref().map(String::as_str)) => outcome?,
-                () = report() => 0,
+                () = self.report_progress(&sent, total) => 0,
             };
         }
         Ok(changes)
     }
 
+    /// Reports the bytes of a pass until it is dropped.
+    async fn report_progress(&self, sent: &AtomicU64, total: u64) {
+        loop {
+            sleep(REPORT_EVERY).await;
+            if total > 0 {
+                let bytes = sent.load(Ordering::Relaxed).min(total);
+                self.show(MoveProgress::Sent { bytes, total });
+            }
+        }
+    }
+
     /// Keeps the move alive; returns when it has expired, or one of its nodes is down.
     async fn renew(&self, moved: &VolumeMove) -> Outcome {
         loop {
-            sleep(VOLUME_MOVE_LEASE / 5).await;
+            sleep(RENEW_EVERY).await;
             // A new leader may be on its way; only the record tells whether the move has expired.
             let _renewed =
-                timeout(VOLUME_MOVE_LEASE / 3, self.call(VolumeCall::Renew(moved.id.clone())))
-                    .await;
+                timeout(RENEW_TIMEOUT, self.call(VolumeCall::Renew(moved.id.clone()))).await;
             let tables = self.known()?;
             record(&tables, &moved.id)?;
             let is_down = |id: &&NodeId| {
                 tables.nodes.get(*id).is_none_or(|it| it.status.state == NodeState::Down)
             };
             if let Some(node) = [&moved.from, &moved.to].into_iter().find(is_down) {
-                return Err(format!("{} is down", self.host(node)));
+                return Err(MoveError::NodeDown { host: self.host(node) });
             }
         }
     }
@@ -263,12 +266,12 @@ impl Mover<'_> {
     async fn wait(
         &self,
         time_limit: Duration,
-        blocker: impl Fn(&Tables) -> Outcome<Option<String>>,
+        blocker: impl Fn(&Tables) -> Outcome<Option<Blocker>>,
     ) -> Outcome {
         let deadline = Instant::now() + time_limit;
         while let Some(blocker) = blocker(&*self.known()?)? {
             if Instant::now() > deadline {
-                return Err(format!("after {} s, {blocker}", time_limit.as_secs()));
+                return Err(MoveError::TimedOut { after: time_limit, blocker });
             }
             sleep(POLL).await;
         }
@@ -276,7 +279,7 @@ impl Mover<'_> {
     }
 
     async fn call(&self, call: VolumeCall) -> Outcome {
-        self.app.ask(Call::Volume(call)).await.map(drop).map_err(text)
+        self.app.ask(Call::Volume(call)).await.map(drop).map_err(MoveError::Manager)
     }
 
     async fn command<T: DeserializeOwned>(
@@ -284,15 +287,15 @@ impl Mover<'_> {
         node: &NodeId,
         command: VolumeCommand,
     ) -> Outcome<T> {
-        node::command(self.app, node, command).await.map_err(|error| self.about(node, &error))
+        node::command(self.app, node, command).await.map_err(|error| self.about(node, error))
     }
 
-    fn about(&self, node: &NodeId, error: &ApiError) -> String {
-        format!("{}: {}", self.host(node), error.message())
+    fn about(&self, node: &NodeId, error: ApiError) -> MoveError {
+        MoveError::Node { host: self.host(node), error }
     }
 
     fn known(&self) -> Outcome<Arc<Tables>> {
-        self.app.control.known_tables().ok_or_else(|| "this node is no manager any more".to_owned())
+        self.app.control.known_tables().ok_or(MoveError::Demoted)
     }
 
     fn host(&self, id: &NodeId) -> String {
@@ -312,8 +315,16 @@ impl Mover<'_> {
 }
 
 fn record<'t>(tables: &'t Tables, id: &MoveId) -> Outcome<&'t VolumeMove> {
-    tables
-        .volume_records()
-        .find(id)
-        .ok_or_else(|| "the move has expired, because the leader was out of reach".to_owned())
+    tables.volume_records().find(id).ok_or(MoveError::Expired)
+}
+
+fn running_users(tables: &Tables, moved: &VolumeMove) -> Outcome<Option<Blocker>> {
+    let phase = record(tables, &moved.id)?.phase;
+    Ok((phase != MovePhase::Stopped).then_some(Blocker::UsersRun))
+}
+
+fn unreported(tables: &Tables, moved: &VolumeMove, host: &str) -> Option<Blocker> {
+    let target = tables.nodes.get(&moved.to);
+    let is_reported = |name: &String| target.is_some_and(|node| node.may_have_volume(name));
+    (!moved.volumes.iter().all(is_reported)).then(|| Blocker::Unreported { host: host.to_owned() })
 }

@@ -11,32 +11,32 @@ use tokio::io::{
 };
 use tokio::time::sleep;
 
+use super::error::MoveError;
 use super::node::BUFFER_BYTES;
 use crate::stream::ByteStream;
 
 /// Time without any byte after which a pass fails. The target is silent while it waits for its disk.
 const STALL: Duration = Duration::from_secs(300);
 
-/// Returns the target's outcome. Adds the bytes of the changes to `sent`.
+/// Returns the number of changes. Adds the bytes of the changes to `sent`.
 pub(super) async fn carry(
     source: impl ByteStream,
     target: impl ByteStream,
     sent: &AtomicU64,
     [from, to]: [&str; 2],
-) -> PassOutcome {
+) -> Result<u64, MoveError> {
     let ((from_source, to_source), (from_target, to_target)) = (split(source), split(target));
     let lines = AtomicU64::new(0);
-    let broken = |error: io::Error| {
-        format!(
-            "{from} or {to} has broken off the copy ({error}): see `swarmnet status`, and try again"
-        )
-    };
+    let broken = |error| MoveError::BrokenOff { from: from.to_owned(), to: to.to_owned(), error };
+    // The outcome comes first: a target that has failed also breaks the stream of changes.
     tokio::select! {
         biased;
-        outcome = signature(from_target, to_source, &lines) => outcome.map_err(broken)?,
+        outcome = signature(from_target, to_source, &lines) => {
+            outcome.map_err(broken)?.map_err(|reason| MoveError::Pass { reason })
+        }
         Err(error) = changes(from_source, to_target, sent) => Err(broken(error)),
         () = stalled(|| sent.load(Ordering::Relaxed) + lines.load(Ordering::Relaxed)) => {
-            Err(format!("the copy has stood still for {} s: check the disks of {from} and {to}", STALL.as_secs()))
+            Err(MoveError::Stalled { from: from.to_owned(), to: to.to_owned(), after: STALL })
         }
     }
 }
@@ -84,8 +84,11 @@ async fn changes(
 }
 
 async fn stalled(progress: impl Fn() -> u64) {
-    let mut before = None;
-    while before.replace(progress()) != before {
+    loop {
+        let before = progress();
         sleep(STALL).await;
+        if progress() == before {
+            return;
+        }
     }
 }

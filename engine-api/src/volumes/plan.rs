@@ -7,6 +7,7 @@ use swarmnet_model::{
     Availability, Node, NodeId, NodeState, ServiceId, Tables, TaskState, VolumeMove,
 };
 
+use super::error::Blocker;
 use crate::error::ApiError;
 use crate::route::node::find;
 
@@ -80,18 +81,16 @@ pub(super) fn live_users(tables: &Tables, moved: &VolumeMove) -> Vec<Slot> {
 }
 
 /// Returns the state of a slot that does not run on the target yet. A slot that has been removed meanwhile is done.
-pub(super) fn not_running(tables: &Tables, slots: &[Slot], target: &NodeId) -> Option<String> {
-    slots.iter().find_map(|(service, slot)| {
-        let tasks = tables.tasks.of(service).filter(|task| task.slot == *slot);
-        let task = tasks.max_by_key(|task| (task.is_live(), task.logical_time()))?;
-        let has_arrived = task.node_id.as_ref() == Some(target)
-            && matches!(task.status.state, TaskState::Running | TaskState::Complete);
-        let is_removed = task.desired_state == swarmnet_model::DesiredState::Remove;
-        (!has_arrived && !is_removed).then(|| {
-            format!(
-                "task {} does not run: see `docker service ps --no-trunc {service}`",
-                task.name()
-            )
-        })
-    })
+pub(super) fn not_running(tables: &Tables, slots: &[Slot], target: &NodeId) -> Option<Blocker> {
+    slots.iter().find_map(|slot| slot_blocker(tables, slot, target))
+}
+
+fn slot_blocker(tables: &Tables, (service, slot): &Slot, target: &NodeId) -> Option<Blocker> {
+    let tasks = tables.tasks.of(service).filter(|task| task.slot == *slot);
+    let task = tasks.max_by_key(|task| (task.is_live(), task.logical_time()))?;
+    let has_arrived = task.node_id.as_ref() == Some(target)
+        && matches!(task.status.state, TaskState::Running | TaskState::Complete);
+    let is_removed = task.desired_state == swarmnet_model::DesiredState::Remove;
+    (!has_arrived && !is_removed)
+        .then(|| Blocker::NotRunning { task: task.name(), service: service.clone() })
 }

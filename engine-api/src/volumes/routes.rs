@@ -31,7 +31,10 @@ pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
     let (app, (lines_tx, mut lines_rx)) = (Arc::clone(&x.app), mpsc::channel(LINES_QUEUED_MAX));
     x.app.tracker.spawn(async move {
         let moved = Mover { app: &app, lines: &lines_tx }.run(&plan).await;
-        let last = moved.map_or_else(MoveProgress::Failed, |()| MoveProgress::Done);
+        let last = match moved {
+            Ok(()) => MoveProgress::Done,
+            Err(error) => MoveProgress::Failed(error.to_string()),
+        };
         app.cancel.run_until_cancelled(lines_tx.send(last)).await
     });
     let frames = poll_fn(move |context| lines_rx.poll_recv(context))

@@ -1,0 +1,70 @@
+//! Reasons why a move fails. The user reads their texts.
+
+use std::io;
+use std::time::Duration;
+
+use swarmnet_model::ServiceId;
+
+use crate::error::ApiError;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum MoveError {
+    #[error("{}", .0.message())]
+    Manager(ApiError),
+    #[error("{host}: {}", .error.message())]
+    Node { host: String, error: ApiError },
+    #[error("no other active node can take volume {volume}")]
+    NoTarget { volume: String },
+    #[error("the command has ended")]
+    ClientLeft,
+    #[error("the daemon stops")]
+    DaemonStops,
+    #[error("this node is no manager any more")]
+    Demoted,
+    #[error("the move has expired, because the leader was out of reach")]
+    Expired,
+    #[error("{host} is down")]
+    NodeDown { host: String },
+    #[error("a volume has been removed")]
+    VolumeRemoved,
+    #[error("the standalone container {container} can write there: stop it first")]
+    StandaloneWriter { container: String },
+    #[error(
+        "{from} or {to} has broken off the copy ({error}): see `swarmnet status`, and try again"
+    )]
+    BrokenOff { from: String, to: String, error: io::Error },
+    #[error("the copy has stood still for {} s: check the disks of {from} and {to}", .after.as_secs())]
+    Stalled { from: String, to: String, after: Duration },
+    /// Failure of a pass, in the words of the target.
+    #[error("{reason}")]
+    Pass { reason: String },
+    #[error(
+        "the copies keep differing: a program still writes, or the target's file system loses attributes"
+    )]
+    KeepsDiffering,
+    #[error("after {} s, {blocker}", .after.as_secs())]
+    TimedOut { after: Duration, blocker: Blocker },
+    /// Failure after which the source still has the volumes.
+    #[error("{volumes} stays on {host}: {cause}")]
+    Aborted { volumes: String, host: String, cause: Box<Self> },
+    /// Failure without a leader, so that the commit may or may not have happened.
+    #[error("{cause}; `swarmnet volume ls` shows where {volumes} is")]
+    Undecided { volumes: String, cause: Box<Self> },
+}
+
+/// Condition that a move waits for.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Blocker {
+    #[error("the users have not stopped")]
+    UsersRun,
+    #[error("{host} has not reported the volume")]
+    Unreported { host: String },
+    #[error("task {task} does not run: see `docker service ps --no-trunc {service}`")]
+    NotRunning { task: String, service: ServiceId },
+}
+
+impl From<ApiError> for MoveError {
+    fn from(error: ApiError) -> Self {
+        Self::Manager(error)
+    }
+}
