@@ -3,9 +3,10 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use rtnetlink::packet_core::{NLA_F_NESTED, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL};
+use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL};
 use rtnetlink::sys::protocols::NETLINK_NETFILTER;
 
+use super::attributes::{attribute, find, nested};
 use super::diag_message::TCP;
 use super::exchange::Exchange;
 use super::nft_table::Family;
@@ -39,7 +40,7 @@ const TCP_CONNTRACK_ESTABLISHED: u8 = 3;
 const IP_CT_TCP_FLAG_BE_LIBERAL: u8 = 8;
 /// `IPS_SEEN_REPLY`, `IPS_ASSURED` and `IPS_CONFIRMED`.
 const ESTABLISHED: u32 = 2 | 4 | 8;
-/// Length of `struct nfgenmsg`, and of `struct nlattr`.
+/// Length of `struct nfgenmsg`.
 const HEAD: usize = 4;
 
 /// Addresses and ports of one direction of a connection.
@@ -171,29 +172,5 @@ fn address([kind4, kind6]: [u16; 2], address: IpAddr) -> Vec<u8> {
     match address {
         IpAddr::V4(address) => attribute(kind4, &address.octets()),
         IpAddr::V6(address) => attribute(kind6, &address.octets()),
-    }
-}
-
-fn nested(kind: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
-    attribute(kind | NLA_F_NESTED, &attributes.concat())
-}
-
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(HEAD + value.len()).expect("a tuple is the longest value");
-    let mut bytes = [&length.to_ne_bytes(), &kind.to_ne_bytes(), value].concat();
-    bytes.resize(bytes.len().next_multiple_of(4), 0);
-    bytes
-}
-
-/// Returns the value of an attribute.
-fn find(mut attributes: &[u8], wanted: u16) -> Option<&[u8]> {
-    loop {
-        let (length, rest) = attributes.split_first_chunk()?;
-        let length = usize::from(u16::from_ne_bytes(*length));
-        let value = attributes.get(HEAD..length)?;
-        if u16::from_ne_bytes(*rest.first_chunk()?) & !NLA_F_NESTED == wanted {
-            return Some(value);
-        }
-        attributes = attributes.get(length.next_multiple_of(4)..)?;
     }
 }

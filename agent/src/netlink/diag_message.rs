@@ -6,6 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use swarmnet_ebpf::alias::host_alias;
 
+use super::attributes;
+
 /// `struct nlmsghdr`.
 pub(super) const HEADER: usize = 16;
 /// `struct inet_diag_req_v2`.
@@ -254,14 +256,7 @@ fn takes_ipv4(body: &[u8]) -> bool {
 }
 
 fn attribute(body: &[u8], kind: u16) -> Option<&[u8]> {
-    let mut attributes = body.get(ANSWER..)?;
-    loop {
-        let length = usize::from(u16::from_ne_bytes(array(attributes, 0)?).max(4));
-        if u16::from_ne_bytes(array(attributes, 2)?) == kind {
-            return attributes.get(4..length);
-        }
-        attributes = attributes.get(length.next_multiple_of(4)..)?;
-    }
+    attributes::find(body.get(ANSWER..)?, kind)
 }
 
 fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {

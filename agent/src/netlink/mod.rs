@@ -9,6 +9,7 @@
 //! (root).
 
 pub mod addr;
+mod attributes;
 pub mod blackholes;
 pub mod conntrack;
 pub mod diag_message;
