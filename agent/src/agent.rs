@@ -109,15 +109,25 @@ pub struct Agent {
 impl Agent {
     /// Starts all parts: engine watcher, task runner, sessions, writer of the local state. The
     /// stored view is used at once.
+    #[expect(
+        clippy::too_many_lines,
+        reason = "connects the channels of all parts, without a branch"
+    )]
     pub fn start(config: AgentConfig) -> Self {
-        let (local, seed) = (LocalState::new(&config.state_dir), seed(config.node_id.as_str()));
+        let local = LocalState::new(&config.state_dir);
+        let seed = seed(config.node_id.as_str());
         let view = Arc::new(stored(local.view(&config.node_id)));
         let reporter = Arc::new(Reporter::new(known_statuses(&local, &view)));
-        let (views, kept) = (begin_with(&config, view.clone()), watch::Sender::new(view.clone()));
-        let (learned, certificate_command, facts, networks, idle) =
-            (new(), new(), new(), new(), new());
+        let views = begin_with(&config, view.clone());
+        let kept = watch::Sender::new(view.clone());
+        let learned = new();
+        let certificate_command = new();
+        let facts = new();
+        let networks = new();
+        let idle = new();
         let problem = watch::Sender::new(Some(NO_SESSION.to_owned()));
-        let ((wake_tx, wakes), standalone) = (mpsc::channel(EVENT_QUEUE), watch::Sender::new(0));
+        let (wake_tx, wakes) = mpsc::channel(EVENT_QUEUE);
+        let standalone = watch::Sender::new(0);
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
         let agent = Self {
             sessions: CancellationToken::new(),
@@ -135,7 +145,8 @@ impl Agent {
             streams: streams(&config, &reporter, &views),
             cleanup: cleanup(&config),
         };
-        let (rest, spawn) = (|| agent.rest.clone(), &agent.children);
+        let rest = || agent.rest.clone();
+        let spawn = &agent.children;
         spawn.spawn(follower(&config, attacher.clone(), standalone.subscribe()).run(rest()));
         let (log_commands, relay_commands) = agent.serve_managers(config.api_socket);
         let runner = Runner::new(RunnerParts {
@@ -200,7 +211,8 @@ impl Agent {
     }
 
     fn start_cleanup(&self) -> Option<Arc<ImageCleanup>> {
-        let (cleanup, managers) = (self.cleanup.clone()?, Arc::clone(&self.attacher.managers));
+        let cleanup = self.cleanup.clone()?;
+        let managers = Arc::clone(&self.attacher.managers);
         self.children.spawn(Arc::clone(&cleanup).run(
             self.views.subscribe(),
             managers,
@@ -237,7 +249,8 @@ impl Agent {
         // Before the first container stops, so that other nodes send no more clients here.
         leave::notify(&self.attacher.managers).await;
         self.views.send_modify(|received| {
-            (received.source, received.view) = (ViewSource::Leave, Arc::default());
+            received.source = ViewSource::Leave;
+            received.view = Arc::default();
         });
         let mut idle = self.idle.clone();
         let removed = timeout(within, idle.wait_for(|idle| *idle)).await.map(drop);
@@ -398,7 +411,8 @@ fn streams(
     reporter: &Arc<Reporter>,
     views: &watch::Sender<ReceivedView>,
 ) -> TaskStreams {
-    let (engine, clock) = (Arc::clone(&config.engine), Arc::clone(&config.clock));
+    let engine = Arc::clone(&config.engine);
+    let clock = Arc::clone(&config.clock);
     TaskStreams::new(
         config.daemon.hostname.clone(),
         engine,

@@ -55,8 +55,8 @@ where
     let (mut sender, connection) =
         handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // The connection works only while it is polled. Its failure shows up in the response or in the body.
-    let (mut connection, mut response) =
-        (connection.fuse(), Box::pin(sender.send_request(request)));
+    let mut connection = connection.fuse();
+    let mut response = Box::pin(sender.send_request(request));
     let response = std::future::poll_fn(|cx| {
         let _ended = connection.poll_unpin(cx);
         response.poll_unpin(cx)

@@ -89,7 +89,16 @@ impl BanFile {
 
 fn entries(lists: &BanLists) -> Entries {
     let bans = merged(lists);
-    let entry = |(prefix, wider_end): (IpNetwork, u64)| match prefix {
+    let entry = |(prefix, wider_end): (IpNetwork, u64)| map_entry(&bans, prefix, wider_end);
+    with_wider_ends(&bans).map(entry).collect()
+}
+
+fn map_entry(
+    bans: &BTreeMap<IpNetwork, u64>,
+    prefix: IpNetwork,
+    wider_end: u64,
+) -> (Prefix6Key, u64) {
+    match prefix {
         // A wide prefix such as 224.0.0.0/3 has all aliases, but means no IPv6 client.
         IpNetwork::V4(single) if single.prefix() == ALIAS_BITS && is_client6_alias(single.ip()) => {
             (Prefix6Key::of_clients(LIST_ALIASES, prefix.ip(), ALIAS_BITS), bans[&prefix])
@@ -97,8 +106,7 @@ fn entries(lists: &BanLists) -> Entries {
         IpNetwork::V4(_) | IpNetwork::V6(_) => {
             (Prefix6Key::of_clients(0, prefix.ip(), prefix.prefix()), wider_end)
         }
-    };
-    with_wider_ends(&bans).map(entry).collect()
+    }
 }
 
 /// Reads the map. The kernel has another clock, so each ban with an end counts as changed.
@@ -233,16 +241,17 @@ impl Bans {
 
     /// Returns the addresses of the nodes, with their names.
     fn nodes(&self, maps: &Maps) -> Result<BTreeMap<IpAddr, String>, MapError> {
-        let ipv4 = maps.entries::<LocalAddrs>()?.into_keys().map(|it| it.addr().into());
-        let ipv6 = maps.entries::<LocalAddrs6>()?.into_values().map(|it| it.addr().into());
+        let ipv4 = maps.entries::<LocalAddrs>()?.into_keys().map(|address| address.addr().into());
+        let ipv6 =
+            maps.entries::<LocalAddrs6>()?.into_values().map(|address| address.addr().into());
         let own = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
-        let mut nodes = BTreeMap::from_iter(ipv4.chain(ipv6).map(|it| (it, own.clone())));
-        for peer in self.views.borrow().iter().flat_map(|it| peers(&it.view)) {
+        let mut nodes = BTreeMap::from_iter(ipv4.chain(ipv6).map(|address| (address, own.clone())));
+        for peer in self.views.borrow().iter().flat_map(|received| peers(&received.view)) {
             nodes.extend(
                 peer.own_addresses
                     .iter()
                     .chain([&peer.addr])
-                    .map(|it| (*it, peer.hostname.clone())),
+                    .map(|address| (*address, peer.hostname.clone())),
             );
         }
         Ok(nodes)

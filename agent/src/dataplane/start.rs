@@ -123,7 +123,9 @@ impl DataPlane {
     /// Starts the server for the engine's plugin calls.
     fn serve_plugin(&self, listener: UnixListener, mtu: watch::Receiver<u32>, ipv6_egress: bool) {
         let Inner { journal, views, commands, plugin, .. } = &*self.inner;
-        let (journal, views, commands) = (Arc::clone(journal), views.subscribe(), commands.clone());
+        let journal = Arc::clone(journal);
+        let views = views.subscribe();
+        let commands = commands.clone();
         plugin.start(listener, Plugin { journal, views, commands, mtu, ipv6_egress });
     }
 
@@ -156,7 +158,8 @@ impl DataPlane {
         fed: NameChannels,
     ) {
         let Inner { stop, tasks, answered, journal, .. } = &*self.inner;
-        let (table, counters) = (Arc::clone(&names), Arc::clone(answered));
+        let table = Arc::clone(&names);
+        let counters = Arc::clone(answered);
         let policy = Lookups::new(fed.views.clone(), reconciler.loaded_maps(), Arc::clone(journal));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(Arc::clone(&policy).sweep()));
         tasks.spawn(dns::serve(sockets, table, counters, policy, stop.child_token()));
@@ -193,8 +196,8 @@ impl DataPlane {
         let new = || bans::Bans::new(file, maps(), views, reconciler.published.resets.clone());
         let storing = Arc::clone(self.inner.bans.get_or_init(new)).keep_stored();
         tasks.spawn(stop.child_token().run_until_cancelled_owned(storing));
-        let (journal, left) =
-            (Arc::clone(journal), Arc::clone(&reconciler.published.backends_left));
+        let journal = Arc::clone(journal);
+        let left = Arc::clone(&reconciler.published.backends_left);
         tasks.spawn(sockets::run(SocketSweep { maps: maps(), journal, left }, stop.child_token()));
     }
 }

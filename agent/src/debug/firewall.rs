@@ -55,7 +55,11 @@ impl HostFirewall {
     /// Returns the interface of the route to an address; `None` without a route.
     pub async fn interface_to(&self, address: IpAddr) -> Option<&str> {
         let route = self.netlink.way_to(address).await.ok()??;
-        self.snapshot.links.values().find(|it| it.index == route.ifindex).map(|it| it.name.as_str())
+        self.snapshot
+            .links
+            .values()
+            .find(|link| link.index == route.ifindex)
+            .map(|link| link.name.as_str())
     }
 
     /// Returns the verdict on a task's TCP connection that leaves by its gateway.
@@ -68,7 +72,8 @@ impl HostFirewall {
         let node = maps.get::<Conf>(&0).ok().flatten().unwrap_or_default().node_addr.addr();
         let address = IpAddr::V4(if *to.ip() == abi::NEXT_HOP { node } else { *to.ip() });
         if self.snapshot.holder_of(address).is_some() {
-            let (client, to) = (Some(task.into()), (address, to.port()).into());
+            let client = Some(task.into());
+            let to = (address, to.port()).into();
             return Incoming { interface: "swg0", client, protocol: Protocol::Tcp, to }
                 .at_host(&self.rules);
         }
@@ -92,8 +97,9 @@ impl HostFirewall {
             PortKey { addr: Be32::new(*to.ip()), port: Be16::new(to.port()), proto: TCP, pad: 0 };
         let port = served_ports::translated(to.port(), &served_ports::find(maps, key)?);
         let route = self.interface_to(client.into()).await;
-        let interface = route.or(self.snapshot.holder_of(*to.ip()).map(|it| it.name.as_str()));
-        let (interface, client) = (interface.unwrap_or_default(), Some(client.into()));
+        let interface = route.or(self.snapshot.holder_of(*to.ip()).map(|link| link.name.as_str()));
+        let interface = interface.unwrap_or_default();
+        let client = Some(client.into());
         let call = Incoming { interface, client, protocol: Protocol::Tcp, to: to.into() };
         Some(match call.at_service(&self.rules, port) {
             Verdict::Accept if route.is_none() => {
@@ -114,19 +120,17 @@ impl HostFirewall {
         host: &str,
     ) -> Result<Vec<Alert>, DebugError> {
         let ports = served_ports::read(&evidence.maps, &evidence.view)?;
-        let ports: Vec<_> = ports.into_iter().filter(|it| !it.is_of_host).take(PORTS_MAX).collect();
-        let task = evidence.journal.joined().map(|(_, it)| it).find(|it| it.is_gateway());
-        let mut alerts =
-            Vec::from_iter(task.and_then(|it| self.egress_alert(it.address.ip(), host)));
-        alerts.extend(self.rules.unread.iter().map(|why| {
-            let what = format!("the rules of the firewall cannot be read: {why}");
-            Alert::risk(
-                host,
-                what,
-                "it is unknown whether they drop packets of services",
-                "nft list ruleset",
-            )
-        }));
+        let ports: Vec<_> =
+            ports.into_iter().filter(|port| !port.is_of_host).take(PORTS_MAX).collect();
+        let task = evidence
+            .journal
+            .joined()
+            .map(|(_, endpoint)| endpoint)
+            .find(|endpoint| endpoint.is_gateway());
+        let mut alerts = Vec::from_iter(
+            task.and_then(|endpoint| self.egress_alert(endpoint.address.ip(), host)),
+        );
+        alerts.extend(self.rules.unread.iter().map(|why| unread_alert(host, why)));
         let filters = |family| mode.filters(!self.rules.foreign(family).is_empty());
         if ports.is_empty() {
             return Ok(alerts);
@@ -134,7 +138,7 @@ impl HostFirewall {
         if mode == FirewallMode::Bypass {
             alerts.extend(self.bypass_alert(host));
         }
-        for family in self.families().filter(|it| filters(*it)) {
+        for family in self.families().filter(|family| filters(*family)) {
             alerts.extend(self.broken_path(family, host));
             alerts.extend(self.closed_ports(&ports, family, host));
         }
@@ -148,17 +152,11 @@ impl HostFirewall {
     pub fn families(&self) -> impl Iterator<Item = Family> {
         Family::BOTH
             .into_iter()
-            .filter(|family| self.addresses.iter().any(|it| Family::of(it.0) == *family))
+            .filter(|family| self.addresses.iter().any(|address| Family::of(address.0) == *family))
     }
 
     fn egress_alert(&self, task: Ipv4Addr, host: &str) -> Option<Alert> {
-        let dropping = |address, port| {
-            let by = |name| {
-                paths::egress(&self.rules, task, End { interface: Some(name), address, port })
-            };
-            let best = self.addresses.iter().map(|(_, name)| by(name)).min();
-            if let Some(Verdict::Drop(chain)) = best { Some(chain) } else { None }
-        };
+        let dropping = |address, port| self.egress_drop(task, address, port);
         let chain = dropping(Some(public_address(Family::Ipv4)), Some(HTTPS))?;
         let what = format!("{chain} drops the egress of tasks");
         Some(match dropping(None, None) {
@@ -167,6 +165,19 @@ impl HostFirewall {
                 Alert::risk(host, what, "they do not reach the internet by HTTPS", EGRESS_REMEDY)
             }
         })
+    }
+
+    /// Returns the chain that drops a task's packets on every interface.
+    fn egress_drop(
+        &self,
+        task: Ipv4Addr,
+        address: Option<IpAddr>,
+        port: Option<u16>,
+    ) -> Option<String> {
+        let by =
+            |name| paths::egress(&self.rules, task, End { interface: Some(name), address, port });
+        let best = self.addresses.iter().map(|(_, name)| by(name)).min();
+        if let Some(Verdict::Drop(chain)) = best { Some(chain) } else { None }
     }
 
     fn bypass_alert(&self, host: &str) -> Option<Alert> {
@@ -182,7 +193,8 @@ impl HostFirewall {
     /// Names what the way through netfilter lacks on swarmnet's side.
     fn broken_path(&self, family: Family, host: &str) -> Option<Alert> {
         let forwards = family.pick(sysctl::is_forwarding(), sysctl::is_forwarding6());
-        let has_table = self.rules.tables.iter().any(|it| it.name == TABLE && it.sees(family));
+        let has_table =
+            self.rules.tables.iter().any(|table| table.name == TABLE && table.sees(family));
         let (what, remedy) = if forwards.is_ok_and(|is_on| !is_on) {
             (
                 format!("the node forwards no {family} packets"),
@@ -201,7 +213,8 @@ impl HostFirewall {
 
     /// Returns the best verdict on a client of a port, over the addresses of the host.
     fn best(&self, port: &ServedPort, family: Family, client: Option<IpAddr>) -> Option<Verdict> {
-        let calls = self.addresses.iter().filter_map(|(own, interface)| {
+        let mut calls = Vec::new();
+        for (own, interface) in &self.addresses {
             let address = port.address.unwrap_or(*own);
             let call = Incoming {
                 interface,
@@ -209,9 +222,11 @@ impl HostFirewall {
                 protocol: port.protocol,
                 to: (address, port.port).into(),
             };
-            [*own, address].iter().all(|it| Family::of(*it) == family).then_some(call)
-        });
-        calls.map(|call| call.at_service(&self.rules, port.translated)).min()
+            if Family::of(*own) == family && Family::of(address) == family {
+                calls.push(call);
+            }
+        }
+        calls.into_iter().map(|call| call.at_service(&self.rules, port.translated)).min()
     }
 
     fn closed_ports(&self, ports: &[ServedPort], family: Family, host: &str) -> Vec<Alert> {
@@ -226,25 +241,22 @@ impl HostFirewall {
         let is_total = by_chain.values().flatten().count() == ports.len()
             && matches!(self.best(&any, family, None), Some(Verdict::Drop(_)));
         let new = if is_total && family == Family::Ipv4 { Alert::fault } else { Alert::risk };
+        let effect = "no other machine reaches these published ports there";
         let alert = |(chain, ports)| {
             let what = format!("{chain} drops all {family} clients of {}", listed(ports)?);
-            Some(new(
-                host,
-                what,
-                "no other machine reaches these published ports there",
-                PORT_REMEDY,
-            ))
+            Some(new(host, what, effect, PORT_REMEDY))
         };
         by_chain.into_iter().filter_map(alert).collect()
     }
 
     fn open_by_ipv6(&self, ports: &[ServedPort], filters_ipv6: bool, host: &str) -> Option<Alert> {
         let is_public =
-            |address: &IpAddr| matches!(address, IpAddr::V6(it) if !it.is_unique_local());
+            |address: &IpAddr| matches!(address, IpAddr::V6(ipv6) if !ipv6.is_unique_local());
         self.addresses.iter().find(|(address, _)| is_public(address))?;
         let open = ports.iter().filter(|port| {
-            let [ipv4, ipv6] = Family::BOTH.map(|it| self.best(port, it, Some(public_address(it))));
-            let is_open = ipv6.is_some_and(|it| it == Verdict::Accept || !filters_ipv6);
+            let [ipv4, ipv6] =
+                Family::BOTH.map(|family| self.best(port, family, Some(public_address(family))));
+            let is_open = ipv6.is_some_and(|verdict| verdict == Verdict::Accept || !filters_ipv6);
             matches!(ipv4, Some(Verdict::Drop(_))) && is_open && !port.has_allow_list
         });
         let what = format!(
@@ -258,6 +270,16 @@ impl HostFirewall {
             "add the same rules with ip6tables",
         ))
     }
+}
+
+fn unread_alert(host: &str, why: &str) -> Alert {
+    let what = format!("the rules of the firewall cannot be read: {why}");
+    Alert::risk(
+        host,
+        what,
+        "it is unknown whether they drop packets of services",
+        "nft list ruleset",
+    )
 }
 
 fn name(port: &ServedPort) -> String {

@@ -159,8 +159,8 @@ fn log_query(wanted: &LogOptions) -> String {
     let switch = |on: bool| u8::from(on);
     let tail = wanted.tail.map_or_else(|| "all".to_owned(), |lines| lines.to_string());
     let since = wanted.since.map(|time| {
-        let (seconds, nanoseconds) =
-            (time.0.div_euclid(1_000_000_000), time.0.rem_euclid(1_000_000_000));
+        let seconds = time.0.div_euclid(1_000_000_000);
+        let nanoseconds = time.0.rem_euclid(1_000_000_000);
         format!("&since={seconds}.{nanoseconds:09}")
     });
     format!(
@@ -280,8 +280,10 @@ impl Engine for DockerEngine {
     ) -> Result<(), EngineError> {
         let version = self.client().await?.client_version();
         let reference = pull_reference(image);
-        let (from, tag) = (escaped(&reference.name), escaped(&reference.tag));
-        let (major, minor) = (version.major_version, version.minor_version);
+        let from = escaped(&reference.name);
+        let tag = escaped(&reference.tag);
+        let major = version.major_version;
+        let minor = version.minor_version;
         let pull = PullRequest {
             path: format!("/v{major}.{minor}/images/create?fromImage={from}&tag={tag}"),
             credentials,
@@ -359,8 +361,10 @@ impl Engine for DockerEngine {
         name: &str,
         spec: &EngineNetworkSpec,
     ) -> Result<String, EngineError> {
-        let subnets = [Some(spec.subnet.to_string()), spec.subnet6.map(|it| it.to_string())];
-        let pools: Vec<_> = subnets.iter().flatten().map(|it| json!({"Subnet": it})).collect();
+        let subnets =
+            [Some(spec.subnet.to_string()), spec.subnet6.map(|subnet| subnet.to_string())];
+        let pools: Vec<_> =
+            subnets.iter().flatten().map(|subnet| json!({"Subnet": subnet})).collect();
         // Without `CheckDuplicate`, engines before 25 create a second network with the same name.
         let body = json!({
             "Name": name, "CheckDuplicate": true, "Driver": spec.driver,
@@ -408,7 +412,8 @@ impl Engine for DockerEngine {
 
     async fn logs(&self, container: &str, wanted: &LogOptions) -> Result<LogBytes, EngineError> {
         let version = self.client().await?.client_version();
-        let (major, minor) = (version.major_version, version.minor_version);
+        let major = version.major_version;
+        let minor = version.minor_version;
         let query = log_query(wanted);
         let line = format!("GET /v{major}.{minor}/containers/{container}/logs?{query}");
         let answer = self.api(READ_DEADLINE).open(request(&line, None).map_err(away)?).await;

@@ -63,18 +63,20 @@ pub(super) async fn list(data_folder: &str, before: &NodeVolumes) -> NodeVolumes
 fn mount_points(mounts: &str) -> BTreeMap<PathBuf, bool> {
     let point = |line: &str| {
         let mut fields = line.split(' ').skip(1);
-        let (path, kind) = (fields.next()?.replace("\\040", " "), fields.next()?);
+        let path = fields.next()?.replace("\\040", " ");
+        let kind = fields.next()?;
         Some((path.into(), SHARED_FILE_SYSTEMS.iter().any(|shared| kind.starts_with(shared))))
     };
     mounts.lines().filter_map(point).collect()
 }
 
 fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<NodeVolumes> {
-    let (mut local, mut shared) = (BTreeSet::new(), BTreeSet::new());
+    let mut local = BTreeSet::new();
+    let mut shared = BTreeSet::new();
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        let (name, data) =
-            (entry.file_name().to_string_lossy().into_owned(), entry.path().join("_data"));
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let data = entry.path().join("_data");
         if is_anonymous(&name) || entry.file_type().is_ok_and(|kind| !kind.is_dir()) {
             continue;
         }

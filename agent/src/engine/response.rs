@@ -56,7 +56,8 @@ pub(super) fn engine_error(error: &Error) -> EngineError {
         }
         // Only the innermost cause is about the engine; the others name layers of libraries.
         other => {
-            let causes = std::iter::successors(std::error::Error::source(other), |it| it.source());
+            let causes =
+                std::iter::successors(std::error::Error::source(other), |cause| cause.source());
             EngineError::Away {
                 reason: causes.last().map_or_else(|| other.to_string(), ToString::to_string),
             }

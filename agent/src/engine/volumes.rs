@@ -43,13 +43,14 @@ pub(crate) fn warning(
         asked.keys().copied().chain(volume.options.keys().map(String::as_str)).collect();
     let differs = |key: &&str| asked.get(key).copied() != present(key);
     let differing: Vec<&str> = keys.into_iter().filter(differs).collect();
-    (!differing.is_empty()).then(|| {
-        let differing = differing.join(", ");
-        format!(
-            "volume {name} was made with other driver options ({differing}) and keeps them until it is \
+    if differing.is_empty() {
+        return None;
+    }
+    let differing = differing.join(", ");
+    Some(format!(
+        "volume {name} was made with other driver options ({differing}) and keeps them until it is \
              removed from this node"
-        )
-    })
+    ))
 }
 
 fn named(request: &ContainerRequest) -> impl Iterator<Item = (&str, Option<&MountVolumeOptions>)> {

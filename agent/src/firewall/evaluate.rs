@@ -68,7 +68,9 @@ impl Ruleset {
     pub fn verdict(&self, hooks: &[Hook], packet: &Packet<'_>) -> Verdict {
         let unread = self.unread.as_ref().map(|why| format!("rules that cannot be read ({why})"));
         let mut worst = unread.map_or(Verdict::Accept, Verdict::Unknown);
-        for table in self.tables.iter().filter(|it| it.sees(packet.family) && !it.is_managed()) {
+        for table in
+            self.tables.iter().filter(|table| table.sees(packet.family) && !table.is_managed())
+        {
             let mut walk = Walk { table, packet, known: BTreeMap::new() };
             for (name, chain) in &table.chains {
                 let Some(hook) = chain.hook.filter(|hook| hooks.contains(hook)) else { continue };
@@ -100,7 +102,8 @@ impl<'a> Walk<'a> {
         let Some(chain) = self.table.chains.get(name).filter(|_| depth < DEPTH_MAX) else {
             return self.action(name, &Action::Unknown, depth).0;
         };
-        let (mut all, mut reaches_end) = (Outcomes::default(), true);
+        let mut all = Outcomes::default();
+        let mut reaches_end = true;
         for rule in &chain.rules {
             let matches = self.packet.matches(rule);
             if matches == Some(false) {
@@ -159,10 +162,15 @@ impl Packet<'_> {
             Test::Name(field, patterns) => {
                 let names =
                     [Some(self.name(*field)?), self.nat.filter(|_| *field == NameField::State)];
-                Some(names.iter().flatten().any(|name| patterns.iter().any(|it| fits(it, name))))
+                Some(
+                    names
+                        .iter()
+                        .flatten()
+                        .any(|name| patterns.iter().any(|pattern| fits(pattern, name))),
+                )
             }
             Test::Number(field, ranges) => {
-                self.number(*field).map(|number| ranges.iter().any(|it| it.contains(&number)))
+                self.number(*field).map(|number| ranges.iter().any(|range| range.contains(&number)))
             }
             Test::TcpFlags { mask, set } => {
                 let is_set = |flag: &str| flag == "syn" || flag == "ack" && self.is_reply;

@@ -42,14 +42,14 @@ impl FirewallMode {
 impl Ruleset {
     /// Returns the IP versions with foreign rules.
     pub fn foreign_families(&self) -> Vec<Family> {
-        Family::BOTH.into_iter().filter(|it| !self.foreign(*it).is_empty()).collect()
+        Family::BOTH.into_iter().filter(|family| !self.foreign(*family).is_empty()).collect()
     }
 
     /// Names the places with foreign rules. Rules that cannot be read count.
     pub fn foreign(&self, family: Family) -> Vec<String> {
         let bridges = self.engine_bridges();
         let mut places = Vec::new();
-        for table in self.tables.iter().filter(|it| it.sees(family) && !it.is_managed()) {
+        for table in self.tables.iter().filter(|table| table.sees(family) && !table.is_managed()) {
             let has_accepts = self.has_accepts(table);
             let chains = table
                 .chains
@@ -64,15 +64,8 @@ impl Ruleset {
 
     /// Names the chains `DOCKER-USER` that have rules, but that no rule calls.
     pub fn uncalled_user_chains(&self) -> Vec<String> {
-        let is_called = |table: &Table| {
-            table
-                .chains
-                .values()
-                .flat_map(|chain| &chain.rules)
-                .any(|rule| rule.jumps_to(USER_CHAIN))
-        };
         let uncalled =
-            self.tables.iter().filter(|table| has_user_rules(table) && !is_called(table));
+            self.tables.iter().filter(|table| has_user_rules(table) && !calls_user_chain(table));
         uncalled.map(|table| table.describe(USER_CHAIN)).collect()
     }
 
@@ -120,6 +113,10 @@ impl Ruleset {
         }
         self
     }
+}
+
+fn calls_user_chain(table: &Table) -> bool {
+    table.chains.values().flat_map(|chain| &chain.rules).any(|rule| rule.jumps_to(USER_CHAIN))
 }
 
 fn has_user_rules(table: &Table) -> bool {
@@ -181,7 +178,8 @@ fn is_managed(table: &str, chain: &str, rule: &Rule, bridges: &BTreeSet<String>)
         ("raw", "PREROUTING", Action::Drop) => {
             let is_loopback = rule.text.starts_with("-d 127.");
             let mut to = rule.ranges(NumberField::Destination);
-            is_loopback || has_bridge(InInterface, true) && to.any(|it| it.start() == it.end())
+            is_loopback
+                || has_bridge(InInterface, true) && to.any(|range| range.start() == range.end())
         }
         ("nat", "POSTROUTING", _) => rule.text.ends_with("-j MASQUERADE"),
         _ => is_managed_chain(chain),

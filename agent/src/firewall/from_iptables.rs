@@ -41,7 +41,7 @@ pub fn tables(program: &str, family: Family, listing: &str) -> Vec<Table> {
 }
 
 fn add_line(table: &mut Table, line: &str) {
-    if let Some((name, policy)) = line.strip_prefix(':').and_then(|it| it.split_once(' ')) {
+    if let Some((name, policy)) = line.strip_prefix(':').and_then(|rest| rest.split_once(' ')) {
         let chain = Chain {
             hook: Hook::named(name).filter(|_| !policy.starts_with('-')),
             is_nat: table.name == "nat",
@@ -49,7 +49,9 @@ fn add_line(table: &mut Table, line: &str) {
             rules: Vec::new(),
         };
         table.chains.insert(name.to_owned(), chain);
-    } else if let Some((name, text)) = line.strip_prefix("-A ").and_then(|it| it.split_once(' ')) {
+    } else if let Some((name, text)) =
+        line.strip_prefix("-A ").and_then(|rest| rest.split_once(' '))
+    {
         let rule = rule(table, text);
         table.chains.entry(name.to_owned()).or_default().rules.push(rule);
     }
@@ -79,7 +81,8 @@ fn rule(table: &Table, text: &str) -> Rule {
 
 /// Splits a rule at the spaces outside of quotes.
 fn words(text: &str) -> Vec<&str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let is_gap = |letter: char| {
         is_quoted ^= letter == '"' && !is_escaped;
         is_escaped = letter == '\\' && !is_escaped;
@@ -103,7 +106,10 @@ fn action(table: &Table, target: &str) -> Action {
 fn test(option: &[&str]) -> Option<Test> {
     let names = |list: &str| list.split(',').map(str::to_ascii_lowercase).collect();
     let numbers = |field, list: &str, dash| {
-        Some(Test::Number(field, list.split(',').map(|it| range(it, dash)).collect::<Option<_>>()?))
+        Some(Test::Number(
+            field,
+            list.split(',').map(|item| range(item, dash)).collect::<Option<_>>()?,
+        ))
     };
     Some(match *option {
         ["-i", name] => Test::Name(NameField::InInterface, vec![name.replace('+', "*")]),

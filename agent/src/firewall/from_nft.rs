@@ -16,7 +16,8 @@ use crate::netlink::nft_table::Family;
 pub fn tables(listing: &Value) -> Vec<Table> {
     let mut tables = BTreeMap::new();
     for (kind, item) in list(&listing["nftables"]).iter().filter_map(tagged) {
-        let (family, name) = (text(&item["family"]), text(&item["table"]));
+        let family = text(&item["family"]);
+        let name = text(&item["table"]);
         if !matches!((kind, family), ("chain" | "rule", "ip" | "ip6" | "inet" | "netdev")) {
             continue;
         }
@@ -42,7 +43,7 @@ pub fn tables(listing: &Value) -> Vec<Table> {
 
 fn empty_table(family: &str, name: &str) -> Table {
     Table {
-        family: Family::BOTH.into_iter().find(|it| it.name() == family),
+        family: Family::BOTH.into_iter().find(|known| known.name() == family),
         name: name.to_owned(),
         title: format!("nft table {family} {name}"),
         is_of_iptables: false,
@@ -62,16 +63,20 @@ fn rules(item: &Value) -> Vec<Rule> {
             Some(("limit" | "quota" | "ct count" | "meter" | "set", _)) => {
                 rule.matches.push(Test::Unknown.into());
             }
-            Some(("match", it)) => {
-                rule.matches.extend(matches_of(&it["left"], &it["op"], &it["right"]));
+            Some(("match", operand)) => {
+                rule.matches.extend(matches_of(
+                    &operand["left"],
+                    &operand["op"],
+                    &operand["right"],
+                ));
             }
-            Some(("vmap", it)) if it["data"]["set"].is_array() => {
+            Some(("vmap", operand)) if operand["data"]["set"].is_array() => {
                 let of_element = |element: &Value| {
-                    let key = matches_of(&it["key"], &"==".into(), &element[0]);
+                    let key = matches_of(&operand["key"], &"==".into(), &element[0]);
                     let matches = [rule.matches.clone(), key].concat();
                     Rule { matches, action: action(&element[1]), text: rule.text.clone() }
                 };
-                return list(&it["data"]["set"]).iter().map(of_element).collect();
+                return list(&operand["data"]["set"]).iter().map(of_element).collect();
             }
             _ => return vec![Rule { action: action(statement), ..rule }],
         }
@@ -86,20 +91,23 @@ fn action(statement: &Value) -> Action {
         Some(("return", _)) => Action::Return,
         Some(("continue", _)) => Action::Continue,
         Some(("notrack", _)) => Action::Notrack,
-        Some(("jump", it)) => Action::Jump(text(&it["target"]).to_owned()),
-        Some(("goto", it)) => Action::Goto(text(&it["target"]).to_owned()),
+        Some(("jump", operand)) => Action::Jump(text(&operand["target"]).to_owned()),
+        Some(("goto", operand)) => Action::Goto(text(&operand["target"]).to_owned()),
         _ => Action::Unknown,
     }
 }
 
 /// Reads a comparison. A field of a header also demands that the packet has this header.
 fn matches_of(left: &Value, operator: &Value, right: &Value) -> Vec<Match> {
-    let header = match text(&left.get("&").map_or(left, |it| &it[0])["payload"]["protocol"]) {
-        "ip" => Some((NameField::Family, "ipv4")),
-        "ip6" => Some((NameField::Family, "ipv6")),
-        name @ ("tcp" | "udp" | "sctp" | "icmp" | "icmpv6") => Some((NameField::Protocol, name)),
-        _ => None,
-    };
+    let header =
+        match text(&left.get("&").map_or(left, |operands| &operands[0])["payload"]["protocol"]) {
+            "ip" => Some((NameField::Family, "ipv4")),
+            "ip6" => Some((NameField::Family, "ipv6")),
+            name @ ("tcp" | "udp" | "sctp" | "icmp" | "icmpv6") => {
+                Some((NameField::Protocol, name))
+            }
+            _ => None,
+        };
     let header = header.map(|(field, name)| Test::Name(field, vec![name.to_owned()]).into());
     let test = test(left, right).filter(|_| matches!(text(operator), "==" | "!=" | "in"));
     let own = Match { test: test.unwrap_or(Test::Unknown), is_negated: operator == "!=" };
@@ -111,20 +119,22 @@ fn test(left: &Value, right: &Value) -> Option<Test> {
     let named = |field| Some(Test::Name(field, names(elements)?));
     let numbered =
         |field| Some(Test::Number(field, elements.iter().map(range).collect::<Option<_>>()?));
-    let (kind, it) = tagged(left)?;
-    match (kind, text(it.get("key").or(it.get("field")).unwrap_or(&it["result"]))) {
+    let (kind, operand) = tagged(left)?;
+    match (kind, text(operand.get("key").or(operand.get("field")).unwrap_or(&operand["result"]))) {
         ("meta", "iif" | "iifname") => named(NameField::InInterface),
         ("meta", "oif" | "oifname") => named(NameField::OutInterface),
         ("meta", "nfproto") => named(NameField::Family),
         ("meta", "l4proto") | ("payload", "protocol" | "nexthdr") => {
-            let names = names(elements)?.iter().map(|it| protocol_named(it)).collect();
+            let names = names(elements)?.iter().map(|name| protocol_named(name)).collect();
             Some(Test::Name(NameField::Protocol, names))
         }
         ("ct", "state") => named(NameField::State),
         ("ct", "status") if right == "dnat" => named(NameField::State),
         ("ct", "direction") => named(NameField::Direction),
-        ("ct", "proto-dst") if it["dir"] == "original" => numbered(NumberField::OriginalPort),
-        ("fib", "type") if list(&it["flags"]) == ["daddr"] => named(NameField::DestinationType),
+        ("ct", "proto-dst") if operand["dir"] == "original" => numbered(NumberField::OriginalPort),
+        ("fib", "type") if list(&operand["flags"]) == ["daddr"] => {
+            named(NameField::DestinationType)
+        }
         ("payload", "saddr") => numbered(NumberField::Source),
         ("payload", "daddr") => numbered(NumberField::Destination),
         ("payload", "sport") => numbered(NumberField::SourcePort),
@@ -135,14 +145,18 @@ fn test(left: &Value, right: &Value) -> Option<Test> {
 
 /// Reads names; `None` for a named set, whose elements are not listed.
 fn names(elements: &[Value]) -> Option<Vec<String>> {
-    let name = |it: &Value| it.as_u64().map(|it| it.to_string()).or(it.as_str().map(str::to_owned));
-    elements.iter().map(|it| name(it).filter(|name| !name.starts_with('@'))).collect()
+    let name = |element: &Value| {
+        element.as_u64().map(|number| number.to_string()).or(element.as_str().map(str::to_owned))
+    };
+    elements.iter().map(|element| name(element).filter(|name| !name.starts_with('@'))).collect()
 }
 
 fn range(element: &Value) -> Option<RangeInclusive<u128>> {
     match tagged(element) {
         Some(("range", ends)) => Some(*range(&ends[0])?.start()..=*range(&ends[1])?.end()),
-        Some(("prefix", it)) => range_of(&format!("{}/{}", text(&it["addr"]), it["len"])),
+        Some(("prefix", operand)) => {
+            range_of(&format!("{}/{}", text(&operand["addr"]), operand["len"]))
+        }
         _ => range_of(element.to_string().trim_matches('"')),
     }
 }

@@ -34,11 +34,12 @@ async fn tables() -> Result<Vec<Table>, FirewallError> {
         // Without this listing, the same rules stay in the form of nft, with unknown matches.
         let listing = iptables::save_nft(family).await.unwrap_or_default();
         for table in from_iptables::tables(program, family, &listing) {
-            let is_same = |it: &&mut Table| (it.family, &it.name) == (table.family, &table.name);
+            let is_same =
+                |known: &&mut Table| (known.family, &known.name) == (table.family, &table.name);
             if let Some(same) = tables.iter_mut().find(is_same) {
                 // A table may also have base chains that were written with nft.
                 same.chains.retain(|name, own| {
-                    table.chains.get(name).is_none_or(|it| it.hook != own.hook)
+                    table.chains.get(name).is_none_or(|chain| chain.hook != own.hook)
                 });
             }
             tables.push(table);

@@ -153,17 +153,18 @@ impl Rule {
 
     /// Returns the names that the rule compares a field with, each with true if negated.
     pub fn names(&self, field: NameField) -> impl Iterator<Item = (&str, bool)> {
-        let lists = self.matches.iter().filter_map(move |it| {
-            let Test::Name(tested, names) = &it.test else { return None };
-            (*tested == field).then(|| names.iter().map(|name| (name.as_str(), it.is_negated)))
+        let lists = self.matches.iter().filter_map(move |condition| {
+            let Test::Name(tested, names) = &condition.test else { return None };
+            (*tested == field)
+                .then(|| names.iter().map(|name| (name.as_str(), condition.is_negated)))
         });
         lists.flatten()
     }
 
     /// Returns the ranges that the rule compares a field with.
     pub fn ranges(&self, field: NumberField) -> impl Iterator<Item = &RangeInclusive<u128>> {
-        let lists = self.matches.iter().filter_map(move |it| {
-            let Test::Number(tested, ranges) = &it.test else { return None };
+        let lists = self.matches.iter().filter_map(move |condition| {
+            let Test::Number(tested, ranges) = &condition.test else { return None };
             (*tested == field).then_some(ranges)
         });
         lists.flatten()

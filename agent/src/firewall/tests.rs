@@ -45,7 +45,8 @@ fn host(place: &str, lines: &str) -> Ruleset {
 
 /// Returns the verdict on 192.0.2.7, which calls the port 8080 in host mode, with the target port 80.
 fn on_client(rules: &Ruleset) -> Verdict {
-    let (client, to) = (Some([192, 0, 2, 7].into()), ([10, 0, 0, 1], 8080).into());
+    let client = Some([192, 0, 2, 7].into());
+    let to = ([10, 0, 0, 1], 8080).into();
     Incoming { interface: "eth0", client, protocol: Protocol::Tcp, to }.at_service(rules, 80)
 }
 

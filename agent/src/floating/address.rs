@@ -90,7 +90,8 @@ pub(super) struct Address {
 impl Address {
     pub(super) fn open(address: IpAddr, desired: &Desired, maps: &Maps) -> Result<Self, MapError> {
         let key = address_key(address);
-        let state = maps.get::<FloatingMap>(&key)?.map(|it| State::of(&it).1).unwrap_or_default();
+        let state =
+            maps.get::<FloatingMap>(&key)?.map(|entry| State::of(&entry).1).unwrap_or_default();
         let election = Election::new(node_key(desired.tunnel.own), key.addr().to_bits(), state);
         Ok(Self {
             address,
@@ -118,16 +119,7 @@ impl Address {
 
     /// Notes the destination with which a ping of the address has arrived. A cloud may have translated it.
     pub(super) fn note_ping_request(&mut self, to: Ipv4Addr, candidacy: &Candidacy, maps: &Maps) {
-        let is_open = |&(proto, port): &(u8, u16)| {
-            let at = |addr| {
-                maps.get::<Ports>(&PortKey { addr, port: Be16::new(port), proto, pad: 0 })
-                    .ok()
-                    .flatten()
-            };
-            at(Be32::new(to))
-                .or_else(|| at(Be32::ZERO))
-                .is_some_and(|it| it.flags & PORT_OF_HOST == 0)
-        };
+        let is_open = |&(proto, port): &(u8, u16)| is_served(maps, to, proto, port);
         if self.held && self.address != to && !candidacy.first_ports.iter().all(is_open) {
             self.closed_anchor = Some((to, Instant::now()));
         }
@@ -148,13 +140,14 @@ impl Address {
         }
         self.run_hook(tick.desired);
         let state = self.election.state();
-        let has_moved = std::mem::replace(&mut self.held, state.role.holds()) != self.held;
+        let has_moved = self.held != state.role.holds();
+        self.held = state.role.holds();
         if self.held {
             // Before the announcement, or the programs would choose backends anew.
             self.adopt(state.takeover.previous, has_moved, tick)?;
         }
-        let [entry, lasting] =
-            [state, state.lasting()].map(|it| it.entry(self.address, candidacy.interface));
+        let entry = state.entry(self.address, candidacy.interface);
+        let lasting = state.lasting().entry(self.address, candidacy.interface);
         if tick.maps.get::<FloatingMap>(&self.key)? != Some(lasting) {
             tick.maps.set::<FloatingMap>(&self.key, &lasting)?;
         }
@@ -175,7 +168,10 @@ impl Address {
     fn open_link(&mut self, candidacy: &Candidacy) -> io::Result<bool> {
         let is_new = self.link.as_ref().map(|link| link.interface) != candidacy.interface;
         if is_new {
-            self.link = candidacy.interface.map(|it| Link::open(it, self.address)).transpose()?;
+            self.link = candidacy
+                .interface
+                .map(|interface| Link::open(interface, self.address))
+                .transpose()?;
         }
         Ok(is_new)
     }
@@ -242,7 +238,8 @@ impl Address {
         };
         if let Some(outcome) = outcome {
             self.election.end_hook(outcome.is_ok());
-            (self.hook, self.hook_failure) = (None, outcome.err());
+            self.hook = None;
+            self.hook_failure = outcome.err();
         }
     }
 
@@ -271,7 +268,10 @@ impl Address {
     pub(super) fn advertise(&self, to: NodeKey, heartbeat: &mut Vec<u8>) {
         let mac = self.link.as_ref().map(|link| link.interface.mac).unwrap_or_default();
         heartbeat.extend(
-            self.election.advertisements(to, mac).iter().flat_map(|it| it.encode(self.key)),
+            self.election
+                .advertisements(to, mac)
+                .iter()
+                .flat_map(|advertisement| advertisement.encode(self.key)),
         );
     }
 
@@ -297,8 +297,8 @@ impl Address {
                 }
             }
             (Action::Beacon { to, confirms }, _) => {
-                let (own, mac) =
-                    (node_key(tick.desired.tunnel.own), self.election.members().get(to).mac);
+                let own = node_key(tick.desired.tunnel.own);
+                let mac = self.election.members().get(to).mac;
                 beacons.insert((entry.ifindex, to), frames::beacon(entry.mac, mac, own, confirms));
             }
             (Action::Avoid(node), _) => avoid(tick.maps, node)?,
@@ -334,11 +334,20 @@ impl Address {
             closed_anchor: self
                 .closed_anchor
                 .filter(|(_, at)| at.elapsed() < IN_USE)
-                .map(|(it, _)| it),
+                .map(|(anchor, _)| anchor),
             ready_standbys: self.election.ready_standbys(),
             peers: self.election.members().statuses().collect(),
         }
     }
+}
+
+fn is_served(maps: &Maps, to: Ipv4Addr, proto: u8, port: u16) -> bool {
+    let at = |addr| {
+        maps.get::<Ports>(&PortKey { addr, port: Be16::new(port), proto, pad: 0 }).ok().flatten()
+    };
+    at(Be32::new(to))
+        .or_else(|| at(Be32::ZERO))
+        .is_some_and(|entry| entry.flags & PORT_OF_HOST == 0)
 }
 
 /// Marks a node as silent, so that new connections avoid its tasks.

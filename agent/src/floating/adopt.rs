@@ -18,6 +18,9 @@ use crate::netlink::diag_message::TCP;
 use crate::probe::frame::{ETH_IPV4, encapsulated};
 use crate::probe::segment::empty_ack;
 
+/// Address that only a default route leads to (RFC 5737).
+const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
+
 /// Flow of a connection of the previous holder, with the node of its backend.
 pub(super) type Adopted = (CtKey, NodeKey);
 
@@ -30,10 +33,12 @@ pub(super) fn write_flows(
     previous: Option<NodeKey>,
     replaces: bool,
 ) -> Result<Vec<Adopted>, MapError> {
-    let interface = desired.addresses.get(&address).and_then(|it| it.interface);
-    let ifindex = interface.map(|it| it.index).or_else(|| public_interface(maps, address));
+    let interface = desired.addresses.get(&address).and_then(|candidacy| candidacy.interface);
+    let ifindex =
+        interface.map(|interface| interface.index).or_else(|| public_interface(maps, address));
     let ifindex = ifindex.unwrap_or(desired.tunnel.uplink);
-    let (mut by_port, mut adopted) = (BTreeMap::new(), Vec::new());
+    let mut by_port = BTreeMap::new();
+    let mut adopted = Vec::new();
     for (ends, route) in connections {
         let backends = match by_port.entry(ends.port) {
             Entry::Occupied(known) => known.into_mut(),
@@ -52,7 +57,8 @@ pub(super) fn write_flows(
             ..*flow
         };
         if let Some(served) = served_here(maps, previous, &flow)? {
-            (flow.caddr, flow.cport) = (served.caddr, served.cport);
+            flow.caddr = served.caddr;
+            flow.cport = served.cport;
         }
         if let IpAddr::V6(address) = address {
             flow.flags |= abi::CT_SAME_HOP;
@@ -71,7 +77,7 @@ pub(super) fn write_flows(
 
 /// Returns the interface by which this node would reach an address of a cloud, and so its clients.
 fn public_interface(maps: &Maps, address: IpAddr) -> Option<u32> {
-    let to = if address.is_ipv4() { address } else { Ipv4Addr::new(192, 0, 2, 1).into() };
+    let to = if address.is_ipv4() { address } else { OUTSIDE.into() };
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
     // The connect sends nothing, and chooses a source address. No service publishes port 0.
     socket.connect((to, 0)).ok()?;
@@ -106,11 +112,15 @@ fn backends(
     let Some(port) = maps.get::<Ports>(&key)? else { return Ok(BTreeMap::new()) };
     let range = SlotRange::unpack(maps.get::<Svc>(&port.svc)?.unwrap_or_default().mg);
     let active = BTreeSet::from_iter(maps.slots(range.base, range.count.into())?);
-    let (nodes, now, mut all) = (node_keys(maps, own)?, now_s(), maps.entries::<Backends>()?);
-    all.retain(|id, it| {
-        it.kind == abi::BE_MESH && (active.contains(id) || it.state != abi::BE_ACTIVE)
+    let nodes = node_keys(maps, own)?;
+    let now = now_s();
+    let mut all = maps.entries::<Backends>()?;
+    all.retain(|id, backend| {
+        backend.kind == abi::BE_MESH && (active.contains(id) || backend.state != abi::BE_ACTIVE)
     });
-    let flows = all.into_iter().filter_map(|(be, backend)| {
+    let mut flows = BTreeMap::new();
+    for (be, backend) in all {
+        let Some(node) = nodes.get(&(backend.node & !abi::NODE_ENCRYPTED)) else { continue };
         let flow = CtValue {
             be,
             svc: port.svc,
@@ -123,9 +133,9 @@ fn backends(
             created_or_ack: now,
             ..CtValue::default()
         };
-        Some(((*nodes.get(&(backend.node & !abi::NODE_ENCRYPTED))?, backend.addr), flow))
-    });
-    Ok(flows.collect())
+        flows.insert((*node, backend.addr), flow);
+    }
+    Ok(flows)
 }
 
 /// Does what the next packet of each client would do, for clients that only wait for their task:

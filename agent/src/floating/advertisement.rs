@@ -70,8 +70,8 @@ pub(super) struct Advertisement {
 
 impl Advertisement {
     pub(super) fn encode(&self, address: Be32) -> Vec<u8> {
-        let (state, status) =
-            (self.state.entry(address.addr().into(), None), self.status.unwrap_or_default());
+        let state = self.state.entry(address.addr().into(), None);
+        let status = self.status.unwrap_or_default();
         let MemberStatus { fitness, may_take, sends_beacons, reaches_holder, misses_peer, .. } =
             status;
         let flags = [
@@ -90,7 +90,7 @@ impl Advertisement {
         bytes.extend(
             [address, self.node, state.holder, state.previous]
                 .iter()
-                .flat_map(|it| it.addr().octets()),
+                .flat_map(|key| key.addr().octets()),
         );
         bytes.put_u64(state.since);
         bytes.put_u32(state.term);
@@ -109,7 +109,9 @@ impl Advertisement {
         };
         let [address, node, holder, previous] =
             std::array::from_fn(|_| Be32::new(rest.get_u32().into()));
-        let (since, term, allowed_clients) = (rest.get_u64(), rest.get_u32(), rest.get_u32());
+        let since = rest.get_u64();
+        let term = rest.get_u32();
+        let allowed_clients = rest.get_u32();
         let [
             is_known,
             can_serve,
@@ -128,13 +130,15 @@ impl Advertisement {
             sends_beacons,
             reaches_holder,
             misses_peer,
-            check: checks.into_iter().find(|it| *it as u8 == check).unwrap_or_default(),
+            check: checks.into_iter().find(|known| *known as u8 == check).unwrap_or_default(),
             allowed_clients,
         };
         let entry =
             Floating { since, term, holder, previous, role, is_handover, ..Floating::default() };
-        let (state, status) = (State::of(&entry).1, is_known.then_some(status));
-        let (daemon_age, mac) = (rest.get_u16(), rest.try_into().ok()?);
+        let state = State::of(&entry).1;
+        let status = is_known.then_some(status);
+        let daemon_age = rest.get_u16();
+        let mac = rest.try_into().ok()?;
         Some((address, Self { node, state, mac, status, age, daemon_age }))
     }
 }

@@ -13,9 +13,9 @@ pub(super) type BackendNodes = Vec<NodeKey>;
 
 /// Returns the backends by address. A service without a backend is left out: no holder could serve it.
 pub(super) fn by_address(view: &NodeView, own: NodeKey) -> BTreeMap<IpAddr, Vec<BackendNodes>> {
-    let floating = || services(view).filter(|it| !it.publish.floating.is_empty());
+    let floating = || services(view).filter(|service| !service.publish.floating.is_empty());
     let mut nodes: BTreeMap<_, [BTreeSet<_>; 2]> =
-        floating().map(|it| (&it.id, Default::default())).collect();
+        floating().map(|service| (&service.id, Default::default())).collect();
     for backend in backends(view) {
         let known = backend.service_id.as_ref().and_then(|id| nodes.get_mut(id));
         let Some([active, down]) = known else { continue };
@@ -29,7 +29,9 @@ pub(super) fn by_address(view: &NodeView, own: NodeKey) -> BTreeMap<IpAddr, Vec<
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for service in floating() {
         // As in the balancer, backends on lost nodes count only if they are the last.
-        let Some(nodes) = nodes[&service.id].iter().find(|it| !it.is_empty()) else { continue };
+        let Some(nodes) = nodes[&service.id].iter().find(|nodes| !nodes.is_empty()) else {
+            continue;
+        };
         let ingress = (!service.ports.is_empty()).then(|| Vec::from_iter(nodes.iter().copied()));
         let host = service.floats_host_ports.then(|| Vec::from_iter(nodes.get(&own).copied()));
         for address in &service.publish.floating {

@@ -10,6 +10,7 @@ use swarmnet_ebpf::abi::{Be32, ETH_PROBE, Plain as _, ProbeHeader};
 use swarmnet_ebpf::packet_socket;
 
 use super::desired::{NodeKey, Tunnel};
+use super::frames::ETHERNET_BYTES;
 use crate::netlink::tunnel_namespace::INNER_PORT;
 use crate::probe::{frame, path};
 
@@ -17,7 +18,6 @@ use crate::probe::{frame, path};
 pub(super) const BODY_BYTES_MAX: usize = 1_152;
 /// Buffer of each socket. Datagrams to a failed node wait in it for ARP, and must not block the others.
 const BUFFER_BYTES: usize = 4 << 20;
-const ETHERNET_BYTES: usize = 14;
 
 pub(super) struct Message {
     pub(super) from: NodeKey,

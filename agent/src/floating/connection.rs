@@ -52,8 +52,8 @@ impl Ends {
 pub(super) fn encode(ends: &Ends, route: &Route) -> Vec<u8> {
     let addresses = [ends.floating, ends.client, route.node, route.gateway, route.source];
     let ports = [ends.port, ends.client_port, route.source_port];
-    let addresses = addresses.map(|it| it.addr().octets()).concat();
-    let ports = ports.map(|it| it.port().to_be_bytes()).concat();
+    let addresses = addresses.map(|address| address.addr().octets()).concat();
+    let ports = ports.map(|port| port.port().to_be_bytes()).concat();
     [&addresses[..], &ports, &route.next_hop, &route.client6.addr().octets()].concat()
 }
 
@@ -63,7 +63,8 @@ pub(super) fn decode(mut record: &[u8]) -> Option<(Ends, Route)> {
     }
     let [floating, client, node, gateway, source] = from_fn(|_| Be32::new(record.get_u32().into()));
     let [port, client_port, source_port] = from_fn(|_| Be16::new(record.get_u16()));
-    let (next_hop, client6) = (from_fn(|_| record.get_u8()), Be128::new(record.get_u128().into()));
+    let next_hop = from_fn(|_| record.get_u8());
+    let client6 = Be128::new(record.get_u128().into());
     Some((
         Ends { floating, port, client, client_port },
         Route { node, gateway, source, source_port, next_hop, client6 },

@@ -27,6 +27,7 @@ pub(super) const REFRESH: Duration = Duration::from_secs(10);
 const REFRESH_PARTS: u32 = 20;
 /// Messages to a node per millisecond, so that its socket keeps room for heartbeats.
 const BURST: usize = 16;
+const BURST_PAUSE: Duration = Duration::from_millis(1);
 
 /// Standbys of the addresses that this node holds, by the destination of the clients and the key of the address.
 pub(super) type Held = BTreeMap<(Be32, Be32), Vec<IpAddr>>;
@@ -43,12 +44,13 @@ struct Copier {
 /// Copies connections until the sender of `held` is dropped.
 pub(super) async fn run(maps: Maps, own: NodeKey, sender: Sender, mut held: watch::Receiver<Held>) {
     let refreshed = (Ends::default(), Instant::now());
-    let (mut copier, mut copied) =
-        (Copier { maps, own, sender, sent: BTreeSet::new(), refreshed }, Held::new());
+    let mut copier = Copier { maps, own, sender, sent: BTreeSet::new(), refreshed };
+    let mut copied = Held::new();
     loop {
         let now = held.borrow_and_update().clone();
         // The next holder of an address gets its last connections, too.
-        let both: Held = copied.iter().chain(&now).map(|(key, it)| (*key, it.clone())).collect();
+        let both: Held =
+            copied.iter().chain(&now).map(|(key, standbys)| (*key, standbys.clone())).collect();
         let is_full = now.iter().any(|(key, standbys)| copied.get(key) != Some(standbys));
         copied = match copier.copy(&both, is_full).await {
             Ok(()) => now.clone(),
@@ -76,31 +78,31 @@ impl Copier {
     async fn copy(&mut self, held: &Held, is_full: bool) -> Result<(), MapError> {
         let changed = Vec::from_iter(self.maps.entries::<FloatingFlows>()?.into_keys());
         let is_full = is_full || changed.len() >= self.maps.capacity::<FloatingFlows>() as usize;
-        let mut wanted = self.part_to_refresh();
+        let wanted = self.part_to_refresh();
         if changed.is_empty() && wanted.is_empty() && !is_full {
             return Ok(());
         }
-        let (maps, own, addresses) = (self.maps.clone(), self.own, held.clone());
-        let read = spawn_blocking(move || {
-            // Before the flows are read, so that a later change is named again.
-            changed.iter().try_for_each(|key| maps.delete::<FloatingFlows>(key).map(drop))?;
-            wanted.extend(changed.iter().filter_map(|key| connection(&addresses, key)));
-            if is_full {
-                maps.scan::<Ct>(|key, _| wanted.extend(connection(&addresses, &key)))?;
-            }
-            routes(&maps, own, wanted)
-        });
+        let maps = self.maps.clone();
+        let own = self.own;
+        let addresses = held.clone();
+        let read =
+            spawn_blocking(move || read_routes(&maps, own, &addresses, &changed, wanted, is_full));
         let Ok(routes) = read.await else { return Ok(()) };
         let mut routes = routes?;
-        routes.retain(|ends, route| match *route == Route::default() {
+        routes.retain(|ends, route| self.track(ends, route));
+        send(&self.sender, held, &routes).await;
+        Ok(())
+    }
+
+    /// Notes a connection as sent. Returns false for the end of one that the standbys never had.
+    fn track(&mut self, ends: &Ends, route: &Route) -> bool {
+        match *route == Route::default() {
             true => self.sent.remove(ends),
             false => {
                 self.sent.insert(*ends);
                 true
             }
-        });
-        send(&self.sender, held, &routes).await;
-        Ok(())
+        }
     }
 
     /// Returns the connections that are to be sent again now.
@@ -117,6 +119,24 @@ impl Copier {
     }
 }
 
+/// Reads the wanted and the changed connections; with `is_full`, all connections. This blocks.
+fn read_routes(
+    maps: &Maps,
+    own: NodeKey,
+    addresses: &Held,
+    changed: &[CtKey],
+    mut wanted: BTreeSet<Ends>,
+    is_full: bool,
+) -> Result<BTreeMap<Ends, Route>, MapError> {
+    // Before the flows are read, so that a later change is named again.
+    changed.iter().try_for_each(|key| maps.delete::<FloatingFlows>(key).map(drop))?;
+    wanted.extend(changed.iter().filter_map(|key| connection(addresses, key)));
+    if is_full {
+        maps.scan::<Ct>(|key, _| wanted.extend(connection(addresses, &key)))?;
+    }
+    routes(maps, own, wanted)
+}
+
 /// Returns the ends of a flow, if it is a client's TCP connection to a held address.
 fn connection(held: &Held, key: &CtKey) -> Option<Ends> {
     Some(Ends::of(key)).filter(|ends| is_held(held, ends) && *key == ends.key())
@@ -128,30 +148,39 @@ fn routes(
     own: NodeKey,
     connections: BTreeSet<Ends>,
 ) -> Result<BTreeMap<Ends, Route>, MapError> {
-    let (nodes, now) = (node_keys(maps, own)?, now_s());
-    let route = |ends: Ends| {
-        let key = ends.key();
-        let flow = maps
-            .get::<Ct>(&key)?
-            .filter(|it| is_open(it, now) && it.flags & (CT_TO_HOST | CT_TO_TASK) == 0);
-        let Some((flow, &node)) =
-            flow.and_then(|it| Some((it, nodes.get(&(it.node & !NODE_ENCRYPTED))?)))
-        else {
-            return Ok((ends, Route::default()));
-        };
-        let client6 = match is_client6_alias(key.src.addr()) {
-            true => maps.get::<Ipv6Clients>(&key)?.unwrap_or_default().src,
-            false => Be128::default(),
-        };
-        // The task's node finds its substitute for a client again by the client's own address and port.
-        let (source, source_port) =
-            if node == own { (key.src, key.sport) } else { (flow.caddr, flow.cport) };
-        Ok((
-            ends,
-            Route { node, gateway: flow.xaddr, source, source_port, next_hop: flow.mac, client6 },
-        ))
-    };
+    let nodes = node_keys(maps, own)?;
+    let now = now_s();
+    let route = |ends: Ends| read_route(maps, &nodes, own, now, ends);
     connections.into_iter().map(route).collect()
+}
+
+fn read_route(
+    maps: &Maps,
+    nodes: &BTreeMap<u32, NodeKey>,
+    own: NodeKey,
+    now: u32,
+    ends: Ends,
+) -> Result<(Ends, Route), MapError> {
+    let key = ends.key();
+    let flow = maps
+        .get::<Ct>(&key)?
+        .filter(|flow| is_open(flow, now) && flow.flags & (CT_TO_HOST | CT_TO_TASK) == 0);
+    let Some((flow, &node)) =
+        flow.and_then(|flow| Some((flow, nodes.get(&(flow.node & !NODE_ENCRYPTED))?)))
+    else {
+        return Ok((ends, Route::default()));
+    };
+    let client6 = match is_client6_alias(key.src.addr()) {
+        true => maps.get::<Ipv6Clients>(&key)?.unwrap_or_default().src,
+        false => Be128::default(),
+    };
+    // The task's node finds its substitute for a client again by the client's own address and port.
+    let (source, source_port) =
+        if node == own { (key.src, key.sport) } else { (flow.caddr, flow.cport) };
+    Ok((
+        ends,
+        Route { node, gateway: flow.xaddr, source, source_port, next_hop: flow.mac, client6 },
+    ))
 }
 
 /// Returns all nodes by their indexes in this node's maps.
@@ -173,7 +202,7 @@ async fn send(sender: &Sender, held: &Held, routes: &BTreeMap<Ends, Route>) {
         );
         for (number, burst) in records.chunks(BURST * BODY_BYTES_MAX).enumerate() {
             if number > 0 {
-                sleep(Duration::from_millis(1)).await;
+                sleep(BURST_PAUSE).await;
             }
             for standby in standbys {
                 burst

@@ -21,7 +21,8 @@ impl Copies {
     /// Stores the connections in a message.
     pub(super) fn receive(&mut self, from: NodeKey, body: &[u8]) {
         let share = COPIES_MAX / (self.0.len() + usize::from(!self.0.contains_key(&from)));
-        let (copies, now) = (self.0.entry(from).or_default(), Instant::now());
+        let copies = self.0.entry(from).or_default();
+        let now = Instant::now();
         for (ends, route) in body.chunks(RECORD_BYTES).filter_map(decode) {
             copies.remove(&ends);
             if route != Route::default() && copies.len() < share {
@@ -40,8 +41,8 @@ impl Copies {
 
     /// Removes the copies for an address, and returns those of `holder`, or without one, of all nodes.
     pub(super) fn take(&mut self, address: IpAddr, holder: Option<NodeKey>) -> Vec<(Ends, Route)> {
-        let (first, mut taken) =
-            (Ends { floating: address_key(address), ..Ends::default() }, Vec::new());
+        let first = Ends { floating: address_key(address), ..Ends::default() };
+        let mut taken = Vec::new();
         for (from, copies) in &mut self.0 {
             while let Some((&ends, &(route, _))) =
                 copies.range(first..).next().filter(|(ends, _)| ends.floating == first.floating)

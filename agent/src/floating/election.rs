@@ -187,16 +187,19 @@ impl Election {
 
     /// Returns the fitness of a candidate that is fitter than this node.
     fn fitter(&self) -> Option<Fitness> {
-        let candidates = self.members.statuses().filter(|(_, it)| it.may_take);
-        candidates.map(|(_, it)| it.fitness).find(|it| *it > self.status.fitness)
+        let candidates = self.members.statuses().filter(|(_, status)| status.may_take);
+        candidates.map(|(_, status)| status.fitness).find(|fitness| *fitness > self.status.fitness)
     }
 
     fn schedule_hook(&mut self, observed: &Observed<'_>) {
         let standbys = observed.candidacy.standbys.iter().copied();
         let silent_standbys: BTreeSet<_> =
-            standbys.filter(|it| self.members.is_silent(*it)).collect();
-        let check =
-            self.members.statuses().map(|(_, it)| it.check).fold(self.status.check, Check::max);
+            standbys.filter(|node| self.members.is_silent(*node)).collect();
+        let check = self
+            .members
+            .statuses()
+            .map(|(_, status)| status.check)
+            .fold(self.status.check, Check::max);
         // Only one part of a partition has most of the daemons, so no two holders take turns.
         let heard = self.members.statuses().count();
         let is_unchecked = check < Check::Lost

@@ -87,10 +87,16 @@ impl FloatingAddresses {
         }
         self.host.send_modify(|host| host.is_stopping = true);
         let have_begun = |report: &Report| {
-            report.addresses.values().all(|it| !it.state.role.holds() || it.has_successor)
+            report
+                .addresses
+                .values()
+                .all(|address| !address.state.role.holds() || address.has_successor)
         };
         let have_ended = |report: &Report| {
-            report.addresses.values().all(|it| !it.state.role.holds() || !it.has_successor)
+            report
+                .addresses
+                .values()
+                .all(|address| !address.state.role.holds() || !address.has_successor)
         };
         drop(timeout(SUCCESSOR_TIMEOUT, reports.wait_for(have_begun)).await);
         drop(timeout(hook::TIMEOUT, reports.wait_for(have_ended)).await);
@@ -104,14 +110,15 @@ impl FloatingAddresses {
             .borrow()
             .addresses
             .iter()
-            .map(|(address, it)| it.describe(*address, &desired.nodes))
+            .map(|(address, report)| report.describe(*address, &desired.nodes))
             .collect()
     }
 
     pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
         let Some(desired) = self.desired.borrow().clone() else { return Vec::new() };
         let Report { addresses, failure } = self.report.borrow().clone();
-        let alerts = addresses.iter().flat_map(|(address, it)| it.alerts(host, *address, &desired));
+        let alerts =
+            addresses.iter().flat_map(|(address, report)| report.alerts(host, *address, &desired));
         alerts
             .chain(self.is_stopping().then(|| stopping_alert(host)))
             .chain(failure.map(|failure| failure_alert(host, &failure)))

@@ -87,7 +87,7 @@ fn check(program: &Path) -> io::Result<()> {
     io::copy(&mut io::Read::take(File::open(program)?, SHEBANG_BYTES_MAX), &mut head)?;
     let head = String::from_utf8_lossy(&head);
     let words = head.strip_prefix("#!").map(|line| line.split([' ', '\t', '\n']));
-    let Some(interpreter) = words.and_then(|mut it| it.find(|word| !word.is_empty())) else {
+    let Some(interpreter) = words.and_then(|mut words| words.find(|word| !word.is_empty())) else {
         return Ok(());
     };
     is_executable(Path::new(interpreter))
@@ -111,11 +111,12 @@ async fn attempt(program: &Path, address: IpAddr, limit: Duration) -> io::Result
     // systemd gives a service no HOME, where the programs of clouds keep their credentials.
     if std::env::var_os("HOME").is_none() {
         let user = User::from_uid(geteuid()).ok().flatten();
-        command.env("HOME", user.map_or_else(|| "/root".into(), |it| it.dir));
+        command.env("HOME", user.map_or_else(|| "/root".into(), |user| user.dir));
     }
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-    let (group, stderr) = (ProcessGroup(child.id()), child.stderr.take());
+    let group = ProcessGroup(child.id());
+    let stderr = child.stderr.take();
     let status = async {
         let _group = group;
         child.wait().await
@@ -130,7 +131,8 @@ async fn attempt(program: &Path, address: IpAddr, limit: Duration) -> io::Result
 
 async fn tail(stderr: Option<ChildStderr>) -> String {
     let Some(mut stderr) = stderr else { return String::new() };
-    let (mut tail, mut chunk) = (Vec::new(), [0; 4096]);
+    let mut tail = Vec::new();
+    let mut chunk = [0; 4096];
     while let Ok(length @ 1..) = stderr.read(&mut chunk).await {
         tail.extend(&chunk[..length]);
         tail.drain(..tail.len().saturating_sub(STDERR_BYTES_MAX));

@@ -59,7 +59,8 @@ impl HookSchedule {
 
     pub(super) fn advance(&mut self, situation: Situation) {
         let Situation { tick, may_run, silent_standbys, has_half, is_in_doubt } = situation;
-        if std::mem::replace(&mut self.silent_standbys, silent_standbys) != self.silent_standbys {
+        if silent_standbys != self.silent_standbys {
+            self.silent_standbys = silent_standbys;
             self.repetition.get_or_insert(tick + HOOK_REPEAT_AFTER);
         }
         if !may_run {
@@ -80,17 +81,21 @@ impl HookSchedule {
             self.due.is_none() && (is_doubtful || has_half && has_come(self.repetition));
         if !self.is_running && (has_come(self.due) || is_repeated) {
             self.doubts += u32::from(is_repeated && is_doubtful);
-            (self.is_running, self.due, self.repetition) = (true, None, None);
+            self.is_running = true;
+            self.due = None;
+            self.repetition = None;
         }
     }
 
     pub(super) fn end(&mut self, tick: u64, has_succeeded: bool) {
-        (self.is_running, self.ended) = (false, tick);
+        self.is_running = false;
+        self.ended = tick;
         if has_succeeded {
             self.failures = 0;
         } else {
             self.due = Some(tick + pause(SECOND, self.failures, HOOK_RETRY_MAX));
-            (self.failures, self.failed) = (self.failures.saturating_add(1), tick);
+            self.failures = self.failures.saturating_add(1);
+            self.failed = tick;
         }
     }
 }

@@ -55,11 +55,12 @@ impl Members {
         self.tick += 1;
         let has_majority = self.has_majority(candidacy);
         for node in candidacy.peers() {
-            let (is_silent, member) = (self.is_silent(node), self.nodes.entry(node).or_default());
+            let is_silent = self.is_silent(node);
+            let member = self.nodes.entry(node).or_default();
             member.absence = if is_silent { member.absence + u64::from(has_majority) } else { 0 };
         }
-        self.nodes.retain(|node, it| {
-            self.tick - it.heard.max(it.answered) < FORGET_AFTER
+        self.nodes.retain(|node, member| {
+            self.tick - member.heard.max(member.answered) < FORGET_AFTER
                 || candidacy.peers().any(|peer| peer == *node)
         });
     }
@@ -81,25 +82,34 @@ impl Members {
     }
 
     /// Takes what is newer in an advertisement; returns true if its node has just yielded.
-    pub(super) fn learn(&mut self, it: &Advertisement) -> bool {
-        let (heard, daemon_heard) =
-            (self.tick - u64::from(it.age), self.tick - u64::from(it.daemon_age));
-        let known = self.nodes.entry(it.node).or_default();
-        if it.status.is_some() && known.status.is_none_or(|(_, at)| at <= daemon_heard) {
-            known.status = it.status.zip(Some(daemon_heard));
+    pub(super) fn learn(&mut self, advertisement: &Advertisement) -> bool {
+        let heard = self.tick - u64::from(advertisement.age);
+        let daemon_heard = self.tick - u64::from(advertisement.daemon_age);
+        let known = self.nodes.entry(advertisement.node).or_default();
+        if advertisement.status.is_some() && known.status.is_none_or(|(_, at)| at <= daemon_heard) {
+            known.status = advertisement.status.zip(Some(daemon_heard));
         }
         // The daemon of a holder that is new to this node gets its full time.
-        let is_new = known.heard == 0 && it.daemon_age == u16::MAX;
+        let is_new = known.heard == 0 && advertisement.daemon_age == u16::MAX;
         known.daemon_heard =
             known.daemon_heard.max(if is_new { heard - QUERY_AFTER } else { daemon_heard });
         if heard < known.heard {
             return false;
         }
-        let holder = if it.state.role.holds() { Some(it.node) } else { it.state.takeover.holder };
-        let state = State { takeover: Takeover { holder, ..it.state.takeover }, ..it.state };
-        (known.heard, known.mac) = (heard, it.mac);
-        std::mem::replace(&mut known.state, state).role != Role::Yielded
-            && state.role == Role::Yielded
+        let holder = if advertisement.state.role.holds() {
+            Some(advertisement.node)
+        } else {
+            advertisement.state.takeover.holder
+        };
+        let state = State {
+            takeover: Takeover { holder, ..advertisement.state.takeover },
+            ..advertisement.state
+        };
+        known.heard = heard;
+        known.mac = advertisement.mac;
+        let has_yielded = known.state.role != Role::Yielded && state.role == Role::Yielded;
+        known.state = state;
+        has_yielded
     }
 
     pub(super) fn note_answer(&mut self, node: NodeKey) {
@@ -117,21 +127,21 @@ impl Members {
     }
 
     pub(super) fn has_mac(&self, mac: Mac) -> bool {
-        self.nodes.values().any(|it| it.mac == mac)
+        self.nodes.values().any(|member| member.mac == mac)
     }
 
     /// Returns the nodes that have spoken just now, with their states.
     pub(super) fn states(&self) -> impl Iterator<Item = (NodeKey, State)> {
         self.nodes
             .iter()
-            .filter(|(_, it)| self.is_fresh(it.heard))
-            .map(|(node, it)| (*node, it.state))
+            .filter(|(_, member)| self.is_fresh(member.heard))
+            .map(|(node, member)| (*node, member.state))
     }
 
     /// Returns the holder that stays if several meet.
     pub(super) fn holder(&self) -> Option<(NodeKey, State)> {
-        let holders = self.states().filter(|(_, it)| it.role.holds());
-        holders.max_by_key(|(node, it)| (self.will_stay(*node), it.takeover.rank()))
+        let holders = self.states().filter(|(_, state)| state.role.holds());
+        holders.max_by_key(|(node, state)| (self.will_stay(*node), state.takeover.rank()))
     }
 
     /// False for a holder that hands over, or lacks its daemon.
@@ -148,12 +158,14 @@ impl Members {
         &self,
         time: u64,
     ) -> impl Iterator<Item = (NodeKey, MemberStatus)> {
-        let known = self.nodes.iter().filter_map(|(node, it)| Some((*node, it.status?)));
-        known.filter(move |(_, (_, at))| self.tick - at < time).map(|(node, (it, _))| (node, it))
+        let known = self.nodes.iter().filter_map(|(node, member)| Some((*node, member.status?)));
+        known
+            .filter(move |(_, (_, at))| self.tick - at < time)
+            .map(|(node, (status, _))| (node, status))
     }
 
     pub(super) fn status(&self, node: NodeKey) -> Option<MemberStatus> {
-        self.get(node).status.filter(|(_, at)| self.is_fresh(*at)).map(|(it, _)| it)
+        self.get(node).status.filter(|(_, at)| self.is_fresh(*at)).map(|(status, _)| status)
     }
 
     /// Returns the advertisements about other nodes.
@@ -191,7 +203,7 @@ impl Members {
 
     /// False if other nodes send beacons in the address's subnet, and none of them confirms those of this node.
     pub(super) fn is_confirmed(&self) -> bool {
-        let mut senders = self.statuses().filter(|(_, it)| it.sends_beacons).peekable();
+        let mut senders = self.statuses().filter(|(_, status)| status.sends_beacons).peekable();
         senders.peek().is_none()
             || senders.any(|(node, _)| self.tick - self.get(node).confirmed < BEACON_LIFE)
     }

@@ -58,7 +58,8 @@ impl Pinger {
 
     /// Returns the waiting packets that belong to the pings of any node.
     pub(super) fn drain(&self, token: [u8; 4]) -> Vec<Echo> {
-        let (mut packet, mut echoes) = ([0; 64], Vec::new());
+        let mut packet = [0; 64];
+        let mut echoes = Vec::new();
         for (socket, is_ipv6) in self.0.iter().zip([false, true]) {
             let Some(mut socket) = socket.as_ref() else { continue };
             let next = |_| {
@@ -75,7 +76,8 @@ fn parse(packet: &[u8], is_ipv6: bool, token: [u8; 4]) -> Option<Echo> {
     let (header, message) = packet.split_at_checked(if is_ipv6 { 0 } else { IPV4_BYTES })?;
     let key: [u8; 4] =
         message.get(ICMP_BYTES..)?.strip_prefix(MARK)?.strip_prefix(&token)?.try_into().ok()?;
-    let (key, [request, reply]) = (Be32::new(key.into()), if is_ipv6 { ECHO6 } else { ECHO });
+    let key = Be32::new(key.into());
+    let [request, reply] = if is_ipv6 { ECHO6 } else { ECHO };
     match message[0] {
         kind if kind == reply => Some(Echo::Reply(key)),
         kind if kind == request => Some(Echo::Request(key, (*header.last_chunk::<4>()?).into())),

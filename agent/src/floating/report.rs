@@ -87,7 +87,8 @@ pub(super) fn stopping_alert(host: &str) -> Alert {
 
 impl AddressReport {
     pub(super) fn describe(&self, address: IpAddr, nodes: &Nodes) -> FloatingAddress {
-        let mut standbys = Vec::from_iter(self.ready_standbys.iter().map(|it| name(nodes, *it)));
+        let mut standbys =
+            Vec::from_iter(self.ready_standbys.iter().map(|node| name(nodes, *node)));
         standbys.sort();
         FloatingAddress { standbys, ..describe(address, self.state, nodes) }
     }
@@ -96,23 +97,11 @@ impl AddressReport {
         let State { role, takeover } = self.state;
         let mut alerts =
             Vec::from_iter(self.foreign_host.map(|mac| self.conflict(host, address, mac)));
-        alerts.extend(self.hook_failure.iter().map(|failure| {
-            let what = format!("{HOOK_FAILS}{address}: {failure}");
-            match role.holds() {
-                true => Alert::fault(
-                    host,
-                    what,
-                    UNSERVED,
-                    "correct the hook, which is tried again and again",
-                ),
-                false => Alert::risk(
-                    host,
-                    what,
-                    "the node has passed the address on",
-                    "correct the hook",
-                ),
-            }
-        }));
+        alerts.extend(
+            self.hook_failure
+                .iter()
+                .map(|failure| hook_failure_alert(host, address, role, failure)),
+        );
         if role.holds() {
             alerts.extend(self.unreached(host, address));
             alerts.extend(self.without_standby(host, address));
@@ -150,7 +139,7 @@ impl AddressReport {
             let what = format!("the floating address {address} cannot be checked: {why}");
             Some(Alert::risk(host, what, "it is unknown whether clients reach it", remedy))
         };
-        match self.peers.iter().map(|(_, it)| it.check).max().unwrap_or_default() {
+        match self.peers.iter().map(|(_, status)| status.check).max().unwrap_or_default() {
             Check::Answered => None,
             Check::Lost => {
                 let what = format!("no other node sees the floating address {address} answer");
@@ -185,9 +174,10 @@ impl AddressReport {
     }
 
     fn other_clients(&self, host: &str, address: IpAddr, desired: &Desired) -> Option<Alert> {
-        let differs =
-            |it: &MemberStatus| it.may_take && it.allowed_clients != desired.allowed_clients;
-        let (node, _) = self.peers.iter().find(|(_, it)| differs(it))?;
+        let differs = |status: &MemberStatus| {
+            status.may_take && status.allowed_clients != desired.allowed_clients
+        };
+        let (node, _) = self.peers.iter().find(|(_, status)| differs(status))?;
         let what = format!(
             "the option allowed-clients differs from that of {}, a standby for the floating address {address}",
             name(&desired.nodes, *node)
@@ -198,5 +188,15 @@ impl AddressReport {
             "who reaches the address depends on its holder",
             "give all candidates the same list",
         ))
+    }
+}
+
+fn hook_failure_alert(host: &str, address: IpAddr, role: Role, failure: &str) -> Alert {
+    let what = format!("{HOOK_FAILS}{address}: {failure}");
+    match role.holds() {
+        true => {
+            Alert::fault(host, what, UNSERVED, "correct the hook, which is tried again and again")
+        }
+        false => Alert::risk(host, what, "the node has passed the address on", "correct the hook"),
     }
 }

@@ -44,7 +44,8 @@ pub(crate) async fn run(
     maps: watch::Receiver<Option<Maps>>,
     clock: fn() -> Timestamp,
 ) {
-    let (mut changes, mut running) = (handle.desired.subscribe(), None::<Elections>);
+    let mut changes = handle.desired.subscribe();
+    let mut running = None::<Elections>;
     let mut cleaned = None;
     loop {
         let desired = changes.borrow_and_update().clone();
@@ -52,28 +53,31 @@ pub(crate) async fn run(
         let mut failure = None;
         if let Some((desired, maps)) = &loaded
             && desired.is_complete
-            && !cleaned.as_ref().is_some_and(|it| Arc::ptr_eq(it, desired))
+            && !cleaned.as_ref().is_some_and(|cleaned| Arc::ptr_eq(cleaned, desired))
         {
             failure = remove_others(desired, maps).err().map(FloatingError::from);
             cleaned = failure.is_none().then(|| Arc::clone(desired));
         }
         let active = loaded.filter(|(desired, _)| !desired.addresses.is_empty());
-        running
-            .take_if(|it| active.as_ref().is_none_or(|(desired, _)| desired.tunnel != it.tunnel));
+        running.take_if(|elections| {
+            active.as_ref().is_none_or(|(desired, _)| desired.tunnel != elections.tunnel)
+        });
         if let Some((desired, maps)) = active {
             let ticked = match &mut running {
                 Some(elections) => elections.tick(&desired, &maps, &handle, clock()),
-                None => Elections::open(desired.tunnel, maps).await.map(|it| running = Some(it)),
+                None => Elections::open(desired.tunnel, maps)
+                    .await
+                    .map(|elections| running = Some(elections)),
             };
             failure = failure.or(ticked.err());
         }
         let addresses = running
             .iter()
-            .flat_map(|it| &it.addresses)
-            .map(|(address, it)| (*address, it.report()));
+            .flat_map(|elections| &elections.addresses)
+            .map(|(address, floating)| (*address, floating.report()));
         handle.set_report(Report {
             addresses: addresses.collect(),
-            failure: failure.as_ref().map(|it| chain(it)),
+            failure: failure.as_ref().map(|error| chain(error)),
         });
         if running.is_some() || failure.is_some() {
             sleep(TICK).await;
@@ -114,8 +118,10 @@ struct Elections {
 
 impl Elections {
     async fn open(tunnel: Tunnel, maps: Maps) -> Result<Self, FloatingError> {
-        let (sender, receiver) = (Sender::open(tunnel).await?, Receiver::open(tunnel)?);
-        let (held, mut copier) = (watch::Sender::default(), JoinSet::new());
+        let sender = Sender::open(tunnel).await?;
+        let receiver = Receiver::open(tunnel)?;
+        let held = watch::Sender::default();
+        let mut copier = JoinSet::new();
         copier.spawn(copier::run(
             maps,
             node_key(tunnel.own),
@@ -165,7 +171,8 @@ impl Elections {
             now,
             outbox: Outbox::default(),
         };
-        let (mut result, mut held) = (Ok(()), Vec::new());
+        let mut result = Ok(());
+        let mut held = Vec::new();
         for (address, (ip, candidacy)) in self.addresses.values_mut().zip(&desired.addresses) {
             let backends = self.backends.0.get(ip).map_or(&[][..], Vec::as_slice);
             match address.tick(candidacy, backends, &mut tick) {
@@ -194,8 +201,9 @@ impl Elections {
                 new.insert(Address::open(*address, desired, maps)?);
             }
         }
-        self.beacons
-            .retain(|ifindex, _| self.addresses.values().any(|it| it.ifindex() == Some(*ifindex)));
+        self.beacons.retain(|ifindex, _| {
+            self.addresses.values().any(|address| address.ifindex() == Some(*ifindex))
+        });
         Ok(())
     }
 
@@ -203,7 +211,7 @@ impl Elections {
     fn observe_host(&mut self, desired: &Desired, view: &Arc<NodeView>) {
         let pause = std::mem::replace(&mut self.last_tick, Instant::now()).elapsed();
         if pause.as_millis() / TICK.as_millis() > STALL.into() {
-            self.addresses.values_mut().for_each(|it| it.election.outlive_rival());
+            self.addresses.values_mut().for_each(|address| address.election.outlive_rival());
         }
         if self.ticks.is_multiple_of(BACKENDS_EVERY) && !Arc::ptr_eq(view, &self.backends.1) {
             self.backends =
@@ -224,14 +232,14 @@ impl Elections {
             _ => return,
         };
         if speaker == Speaker::Programs {
-            self.addresses.values_mut().for_each(|it| it.election.note_answer(*from));
+            self.addresses.values_mut().for_each(|address| address.election.note_answer(*from));
         }
         for record in body.chunks(advertisement::BYTES) {
-            if let Some((key, it)) = Advertisement::decode(record) {
+            if let Some((key, advertisement)) = Advertisement::decode(record) {
                 if let Some(address) =
-                    self.with_key(key).filter(|_| desired.nodes.contains_key(&it.node))
+                    self.with_key(key).filter(|_| desired.nodes.contains_key(&advertisement.node))
                 {
-                    address.election.learn(&it);
+                    address.election.learn(&advertisement);
                 }
             } else if let Some(entry) = Floating::from_bytes(record) {
                 let (address, state) = State::of(&entry);
@@ -246,16 +254,19 @@ impl Elections {
     fn receive_beside_tunnel(&mut self, desired: &Desired, maps: &Maps) {
         for (ifindex, socket) in &self.beacons {
             for (from, confirms) in
-                socket.drain().into_iter().filter(|(it, _)| desired.nodes.contains_key(it))
+                socket.drain().into_iter().filter(|(node, _)| desired.nodes.contains_key(node))
             {
-                let there = self.addresses.values_mut().filter(|it| it.ifindex() == Some(*ifindex));
-                there.for_each(|it| it.election.note_beacon(from, confirms));
+                let there = self
+                    .addresses
+                    .values_mut()
+                    .filter(|address| address.ifindex() == Some(*ifindex));
+                there.for_each(|address| address.election.note_beacon(from, confirms));
             }
         }
         for echo in self.pinger.drain(desired.ping_token) {
             let (Echo::Reply(key) | Echo::Request(key, _)) = echo;
             let mut all = self.addresses.values_mut().zip(desired.addresses.values());
-            match (echo, all.find(|(it, _)| it.key == key)) {
+            match (echo, all.find(|(address, _)| address.key == key)) {
                 (Echo::Reply(_), Some((address, _))) => address.note_ping_reply(),
                 (Echo::Request(_, to), Some((address, candidacy))) => {
                     address.note_ping_request(to, candidacy, maps)
@@ -266,7 +277,7 @@ impl Elections {
     }
 
     fn with_key(&mut self, key: Be32) -> Option<&mut Address> {
-        self.addresses.values_mut().find(|it| it.key == key)
+        self.addresses.values_mut().find(|address| address.key == key)
     }
 
     /// Sends the heartbeats of the elections, and the held addresses to the nodes whose turn it is.
@@ -308,7 +319,11 @@ impl Elections {
     fn tell_copier(&self, desired: &Desired, entries: &[Floating]) {
         let mut held = Held::new();
         for (address, _) in entries.iter().map(State::of) {
-            let standbys = desired.addresses.get(&address).into_iter().flat_map(|it| &it.standbys);
+            let standbys = desired
+                .addresses
+                .get(&address)
+                .into_iter()
+                .flat_map(|candidacy| &candidacy.standbys);
             for (to, _) in standbys.filter_map(|node| desired.nodes.get(node)) {
                 held.entry((desired.destination(address), address_key(address)))
                     .or_default()

@@ -76,8 +76,8 @@ impl State {
     }
 
     pub(super) fn entry(self, address: IpAddr, interface: Option<Interface>) -> Floating {
-        let (Self { role, takeover }, Interface { index, mac }) =
-            (self, interface.unwrap_or_default());
+        let Self { role, takeover } = self;
+        let Interface { index, mac } = interface.unwrap_or_default();
         Floating {
             addr: Be128::new(match address {
                 IpAddr::V4(address) => address.to_ipv6_mapped(),

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
-use swarmnet_model::service::image_name::is_immutable;
-use swarmnet_model::service::image_name::{namespace, registry};
+
+use swarmnet_model::service::image_name::{is_immutable, namespace, registry};
 use swarmnet_model::task::container::ContainerSpec;
 use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;

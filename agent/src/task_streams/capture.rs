@@ -45,8 +45,8 @@ pub(super) async fn run(
     command: CaptureCommand,
     client: DuplexStream,
 ) -> io::Result<()> {
-    let ((mut from_client, to_client), (records, queue)) =
-        (split(client), mpsc::channel(RECORDS_QUEUED_MAX));
+    let (mut from_client, to_client) = split(client);
+    let (records, queue) = mpsc::channel(RECORDS_QUEUED_MAX);
     let (owners, stop) = Default::default();
     let capture = Arc::new(Capture { sandboxes, clock, command, owners, records, stop });
     let following = async move {
@@ -66,17 +66,19 @@ pub(super) async fn run(
 impl Capture {
     /// Starts a thread for each new task, until the agent stops.
     async fn follow(self: &Arc<Self>) {
-        let (views, mut view, mut tried) = (&self.sandboxes.views, Arc::default(), BTreeSet::new());
+        let views = &self.sandboxes.views;
+        let mut view = Arc::default();
+        let mut tried = BTreeSet::new();
         while views.has_changed().is_ok() {
             let before = std::mem::replace(&mut view, Arc::clone(&views.borrow().view));
             if !Arc::ptr_eq(&before, &view) {
                 self.owners.write().unwrap_or_else(PoisonError::into_inner).update(&view);
                 tried.retain(|id| assigned(&view, id).is_some());
             }
-            let new = tasks(&view).map(|it| &it.task).filter(|it| {
-                self.command.tasks.selects(it)
-                    && !tried.contains(&it.id)
-                    && self.sandboxes.container(&it.id).is_some()
+            let new = tasks(&view).map(|assigned| &assigned.task).filter(|task| {
+                self.command.tasks.selects(task)
+                    && !tried.contains(&task.id)
+                    && self.sandboxes.container(&task.id).is_some()
             });
             for task in Vec::from_iter(new.cloned()) {
                 let Some(sandbox) = self.sandboxes.open(&task.id).await.transpose() else {
@@ -84,8 +86,8 @@ impl Capture {
                 };
                 tried.insert(task.id.clone());
                 if let Err(error) = sandbox
-                    .map_err(|it| io::Error::other(it.message))
-                    .and_then(|it| self.start(Arc::clone(&task), it))
+                    .map_err(|error| io::Error::other(error.message))
+                    .and_then(|sandbox| self.start(Arc::clone(&task), sandbox))
                 {
                     let _client_is_gone =
                         self.records.send(gap(&task, &error).encode(&[]).into()).await;
@@ -112,8 +114,12 @@ impl Capture {
             return Err(io::Error::other("it is on the host's network; use tcpdump on its node"));
         }
         let mut socket = netns::inside(&sandbox.netns, || PacketSocket::open(self.command.port))?;
-        let gateway =
-            self.sandboxes.reporter.status(&task.id).and_then(|it| it.gateway).map(IpAddr::V4);
+        let gateway = self
+            .sandboxes
+            .reporter
+            .status(&task.id)
+            .and_then(|status| status.gateway)
+            .map(IpAddr::V4);
         self.send(
             &Record::Started {
                 task: task.id.clone(),
@@ -148,16 +154,13 @@ impl Capture {
         packet: &Captured<'_>,
     ) -> io::Result<()> {
         let Captured { time, length, is_outgoing, bytes } = *packet;
-        let (ends, owners) =
-            (addresses(bytes), self.owners.read().unwrap_or_else(PoisonError::into_inner));
+        let ends = addresses(bytes);
+        let owners = self.owners.read().unwrap_or_else(PoisonError::into_inner);
         let owner = |address| owners.get(&task.attachments, address);
-        let far_end = ends.map(|it| it[usize::from(is_outgoing)]);
-        if !self
-            .command
-            .peer
-            .as_ref()
-            .is_none_or(|peer| far_end.is_some_and(|it| is_peer(peer, it, owner(it))))
-        {
+        let far_end = ends.map(|ends| ends[usize::from(is_outgoing)]);
+        if !self.command.peer.as_ref().is_none_or(|peer| {
+            far_end.is_some_and(|address| is_peer(peer, address, owner(address)))
+        }) {
             return Ok(());
         }
         let name = |address| {
@@ -199,7 +202,7 @@ fn is_peer(peer: &CapturePeer, address: IpAddr, owner: Option<&Owner>) -> bool {
     match peer {
         CapturePeer::Prefix(prefix) => prefix.contains(address),
         CapturePeer::Name(name) => {
-            owner.is_some_and(|it| it.name == *name || it.service.as_ref() == Some(name))
+            owner.is_some_and(|owner| owner.name == *name || owner.service.as_ref() == Some(name))
         }
     }
 }

@@ -5,6 +5,7 @@ use std::net::{self, IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use nix::ifaddrs::getifaddrs;
+use nix::sys::socket::SockaddrStorage;
 use swarmnet_ebpf::netns;
 use swarmnet_model::{CallError, Code, TaskId};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, copy, split};
@@ -47,7 +48,7 @@ fn connect(port: u16) -> io::Result<net::TcpStream> {
     let to = |address: IpAddr| net::TcpStream::connect_timeout(&(address, port).into(), TIMEOUT);
     let socket = match to(Ipv4Addr::LOCALHOST.into()) {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-            own_addresses()?.find_map(|it| to(it).ok()).ok_or(error)?
+            own_addresses()?.find_map(|address| to(address).ok()).ok_or(error)?
         }
         first => first?,
     };
@@ -57,20 +58,21 @@ fn connect(port: u16) -> io::Result<net::TcpStream> {
 }
 
 fn own_addresses() -> io::Result<impl Iterator<Item = IpAddr>> {
-    Ok(getifaddrs()?.filter_map(|interface| {
-        let address = interface.address?;
-        address
-            .as_sockaddr_in()
-            .map(|it| it.ip().into())
-            .or(address.as_sockaddr_in6().map(|it| it.ip().into()))
-    }))
+    Ok(getifaddrs()?.filter_map(|interface| ip_of(&interface.address?)))
+}
+
+fn ip_of(address: &SockaddrStorage) -> Option<IpAddr> {
+    match address.as_sockaddr_in() {
+        Some(ipv4) => Some(ipv4.ip().into()),
+        None => Some(address.as_sockaddr_in6()?.ip().into()),
+    }
 }
 
 impl Connection {
     /// Copies both directions, each up to its half-close.
     pub(super) async fn carry(mut self, client: DuplexStream) -> io::Result<()> {
-        let ((mut from_task, mut to_task), (mut from_client, mut to_client)) =
-            (self.socket.split(), split(client));
+        let (mut from_task, mut to_task) = self.socket.split();
+        let (mut from_client, mut to_client) = split(client);
         let up = async {
             // A task that takes no more input may still have answered.
             if copy(&mut from_client, &mut to_task).await.is_ok() {

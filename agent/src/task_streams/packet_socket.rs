@@ -57,16 +57,16 @@ impl PacketSocket {
     pub(super) fn open(port: Option<NonZeroU16>) -> io::Result<Self> {
         let socket =
             Socket::new(Domain::PACKET, Type::DGRAM, Some(i32::from(ETH_P_ALL.to_be()).into()))?;
-        let it = Self { socket, buffer: vec![0; SNAPSHOT_BYTES as usize] };
+        let opened = Self { socket, buffer: vec![0; SNAPSHOT_BYTES as usize] };
         // Packets from before the filter are discarded.
-        it.stop()?;
-        while recv(it.socket.as_raw_fd(), &mut [], MsgFlags::MSG_DONTWAIT).is_ok() {}
-        it.dropped()?;
-        setsockopt(&it.socket, sockopt::RcvBufForce, &BUFFER_BYTES)?;
-        setsockopt(&it.socket, sockopt::ReceiveTimestampns, &true)?;
-        it.socket.set_read_timeout(Some(READ_TIMEOUT))?;
-        it.socket.attach_filter(&filter(port))?;
-        Ok(it)
+        opened.stop()?;
+        while recv(opened.socket.as_raw_fd(), &mut [], MsgFlags::MSG_DONTWAIT).is_ok() {}
+        opened.dropped()?;
+        setsockopt(&opened.socket, sockopt::RcvBufForce, &BUFFER_BYTES)?;
+        setsockopt(&opened.socket, sockopt::ReceiveTimestampns, &true)?;
+        opened.socket.set_read_timeout(Some(READ_TIMEOUT))?;
+        opened.socket.attach_filter(&filter(port))?;
+        Ok(opened)
     }
 
     /// Takes no more packets; those in the buffer can still be read.
@@ -82,7 +82,8 @@ impl PacketSocket {
     /// Returns the next packet; `None` after a moment without one.
     pub(super) fn read(&mut self) -> io::Result<Option<Captured<'_>>> {
         let (header, body) = self.buffer.split_at_mut(SLL_BYTES);
-        let (mut body, mut control) = ([IoSliceMut::new(body)], nix::cmsg_space!(TimeSpec));
+        let mut body = [IoSliceMut::new(body)];
+        let mut control = nix::cmsg_space!(TimeSpec);
         let message = match recvmsg::<LinkAddr>(
             self.socket.as_raw_fd(),
             &mut body,
@@ -97,7 +98,8 @@ impl PacketSocket {
         else {
             return Err(io::Error::other("the kernel gave a packet without interface or time"));
         };
-        let (link, length): (&libc::sockaddr_ll, _) = (link.as_ref(), SLL_BYTES + message.bytes);
+        let link: &libc::sockaddr_ll = link.as_ref();
+        let length = SLL_BYTES + message.bytes;
         let fields: [&[u8]; 5] = [
             &[0, link.sll_pkttype],
             &link.sll_hatype.to_be_bytes(),
@@ -125,7 +127,7 @@ fn filter(port: Option<NonZeroU16>) -> Vec<SockFilter> {
         (JEQ, 0, 1, libc::PACKET_OUTGOING.into()),
         (RET, 0, 0, 0),
     ];
-    let by_port = port.map(|it| u32::from(it.get())).map(|port| [
+    let by_port = port.map(|port| u32::from(port.get())).map(|port| [
         (LDH, 0, 0, SKF_AD_PROTOCOL),
         (JEQ, 0, 5, 0x0800),  // IPv4
         (LDH, 0, 0, 6),

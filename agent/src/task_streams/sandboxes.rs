@@ -32,7 +32,7 @@ impl Sandboxes {
         let status = self
             .reporter
             .status(task)
-            .filter(|it| matches!(it.state, TaskState::Starting | TaskState::Running));
+            .filter(|status| matches!(status.state, TaskState::Starting | TaskState::Running));
         Some(status?.container?.container_id)
     }
 
@@ -47,8 +47,10 @@ impl Sandboxes {
             ))
         })?;
         let Some(id) = self.container(task) else { return Ok(None) };
-        let container = self.engine.container(&id).await.map_err(|it| refusal(it.to_string()))?;
-        let Some(ContainerState::Running { pid, .. }) = container.map(|it| it.state) else {
+        let container =
+            self.engine.container(&id).await.map_err(|error| refusal(error.to_string()))?;
+        let Some(ContainerState::Running { pid, .. }) = container.map(|container| container.state)
+        else {
             return Ok(None);
         };
         match File::open(format!("/proc/{pid}/ns/net")) {

@@ -24,7 +24,8 @@ volatile const __u32 swn_main = OUTER_MAIN, swn_small = OUTER_SMALL;
 
 static __always_inline void *lookup_inner(void *outer, int has_small, const void *key)
 {
-	void *map = inner_map(outer, swn_main), *value = map ? bpf_map_lookup_elem(map, key) : 0;
+	void *map = inner_map(outer, swn_main);
+	void *value = map ? bpf_map_lookup_elem(map, key) : 0;
 
 	if (value || !has_small)
 		return value;
@@ -56,8 +57,13 @@ static __always_inline void delete_inner(void *outer, const void *key)
 		bpf_map_delete_elem(map, key);
 }
 
-#define table_lookup(table, key) \
-	lookup_inner(&table##_outer, sizeof(*table##_outer.max_entries) == sizeof(int[OF_PROGRAMS]), key)
+/*
+ * True for a table that programs write. BTF encodes max_entries as the length of an array, so the compiler knows
+ * the result, and omits the second search for the other tables.
+ */
+#define is_written_by_programs(table) (sizeof(*table##_outer.max_entries) == sizeof(int[OF_PROGRAMS]))
+
+#define table_lookup(table, key) lookup_inner(&table##_outer, is_written_by_programs(table), key)
 #define table_update(table, key, value, flags) \
 	update_inner(&table##_outer, (void *)table##_info.name, key, value, flags)
 #define table_delete(table, key) delete_inner(&table##_outer, key)

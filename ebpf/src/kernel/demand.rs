@@ -34,7 +34,8 @@ impl Demand {
             *self = Self { inserts: 0, since: now_s };
         }
         self.inserts += inserts;
-        if self.inserts < size / if is_by_rate { BUSY } else { COUNT_AFTER } {
+        let threshold = if is_by_rate { size / BUSY } else { size / COUNT_AFTER };
+        if self.inserts < threshold {
             return false;
         }
         self.inserts = 0;

@@ -124,7 +124,8 @@ impl Table {
     }
 
     fn replace(&self, small: &OpenMap) -> io::Result<OpenMap> {
-        let (outer, next) = (OuterMap::open(&self.pins, self.id)?, self.pins.next_map(self.id));
+        let outer = OuterMap::open(&self.pins, self.id)?;
+        let next = self.pins.next_map(self.id);
         let large = OpenMap::new(self.id, open_or_create(&next, self.id, self.limit)?)?;
         if self.trigger() == Some(Trigger::BeforeWrite) {
             small

@@ -57,7 +57,8 @@ pub(super) fn node(
     absent: &[NodeId],
     version: &str,
 ) -> Result<Node, ApiError> {
-    let (id, spec) = (NodeId::from_text(&old.id), node::spec(body(old.spec.json())?)?);
+    let id = NodeId::from_text(&old.id);
+    let spec = node::spec(body(old.spec.json())?)?;
     let (state, reason) = match absent.contains(&id) {
         true => (NodeState::Down, NodeReason::LeftOut),
         false => (NodeState::Unknown, NodeReason::Moving),
@@ -81,7 +82,7 @@ pub(super) fn node(
 
 /// Returns a node's address. Docker may show 0.0.0.0 as the address in a manager's status.
 fn address(node: &objects::Node) -> IpAddr {
-    let of_manager = node.manager_status.addr.parse().map(|it: SocketAddr| it.ip());
+    let of_manager = node.manager_status.addr.parse().map(|address: SocketAddr| address.ip());
     let known = of_manager.or_else(|_| node.status.addr.parse());
     known.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
 }
@@ -96,7 +97,8 @@ fn description(old: &objects::NodeDescription, swarmnet_version: &str) -> NodeDe
         memory_bytes: old.resources.memory_bytes,
         swarmnet_version: swarmnet_version.to_owned(),
         level: Some(Level::current()),
-        engine_version: Some(old.engine.engine_version.clone()).filter(|it| !it.is_empty()),
+        engine_version: Some(old.engine.engine_version.clone())
+            .filter(|version| !version.is_empty()),
         engine_labels: old.engine.labels.clone(),
         // Docker does not know the volumes of a node, so it may have any.
         volumes: NodeVolumes { local: [MORE_VOLUMES.to_owned()].into(), ..NodeVolumes::default() },

@@ -106,8 +106,8 @@ mod tests {
     }
 
     fn problems(answers: &DockerAnswers, store: &DockerStore) -> Vec<String> {
-        let blockers =
-            swarm(answers, store, &[], "0.2.0").map_or_else(|it| vec![it], |(_, all)| all);
+        let blockers = swarm(answers, store, &[], "0.2.0")
+            .map_or_else(|blocker| vec![blocker], |(_, all)| all);
         blockers.into_iter().map(|blocker| blocker.problem).collect()
     }
 

@@ -34,7 +34,9 @@ const REQUEST_KEYS: [&str; 11] = [
 /// Returns the networks with a single VNI each; Docker has one for each subnet. Networks without a
 /// VNI of their own come last, so that they get a free one.
 pub(super) fn with_unique_vnis(networks: &[Document<Network>]) -> Vec<Document<Network>> {
-    let (mut taken, mut kept, mut renumbered) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let mut taken = BTreeSet::new();
+    let mut kept = Vec::new();
+    let mut renumbered = Vec::new();
     for old in networks {
         let mut network = old.clone();
         let mut options = old.options.clone();

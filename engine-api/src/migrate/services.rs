@@ -52,7 +52,8 @@ pub(super) fn service(
 /// Returns a blocker while tasks may run with an older spec: a move would give all tasks the
 /// newest spec, which may be the one that fails.
 pub fn unfinished_update(service: &Service, tasks: &[ImportedTask]) -> Option<Blocker> {
-    let (name, state) = (service.spec.name.as_str(), service.update_status.state.as_str());
+    let name = service.spec.name.as_str();
+    let state = service.update_status.state.as_str();
     let remedy = match state {
         "" | "completed" | "rollback_completed" => return None,
         "updating" | "rollback_started" => "wait for its end".to_owned(),

@@ -57,7 +57,8 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
     let unused = x.app.engine.get(&format!("/volumes?filters={dangling}")).await?;
     let names = names(&unused, &filters);
     let sizes = if names.is_empty() { BTreeMap::new() } else { sizes(&x).await };
-    let (mut deleted, mut reclaimed) = (Vec::new(), 0);
+    let mut deleted = Vec::new();
+    let mut reclaimed = 0;
     for name in names {
         let path = format!("/volumes/{}", encode(&name));
         let answer = ask_with(&x, &Method::DELETE, &path, Vec::new()).await?;
@@ -116,7 +117,7 @@ mod tests {
 
     #[test]
     fn a_volume_that_somebody_named_is_not_anonymous() {
-        let volume = |name: &str, options: serde_json::Value| {
+        let volume = |name: &str, options: Value| {
             serde_json::from_value::<Volume>(json!({"Name": name, "Options": options})).unwrap()
         };
         let made = "5e025e5bd308950ea37a58d5f300b18ac008fc0c6cb0ea193704eb7c08ae7801";
@@ -125,12 +126,13 @@ mod tests {
         for named in ["precious", &made[1..], &made.to_uppercase(), &format!("{made}0"), ""] {
             assert!(!is_anonymous(&volume(named, Value::Null)), "{named}");
         }
-        assert!(!is_anonymous(&Value::Null));
+        assert!(!is_anonymous(&Volume::default()));
     }
 
     #[test]
     fn filters_by_label_are_those_of_docker() {
-        let volume = json!({"Labels": {"a": "1", "b": ""}});
+        let volume: Volume =
+            serde_json::from_value(json!({"Name": "v", "Labels": {"a": "1", "b": ""}})).unwrap();
         for (filters, wanted) in [
             ("{}", true),
             (r#"{"label":["a=1","b"]}"#, true),
@@ -140,12 +142,14 @@ mod tests {
         ] {
             assert_eq!(fits(&volume, &Filters::read(filters).unwrap()), wanted, "{filters}");
         }
-        assert!(fits(&json!({"Labels": null}), &Filters::default()));
+        assert!(fits(&Volume::default(), &Filters::default()));
     }
 
     #[test]
     fn all_is_one_truth_value() {
-        let all = |text: &str| wants_all(&Filters::read(text).unwrap()).map_err(|e| e.to_string());
+        let all = |text: &str| {
+            wants_all(&Filters::read(text).unwrap()).map_err(|error| error.to_string())
+        };
         assert_eq!(all("{}"), Ok(false));
         assert_eq!(all(r#"{"all":["true"]}"#), Ok(true));
         assert_eq!(all(r#"{"all":["0"]}"#), Ok(false));

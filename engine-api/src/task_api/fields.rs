@@ -86,24 +86,25 @@ impl Fields {
     /// Returns a copy with only these fields.
     pub(super) fn of(&self, value: &Value) -> Value {
         match value {
-            Value::Array(items) => items.iter().map(|it| self.of(it)).collect(),
-            Value::Object(members) => Map::from_iter(
-                members
-                    .iter()
-                    .filter_map(|(name, it)| self.member(name, it).map(|it| (name.clone(), it))),
-            )
+            Value::Array(items) => items.iter().map(|item| self.of(item)).collect(),
+            Value::Object(members) => Map::from_iter(members.iter().filter_map(|(name, value)| {
+                self.member(name, value).map(|copy| (name.clone(), copy))
+            }))
             .into(),
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Value::Null,
         }
     }
 
     fn member(&self, name: &str, value: &Value) -> Option<Value> {
-        let nested =
-            self.nested.iter().find(|(known, _)| *known == name).map(|(_, it)| it.of(value));
+        let nested = self
+            .nested
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, fields)| fields.of(value));
         let is_named = self
             .plain
             .split_whitespace()
-            .any(|it| it == name || it == "*" && !is_revision_label(name));
+            .any(|field| field == name || field == "*" && !is_revision_label(name));
         nested.or_else(|| (is_named && is_plain(value)).then(|| value.clone()))
     }
 }

@@ -92,8 +92,9 @@ fn split(target: &str) -> (Path, &str) {
 fn route(target: &str, context: &Context) -> Result<Body, ApiError> {
     let (path, query) = split(target);
     query::check(query)?;
-    let (query, version, tables) =
-        (Query::parse(query), negotiate(path.version, SHAPES_MAX)?, Arc::clone(&context.tables));
+    let query = Query::parse(query);
+    let version = negotiate(path.version, SHAPES_MAX)?;
+    let tables = Arc::clone(&context.tables);
     if Filters::read(query.get("filters"))?.count_values() > TASK_FILTER_VALUES_MAX {
         return Err(ApiError::bad_request(format!(
             "filters: at most {TASK_FILTER_VALUES_MAX} values"
@@ -129,20 +130,21 @@ fn one(value: &Value) -> Body {
 }
 
 fn list(fields: &'static Fields, objects: impl Iterator<Item = Value> + Send + 'static) -> Body {
-    let items = objects.enumerate().map(|(index, it)| {
-        format!("{}{}", if index == 0 { "" } else { "," }, fields.of(&it)).into()
+    let items = objects.enumerate().map(|(index, object)| {
+        format!("{}{}", if index == 0 { "" } else { "," }, fields.of(&object)).into()
     });
     Body::Json(Box::new(once(b"[".into()).chain(items).chain([b"]\n".into()])))
 }
 
 fn nodes(query: &Query, context: &Context) -> Result<Body, ApiError> {
-    let (filters, raft) = (node::filters(query)?, context.raft.clone());
+    let filters = node::filters(query)?;
+    let raft = context.raft.clone();
     let fitting = Vec::from_iter(
-        context.tables.nodes.values().filter(|it| node::fits(it, &filters)).cloned(),
+        context.tables.nodes.values().filter(|node| node::fits(node, &filters)).cloned(),
     );
     Ok(list(
         &NODE,
-        fitting.into_iter().map(move |it| convert::node::node(&it, &raft, &TlsInfo::default())),
+        fitting.into_iter().map(move |node| convert::node::node(&node, &raft, &TlsInfo::default())),
     ))
 }
 
@@ -158,7 +160,7 @@ fn networks(query: &Query, tables: Arc<Tables>, version: ApiVersion) -> Result<B
     let filters = swarm_networks::NetworkFilters::compile(Filters::read(query.get("filters"))?)?;
     let swarm = SwarmNetworks::of(tables);
     let all = swarm.render_all(version).into_iter();
-    Ok(list(&NETWORK, all.filter(move |it| swarm_networks::fits(it, &filters, &swarm))))
+    Ok(list(&NETWORK, all.filter(move |network| swarm_networks::fits(network, &filters, &swarm))))
 }
 
 fn one_network(
@@ -171,7 +173,7 @@ fn one_network(
     Ok(NETWORK.of(&swarm
         .render_all(version)
         .into_iter()
-        .find(|it| it["Id"] == id.as_str())
+        .find(|network| network["Id"] == id.as_str())
         .unwrap_or_default()))
 }
 
@@ -187,7 +189,8 @@ fn versions(context: &Context) -> Result<Value, ApiError> {
 
 /// Describes the task's node. It counts as a manager, because clients check that before they list services.
 fn info(context: &Context) -> Result<Value, ApiError> {
-    let (own, nodes) = (one_node(context.node.as_str(), context)?, &context.tables.nodes);
+    let own = one_node(context.node.as_str(), context)?;
+    let nodes = &context.tables.nodes;
     Ok(json!({
         "Name": own["Description"]["Hostname"],
         "OSType": "linux",
@@ -198,7 +201,7 @@ fn info(context: &Context) -> Result<Value, ApiError> {
             "LocalNodeState": "active",
             "ControlAvailable": true,
             "Nodes": nodes.len(),
-            "Managers": nodes.values().filter(|it| it.spec.role == Role::Manager).count(),
+            "Managers": nodes.values().filter(|node| node.spec.role == Role::Manager).count(),
         },
     }))
 }
@@ -210,6 +213,7 @@ fn swarm_events(query: &Query, context: &Context) -> Result<Body, ApiError> {
     let wanted = Arc::new(EventFilter::read(query)?);
     let SwarmEvents { mut past, next } = (context.events)(wanted.since);
     past.retain(is_shown);
-    let shown = SwarmEvents { past, next: next.filter(move |it| ready(is_shown(it))).boxed() };
+    let shown =
+        SwarmEvents { past, next: next.filter(move |event| ready(is_shown(event))).boxed() };
     Ok(Body::Events(events::swarm_events(shown, context.now, &wanted).boxed()))
 }

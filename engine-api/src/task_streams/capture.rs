@@ -32,13 +32,14 @@ const RECORDS_QUEUED_MAX: usize = 32;
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
     let request: CaptureRequest = x.typed_body().await?;
-    let (app, tables) = (Arc::clone(&x.app), x.app.tables().await?);
+    let app = Arc::clone(&x.app);
+    let tables = x.app.tables().await?;
     let tasks = target::find(&tables, &request.target)?;
-    let peer = request.peer.as_ref().map(|it| target::peer(&tables, &tasks, it)).transpose()?;
+    let peer = request.peer.as_ref().map(|peer| target::peer(&tables, &tasks, peer)).transpose()?;
     // One node in reach is enough.
     nodes(&tables, &tasks)
         .values()
-        .map(|it| node::check(&app, it))
+        .map(|host| node::check(&app, host))
         .reduce(Result::or)
         .transpose()?;
     tracing::info!(?request, "capturing packets");
@@ -48,16 +49,16 @@ pub(crate) async fn answer(mut x: Exchange) -> Answer {
 }
 
 fn nodes(tables: &Tables, selector: &TaskSelector) -> BTreeMap<NodeId, Arc<Node>> {
-    let living = target::tasks(tables, selector).filter(|it| !it.status.state.is_terminal());
+    let living = target::tasks(tables, selector).filter(|task| !task.status.state.is_terminal());
     living
-        .filter_map(|it| tables.nodes.get(it.node_id.as_ref()?))
-        .map(|it| (it.id.clone(), Arc::clone(it)))
+        .filter_map(|task| tables.nodes.get(task.node_id.as_ref()?))
+        .map(|node| (node.id.clone(), Arc::clone(node)))
         .collect()
 }
 
 async fn serve(app: Arc<App>, command: CaptureCommand, client: Upgraded) -> io::Result<()> {
-    let ((mut from_client, to_client), (records, mut queue)) =
-        (split(TokioIo::new(client)), mpsc::channel(RECORDS_QUEUED_MAX));
+    let (mut from_client, to_client) = split(TokioIo::new(client));
+    let (records, mut queue) = mpsc::channel(RECORDS_QUEUED_MAX);
     let capture = Capture { app, command, records, stop: CancellationToken::new() };
     let following = async move {
         let stopping = async {
@@ -84,13 +85,14 @@ impl Capture {
         self.app
             .control
             .known_tables()
-            .map(|it| nodes(&it, &self.command.tasks))
+            .map(|tables| nodes(&tables, &self.command.tasks))
             .unwrap_or_default()
     }
 
     async fn follow(&self) {
-        let (mut followed, mut streams, mut ticks) =
-            (BTreeSet::new(), FuturesUnordered::new(), interval(INTERVAL));
+        let mut followed = BTreeSet::new();
+        let mut streams = FuturesUnordered::new();
+        let mut ticks = interval(INTERVAL);
         loop {
             tokio::select! {
                 () = self.stop.cancelled() => break,
@@ -110,7 +112,7 @@ impl Capture {
         let has_task = tables
             .tasks
             .on(id)
-            .any(|it| self.command.tasks.selects(it) && !it.status.state.is_terminal());
+            .any(|task| self.command.tasks.selects(task) && !task.status.state.is_terminal());
         tables.nodes.get(id).filter(|_| has_task).cloned()
     }
 
@@ -125,7 +127,7 @@ impl Capture {
                     .await
                 {
                     Ok((stream, _place)) => {
-                        self.pass_on(stream).await.err().map(|it| it.to_string())
+                        self.pass_on(stream).await.err().map(|error| error.to_string())
                     }
                     Err(error) => (!is_in_gap).then(|| error.message().to_owned()),
                 };

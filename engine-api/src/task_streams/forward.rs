@@ -62,7 +62,7 @@ async fn choose(app: &App, name: &str) -> Result<Option<(TaskId, Arc<Node>)>, Ap
     let tables = app.tables().await?;
     let selector = target::find(&tables, name)?;
     let running = target::tasks(&tables, &selector)
-        .filter(|it| it.is_live() && it.status.state == TaskState::Running);
+        .filter(|task| task.is_live() && task.status.state == TaskState::Running);
     let placed = running.filter_map(|task| Some((task, tables.nodes.get(task.node_id.as_ref()?)?)));
     let first = placed.min_by_key(|(task, at)| {
         (node::check(app, at).is_err(), at.status.state == NodeState::Down, task.slot, &at.id)

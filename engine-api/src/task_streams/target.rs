@@ -18,7 +18,7 @@ pub(super) fn tasks<'t>(
     tables: &'t Tables,
     selector: &'t TaskSelector,
 ) -> impl Iterator<Item = &'t Task> {
-    tables.tasks.of(&selector.service).filter(|it| selector.selects(it))
+    tables.tasks.of(&selector.service).filter(|task| selector.selects(task))
 }
 
 /// Reads an address, a prefix, or a name; as in DNS, a service of the target's stack needs no stack in its name.

@@ -41,17 +41,18 @@ pub(crate) async fn list(x: Exchange) -> Answer {
 }
 
 async fn measure(app: &App, node: NodeId, listed: Vec<&mut ListedVolume>) {
-    let volumes = listed.iter().map(|it| it.name.clone()).collect();
+    let volumes = listed.iter().map(|volume| volume.name.clone()).collect();
     let facts: BTreeMap<String, VolumeFacts> =
         command(app, &node, VolumeCommand::Inspect { volumes }).await.unwrap_or_default();
     for volume in listed {
-        volume.bytes = facts.get(&volume.name).map(|it| it.bytes);
+        volume.bytes = facts.get(&volume.name).map(|facts| facts.bytes);
     }
 }
 
 fn listed(tables: &Tables) -> Vec<ListedVolume> {
-    let (all, records, mut listed) =
-        (ServiceVolumes::of(tables), tables.volume_records(), Vec::new());
+    let all = ServiceVolumes::of(tables);
+    let records = tables.volume_records();
+    let mut listed = Vec::new();
     let mut copies = BTreeMap::<&str, Vec<(&Node, &str, CopyState)>>::new();
     for (node, name) in
         tables.nodes.values().flat_map(|node| node.volumes().map(move |name| (node, name)))
@@ -72,24 +73,24 @@ fn listed(tables: &Tables) -> Vec<ListedVolume> {
             node: node.hostname().to_owned(),
             state,
         }));
-        listed.extend(homes.iter().map(|home| {
-            let writers = all
-                .users_on(name, home)
-                .filter(|it| !it.mount.read_only && it.task.status.state == TaskState::Running);
+        for home in homes {
+            let writers = all.users_on(name, home).filter(|user| {
+                !user.mount.read_only && user.task.status.state == TaskState::Running
+            });
             let target = records
                 .move_of(name)
-                .filter(|it| it.from == home.id)
-                .and_then(|it| tables.nodes.get(&it.to));
-            ListedVolume {
+                .filter(|record| record.from == home.id)
+                .and_then(|record| tables.nodes.get(&record.to));
+            listed.push(ListedVolume {
                 name: name.to_owned(),
                 node: home.hostname().to_owned(),
                 node_id: home.id.clone(),
                 bytes: None,
-                writers: writers.map(|it| it.task.name()).collect(),
-                moving_to: target.map(|it| it.hostname().to_owned()),
+                writers: writers.map(|user| user.task.name()).collect(),
+                moving_to: target.map(|node| node.hostname().to_owned()),
                 other_copies: others.clone(),
-            }
-        }));
+            });
+        }
     }
     listed
 }

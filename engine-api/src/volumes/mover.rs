@@ -89,11 +89,9 @@ impl Mover<'_> {
     }
 
     async fn move_group(&self, moved: &VolumeMove) -> Outcome {
-        let (names, from, to) = (
-            Vec::from_iter(moved.volumes.iter().cloned()).join(", "),
-            self.host(&moved.from),
-            self.host(&moved.to),
-        );
+        let names = Vec::from_iter(moved.volumes.iter().cloned()).join(", ");
+        let from = self.host(&moved.from);
+        let to = self.host(&moved.to);
         let users = live_users(&*self.known()?, moved);
         let copied = tokio::select! {
             copied = self.copy(moved) => copied,
@@ -155,8 +153,9 @@ impl Mover<'_> {
 
     /// Does all steps before the commit.
     async fn copy(&self, moved: &VolumeMove) -> Outcome {
-        let (facts, to) = (self.inspect(moved).await?, self.host(&moved.to));
-        let total = facts.values().map(|it| it.bytes).sum();
+        let facts = self.inspect(moved).await?;
+        let to = self.host(&moved.to);
+        let total = facts.values().map(|volume| volume.bytes).sum();
         for copy in copies(moved) {
             self.command::<()>(&moved.to, VolumeCommand::Prepare { copy, bytes: total }).await?;
         }
@@ -178,8 +177,8 @@ impl Mover<'_> {
         self.settle(moved).await?;
         // A standalone writer may have started during the copy, so the source is inspected again.
         for (copy, facts) in copies(moved).zip(self.inspect(moved).await?.into_values()) {
-            let (name, activate) =
-                (copy.volume.clone(), VolumeCommand::Activate { copy, labels: facts.labels });
+            let name = copy.volume.clone();
+            let activate = VolumeCommand::Activate { copy, labels: facts.labels };
             if let Some(older) = self.command::<Option<String>>(&moved.to, activate).await? {
                 self.say(format!("what {name} held on {to} before is kept as {older}"));
             }
@@ -196,7 +195,7 @@ impl Mover<'_> {
         if !facts.keys().eq(&moved.volumes) {
             return Err(MoveError::VolumeRemoved);
         }
-        match facts.values().flat_map(|it| &it.standalone_writers).next() {
+        match facts.values().flat_map(|volume| &volume.standalone_writers).next() {
             Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone() }),
             None => Ok(facts),
         }
@@ -214,7 +213,8 @@ impl Mover<'_> {
 
     /// Makes a pass over each volume, and returns the number of changes. Shows progress if `total` is known.
     async fn pass(&self, moved: &VolumeMove, total: u64) -> Outcome<u64> {
-        let (sent, mut changes) = (AtomicU64::new(0), 0);
+        let sent = AtomicU64::new(0);
+        let mut changes = 0;
         let hosts = [&moved.from, &moved.to].map(|node| self.host(node));
 
         for copy in copies(moved) {
@@ -254,7 +254,7 @@ impl Mover<'_> {
             let tables = self.known()?;
             record(&tables, &moved.id)?;
             let is_down = |id: &&NodeId| {
-                tables.nodes.get(*id).is_none_or(|it| it.status.state == NodeState::Down)
+                tables.nodes.get(*id).is_none_or(|node| node.status.state == NodeState::Down)
             };
             if let Some(node) = [&moved.from, &moved.to].into_iter().find(is_down) {
                 return Err(MoveError::NodeDown { host: self.host(node) });

@@ -25,7 +25,8 @@ pub(super) async fn carry(
     sent: &AtomicU64,
     [from, to]: [&str; 2],
 ) -> Result<u64, MoveError> {
-    let ((from_source, to_source), (from_target, to_target)) = (split(source), split(target));
+    let (from_source, to_source) = split(source);
+    let (from_target, to_target) = split(target);
     let lines = AtomicU64::new(0);
     let broken = |error| MoveError::BrokenOff { from: from.to_owned(), to: to.to_owned(), error };
     // The outcome comes first: a target that has failed also breaks the stream of changes.
@@ -46,10 +47,8 @@ async fn signature(
     source: impl AsyncWrite + Unpin,
     lines: &AtomicU64,
 ) -> io::Result<PassOutcome> {
-    let (mut target, mut source) = (
-        BufReader::with_capacity(BUFFER_BYTES, target),
-        BufWriter::with_capacity(BUFFER_BYTES, source),
-    );
+    let mut target = BufReader::with_capacity(BUFFER_BYTES, target);
+    let mut source = BufWriter::with_capacity(BUFFER_BYTES, source);
     let mut line = Vec::new();
     loop {
         line.clear();

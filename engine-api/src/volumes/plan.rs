@@ -22,7 +22,8 @@ pub(super) struct MovePlan {
 pub(super) fn plan(tables: &Tables, request: &MoveRequest) -> Result<MovePlan, ApiError> {
     let all = ServiceVolumes::of(tables);
     let node = |name: &Option<String>| name.as_ref().map(|name| find(tables, name)).transpose();
-    let (from, to) = (node(&request.from)?, node(&request.to)?.map(|node| node.id.clone()));
+    let from = node(&request.from)?;
+    let to = node(&request.to)?.map(|node| node.id.clone());
     if let Some(volume) = &request.volume {
         let from = from.map_or_else(|| only_home(&all, volume), Ok)?.id.clone();
         return Ok(MovePlan { from, to, volumes: vec![volume.clone()], staying: Vec::new() });
@@ -33,7 +34,7 @@ pub(super) fn plan(tables: &Tables, request: &MoveRequest) -> Result<MovePlan, A
     let (staying, volumes) = here.map(str::to_owned).partition(|name: &String| {
         let mut users = all.users_on(name, from).peekable();
         users.peek().is_some()
-            && users.all(|it| affinity(it.mount, &it.service.spec, tables) == Affinity::None)
+            && users.all(|user| affinity(user.mount, &user.service.spec, tables) == Affinity::None)
     });
     Ok(MovePlan { from: from.id.clone(), to, volumes, staying })
 }
@@ -71,7 +72,8 @@ pub(super) type Slot = (ServiceId, u64);
 
 /// Returns the slots that run with the volumes, or wait to.
 pub(super) fn live_users(tables: &Tables, moved: &VolumeMove) -> Vec<Slot> {
-    let (all, source) = (ServiceVolumes::of(tables), tables.nodes.get(&moved.from));
+    let all = ServiceVolumes::of(tables);
+    let source = tables.nodes.get(&moved.from);
     let users =
         source.into_iter().flat_map(|source| moved.volumes.iter().map(move |name| (name, source)));
     let live = users

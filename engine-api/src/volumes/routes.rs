@@ -28,7 +28,8 @@ pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMoves)?;
     let plan = plan(&tables, &request)?;
-    let (app, (lines_tx, mut lines_rx)) = (Arc::clone(&x.app), mpsc::channel(LINES_QUEUED_MAX));
+    let app = Arc::clone(&x.app);
+    let (lines_tx, mut lines_rx) = mpsc::channel(LINES_QUEUED_MAX);
     x.app.tracker.spawn(async move {
         let moved = Mover { app: &app, lines: &lines_tx }.run(&plan).await;
         let last = match moved {

@@ -15,13 +15,16 @@ pub(super) fn check(
 ) -> Result<(), BadLabel> {
     let Some(wanted) = &spec.options().floating else { return Ok(()) };
     let of_others: BTreeSet<_> =
-        others.iter().flat_map(|it| it.spec.options().floating_addresses()).collect();
+        others.iter().flat_map(|service| service.spec.options().floating_addresses()).collect();
     if wanted.union(&of_others).count() > FLOATING_ADDRESSES_MAX {
         let reason = format!("a swarm has at most {FLOATING_ADDRESSES_MAX} floating addresses");
         return Err(BadLabel::new(FLOATING, reason));
     }
-    let known =
-        tables.services.values().flat_map(|it| it.spec.options().floating_addresses()).collect();
+    let known = tables
+        .services
+        .values()
+        .flat_map(|service| service.spec.options().floating_addresses())
+        .collect();
     let refusal = wanted.difference(&known).find_map(|address| refusal(tables, *address));
     refusal.map_or(Ok(()), |reason| Err(BadLabel::new(FLOATING, reason)))
 }

@@ -24,12 +24,15 @@ pub(super) fn decide(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> Result<CallDecision, CallError> {
-    let (mut records, mut changes, mut reply) =
-        (tables.volume_records().clone(), Vec::new(), Reply::Done);
+    let mut records = tables.volume_records().clone();
+    let mut changes = Vec::new();
+    let mut reply = Reply::Done;
     match call {
         VolumeCall::Begin { volume, from, to } => {
             let volumes = volumes_to_move(tables, volume, from)?;
-            let (id, from, to) = (MoveId::generate(ids), from.clone(), to.clone());
+            let id = MoveId::generate(ids);
+            let from = from.clone();
+            let to = to.clone();
             reply = Reply::Created(id.to_string());
             let begun =
                 VolumeMove { id, volumes, from, to, phase: MovePhase::Copying, renewed_at: now };
@@ -41,15 +44,16 @@ pub(super) fn decide(
             let stopped = find(&mut records, id)?;
             check(tables, stopped)?;
             if stopped.phase == MovePhase::Copying {
-                (stopped.phase, stopped.renewed_at) = (MovePhase::Stopping, now);
+                stopped.phase = MovePhase::Stopping;
+                stopped.renewed_at = now;
             }
             changes = keep_source_home(tables, stopped, now);
         }
         VolumeCall::Commit(id) => changes = commit(tables, &mut records, id, now)?,
-        VolumeCall::Abort(id) => records.moves.retain(|it| it.id != *id),
+        VolumeCall::Abort(id) => records.moves.retain(|record| record.id != *id),
         VolumeCall::AcceptLoss { volume } => {
             records.loss_of(volume).ok_or_else(|| CallError::not_found("lost volume", volume))?;
-            records.lost.retain(|it| it.volume != *volume);
+            records.lost.retain(|lost| lost.volume != *volume);
         }
     }
     changes.extend(Change::put_volume_records(tables, records));
@@ -61,7 +65,7 @@ fn refused(message: String) -> CallError {
 }
 
 fn find<'r>(records: &'r mut VolumeRecords, id: &MoveId) -> Result<&'r mut VolumeMove, CallError> {
-    let found = records.moves.iter_mut().find(|it| it.id == *id);
+    let found = records.moves.iter_mut().find(|record| record.id == *id);
     found.ok_or_else(|| {
         refused(
             "the move has expired, because its manager has not reached the leader in time"
@@ -84,8 +88,9 @@ fn volumes_to_move(
     from: &NodeId,
 ) -> Result<BTreeSet<String>, CallError> {
     tables.require(Feature::VolumeMoves)?;
-    let (all, source, records) =
-        (ServiceVolumes::of(tables), ready_node(tables, from)?, tables.volume_records());
+    let all = ServiceVolumes::of(tables);
+    let source = ready_node(tables, from)?;
+    let records = tables.volume_records();
     if !all.homes(volume).iter().any(|home| home.id == *from) {
         return Err(refused(format!(
             "{} does not have the present copy of volume {volume}",
@@ -111,8 +116,11 @@ fn volumes_to_move(
 
 /// Checks that all users of the volumes can follow them, and find nobody else there.
 fn check(tables: &Tables, moved: &VolumeMove) -> Result<(), CallError> {
-    let (source, target) = (ready_node(tables, &moved.from)?, ready_node(tables, &moved.to)?);
-    let (all, host, mut slots) = (ServiceVolumes::of(tables), target.hostname(), BTreeMap::new());
+    let source = ready_node(tables, &moved.from)?;
+    let target = ready_node(tables, &moved.to)?;
+    let all = ServiceVolumes::of(tables);
+    let host = target.hostname();
+    let mut slots = BTreeMap::new();
     for name in &moved.volumes {
         let blocker = if source.id == target.id {
             Some(format!("it is on {host} already"))
@@ -178,7 +186,7 @@ fn commit(
         return Err(refused(format!("{} has not reported volume {name}", target.hostname())));
     }
     let at = tables.logical_time(now);
-    records.moves.retain(|it| it.id != *id);
+    records.moves.retain(|record| record.id != *id);
     moved.volumes.iter().for_each(|name| records.outdate(name, [&moved.from, &moved.to], at));
     Ok(record_home(tables, &moved.volumes, &moved.to, at))
 }

@@ -12,42 +12,50 @@ use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task,
 pub(super) fn waits(tables: &Tables, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
     let serving = tasks.iter().filter(|task| tables.serves(task));
     let serving: BTreeMap<_, _> =
-        serving.filter_map(|it| Some((it.slot, node_of(tables, it)?))).collect();
-    let alert = |task: &&Task| {
-        let (name, err) = (task.name(), task.status.err.as_deref().unwrap_or_default());
-        if local_volumes::holding_move(tables, task).is_some() {
-            let what = format!("task {name} waits: {err}");
-            return Alert::risk(
-                "swarm",
-                what,
-                "it does not serve meanwhile",
-                "nothing: it starts when the move ends or fails",
-            );
-        }
-        let remedy = remedy(tables, service, task);
-        let Some(node) = serving.get(&task.slot) else {
-            let what = format!("task {name} waits for its data: {err}");
-            return Alert::fault(
-                "swarm",
-                what,
-                "it does not start on an empty or outdated volume",
-                &remedy,
-            );
-        };
-        let (host, availability) = (node.hostname(), node.spec.availability.as_str());
-        let what = format!(
-            "task {name} keeps serving on {host} ({availability}), and has no successor: {err}"
-        );
-        Alert::risk(host, what, "it stops if you switch this node off", &remedy)
-    };
+        serving.filter_map(|task| Some((task.slot, node_of(tables, task)?))).collect();
+    let alert = |task: &&Task| wait_alert(tables, service, task, &serving);
     tasks.iter().filter(|task| task.waits_for_volume()).map(alert).collect()
 }
 
-fn remedy(tables: &Tables, service: &Service, task: &Task) -> String {
-    let (volumes, name) = (
-        BTreeSet::from_iter(local_volumes::of_task(task).map(|(name, _)| name)),
-        &service.spec.name,
+/// Returns the alert for a task that waits for a volume; `serving` has the nodes of the serving slots.
+fn wait_alert(
+    tables: &Tables,
+    service: &Service,
+    task: &Task,
+    serving: &BTreeMap<u64, &Node>,
+) -> Alert {
+    let name = task.name();
+    let err = task.status.err.as_deref().unwrap_or_default();
+    if local_volumes::holding_move(tables, task).is_some() {
+        let what = format!("task {name} waits: {err}");
+        return Alert::risk(
+            "swarm",
+            what,
+            "it does not serve meanwhile",
+            "nothing: it starts when the move ends or fails",
+        );
+    }
+    let remedy = remedy(tables, service, task);
+    let Some(node) = serving.get(&task.slot) else {
+        let what = format!("task {name} waits for its data: {err}");
+        return Alert::fault(
+            "swarm",
+            what,
+            "it does not start on an empty or outdated volume",
+            &remedy,
+        );
+    };
+    let host = node.hostname();
+    let availability = node.spec.availability.as_str();
+    let what = format!(
+        "task {name} keeps serving on {host} ({availability}), and has no successor: {err}"
     );
+    Alert::risk(host, what, "it stops if you switch this node off", &remedy)
+}
+
+fn remedy(tables: &Tables, service: &Service, task: &Task) -> String {
+    let volumes = BTreeSet::from_iter(local_volumes::of_task(task).map(|(name, _)| name));
+    let name = &service.spec.name;
     let Some(first) = volumes.first() else {
         return format!("docker service ps --no-trunc {name}");
     };
@@ -64,13 +72,13 @@ fn remedy(tables: &Tables, service: &Service, task: &Task) -> String {
         tables
             .nodes
             .values()
-            .find(|node| volumes.iter().any(|it| node.volume_uses.contains_key(it)))
+            .find(|node| volumes.iter().any(|volume| node.volume_uses.contains_key(volume)))
     };
     let any = || tables.nodes.values().find(|node| node.has_volume(first));
     match last.or_else(recorded).or_else(any) {
         Some(home) if home.status.state == NodeState::Ready => {
-            let (volume, host) =
-                (volumes.iter().find(|it| home.has_volume(it)).unwrap_or(first), home.hostname());
+            let volume = volumes.iter().find(|volume| home.has_volume(volume)).unwrap_or(first);
+            let host = home.hostname();
             format!(
                 "let {host} take the task, or move the data: swarmnet volume move --from {host} {volume} NODE"
             )
@@ -113,7 +121,7 @@ impl<'t> Copies<'t> {
     pub(super) fn of(tables: &'t Tables) -> Self {
         let mut copies = Self { tables, by_name: BTreeMap::new(), mounted: BTreeSet::new() };
         for node in tables.nodes.values() {
-            for name in node.description.iter().flat_map(|it| &it.volumes.local) {
+            for name in node.description.iter().flat_map(|description| &description.volumes.local) {
                 copies.by_name.entry(name).or_default().push(node);
             }
         }
@@ -130,7 +138,8 @@ impl<'t> Copies<'t> {
         let mut started: Vec<_> = tasks.iter().filter(|task| task.has_run()).collect();
         started.sort_by_key(|task| (task.is_live(), task.logical_time()));
         let newest: BTreeMap<_, _> = started.into_iter().map(|task| (task.slot, *task)).collect();
-        let (mut alerts, mut of_replicas) = (Vec::new(), BTreeSet::new());
+        let mut alerts = Vec::new();
+        let mut of_replicas = BTreeSet::new();
         for task in newest.into_values() {
             for (name, mount) in local_volumes::of_task(task) {
                 if local_volumes::affinity(mount, &service.spec, self.tables) == Affinity::None {
@@ -149,10 +158,8 @@ impl<'t> Copies<'t> {
 
     /// Returns an alert for a task that has started without the data of a removed node.
     fn loss(&self, task: &Task, name: &str) -> Option<Alert> {
-        let (gone, host) = (
-            &self.tables.volume_records().loss_of(name)?.hostname,
-            node_of(self.tables, task)?.hostname(),
-        );
+        let gone = &self.tables.volume_records().loss_of(name)?.hostname;
+        let host = node_of(self.tables, task)?.hostname();
         let what = format!(
             "task {} has started on {host} without the data of volume {name}, which was on the removed node {gone}",
             task.name()
@@ -164,7 +171,8 @@ impl<'t> Copies<'t> {
     }
 
     fn other_copies(&self, task: &Task, name: &str) -> Option<Alert> {
-        let (own, selector) = (node_of(self.tables, task)?, task.spec.placement.selector());
+        let own = node_of(self.tables, task)?;
+        let selector = task.spec.placement.selector();
         // Services that constraints keep apart may use one name on purpose.
         let counts = |node: &&&Node| match self.mounted.contains(&(name.to_owned(), &node.id)) {
             true => selector.may_match(node),
@@ -176,7 +184,8 @@ impl<'t> Copies<'t> {
         let others = self.by_name.get(name)?.iter().filter(|node| node.id != own.id).filter(counts);
         let others: BTreeSet<_> = others.map(|node| node.hostname()).collect();
         others.first()?;
-        let (host, others) = (own.hostname(), short_list(others));
+        let host = own.hostname();
+        let others = short_list(others);
         let what = format!(
             "task {} uses volume {name} on {host}, and another copy is on {others}",
             task.name()

@@ -55,7 +55,7 @@ impl VolumeHome {
             for is_written in [true, false] {
                 let chosen = claims
                     .iter()
-                    .filter(|it| (it.affinity, it.is_written) == (affinity, is_written));
+                    .filter(|claim| (claim.affinity, claim.is_written) == (affinity, is_written));
                 let search = Search { tables, users, task, claims: chosen.collect() };
                 let mut homes = match is_written {
                     _ if search.claims.is_empty() => continue,
@@ -84,7 +84,10 @@ impl VolumeHome {
     ) -> Option<Self> {
         let claims = claims(tables, task);
         Self::preferring(
-            claims.iter().filter(|it| it.is_exclusive).find_map(|it| created_on(&it.name)),
+            claims
+                .iter()
+                .filter(|claim| claim.is_exclusive)
+                .find_map(|claim| created_on(&claim.name)),
         )
     }
 
@@ -160,8 +163,8 @@ impl Search<'_> {
     }
 
     fn last_node(&self) -> Option<VolumeHome> {
-        let (last, records) =
-            (self.task.slot_facts.last_node.as_ref()?, self.tables.volume_records());
+        let last = self.task.slot_facts.last_node.as_ref()?;
+        let records = self.tables.volume_records();
         let moved_to = self.claims.iter().find_map(|claim| records.successor(&claim.name, last));
         let node = self.tables.nodes.get(moved_to.unwrap_or(last))?;
         let is_local = self.claims.iter().any(|claim| node.may_have_volume(&claim.name));
@@ -170,7 +173,8 @@ impl Search<'_> {
 
     /// Returns the node with the present copy, if the constraints admit a node with an outdated one.
     fn successor_of_outdated(&self) -> Option<VolumeHome> {
-        let (nodes, selector) = (&self.tables.nodes, self.task.spec.placement.selector());
+        let nodes = &self.tables.nodes;
+        let selector = self.task.spec.placement.selector();
         let outdated = self.tables.volume_records().outdated.iter().find(|copy| {
             self.claims.iter().any(|claim| claim.name == copy.volume)
                 && nodes.get(&copy.node).is_some_and(|node| selector.may_match(node))
@@ -185,18 +189,10 @@ impl Search<'_> {
         let facts =
             self.claims.iter().filter(|claim| claim.is_exclusive).map(|Claim { name, .. }| {
                 let is_shared = self.tables.nodes.values().any(|node| node.has_shared_volume(name));
-                (name, self.users.last_use(name).map(|it| it.node), is_shared)
+                (name, self.users.last_use(name).map(|last_use| last_use.node), is_shared)
             });
         let facts: Vec<_> = facts.collect();
-        let score = |node: &Node| {
-            let (mut written, mut filled, mut present) = (0, 0, 0);
-            for (name, last, is_shared) in facts.iter().filter(|it| self.is_present(node, it.0)) {
-                written += usize::from(*last == Some(&node.id) && node.may_have_volume(name));
-                filled += usize::from(!is_shared && node.has_data_in(name));
-                present += usize::from(!is_shared && node.has_volume(name));
-            }
-            (written, filled, present)
-        };
+        let score = |node: &Node| self.score_copies(node, &facts);
         let mut home = self.best(score)?;
         let (written, filled, _) = score(&self.tables.nodes[home.nodes.first()?]);
         if home.nodes.len() > 1 && written + filled > 0 {
@@ -205,12 +201,30 @@ impl Search<'_> {
         Some(home)
     }
 
+    /// Counts the volumes that were last written on a node, that have data there, and that exist there.
+    fn score_copies(
+        &self,
+        node: &Node,
+        facts: &[(&String, Option<&NodeId>, bool)],
+    ) -> (usize, usize, usize) {
+        let mut written = 0;
+        let mut filled = 0;
+        let mut present = 0;
+        for (name, last, is_shared) in facts.iter().filter(|fact| self.is_present(node, fact.0)) {
+            written += usize::from(*last == Some(&node.id) && node.may_have_volume(name));
+            filled += usize::from(!is_shared && node.has_data_in(name));
+            present += usize::from(!is_shared && node.has_volume(name));
+        }
+        (written, filled, present)
+    }
+
     /// Returns the nodes within the constraints that have the highest score above zero.
     fn best<S: Ord + Default>(&self, score: impl Fn(&Node) -> S) -> Option<VolumeHome> {
         let selector = self.task.spec.placement.selector();
         let scored = self.tables.nodes.values().map(|node| (score(node), node));
-        let scored: Vec<_> =
-            scored.filter(|(it, node)| *it > S::default() && selector.may_match(node)).collect();
+        let scored: Vec<_> = scored
+            .filter(|(score, node)| *score > S::default() && selector.may_match(node))
+            .collect();
         let highest = scored.iter().map(|(score, _)| score).max()?;
         VolumeHome::preferring(
             scored.iter().filter(|(score, _)| score == highest).map(|(_, node)| &node.id),

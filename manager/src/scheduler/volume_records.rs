@@ -45,7 +45,7 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
     for moved in &mut records.moves {
         moved.renewed_at = moved.renewed_at.min(now);
     }
-    records.moves.retain(|it| now < it.renewed_at.plus(VOLUME_MOVE_LEASE));
+    records.moves.retain(|record| now < record.renewed_at.plus(VOLUME_MOVE_LEASE));
     for moved in &mut records.moves {
         plan.wake_by(moved.renewed_at.plus(VOLUME_MOVE_LEASE));
         if moved.phase == MovePhase::Stopping && is_move_idle(tables, moved) {

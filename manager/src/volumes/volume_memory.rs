@@ -28,19 +28,22 @@ impl VolumeMemory {
         let mut edited: BTreeMap<&NodeId, Node> = BTreeMap::new();
         for name in names {
             let last = self.users.last_use(&name);
-            let concerned = self.users.recorded_on(&name).chain(last.as_ref().map(|it| it.node));
+            let concerned =
+                self.users.recorded_on(&name).chain(last.as_ref().map(|last_use| last_use.node));
             for node in concerned.filter_map(|id| tables.nodes.get(id)) {
                 let present = edited.get(&node.id).unwrap_or(node);
-                let wanted = last.as_ref().filter(|it| {
-                    *it.node == node.id && node.may_have_volume(&name) && has_room(present, &name)
+                let wanted = last.as_ref().filter(|last_use| {
+                    *last_use.node == node.id
+                        && node.may_have_volume(&name)
+                        && has_room(present, &name)
                 });
-                if wanted.map(|it| &it.at) == present.volume_uses.get(&name) {
+                if wanted.map(|last_use| &last_use.at) == present.volume_uses.get(&name) {
                     continue;
                 }
                 let uses =
                     &mut edited.entry(&node.id).or_insert_with(|| Node::clone(node)).volume_uses;
                 uses.remove(&name);
-                uses.extend(wanted.map(|it| (name.clone(), it.at)));
+                uses.extend(wanted.map(|last_use| (name.clone(), last_use.at)));
                 self.unwritten.insert(name.clone());
             }
         }
@@ -56,13 +59,7 @@ pub(crate) fn of_late_reports(
     reports: &[Change],
 ) -> Option<Change> {
     let present = tables.nodes.get(node).filter(|node| !node.has_engine())?;
-    let started = reports.iter().filter_map(|report| {
-        let Change::ReportTask { id, status, .. } = report else { return None };
-        let task =
-            tables.tasks.get(id).filter(|it| it.node_id.as_ref() == Some(node) && !it.has_run())?;
-        tables.services.get(&task.service_id).filter(|service| !service.spec.mode.is_per_node())?;
-        Task { status: (**status).clone(), ..Task::clone(task) }.has_run().then_some(task)
-    });
+    let started = reports.iter().filter_map(|report| started_task(tables, node, report));
     let mut node = Node::clone(present);
     for task in started {
         for name in local_volumes::written_by(task) {
@@ -74,6 +71,17 @@ pub(crate) fn of_late_reports(
     (node != **present).then(|| Change::update_node(node))
 }
 
+/// Returns the replicated task of which a report first shows that it has run.
+fn started_task<'t>(tables: &'t Tables, node: &NodeId, report: &Change) -> Option<&'t Task> {
+    let Change::ReportTask { id, status, .. } = report else { return None };
+    let task = tables
+        .tasks
+        .get(id)
+        .filter(|task| task.node_id.as_ref() == Some(node) && !task.has_run())?;
+    tables.services.get(&task.service_id).filter(|service| !service.spec.mode.is_per_node())?;
+    Task { status: (**status).clone(), ..Task::clone(task) }.has_run().then_some(&**task)
+}
+
 /// Makes `home` the node that has written these volumes last, at a time after all their tasks so far.
 pub(crate) fn record_home(
     tables: &Tables,
@@ -81,14 +89,17 @@ pub(crate) fn record_home(
     home: &NodeId,
     at: Timestamp,
 ) -> Vec<Change> {
-    let edited = tables.nodes.values().filter_map(|present| {
+    let mut changes = Vec::new();
+    for present in tables.nodes.values() {
         let mut node = Node::clone(present);
         node.volume_uses.retain(|name, _| !names.contains(name));
         node.volume_uses
             .extend(names.iter().filter(|_| node.id == *home).map(|name| (name.clone(), at)));
-        (node != **present).then_some(node)
-    });
-    edited.map(Change::update_node).collect()
+        if node != **present {
+            changes.push(Change::update_node(node));
+        }
+    }
+    changes
 }
 
 /// Adds the volumes that a node has written last to the lost ones, before the node is removed.
@@ -98,7 +109,7 @@ pub(crate) fn note_losses(
     is_lost: impl Fn(&str) -> bool,
 ) {
     for volume in node.volume_uses.keys().filter(|name| is_lost(name)) {
-        records.lost.retain(|it| it.volume != *volume);
+        records.lost.retain(|lost| lost.volume != *volume);
         records
             .lost
             .push(LostVolume { volume: volume.clone(), hostname: node.hostname().to_owned() });

@@ -49,7 +49,11 @@ impl VolumeUsers {
                 changed.insert(name.clone());
             }
             let described = new.and_then(|node| node.description.as_ref());
-            changed.extend(described.into_iter().flat_map(|it| it.volumes.local.iter().cloned()));
+            changed.extend(
+                described
+                    .into_iter()
+                    .flat_map(|description| description.volumes.local.iter().cloned()),
+            );
         }
         changed
     }

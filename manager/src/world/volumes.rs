@@ -11,7 +11,8 @@ use crate::store::Change;
 impl World {
     /// Carries out the words after `volume`; returns a refusal, or the records.
     pub(super) fn volume_event(&mut self, words: &[&str]) -> String {
-        let (id, node) = (MoveId::generate(&mut || 1), NodeId::from_text);
+        let id = MoveId::generate(&mut || 1);
+        let node = NodeId::from_text;
         let call = match *words {
             ["begin", volume, from, to] => Call::Volume(VolumeCall::Begin {
                 volume: volume.into(),
@@ -68,13 +69,15 @@ impl World {
 
     fn volume_lines(&self) -> String {
         let records = self.tables.volume_records();
-        let moves = records.moves.iter().map(|it| format!("{:?} {:?}\n", it.phase, it.volumes));
-        let outdated = records
-            .outdated
+        let moves =
+            records.moves.iter().map(|record| format!("{:?} {:?}\n", record.phase, record.volumes));
+        let outdated = records.outdated.iter().map(|copy| {
+            format!("{} on {} is outdated by {}\n", copy.volume, copy.node, copy.successor)
+        });
+        let lost = records
+            .lost
             .iter()
-            .map(|it| format!("{} on {} is outdated by {}\n", it.volume, it.node, it.successor));
-        let lost =
-            records.lost.iter().map(|it| format!("{} is lost with {}\n", it.volume, it.hostname));
+            .map(|lost| format!("{} is lost with {}\n", lost.volume, lost.hostname));
         moves.chain(outdated).chain(lost).collect()
     }
 }

@@ -86,32 +86,34 @@ pub enum VolumeCall {
 
 impl VolumeRecords {
     pub fn find(&self, id: &MoveId) -> Option<&VolumeMove> {
-        self.moves.iter().find(|it| it.id == *id)
+        self.moves.iter().find(|record| record.id == *id)
     }
 
     pub fn move_of(&self, volume: &str) -> Option<&VolumeMove> {
-        self.moves.iter().find(|it| it.volumes.contains(volume))
+        self.moves.iter().find(|record| record.volumes.contains(volume))
     }
 
     /// Returns the node with the present copy, if that of `node` is outdated.
     pub fn successor(&self, volume: &str, node: &NodeId) -> Option<&NodeId> {
-        let copy = self.outdated.iter().find(|it| it.volume == volume && it.node == *node);
-        copy.map(|it| &it.successor)
+        let copy = self.outdated.iter().find(|copy| copy.volume == volume && copy.node == *node);
+        copy.map(|copy| &copy.successor)
     }
 
     /// Notes that the copy of `to` takes the place of the copy of `from`.
     pub fn outdate(&mut self, volume: &str, [from, to]: [&NodeId; 2], since: Timestamp) {
-        self.outdated.retain(|it| it.volume != volume || ![from, to].contains(&&it.node));
+        self.outdated.retain(|copy| copy.volume != volume || ![from, to].contains(&&copy.node));
         for older in
-            self.outdated.iter_mut().filter(|it| it.volume == volume && it.successor == *from)
+            self.outdated.iter_mut().filter(|copy| copy.volume == volume && copy.successor == *from)
         {
             older.successor = to.clone();
         }
-        let (volume, node, successor) = (volume.to_owned(), from.clone(), to.clone());
+        let volume = volume.to_owned();
+        let node = from.clone();
+        let successor = to.clone();
         self.outdated.push(OutdatedCopy { volume, node, successor, since });
     }
 
     pub fn loss_of(&self, volume: &str) -> Option<&LostVolume> {
-        self.lost.iter().find(|it| it.volume == volume)
+        self.lost.iter().find(|lost| lost.volume == volume)
     }
 }

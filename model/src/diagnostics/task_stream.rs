@@ -48,7 +48,8 @@ pub struct TaskSelector {
 
 impl TaskSelector {
     pub fn selects(&self, task: &Task) -> bool {
-        task.service_id == self.service && self.task.as_ref().is_none_or(|it| *it == task.name())
+        task.service_id == self.service
+            && self.task.as_ref().is_none_or(|wanted| *wanted == task.name())
     }
 }
 
@@ -117,7 +118,7 @@ impl Record {
     /// # Errors
     /// The record is damaged, or of a newer version.
     pub fn decode(bytes: &[u8]) -> serde_json::Result<(Self, &[u8])> {
-        let mut parts = bytes.splitn(2, |it| *it == b'\n');
+        let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
         Ok((
             serde_json::from_slice(parts.next().unwrap_or_default())?,
             parts.next().unwrap_or_default(),

@@ -179,8 +179,8 @@ pub fn with_wider_ends(bans: &BanList) -> impl Iterator<Item = (IpNetwork, u64)>
     // In the order of the list, a prefix comes before its parts.
     let mut wider: Vec<(IpNetwork, u64)> = Vec::new();
     bans.iter().map(move |(prefix, end)| {
-        wider.retain(|(it, _)| it.contains(prefix.ip()));
-        let ban = (*prefix, wider.last().map_or(*end, |(_, it)| *end.max(it)));
+        wider.retain(|(outer, _)| outer.contains(prefix.ip()));
+        let ban = (*prefix, wider.last().map_or(*end, |(_, outer_end)| *end.max(outer_end)));
         wider.push(ban);
         ban
     })

@@ -43,7 +43,12 @@ pub fn is_valid_name(name: &str) -> bool {
 
 /// Returns the mounts of named volumes without a driver and without options.
 pub fn mounts(container: &ContainerSpec) -> impl Iterator<Item = &Mount> {
-    let local = container.mounts.iter().filter(|mount| match &mount.kind {
+    let local = container.mounts.iter().filter(|mount| is_plain_local(mount));
+    local.filter(|mount| !is_transient(mount) && !mount.source.contains(PER_NODE))
+}
+
+fn is_plain_local(mount: &Mount) -> bool {
+    match &mount.kind {
         MountKind::Volume { driver, .. } => driver.as_ref().is_none_or(|driver| {
             matches!(&*driver.name, "" | "local") && driver.options.is_empty()
         }),
@@ -51,8 +56,7 @@ pub fn mounts(container: &ContainerSpec) -> impl Iterator<Item = &Mount> {
         | MountKind::Tmpfs { .. }
         | MountKind::Image { .. }
         | MountKind::Npipe => false,
-    });
-    local.filter(|it| !is_transient(it) && !it.source.contains(PER_NODE))
+    }
 }
 
 /// True if each task gets a new volume.
@@ -62,17 +66,14 @@ pub(super) fn is_transient(mount: &Mount) -> bool {
 
 /// Returns the [`mounts`] of a task, each with the name of its volume.
 pub fn of_task(task: &Task) -> impl Iterator<Item = (String, &Mount)> {
-    mounts(&task.spec.container).filter_map(move |mount| {
-        let node_id = &NodeId::from_text("");
-        let context = TemplateContext {
-            task,
-            node_id,
-            node_hostname: "",
-            node_os: "",
-            node_architecture: "",
-        };
-        Some((expand(&mount.source, &context).ok().filter(|name| !name.contains('/'))?, mount))
-    })
+    mounts(&task.spec.container).filter_map(move |mount| Some((expanded_name(task, mount)?, mount)))
+}
+
+fn expanded_name(task: &Task, mount: &Mount) -> Option<String> {
+    let node_id = &NodeId::from_text("");
+    let context =
+        TemplateContext { task, node_id, node_hostname: "", node_os: "", node_architecture: "" };
+    expand(&mount.source, &context).ok().filter(|name| !name.contains('/'))
 }
 
 /// Returns the names of the volumes that a task may write.
@@ -83,8 +84,8 @@ pub fn written_by(task: &Task) -> impl Iterator<Item = String> {
 /// Returns the move that keeps the task from running.
 pub fn holding_move<'t>(tables: &'t Tables, task: &Task) -> Option<&'t VolumeMove> {
     let mut holding =
-        tables.volume_records().moves.iter().filter(|it| it.phase != MovePhase::Copying);
-    holding.find(|it| of_task(task).any(|(name, _)| it.volumes.contains(&name)))
+        tables.volume_records().moves.iter().filter(|record| record.phase != MovePhase::Copying);
+    holding.find(|record| of_task(task).any(|(name, _)| record.volumes.contains(&name)))
 }
 
 /// True if no other replica has this volume: the service has one replica, or a volume per slot. A task
@@ -127,12 +128,17 @@ pub fn service_affinity(spec: &ServiceSpec, tables: &Tables) -> Affinity {
 impl Node {
     /// Returns the local volumes that the node has reported.
     pub fn volumes(&self) -> impl Iterator<Item = &str> {
-        self.description.iter().flat_map(|it| &it.volumes.local).map(String::as_str)
+        self.description
+            .iter()
+            .flat_map(|description| &description.volumes.local)
+            .map(String::as_str)
     }
 
     /// True if the node has reported this local volume.
     pub fn has_volume(&self, name: &str) -> bool {
-        self.description.as_ref().is_some_and(|it| it.volumes.local.contains(name))
+        self.description
+            .as_ref()
+            .is_some_and(|description| description.volumes.local.contains(name))
     }
 
     /// True unless the node's report shows that it lacks this local volume.
@@ -145,11 +151,16 @@ impl Node {
     /// True if the node has this local volume, and has not found it empty.
     pub fn has_data_in(&self, name: &str) -> bool {
         self.has_volume(name)
-            && self.description.as_ref().is_some_and(|it| !it.volumes.empty.contains(name))
+            && self
+                .description
+                .as_ref()
+                .is_some_and(|description| !description.volumes.empty.contains(name))
     }
 
     /// True if the node has this volume on storage that other nodes may have, too.
     pub fn has_shared_volume(&self, name: &str) -> bool {
-        self.description.as_ref().is_some_and(|it| it.volumes.shared.contains(name))
+        self.description
+            .as_ref()
+            .is_some_and(|description| description.volumes.shared.contains(name))
     }
 }

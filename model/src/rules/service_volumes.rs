@@ -34,8 +34,8 @@ impl<'t> ServiceVolumes<'t> {
         let named = tables
             .services
             .values()
-            .flat_map(|it| mounts(&it.spec.task.container))
-            .map(|it| &it.source);
+            .flat_map(|service| mounts(&service.spec.task.container))
+            .map(|mount| &mount.source);
         let mut users: BTreeMap<_, Vec<_>> =
             recorded.chain(named).map(|name| (name.clone(), Vec::new())).collect();
         for (service, task) in newest_tasks(tables) {
@@ -76,7 +76,8 @@ impl<'t> ServiceVolumes<'t> {
 
     /// Returns a volume with those that must move together with it: all that its users write on the node.
     pub fn group(&self, name: &str, node: &Node) -> BTreeSet<String> {
-        let (mut group, mut open) = (BTreeSet::new(), vec![name.to_owned()]);
+        let mut group = BTreeSet::new();
+        let mut open = vec![name.to_owned()];
         while let Some(name) = open.pop() {
             if node.has_volume(&name) && !group.contains(&name) {
                 open.extend(

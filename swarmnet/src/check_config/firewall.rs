@@ -32,13 +32,9 @@ impl Firewall {
         let judge = |interface: &str, client, own| {
             Incoming { interface, client, protocol, to: (own, port).into() }.at_host(&self.rules)
         };
-        let of_nodes =
-            self.nodes.iter().map(|it| match judge(&it.interface, Some(it.address), it.own) {
-                Verdict::Accept => (Verdict::Accept, "the other nodes".to_owned()),
-                verdict @ (Verdict::Unknown(_) | Verdict::Drop(_)) => {
-                    (verdict, format!("node {}", it.address))
-                }
-            });
+        let of_nodes = self.nodes.iter().map(|node| {
+            with_subject(judge(&node.interface, Some(node.address), node.own), node.address)
+        });
         let has_ipv4 = self.addresses.iter().any(|(own, _)| own.is_ipv4());
         let usual = self.addresses.iter().filter(|(own, _)| own.is_ipv4() == has_ipv4);
         let of_subnets = usual.map(|(own, interface)| {
@@ -55,7 +51,8 @@ impl Firewall {
             format!(
                 "firewall-cmd --permanent --add-port={port}/{protocol} && firewall-cmd --reload"
             )
-        } else if self.rules.tables.iter().any(|it| it.chains.contains_key("ufw-user-input")) {
+        } else if self.rules.tables.iter().any(|table| table.chains.contains_key("ufw-user-input"))
+        {
             format!(
                 "ufw allow proto {protocol} from 10.0.0.0/24 to any port {port}   # the range of your nodes"
             )
@@ -69,7 +66,9 @@ impl Firewall {
     pub(super) fn lacks_zone(&self) -> bool {
         self.firewalld().is_some_and(|table| {
             let rules = table.chains.values().flat_map(|chain| &chain.rules);
-            !rules.flat_map(|it| it.names(NameField::InInterface)).any(|(name, _)| name == "swg*")
+            !rules
+                .flat_map(|rule| rule.names(NameField::InInterface))
+                .any(|(name, _)| name == "swg*")
         })
     }
 
@@ -81,5 +80,13 @@ impl Firewall {
         let tables = self.rules.tables.iter().filter(|table| !table.is_managed());
         let mut chains = tables.flat_map(|table| table.chains.values());
         chains.any(|chain| chain.hook == Some(Hook::Input) && !chain.rules.is_empty())
+    }
+}
+
+/// Adds the words for those whom the verdict on a node concerns.
+fn with_subject(verdict: Verdict, node: IpAddr) -> (Verdict, String) {
+    match verdict {
+        Verdict::Accept => (verdict, "the other nodes".to_owned()),
+        Verdict::Unknown(_) | Verdict::Drop(_) => (verdict, format!("node {node}")),
     }
 }

@@ -64,18 +64,19 @@ fn send(daemon: &DaemonSocket, request: &BanRequest) -> anyhow::Result<Vec<Ban>>
 }
 
 fn lines(prefixes: &[String]) -> anyhow::Result<String> {
-    ensure!(prefixes.iter().all(|it| !it.trim().is_empty()), "PREFIX is empty");
+    ensure!(prefixes.iter().all(|prefix| !prefix.trim().is_empty()), "PREFIX is empty");
     Ok(prefixes.join("\n"))
 }
 
 fn read(file: &Path) -> anyhow::Result<String> {
-    let (is_stdin, mut bytes) = (file == Path::new("-"), Vec::new());
+    let is_stdin = file == Path::new("-");
+    let mut bytes = Vec::new();
     let mut take =
         |from: &mut dyn Read| from.take(BAN_LIST_BYTES_MAX as u64).read_to_end(&mut bytes);
     let read = if is_stdin {
         take(&mut io::stdin())
     } else {
-        File::open(file).and_then(|mut it| take(&mut it))
+        File::open(file).and_then(|mut file| take(&mut file))
     };
     let length = read.with_context(|| format!("reading {}", file.display()))?;
     ensure!(length < BAN_LIST_BYTES_MAX, "a list has less than {BAN_LIST_BYTES_MAX} bytes");

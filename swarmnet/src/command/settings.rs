@@ -62,7 +62,8 @@ fn value<'s>(swarm: &'s Swarm, key: &str) -> Option<&'s str> {
 }
 
 fn change(setting: &NamedSetting, wanted: Option<&str>) -> anyhow::Result<()> {
-    let (key, mut swarm) = (find(&setting.name)?, swarm(&setting.daemon)?);
+    let key = find(&setting.name)?;
+    let mut swarm = swarm(&setting.daemon)?;
     if value(&swarm, key) == wanted {
         return Ok(());
     }

@@ -56,27 +56,27 @@ struct VolumeTable<'v>(&'v [ListedVolume]);
 
 impl Display for VolumeTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list =
-            |items: Vec<String>| if items.is_empty() { "-".to_owned() } else { items.join(", ") };
-        let row = |it: &ListedVolume| {
-            let target =
-                it.moving_to.as_ref().map(|to| format!(" (moving to {to})")).unwrap_or_default();
-            let copies = it.other_copies.iter().map(|copy| copy_text(copy, &it.name)).collect();
-            let size = it.bytes.map_or("?".to_owned(), size_text);
-            vec![
-                it.name.clone(),
-                format!("{}{target}", it.node),
-                size,
-                list(it.writers.clone()),
-                list(copies),
-            ]
-        };
         table::write(
             f,
             &["VOLUME", "NODE", "SIZE", "WRITER", "OTHER COPIES"],
             &Vec::from_iter(self.0.iter().map(row)),
         )
     }
+}
+
+fn row(volume: &ListedVolume) -> Vec<String> {
+    let target =
+        volume.moving_to.as_ref().map(|to| format!(" (moving to {to})")).unwrap_or_default();
+    let copies: Vec<_> =
+        volume.other_copies.iter().map(|copy| copy_text(copy, &volume.name)).collect();
+    let size = volume.bytes.map_or("?".to_owned(), size_text);
+    vec![
+        volume.name.clone(),
+        format!("{}{target}", volume.node),
+        size,
+        list(&volume.writers),
+        list(&copies),
+    ]
 }
 
 fn copy_text(copy: &OtherCopy, volume: &str) -> String {
@@ -87,4 +87,8 @@ fn copy_text(copy: &OtherCopy, volume: &str) -> String {
     };
     let name = if copy.name == volume { String::new() } else { format!(", as {}", copy.name) };
     format!("{} ({state}{name})", copy.node)
+}
+
+fn list(items: &[String]) -> String {
+    if items.is_empty() { "-".to_owned() } else { items.join(", ") }
 }

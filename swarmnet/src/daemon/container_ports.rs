@@ -24,10 +24,11 @@ pub(crate) async fn release(plane: DataPlane, engine: Api) {
     while owners.wait_for(|all| all.iter().any(is_of_container)).await.is_ok() {
         let all = owners.borrow().clone();
         let mut unclaimed = BTreeSet::new();
-        for owner in all.iter().filter(|it| is_of_container(it)) {
+        for owner in all.iter().filter(|owner| is_of_container(owner)) {
             let port = owner.port_name();
-            let is_kept_for_program =
-                all.iter().any(|it| it.port_name() == port && !it.listens && !is_of_container(it));
+            let is_kept_for_program = all.iter().any(|other| {
+                other.port_name() == port && !other.listens && !is_of_container(other)
+            });
             // Without an answer of the engine, the port stays kept.
             if !is_kept_for_program && matches!(is_claimed(&engine, owner).await, Ok(false)) {
                 unclaimed.insert(port);
@@ -50,20 +51,25 @@ fn is_of_container(owner: &Owner) -> bool {
 /// True if a container has the owner's port, or will ask for it again.
 async fn is_claimed(engine: &Api, owner: &Owner) -> Result<bool, ApiFailure> {
     if let Some(id) = owner.program.container.as_ref().filter(|_| !owner.program.is_engine()) {
-        return Ok(engine.container(id).await?.is_some_and(|it| is_unfinished(&it)));
+        return Ok(engine.container(id).await?.is_some_and(|container| is_unfinished(&container)));
     }
     let listed = engine.all_containers().await?;
-    if listed.iter().flat_map(|it| it.ports.iter()).any(|it| it.public_port == Some(owner.port)) {
+    if listed
+        .iter()
+        .flat_map(|container| container.ports.iter())
+        .any(|port| port.public_port == Some(owner.port))
+    {
         return Ok(true);
     }
     // The list has no ports of stopped containers. Tasks bind none.
-    let may_bind =
-        |it: &&ContainerSummary| !it.is_running() && !it.labels.contains_key(TASK_ID_LABEL);
+    let may_bind = |container: &&ContainerSummary| {
+        !container.is_running() && !container.labels.contains_key(TASK_ID_LABEL)
+    };
     for stopped in listed.iter().filter(may_bind) {
         if engine
             .container(&stopped.id)
             .await?
-            .is_some_and(|it| binds(&it, owner.port) && is_unfinished(&it))
+            .is_some_and(|container| binds(&container, owner.port) && is_unfinished(&container))
         {
             return Ok(true);
         }

@@ -34,7 +34,7 @@ impl EngineSetup {
         Ok(Self {
             info: engine.info().await?,
             is_selinux_enforced: std::fs::read("/sys/fs/selinux/enforce")
-                .is_ok_and(|it| it == b"1"),
+                .is_ok_and(|content| content == b"1"),
             tcp_hosts: tcp_hosts(),
             with_old_socket: with_old_socket(engine, &running, api_socket).await?,
             with_closed_ports: with_closed_ports(engine, &running).await?,
@@ -49,7 +49,7 @@ impl EngineSetup {
             alerts.push(Alert::fault(host, "the Docker Engine is a snap", effect, remedy));
         }
         if self.is_selinux_enforced
-            && self.info.security_options.iter().any(|it| it == "name=selinux")
+            && self.info.security_options.iter().any(|option| option == "name=selinux")
         {
             let effect = "tasks may not read their secrets, configs, resolv.conf and hosts, which have no label";
             let remedy = "start the engine without selinux-enabled, as docker-ce does by default";
@@ -100,14 +100,15 @@ fn tcp_hosts() -> BTreeSet<String> {
     let hosts = EngineDns::default().hosts();
     let named: BTreeSet<String> = hosts
         .iter()
-        .filter(|it| it.contains(':') && !it.starts_with("unix:") && !it.starts_with("fd:"))
+        .filter(|host| host.contains(':') && !host.starts_with("unix:") && !host.starts_with("fd:"))
         .cloned()
         .collect();
     if !named.is_empty() {
         return named;
     }
     let is_of_engine = |port: &u16| {
-        socket_programs::find(Protocol::Tcp, *port).is_some_and(|it| it.starts_with("systemd "))
+        socket_programs::find(Protocol::Tcp, *port)
+            .is_some_and(|program| program.starts_with("systemd "))
     };
     TCP_PORTS.into_iter().filter(is_of_engine).map(|port| format!("tcp://0.0.0.0:{port}")).collect()
 }
@@ -117,16 +118,17 @@ async fn with_old_socket(
     running: &[ContainerSummary],
     api_socket: &Path,
 ) -> Result<Vec<String>, ApiFailure> {
-    let (mut names, ours) = (Vec::new(), inode(api_socket));
+    let mut names = Vec::new();
+    let ours = inode(api_socket);
     for listed in running {
         let is_ours = |source: &str| {
             source.ends_with(".sock") && ours.is_some() && inode(Path::new(source)) == ours
         };
-        if let Some(mount) = listed.mounts.iter().find(|it| is_ours(&it.source))
+        if let Some(mount) = listed.mounts.iter().find(|mount| is_ours(&mount.source))
             && let Some(found) = engine.container(&listed.id).await?
             && let inside = inodes_inside(found.state.pid, mount.destination.as_ref())
             && !inside.is_empty()
-            && inside.into_iter().all(|it| Some(it) != ours)
+            && inside.into_iter().all(|inode| Some(inode) != ours)
         {
             names.push(found.name().to_owned());
         }
@@ -165,7 +167,7 @@ fn publishes_on_swarm_network(container: &ContainerDetails) -> bool {
 }
 
 fn inode(path: &Path) -> Option<(u64, u64)> {
-    path.metadata().ok().map(|it| (it.dev(), it.ino()))
+    path.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
 /// Returns device and inode of a container's mounts with the file name of `target`; none if it has ended.
@@ -194,7 +196,7 @@ mod tests {
             let info = serde_json::from_value(info).unwrap();
             let alerts =
                 EngineSetup { info, is_selinux_enforced, ..EngineSetup::default() }.alerts("a");
-            alerts.into_iter().map(|it| it.what).collect::<String>()
+            alerts.into_iter().map(|alert| alert.what).collect::<String>()
         };
         let selinux = json!({"SecurityOptions": ["name=seccomp,profile=builtin", "name=selinux"]});
         assert_eq!(told(json!({"DockerRootDir": "/var/lib/docker"}), true), "");

@@ -19,7 +19,10 @@ pub(super) fn notes(service: &Service, tasks: &[ImportedTask]) -> Vec<String> {
         notes.push(format!("the running tasks of the job {name} begin again"));
     }
     let spec = service.spec.json().to_string();
-    if spec.split(|it: char| !it.is_ascii_digit() && it != '.').any(|word| word == GATEWAY_BRIDGE) {
+    if spec
+        .split(|character: char| !character.is_ascii_digit() && character != '.')
+        .any(|word| word == GATEWAY_BRIDGE)
+    {
         notes.push(format!(
             "{name} names {GATEWAY_BRIDGE}; containers will reach their node at 169.254.1.1"
         ));

@@ -13,7 +13,8 @@ const LABEL: &str = "swarmnet.move.keeps-volumes";
 
 pub(super) async fn protect(engine: &Api) -> Result<(), ApiFailure> {
     let containers = engine.all_containers().await?;
-    let with_label = |label| containers.iter().filter(move |it| it.labels.contains_key(label));
+    let with_label =
+        |label| containers.iter().filter(move |container| container.labels.contains_key(label));
     let kept: BTreeSet<_> = with_label(LABEL).flat_map(volumes).collect();
     let names: BTreeSet<_> = with_label(TASK_ID_LABEL).flat_map(volumes).collect();
     let mount = |name| json!({"Type": "volume", "Source": name, "Target": format!("/{name}")});
@@ -22,8 +23,10 @@ pub(super) async fn protect(engine: &Api) -> Result<(), ApiFailure> {
         return Ok(());
     }
     // Any image will do. The best has no volumes of its own, and some may be gone.
-    let images: BTreeSet<_> =
-        containers.iter().map(|it| (it.mounts.len(), it.image_id.as_str())).collect();
+    let images: BTreeSet<_> = containers
+        .iter()
+        .map(|container| (container.mounts.len(), container.image_id.as_str()))
+        .collect();
     let mut created = Ok(());
     for (_, image) in images {
         let host = json!({"NetworkMode": "none", "Mounts": mounts});
@@ -40,7 +43,7 @@ pub(super) async fn protect(engine: &Api) -> Result<(), ApiFailure> {
 /// Removes the protecting containers, without their volumes.
 pub(super) async fn release(engine: &Api) -> Result<(), ApiFailure> {
     let containers = engine.all_containers().await?;
-    for container in containers.iter().filter(|it| it.labels.contains_key(LABEL)) {
+    for container in containers.iter().filter(|container| container.labels.contains_key(LABEL)) {
         engine.delete(&format!("/containers/{}?force=1", container.id)).await?;
     }
     Ok(())

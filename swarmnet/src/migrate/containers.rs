@@ -31,7 +31,9 @@ pub(super) async fn stop_tasks(
 ) -> Result<(), ApiFailure> {
     anonymous_volumes::protect(engine).await?;
     let mut stops = JoinSet::new();
-    for container in of_tasks(engine, node).await?.iter().filter(|it| it.state != "exited") {
+    for container in
+        of_tasks(engine, node).await?.iter().filter(|container| container.state != "exited")
+    {
         let grace = container.labels.get(TASK_ID_LABEL).and_then(|task| grace_periods.get(task));
         let grace = grace.copied().unwrap_or(STOP_GRACE_PERIOD);
         let seconds = grace.as_millis().div_ceil(1_000);
@@ -46,7 +48,8 @@ pub(super) async fn stop_tasks(
 /// that leaves its swarm meanwhile keeps the network, and the VXLAN port, until its next start.
 pub(super) async fn await_ingress(engine: &Api, id: Option<&str>) {
     let Some(path) = id.map(|id| format!("/networks/{id}")) else { return };
-    let (engine, deadline) = (engine.within(LOCAL_ANSWER), Instant::now() + INGRESS_SETUP);
+    let engine = engine.within(LOCAL_ANSWER);
+    let deadline = Instant::now() + INGRESS_SETUP;
     let has_no_endpoint =
         |network: Network| network.containers.is_some_and(|endpoints| endpoints.is_empty());
     let is_busy = async || engine.get(&path).await.is_ok_and(has_no_endpoint);
@@ -68,7 +71,8 @@ pub(super) async fn remove_remains(engine: &Api, node: &NodeId) -> anyhow::Resul
     for container in of_tasks(engine, node).await? {
         engine.delete(&format!("/containers/{}?force=1", container.id)).await?;
     }
-    if let Some(network) = engine.networks().await?.iter().find(|it| it.has_swarm_scope()) {
+    if let Some(network) = engine.networks().await?.iter().find(|network| network.has_swarm_scope())
+    {
         let name = network.name.as_str();
         bail!(
             "the Docker Engine keeps the old network {name}; if that lasts: systemctl restart docker"

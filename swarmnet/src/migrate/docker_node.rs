@@ -139,14 +139,16 @@ impl DockerNode {
     /// Returns Docker's certificate and key, which swarmnet accepts; `None` if autolock has
     /// encrypted the key.
     pub(super) fn identity(&self) -> anyhow::Result<Option<NodeIdentity>> {
-        let (certificate_pem, root_ca_pem) = (self.read_text(CERTIFICATE)?, self.read_text(ROOT)?);
+        let certificate_pem = self.read_text(CERTIFICATE)?;
+        let root_ca_pem = self.read_text(ROOT)?;
         let key = swarmkit::node_key(&self.read_text(KEY)?);
         Ok(key.map(|key_pem| NodeIdentity { certificate_pem, key_pem, root_ca_pem }))
     }
 
     /// Returns a new certificate and key for a manager with autolock, signed with the root key in its log.
     pub(super) fn new_identity(&self, unlock_key: &SecretText) -> anyhow::Result<NodeIdentity> {
-        let (own, now) = (self.certified()?, SystemClock.now());
+        let own = self.certified()?;
+        let now = SystemClock.now();
         let key_pem = self.store(Some(unlock_key))?.root_key;
         let root = given_root(&RootCa { certificate_pem: self.read_text(ROOT)?, key_pem }, now)?;
         let tokens = JoinTokens { worker: SecretText::default(), manager: SecretText::default() };
@@ -155,7 +157,8 @@ impl DockerNode {
 
     /// Reads a manager's Raft log. The log comes first, because Docker deletes log files after a new snapshot.
     pub(super) fn store(&self, unlock_key: Option<&SecretText>) -> anyhow::Result<DockerStore> {
-        let (logs, snapshots) = (self.read_all(LOGS)?, self.read_all(SNAPSHOTS)?);
+        let logs = self.read_all(LOGS)?;
+        let snapshots = self.read_all(SNAPSHOTS)?;
         let files = RaftFiles { key_file: SecretText::new(self.read_text(KEY)?), snapshots, logs };
         let unlock_key = unlock_key.map(|key| key.expose().parse::<UnlockKey>()).transpose()?;
         Ok(swarmkit::read_store(&files, unlock_key.as_ref())?)
@@ -168,7 +171,7 @@ impl DockerNode {
 
     fn read_all(&self, kind: (&str, &str)) -> anyhow::Result<Vec<Vec<u8>>> {
         let paths: Vec<_> =
-            files_in(&self.folder, kind)?.iter().map(|it| self.folder.join(it)).collect();
+            files_in(&self.folder, kind)?.iter().map(|name| self.folder.join(name)).collect();
         let bytes: u64 = paths.iter().filter_map(|path| Some(path.metadata().ok()?.len())).sum();
         ensure!(bytes <= LOG_BYTES_MAX, "{} of Docker Swarm has more than 4 GiB", kind.0);
         paths.iter().map(|path| read(path)).collect()

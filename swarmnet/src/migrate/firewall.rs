@@ -9,7 +9,7 @@ use swarmnet_agent::firewall::evaluate::{End, Verdict};
 use swarmnet_agent::firewall::foreign::FirewallMode;
 use swarmnet_agent::firewall::paths::{Incoming, public_address};
 use swarmnet_agent::firewall::ruleset::NameField::{self, InInterface, OutInterface};
-use swarmnet_agent::firewall::ruleset::NumberField::{Destination, DestinationPort, Source};
+use swarmnet_agent::firewall::ruleset::NumberField::{self, Destination, DestinationPort, Source};
 use swarmnet_agent::firewall::ruleset::{Rule, Ruleset, fits, number_of};
 use swarmnet_agent::netlink::nft_ports::dnat_address;
 use swarmnet_agent::netlink::nft_table::Family;
@@ -94,10 +94,11 @@ impl NodeFirewall {
     /// Names the rules that will stop matching, with their replacements.
     pub(crate) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
-        for table in self.rules.tables.iter().filter(|it| it.sees(Family::Ipv4)) {
+        for table in self.rules.tables.iter().filter(|table| table.sees(Family::Ipv4)) {
             for (name, chain) in &table.chains {
                 notes.extend(chain.rules.iter().filter_map(|rule| {
-                    let (place, new) = (table.describe(name), self.replacements(rule)?);
+let place = table.describe(name);
+let new = self.replacements(rule)?;
                     Some(format!("the firewall rule \"{}\" in {place} will not match tasks. Add it with {new}", rule.text))
                 }));
             }
@@ -122,17 +123,9 @@ impl NodeFirewall {
 
     fn replacements(&self, rule: &Rule) -> Option<String> {
         let has_bridge = |field| rule.names(field).any(|(name, _)| fits(name, BRIDGE));
-        let has_subnet = |field| {
-            let Some([first, last]) =
-                self.subnet.map(|it| [it.network(), it.broadcast()].map(number_of))
-            else {
-                return false;
-            };
-            let pool = number_of(self.pool.network());
-            rule.ranges(field)
-                .any(|it| *it.start() <= last && first <= *it.end() && !it.contains(&pool))
-        };
-        let (pool, mesh) = (self.pool, dnat_address(Family::Ipv4));
+        let has_subnet = |field| self.matches_only_old_subnet(rule, field);
+        let pool = self.pool;
+        let mesh = dnat_address(Family::Ipv4);
         let parts = [
             (
                 has_bridge(InInterface),
@@ -150,8 +143,20 @@ impl NodeFirewall {
                 format!("the destination {mesh} for clients, or {pool} for replies"),
             ),
         ];
-        let parts: Vec<String> = parts.into_iter().filter(|it| it.0).map(|it| it.1).collect();
+        let parts: Vec<String> =
+            parts.into_iter().filter(|part| part.0).map(|part| part.1).collect();
         (!parts.is_empty()).then(|| parts.join(", and "))
+    }
+
+    fn matches_only_old_subnet(&self, rule: &Rule, field: NumberField) -> bool {
+        let Some([first, last]) =
+            self.subnet.map(|subnet| [subnet.network(), subnet.broadcast()].map(number_of))
+        else {
+            return false;
+        };
+        let pool = number_of(self.pool.network());
+        rule.ranges(field)
+            .any(|range| *range.start() <= last && first <= *range.end() && !range.contains(&pool))
     }
 
     /// Returns a blocker for each port that the move would open or close for some clients.
@@ -167,12 +172,13 @@ impl NodeFirewall {
         let chains = self.rules.tables.iter().flat_map(|table| table.chains.values());
         let named = chains.flat_map(|chain| &chain.rules).flat_map(|rule| rule.ranges(Source));
         let named: BTreeSet<_> =
-            named.map(|it| Ipv6Addr::from_bits(*it.start()).to_canonical()).collect();
-        let is_client =
-            |it: &IpAddr| it.is_ipv4() && !self.subnet.is_some_and(|subnet| subnet.contains(*it));
+            named.map(|range| Ipv6Addr::from_bits(*range.start()).to_canonical()).collect();
+        let is_client = |address: &IpAddr| {
+            address.is_ipv4() && !self.subnet.is_some_and(|subnet| subnet.contains(*address))
+        };
         let all = [public_address(Family::Ipv4)]
             .into_iter()
-            .chain(self.addresses.iter().map(|it| it.0))
+            .chain(self.addresses.iter().map(|address| address.0))
             .chain(named);
         all.filter(is_client).take(CLIENTS_MAX).collect()
     }
@@ -180,7 +186,8 @@ impl NodeFirewall {
     /// Returns the calls of a client at each address of its IP version.
     fn calls(&self, port: &DockerPort, client: IpAddr) -> Vec<Incoming<'_>> {
         let own = self.addresses.iter().filter(|(own, _)| own.is_ipv4() == client.is_ipv4());
-        let (client, protocol) = (Some(client), port.protocol);
+        let client = Some(client);
+        let protocol = port.protocol;
         own.map(|(own, interface)| Incoming {
             interface,
             client,
@@ -199,17 +206,10 @@ impl NodeFirewall {
 
     fn change_by_ipv4(&self, port: &DockerPort, clients: &[IpAddr]) -> Option<Blocker> {
         let name = format!("{}/{}", port.published, port.protocol);
-        let problem = clients.iter().flat_map(|client| self.calls(port, *client)).find_map(|call| {
-            match (call.translated(&self.rules, port.to), self.after(&call, port)) {
-                (Verdict::Drop(chain), Verdict::Accept | Verdict::Unknown(_)) | (Verdict::Unknown(chain), Verdict::Accept) => {
-                    Some(format!("the move would open port {name} to clients that the firewall keeps out, in {chain}"))
-                }
-                (Verdict::Accept, Verdict::Drop(chain)) => {
-                    Some(format!("after the move, the firewall would drop clients of port {name}, in {chain}"))
-                }
-                _ => None,
-            }
-        })?;
+        let problem = clients
+            .iter()
+            .flat_map(|client| self.calls(port, *client))
+            .find_map(|call| self.changed_verdict(&call, port, &name))?;
         let remedy = match self.mode {
             FirewallMode::Bypass => {
                 "set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, and restart swarmnet"
@@ -223,13 +223,30 @@ impl NodeFirewall {
         Some(Blocker::new(problem, remedy))
     }
 
+    fn changed_verdict(
+        &self,
+        call: &Incoming<'_>,
+        port: &DockerPort,
+        name: &str,
+    ) -> Option<String> {
+        match (call.translated(&self.rules, port.to), self.after(call, port)) {
+            (Verdict::Drop(chain), Verdict::Accept | Verdict::Unknown(_))
+            | (Verdict::Unknown(chain), Verdict::Accept) => Some(format!(
+                "the move would open port {name} to clients that the firewall keeps out, in {chain}"
+            )),
+            (Verdict::Accept, Verdict::Drop(chain)) => Some(format!(
+                "after the move, the firewall would drop clients of port {name}, in {chain}"
+            )),
+            _ => None,
+        }
+    }
+
     /// Returns a blocker if the internet would get by IPv6 what it does not get by IPv4.
     fn opening_by_ipv6(&self, port: &DockerPort) -> Option<Blocker> {
         let [ipv4, ipv6] = Family::BOTH.map(|family| self.calls(port, public_address(family)));
         ipv4.iter()
             .find(|call| matches!(call.translated(&self.rules, port.to), Verdict::Drop(_)))?;
-        let is_public =
-            |call: &&Incoming<'_>| matches!(call.to.ip(), IpAddr::V6(it) if !it.is_unique_local());
+        let is_public = |call: &&Incoming<'_>| matches!(call.to.ip(), IpAddr::V6(ipv6) if !ipv6.is_unique_local());
         ipv6.iter().filter(is_public).find(|call| {
             let was_open = port.has_proxy && call.at_host(&self.rules) == Verdict::Accept;
             !was_open && self.after(call, port) == Verdict::Accept
@@ -285,7 +302,7 @@ mod tests {
     }
 
     fn problems(node: &NodeFirewall) -> String {
-        node.blockers().iter().map(|it| format!("{}\n", it.problem)).collect()
+        node.blockers().iter().map(|blocker| format!("{}\n", blocker.problem)).collect()
     }
 
     #[test]

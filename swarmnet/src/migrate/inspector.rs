@@ -93,7 +93,7 @@ impl Inspector {
                 .await;
             let services = services.iter().flatten().filter(|service| !service.is_job());
             inventory.replicas = services
-                .map(|it| (it.spec.name.clone(), it.service_status.running_tasks))
+                .map(|service| (service.spec.name.clone(), service.service_status.running_tasks))
                 .collect();
         }
         for bound in self.bound_to_swarmnet().await? {
@@ -106,8 +106,8 @@ impl Inspector {
     /// Returns the standalone containers, also stopped ones, that were created on a network of swarmnet.
     async fn bound_to_swarmnet(&self) -> Result<Vec<Container>, ApiFailure> {
         let mut networks = self.engine.networks().await?;
-        networks.retain(|it| {
-            it.labels.get(NETWORK_LABEL).is_some_and(|it| it != PLACEHOLDER_LABEL_VALUE)
+        networks.retain(|network| {
+            network.labels.get(NETWORK_LABEL).is_some_and(|label| label != PLACEHOLDER_LABEL_VALUE)
         });
         let mut bound = Vec::new();
         for listed in self.engine.all_containers().await? {
@@ -132,8 +132,10 @@ impl Inspector {
         let verdict = match self.folder.is_verified() {
             true => Verdict::default(),
             false => {
-                self.compare(&self.swarmnet, &before, |it| it.is_running() || has_completed(it))
-                    .await?
+                self.compare(&self.swarmnet, &before, |listed| {
+                    listed.is_running() || has_completed(listed)
+                })
+                .await?
             }
         };
         if verdict.holds() {
@@ -145,8 +147,9 @@ impl Inspector {
     /// Compares the node with its inventory from before the way back. The engine's restart has stopped
     /// standalone containers, so only a task may have completed.
     pub(crate) async fn after_way_back(&self, before: &Inventory) -> Result<Verdict, ApiFailure> {
-        let counts = |it: &ContainerSummary| {
-            it.is_running() || has_completed(it) && it.labels.contains_key(SERVICE_LABEL)
+        let counts = |listed: &ContainerSummary| {
+            listed.is_running()
+                || has_completed(listed) && listed.labels.contains_key(SERVICE_LABEL)
         };
         self.compare(&self.engine, before, counts).await
     }
@@ -162,15 +165,18 @@ impl Inspector {
             earlier.iter_mut().for_each(|service| service.slots.clear());
             return earlier;
         };
-        earlier.retain(|old| present.iter().all(|it| it.service != old.service));
+        earlier.retain(|old| present.iter().all(|current| current.service != old.service));
         [present, earlier].concat()
     }
 
     /// Returns the present nodes of all replicas, with the anonymous volumes of the nodes that answer.
     async fn replicas(&self) -> anyhow::Result<Vec<Replicas>> {
         let mut services: Vec<Replicas> = ask(&self.swarmnet, None, &Question::Replicas).await?;
-        let nodes: BTreeSet<_> =
-            services.iter().flat_map(|it| &it.slots).map(|it| it.node.clone()).collect();
+        let nodes: BTreeSet<_> = services
+            .iter()
+            .flat_map(|service| &service.slots)
+            .map(|slot| slot.node.clone())
+            .collect();
         let swarmnet = self.swarmnet.within(SHORT_TIMEOUT);
         for node in nodes {
             let found: BTreeMap<String, AnonymousVolumes> =
@@ -197,7 +203,7 @@ impl Inspector {
         counts: fn(&ContainerSummary) -> bool,
     ) -> Result<Inventory, ApiFailure> {
         let mut inventory = Inventory::default();
-        for listed in self.engine.all_containers().await?.iter().filter(|it| counts(it)) {
+        for listed in self.engine.all_containers().await?.iter().filter(|listed| counts(listed)) {
             let Some(found) = api.container(&listed.id).await? else {
                 continue;
             };
@@ -211,9 +217,11 @@ impl Inspector {
     }
 
     async fn container(&self, found: &ContainerDetails) -> Container {
-        let (labels, settings) = (&found.config.labels, &found.network_settings);
+        let labels = &found.config.labels;
+        let settings = &found.network_settings;
         let task_name = labels.get(TASK_LABEL).map_or("", String::as_str);
-        let task = task_name.rsplit_once('.').map(|(name, _)| name).filter(|it| !it.contains('/'));
+        let task =
+            task_name.rsplit_once('.').map(|(name, _)| name).filter(|name| !name.contains('/'));
         let published = settings
             .ports
             .iter()

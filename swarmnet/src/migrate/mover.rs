@@ -88,7 +88,8 @@ impl Mover {
     async fn turn(&mut self) -> anyhow::Result<()> {
         // Begins before the command is read, so that no command is missed.
         let mut commands = CommandWatch::of(&self.folder);
-        let (command, progress) = (self.folder.command()?, self.folder.progress()?);
+        let command = self.folder.command()?;
+        let progress = self.folder.progress()?;
         let step = command.as_ref().and_then(|command| plan::next(command, progress.stage));
         let (Some(command), Some(step)) = (command, step) else {
             commands.changed().await;
@@ -109,7 +110,10 @@ impl Mover {
                 Stage::Unprepared
             }
         };
-        self.folder.note(|progress| (progress.stage, progress.error) = (stage, None))?;
+        self.folder.note(|progress| {
+            progress.stage = stage;
+            progress.error = None;
+        })?;
         if stage != progress.stage {
             tracing::info!(?stage, "move from Docker Swarm");
         }
@@ -139,8 +143,10 @@ impl Mover {
             Step::Prepare => self.prepare(&node).await?,
             Step::AwaitManager => self.await_manager(&node, commands).await?,
             Step::BeginPause => {
-                self.folder.note(|it| {
-                    (it.has_paused, it.refusal, it.warnings) = (true, None, Vec::new())
+                self.folder.note(|progress| {
+                    progress.has_paused = true;
+                    progress.refusal = None;
+                    progress.warnings.clear();
                 })?;
                 Stage::Pausing
             }
@@ -155,10 +161,11 @@ impl Mover {
 
     async fn observe(&mut self, step: Step) -> Result<DockerNode, ApiFailure> {
         let observed = DockerNode::observe(&self.engine);
-        let node = match self.known_node.take().filter(|it| it.is_manager && step == Step::Leave) {
-            Some(known) => timeout(QUORUM_TIMEOUT, observed).await.unwrap_or(Ok(known))?,
-            None => observed.await?,
-        };
+        let node =
+            match self.known_node.take().filter(|node| node.is_manager && step == Step::Leave) {
+                Some(known) => timeout(QUORUM_TIMEOUT, observed).await.unwrap_or(Ok(known))?,
+                None => observed.await?,
+            };
         self.known_node = (step == Step::AwaitManager).then(|| node.clone());
         Ok(node)
     }
@@ -213,12 +220,14 @@ impl Mover {
     }
 
     async fn stage_member(&mut self, node: &DockerNode) -> anyhow::Result<()> {
-        let (files, mut key) = (node.key_files()?, self.unlock_key.clone());
+        let files = node.key_files()?;
+        let mut key = self.unlock_key.clone();
         if node.has_autolock()? && self.staged_from.as_ref() != Some(&files) {
             key = unlock_key(&self.engine.within(QUORUM_TIMEOUT)).await.unwrap_or(key);
         }
         membership::stage(&self.folder, node, key.as_ref()).await?;
-        (self.unlock_key, self.staged_from) = (key, Some(files));
+        self.unlock_key = key;
+        self.staged_from = Some(files);
         Ok(())
     }
 
@@ -284,7 +293,10 @@ impl Mover {
         let endpoints = standalone_containers::endpoints(&self.engine, &networks).await?;
         let ingress = networks.iter().find(|network| network.ingress);
         let ingress = ingress.map(|network| network.id.clone());
-        self.folder.note(|it| (it.standalone_endpoints, it.ingress) = (endpoints, ingress))?;
+        self.folder.note(|progress| {
+            progress.standalone_endpoints = endpoints;
+            progress.ingress = ingress;
+        })?;
         OpenFolder::open(&node.folder)?.save_as(&self.folder.copy())?;
         Ok(Stage::Leaving)
     }
@@ -329,10 +341,8 @@ impl Mover {
         if let Some(blocker) = survey.blockers.first() {
             bail!("{}", blocker.problem);
         }
-        let (mut services, anonymous) = (
-            replicas::of(&survey.tables),
-            self.folder.inventory()?.unwrap_or_default().anonymous_volumes(),
-        );
+        let mut services = replicas::of(&survey.tables);
+        let anonymous = self.folder.inventory()?.unwrap_or_default().anonymous_volumes();
         services.iter_mut().for_each(|service| service.add_anonymous(id, &anonymous));
         self.folder.note(|progress| progress.replicas = services)?;
         let key = survey.tables.cluster.as_ref().and_then(|cluster| cluster.unlock_key.clone());
@@ -343,7 +353,8 @@ impl Mover {
             addresses.of_first_manager(),
         )
         .await?;
-        (self.unlock_key, self.staged_from) = (key, None);
+        self.unlock_key = key;
+        self.staged_from = None;
         Ok(())
     }
 
@@ -401,21 +412,21 @@ impl Mover {
             self.ask(|reply| Request::Unlock(key, reply)).await?;
         }
         // The list of networks before the move may have lacked a new local one.
-        let (mut endpoints, local) = (
-            progress.standalone_endpoints.clone(),
-            standalone_containers::local_networks(&self.engine).await?,
-        );
-        endpoints.retain(|it| local.iter().all(|network| network.name != *it.network));
+        let mut endpoints = progress.standalone_endpoints.clone();
+        let local = standalone_containers::local_networks(&self.engine).await?;
+        endpoints.retain(|endpoint| local.iter().all(|network| network.name != *endpoint.network));
         let endpoints = &endpoints;
         let mut warnings = standalone_containers::release(&self.engine, endpoints).await?;
         warnings.extend(standalone_containers::connect(&self.swarmnet, endpoints).await?);
         self.folder.note(|progress| progress.warnings = warnings)?;
-        (self.unlock_key, self.staged_from) = (None, None);
+        self.unlock_key = None;
+        self.staged_from = None;
         Ok(Stage::Moved)
     }
 
     async fn forget(&mut self) -> anyhow::Result<Option<Stage>> {
-        (self.unlock_key, self.staged_from) = (None, None);
+        self.unlock_key = None;
+        self.staged_from = None;
         waiting::remove_sign(&self.engine).await?;
         Ok(None)
     }

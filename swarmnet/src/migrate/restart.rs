@@ -37,25 +37,32 @@ impl Restart<'_> {
     pub(super) async fn prepare(&self, progress: &Progress) -> anyhow::Result<()> {
         let has_left = progress.stage == Stage::Returning;
         let mut stopped = progress.tasks.clone();
-        stopped
-            .retain(|it| has_left || progress.stage == Stage::Stopping && it.node_id == *self.own);
+        stopped.retain(|task| {
+            has_left || progress.stage == Stage::Stopping && task.node_id == *self.own
+        });
         if stopped.is_empty() {
             return Ok(());
         }
-        let (tasks, mut awaited) = (wanted_tasks(self.engine).await?, Vec::new());
+        let tasks = wanted_tasks(self.engine).await?;
+        let mut awaited = Vec::new();
         for service in self.engine.services().await? {
-            let data =
-                progress.replicas.iter().find(|it| it.has_data && service.spec.name == *it.service);
+            let data = progress
+                .replicas
+                .iter()
+                .find(|data| data.has_data && service.spec.name == *data.service);
             let is_displaced =
-                !has_left && data.is_some_and(|it| self.is_displaced(&service, it, &tasks));
+                !has_left && data.is_some_and(|data| self.is_displaced(&service, data, &tasks));
             if is_displaced || advice::has_stopped_tasks(&service, &stopped) {
-                let data = data.filter(|it| has_left || is_displaced || !it.anonymous.is_empty());
+                let data =
+                    data.filter(|data| has_left || is_displaced || !data.anonymous.is_empty());
                 awaited.push(self.change(&service, data).await?);
             }
         }
         // Any node would take a waiting task that lacks the new constraint.
         if !self
-            .await_tasks(|tasks| awaited.iter().all(|it| advice::has_only_new_tasks(it, tasks)))
+            .await_tasks(|tasks| {
+                awaited.iter().all(|service| advice::has_only_new_tasks(service, tasks))
+            })
             .await?
         {
             tracing::warn!("Docker Swarm has not replaced all tasks; check where they start");
@@ -71,9 +78,11 @@ impl Restart<'_> {
 
     /// True if a replica with data on another node waits for a node, for example after an update.
     fn is_displaced(&self, service: &Service, data: &Replicas, tasks: &[Task]) -> bool {
-        let mut waiting = tasks.iter().filter(|it| it.belongs_to(&service.id) && !is_placed(it));
-        waiting
-            .any(|task| data.slots.iter().any(|it| task.slot == it.number && it.node != *self.own))
+        let mut waiting =
+            tasks.iter().filter(|task| task.belongs_to(&service.id) && !is_placed(task));
+        waiting.any(|task| {
+            data.slots.iter().any(|slot| task.slot == slot.number && slot.node != *self.own)
+        })
     }
 
     async fn change(&self, service: &Service, data: Option<&Replicas>) -> anyhow::Result<Service> {
@@ -96,7 +105,11 @@ impl Restart<'_> {
     /// Fails while nodes with replicas are not back: the first node would get all tasks.
     pub(super) async fn check_nodes(&self, progress: &Progress) -> anyhow::Result<()> {
         let has_replicas = |node: &Node| {
-            progress.replicas.iter().flat_map(|it| &it.slots).any(|it| node.id == it.node.as_str())
+            progress
+                .replicas
+                .iter()
+                .flat_map(|service| &service.slots)
+                .any(|slot| node.id == slot.node.as_str())
         };
         let mut away = self.engine.nodes().await?;
         away.retain(|node| pause::mark(node).is_some() && has_replicas(node) && !node.is_ready());
@@ -110,7 +123,8 @@ impl Restart<'_> {
 
     /// Starts the replicas of held services on their nodes; fails while such a node is not back.
     pub(super) async fn release_held(&self) -> anyhow::Result<()> {
-        let (progress, mut waiting) = (self.folder.progress()?, Vec::new());
+        let progress = self.folder.progress()?;
+        let mut waiting = Vec::new();
         for (id, wanted) in &progress.held {
             match self.release(id, *wanted, &progress.replicas).await? {
                 Some(name) => waiting.push(name),
@@ -133,11 +147,13 @@ impl Restart<'_> {
         all: &[Replicas],
     ) -> anyhow::Result<Option<String>> {
         while let Some(service) = self.engine.find::<Service>(&format!("/services/{id}")).await? {
-            let (name, count) = (service.spec.name.as_str(), service.replicas());
-            let Some(data) = all.iter().find(|it| it.service == name && count < wanted) else {
+            let name = service.spec.name.as_str();
+            let count = service.replicas();
+            let Some(data) = all.iter().find(|data| data.service == name && count < wanted) else {
                 break;
             };
-            let (tasks, nodes) = (wanted_tasks(self.engine).await?, self.engine.nodes().await?);
+            let tasks = wanted_tasks(self.engine).await?;
+            let nodes = self.engine.nodes().await?;
             let started: Vec<_> = nodes_of(&tasks, id).collect();
             if count > 0 && started.len() >= data.slots.len() {
                 self.engine.update_service(&scaled(&service, wanted)).await?;
@@ -145,7 +161,9 @@ impl Restart<'_> {
             }
             let next = data.next_slots(&started).into_iter();
             let next: Vec<_> = next
-                .filter_map(|it| Some((it, nodes.iter().find(|node| node.id == it.node.as_str())?)))
+                .filter_map(|slot| {
+                    Some((slot, nodes.iter().find(|node| node.id == slot.node.as_str())?))
+                })
                 .collect();
             let is_placed = match next.iter().find(|(_, node)| node.is_ready()) {
                 Some((slot, _)) => self.add_replica(&service, &slot.node).await?,
@@ -167,7 +185,8 @@ impl Restart<'_> {
 
     /// Starts one more replica on a node; takes it back and returns false if the node refuses it.
     async fn add_replica(&self, service: &Service, node: &NodeId) -> anyhow::Result<bool> {
-        let (id, count) = (service.id.as_str(), service.replicas());
+        let id = service.id.as_str();
+        let count = service.replicas();
         pause::pause(self.engine, self.own).await?;
         pause::resume(self.engine, self.own, Some(node)).await?;
         self.engine.update_service(&scaled(service, count + 1)).await?;

@@ -30,7 +30,8 @@ pub(super) async fn endpoints(
     networks: &[Network],
 ) -> Result<Vec<StandaloneEndpoint>, ApiFailure> {
     let local = networks.iter().filter(|network| !network.has_swarm_scope());
-    let local: BTreeSet<_> = local.flat_map(|it| [it.name.as_str(), it.id.as_str()]).collect();
+    let local: BTreeSet<_> =
+        local.flat_map(|network| [network.name.as_str(), network.id.as_str()]).collect();
     let is_of_swarm =
         |name: &String| !local.contains(name.as_str()) && check_dns_name(name).is_ok();
     let mut found = Vec::new();
@@ -98,7 +99,8 @@ pub(super) async fn connect(
         }
         // A repeated step finds running containers connected, and users remove containers.
         let container = swarm.container(container_id).await?;
-        if container.is_some_and(|it| !it.state.running || !it.is_on(network)) {
+        if container.is_some_and(|container| !container.state.running || !container.is_on(network))
+        {
             warnings.push(format!(
                 "the container {container_name} is no longer on the network {network}: {}",
                 failure.cause
@@ -117,7 +119,8 @@ pub(super) async fn release(
     engine: &Api,
     endpoints: &[StandaloneEndpoint],
 ) -> Result<Vec<String>, ApiFailure> {
-    let (mut modes, mut warnings) = (BTreeSet::new(), Vec::new());
+    let mut modes = BTreeSet::new();
+    let mut warnings = Vec::new();
     for StandaloneEndpoint { container_id, container_name, network, .. } in endpoints {
         let Some(container) = engine.container(container_id).await? else { continue };
         // A stopped container would not start with the old network in its settings.

@@ -74,11 +74,12 @@ fn convert(
     tasks: &[ImportedTask],
     absent: &[NodeId],
 ) -> anyhow::Result<Survey> {
-    let (store, now) = (node.store(answers.unlock_key.as_ref())?, SystemClock.now());
+    let store = node.store(answers.unlock_key.as_ref())?;
+    let now = SystemClock.now();
     let mut blockers = Vec::from_iter(other_leader(&answers.nodes, &node.id));
     answers.nodes = answers.nodes.iter().map(pause::unpaused).collect();
     let mut notes: Vec<_> =
-        answers.services.iter().flat_map(|it| advice::notes(it, tasks)).collect();
+        answers.services.iter().flat_map(|service| advice::notes(service, tasks)).collect();
     let (swarm, refused) = match migrate::swarm(&answers, &store, absent, VERSION) {
         Ok(converted) => converted,
         Err(blocker) => {
@@ -87,15 +88,17 @@ fn convert(
     };
     let (mut tables, invalid) = control::import(swarm, tasks, now, &mut OsIds);
     notes.splice(..0, replicas::notes(&tables));
-    blockers.extend(answers.services.iter().filter_map(|it| migrate::unfinished_update(it, tasks)));
+    blockers.extend(
+        answers.services.iter().filter_map(|service| migrate::unfinished_update(service, tasks)),
+    );
     // The services on a refused network have no fault of their own.
-    let lacks_network = |it: &Blocker| {
+    let lacks_network = |blocker: &Blocker| {
         answers
             .networks
             .iter()
-            .any(|network| it.problem.ends_with(&format!("network {} not found", network.id)))
+            .any(|network| blocker.problem.ends_with(&format!("network {} not found", network.id)))
     };
-    blockers.extend(refused.into_iter().chain(invalid).filter(|it| !lacks_network(it)));
+    blockers.extend(refused.into_iter().chain(invalid).filter(|blocker| !lacks_network(blocker)));
     if let Some(cluster) = tables.cluster.as_mut().map(Arc::make_mut) {
         match given_root(&cluster.root_ca, now) {
             Ok(root_ca) => cluster.root_ca = root_ca,

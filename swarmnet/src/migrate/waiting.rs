@@ -32,13 +32,14 @@ pub(super) async fn remove_sign(engine: &Api) -> Result<(), ApiFailure> {
 /// True if a node in Docker's list is up and shows the sign.
 pub(crate) fn is_ready(node: &Node) -> bool {
     let mut plugins = node.description.engine.plugins.iter();
-    node.is_ready() && plugins.any(|it| it.kind == "Network" && it.name == DRIVER)
+    node.is_ready() && plugins.any(|plugin| plugin.kind == "Network" && plugin.name == DRIVER)
 }
 
 /// Returns whether a manager of this swarm answers as a swarmnet manager within the time. Docker's
 /// managers have the same certificates, but do not know the call.
 pub(crate) async fn has_manager_moved(node: &DockerNode, within: Duration) -> anyhow::Result<bool> {
-    let (root, mut calls) = (node.root_certificate()?, JoinSet::new());
+    let root = node.root_certificate()?;
+    let mut calls = JoinSet::new();
     for manager in node.managers()? {
         let mut client = CaClient::new(channel_to_pinned_root(&manager, &root)?);
         calls.spawn(async move {

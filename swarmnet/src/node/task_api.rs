@@ -72,10 +72,10 @@ pub(crate) async fn raft_view(manager: &Manager) -> RaftView {
 }
 
 fn may_read(tables: &Tables, node: &NodeId, task: &TaskId) -> bool {
-    tables.tasks.get(task).is_some_and(|it| {
-        it.node_id.as_ref() == Some(node)
-            && !it.status.state.is_terminal()
-            && it.service_labels.options().api.is_some()
+    tables.tasks.get(task).is_some_and(|task| {
+        task.node_id.as_ref() == Some(node)
+            && !task.status.state.is_terminal()
+            && task.service_labels.options().api.is_some()
     })
 }
 
@@ -86,7 +86,7 @@ impl TaskApi for Service {
     async fn get(&self, request: Request<TaskApiRequest>) -> Result<Response<Pieces>, Status> {
         // A manager that has just started may not know the node yet, so the node tries again.
         let caller = self.tls.require(&request, &[Role::Worker, Role::Manager]);
-        let node = caller.map_err(|it| Status::unauthenticated(it.message()))?.node_id;
+        let node = caller.map_err(|error| Status::unauthenticated(error.message()))?.node_id;
         let TaskApiRequest { task_id, target } = request.into_inner();
         let task = TaskId::from_text(task_id);
         let place = Arc::clone(&self.answers).try_acquire_owned().ok();
@@ -131,7 +131,7 @@ impl Service {
             may_read(&self.manager.store().snapshot(), node, task).then(|| task.clone()),
         );
         let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
-        shares.retain(|_, it| it.strong_count() > 0);
+        shares.retain(|_, share| share.strong_count() > 0);
         let new =
             || Arc::new(Share { turn: Arc::default(), processor: Arc::clone(&self.processor) });
         let share = shares.get(&caller).and_then(Weak::upgrade).unwrap_or_else(new);
@@ -140,7 +140,8 @@ impl Service {
     }
 
     async fn context(&self, node: &NodeId, task: &TaskId, target: &str) -> Result<Context, Status> {
-        let tables = self.manager.read().await.map_err(|it| Status::unavailable(it.message))?;
+        let tables =
+            self.manager.read().await.map_err(|error| Status::unavailable(error.message))?;
         if !may_read(&tables, node, task) {
             return Err(Status::permission_denied(
                 "this node has no such task with access to the API",
@@ -177,8 +178,10 @@ impl Share {
         let processor = Arc::clone(&self.processor).lock_owned().await;
         let (result_tx, result_rx) = oneshot::channel();
         spawn_blocking(move || {
-            let (_turn, began) = (turn, Instant::now());
+            let _turn = turn;
+            let began = Instant::now();
             let _client_has_left = result_tx.send(work());
+            // The pause holds up only this share: others get the processor first.
             drop(processor);
             std::thread::sleep(began.elapsed() * PAUSE_FACTOR);
         });
@@ -188,22 +191,24 @@ impl Share {
 
 /// Renders a body piece by piece, as fast as the task reads it.
 fn json_pieces(share: Arc<Share>, parts: JsonParts) -> Pieces {
-    let render = |mut parts: JsonParts| {
-        let mut body = Vec::new();
-        while body.len() < PIECE_BYTES
-            && let Some(part) = parts.next()
-        {
-            body.extend(part);
-        }
-        let is_last = body.len() < PIECE_BYTES;
-        (TaskApiPiece { body, is_last, ..TaskApiPiece::default() }, (!is_last).then_some(parts))
-    };
     let next = move |(share, parts): (Arc<Share>, Option<JsonParts>)| async move {
         let Some(parts) = parts else { return Ok(None) };
-        let (piece, rest) = share.run(move || render(parts)).await?;
+        let (piece, rest) = share.run(move || render_piece(parts)).await?;
         Ok(Some((piece, (share, rest))))
     };
     try_unfold((share, Some(parts)), next).boxed()
+}
+
+/// Returns the next piece, and the parts that remain.
+fn render_piece(mut parts: JsonParts) -> (TaskApiPiece, Option<JsonParts>) {
+    let mut body = Vec::new();
+    while body.len() < PIECE_BYTES
+        && let Some(part) = parts.next()
+    {
+        body.extend(part);
+    }
+    let is_last = body.len() < PIECE_BYTES;
+    (TaskApiPiece { body, is_last, ..TaskApiPiece::default() }, (!is_last).then_some(parts))
 }
 
 #[cfg(test)]
@@ -216,21 +221,22 @@ mod tests {
     #[test]
     fn only_the_node_of_a_living_task_with_the_label_may_read() {
         let allowed = |edit: fn(&mut Task)| {
-            let (mut tables, node) = (Tables::default(), NodeId::from_text("n1"));
-            let it = Task {
+            let mut tables = Tables::default();
+            let node = NodeId::from_text("n1");
+            let stored = Task {
                 node_id: Some(node.clone()),
                 service_labels: labels(&[("swarmnet.api", "read")]),
                 ..task("t", "s")
             };
-            tables.tasks.insert(it);
+            tables.tasks.insert(stored);
             edit_task(&mut tables, "t", edit);
             may_read(&tables, &node, &TaskId::from_text("t"))
         };
         assert!(allowed(|_| {}));
-        assert!(!allowed(|it| it.node_id = Some(NodeId::from_text("n2"))));
-        assert!(!allowed(|it| it.status.state = TaskState::Shutdown));
-        assert!(!allowed(|it| it.service_labels = labels(&[])));
-        assert!(!allowed(|it| it.service_labels = labels(&[("swarmnet.api", "write")])));
+        assert!(!allowed(|task| task.node_id = Some(NodeId::from_text("n2"))));
+        assert!(!allowed(|task| task.status.state = TaskState::Shutdown));
+        assert!(!allowed(|task| task.service_labels = labels(&[])));
+        assert!(!allowed(|task| task.service_labels = labels(&[("swarmnet.api", "write")])));
     }
 
     #[tokio::test]
@@ -238,7 +244,7 @@ mod tests {
         let share = Arc::new(Share { turn: Arc::default(), processor: Arc::default() });
         let parts = Box::new(std::iter::repeat_n(vec![0; PIECE_BYTES / 4], 9));
         let pieces: Vec<_> = json_pieces(share, parts)
-            .map_ok(|it| (it.body.len(), it.is_last))
+            .map_ok(|piece| (piece.body.len(), piece.is_last))
             .try_collect()
             .await
             .unwrap();

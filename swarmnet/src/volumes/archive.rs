@@ -11,6 +11,7 @@ use tar::{Archive, Builder, Header};
 use super::handle::{Attributes, about};
 use super::walk::{Kind, ROOT};
 
+const TAR_BLOCK_BYTES: usize = 512;
 const CHANGE_RECORD: &str = "SWARMNET.change";
 /// Bytes of an entry with its headers: the library keeps headers in memory.
 const ENTRY_BYTES_MAX: usize = 16 << 20;
@@ -48,7 +49,8 @@ impl<W: Write> Writer<W> {
         // The data goes past the library, which would copy it in small pieces.
         self.0.append_data(&mut header, path, io::empty())?;
         self.0.get_mut().write_all(data)?;
-        self.0.get_mut().write_all(&[0; 512][..data.len().next_multiple_of(512) - data.len()])
+        let padding = data.len().next_multiple_of(TAR_BLOCK_BYTES) - data.len();
+        self.0.get_mut().write_all(&[0; TAR_BLOCK_BYTES][..padding])
     }
 
     pub(super) fn end(mut self, error: Option<String>) -> io::Result<()> {
@@ -72,7 +74,8 @@ pub(super) fn read(
     input: impl Read,
     mut apply: impl FnMut(&Path, &Change, &[u8]) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let (budget, mut data) = (Cell::new(ENTRY_BYTES_MAX), Vec::new());
+    let budget = Cell::new(ENTRY_BYTES_MAX);
+    let mut data = Vec::new();
     for (count, entry) in (0..).zip(Archive::new(Budgeted(input, &budget)).entries()?) {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
@@ -81,11 +84,11 @@ pub(super) fn read(
             .into_iter()
             .flatten()
             .flatten()
-            .find(|it| it.key() == Ok(CHANGE_RECORD));
-        let change = serde_json::from_slice(record.map_or(&[], |it| it.value_bytes()))?;
+            .find(|record| record.key() == Ok(CHANGE_RECORD));
+        let change = serde_json::from_slice(record.map_or(&[], |record| record.value_bytes()))?;
         if let Change::End(error) = change {
-            return error.map_or(Ok(count), |it| {
-                Err(io::Error::other(format!("the source cannot be read: {it}")))
+            return error.map_or(Ok(count), |reason| {
+                Err(io::Error::other(format!("the source cannot be read: {reason}")))
             });
         }
         data.resize(usize::try_from(entry.size()).unwrap_or(usize::MAX).min(ENTRY_BYTES_MAX), 0);

@@ -72,7 +72,8 @@ impl Volumes {
             VolumePass::Receive(copy) => (copy.name(), copy.id, receive),
         };
         let directory = directory(&self.engine.get(&path_of(&name)?).await?)?;
-        let (root, (own, theirs)) = (Handle::root(&directory)?, UnixStream::pair()?);
+        let root = Handle::root(&directory)?;
+        let (own, theirs) = UnixStream::pair()?;
         self.job(move || {
             if let Err(error) = run(&root, Digester::of(&id), &own) {
                 tracing::debug!(%error, volume = name, "the manager has left a pass");
@@ -99,12 +100,14 @@ impl Volumes {
     }
 
     async fn inspect(&self, names: &[String]) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
-        let (running, mut facts) = (self.engine.running_containers().await?, BTreeMap::new());
+        let running = self.engine.running_containers().await?;
+        let mut facts = BTreeMap::new();
         let abandoned = CancellationToken::new();
         let _guard = abandoned.drop_guard_ref();
         for name in names {
             let Some(volume) = self.engine.find::<Volume>(&path_of(name)?).await? else { continue };
-            let (directory, abandoned) = (directory(&volume)?, abandoned.clone());
+            let directory = directory(&volume)?;
+            let abandoned = abandoned.clone();
             let bytes = self.job(move || disk_usage(&directory, &abandoned))?.await?;
             let bytes = bytes.with_context(|| format!("reading volume {name}"))?;
             let writers = running.iter().filter(|container| is_standalone_writer(container, name));
@@ -135,7 +138,8 @@ impl Volumes {
                 copy.volume
             );
         }
-        let (free, needed) = (free_bytes(&incoming)?, bytes.saturating_add(RESERVE_BYTES));
+        let free = free_bytes(&incoming)?;
+        let needed = bytes.saturating_add(RESERVE_BYTES);
         ensure!(
             needed <= free,
             "volume {} needs {}, and its disk has {} free",
@@ -155,7 +159,8 @@ impl Volumes {
         self.check_unused(&copy.volume).await?;
         let incoming = directory(&self.engine.get(&path_of(&copy.name())?).await?)?;
         let root = Handle::root(&incoming).context("the copy is gone")?;
-        let (home, mut set_aside) = (self.create(&copy.volume, labels).await?, None);
+        let home = self.create(&copy.volume, labels).await?;
+        let mut set_aside = None;
         if fs::read_dir(&home)?.next().is_some() {
             let empty =
                 self.create(set_aside.insert(copy.name_set_aside()), &BTreeMap::new()).await?;

@@ -15,6 +15,7 @@ use nix::sys::stat::{UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 
+const PERMISSION_BITS: u32 = 0o7777;
 /// Extended attribute that the engine of each node sets for itself.
 const SELINUX_LABEL: &str = "security.selinux";
 
@@ -75,12 +76,19 @@ impl Handle {
     }
 
     pub(super) fn attributes(&self) -> io::Result<Attributes> {
-        let (it, mut extended) = (&self.metadata, BTreeMap::new());
+        let metadata = &self.metadata;
+        let mut extended = BTreeMap::new();
         for name in self.extended_names()? {
             extended.extend(xattr::get_deref(self.path(), &name)?.map(|value| (name, value)));
         }
-        let (modified, extended) = ((it.mtime(), it.mtime_nsec()), Vec::from_iter(extended));
-        Ok(Attributes { owner: (it.uid(), it.gid()), mode: it.mode() & 0o7777, modified, extended })
+        let modified = (metadata.mtime(), metadata.mtime_nsec());
+        let extended = Vec::from_iter(extended);
+        Ok(Attributes {
+            owner: (metadata.uid(), metadata.gid()),
+            mode: metadata.mode() & PERMISSION_BITS,
+            modified,
+            extended,
+        })
     }
 
     /// Sets the attributes. A new owner clears set-id bits and capabilities, so the owner comes first.
@@ -105,7 +113,7 @@ impl Handle {
     }
 
     fn set_times(&self, accessed: Time, modified: Time) -> io::Result<()> {
-        let [accessed, modified] = [accessed, modified].map(|it| TimeSpec::new(it.0, it.1));
+        let [accessed, modified] = [accessed, modified].map(|time| TimeSpec::new(time.0, time.1));
         Ok(utimensat(AT_FDCWD, &self.path(), &accessed, &modified, UtimensatFlags::FollowSymlink)?)
     }
 

@@ -18,7 +18,7 @@ use swarmnet_model::volume_move::{OUTCOME_MARK, PassOutcome, size_text};
 use super::archive::{self, Change};
 use super::handle::Handle;
 use super::signature::{Digester, Line};
-use super::walk::{BLOCK_BYTES, Kind, ROOT, block_buffer, blocks, walk};
+use super::walk::{BLOCK_BYTES, Entry, Kind, ROOT, block_buffer, blocks, walk};
 
 /// Bytes that stay free on the target: a full disk would stop its other tasks, and its manager.
 pub(super) const RESERVE_BYTES: u64 = 128 << 20;
@@ -30,30 +30,43 @@ const RESERVE_SHARE: u64 = 20;
 pub(super) fn receive(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
     let applied = OnceLock::<PassOutcome>::new();
     thread::scope(|scope| {
-        thread::Builder::new().spawn_scoped(scope, || {
-            let input = BufReader::with_capacity(BLOCK_BYTES, stream);
-            let changes =
-                archive::read(input, |path, change, data| apply(root, path, change, data));
-            let synced =
-                changes.and_then(
-                    |changes| if changes == 0 { Ok(0) } else { sync(root).map(|()| changes) },
-                );
-            applied.get_or_init(|| synced.map_err(|error| error.to_string()));
-            // A source that cannot write would not read the signature, and the outcome would wait behind that.
-            io::copy(&mut &*stream, &mut io::sink())
-        })?;
-        let mut output = BufWriter::new(stream);
-        let outcome = match sign(root, digester, &mut output, || applied.get().is_some()) {
-            Ok(()) => applied.wait().clone(),
-            Err(error) => Err(applied
-                .get()
-                .cloned()
-                .and_then(Result::err)
-                .unwrap_or_else(|| error.to_string())),
-        };
-        writeln!(output, "{}{}", char::from(OUTCOME_MARK), serde_json::to_string(&outcome)?)?;
-        output.flush()
+        thread::Builder::new().spawn_scoped(scope, || apply_all(root, stream, &applied))?;
+        answer(root, digester, stream, &applied)
     })
+}
+
+/// Writes the signature, and then the outcome.
+fn answer(
+    root: &Handle,
+    digester: Digester,
+    stream: &UnixStream,
+    applied: &OnceLock<PassOutcome>,
+) -> io::Result<()> {
+    let mut output = BufWriter::new(stream);
+    let signed = sign(root, digester, &mut output, || applied.get().is_some());
+    let outcome = match (signed, applied.get()) {
+        (Ok(()), _) => applied.wait().clone(),
+        // A failed change also ends the signature, and is the better explanation.
+        (Err(_), Some(Err(cause))) => Err(cause.clone()),
+        (Err(error), _) => Err(error.to_string()),
+    };
+    writeln!(output, "{}{}", char::from(OUTCOME_MARK), serde_json::to_string(&outcome)?)?;
+    output.flush()
+}
+
+/// Applies the changes, sets the outcome, and discards the rest of the stream.
+fn apply_all(
+    root: &Handle,
+    stream: &UnixStream,
+    applied: &OnceLock<PassOutcome>,
+) -> io::Result<u64> {
+    let input = BufReader::with_capacity(BLOCK_BYTES, stream);
+    let changes = archive::read(input, |path, change, data| apply(root, path, change, data));
+    let synced =
+        changes.and_then(|changes| if changes == 0 { Ok(0) } else { sync(root).map(|()| changes) });
+    applied.get_or_init(|| synced.map_err(|error| error.to_string()));
+    // A source that cannot write would not read the signature, and the outcome would wait behind that.
+    io::copy(&mut &*stream, &mut io::sink())
 }
 
 pub(super) fn sync(root: &Handle) -> io::Result<()> {
@@ -91,18 +104,25 @@ fn sign(
             line.write(output)
         }
     };
-    walk(root, |entry| {
-        let (kind, attributes) = digester.entry(entry)?;
-        write(Line::Entry { path: entry.path.into(), kind, attributes })?;
-        if entry.kind != Kind::File {
-            return Ok(());
-        }
-        blocks(entry.handle, &mut buffer, |offset, block| {
-            write(Line::Block { offset, digest: digester.bytes(block) })
-        })
-    })?;
+    walk(root, |entry| sign_entry(entry, digester, &mut buffer, &mut write))?;
     write(Line::End)?;
     output.flush()
+}
+
+fn sign_entry(
+    entry: &Entry<'_>,
+    digester: Digester,
+    buffer: &mut [u8],
+    write: &mut impl FnMut(Line) -> io::Result<()>,
+) -> io::Result<()> {
+    let (kind, attributes) = digester.entry(entry)?;
+    write(Line::Entry { path: entry.path.into(), kind, attributes })?;
+    if entry.kind != Kind::File {
+        return Ok(());
+    }
+    blocks(entry.handle, buffer, |offset, block| {
+        write(Line::Block { offset, digest: digester.bytes(block) })
+    })
 }
 
 fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result<()> {
@@ -152,7 +172,8 @@ fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result
 /// Opens the directory that holds a path, name by name, and returns it with the last name.
 fn resolve<'p>(root: &Handle, path: &'p Path) -> io::Result<(Handle, &'p OsStr)> {
     let outside = || io::Error::other("lies outside the volume");
-    let (mut parent, mut last) = (root.child(OsStr::new("."))?, OsStr::new("."));
+    let mut parent = root.child(OsStr::new("."))?;
+    let mut last = OsStr::new(".");
     for (depth, component) in
         path.strip_prefix(ROOT).map_err(|_| outside())?.components().enumerate()
     {

@@ -24,8 +24,8 @@ struct Sender<R, W: Write> {
 
 /// Sends the changes of a volume. The target learns of an error from the archive.
 pub(super) fn send(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
-    let (signature, archive) =
-        (BufReader::new(stream), Writer::new(BufWriter::with_capacity(BLOCK_BYTES, stream)));
+    let signature = BufReader::new(stream);
+    let archive = Writer::new(BufWriter::with_capacity(BLOCK_BYTES, stream));
     let mut sender =
         Sender { signature, line: Line::End, archive, digester, extent: (0, Vec::new()) };
     let mut buffer = block_buffer();
@@ -51,8 +51,8 @@ impl<R: BufRead, W: Write> Sender<R, W> {
 
     /// Removes the next entries of the target. It has walked past a directory before that is removed.
     fn remove_while(&mut self, is_surplus: impl Fn(&Path) -> bool) -> io::Result<()> {
-        while let Some(surplus) = self.path().filter(|it| is_surplus(it)).map(PathBuf::from) {
-            while self.path().map_or(self.line != Line::End, |it| it.starts_with(&surplus)) {
+        while let Some(surplus) = self.path().filter(|path| is_surplus(path)).map(PathBuf::from) {
+            while self.path().map_or(self.line != Line::End, |path| path.starts_with(&surplus)) {
                 self.advance()?;
             }
             self.archive.append(&surplus, &Change::Remove, &[])?;
@@ -61,8 +61,9 @@ impl<R: BufRead, W: Write> Sender<R, W> {
     }
 
     fn entry(&mut self, entry: &Entry<'_>, buffer: &mut [u8]) -> io::Result<()> {
-        let (path, (own_kind, own_attributes)) = (entry.path, self.digester.entry(entry)?);
-        self.remove_while(|it| it < path)?;
+        let path = entry.path;
+        let (own_kind, own_attributes) = self.digester.entry(entry)?;
+        self.remove_while(|other| other < path)?;
         let mut is_equal = false;
         match self.line {
             Line::Entry { kind, attributes, .. }
@@ -72,7 +73,7 @@ impl<R: BufRead, W: Write> Sender<R, W> {
                 self.advance()?;
             }
             Line::Entry { .. } | Line::Block { .. } | Line::End => {
-                self.remove_while(|it| it == path)?;
+                self.remove_while(|other| other == path)?;
                 self.archive.append(path, &Change::Create(entry.kind.clone()), &[])?;
             }
         }
@@ -82,7 +83,8 @@ impl<R: BufRead, W: Write> Sender<R, W> {
         if is_equal || matches!(entry.kind, Kind::HardLink(_)) {
             return Ok(());
         }
-        let (size, accessed) = (entry.handle.metadata.len(), entry.handle.accessed());
+        let size = entry.handle.metadata.len();
+        let accessed = entry.handle.accessed();
         self.archive.append(
             path,
             &Change::Set { size, accessed, attributes: entry.handle.attributes()? },
@@ -93,22 +95,27 @@ impl<R: BufRead, W: Write> Sender<R, W> {
     /// Sends the blocks of a file that differ; true if there were any.
     fn content(&mut self, entry: &Entry<'_>, buffer: &mut [u8]) -> io::Result<bool> {
         let mut differs = false;
-        blocks(entry.handle, buffer, |own, block| {
-            differs |= self.clear_before(entry, own)?;
-            if let Line::Block { offset, digest } = self.line
-                && offset == own
-            {
-                self.advance()?;
-                if digest == self.digester.bytes(block) {
-                    return Ok(());
-                }
-            }
-            differs = true;
-            self.write(entry.path, own, block)
+        blocks(entry.handle, buffer, |offset, block| {
+            self.block(entry, offset, block).map(|is_sent| differs |= is_sent)
         })?;
         differs |= self.clear_before(entry, u64::MAX)?;
         self.flush(entry.path)?;
         Ok(differs)
+    }
+
+    /// Brings the target's file up to date as far as this block; true if anything was sent.
+    fn block(&mut self, entry: &Entry<'_>, own: u64, block: &[u8]) -> io::Result<bool> {
+        let has_cleared = self.clear_before(entry, own)?;
+        if let Line::Block { offset, digest } = self.line
+            && offset == own
+        {
+            self.advance()?;
+            if digest == self.digester.bytes(block) {
+                return Ok(has_cleared);
+            }
+        }
+        self.write(entry.path, own, block)?;
+        Ok(true)
     }
 
     /// Overwrites the target's blocks where the source has zeros; true if there were any.

@@ -25,8 +25,8 @@ fn digester() -> Digester {
 
 /// Receives into `target` what `source` writes, as a manager carries it. Returns the bytes of the archive, too.
 fn carry(target: &Path, source: impl FnOnce(UnixStream) + Send) -> (PassOutcome, u64) {
-    let ((sender, from_source), (receiver, from_target)) =
-        (UnixStream::pair().unwrap(), UnixStream::pair().unwrap());
+    let (sender, from_source) = UnixStream::pair().unwrap();
+    let (receiver, from_target) = UnixStream::pair().unwrap();
     thread::scope(|scope| {
         scope.spawn(|| source(sender));
         scope.spawn(move || receive(&Handle::root(target).unwrap(), digester(), &receiver));
@@ -57,23 +57,32 @@ fn settle(source: &Path, target: &Path) {
 }
 
 fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
-    let (mut tree, mut open) = (BTreeMap::new(), vec![root.to_owned()]);
+    let mut tree = BTreeMap::new();
+    let mut open = vec![root.to_owned()];
     while let Some(path) = open.pop() {
-        let it = fs::symlink_metadata(&path).unwrap();
-        if it.is_dir() {
+        let metadata = fs::symlink_metadata(&path).unwrap();
+        if metadata.is_dir() {
             open.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
         }
-        let content = (it.is_file() && it.len() < 1 << 24)
+        let content = (metadata.is_file() && metadata.len() < 1 << 24)
             .then(|| digester().bytes(&fs::read(&path).unwrap()));
         let extended = BTreeMap::from_iter(
             xattr::list(&path)
                 .unwrap()
                 .map(|name| (name.clone(), xattr::get(&path, name).unwrap())),
         );
-        let (file, link) =
-            (it.is_file().then(|| (it.len(), it.nlink())), fs::read_link(&path).ok());
-        let facts =
-            (it.mode(), it.uid(), it.gid(), it.modified().unwrap(), file, link, content, extended);
+        let file = metadata.is_file().then(|| (metadata.len(), metadata.nlink()));
+        let link = fs::read_link(&path).ok();
+        let facts = (
+            metadata.mode(),
+            metadata.uid(),
+            metadata.gid(),
+            metadata.modified().unwrap(),
+            file,
+            link,
+            content,
+            extended,
+        );
         tree.insert(path.strip_prefix(root).unwrap().to_owned(), format!("{facts:?}"));
     }
     tree
@@ -107,7 +116,8 @@ fn a_copy_keeps_attributes_links_and_holes() {
     sparse.set_modified(std::time::UNIX_EPOCH - std::time::Duration::from_nanos(1)).unwrap();
 
     settle(source.path(), target.path());
-    let (copy, mut middle) = (File::open(target.path().join("sparse")).unwrap(), [0; 6]);
+    let copy = File::open(target.path().join("sparse")).unwrap();
+    let mut middle = [0; 6];
     copy.read_exact_at(&mut middle, 1 << 35).unwrap();
     assert_eq!(&middle, b"middle");
     assert!(copy.metadata().unwrap().blocks() < 1024);
@@ -146,9 +156,8 @@ fn random_changes_reach_the_copy() {
                     path.join(["a", "a.b", "b", "c"][usize::try_from(below(4)).unwrap()])
                 })
             });
-            let (offset, file) = (below(5) * 20_000, || {
-                File::options().create(true).truncate(false).write(true).open(&path)
-            });
+            let offset = below(5) * 20_000;
+            let file = || File::options().create(true).truncate(false).write(true).open(&path);
             // Steps that do not fit the tree fail, and change nothing.
             let _ = match below(9) {
                 0 => fs::create_dir(&path),
@@ -156,10 +165,10 @@ fn random_changes_reach_the_copy() {
                 2 => fs::rename(&path, &other),
                 3 if path.is_file() => fs::hard_link(&path, &other),
                 4 => symlink("nowhere/else", &path),
-                5 => file().and_then(|it| it.set_len(offset)),
-                6 => file().and_then(|it| it.write_all_at(&[0; 70_000], offset)),
-                _ => file().and_then(|it| {
-                    it.write_all_at(&[u8::try_from(below(255)).unwrap(); 30_000], offset)
+                5 => file().and_then(|file| file.set_len(offset)),
+                6 => file().and_then(|file| file.write_all_at(&[0; 70_000], offset)),
+                _ => file().and_then(|file| {
+                    file.write_all_at(&[u8::try_from(below(255)).unwrap(); 30_000], offset)
                 }),
             };
         }
@@ -171,7 +180,8 @@ fn random_changes_reach_the_copy() {
 fn an_archive_changes_nothing_outside_the_copy() {
     let [outside] = directories();
     fs::write(outside.path().join("file"), "secret").unwrap();
-    let (before, handle) = (tree(outside.path()), Handle::root(outside.path()).unwrap());
+    let before = tree(outside.path());
+    let handle = Handle::root(outside.path()).unwrap();
     let set =
         || Change::Set { size: 0, accessed: (0, 0), attributes: handle.attributes().unwrap() };
     let changes = [
@@ -204,7 +214,7 @@ fn an_archive_changes_nothing_outside_the_copy() {
             archive.end(None).unwrap();
         });
         assert!(
-            outcome.as_ref().is_err_and(|it| it.starts_with(path)),
+            outcome.as_ref().is_err_and(|error| error.starts_with(path)),
             "{path} {change:?}: {outcome:?}"
         );
         assert_eq!(tree(outside.path()), before, "{path} {change:?}");

@@ -108,23 +108,23 @@ impl<F: FnMut(&Entry<'_>) -> io::Result<()>> Walk<F> {
     }
 
     fn kind(&mut self, handle: &Handle, path: &Path) -> io::Result<Kind> {
-        let it = &handle.metadata;
-        Ok(if it.is_dir() {
+        let metadata = &handle.metadata;
+        Ok(if metadata.is_dir() {
             Kind::Directory
-        } else if it.is_symlink() {
+        } else if metadata.is_symlink() {
             Kind::Symlink(handle.link_target()?)
-        } else if !it.is_file() {
-            Kind::Special { format: it.mode() & S_IFMT, device: it.rdev() }
-        } else if let Some((first, missing)) = self.linked.remove(&it.ino()) {
+        } else if !metadata.is_file() {
+            Kind::Special { format: metadata.mode() & S_IFMT, device: metadata.rdev() }
+        } else if let Some((first, missing)) = self.linked.remove(&metadata.ino()) {
             match missing {
                 1 => self.names_bytes -= first.len() + BYTES_PER_NAME,
-                _ => drop(self.linked.insert(it.ino(), (first.clone(), missing - 1))),
+                _ => drop(self.linked.insert(metadata.ino(), (first.clone(), missing - 1))),
             }
             Kind::HardLink(first)
         } else {
-            if it.nlink() > 1 {
+            if metadata.nlink() > 1 {
                 let first = self.keep(path.into())?;
-                self.linked.insert(it.ino(), (first, it.nlink() - 1));
+                self.linked.insert(metadata.ino(), (first, metadata.nlink() - 1));
             }
             Kind::File
         })
@@ -137,7 +137,9 @@ pub(super) fn blocks(
     buffer: &mut [u8],
     mut visit: impl FnMut(u64, &[u8]) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (file, size, mut offset) = (handle.content(false)?, handle.metadata.len(), 0);
+    let file = handle.content(false)?;
+    let size = handle.metadata.len();
+    let mut offset = 0;
     while offset < size {
         offset = match lseek(&file, offset.cast_signed(), Whence::SeekData) {
             Err(Errno::ENXIO) => break,

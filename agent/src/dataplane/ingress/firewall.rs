@@ -80,11 +80,12 @@ pub async fn watch_foreign(
                 retry_pause = POLL_PERIOD;
                 changes.next().await;
             }
-            let (began, rules) = (Instant::now(), read().await);
+            let began = Instant::now();
+            let rules = read().await;
             let families = rules.foreign_families();
             is_unread = rules.unread.is_some();
             if families_tx.send_replace(families.clone()) != families {
-                let [ipv4, ipv6] = Family::BOTH.map(|it| rules.foreign(it));
+                let [ipv4, ipv6] = Family::BOTH.map(|family| rules.foreign(family));
                 tracing::info!(?ipv4, ?ipv6, "foreign firewall rules");
                 changed.notify_one();
             }
@@ -102,16 +103,20 @@ pub async fn keep_own(
     mut wanted: watch::Receiver<Option<TableSpec>>,
     maps: watch::Receiver<Option<Maps>>,
 ) {
-    let (changes, mut no_routing) = (RuleChanges::open(), NoRoutingTables::default());
-    let (mut last_failure, mut has_table6, mut is_conntrack_busy) = (None, true, false);
+    let changes = RuleChanges::open();
+    let mut no_routing = NoRoutingTables::default();
+    let mut last_failure = None;
+    let mut has_table6 = true;
+    let mut is_conntrack_busy = false;
     loop {
-        let (spec, began) = (wanted.borrow_and_update().clone(), Instant::now());
+        let spec = wanted.borrow_and_update().clone();
+        let began = Instant::now();
         is_conntrack_busy = conntrack_is_busy(is_conntrack_busy);
         let spec = spec.map(|spec| TableSpec { is_conntrack_busy, ..spec });
         let maps = maps.borrow().clone();
         let mut failure = None;
         if let Some((spec, maps)) = spec.as_ref().zip(maps) {
-            let needs_table6 = spec.families().any(|it| it == Family::Ipv6);
+            let needs_table6 = spec.families().any(|family| family == Family::Ipv6);
             has_table6 = needs_table6 || has_table6 && nft::remove_table6().await.is_err();
             failure = ensure(spec, maps, &mut no_routing).await.err();
         }
@@ -154,16 +159,23 @@ async fn ensure(
 ) -> Result<(), String> {
     let is_written = write_rules(spec, no_routing).await.map_err(|error| chain(&error))?;
     let spec = spec.clone();
-    let adjust = move || -> Result<(), ConnectionError> {
-        if !spec.filtered.is_empty() {
-            sysctl::accept_unknown_tcp_windows()?;
-            if let connections @ 1.. = connections::move_to_netfilter(&maps, &spec)? {
-                tracing::info!(connections, "open connections pass the firewall from now on");
-            }
-        }
-        if is_written { connections::delete_stale(&maps, spec.vxlan_port) } else { Ok(()) }
-    };
+    let adjust = move || adjust_connections(&maps, &spec, is_written);
     spawn_blocking(adjust).await.map_err(|error| chain(&error))?.map_err(|error| chain(&error))
+}
+
+/// Brings open connections in line with the rules, which must be written first.
+fn adjust_connections(
+    maps: &Maps,
+    spec: &TableSpec,
+    is_written: bool,
+) -> Result<(), ConnectionError> {
+    if !spec.filtered.is_empty() {
+        sysctl::accept_unknown_tcp_windows()?;
+        if let connections @ 1.. = connections::move_to_netfilter(maps, spec)? {
+            tracing::info!(connections, "open connections pass the firewall from now on");
+        }
+    }
+    if is_written { connections::delete_stale(maps, spec.vxlan_port) } else { Ok(()) }
 }
 
 /// Writes the rules that differ, also after a failure of others; returns true if the nft table has differed.

@@ -41,9 +41,11 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
         for address in &service.publish.floating {
             let candidacy =
                 addresses.entry(*address).or_insert_with(|| candidacy(inputs, &subnets, *address));
-            let tasks = inputs.host_tasks().filter(|it| it.task.service_id == service.id);
-            let ports = service.ports.iter().chain(tasks.flat_map(|it| it.task.host_ports()));
-            let ports = ports.map(|it| (it.protocol.number(), it.published_port));
+            let tasks =
+                inputs.host_tasks().filter(|assigned| assigned.task.service_id == service.id);
+            let ports =
+                service.ports.iter().chain(tasks.flat_map(|assigned| assigned.task.host_ports()));
+            let ports = ports.map(|port| (port.protocol.number(), port.published_port));
             let ports = Vec::from_iter(ports);
             candidacy.may_hold &= !ports.iter().any(|port| inputs.node_rules.is_closed(*port));
             candidacy.first_ports.extend(ports.first());
@@ -65,8 +67,9 @@ pub fn desired(inputs: &Inputs, is_complete: bool) -> Option<Desired> {
 /// Returns the destinations with which the clients of floating addresses arrive at a port.
 pub fn destinations(inputs: &Inputs, floating: &BTreeSet<IpAddr>, port: PortId) -> Vec<IpAddr> {
     let rules = &inputs.node_rules;
-    let is_free =
-        |it: &IpAddr| rules.floating_hook.is_some() || inputs.snapshot.holder_of(*it).is_none();
+    let is_free = |candidate: &IpAddr| {
+        rules.floating_hook.is_some() || inputs.snapshot.holder_of(*candidate).is_none()
+    };
     let anchor = rules.floating_anchor.filter(|_| floating.iter().any(IpAddr::is_ipv4));
     let all = floating.iter().copied().filter(is_free).chain(anchor.map(IpAddr::V4));
     all.filter(|address| !host_keeps(inputs, *address, port)).collect()
@@ -80,7 +83,8 @@ fn host_keeps(inputs: &Inputs, address: IpAddr, port: PortId) -> bool {
         || inputs.snapshot.holder_of(address).is_some()
             && rules.floating_anchor.is_none_or(|anchor| anchor != address);
     may_be_own
-        && (inputs.closes(port) || matches!(address, IpAddr::V4(it) if rules.is_owned(port, it)))
+        && (inputs.closes(port)
+            || matches!(address, IpAddr::V4(ipv4) if rules.is_owned(port, ipv4)))
 }
 
 /// Returns a number that all nodes know, and no client. It shows a quarter of the key of the aliases.
@@ -107,17 +111,17 @@ pub fn nodes(view: &NodeView) -> BTreeMap<NodeKey, (IpAddr, String)> {
 fn candidacy(inputs: &Inputs, subnets: &[(IpNetwork, &Link)], address: IpAddr) -> Candidacy {
     let own = peer(&inputs.view, &inputs.node_id).and_then(|own| own.floating.get(&address));
     let (standbys, others): (Vec<_>, Vec<_>) =
-        inputs.peers().partition(|it| it.floating.get(&address) == Some(&true));
+        inputs.peers().partition(|peer| peer.floating.get(&address) == Some(&true));
     let witnesses = &others[..MEMBERS_MIN.saturating_sub(standbys.len()).min(others.len())];
     let keys = |peers: &[&Peer]| {
-        let others = peers.iter().filter(|it| it.node_id != inputs.node_id);
+        let others = peers.iter().filter(|peer| peer.node_id != inputs.node_id);
         others.map(|peer| node_key(peer.addr)).collect()
     };
     let link = subnets.iter().rfind(|(subnet, _)| is_host_in(*subnet, address));
     Candidacy {
         may_hold: own.is_some(),
         is_standby: own == Some(&true),
-        is_witness: witnesses.iter().any(|it| it.node_id == inputs.node_id),
+        is_witness: witnesses.iter().any(|peer| peer.node_id == inputs.node_id),
         standbys: keys(&standbys),
         witnesses: keys(witnesses),
         interface: link.map(|(_, link)| Interface { index: link.index, mac: link.mac }),
@@ -143,19 +147,17 @@ fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
         .filter(|(link, _)| !is_of_engine(link))
         .map(|(link, _)| (link.index, link))
         .collect();
-    let ipv4 =
-        snapshot.addresses.iter().map(|it| (IpAddr::V4(it.addr), Some(it.prefix), it.ifindex));
+    let ipv4 = snapshot
+        .addresses
+        .iter()
+        .map(|address| (IpAddr::V4(address.addr), Some(address.prefix), address.ifindex));
     let ipv6 = snapshot.ipv6.addresses.iter().take(ADDRESSES_PER_NODE_MAX);
     let ipv6 = ipv6.map(|(address, ifindex)| {
         (IpAddr::V6(*address), snapshot.ipv6.prefixes.get(address).copied(), *ifindex)
     });
     let subnet = |(address, prefix, ifindex): (IpAddr, Option<u8>, u32)| {
         let link = *links.get(&ifindex)?;
-        let prefix = prefix.filter(|_| link.framing == Framing::Ethernet);
-        Some((
-            prefix.map_or(Ok(address.into()), |prefix| IpNetwork::new(address, prefix)).ok()?,
-            link,
-        ))
+        Some((subnet_on(link, address, prefix)?, link))
     };
     let mut all: Vec<_> = ipv4.chain(ipv6).filter_map(subnet).collect();
     all.sort_by_key(|(subnet, link)| {
@@ -163,4 +165,12 @@ fn subnets(snapshot: &Snapshot) -> Vec<(IpNetwork, &Link)> {
     });
     all.truncate(ADDRESSES_PER_NODE_MAX);
     all
+}
+
+/// Returns the subnet in which neighbours can ask for an address; only the address itself without Ethernet.
+fn subnet_on(link: &Link, address: IpAddr, prefix: Option<u8>) -> Option<IpNetwork> {
+    match prefix {
+        Some(prefix) if link.framing == Framing::Ethernet => IpNetwork::new(address, prefix).ok(),
+        _ => Some(address.into()),
+    }
 }

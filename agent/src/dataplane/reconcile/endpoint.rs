@@ -176,7 +176,8 @@ impl Reconciler {
         };
         self.names.journal_changed(|| self.journal.read());
         let (host, _) = device_names(id, &endpoint);
-        let (netlink, plane) = (Arc::clone(&self.netlink), self.programs.loaded().cloned());
+        let netlink = Arc::clone(&self.netlink);
+        let plane = self.programs.loaded().cloned();
         let removal = teardown::remove_link(&netlink, plane.as_ref(), &host);
         let removed = match received {
             Some(received) => self.beside(received, removal).await,

@@ -10,6 +10,7 @@ use swarmnet_model::view::uses_policy;
 use crate::dataplane::balancer::apply::ServiceWriter;
 use crate::dataplane::edit::Edit;
 use crate::dataplane::ingress::placeholder::Placeholders;
+use crate::dataplane::ingress::plan::Action as Ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
@@ -260,16 +261,7 @@ impl Plans {
     /// takes no program, and as many changes as the host has `refused` do not count: they may
     /// stay so for good.
     pub fn unsettled(&self, refused: usize) -> Option<&Action> {
-        use ingress::plan::Action as Ingress;
-        let tried = |action: &Action| {
-            matches!(
-                action,
-                Action::Ingress(
-                    Ingress::Hold(_) | Ingress::KeepOutgoing(_) | Ingress::Uplink(Edit::Set(..))
-                )
-            )
-        };
-        self.actions.iter().filter(|action| !tried(action)).nth(refused)
+        self.actions.iter().filter(|action| !may_stay_undone(action)).nth(refused)
     }
 
     /// Leaves out removals, because an incomplete view does not name everything that is in use.
@@ -277,20 +269,8 @@ impl Plans {
     /// in these.
     #[must_use]
     pub fn without_removals(mut self, inputs: &Inputs) -> Self {
-        use ingress::plan::Action as Ingress;
-        let is_left_alone = |action: &Action| match action {
-            Action::Ingress(Ingress::Port(Edit::Remove(key))) => {
-                let id = (key.proto, key.port.port());
-                inputs.closes(id) || inputs.node_rules.is_owned(id, key.addr.addr())
-            }
-            Action::Policy(_)
-            | Action::Sandbox(_)
-            | Action::Encryption(_)
-            | Action::Overlay(_)
-            | Action::Balancer(_)
-            | Action::Ingress(_) => false,
-        };
-        self.actions.retain(|action| !action.is_removal() || is_left_alone(action));
+        self.actions
+            .retain(|action| !action.is_removal() || closes_port_by_own_rules(action, inputs));
         self
     }
 
@@ -326,6 +306,30 @@ impl Plans {
         }
         steps
     }
+}
+
+fn closes_port_by_own_rules(action: &Action, inputs: &Inputs) -> bool {
+    match action {
+        Action::Ingress(Ingress::Port(Edit::Remove(key))) => {
+            let id = (key.proto, key.port.port());
+            inputs.closes(id) || inputs.node_rules.is_owned(id, key.addr.addr())
+        }
+        Action::Policy(_)
+        | Action::Sandbox(_)
+        | Action::Encryption(_)
+        | Action::Overlay(_)
+        | Action::Balancer(_)
+        | Action::Ingress(_) => false,
+    }
+}
+
+fn may_stay_undone(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Ingress(
+            Ingress::Hold(_) | Ingress::KeepOutgoing(_) | Ingress::Uplink(Edit::Set(..))
+        )
+    )
 }
 
 impl ApplyStep<'_> {

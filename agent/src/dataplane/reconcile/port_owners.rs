@@ -98,21 +98,26 @@ impl HostPorts {
         served: &BTreeSet<PortId>,
     ) -> Vec<Listener> {
         let mut listeners = listeners(&self.placeholders, published);
-        let latecomers = self.latecomers.get_or_insert_with(|| {
-            let id = |it: &Listener| (it.protocol, it.port);
-            let is_late =
-                |it: &&Listener| served.contains(&id(it)) && self.port_owners.get(id(it)).is_none();
-            listeners.iter().filter(is_late).map(|listener| listener.inode).collect()
-        });
-        listeners.retain(|listener| {
-            let Listener { protocol, address, port, inode } = *listener;
-            let is_beside_placeholder =
-                self.placeholders.overlaps(PortAddress { protocol, port, address })
-                    && !self.port_owners.knows(listener);
-            // IPv6 has no placeholders: the socket programs refuse later binds, also while no daemon runs.
-            is_host_alias(address) || !(latecomers.contains(&inode) || is_beside_placeholder)
-        });
+        if self.latecomers.is_none() {
+            let id = |listener: &Listener| (listener.protocol, listener.port);
+            let is_late = |listener: &&Listener| {
+                served.contains(&id(listener)) && self.port_owners.get(id(listener)).is_none()
+            };
+            self.latecomers =
+                Some(listeners.iter().filter(is_late).map(|listener| listener.inode).collect());
+        }
+        listeners.retain(|listener| self.may_own_port(listener));
         listeners
+    }
+
+    fn may_own_port(&self, listener: &Listener) -> bool {
+        let Listener { protocol, address, port, inode } = *listener;
+        let is_beside_placeholder =
+            self.placeholders.overlaps(PortAddress { protocol, port, address })
+                && !self.port_owners.knows(listener);
+        let is_latecomer = self.latecomers.as_ref().is_some_and(|inodes| inodes.contains(&inode));
+        // IPv6 has no placeholders: the socket programs refuse later binds, also while no daemon runs.
+        is_host_alias(address) || !(is_latecomer || is_beside_placeholder)
     }
 
     async fn follow_listeners(&mut self, published: &BTreeSet<PortId>, listeners: &[Listener]) {

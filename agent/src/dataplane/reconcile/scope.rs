@@ -245,7 +245,8 @@ impl SettledView {
         {
             return;
         }
-        let (before, after) = (locals(&self.inputs), locals(now));
+        let before = locals(&self.inputs);
+        let after = locals(now);
         let differs = |id: &&String| before.get(*id) != after.get(*id);
         let ids: BTreeSet<_> = before.keys().chain(after.keys()).copied().collect();
         for id in ids.iter().filter(|id| differs(id)) {

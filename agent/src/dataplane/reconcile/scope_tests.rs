@@ -117,7 +117,8 @@ impl World {
 
     /// The tasks of this node that have joined, each with one interface per network.
     fn inputs(&self) -> Inputs {
-        let (mut journal, mut snapshot) = (EndpointJournal::default(), Snapshot::default());
+        let mut journal = EndpointJournal::default();
+        let mut snapshot = Snapshot::default();
         for (n, task) in (0..).zip(&self.tasks) {
             let Some(task) = task.as_ref().filter(|task| task.node == 0 && task.joined) else {
                 continue;
@@ -165,7 +166,9 @@ impl World {
 }
 
 fn link(name: String, index: u32) -> Link {
-    let (mac, mtu, kind) = ([0; 6], 1_450, LinkKind::Veth);
+    let mac = [0; 6];
+    let mtu = 1_450;
+    let kind = LinkKind::Veth;
     Link { index, name, mac, mtu, up: true, framing: Framing::Ethernet, kind, master: None }
 }
 
@@ -219,7 +222,8 @@ fn desired(inputs: &Inputs) -> Maps {
 
 /// Returns the entries that the kernel would show under these keys.
 fn restricted((overlay, balancer): &Maps, keys: &MapKeys) -> Maps {
-    let (mut overlay, mut balancer) = (overlay.clone(), balancer.clone());
+    let mut overlay = overlay.clone();
+    let mut balancer = balancer.clone();
     overlay.eps.retain(|key, _| keys.eps.contains(key));
     balancer.services.retain(|index, _| keys.services.contains(index));
     balancer.backends.retain(|id, _| keys.backends.contains(id));
@@ -272,8 +276,10 @@ proptest! {
         for inputs in &inputs[1..] {
             let change = settled.change(&inputs.view).unwrap();
             let partial = settled.partial(inputs, &change).expect("its own address stays");
-            let (old, new) = (numbered(&partial.old, &numbers), numbered(&partial.new, &numbers));
-            let (before, wanted) = (desired(&old), desired(&new));
+let old = numbered(&partial.old, &numbers);
+let new = numbered(&partial.new, &numbers);
+let before = desired(&old);
+let wanted = desired(&new);
             let mut keys = MapKeys::default();
             keys.add(&before.0, &before.1);
             keys.add(&wanted.0, &wanted.1);
@@ -308,7 +314,8 @@ fn a_world() -> World {
 
 #[test]
 fn a_backend_concerns_its_service_and_not_the_host() {
-    let (before, mut after) = (a_world(), a_world());
+    let before = a_world();
+    let mut after = a_world();
     after.tasks[0].as_mut().unwrap().state = 2;
     let settled = SettledView::new(before.inputs());
     let change = settled.change(&after.view()).unwrap();

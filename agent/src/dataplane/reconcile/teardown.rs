@@ -109,7 +109,7 @@ async fn detach_uplinks(
         Err(error) => return vec![TeardownError::new("uplinks", error)],
     };
     let detached = ingress::observe::uplinks(&kernel).into_iter().map(|(index, uplink)| {
-        let detached = uplink.hooks().try_for_each(|it| plane.detach(it, &uplink.name, index));
+        let detached = uplink.hooks().try_for_each(|hook| plane.detach(hook, &uplink.name, index));
         (format!("uplink {}", uplink.name), ready(detached.map_err(ApplyError::from)))
     });
     try_all(detached).await

@@ -1,11 +1,11 @@
 //! Ends the TCP connections of banned clients. The programs only drop their packets, and both ends would wait.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use ipnetwork::IpNetwork;
 use swarmnet_ebpf::abi::{
-    Be32, CT_BACK_REV, CT_TO_HOST, CT_TO_TASK, LIST_ALIASES, Prefix6Key, VNI_HOST,
+    Be32, CT_BACK_REV, CT_TO_HOST, CT_TO_TASK, CtKey, CtValue, LIST_ALIASES, Prefix6Key, VNI_HOST,
 };
 use swarmnet_ebpf::alias::{introduced, is_client6_alias};
 use swarmnet_ebpf::conntrack::now_s;
@@ -23,28 +23,16 @@ pub(super) fn reset(
     injector: &Injector,
     journal: &EndpointJournal,
 ) -> Result<(), MapError> {
-    let (mut known, mut sockets) = (BTreeMap::new(), BTreeMap::<_, BTreeSet<_>>::new());
-    let mut banned = |client| *known.entry(client).or_insert_with(|| if_banned(maps, client));
-    maps.scan::<Ct>(|key, flow| {
-        if key.vni != VNI_HOST || key.proto != TCP || flow.flags & (CT_TO_HOST | CT_TO_TASK) != 0 {
-            return;
-        }
-        if key.dir == CT_BACK_REV
-            && let Some(real) = banned(flow.caddr)
+    let mut sweep = Sweep { maps, injector, banned: BTreeMap::new(), sockets: BTreeMap::new() };
+    maps.scan::<Ct>(|key, flow| sweep.visit(key, flow))?;
+    for (_, gateway) in journal.joined().filter(|(_, endpoint)| endpoint.is_gateway()) {
+        let Some(ends) = sweep.sockets.get(&gateway.address.ip()) else { continue };
+        let is_banned = |connection: &TcpConnection| {
+            ends.contains(&(connection.local.port(), connection.peer.ip(), connection.peer.port()))
+        };
+        if let Err(error) =
+            in_sandbox(gateway.sandbox.as_deref(), |diag| diag.destroy_tcp(is_banned))
         {
-            let ends =
-                [real, key.dst.addr().into()].map(|it| (key.sport.port(), it, key.dport.port()));
-            sockets.entry(key.src.addr()).or_default().extend(ends);
-        } else if awaits_backend(&key, &flow) && banned(key.src).is_some() {
-            // A client without its reset is cut off all the same.
-            let _sent = segments(&flow).try_for_each(|it| injector.as_reply(maps, flow.node, &it));
-        }
-    })?;
-    for (_, gateway) in journal.joined().filter(|(_, it)| it.is_gateway()) {
-        let Some(ends) = sockets.get(&gateway.address.ip()) else { continue };
-        let is_banned =
-            |it: &TcpConnection| ends.contains(&(it.local.port(), it.peer.ip(), it.peer.port()));
-        if let Err(error) = in_sandbox(gateway.sandbox.as_deref(), |it| it.destroy_tcp(is_banned)) {
             tracing::warn!(%error, task = %gateway.task, "connections of banned clients stay until their timeout");
         }
     }
@@ -66,4 +54,38 @@ fn if_banned(maps: &Maps, client: Be32) -> Option<IpAddr> {
     };
     let is_banned = has_ban(0, real) || has_ban(LIST_ALIASES, client.addr().into());
     (is_banned && maps.get::<Peers>(&client).ok()?.is_none()).then_some(real)
+}
+
+/// State of one scan of the flows.
+struct Sweep<'s> {
+    maps: &'s Maps,
+    injector: &'s Injector,
+    /// Results of [`if_banned`] by client.
+    banned: BTreeMap<Be32, Option<IpAddr>>,
+    /// Local port, peer and peer's port of the sockets to close, by the task's gateway address.
+    sockets: BTreeMap<Ipv4Addr, BTreeSet<(u16, IpAddr, u16)>>,
+}
+
+impl Sweep<'_> {
+    /// Resets a flow of a banned client, or notes its socket in a task.
+    fn visit(&mut self, key: CtKey, flow: CtValue) {
+        if key.vni != VNI_HOST || key.proto != TCP || flow.flags & (CT_TO_HOST | CT_TO_TASK) != 0 {
+            return;
+        }
+        if key.dir == CT_BACK_REV
+            && let Some(real) = self.if_banned(flow.caddr)
+        {
+            let ends = [real, key.dst.addr().into()]
+                .map(|address| (key.sport.port(), address, key.dport.port()));
+            self.sockets.entry(key.src.addr()).or_default().extend(ends);
+        } else if awaits_backend(&key, &flow) && self.if_banned(key.src).is_some() {
+            // A client without its reset is cut off all the same.
+            let _sent = segments(&flow)
+                .try_for_each(|segment| self.injector.as_reply(self.maps, flow.node, &segment));
+        }
+    }
+
+    fn if_banned(&mut self, client: Be32) -> Option<IpAddr> {
+        *self.banned.entry(client).or_insert_with(|| if_banned(self.maps, client))
+    }
 }

@@ -42,11 +42,15 @@ pub(in crate::floating) enum Action {
 impl Election {
     /// Returns the actions of this tick.
     pub(in crate::floating) fn actions(&self, observed: &Observed<'_>) -> Vec<Action> {
-        let (role, age) = (self.state.role, self.age());
-        let holders = self.members.states().filter(|(_, it)| it.role.holds()).map(|(node, _)| node);
+        let role = self.state.role;
+        let age = self.age();
+        let holders =
+            self.members.states().filter(|(_, state)| state.role.holds()).map(|(node, _)| node);
         let mut others: BTreeSet<_> = observed.candidacy.peers().chain(holders).collect();
         others.extend(self.state().takeover.holder);
-        others.extend(self.state.takeover.previous.filter(|_| role.holds() && age % SECOND == 0));
+        others.extend(
+            self.state.takeover.previous.filter(|_| role.holds() && age.is_multiple_of(SECOND)),
+        );
         others.remove(&self.own);
         let mut actions = Vec::from_iter(self.is_probe_due(observed).then_some(Action::Probe));
         if role.holds() {
@@ -91,22 +95,22 @@ impl Election {
             age: 0,
             daemon_age: 0,
         };
-        let needs_all = self.members.status(to).is_none_or(|it| it.misses_peer);
-        let others = self
-            .members
-            .advertisements()
-            .filter(|it| it.node != to && (needs_all || it.state.role.holds()));
+        let needs_all = self.members.status(to).is_none_or(|status| status.misses_peer);
+        let others = self.members.advertisements().filter(|advertisement| {
+            advertisement.node != to && (needs_all || advertisement.state.role.holds())
+        });
         others.chain([own]).collect()
     }
 
     fn of_holder(&self, observed: &Observed<'_>) -> impl Iterator<Item = Action> {
-        let (takeover, age) = (self.state.takeover, self.since(self.timers.announcing_began));
+        let takeover = self.state.takeover;
+        let age = self.since(self.timers.announcing_began);
         let failed = takeover
             .previous
-            .filter(|it| !takeover.is_handover && self.members.silence(*it) > self.age());
+            .filter(|node| !takeover.is_handover && self.members.silence(*node) > self.age());
         // A peer that this node misses may announce the address, and give it up unnoticed.
         let every = if self.status.misses_peer { SECOND } else { ANNOUNCE_EVERY };
-        let is_due = age % every == 0 || age.is_power_of_two() && age < ANNOUNCE_BURST;
+        let is_due = age.is_multiple_of(every) || age.is_power_of_two() && age < ANNOUNCE_BURST;
         let announces = is_due
             && self.status.fitness.can_serve
             && self.state.role != Role::Leaving
@@ -152,9 +156,9 @@ impl Election {
         let mut nodes = peers.clone();
         let turn = usize::try_from(self.tick() % BACKEND_TURNS).unwrap_or(0) * BACKENDS_PER_TICK;
         for backends in
-            observed.backends.iter().filter(|it| !it.is_empty() && !it.contains(&self.own))
+            observed.backends.iter().filter(|nodes| !nodes.is_empty() && !nodes.contains(&self.own))
         {
-            match backends.iter().find(|it| self.members.path_silence(**it) <= QUERY_AFTER) {
+            match backends.iter().find(|node| self.members.path_silence(**node) <= QUERY_AFTER) {
                 Some(reached) => nodes.extend([reached]),
                 None => nodes.extend(
                     backends.iter().cycle().skip(turn % backends.len()).take(BACKENDS_PER_TICK),
@@ -166,7 +170,8 @@ impl Election {
 
     fn beacons(&self) -> impl Iterator<Item = Action> {
         let is_due = self.status.sends_beacons && self.tick().is_multiple_of(BEACON_EVERY);
-        let receivers = self.members.statuses().filter(move |(_, it)| is_due && it.sends_beacons);
+        let receivers =
+            self.members.statuses().filter(move |(_, status)| is_due && status.sends_beacons);
         receivers.map(|(to, _)| Action::Beacon { to, confirms: self.members.hears_beacon(to) })
     }
 }

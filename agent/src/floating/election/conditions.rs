@@ -62,12 +62,12 @@ impl Election {
             return self
                 .members
                 .status(node)
-                .is_none_or(|it| !it.may_take || it.fitness < self.status.fitness);
+                .is_none_or(|status| !status.may_take || status.fitness < self.status.fitness);
         }
         // Without its daemon, a holder finishes no takeover, and notices no broken path.
         let is_blind = holder.role == Role::Taking
             || !self.status.reaches_holder
-            || self.members.statuses().any(|(_, it)| !it.reaches_holder);
+            || self.members.statuses().any(|(_, status)| !status.reaches_holder);
         self.since(self.members.get(node).daemon_heard)
             > if is_blind { UNFIT_AFTER } else { DAEMON_LOST_AFTER }
     }

@@ -13,12 +13,14 @@ const PINGING_MAX: usize = 3;
 impl Election {
     /// Updates the status, and the ticks at which its conditions have held.
     pub(super) fn assess(&mut self, observed: &Observed<'_>) {
-        let (candidacy, tick) = (observed.candidacy, self.tick());
+        let candidacy = observed.candidacy;
+        let tick = self.tick();
         let is_willing = candidacy.may_hold && !observed.is_stopping;
         let note = |last: &mut u64, holds: bool| *last = if holds { tick } else { *last };
         note(&mut self.timers.answered, observed.is_answered);
         note(&mut self.timers.was_outside, !candidacy.is_member());
-        let (fitness, (reached, missed)) = (self.fitness(observed), self.members.count(candidacy));
+        let fitness = self.fitness(observed);
+        let (reached, missed) = self.members.count(candidacy);
         self.status = MemberStatus {
             fitness,
             peers: reached.try_into().unwrap_or(u8::MAX),
@@ -74,9 +76,12 @@ impl Election {
     }
 
     fn check(&self, observed: &Observed<'_>) -> Check {
-        let (holds, is_member) = (self.state.role.holds(), observed.candidacy.is_member());
-        let before =
-            observed.candidacy.peers().filter(|it| *it < self.own && self.members.reaches(*it));
+        let holds = self.state.role.holds();
+        let is_member = observed.candidacy.is_member();
+        let before = observed
+            .candidacy
+            .peers()
+            .filter(|node| *node < self.own && self.members.reaches(*node));
         let life = match observed.probe {
             Probe::Neighbor if is_member && !holds && observed.is_connected => NEIGHBOR_ANSWER_LIFE,
             Probe::Ping if holds || is_member && before.count() < PINGING_MAX => PING_ANSWER_LIFE,
@@ -97,7 +102,7 @@ impl Election {
             FAILED_AFTER
         };
         let all = self.members.statuses_within(time).chain([(self.own, self.status)]);
-        let ready = all.filter(|(_, it)| it.may_take && it.fitness.reaches_clients);
+        let ready = all.filter(|(_, status)| status.may_take && status.fitness.reaches_clients);
         ready
             .map(|(node, _)| node)
             .filter(|node| Some(*node) != self.state().takeover.holder)

@@ -146,17 +146,20 @@ impl Election {
     fn take(&mut self, observed: &Observed<'_>) {
         let before = self.state.takeover;
         let term =
-            self.members.states().map(|(_, it)| it.takeover.term).fold(before.term, u32::max);
-        let is_handover = before.holder.is_some_and(|it| self.members.silence(it) < FAILED_AFTER);
+            self.members.states().map(|(_, state)| state.takeover.term).fold(before.term, u32::max);
+        let is_handover =
+            before.holder.is_some_and(|node| self.members.silence(node) < FAILED_AFTER);
         // A minority is probably the part that is cut off.
         let is_minority = !is_handover && !self.members.has_half(observed.candidacy);
         let term = if is_minority { term.saturating_sub(1) } else { term.saturating_add(1) };
-        let (at, holder) = (Some(observed.now), Some(self.own));
+        let at = Some(observed.now);
+        let holder = Some(self.own);
         self.state.takeover = match before.holder == holder {
             true => Takeover { term, ..before },
             false => Takeover { term, at, holder, previous: before.holder, is_handover },
         };
-        (self.timers.was_fittest, self.timers.had_majority) = (self.tick(), self.tick());
+        self.timers.was_fittest = self.tick();
+        self.timers.had_majority = self.tick();
         self.enter(Role::Taking);
         self.announce();
         self.hook.request();
@@ -184,7 +187,8 @@ impl Election {
         let has_released =
             |holder| holder == self.own || self.members.silence(holder) < FAILED_AFTER;
         if let Some((_, holder)) = self.members.holder() {
-            (self.state.takeover, self.timers.holder_heard) = (holder.takeover, self.tick());
+            self.state.takeover = holder.takeover;
+            self.timers.holder_heard = self.tick();
         } else if self.state.takeover.holder.is_some_and(has_released) {
             self.timers.holder_heard = 0;
         }

@@ -47,7 +47,8 @@ impl Setup<'_> {
 
     /// Returns the line for a step that is done.
     async fn take(&self, index: usize, action: Action) -> anyhow::Result<&'static str> {
-        let (host, facts) = (&self.hosts[index], &self.facts[index]);
+        let host = &self.hosts[index];
+        let facts = &self.facts[index];
         let role = match action {
             Action::Install => {
                 installer::install(host, self.release, &facts.package).await?;
@@ -103,8 +104,8 @@ impl Setup<'_> {
     }
 
     async fn promote(&self, facts: &HostFacts) -> anyhow::Result<()> {
-        let (manager, id) =
-            (&self.hosts[self.manager], facts.node.as_deref().context("it is no node")?);
+        let manager = &self.hosts[self.manager];
+        let id = facts.node.as_deref().context("it is no node")?;
         let mut node: Node = manager.get(&format!("/nodes/{id}")).await?;
         node.spec.set_role("manager");
         let path = format!("/nodes/{id}/update?version={}", node.version.index);

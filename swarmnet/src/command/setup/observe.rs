@@ -59,7 +59,7 @@ pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::R
         node_address: swarm.node_addr.parse().ok(),
         sources: BTreeMap::new(),
         answering: BTreeSet::new(),
-        ssh_address: value("connection").split(' ').nth(2).and_then(|it| it.parse().ok()),
+        ssh_address: value("connection").split(' ').nth(2).and_then(|address| address.parse().ok()),
         addresses: values(&lines, "address").filter_map(interface_address).collect(),
     })
 }

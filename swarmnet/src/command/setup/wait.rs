@@ -66,7 +66,7 @@ pub(super) async fn check_health(host: &Host, known: &[Alert]) -> anyhow::Result
     }
     let lines: String = faults
         .iter()
-        .map(|it| format!("\n✗ {}: {}\n    to do: {}", it.host, it.what, it.remedy))
+        .map(|fault| format!("\n✗ {}: {}\n    to do: {}", fault.host, fault.what, fault.remedy))
         .collect();
     ensure!(faults.is_empty(), "the swarm is not healthy:{lines}");
     Ok(())
@@ -79,7 +79,10 @@ pub(super) async fn check_daemon(host: &Host, version: &str) -> anyhow::Result<(
     let first = start().await?;
     sleep(SETTLING).await;
     let answer: Versions = host.get("/version").await?;
-    let is_new = answer.components.iter().any(|it| it.name == "swarmnet" && it.version == version);
+    let is_new = answer
+        .components
+        .iter()
+        .any(|component| component.name == "swarmnet" && component.version == version);
     ensure!(is_new, "the running daemon is not {version}: run `systemctl restart swarmnet` there");
     ensure!(
         start().await? == first,

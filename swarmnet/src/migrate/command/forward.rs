@@ -48,7 +48,8 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 const SWITCH_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
-    let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
+    let folder = MoveFolder::new(&config.state_dir);
+    let engine = Api::new(&config.engine);
     ensure!(
         folder.command()? != Some(MoveCommand::Back),
         "this node is on its way back: see swarmnet move --back"
@@ -101,15 +102,17 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
 
 /// Moves a node whose swarm has moved. Docker Swarm can no longer tell the unlock key.
 async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
-    let (folder, swarmnet) = (MoveFolder::new(&config.state_dir), Api::new(&config.socket));
+    let folder = MoveFolder::new(&config.state_dir);
+    let swarmnet = Api::new(&config.socket);
     let key = node.has_autolock()?.then(read_unlock_key).transpose()?;
     if key.is_some() {
         membership::stage(&folder, node, key.as_ref()).await?;
     }
     folder.give(&MoveCommand::Follow)?;
     if let Some(key) = key {
-        let waits = |it: &Progress| {
-            it.stage > Stage::Entering || it.stage == Stage::Entering && it.error.is_some()
+        let waits = |progress: &Progress| {
+            progress.stage > Stage::Entering
+                || progress.stage == Stage::Entering && progress.error.is_some()
         };
         watch::until(&folder, None, waits).await?;
         if DockerNode::observe(&swarmnet).await?.state == "locked" {
@@ -121,7 +124,8 @@ async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
 
 /// Waits for the end of the move, and checks its promises: on the leading manager those of all nodes.
 async fn finish(config: &Config, services: &[Service], outage: Duration) -> anyhow::Result<()> {
-    let (folder, swarmnet) = (MoveFolder::new(&config.state_dir), Api::new(&config.socket));
+    let folder = MoveFolder::new(&config.state_dir);
+    let swarmnet = Api::new(&config.socket);
     let Some(progress) = watch::until_moved(&folder).await? else {
         bail!("the move was called off")
     };
@@ -156,10 +160,13 @@ async fn local_blockers(
 ) -> anyhow::Result<Vec<Blocker>> {
     let in_swarm = engine::in_swarm(&config.engine);
     let faults = check_config::run(config, false).await.into_iter();
-    let faults = faults.filter(|it| it.mark == CheckMark::Bad && !in_swarm.starts_with(&it.what));
-    let mut blockers: Vec<_> = faults.map(|it| Blocker::new(it.what, it.remedy)).collect();
+    let faults = faults
+        .filter(|finding| finding.mark == CheckMark::Bad && !in_swarm.starts_with(&finding.what));
+    let mut blockers: Vec<_> =
+        faults.map(|finding| Blocker::new(finding.what, finding.remedy)).collect();
     let networks = engine.networks().await?;
-    if let Some(network) = networks.iter().find(|it| it.options.contains_key(ENCRYPTED_OPTION))
+    if let Some(network) =
+        networks.iter().find(|network| network.options.contains_key(ENCRYPTED_OPTION))
         && !has_wireguard().await
     {
         let name = network.name.as_str();
@@ -213,7 +220,8 @@ async fn on_manager(
     node: &DockerNode,
     local: Vec<Blocker>,
 ) -> anyhow::Result<()> {
-    let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
+    let folder = MoveFolder::new(&config.state_dir);
+    let engine = Api::new(&config.engine);
     let others = unready_nodes(&engine, node, args).await?;
     let tasks = survey::tasks(&engine).await?;
     let Survey { tables, blockers, notes } =
@@ -224,14 +232,17 @@ async fn on_manager(
     print_notes(&notes);
     refuse(&[local, blockers, others.mistakes].concat())?;
     if args.check {
-        others.missing.iter().for_each(|it| println!("! {}\n    to do: {}", it.problem, it.remedy));
+        others
+            .missing
+            .iter()
+            .for_each(|blocker| println!("! {}\n    to do: {}", blocker.problem, blocker.remedy));
         println!("✓ The swarm can move.");
         return Ok(());
     }
     become_ready(&folder).await?;
     let others = await_nodes(&engine, node, args).await?;
     if others.lacks_manager {
-        others.missing.iter().for_each(|it| println!("! {}", it.problem));
+        others.missing.iter().for_each(|blocker| println!("! {}", blocker.problem));
         println!("  Now run \"swarmnet move\" on your other nodes, the managers last.");
         return Ok(());
     }
@@ -262,11 +273,11 @@ fn outage(tables: &Tables, own: &NodeId) -> Duration {
         let tasks = tables
             .tasks
             .values()
-            .filter(|it| it.is_live() && (it.node_id.as_ref() == Some(own)) == is_own);
+            .filter(|task| task.is_live() && (task.node_id.as_ref() == Some(own)) == is_own);
         tasks.map(|task| task.grace_period().saturating_add(SWITCH_TIME)).max().unwrap_or_default()
     };
     let has_other_managers =
-        tables.nodes.values().any(|it| it.id != *own && it.spec.role == Role::Manager);
+        tables.nodes.values().any(|node| node.id != *own && node.spec.role == Role::Manager);
     // A manager whose swarm has lost its majority leaves more slowly.
     stop(true)
         .saturating_add(stop(false))
@@ -287,7 +298,8 @@ async fn await_nodes(
     node: &DockerNode,
     args: &MoveArgs,
 ) -> anyhow::Result<UnreadyNodes> {
-    let (deadline, mut has_told) = (Instant::now() + SIGN_TIME, false);
+    let deadline = Instant::now() + SIGN_TIME;
+    let mut has_told = false;
     loop {
         let others = unready_nodes(engine, node, args).await?;
         if others.missing.is_empty() || Instant::now() > deadline {

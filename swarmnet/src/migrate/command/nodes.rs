@@ -36,7 +36,8 @@ pub(super) fn unready(
         .iter()
         .filter(|node| node.id != own.as_str() && !(is_ready(node) && is_alive(&node.id)))
     {
-        let (host, is_up) = (node.hostname(), node.is_ready());
+        let host = node.hostname();
+        let is_up = node.is_ready();
         let manages = is_up && node.is_manager();
         if !without.iter().any(|name| is_named(node, name)) {
             let (state, step) = match (is_up, is_ready(node)) {

@@ -99,18 +99,22 @@ impl SwarmBefore<'_> {
     }
 
     fn compare_services(&self, services: &[Service]) -> Verdict {
-        let (mut verdict, mut counts) = (Verdict::default(), BTreeMap::<_, (u64, u64)>::new());
+        let mut verdict = Verdict::default();
+        let mut counts = BTreeMap::<_, (u64, u64)>::new();
         for task in self
             .tasks
             .iter()
-            .filter(|it| it.state == TaskState::Running && it.job_iteration.is_none())
+            .filter(|task| task.state == TaskState::Running && task.job_iteration.is_none())
         {
             let (moved, all) = counts.entry(task.service_id.as_str()).or_default();
-            (*moved, *all) = (*moved + u64::from(!self.absent.contains(&task.node_id)), *all + 1);
+            *moved += u64::from(!self.absent.contains(&task.node_id));
+            *all += 1;
         }
-        let old: BTreeMap<_, _> = self.services.iter().map(|it| (it.id.as_str(), it)).collect();
+        let old: BTreeMap<_, _> =
+            self.services.iter().map(|service| (service.id.as_str(), service)).collect();
         for service in services {
-            let (id, name) = (service.id.as_str(), service.spec.name.as_str());
+            let id = service.id.as_str();
+            let name = service.spec.name.as_str();
             let running = service.service_status.running_tasks;
             let desired = service.service_status.desired_tasks;
             let (moved, all) = counts.get(id).copied().unwrap_or_default();
@@ -125,8 +129,11 @@ impl SwarmBefore<'_> {
                     .push(format!("{lack} so far: the others were on nodes that are left out"));
             }
             let now: Vec<_> = published(service).collect();
-            for port in
-                old.get(id).into_iter().flat_map(|it| published(it)).filter(|it| !now.contains(it))
+            for port in old
+                .get(id)
+                .into_iter()
+                .flat_map(|service| published(service))
+                .filter(|port| !now.contains(port))
             {
                 let remedy = format!("docker service update --publish-add {port} {name}");
                 verdict
@@ -141,5 +148,7 @@ impl SwarmBefore<'_> {
 /// Returns the ports of a service in the routing mesh, such as `8080:80/tcp`.
 fn published(service: &Service) -> impl Iterator<Item = String> {
     let ports = service.endpoint.ports.iter().filter(|port| port.publish_mode == "ingress");
-    ports.map(|it| format!("{}:{}/{}", it.published_port, it.target_port, it.protocol.as_str()))
+    ports.map(|port| {
+        format!("{}:{}/{}", port.published_port, port.target_port, port.protocol.as_str())
+    })
 }
