@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn who_reads_does_not_wait_for_who_writes() {
+    fn readers_do_not_block_on_a_writer() {
         let directory = tempfile::tempdir().unwrap();
         let file = JournalFile::open(directory.path().join("plugin.json"), "b").unwrap();
         let (read_tx, read_rx) = std::sync::mpsc::channel();

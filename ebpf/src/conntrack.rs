@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_sweep_removes_is_gone_with_its_pair_and_the_rest_stays() {
+    fn a_sweep_removes_expired_flows_with_their_pairs_only() {
         let maps = MemoryMaps::new().maps();
         let vip = |port, expires| {
             let key = CtKey {

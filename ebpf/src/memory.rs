@@ -207,7 +207,7 @@ mod tests {
     use crate::map::{Backends, Eps, Nodes, Svc};
 
     #[test]
-    fn what_is_set_is_read_back_and_listed() {
+    fn entries_can_be_read_back_and_listed() {
         let maps = MemoryMaps::new().maps();
         let backend = Backend { vni: 4096, node: 3, ..Backend::default() };
         maps.set::<Backends>(&7, &backend).unwrap();

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_an_engine_quotes_is_left_out() {
+    fn quoted_engine_text_is_redacted() {
         let mut value = json!({"tasks": [{"error": "exec: \"app --password=x\": not found"}]});
         remove_quotes(&mut value);
         assert_eq!(value["tasks"][0]["error"], "exec: \"…\": not found");

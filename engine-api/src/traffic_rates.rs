@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_answered_belongs_to_who_has_called() {
+    fn replies_are_attributed_to_the_caller() {
         let before = sample(&[("web", "db", 5, 0), ("db", "web", 0, 0), ("web", "visitors", 0, 0)]);
         let now =
             sample(&[("web", "db", 7, 100), ("db", "web", 0, 300), ("web", "visitors", 0, 50)]);

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_replaced_is_named() {
+    fn an_invalid_placeholder_is_reported() {
         for (text, want) in [
             ("{{.Task.ID", "template: expansion:1: unclosed action"),
             (

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_newer_version_has_added_is_not_lost_without_a_word() {
+    fn unknown_fields_are_not_dropped_silently() {
         let peer = r#"{"node_id": "n1", "hostname": "node01", "addr": "10.20.20.110"}"#;
         decode_whole::<Peer>(peer.as_bytes()).unwrap();
         let newer = peer.replace('}', r#", "zone": {"name": "a"}}"#);

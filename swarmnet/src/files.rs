@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_absent_is_removed_already() {
+    fn removing_a_missing_file_succeeds() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("raft/x")).unwrap();
         for _ in 0..2 {

@@ -59,7 +59,7 @@ attach() {
         silence:: "$@"
 }
 clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram; }
-tcx() { attach all_walks_work_on_tcx what_is_detached; }
+tcx() { attach all_walks_work_on_tcx detaching_removes; }
 
 # Uplinks on top of a card.
 stacked() {

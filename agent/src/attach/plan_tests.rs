@@ -74,7 +74,7 @@ fn a_container_is_reported_until_the_managers_know_it() {
 }
 
 #[test]
-fn what_is_gone_is_given_back() {
+fn addresses_of_removed_containers_are_released() {
     let expected = expect![["
         detach a
     "]];

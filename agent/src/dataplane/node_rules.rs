@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_port_is_named() {
+    fn an_invalid_port_is_reported() {
         for word in ["http", "80/icmp", "0", "90-80", "70000"] {
             let error = NodeRules::read_ports(&format!("80,{word}")).unwrap_err().to_string();
             assert!(error.starts_with(&format!("{word:?} is no port")), "{error}");

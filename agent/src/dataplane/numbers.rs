@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_map_still_holds_is_not_forgotten() {
+    fn a_number_is_kept_while_a_map_uses_it() {
         let mut numbers = Numbers::default();
         assign(&mut numbers, &wanted(&["s"], &["a"]));
         forget(&mut numbers, &NumberedKeys::default(), &[1], &[1]);

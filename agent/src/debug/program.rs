@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_listens_on_loopback_alone_serves_nobody_else() {
+    fn a_loopback_listener_serves_no_remote_client() {
         let table = "\
   sl  local_address rem_address   st
    0: 0100007F:1F90 00000000:0000 0A

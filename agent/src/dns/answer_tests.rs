@@ -497,7 +497,7 @@ fn wide(count: u32) -> Zone {
 }
 
 #[test]
-fn what_does_not_fit_a_datagram_is_cut_and_said_so() {
+fn an_oversized_udp_answer_is_truncated_and_flagged() {
     let zone = wide(200);
     let count = |text: &str, transport| {
         let mut out = Vec::new();
@@ -546,7 +546,7 @@ fn raw(flags: u8, counts: [u16; 4], body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_no_query_gets_an_error_or_nothing() {
+fn a_malformed_query_gets_an_error_or_no_answer() {
     let zone = World::of(WORLD).zone();
     let web = b"\x03web\x00\x00\x01\x00\x01";
     let opt = b"\x00\x00\x29\x04\xd0\x00\x00\x00\x00\x00\x00";

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_query_can_ask_for_is_no_name() {
+    fn invalid_domain_names_are_rejected() {
         let long = "a".repeat(64);
         let deep = ["a".repeat(63), "b".repeat(63), "c".repeat(63), "d".repeat(63)].join(".");
         for text in ["", ".", "a..b", ".a", "a.", &long, &deep] {

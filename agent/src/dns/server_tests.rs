@@ -229,7 +229,7 @@ async fn one_client_cannot_take_all_connections() {
 }
 
 #[tokio::test]
-async fn one_client_cannot_take_all_places_of_questions_to_upstreams() {
+async fn one_client_cannot_exhaust_the_upstream_query_limit() {
     allow_many_sockets();
     let silent = UdpSocket::bind(("127.77.0.1", 0)).await.unwrap();
     let bed = TestResolver::start(&["127.77.0.1"], silent.local_addr().unwrap().port());
@@ -275,7 +275,7 @@ mod timed {
 
     #[tokio::test]
     #[ignore = "needs an idle machine; run by make test"]
-    async fn whoever_asks_beside_many_unanswered_questions_is_answered_at_once() {
+    async fn pending_upstream_queries_do_not_delay_other_clients() {
         allow_many_sockets();
         for greedy in [4, 40] {
             let upstream = wide(UdpSocket::bind(("127.77.0.1", 0)).await.unwrap());

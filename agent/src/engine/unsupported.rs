@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_be_ignored_is_named() {
+    fn unsupported_options_are_reported() {
         let subpath =
             Some(MountVolumeOptions { subpath: Some("x".to_owned()), ..Default::default() });
         let mount = Mount { volume_options: subpath, ..Default::default() };

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_spec_leaves_open_is_the_hosts() {
+    fn unset_dns_settings_default_to_the_hosts() {
         assert_eq!(
             resolv_conf(&dns(&[], &[]), HOST),
             "search corp.example lab.example\nnameserver 169.254.77.53\n\

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_frame_is_refused() {
+    fn a_malformed_frame_is_rejected() {
         let take = |bytes: &[u8]| LogDecoder::new(format(false)).take(bytes);
         assert_eq!(take(b"plain text"), Err(FrameError));
         assert_eq!(take(&[1, 0, 0, 0, 255, 255, 255, 255]), Err(FrameError), "a length that lies");

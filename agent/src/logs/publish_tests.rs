@@ -271,7 +271,7 @@ fn a_container_is_read_as_soon_as_it_has_started() {
 }
 
 #[tokio::test]
-async fn what_has_come_already_is_not_asked_for_again() {
+async fn a_resumed_stream_skips_delivered_lines() {
     let mut scene = scene();
     let web = scene.add("web", 1);
     scene.engine.set_written(&web, &frame("later"));

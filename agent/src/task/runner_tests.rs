@@ -100,7 +100,7 @@ async fn a_gateway_network_with_other_addresses_is_made_anew() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whatever_the_engine_loses_no_task_starts_twice_and_nothing_is_left() {
+async fn lost_engine_calls_cause_no_double_start_and_no_leak() {
     for seed in 0..30 {
         let engine = Arc::new(FakeEngine::new());
         engine.fail(30, seed);

@@ -401,7 +401,7 @@ fn refusals_reject_before_the_start_and_fail_after_it() {
 }
 
 #[test]
-fn what_is_in_the_way_is_said_once_and_not_of_a_running_task() {
+fn a_blocker_is_reported_once_and_not_for_a_running_task() {
     let mut status = world(DesiredState::Running).status;
     let hindered = hindered(&status, Timestamp(2), "away").unwrap();
     assert_eq!((hindered.state, hindered.err.as_deref()), (TaskState::Accepted, Some("away")));

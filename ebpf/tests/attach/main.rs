@@ -169,7 +169,7 @@ fn attach_all(lab: &Lab) {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn what_is_detached_is_off_the_device_and_a_lost_device_is_forgotten() {
+fn detaching_removes_the_program_and_tolerates_a_deleted_device() {
     for (tag, mode) in [("dx", AttachMode::Tcx), ("dc", AttachMode::Clsact)] {
         let lab = Lab::new(tag, mode);
         let host = &lab.hosts[0];

@@ -22,7 +22,7 @@ fn a_task_can_only_speak_for_itself() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn what_an_overlay_does_not_carry_is_dropped() {
+fn unsupported_overlay_traffic_is_dropped() {
     World::new().check(
         "
         t: ethertype 86dd => drop IPV6_OFF

@@ -53,7 +53,7 @@ fn a_total_length_must_fit_the_frame_and_the_headers() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn what_the_uplink_cannot_read_is_the_stacks_matter() {
+fn malformed_uplink_packets_pass_to_the_host_stack() {
     let world = World::new();
     world.mesh_to(&[51]);
     world.check(

@@ -26,7 +26,7 @@ fn an_outside_client_reaches_a_local_backend_with_its_own_address() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn what_is_not_published_passes_the_uplink_untouched() {
+fn unpublished_ports_pass_the_uplink_untouched() {
     let world = World::new();
     world.mesh_to(&[51]);
     world.check(

@@ -39,7 +39,7 @@ fn a_task_is_told_how_long_a_packet_to_another_node_may_be() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn what_may_be_fragmented_travels_in_outer_fragments_and_is_counted() {
+fn packets_without_df_use_outer_fragments_and_are_counted() {
     narrow().check(
         "
         t: udp 10.0.1.3:1 > 10.0.1.5:2 len=1372 => node 1 vni 4096: udp 10.0.1.3:1 > 10.0.1.5:2

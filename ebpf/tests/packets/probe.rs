@@ -107,7 +107,7 @@ fn a_call_that_no_manager_makes_is_dropped() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn what_is_no_frame_of_the_test_is_dropped() {
+fn an_invalid_probe_frame_is_dropped() {
     let world = World::new();
     assert_eq!(dropped(&world, "1", &frame(0, NONCE, 24)), "drop MALFORMED");
     assert_eq!(dropped(&world, "1", &frame(PROBE_REQUEST, NONCE, 64)[..20]), "drop MALFORMED");

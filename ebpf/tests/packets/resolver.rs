@@ -96,7 +96,7 @@ fn only_dns_reaches_the_resolver() {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn nobody_asks_in_the_name_of_another() {
+fn a_query_with_a_spoofed_source_is_dropped() {
     World::new().check(
         "
         t: udp 10.0.1.4:4000 > 169.254.77.53:53 => drop SPOOF_IP

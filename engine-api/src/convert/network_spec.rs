@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_done_is_never_left_out_silently() {
+    fn unsupported_network_options_are_never_ignored() {
         for (config, text) in [
             (r#""EnableIPv4":false"#, "swarm networks without IPv4 are not supported"),
             (r#""Driver":"weave","Scope":"swarm""#, "drivers other than overlay"),

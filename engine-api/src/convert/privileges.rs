@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_named() {
+    fn invalid_privileges_are_reported() {
         for (privileges, field) in [
             (json!({"Seccomp": {"Mode": "x"}}), "Seccomp.Mode"),
             (json!({"Seccomp": {"Mode": "custom"}}), "Seccomp.Profile"),

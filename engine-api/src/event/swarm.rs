@@ -35,7 +35,7 @@ mod tests {
     use crate::query::Query;
 
     #[test]
-    fn it_has_dockers_form() {
+    fn a_swarm_event_has_dockers_format() {
         let attribute = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         let event = Event {
             kind: EventKind::Service,

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_unknown_keys_does_not_grow_with_the_body() {
+    fn warnings_about_unknown_keys_are_bounded() {
         let many: Vec<String> = (0..1_000).map(|n| format!("\"k{n}\":1")).collect();
         let (value, unknown) = shaped(&format!("{{{}}}", many.join(",")));
         assert_eq!((value.as_object().unwrap().len(), unknown.len()), (1_000, 64));

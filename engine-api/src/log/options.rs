@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cli_asks_for_is_read() {
+    fn log_options_of_the_cli_are_parsed() {
         let query = "details=1&follow=1&since=1795356684.5&stderr=1&stdout=1&tail=7&timestamps=1";
         let expected = LogOptions {
             stdout: true,

@@ -114,7 +114,7 @@ async fn output_of_a_terminal_is_not_framed() {
 }
 
 #[tokio::test]
-async fn what_ends_the_stream_early_is_said_in_it() {
+async fn an_early_end_is_reported_in_the_log_stream() {
     let (bed, service, task) = bed().await;
     let error = CallError::api(Code::Unavailable, "the manager on this node is stopping");
     *bed.control.lines.lock().unwrap() =

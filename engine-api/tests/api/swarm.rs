@@ -402,7 +402,7 @@ async fn services_and_tasks_are_filtered() {
 }
 
 #[tokio::test]
-async fn what_this_version_cannot_do_is_refused_and_never_half_done() {
+async fn unsupported_requests_are_refused_without_side_effects() {
     let bed = Bed::manager();
     bed.client.post("/services/create", &service("web", 1)).await;
     assert_eq!(bed.client.get("/secrets").await.json(), json!([]));

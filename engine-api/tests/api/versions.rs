@@ -97,7 +97,7 @@ async fn streams_say_whether_they_have_frames() {
 }
 
 #[tokio::test]
-async fn what_the_engine_would_ignore_is_refused_by_its_name() {
+async fn fields_unknown_to_the_engine_are_refused_by_name() {
     let bed = Bed::manager();
     let body = json!({"Image": "alpine", "HostConfig": {"Annotations": {"a": "b"}}});
     let (status, text) = bed.client.post("/v1.44/containers/create", &body).await.refusal();

@@ -32,7 +32,7 @@ fn a_service_gets_a_vip_and_its_tasks_the_next_addresses() {
 }
 
 #[test]
-fn who_is_reached_by_published_ports_alone_shows_an_address_on_the_mesh_while_there_are_any() {
+fn tasks_with_only_published_ports_get_ingress_addresses_until_the_pool_is_empty() {
     check(
         "network ingress 10.0.0.0/29
          network net 10.0.1.0/24

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_authority_is_refused() {
+    fn an_invalid_ca_is_rejected() {
         let now = Timestamp(1_800_000_000_000_000_000);
         let other = new_root(now, &mut OsIds).unwrap();
         let refused = |root| given_root(&root, now).unwrap_err();

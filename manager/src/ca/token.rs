@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_token_is_refused() {
+    fn a_malformed_token_is_rejected() {
         let good = token([7; 32], 42);
         let (digest, secret) = (&good[9..59], &good[60..]);
         let cases = [

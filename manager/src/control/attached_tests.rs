@@ -183,7 +183,7 @@ async fn a_container_leaves_one_network_or_all() {
 }
 
 #[tokio::test]
-async fn what_the_engine_says_of_a_container_is_kept() {
+async fn the_reported_state_of_a_container_is_stored() {
     let store = store();
     asked(&store, "n1", call('a', vec![wanted("net", None)])).await;
     let report = |name: &str, running| AttachCall::Report {

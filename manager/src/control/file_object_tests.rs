@@ -122,7 +122,7 @@ fn data_may_change_unless_a_label_forbids_it() {
 }
 
 #[test]
-fn what_a_service_uses_stays() {
+fn a_secret_in_use_cannot_be_removed() {
     let mut world = World::given(
         "config app
          service web config=app

@@ -90,7 +90,7 @@ fn names_are_unique_and_not_predefined() {
 }
 
 #[test]
-fn there_is_one_ingress_network_and_it_is_not_attachable() {
+fn the_ingress_network_is_unique_and_not_attachable() {
     assert_eq!(
         created(|spec| spec.ingress = true).unwrap_err(),
         "rpc error: code = AlreadyExists desc = ingress network (ingress) is already present"

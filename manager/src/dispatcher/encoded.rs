@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_belongs_to_the_very_same_views() {
+    fn cached_messages_are_reused_only_for_identical_views() {
         let mut cache = PackedCache::default();
         let (old, new) = (peers(&[("a", "1"), ("b", "1")]), peers(&[("a", "2"), ("b", "1")]));
         let difference = cache.packed(Some(&old), &new);

@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_too_large_for_an_entry_is_written_in_several() {
+    async fn an_oversized_write_is_split_into_several_entries() {
         assert_eq!(entries(vec![report("said"); CHANGES_PER_TRANSACTION]).await, Ok(1));
         let pages = report(&"x".repeat(2_048));
         assert_eq!(entries(vec![pages; CHANGES_PER_TRANSACTION]).await, Ok(2));

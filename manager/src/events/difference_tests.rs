@@ -41,7 +41,7 @@ const WORLD: &str = "
 ";
 
 #[test]
-fn what_comes_and_goes_is_created_and_removed() {
+fn added_and_deleted_objects_emit_create_and_remove() {
     let (empty, full) = (state(&World::given("")), state(&World::given(WORLD)));
     check(
         &empty,
@@ -66,7 +66,7 @@ fn what_comes_and_goes_is_created_and_removed() {
 }
 
 #[test]
-fn what_is_being_removed_is_gone_and_goes_once() {
+fn a_pending_removal_emits_one_remove_event() {
     let mut world = World::given(WORLD);
     let before = state(&world);
     world.edit("web", |service| service.pending_delete = true);

@@ -85,7 +85,7 @@ fn the_worst_comes_first() {
 }
 
 #[test]
-fn what_concerns_several_servers_is_said_once() {
+fn an_alert_on_several_nodes_is_reported_once() {
     let silent = || vec![Alert::risk("", "no name server answers", "effect", "remedy")];
     let found = [("n1", silent()), ("n2", silent())];
     let text = "node n1 manager\nnode n2";

@@ -204,7 +204,7 @@ mod tests {
     use crate::world::{World, check};
 
     #[test]
-    fn what_decides_is_known_whatever_the_history_limit_is() {
+    fn tasks_needed_for_decisions_survive_any_history_limit() {
         check(expect_file!["tests/scenarios/forgotten.txt"]);
     }
 

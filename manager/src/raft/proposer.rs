@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_shares_an_entry_of_bounded_size() {
+    fn queued_writes_share_an_entry_of_bounded_size() {
         assert_eq!(shared(1, 100), 1);
         assert_eq!(shared(100, 100), 100);
         assert_eq!(shared(GROUP_MAX + 1, 100), GROUP_MAX);

@@ -90,7 +90,7 @@ fn the_storage_keeps_openrafts_rules() {
 }
 
 #[tokio::test]
-async fn what_was_flushed_is_there_after_a_restart() {
+async fn flushed_entries_survive_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     filled(directory.path(), 1..=5).await;
     let (mut log, _) = open(directory.path()).unwrap();

@@ -112,7 +112,7 @@ fn assert_kept(before: &Value, after: &Value, path: &str) {
 }
 
 #[tokio::test]
-async fn what_this_version_stores_has_its_files() {
+async fn the_current_format_has_fixtures() {
     let (newest, directory) = fixtures().pop_last().unwrap();
     let copy = copy_of(&directory);
     let stored: Vec<Value> = stored_entries(copy.path())
@@ -138,7 +138,7 @@ fn copy_of(stored: &Path) -> TempDir {
 }
 
 #[tokio::test]
-async fn what_a_newer_version_has_stored_is_refused_with_advice() {
+async fn a_newer_format_is_refused_with_advice() {
     let directory = tempfile::tempdir().unwrap();
     write(directory.path()).await;
     let (index, document) = stored_entries(directory.path()).remove(0);
@@ -153,7 +153,7 @@ async fn what_a_newer_version_has_stored_is_refused_with_advice() {
 }
 
 #[tokio::test]
-async fn what_earlier_versions_have_stored_is_read_whole() {
+async fn earlier_formats_are_read_whole() {
     for (format, stored) in fixtures() {
         let both_ways = (OLDEST_FOR_DOWNGRADE..=RELEASED).contains(&format);
         let copy = copy_of(&stored);

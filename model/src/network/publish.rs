@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_in_both_lists_is_served() {
+    fn a_client_in_both_lists_is_served() {
         assert_eq!(in_both(&[], &[]), None);
         assert_eq!(in_both(&list("10.0.0.0/8"), &[]), Some(list("10.0.0.0/8")));
         let both = in_both(&list("10.0.0.0/8,192.0.2.7"), &list("10.1.0.0/16,192.0.2.0/24"));

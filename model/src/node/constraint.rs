@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_does_not_match() {
+    fn a_different_value_does_not_match() {
         for unfit in [
             "node.id!=abc123",
             "node.hostname==node",

@@ -224,7 +224,7 @@ async fn another_cluster_under_the_same_root_is_refused() {
 }
 
 #[tokio::test]
-async fn what_the_manager_knows_counts_on_open_connections_too() {
+async fn role_changes_apply_to_open_connections() {
     let root = Root::new();
     let server = TestServer::start(root.context("m1", Role::Manager)).await;
     let [removed, demoted, newer] =

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_comes_before_the_servers() {
+    fn faults_are_listed_before_the_nodes() {
         expect_test::expect![[r"
             ✓ everything works
 

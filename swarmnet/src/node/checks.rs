@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_docker_cli_sends_is_accepted() {
+    fn requests_of_the_docker_cli_are_accepted() {
         assert_eq!(init(&request(), Timestamp(0)), Ok(()));
         let port = InitRequest { data_path_port: 1024, ..request() };
         assert_eq!(init(&port, Timestamp(0)), Ok(()));

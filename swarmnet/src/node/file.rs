@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_two_change_at_once_is_all_on_disk() {
+    fn concurrent_changes_are_all_persisted() {
         let dir = tempfile::tempdir().unwrap();
         let addresses = NodeAddresses {
             listen: (Ipv4Addr::UNSPECIFIED.into(), 2377),

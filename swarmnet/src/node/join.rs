@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_to_ask_is_refused_in_dockers_words() {
+    fn a_join_without_addresses_gets_dockers_error() {
         let nobody = JoinRequest { remote_addrs: vec![], ..request(TOKEN) };
         let error = JoinPlan::new(&nobody, None, None).unwrap_err();
         assert_eq!(error.to_string(), "at least 1 RemoteAddr is required to join");

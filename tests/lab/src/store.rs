@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sent_with_a_name_is_kept_until_another_takes_its_place() {
+    fn a_named_upload_is_kept_until_it_is_replaced() {
         let (daemon, supervisor) = UnixDatagram::pair().unwrap();
         let file = File::open("/dev/null").unwrap();
         let send = |text: &str, fds: &[i32]| {

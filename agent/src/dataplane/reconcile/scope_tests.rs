@@ -378,7 +378,7 @@ fn a_task_wins_over_a_vip_and_a_gateway_that_name_its_address() {
 }
 
 #[test]
-fn when_much_differs_there_is_no_part() {
+fn a_large_change_needs_a_full_round() {
     let settled = SettledView::new(a_world().inputs());
     let mut view = a_world().view();
     for number in 0..=CHANGED_MAX {

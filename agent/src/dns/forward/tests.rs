@@ -222,7 +222,7 @@ async fn an_answer_without_a_life_is_asked_for_each_time() {
 }
 
 #[tokio::test]
-async fn that_there_is_none_is_kept_as_long_as_its_zone_says() {
+async fn nxdomain_is_cached_for_the_soa_ttl() {
     let (forwarder, servers, own) = with(&[UpstreamBehaviour::Negative(30)]).await;
     for _ in 0..3 {
         let reply = ask_by(&forwarder, &own, "example.com A", Transport::Udp).await;
@@ -264,7 +264,7 @@ async fn guessed_replies_are_not_believed() {
 }
 
 #[tokio::test]
-async fn what_does_not_fit_a_datagram_comes_by_tcp() {
+async fn a_truncated_answer_is_fetched_by_tcp() {
     let (forwarder, servers, own) = with(&[UpstreamBehaviour::Huge]).await;
     let whole = ask_by(&forwarder, &own, "example.com TXT", Transport::Tcp).await;
     let message = Message::from_vec(&whole).unwrap();
@@ -302,7 +302,7 @@ async fn an_error_that_only_edns_can_say_is_a_failure() {
 }
 
 #[tokio::test]
-async fn nobody_to_ask_is_said_at_once() {
+async fn a_query_without_upstreams_fails_immediately() {
     let (forwarder, _servers, _own) = with(&[UpstreamBehaviour::Silent]).await;
     let round: Vec<IpAddr> =
         vec![swarmnet_ebpf::abi::RESOLVER.into(), Ipv4Addr::UNSPECIFIED.into()];

@@ -199,7 +199,7 @@ fn assert_nothing_is_left_to_plan(world: &mut World) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(160))]
     #[test]
-    fn whatever_happens_the_service_ends_as_it_was_asked_for(
+    fn a_service_converges_after_any_events(
         mode in 0..MODES.len(),
         policies in policies(),
         events in events(),

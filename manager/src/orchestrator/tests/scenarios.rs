@@ -15,7 +15,7 @@ fn global_services_are_on_every_node_that_fits() {
 }
 
 #[test]
-fn what_ends_is_restarted_as_the_policy_says() {
+fn ended_tasks_follow_the_restart_policy() {
     check(expect_file!["scenarios/restart.txt"]);
 }
 

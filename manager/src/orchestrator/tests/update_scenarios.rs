@@ -12,7 +12,7 @@ use crate::orchestrator::{Orchestrator, plan};
 use crate::world::{World, show};
 
 #[test]
-fn what_was_rolled_back_cannot_be_rolled_back_to_again() {
+fn a_rolled_back_spec_is_no_rollback_target() {
     let mut world = World::given(
         "node n1
          service web action=rollback

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_answered_is_refused() {
+    fn invalid_requests_are_refused() {
         for head in ["\n\n", "GET /\n\n", "GET / HTTP/2\n\n", "GET / HTTP/1.1\nnonsense\n\n"] {
             assert_eq!(read(head), Err(Refusal::Malformed), "{head:?}");
         }
