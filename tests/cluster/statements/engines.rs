@@ -96,6 +96,9 @@ pub(crate) fn firewall_backends(lab: &Lab) {
         restart_engine(lab, &format!(r#""firewall-backend": "{backend}""#));
         let has_table = lab.on("node02", &["nft", "list", "table", "ip", "docker-bridges"]).ok();
         assert_eq!(has_table, backend == "nftables");
+        if has_table {
+            the_old_forward_policy_closes_ports(lab);
+        }
         all_paths_work(lab);
         assert_eq!(lab.ready_nodes(), 3);
         wait_for("the way out", || has_egress(lab));
@@ -111,6 +114,16 @@ pub(crate) fn firewall_backends(lab: &Lab) {
         let pause = lines.windows(2).map(|pair| pair[1].at - pair[0].at).max().unwrap();
         assert!(pause < PAUSE_MAX, "a pause of {pause} ms");
     }
+}
+
+/// The former backend has left the policy DROP, which now also closes the ports of plain containers.
+fn the_old_forward_policy_closes_ports(lab: &Lab) {
+    docker(lab, "node02", "run -d --name plain -p 8113:80 whoami");
+    wait_for("the closed port", || lab.curl("client", "http://node02:8110/").is_empty());
+    assert_eq!(lab.curl("client", "http://node02:8113/"), "");
+    lab.ok("node02", &["iptables", "-P", "FORWARD", "ACCEPT"]);
+    wait_for("the plain container", || !lab.curl("client", "http://node02:8113/").is_empty());
+    docker(lab, "node02", "rm -f plain");
 }
 
 fn has_egress(lab: &Lab) -> bool {
