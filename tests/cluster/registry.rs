@@ -270,3 +270,33 @@ pub(crate) fn old_images_are_removed(lab: &Lab) {
     lab.set_options("node02", "");
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
 }
+
+/// The rollback also takes effect on a node that has never had the earlier image.
+pub(crate) fn a_rollback_runs_the_earlier_image(lab: &Lab) {
+    const TAG: &str = "registry:5000/moving-tag:latest";
+    lab.form();
+    let push = |version: &str| {
+        let script = format!(
+            "docker run --name made busybox sh -c 'echo {version} >/version' && docker commit made {TAG} \
+             && docker rm made && docker push {TAG} && docker rmi {TAG}"
+        );
+        lab.ok("master", &["sh", "-c", &script]);
+    };
+    let version = || lab.docker("exec tagged.1 cat /version").trim().to_owned();
+    push("one");
+    lab.docker("node update --availability pause node02");
+    lab.create(&format!(
+        "--name tagged --constraint node.role==worker --stop-signal KILL --no-resolve-image \
+         --update-monitor 1s --rollback-monitor 1s {TAG} sleep 100000"
+    ));
+    push("two");
+    lab.docker("service update --quiet --env-add A=b tagged");
+    assert_eq!(version(), "two");
+    lab.docker("node update --availability active node02");
+    lab.docker("node update --availability pause node01");
+    lab.docker("service rollback --quiet tagged");
+    lab.docker("node update --availability active node01");
+    assert_eq!(version(), "one");
+    lab.docker("service update --quiet --force tagged");
+    assert_eq!(version(), "two");
+}

@@ -263,6 +263,11 @@ impl Engine for DockerEngine {
         Ok(self.inspected(reference).await?.and_then(container_facts))
     }
 
+    async fn image_digests(&self, image: &str) -> Result<Vec<String>, EngineError> {
+        let call = |docker: Docker| async move { docker.inspect_image(image).await };
+        Ok(self.call(READ_DEADLINE, call).await?.repo_digests.unwrap_or_default())
+    }
+
     async fn has_image(&self, image: &str) -> Result<bool, EngineError> {
         let call = |docker: Docker| async move { docker.inspect_image(image).await };
         match self.call(READ_DEADLINE, call).await {

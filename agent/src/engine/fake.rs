@@ -362,6 +362,11 @@ impl Engine for FakeEngine {
         }))
     }
 
+    async fn image_digests(&self, _image: &str) -> Result<Vec<String>, EngineError> {
+        // Like locally built images, those of the fake have no digests.
+        Ok(Vec::new())
+    }
+
     async fn has_image(&self, image: &str) -> Result<bool, EngineError> {
         Ok(self.read()?.images.contains(image))
     }

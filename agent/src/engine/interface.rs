@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use ipnetwork::Ipv4Network;
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 use swarmnet_docker_client::objects::nullable;
 use swarmnet_model::{LogOptions, NodeId, NodeNetworkAttachment, SecretText, TaskId};
 
@@ -153,6 +153,9 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Returns the container with this id or name, or `None`.
     async fn container(&self, reference: &str) -> Result<Option<ContainerFacts>, EngineError>;
+
+    /// Returns the references of an image by digest, such as `app@sha256:…`.
+    async fn image_digests(&self, image: &str) -> Result<Vec<String>, EngineError>;
 
     /// True if the engine has the image.
     async fn has_image(&self, image: &str) -> Result<bool, EngineError>;

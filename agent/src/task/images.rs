@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
 
-use swarmnet_model::service::image_name::{is_immutable, namespace, registry};
+use swarmnet_model::service::image_name::{digest_for, is_immutable, namespace, registry};
 use swarmnet_model::task::container::ContainerSpec;
 use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;
@@ -87,6 +87,15 @@ impl ImagePuller {
             warnings.extend(self.ensure(image, &logins).await?);
         }
         Ok(warnings)
+    }
+
+    /// Returns the digest that a tag has on this node. A task starts without it, too.
+    pub(super) async fn digest_of_tag(&self, image: &str) -> Option<String> {
+        if is_immutable(image) {
+            return None;
+        }
+        let references = self.engine.image_digests(image).await.ok()?;
+        references.iter().find_map(|reference| digest_for(image, reference)).map(str::to_owned)
     }
 
     /// Pulls an image if absent, or if the name has no digest and may mean a newer image.

@@ -83,12 +83,17 @@ impl Preparer {
             None => TaskNetworks { node_networks, ..self.wiring.prepare(task, view).await? },
             predefined => TaskNetworks { predefined, ..TaskNetworks::default() },
         };
-        let prepared = PreparedTask { gateway: networks.gateway };
+        let mut warnings = Vec::new();
+        let pinned = match container {
+            None => self.with_rollback_image(task, logins, &mut warnings).await?,
+            Some(_) => None,
+        };
+        let task = pinned.as_ref().unwrap_or(task);
+        let mut prepared = PreparedTask { gateway: networks.gateway, image_digest: None };
         let inheritance =
             self.node.inherited_volumes.as_ref().and_then(|folder| Inheritance::find(folder, task));
         let context = self.context(inheritance.as_ref().map_or(task, |it| &it.task), &facts);
         let request = container_request(&context, &networks, &self.files.of(&task.id))?;
-        let mut warnings = Vec::new();
         match container {
             Some(known) if known.state != ContainerState::Created => {}
             Some(known) => {
@@ -105,6 +110,10 @@ impl Preparer {
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
                 warnings.extend(outdated);
+                prepared.image_digest = match pinned {
+                    Some(_) => task.slot_facts.rollback_digest.clone(),
+                    None => self.images.digest_of_tag(&task.spec.container.image).await,
+                };
                 // The file must exist first: the engine refuses to mount a missing file.
                 write_hosts(task, &networks, &request, "")?;
                 let id = self.creator.create(&task.id, &request).await?;
@@ -115,6 +124,29 @@ impl Preparer {
             }
         }
         Ok((prepared, warnings))
+    }
+
+    /// Returns the task with the image from before a rolled back update; `None` if it runs the image of its spec.
+    async fn with_rollback_image(
+        &self,
+        task: &Task,
+        logins: &Logins,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Task>, Blocker> {
+        let Some(digest) = &task.slot_facts.rollback_digest else { return Ok(None) };
+        let image = format!("{}@{digest}", task.spec.container.image);
+        match self.images.ensure(&image, logins).await {
+            Ok(_) => {
+                let mut pinned = task.clone();
+                pinned.spec.container.image = image;
+                Ok(Some(pinned))
+            }
+            Err(error) if error.is_temporary() => Err(Blocker::Image(error)),
+            Err(error) => {
+                warnings.push(format!("the rollback runs the newest image, not {image}: {error}"));
+                Ok(None)
+            }
+        }
     }
 
     /// Returns facts about the engine. Files cannot be prepared without the user id of root in the

@@ -55,6 +55,7 @@ fn preparing(input: &StepInput<'_>) -> StepResult {
     let Some(prepared) = input.prepared else { return StepResult::only(Action::Prepare) };
     let mut status = advance(input, TaskState::Ready, "prepared");
     status.gateway = prepared.gateway;
+    status.image_digest.clone_from(&prepared.image_digest);
     StepResult::to(status)
 }
 

@@ -52,6 +52,7 @@ impl Goal {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PreparedTask {
     pub(super) gateway: Option<Ipv4Addr>,
+    pub(super) image_digest: Option<String>,
 }
 
 /// Input of a step.
@@ -146,6 +147,7 @@ pub(super) fn advance(input: &StepInput<'_>, state: TaskState, message: &str) ->
         message: message.to_owned(),
         err: None,
         reason: None,
+        image_digest: input.status.image_digest.clone(),
         container: container_status(input, input.container),
         gateway: input.status.gateway.filter(|_| !over),
         ports: if over { Vec::new() } else { input.status.ports.clone() },

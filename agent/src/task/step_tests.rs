@@ -105,7 +105,10 @@ impl World {
         let action = self.settle();
         match action {
             Action::Prepare => {
-                self.prepared = Some(PreparedTask { gateway: Some([172, 31, 240, 2].into()) });
+                self.prepared = Some(PreparedTask {
+                    image_digest: None,
+                    gateway: Some([172, 31, 240, 2].into()),
+                });
                 self.container = container(ContainerState::Created);
             }
             Action::Start { .. } => self.container = container(up(Health::Unchecked)),
@@ -355,7 +358,8 @@ fn a_task_that_never_served_stops_at_once() {
 #[test]
 fn a_restarted_agent_adopts_what_runs() {
     let mut world = world(DesiredState::Running);
-    world.with(up(Health::Unchecked)).prepared = Some(PreparedTask { gateway: None });
+    world.with(up(Health::Unchecked)).prepared =
+        Some(PreparedTask { image_digest: None, gateway: None });
     world.rest().check(&expect![[r#"
         accepted `accepted` pid 42 exit 0
         preparing `preparing` pid 42 exit 0

@@ -43,8 +43,8 @@ pub(super) fn of_missing_digest(present: &ServiceSpec, next: &ServiceSpec) -> Op
     }
     if is_immutable(&present.task.container.image) {
         return Some(format!(
-            "image {image} is no longer pinned to a digest: nodes may run different versions, and a \
-             rollback to this spec may start a newer one. To pin it: --image {image}@sha256:DIGEST"
+            "image {image} is no longer pinned to a digest: nodes may run different versions. \
+             To pin it: --image {image}@sha256:DIGEST"
         ));
     }
     // Any update runs a job again, with a new pull.

@@ -9,6 +9,7 @@ use swarmnet_model::{
     TaskReason, TaskState, TaskStatus, Timestamp, compat,
 };
 
+use super::rollback_image;
 use super::slot::{self, Slot, SlotKey};
 use super::update_settings::UpdatePolicy;
 use crate::plan::{Plan, timer_start};
@@ -27,6 +28,8 @@ pub(super) struct ServicePass<'a> {
     pub(super) update_policy: UpdatePolicy,
     /// Tasks that the scheduler would place now; computed on first use.
     pub(super) placeable: Option<BTreeSet<TaskId>>,
+    /// Digest for the new tasks of the service.
+    pub(super) rollback_digest: Option<String>,
     pub(super) ids: &'a mut dyn IdSource,
     pub(super) plan: Plan,
 }
@@ -37,6 +40,7 @@ impl<'a> ServicePass<'a> {
             self.set_all_desired(tasks, DesiredState::Remove);
             return;
         }
+        self.rollback_digest = rollback_image::digest(service, tasks);
         let unended = tasks.iter().filter(|task| !task.status.state.is_terminal());
         if let Some(due) =
             unended.filter_map(|task| lost_at(self.tables, task)).filter(|at| *at > self.now).min()
@@ -112,7 +116,8 @@ impl<'a> ServicePass<'a> {
             SlotKey::Node(node) => (0, Some(node.clone())),
         };
         let new = new_task(self.tables, service, TaskId::generate(self.ids), self.now);
-        let task = Task { slot, node_id, desired_state: desired, ..new };
+        let mut task = Task { slot, node_id, desired_state: desired, ..new };
+        task.slot_facts.rollback_digest.clone_from(&self.rollback_digest);
         self.plan.changes.push(Change::CreateTask(Box::new(task)));
     }
 

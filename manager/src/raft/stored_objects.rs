@@ -301,6 +301,7 @@ pub(super) fn task_status() -> TaskStatus {
         message: "message".to_owned(),
         err: Some("error".to_owned()),
         reason: None,
+        image_digest: None,
         container: Some(ContainerStatus {
             container_id: "container".to_owned(),
             pid: 1,

@@ -7,6 +7,7 @@ pub(super) const SLOT_RECORD: &str = "swarmnet.slot";
 pub(super) const LAST_NODE: &str = "swarmnet.slot.node";
 pub(super) const REPLACES: &str = "swarmnet.slot.replaces";
 pub(super) const LOGICAL_TIME: &str = "swarmnet.extension.logical-time";
+pub(super) const ROLLBACK_DIGEST: &str = "swarmnet.extension.rollback-digest";
 const EXTENSION: &str = "swarmnet.extension.";
 
 /// Returns a user's labels for a task, a node or the swarm, without those that decoding would take for fields.

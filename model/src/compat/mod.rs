@@ -12,6 +12,7 @@
 //!   NodeDescription::volumes, level, …    plugins
 //!   RegistryLogin::origin                 a member of the credentials' JSON
 //!   TaskStatus::reason, NodeStatus::reason   the texts of 0.2, or a code after the message
+//!   TaskStatus::image_digest              a note after the message
 //! ```
 //!
 //! Stays true: decoding an encoded object gives the same object, or managers would have different tables.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::node::NodeStatus;
 use crate::reason::{NodeReason, TaskReason};
+use crate::service::image_name::is_sha256;
 use crate::task::TaskStatus;
 
 const TASK_CODES: [(TaskReason, &str); 12] = [
@@ -32,6 +33,8 @@ const NODE_CODES: [(NodeReason, &str); 6] = [
     (NodeReason::Silent, " [silent]"),
     (NodeReason::Restored, " [restored]"),
 ];
+
+const DIGEST_MARK: &str = " [image ";
 
 /// Parts of the engine's errors for an image that cannot be pulled.
 const IMAGE_ERRORS: [&str; 4] =
@@ -69,10 +72,22 @@ pub fn fold_task_reason(message: &str, err: Option<&str>, reason: Option<TaskRea
     with_code(message, reason.filter(|_| reason != task_reason_of_texts(message, err)), &TASK_CODES)
 }
 
-/// Sets the reason of a status that has a stored message.
+/// Sets the reason and the image digest of a status that has a stored message.
 pub fn unfold_task_reason(status: &mut TaskStatus) {
     let coded = take_code(&mut status.message, &TASK_CODES);
+    // Nothing that looks like a stored field may remain, or the next reading would differ.
+    while let Some(digest) = take_digest(&mut status.message) {
+        status.image_digest.get_or_insert(digest);
+        take_code(&mut status.message, &TASK_CODES);
+    }
     status.reason = coded.or_else(|| task_reason_of_texts(&status.message, status.err.as_deref()));
+}
+
+fn take_digest(message: &mut String) -> Option<String> {
+    let (text, digest) = message.strip_suffix(']')?.rsplit_once(DIGEST_MARK)?;
+    let digest = is_sha256(digest).then(|| digest.to_owned())?;
+    message.truncate(text.len());
+    Some(digest)
 }
 
 fn with_code<R: Copy + PartialEq>(message: &str, reason: Option<R>, codes: &[(R, &str)]) -> String {
@@ -92,10 +107,15 @@ fn take_code<R: Copy>(message: &mut String, codes: &[(R, &str)]) -> Option<R> {
 
 impl Serialize for TaskStatus {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if self.reason.is_none() {
+        if self.reason.is_none() && self.image_digest.is_none() {
             return Self::serialize(self, serializer);
         }
-        let message = fold_task_reason(&self.message, self.err.as_deref(), self.reason);
+        // The code comes last, where earlier versions look for it.
+        let message = match &self.image_digest {
+            Some(digest) => format!("{}{DIGEST_MARK}{digest}]", self.message),
+            None => self.message.clone(),
+        };
+        let message = fold_task_reason(&message, self.err.as_deref(), self.reason);
         Self::serialize(&Self { message, ..self.clone() }, serializer)
     }
 }
@@ -122,5 +142,21 @@ impl<'de> Deserialize<'de> for NodeStatus {
         let coded = take_code(&mut status.message, &NODE_CODES);
         status.reason = coded.or_else(|| node_reason_of_text(&status.message));
         Ok(status)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_digest_is_stored_in_the_message_before_the_code() {
+        let digest = format!("sha256:{}", "a".repeat(64));
+        let mut status = TaskStatus::new(crate::Timestamp(1), crate::TaskState::Failed, "started");
+        status.image_digest = Some(digest.clone());
+        status.reason = Some(TaskReason::Unhealthy);
+        let stored = serde_json::to_value(&status).unwrap();
+        assert_eq!(stored["message"], format!("started [image {digest}] [unhealthy]"));
+        assert_eq!(serde_json::from_value::<TaskStatus>(stored).unwrap(), status);
     }
 }

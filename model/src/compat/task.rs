@@ -8,7 +8,8 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::labels::{
-    LAST_NODE, LOGICAL_TIME, REPLACES, SLOT_RECORD, put_extensions, take, take_extensions,
+    LAST_NODE, LOGICAL_TIME, REPLACES, ROLLBACK_DIGEST, SLOT_RECORD, put_extensions, take,
+    take_extensions,
 };
 use crate::clock::Timestamp;
 use crate::id::{NodeId, TaskId};
@@ -20,11 +21,13 @@ impl Serialize for Task {
         if self.slot_facts == SlotFacts::default() && self.extensions.is_empty() {
             return Self::serialize(self, serializer);
         }
-        let SlotFacts { record, last_node, replaces, logical_time } = &self.slot_facts;
+        let SlotFacts { record, last_node, replaces, logical_time, rollback_digest } =
+            &self.slot_facts;
         let facts = [
             (SLOT_RECORD, record.as_ref().map(record_text)),
             (LAST_NODE, last_node.as_ref().map(NodeId::to_string)),
             (REPLACES, replaces.as_ref().map(TaskId::to_string)),
+            (ROLLBACK_DIGEST, rollback_digest.clone()),
             (LOGICAL_TIME, logical_time.map(|time| time.0.to_string())),
         ];
         let mut stored = self.clone();
@@ -44,6 +47,7 @@ impl<'de> Deserialize<'de> for Task {
             record: take(labels, SLOT_RECORD, parse_record),
             last_node: take(labels, LAST_NODE, |id| Some(NodeId::from_text(id))),
             replaces: take(labels, REPLACES, |id| Some(TaskId::from_text(id))),
+            rollback_digest: take(labels, ROLLBACK_DIGEST, |digest| Some(digest.to_owned())),
             logical_time: take(labels, LOGICAL_TIME, |time| time.parse().ok().map(Timestamp)),
         };
         task.extensions = take_extensions(labels);

@@ -39,7 +39,7 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
 
 /// Compares all fields but the placement. The pattern names every field, so that a new field is not
 /// forgotten.
-fn is_same_but_placement(a: &TaskSpec, b: &TaskSpec) -> bool {
+pub fn is_same_but_placement(a: &TaskSpec, b: &TaskSpec) -> bool {
     let TaskSpec {
         container,
         resources,

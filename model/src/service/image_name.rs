@@ -50,6 +50,19 @@ pub fn is_immutable(image: &str) -> bool {
     image.contains('@') || image.starts_with("sha256:")
 }
 
+pub fn is_sha256(digest: &str) -> bool {
+    const DIGITS: usize = 64;
+    let Some(digits) = digest.strip_prefix("sha256:") else { return false };
+    digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+}
+
+/// Returns the digest in a reference such as `app@sha256:…`, if it is for the repository of `image`.
+pub fn digest_for<'r>(image: &str, reference: &'r str) -> Option<&'r str> {
+    let (_, digest) = reference.split_once('@')?;
+    let is_same_repository = canonical(reference) == canonical(&format!("{image}@{digest}"));
+    (is_same_repository && is_sha256(digest)).then_some(digest)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

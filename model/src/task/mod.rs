@@ -130,6 +130,9 @@ pub struct TaskStatus {
     pub err: Option<String>,
     #[serde(skip)]
     pub reason: Option<TaskReason>,
+    /// Digest that the image's tag had on the node; `None` for a pinned or a locally built image.
+    #[serde(skip)]
+    pub image_digest: Option<String>,
     pub container: Option<ContainerStatus>,
     /// Address of the task's gateway interface, local to the node, to which the mesh delivers.
     pub gateway: Option<Ipv4Addr>,
@@ -211,6 +214,7 @@ impl TaskStatus {
             message: message.to_owned(),
             err: None,
             reason: None,
+            image_digest: None,
             container: None,
             gateway: None,
             ports: Vec::new(),

@@ -23,6 +23,8 @@ pub struct SlotFacts {
     pub replaces: Option<TaskId>,
     /// Set if the leader's clock was behind an earlier task; see [`crate::Task::logical_time`].
     pub logical_time: Option<Timestamp>,
+    /// Digest to run after a rollback to a spec whose image has only a tag.
+    pub rollback_digest: Option<String>,
 }
 
 /// Events that are counted together, with the time of the last event.

@@ -45,6 +45,7 @@ pub(super) const CASES: &[Case] = &[
     gate("tasks_stay_with_their_volumes", Shared(labels::placement::tasks_stay_with_their_volumes)),
     gate("settings_are_read_and_set", Shared(labels::settings::are_read_and_set)),
     gate("the_status_repeats_warnings", Shared(labels::settings::the_status_repeats_warnings)),
+    full("a_rollback_runs_the_earlier_image_of_a_tag", Shared(registry::a_rollback_runs_the_earlier_image)),
     full("old_images_are_removed", Shared(registry::old_images_are_removed)),
     gate("a_replicated_job_ends", Shared(jobs::a_replicated_job_ends)),
     full("a_global_job_ends_on_every_node", Shared(jobs::a_global_job_ends_on_every_node)),
