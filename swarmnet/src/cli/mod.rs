@@ -87,7 +87,7 @@ pub(crate) enum Command {
     },
     /// Check whether this machine has what swarmnet needs, before or after its installation
     ///
-    /// One line for each check: ✓ is good, ! is worth a check, ✗ must be fixed. Each of the last two has a remedy.
+    /// One line for each check: ✓ is good, ! is worth a look, ✗ must be fixed. Each of the last two has a remedy.
     /// Nothing is changed. Exits with 1 if something must be fixed.
     #[command(after_help = "Example:\n  swarmnet check-config")]
     CheckConfig(CheckConfigArgs),
