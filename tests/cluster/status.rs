@@ -40,22 +40,22 @@ const RESUME: &str = "master: docker service rm broken; for node in master node0
 const ONE_MANAGER: &str =
     "lab: start node01 daemon\nlab: start node02 daemon\nmaster: docker node demote node01 node02";
 
-/// Services that cannot run as they should.
+/// Services that cannot run as they should. Only managers show the errors of tasks.
 #[rustfmt::skip]
 const SERVICE_FAULTS: &[Fault] = &[
-    fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 registry:5000/no-such", REMOVE), "node02", "node01", "no-such"),
-    fault(("master: docker service create --detach --name broken --constraint node.labels.disk==ssd nginx", REMOVE), "node01", "swarm", "no suitable node"),
+    fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 registry:5000/no-such", REMOVE), "master", "node01", "no-such"),
+    fault(("master: docker service create --detach --name broken --constraint node.labels.disk==ssd nginx", REMOVE), "master", "swarm", "no suitable node"),
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node02 alpine false", REMOVE), "master", "node02", "non-zero exit (1)"),
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node02 --reserve-memory 900G nginx", REMOVE), "master", "swarm", "insufficient resources"),
-    fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 --mount type=bind,source=/no/such/folder,target=/data nginx", REMOVE), "node01", "node01", "/no/such/folder"),
+    fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 --mount type=bind,source=/no/such/folder,target=/data nginx", REMOVE), "master", "node01", "/no/such/folder"),
     fault(("master: (timeout 9 nc -l -p 8099 </dev/null >/dev/null 2>&1 &); docker service create --detach --name broken --mode global --publish 8099:80 nginx", REMOVE), "node02", "master", "8099/tcp"),
     fault(("master: docker service create --detach --name broken --mount type=volume,source=data,target=/data,volume-driver=nas nginx", REMOVE), "master", "swarm", "no suitable node (missing plugin"),
-    fault(("master: docker service create --quiet --name broken nginx && docker service update --detach --args false broken", REMOVE), "node02", "swarm", "the update of service broken stands still"),
+    fault(("master: docker service create --quiet --name broken nginx && docker service update --detach --args false broken", REMOVE), "master", "swarm", "the update of service broken stands still"),
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 --health-cmd false --health-interval 1s --health-retries 1 nginx", REMOVE), "master", "node01", "unhealthy"),
-    fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 alpine no-such-program", REMOVE), "node02", "node01", "no-such-program"),
-    fault(("master: docker service create --detach --name broken --replicas 4 --replicas-max-per-node 1 nginx", REMOVE), "node01", "swarm", "max replicas per node limit exceed"),
-    fault(("master: docker service create --detach --name broken --generic-resource gpu=9 nginx", REMOVE), "node02", "swarm", "runs 0 of 1 tasks: no suitable node (insufficient resources"),
-    fault(("master: docker network create --driver overlay --subnet 10.77.0.0/29 tiny\nmaster: docker service create --detach --name broken --replicas 9 --network tiny nginx", "master: docker service rm broken\nmaster: docker network rm tiny"), "node01", "swarm", "no available IPv4 addresses on this network's address pools: tiny"),
+    fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 alpine no-such-program", REMOVE), "master", "node01", "no-such-program"),
+    fault(("master: docker service create --detach --name broken --replicas 4 --replicas-max-per-node 1 nginx", REMOVE), "master", "swarm", "max replicas per node limit exceed"),
+    fault(("master: docker service create --detach --name broken --generic-resource gpu=9 nginx", REMOVE), "master", "swarm", "runs 0 of 1 tasks: no suitable node (insufficient resources"),
+    fault(("master: docker network create --driver overlay --subnet 10.77.0.0/29 tiny\nmaster: docker service create --detach --name broken --replicas 9 --network tiny nginx", "master: docker service rm broken\nmaster: docker network rm tiny"), "master", "swarm", "no available IPv4 addresses on this network's address pools: tiny"),
     fault(("master: for node in master node01 node02; do docker node update --availability pause $node; done; docker service create --detach --name broken nginx", RESUME), "master", "swarm", "not available for new tasks"),
 ];
 
