@@ -37,7 +37,7 @@ pub(super) const CASES: &[Case] = &[
     full("leaving_removes_everything", Shared(form::leaving_removes_everything)),
     on_request("silence_after_a_cut", Shared(statements::recovery::silence_after_a_cut)),
     full("a_quorum_is_more_than_half_of_the_managers", OwnLab(quorum::is_more_than_half_of_the_managers)),
-    full("faults_of_managers_lose_no_write", OwnLab(faults::lose_no_write)).timed(),
+    full("faults_of_managers_lose_no_write", OwnLab(faults::lose_no_write)).alone(),
     full("mixed_versions", Upgrade(statements::recovery::mixed_versions, Release::Last)),
     full("mixed_versions_and_rules", Upgrade(firewall::upgrade::keeps_filtering, Release::Last)),
     full("mixed_versions_and_floating", Upgrade(floating::upgrade::keeps_one_holder, Release::Last)),
