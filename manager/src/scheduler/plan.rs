@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarmnet_model::difference::{MapDifference, differences};
+use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{
     DesiredState, IdSource, Node, NodeId, Tables, Task, TaskId, TaskReason, TaskState, Timestamp,
     compat, rules::local_volumes,
@@ -24,7 +25,6 @@ use crate::allocator::ports::PortPool;
 use crate::plan::Plan;
 use crate::scheduler::ports::open_ports;
 use crate::store::Change;
-use crate::volumes::volume_users::VolumeUsers;
 
 const ASSIGNED: &str = "scheduler assigned task to node";
 const CONFIRMED: &str = "scheduler confirmed task can run on preassigned node";

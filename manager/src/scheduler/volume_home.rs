@@ -9,9 +9,8 @@ use std::collections::BTreeSet;
 
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, Tables, Task, TaskReason};
-
-use crate::volumes::volume_users::VolumeUsers;
 
 /// Nodes on which a task finds its volumes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

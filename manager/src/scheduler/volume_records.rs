@@ -6,11 +6,11 @@ use swarmnet_model::cluster::volumes::{LostVolume, OutdatedCopy};
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{MovePhase, NodeReason, Tables, Task, Timestamp, VolumeMove};
 
 use crate::plan::Plan;
 use crate::store::Change;
-use crate::volumes::volume_users::VolumeUsers;
 
 /// Returns why a pending task gets no node for now; `is_restoring` as by [`awaits_restored_nodes`].
 pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<String> {

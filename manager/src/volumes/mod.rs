@@ -1,4 +1,3 @@
 //! Pure: the nodes that have written local volumes.
 
 pub(crate) mod volume_memory;
-pub(crate) mod volume_users;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::cluster::volumes::LostVolume;
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, VOLUME_RECORDS_MAX};
+use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, Tables, Task, Timestamp, VolumeRecords, rules::local_volumes};
 
 use crate::store::Change;
-use crate::volumes::volume_users::VolumeUsers;
 
 /// Most bytes of a node's records. Only a node that cannot list all its volumes gets so far.
 const RECORD_BYTES_MAX: usize = 4 * NAME_LIST_BYTES_MAX;

@@ -9,4 +9,5 @@ pub mod service_labels;
 pub mod service_volumes;
 pub mod up_to_date;
 pub mod update_rules;
+pub mod volume_users;
 pub mod warnings;

@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use swarmnet_model::difference::{MapDifference, differences};
-use swarmnet_model::{NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
+use crate::difference::{MapDifference, differences};
+use crate::{NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
 
 /// Tasks and records of each volume, kept from snapshot to snapshot.
 #[derive(Default)]
-pub(crate) struct VolumeUsers {
+pub struct VolumeUsers {
     tables: Tables,
     /// Placed tasks with write access.
     writers: BTreeMap<String, BTreeMap<TaskId, Arc<Task>>>,
@@ -19,14 +19,14 @@ pub(crate) struct VolumeUsers {
 }
 
 /// Node that has written a volume last, with the time that its record should have.
-pub(crate) struct LastUse<'u> {
-    pub(crate) node: &'u NodeId,
-    pub(crate) at: Timestamp,
+pub struct LastUse<'u> {
+    pub node: &'u NodeId,
+    pub at: Timestamp,
 }
 
 impl VolumeUsers {
     /// Updates to a newer snapshot; returns the volumes whose last use may differ now.
-    pub(crate) fn follow(&mut self, tables: &Tables) -> BTreeSet<String> {
+    pub fn follow(&mut self, tables: &Tables) -> BTreeSet<String> {
         let before = std::mem::replace(&mut self.tables, tables.clone());
         let mut changed = BTreeSet::new();
         for MapDifference { key, old, new } in differences(&before.tasks, &tables.tasks) {
@@ -59,19 +59,19 @@ impl VolumeUsers {
     }
 
     /// Returns the nodes with a record of the volume.
-    pub(crate) fn recorded_on(&self, name: &str) -> impl Iterator<Item = &NodeId> {
+    pub fn recorded_on(&self, name: &str) -> impl Iterator<Item = &NodeId> {
         self.records.get(name).into_iter().flat_map(BTreeMap::keys)
     }
 
     /// Returns a node that is about to create the volume for a task.
-    pub(crate) fn created_on(&self, name: &str) -> Option<&NodeId> {
+    pub fn created_on(&self, name: &str) -> Option<&NodeId> {
         let starts = |task: &&Task| task.is_live() && task.status.state < TaskState::Running;
         self.writers_of(name).find(starts)?.node_id.as_ref()
     }
 
     /// Returns the last use. A running task counts first, then an ended task that is newer than the
     /// record, then the record. While replicas run on several nodes, the record stays where it is.
-    pub(crate) fn last_use(&self, name: &str) -> Option<LastUse<'_>> {
+    pub fn last_use(&self, name: &str) -> Option<LastUse<'_>> {
         let record = self.records.get(name).into_iter().flatten().max_by_key(|(_, at)| **at);
         let recorded = record.map(|(node, _)| node);
         let recorded_at = record.map_or(Timestamp::UNSET, |(_, at)| *at);
@@ -96,7 +96,7 @@ impl VolumeUsers {
     }
 
     /// True if a task that is live, or was created after `since`, has written the volume on this node.
-    pub(crate) fn has_writer_since(&self, name: &str, node: &NodeId, since: Timestamp) -> bool {
+    pub fn has_writer_since(&self, name: &str, node: &NodeId, since: Timestamp) -> bool {
         let mut there = self.writers_of(name).filter(|task| task.node_id.as_ref() == Some(node));
         there.any(|task| task.has_run() && (task.is_live() || task.logical_time() > since))
     }
