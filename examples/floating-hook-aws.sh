@@ -8,11 +8,28 @@ API='' METADATA=http://169.254.169.254
 # shellcheck source=/dev/null
 [ ! -e /etc/swarmnet/cloud.env ] || . /etc/swarmnet/cloud.env
 
-get() { curl --silent --show-error --fail --connect-timeout 2 --max-time 10 "$@"; }
+# Sends a request, with further options of curl from standard input, so that no process list shows credentials.
+# Temporary failures are tried again. Other failures print the cloud's own error.
+request() {
+    options=$(cat)
+    for url; do :; done
+    for pause in 1 2 4 none; do
+        reply=$(printf '%s\n' "$options" | curl --config - --silent --show-error --connect-timeout 2 --max-time 5 \
+            --write-out '%{http_code}' "$@") || reply=000
+        body=${reply%???}
+        code=${reply#"$body"}
+        case $code:$body in
+            2*) printf %s "$body"; return ;;
+            000:* | 408:* | 429:* | 5* | *RequestLimitExceeded*) [ "$pause" = none ] || sleep "$pause" ;;
+            *) break ;;
+        esac
+    done
+    printf '%s: HTTP %s: %.160s\n' "$url" "$code" "$(printf %s "$body" | sed 's/<[^>]*>/ /g' | tr -s '\n ' ' ')" >&2
+    return 1
+}
 
-# Credentials come by standard input, so that no process list shows them.
-session=$(get --request PUT --header 'X-aws-ec2-metadata-token-ttl-seconds: 60' "$METADATA/latest/api/token")
-metadata() { printf 'X-aws-ec2-metadata-token: %s\n' "$session" | get --header @- "$METADATA/latest/meta-data/$1"; }
+session=$(request --request PUT --header 'X-aws-ec2-metadata-token-ttl-seconds: 60' "$METADATA/latest/api/token" </dev/null)
+metadata() { printf 'header = "X-aws-ec2-metadata-token: %s"\n' "$session" | request "$METADATA/latest/meta-data/$1"; }
 own=$(metadata instance-id)
 region=$(metadata placement/region)
 role=$(metadata iam/security-credentials/)
@@ -20,10 +37,14 @@ credentials=$(metadata "iam/security-credentials/$role")
 call() {
     printf %s "$credentials" |
         jq --raw-output '"user = \"\(.AccessKeyId):\(.SecretAccessKey)\"\nheader = \"X-Amz-Security-Token: \(.Token)\""' |
-        get --config - --aws-sigv4 "aws:amz:$region:ec2" --data "Version=2016-11-15&$1" "${API:-https://ec2.$region.amazonaws.com}/"
+        request --aws-sigv4 "aws:amz:$region:ec2" --data "Version=2016-11-15&$1" "${API:-https://ec2.$region.amazonaws.com}/"
 }
 
 answer=$(call "Action=DescribeAddresses&PublicIp.1=$1")
 field() { printf %s "$answer" | sed -n "s,.*<$1>\(.*\)</$1>.*,\1,p"; }
 [ "$(field instanceId)" != "$own" ] || exit 0
-call "Action=AssociateAddress&AllocationId=$(field allocationId)&InstanceId=$own&AllowReassociation=true" >/dev/null
+allocation=$(field allocationId)
+# A second Elastic IP would replace the first without an error.
+answer=$(call "Action=DescribeAddresses&Filter.1.Name=instance-id&Filter.1.Value.1=$own")
+[ -z "$(field publicIp)" ] || { echo "this instance already has the Elastic IP $(field publicIp)" >&2; exit 1; }
+call "Action=AssociateAddress&AllocationId=$allocation&InstanceId=$own&AllowReassociation=true" >/dev/null

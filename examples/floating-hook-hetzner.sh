@@ -7,11 +7,28 @@ API=https://api.hetzner.cloud METADATA=http://169.254.169.254
 # shellcheck source=/dev/null
 . /etc/swarmnet/cloud.env
 
-get() { curl --silent --show-error --fail --connect-timeout 2 --max-time 10 "$@"; }
-# The token comes by standard input, so that no process list shows it.
-call() { printf 'Authorization: Bearer %s\n' "$TOKEN" | get --header @- --header 'Content-Type: application/json' "$@"; }
+# Sends a request, with further options of curl from standard input, so that no process list shows credentials.
+# Temporary failures are tried again. Other failures print the cloud's own error.
+request() {
+    options=$(cat)
+    for url; do :; done
+    for pause in 1 2 4 none; do
+        reply=$(printf '%s\n' "$options" | curl --config - --silent --show-error --connect-timeout 2 --max-time 5 \
+            --write-out '%{http_code}' "$@") || reply=000
+        body=${reply%???}
+        code=${reply#"$body"}
+        case $code:$body in
+            2*) printf %s "$body"; return ;;
+            000:* | 408:* | 429:* | 5* | 409:* | 423:*) [ "$pause" = none ] || sleep "$pause" ;;
+            *) break ;;
+        esac
+    done
+    printf '%s: HTTP %s: %.160s\n' "$url" "$code" "$(printf %s "$body" | tr -s '\n ' ' ')" >&2
+    return 1
+}
+call() { printf 'header = "Authorization: Bearer %s"\n' "$TOKEN" | request --header 'Content-Type: application/json' "$@"; }
 
-own=$(get "$METADATA/hetzner/v1/metadata/instance-id")
+own=$(request "$METADATA/hetzner/v1/metadata/instance-id" </dev/null)
 page=1 entry=
 while [ -z "$entry" ]; do
     [ "$page" != null ] || { echo "the project has no Floating IP $1" >&2; exit 1; }

@@ -226,6 +226,25 @@ pub(crate) fn is_moved_by_the_example_hooks(engine: Engine) {
             sh(lab, host, &format!("{HOOK} {floating}"));
             assert_eq!(calls(lab), before, "{provider} assigns an address to the host that has it");
         }
+        check_example_errors(lab, provider, &floating);
     }
     lab.stop();
+}
+
+/// The hook repeats a request that has failed temporarily, and prints the reason for a refusal.
+fn check_example_errors(lab: &Lab, provider: &str, floating: &str) {
+    const FAILS_ONCE: &str =
+        r#"if mkdir "$0.failed"; then printf 503; else exec /usr/bin/curl "$@"; fi"#;
+    let holder = if provider == "aws" { "master" } else { "node02" };
+    sh(
+        lab,
+        holder,
+        &format!(
+            "cd $(mktemp -d -p /etc/swarmnet) && printf '#!/bin/sh\n%s' '{FAILS_ONCE}' >curl && chmod +x curl && PATH=$PWD:$PATH {HOOK} {floating} && test -e curl.failed"
+        ),
+    );
+    let ran = lab
+        .sh("master", &format!("echo TOKEN=wrong >>/etc/swarmnet/cloud.env; {HOOK} 203.0.113.244"));
+    let reason = if provider == "aws" { "already has the Elastic IP" } else { "unauthorized" };
+    assert!(!ran.ok() && ran.text().contains(reason), "{}", ran.text());
 }

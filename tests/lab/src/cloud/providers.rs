@@ -12,6 +12,8 @@ use crate::spec::Host;
 
 /// Last octets of the floating addresses that the account has.
 const OCTETS: std::ops::RangeInclusive<u8> = 241..=244;
+/// The addresses among them that are Elastic IPs.
+const AWS_OCTETS: std::ops::RangeInclusive<u8> = 243..=244;
 const AWS_ROLES: &str = "GET /latest/meta-data/iam/security-credentials/";
 
 fn id(host: &Host) -> u8 {
@@ -86,6 +88,14 @@ fn aws(cloud: &mut Cloud, request: &Request) -> Result<String> {
         let value = request.body.split('&').find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
         value.with_context(|| format!("MissingParameter {name}"))
     };
+    if let Ok(instance) = parameter("Filter.1.Value.1") {
+        let is_held = |address: &Ipv4Addr| {
+            holder(cloud, *address).is_some_and(|id| instance == format!("i-{id}"))
+        };
+        let held = AWS_OCTETS.map(floating).find(is_held);
+        let item = held.map(|address| format!("<item><publicIp>{address}</publicIp></item>"));
+        return Ok(format!("<addressesSet>{}</addressesSet>", item.unwrap_or_default()));
+    }
     if parameter("Action")? == "DescribeAddresses" {
         let address: Ipv4Addr = parameter("PublicIp.1")?.parse()?;
         let instance = holder(cloud, address).map(|id| format!("<instanceId>i-{id}</instanceId>"));
