@@ -44,9 +44,11 @@ use crate::task::engine_networks::EngineNetworks;
 use crate::task::image_cleanup::{ImageCleanup, ImageCleanupConfig};
 use crate::task::inherited_volumes::INHERITED_VOLUMES;
 use crate::task::leases::Leases;
+use crate::task::preflight::Preflight;
 use crate::task::runner::{self, Runner, RunnerParts};
 use crate::task_streams::TaskStreams;
 use crate::wiring::Wiring;
+use crate::withdrawal::Withdrawal;
 
 /// Problem reported until the first session.
 const NO_SESSION: &str = "no session with a manager yet";
@@ -102,6 +104,7 @@ pub struct Agent {
     networks: watch::Receiver<Vec<EngineNetwork>>,
     idle: watch::Receiver<bool>,
     checkup: Checkup,
+    withdrawal: Withdrawal,
     streams: TaskStreams,
     cleanup: Option<Arc<ImageCleanup>>,
 }
@@ -129,6 +132,7 @@ impl Agent {
         let (wake_tx, wakes) = mpsc::channel(EVENT_QUEUE);
         let standalone = watch::Sender::new(0);
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
+        let checkup = checkup(&config, &reporter, &views, &problem, &facts);
         let agent = Self {
             sessions: CancellationToken::new(),
             rest: CancellationToken::new(),
@@ -141,7 +145,8 @@ impl Agent {
             problem: problem.subscribe(),
             networks: networks.subscribe(),
             idle: idle.subscribe(),
-            checkup: checkup(&config, &reporter, &views, &problem, &facts),
+            withdrawal: Withdrawal::open(checkup.clone(), Arc::clone(&attacher.managers)),
+            checkup,
             streams: streams(&config, &reporter, &views),
             cleanup: cleanup(&config),
         };
@@ -188,6 +193,7 @@ impl Agent {
         };
         spawn.spawn(keep_written(local, config.node_id, kept.subscribe(), reporter, rest()));
         spawn.spawn(follow(config.engine, facts, wake_tx, standalone, rest(), seed));
+        spawn.spawn(rest().run_until_cancelled_owned(agent.withdrawal.clone().run()));
         spawn.spawn(runner.run(rest()));
         spawn.spawn(Sessions::new(sessions, (*view).clone()).run(agent.sessions.clone(), seed));
         spawn.close();
@@ -283,6 +289,20 @@ impl Agent {
     /// Returns the reason why no session with a manager is open; `None` during a session.
     pub fn problem(&self) -> watch::Receiver<Option<String>> {
         self.problem.clone()
+    }
+
+    pub fn withdrawal(&self) -> &Withdrawal {
+        &self.withdrawal
+    }
+
+    pub fn preflight(&self) -> Preflight {
+        Preflight {
+            engine: Arc::clone(&self.checkup.engine),
+            facts: self.checkup.facts.borrow().clone(),
+            cleanup: self.cleanup.clone(),
+            node_id: self.views.borrow().node_id.clone(),
+            hostname: self.checkup.hostname.clone(),
+        }
     }
 
     /// Returns facts about the engine; `None` while the engine does not answer.

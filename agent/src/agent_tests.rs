@@ -155,6 +155,13 @@ impl Dispatcher for Manager {
         Ok(Response::new(request.into_inner()))
     }
 
+    async fn await_withdrawal(
+        &self,
+        _request: Request<v1::WithdrawalRequest>,
+    ) -> Result<Response<v1::WithdrawalResponse>, Status> {
+        Ok(Response::new(v1::WithdrawalResponse {}))
+    }
+
     async fn leave(
         &self,
         _request: Request<v1::LeaveRequest>,

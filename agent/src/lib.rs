@@ -15,7 +15,7 @@
 //! ```text
 //!   agent: starts all parts     debug: answers `swarmnet debug`
 //!   ──────────────────────────────────────────────────────────────────────────────
-//!   session: with a manager     attach: standalone containers on swarm networks
+//!   session: with a manager     attach: standalone containers on swarm networks     withdrawal: before a stop
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   task: runs containers       dataplane: forwards packets     health     logs     task_streams
 //!   ──────────────────────────────────────────────────────────────────────────────
@@ -59,5 +59,6 @@ pub mod session;
 pub mod task;
 pub mod task_streams;
 pub mod wiring;
+pub mod withdrawal;
 
 pub use agent::{Agent, AgentConfig, LeaveError};

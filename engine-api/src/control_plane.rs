@@ -14,10 +14,12 @@ use futures::Stream;
 use ipnetwork::Ipv4Network;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use swarmnet_model::Service;
 use swarmnet_model::diagnostics::event::Event;
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::network::bans::{Ban, BanRequest};
+use swarmnet_model::node::host_network::StoppingPart;
 use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Availability, Call, CallError, ClusterSpec, Health,
@@ -156,8 +158,11 @@ pub trait ControlPlane: Send + Sync + 'static {
     /// Outside a swarm; the command is refused.
     async fn bans(&self, command: BanRequest) -> Result<Vec<Ban>, CallError>;
 
-    /// Hands the floating addresses of this node over, before a shutdown.
-    async fn hand_over(&self);
+    /// Sends clients to other nodes before a part of this node stops.
+    async fn hand_over(&self, part: StoppingPart);
+
+    /// Returns the registry credentials that the tasks of a service get: its own, and a newer login.
+    fn registry_logins(&self, tables: &Tables, service: &Service) -> [Option<SecretText>; 2];
 
     /// Answers a question; the question names the type of the answer. May take as long as any call.
     ///

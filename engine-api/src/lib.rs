@@ -32,6 +32,7 @@ mod health;
 mod host;
 mod json;
 mod limits;
+mod local_cli;
 mod log;
 mod metrics;
 pub mod migrate;
@@ -66,6 +67,7 @@ pub use control_plane::{
 pub use metrics::serve_metrics;
 pub use page::gate::PageGate;
 pub use server::serve;
+pub use volumes::frames::Frame;
 
 /// Returns the lowest and the highest version of Docker's API that clients may use.
 pub fn api_versions() -> [String; 2] {

@@ -78,6 +78,11 @@ impl Constraint {
     pub fn is_about_engine(&self) -> bool {
         matches!(self.key, Key::Os | Key::Architecture | Key::EngineLabel(_))
     }
+
+    /// True for the kind of constraint by which users pin a service to one node.
+    pub fn can_name_node(&self) -> bool {
+        self.equal && matches!(self.key, Key::Id | Key::Hostname | Key::Ip | Key::NodeLabel(_))
+    }
 }
 
 impl fmt::Display for Constraint {

@@ -86,6 +86,7 @@ features! {
     TaskStreams:      22, "0.3", TaskNode, false, "captures and port forwarding";
     TaskApi:          23, "0.3", TaskNode, false, "read-only API sockets for tasks";
     SwarmDenyList:    24, "0.3", Managers, false, "deny lists for the whole swarm";
+    VolumeMaintenance: 25, "0.3", AllNodes, false, "export, import and prune of volumes, and checked moves";
 }
 
 #[cfg(test)]

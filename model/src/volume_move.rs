@@ -1,17 +1,26 @@
 //! Pure: the messages of `swarmnet volume`, between the command, its manager, and the nodes that have the copies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::{MoveId, NodeId};
+use crate::{SecretText, Task};
 
 const INCOMING: &str = ".swarmnet-incoming-";
 const SET_ASIDE: &str = ".swarmnet-outdated-";
+const REPLACED: &str = ".swarmnet-replaced-";
 /// First byte of the last line that a receiving node writes; a [`PassOutcome`] follows as JSON.
 pub const OUTCOME_MARK: u8 = b'=';
 /// Bytes of a line that a receiving node writes. The longest path needs a quarter of it.
 pub const SIGNATURE_LINE_BYTES_MAX: u64 = 1 << 20;
+
+/// An export or import travels in frames, each after its length in four bytes. The last frame has this bit in its
+/// length, and contains a [`StreamOutcome`] as JSON. A stream without it is broken.
+pub const LAST_FRAME: u32 = 1 << 31;
+pub const FRAME_BYTES_MAX: usize = 256 << 10;
+
+pub type StreamOutcome = Result<(), String>;
 
 /// Number of changes that a pass has made to the copy, or the reason for its failure.
 pub type PassOutcome = Result<u64, String>;
@@ -21,6 +30,20 @@ pub type PassOutcome = Result<u64, String>;
 pub struct IncomingCopy {
     pub volume: String,
     pub id: MoveId,
+    #[serde(default)]
+    pub purpose: Purpose,
+}
+
+/// Decides what happens to data that the target has under the volume's name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Purpose {
+    /// The data is set aside as outdated.
+    #[default]
+    Move,
+    /// Tasks use the data until they stop. It is then set aside, and never pruned.
+    Replace,
+    /// There must be no such data.
+    Import,
 }
 
 impl IncomingCopy {
@@ -30,14 +53,17 @@ impl IncomingCopy {
 
     /// Returns the name for what the volume held on the target before.
     pub fn name_set_aside(&self) -> String {
-        format!("{}{SET_ASIDE}{}", self.volume, self.id)
+        let mark = if self.purpose == Purpose::Replace { REPLACED } else { SET_ASIDE };
+        format!("{}{mark}{}", self.volume, self.id)
     }
 }
 
 /// Returns the volume and the state of a copy whose name a move has made.
 pub fn origin(name: &str) -> Option<(&str, CopyState)> {
     let before = |mark, state| Some((name.rsplit_once(mark)?.0, state));
-    before(INCOMING, CopyState::Incomplete).or_else(|| before(SET_ASIDE, CopyState::Outdated))
+    before(INCOMING, CopyState::Incomplete)
+        .or_else(|| before(SET_ASIDE, CopyState::Outdated))
+        .or_else(|| before(REPLACED, CopyState::Unused))
 }
 
 /// Request of a manager to a node.
@@ -46,6 +72,20 @@ pub enum VolumeCommand {
     /// Answer: [`VolumeFacts`] by name, for the volumes that exist.
     Inspect {
         volumes: Vec<String>,
+        /// True if the facts about files are not needed, which take time to read.
+        #[serde(default)]
+        skips_files: bool,
+    },
+    /// Checks that a task could start on the node.
+    Check(Box<TaskCheck>),
+    /// Answer: the [`ChangedFiles`] since the pass with [`Extent::Baseline`]; null if all files must be compared.
+    Changes {
+        copy: IncomingCopy,
+    },
+    /// Removes the containers of ended tasks that mount the volume, and with `removes_volume` the volume.
+    Release {
+        volume: String,
+        removes_volume: bool,
     },
     /// Creates an empty copy, if the node has room for so many bytes.
     Prepare {
@@ -65,17 +105,64 @@ pub enum VolumeCommand {
 /// A node's part in one pass over a volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VolumePass {
-    Send(IncomingCopy),
-    Receive(IncomingCopy),
+    Send(PassRequest),
+    Receive(PassRequest),
+    /// Writes a tar archive of the named volume, without the blocks that end it.
+    Export(String),
+    Import(IncomingCopy),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassRequest {
+    #[serde(flatten)]
+    pub copy: IncomingCopy,
+    #[serde(default)]
+    pub extent: Extent,
+}
+
+/// Files that a pass compares.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Extent {
+    #[default]
+    All,
+    /// All files. The source notes those that are equal on both nodes.
+    Baseline,
+    /// Digests of paths, including all their directories.
+    Only(BTreeSet<u64>),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangedFiles {
+    pub paths: BTreeSet<u64>,
+    /// Their share of the work of a whole pass, in thousandths.
+    pub per_mille: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskCheck {
+    pub task: Task,
+    /// The service's own registry credentials, and newer ones.
+    pub logins: [Option<SecretText>; 2],
+    /// User and group id of root in the containers of the source.
+    pub root: (u32, u32),
+    /// False in a dry run.
+    pub pulls: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct VolumeFacts {
     /// Space on disk.
     pub bytes: u64,
     pub labels: BTreeMap<String, String>,
     /// Names of the running containers that can write the volume, and are no tasks.
     pub standalone_writers: Vec<String>,
+    /// Time of the newest modification, in seconds since 1970.
+    pub modified: i64,
+    /// Digest of the names, sizes and times of all files.
+    pub fingerprint: u64,
+    /// User and group id of root in the node's containers.
+    pub root: (u32, u32),
 }
 
 /// Body of `POST /swarm/volumes/move`. Nodes have their host names or ids.
@@ -87,12 +174,55 @@ pub struct MoveRequest {
     pub from: Option<String>,
     /// `None`: a node that can run the users.
     pub to: Option<String>,
+    /// Targets by volume, as a dry run has chosen them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub targets: BTreeMap<String, NodeId>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub update_constraint: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// Body of `POST /swarm/volumes/export`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
+pub struct ExportRequest {
+    pub volume: String,
+    pub from: Option<String>,
+    pub stop: bool,
+}
+
+/// Body of `POST /swarm/volumes/import`, `choose` and `prune`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+pub struct CopyReference {
+    pub volume: String,
+    pub node: String,
+}
+
+/// Element of `GET /swarm/volumes/prune`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct PrunableCopy {
+    pub name: String,
+    pub volume: String,
+    pub node: String,
+    #[serde(rename = "NodeID")]
+    pub node_id: NodeId,
+    /// `None` if the copy must be kept.
+    pub current_node: Option<String>,
 }
 
 /// Line of the answer to a [`MoveRequest`]. The last line is `Done` or `Failed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveProgress {
     Step(String),
+    /// Only in a dry run.
+    #[serde(rename_all = "PascalCase")]
+    Planned {
+        volume: String,
+        to: NodeId,
+    },
     #[serde(rename_all = "PascalCase")]
     Sent {
         bytes: u64,

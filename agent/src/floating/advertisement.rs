@@ -43,8 +43,8 @@ pub(super) enum Check {
 #[expect(clippy::struct_excessive_bools, reason = "flags of a message")]
 pub(super) struct MemberStatus {
     pub(super) fitness: Fitness,
-    /// Peers to which the path works in both directions.
-    pub(super) peers: u8,
+    /// Decides among equally fit candidates: the highest goes first.
+    pub(super) preference: u8,
     pub(super) may_take: bool,
     pub(super) sends_beacons: bool,
     pub(super) reaches_holder: bool,
@@ -86,7 +86,7 @@ impl Advertisement {
         ];
         let flags = flags.into_iter().fold(0, |bits, flag| bits << 1 | u8::from(flag));
         let mut bytes = vec![MARK, flags, state.role, state.is_handover];
-        bytes.extend([fitness.services, status.peers, status.check as u8, self.age]);
+        bytes.extend([fitness.services, status.preference, status.check as u8, self.age]);
         bytes.extend(
             [address, self.node, state.holder, state.previous]
                 .iter()
@@ -102,7 +102,7 @@ impl Advertisement {
 
     /// Returns the key of the address with the advertisement; `None` for other records.
     pub(super) fn decode(record: &[u8]) -> Option<(Be32, Self)> {
-        let (&[MARK, flags, role, is_handover, services, peers, check, age], mut rest) =
+        let (&[MARK, flags, role, is_handover, services, preference, check, age], mut rest) =
             <&[u8; BYTES]>::try_from(record).ok()?.split_first_chunk()?
         else {
             return None;
@@ -125,7 +125,7 @@ impl Advertisement {
         let checks = [Check::Unanswered, Check::Lost, Check::Answered];
         let status = MemberStatus {
             fitness: Fitness { can_serve, reaches_clients, services, has_majority },
-            peers,
+            preference,
             may_take,
             sends_beacons,
             reaches_holder,

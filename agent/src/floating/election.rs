@@ -65,6 +65,8 @@ pub(super) struct Election {
     members: Members,
     hook: HookSchedule,
     timers: Timers,
+    /// Further floating addresses that this node holds, or is about to take.
+    pub(super) other_addresses: usize,
 }
 
 /// Ticks of past events; 0 stands for "never".

@@ -28,6 +28,8 @@ pub struct FloatingAddresses {
     pub(super) view: watch::Sender<Arc<NodeView>>,
     report: watch::Sender<Report>,
     host: watch::Sender<HostNetwork>,
+    /// True once the node has handed its addresses over.
+    is_leaving: watch::Sender<bool>,
     pub(super) is_removed: watch::Sender<bool>,
 }
 
@@ -45,7 +47,13 @@ impl FloatingAddresses {
     pub(crate) fn reset(&self) {
         self.desired.send_replace(None);
         self.view.send_replace(Arc::default());
-        self.host.send_modify(|host| host.is_stopping = false);
+        self.is_leaving.send_replace(false);
+        self.report_stopping(false);
+    }
+
+    /// Sets the fact in the node's description by which the managers withdraw all its tasks.
+    pub(crate) fn report_stopping(&self, is_stopping: bool) {
+        self.host.send_modify(|host| host.is_stopping = is_stopping);
     }
 
     pub(crate) fn set_host(&self, addresses: Vec<IpNetwork>, has_hook: bool) {
@@ -66,7 +74,7 @@ impl FloatingAddresses {
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.host.borrow().is_stopping
+        *self.is_leaving.borrow()
     }
 
     pub(super) fn set_report(&self, report: Report) {
@@ -78,14 +86,15 @@ impl FloatingAddresses {
         }
     }
 
-    /// Hands all addresses over, and lets the managers withdraw this node's tasks behind them, until
+    /// Hands all addresses over, and lets the managers withdraw this node's tasks, until
     /// the daemon ends. An address that no other node takes stays here.
     pub async fn hand_over(&self) {
+        self.is_leaving.send_replace(true);
         let mut reports = self.report.subscribe();
         if reports.borrow().addresses.is_empty() {
             return;
         }
-        self.host.send_modify(|host| host.is_stopping = true);
+        self.report_stopping(true);
         let have_begun = |report: &Report| {
             report
                 .addresses

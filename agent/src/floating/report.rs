@@ -76,7 +76,7 @@ pub(super) fn failure_alert(host: &str, failure: &str) -> Alert {
 
 pub(super) fn stopping_alert(host: &str) -> Alert {
     let effect =
-        "it takes no floating address, and its tasks of services with one get no new connections";
+        "it takes no floating address and no new task, and its tasks get no new connections";
     Alert::risk(
         host,
         "this node has handed over for a shutdown",

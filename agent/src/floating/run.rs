@@ -29,7 +29,7 @@ use super::link::Beacons;
 use super::members::Speaker;
 use super::ping::{Echo, Pinger};
 use super::report::Report;
-use super::state::State;
+use super::state::{Role, State};
 use super::ticks::{SECOND, STALL, TICK};
 use crate::error::chain;
 
@@ -158,6 +158,7 @@ impl Elections {
         self.ticks += 1;
         self.receiver.drain().iter().for_each(|message| self.receive(message, desired));
         self.receive_beside_tunnel(desired, maps);
+        self.count_other_addresses();
         let Self { sender, pinger, copies, .. } = self;
         let mut tick = Tick {
             desired,
@@ -191,6 +192,18 @@ impl Elections {
             self.copies.expire();
         }
         result.and(self.send_beacons(beacons))
+    }
+
+    /// Tells each election of the other addresses. A claim counts only for later addresses, or two claims would
+    /// cancel each other.
+    fn count_other_addresses(&mut self) {
+        let mut taken =
+            self.addresses.values().filter(|address| address.election.state().role.holds()).count();
+        for address in self.addresses.values_mut() {
+            let role = address.election.state().role;
+            address.election.other_addresses = taken - usize::from(role.holds());
+            taken += usize::from(role == Role::Claiming);
+        }
     }
 
     /// Makes `addresses` have the keys of the desired addresses.

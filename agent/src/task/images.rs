@@ -41,6 +41,10 @@ pub(super) struct Logins {
 }
 
 impl Logins {
+    pub(super) fn new([own, newest]: [Option<SecretText>; 2]) -> Self {
+        Self { own, newest }
+    }
+
     pub(super) fn of(assigned: &AssignedTask) -> Self {
         Self { own: assigned.registry_auth.clone(), newest: assigned.newest_registry_auth.clone() }
     }

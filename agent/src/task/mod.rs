@@ -24,6 +24,7 @@ pub mod inherited_volumes;
 pub mod leases;
 mod listening;
 mod predefined;
+pub mod preflight;
 mod prepare;
 pub mod runner;
 mod shared_pulls;

@@ -1,6 +1,8 @@
 //! Routes for nodes.
 
 use http::StatusCode;
+use swarmnet_model::Availability;
+use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::{Call, CallError, Node, Role, Tables};
 
 use crate::app::Exchange;
@@ -8,6 +10,7 @@ use crate::convert::node as convert;
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::typed;
+use crate::local_cli;
 use crate::query::Query;
 use crate::reference::{Named, resolve, same_host};
 use crate::reply::{self, Answer};
@@ -43,9 +46,16 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
     let version = x.query.version("node")?;
     let spec = convert::spec(typed(&document.value)?)?;
     let tables = x.app.tables().await?;
-    let id = find(&tables, id)?.id.clone();
-    x.app.ask(Call::UpdateNode { id, version, spec }).await?;
-    reply::empty(StatusCode::OK)
+    let node = find(&tables, id)?;
+    let drains =
+        spec.availability == Availability::Drain && node.spec.availability != Availability::Drain;
+    let warnings = if drains { volume_warnings::of_drain(&tables, node) } else { Vec::new() };
+    x.app.ask(Call::UpdateNode { id: node.id.clone(), version, spec }).await?;
+    if warnings.is_empty() {
+        return reply::empty(StatusCode::OK);
+    }
+    local_cli::warn(&x.request, &warnings);
+    reply::ok(&serde_json::json!({"Warnings": warnings}))
 }
 
 pub(crate) async fn remove(x: Exchange, id: &str) -> Answer {

@@ -7,6 +7,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_docker_client::objects::Network as EngineNetwork;
 use swarmnet_model::policy::protection::losses;
+use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::{
     Call, CallError, NodeNetwork, PredefinedNetwork, Service, ServiceMode, ServiceSpec, Tables,
     rules::warnings,
@@ -127,6 +128,9 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
         }
     };
     let next = spec.as_deref().or(present.previous_spec.as_ref());
+    warnings.extend(
+        next.into_iter().flat_map(|next| volume_warnings::of_update(&tables, present, next)),
+    );
     let lost = next.into_iter().flat_map(|next| losses(&present.spec, next, &tables));
     warnings.extend(lost.map(|it| format!("this removes {it} of service {}", present.spec.name)));
     x.app.ask(Call::UpdateService { id, version, spec, registry_auth }).await?;

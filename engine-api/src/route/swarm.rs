@@ -8,6 +8,7 @@ use ipnetwork::Ipv4Network;
 use serde_json::{Value, json};
 use swarmnet_model::defaults::CONTROL_PORT;
 use swarmnet_model::diagnostics::query::Question;
+use swarmnet_model::node::host_network::StoppingPart;
 use swarmnet_model::{Call, CallError, ClusterSpec, RootCa, SecretText};
 use tokio::time::timeout;
 
@@ -174,9 +175,10 @@ pub(crate) async fn take_port(mut x: Exchange) -> Answer {
     reply::ok(&json!({}))
 }
 
-/// Hands floating addresses over for `swarmnet port hand-over`; a route of swarmnet's own.
+/// Sends clients to other nodes for `swarmnet port hand-over`; a route of swarmnet's own.
 pub(crate) async fn hand_over(x: Exchange) -> Answer {
-    x.app.control.hand_over().await;
+    let part = if x.query.is_on("engine") { StoppingPart::Engine } else { StoppingPart::Host };
+    x.app.control.hand_over(part).await;
     reply::ok(&json!({}))
 }
 

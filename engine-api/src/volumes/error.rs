@@ -1,9 +1,9 @@
-//! Reasons why a move fails. The user reads their texts.
+//! Reasons why a command about volumes fails. The user reads their texts.
 
 use std::io;
 use std::time::Duration;
 
-use swarmnet_model::ServiceId;
+use swarmnet_model::{CallError, ServiceId};
 
 use crate::error::ApiError;
 
@@ -11,6 +11,28 @@ use crate::error::ApiError;
 pub(super) enum MoveError {
     #[error("{}", .0.message())]
     Manager(ApiError),
+    #[error("{}", .0.message)]
+    Refused(CallError),
+    #[error("task {task} cannot start on {cause}")]
+    CannotStart { task: String, cause: Box<Self> },
+    #[error(
+        "task {task} cannot start on {host}: its volume {volume} has options on the source. Create it there, too"
+    )]
+    LacksVolume { task: String, host: String, volume: String },
+    #[error("task {task} has failed: {reason}")]
+    StartFailed { task: String, reason: String, has_any_run: bool },
+    #[error("a task has changed the data there. To copy it back, run `swarmnet volume move` again")]
+    Written,
+    #[error("moving back has failed: {0}")]
+    NotMovedBack(Box<Self>),
+    #[error("the stream has broken off ({0})")]
+    Stream(#[from] io::Error),
+    #[error("{reason}")]
+    InUse { reason: String },
+    #[error("it is no outdated copy of a volume whose current copy is known")]
+    NotPrunable,
+    #[error("it was modified later than the current copy on {host}")]
+    NewerThanCurrent { host: String },
     #[error("{host}: {}", .error.message())]
     Node { host: String, error: ApiError },
     #[error("no other active node can take volume {volume}")]
@@ -61,6 +83,12 @@ pub(super) enum Blocker {
     Unreported { host: String },
     #[error("task {task} does not run: see `docker service ps --no-trunc {service}`")]
     NotRunning { task: String, service: ServiceId },
+}
+
+impl From<MoveError> for ApiError {
+    fn from(error: MoveError) -> Self {
+        Self::bad_request(error.to_string())
+    }
 }
 
 impl From<ApiError> for MoveError {

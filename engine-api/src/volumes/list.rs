@@ -6,9 +6,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::iter;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
-use swarmnet_model::volume_move::{
-    CopyState, ListedVolume, OtherCopy, VolumeCommand, VolumeFacts, origin,
-};
+use swarmnet_model::rules::volume_prune::classify;
+use swarmnet_model::volume_move::{CopyState, ListedVolume, OtherCopy, VolumeCommand, VolumeFacts};
 use swarmnet_model::{Node, NodeId, NodeState, Tables, TaskState};
 use tokio::time::timeout;
 
@@ -43,7 +42,9 @@ pub(crate) async fn list(x: Exchange) -> Answer {
 async fn measure(app: &App, node: NodeId, listed: Vec<&mut ListedVolume>) {
     let volumes = listed.iter().map(|volume| volume.name.clone()).collect();
     let facts: BTreeMap<String, VolumeFacts> =
-        command(app, &node, VolumeCommand::Inspect { volumes }).await.unwrap_or_default();
+        command(app, &node, VolumeCommand::Inspect { volumes, skips_files: false })
+            .await
+            .unwrap_or_default();
     for volume in listed {
         volume.bytes = facts.get(&volume.name).map(|facts| facts.bytes);
     }
@@ -57,9 +58,7 @@ fn listed(tables: &Tables) -> Vec<ListedVolume> {
     for (node, name) in
         tables.nodes.values().flat_map(|node| node.volumes().map(move |name| (node, name)))
     {
-        let state =
-            records.successor(name, &node.id).map_or(CopyState::Unused, |_| CopyState::Outdated);
-        let (volume, state) = origin(name).unwrap_or((name, state));
+        let (volume, state) = classify(tables, name, node);
         copies.entry(volume).or_default().push((node, name, state));
     }
     for name in all.names() {
@@ -79,7 +78,7 @@ fn listed(tables: &Tables) -> Vec<ListedVolume> {
             });
             let target = records
                 .move_of(name)
-                .filter(|record| record.from == home.id)
+                .filter(|record| record.from == home.id && !record.is_lock())
                 .and_then(|record| tables.nodes.get(&record.to));
             listed.push(ListedVolume {
                 name: name.to_owned(),

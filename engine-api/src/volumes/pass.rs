@@ -16,7 +16,7 @@ use super::node::BUFFER_BYTES;
 use crate::stream::ByteStream;
 
 /// Time without any byte after which a pass fails. The target is silent while it waits for its disk.
-const STALL: Duration = Duration::from_secs(300);
+pub(super) const STALL: Duration = Duration::from_secs(300);
 
 /// Returns the number of changes. Adds the bytes of the changes to `sent`.
 pub(super) async fn carry(

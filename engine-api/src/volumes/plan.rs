@@ -2,12 +2,10 @@
 
 use swarmnet_model::rules::local_volumes::{Affinity, affinity};
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
-use swarmnet_model::volume_move::MoveRequest;
-use swarmnet_model::{
-    Availability, Node, NodeId, NodeState, ServiceId, Tables, TaskState, VolumeMove,
-};
+use swarmnet_model::volume_move::{MoveRequest, Purpose};
+use swarmnet_model::{Availability, Feature, Node, NodeId, NodeState, Tables, VolumeMove};
 
-use super::error::Blocker;
+use super::users;
 use crate::error::ApiError;
 use crate::route::node::find;
 
@@ -15,31 +13,71 @@ pub(super) struct MovePlan {
     pub(super) from: NodeId,
     pub(super) to: Option<NodeId>,
     pub(super) volumes: Vec<String>,
-    /// Volumes of `from` whose users would not follow them.
-    pub(super) staying: Vec<String>,
+    /// Lines about the data that stays behind.
+    pub(super) notes: Vec<String>,
+    pub(super) request: MoveRequest,
+    /// False while a node has a version that only copies: without checks of tasks, and without a way back.
+    pub(super) is_supported: bool,
 }
 
-pub(super) fn plan(tables: &Tables, request: &MoveRequest) -> Result<MovePlan, ApiError> {
+pub(super) fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, ApiError> {
     let all = ServiceVolumes::of(tables);
     let node = |name: &Option<String>| name.as_ref().map(|name| find(tables, name)).transpose();
-    let from = node(&request.from)?;
     let to = node(&request.to)?.map(|node| node.id.clone());
-    if let Some(volume) = &request.volume {
-        let from = from.map_or_else(|| only_home(&all, volume), Ok)?.id.clone();
-        return Ok(MovePlan { from, to, volumes: vec![volume.clone()], staying: Vec::new() });
-    }
-    let from =
-        from.ok_or_else(|| ApiError::bad_request("name a Volume, or the node to move From"))?;
-    let here = all.names().filter(|name| all.homes(name).iter().any(|home| home.id == from.id));
-    let (staying, volumes) = here.map(str::to_owned).partition(|name: &String| {
-        let mut users = all.users_on(name, from).peekable();
-        users.peek().is_some()
-            && users.all(|user| affinity(user.mount, &user.service.spec, tables) == Affinity::None)
-    });
-    Ok(MovePlan { from: from.id.clone(), to, volumes, staying })
+    let from = match (node(&request.from)?, &request.volume) {
+        (Some(from), _) => from,
+        (None, Some(volume)) => only_home(&all, volume)?,
+        (None, None) => {
+            return Err(ApiError::bad_request("name a Volume, or the node to move From"));
+        }
+    };
+    let (volumes, notes) = match &request.volume {
+        Some(volume) => (vec![volume.clone()], notes_of_group(&all, volume, from)),
+        None => all_volumes(tables, &all, from),
+    };
+    let is_supported = tables.require(Feature::VolumeMaintenance).is_ok();
+    Ok(MovePlan { from: from.id.clone(), to, volumes, notes, request, is_supported })
 }
 
-fn only_home<'t>(all: &ServiceVolumes<'t>, volume: &str) -> Result<&'t Node, ApiError> {
+fn notes_of_group(all: &ServiceVolumes<'_>, volume: &str, from: &Node) -> Vec<String> {
+    let group = Vec::from_iter(all.group(volume, from));
+    let tasks = group.iter().flat_map(|name| all.users_on(name, from)).map(|user| user.task);
+    users::staying_data(tasks, from, &group)
+}
+
+/// Returns the volumes of a node that can move, and notes about all other data of its tasks.
+fn all_volumes(
+    tables: &Tables,
+    all: &ServiceVolumes<'_>,
+    from: &Node,
+) -> (Vec<String>, Vec<String>) {
+    let here: Vec<_> = all
+        .names()
+        .filter(|name| all.homes(name).iter().any(|home| home.id == from.id))
+        .map(str::to_owned)
+        .collect();
+    let of_volumes = here.iter().flat_map(|name| all.users_on(name, from)).map(|user| user.task);
+    let live = tables.tasks.on(&from.id).filter(|task| task.is_live());
+    let mut notes = users::staying_data(live.chain(of_volumes), from, &here);
+    let mut volumes = Vec::new();
+    for name in &here {
+        let affinities =
+            all.users_on(name, from).map(|user| affinity(user.mount, &user.service.spec, tables));
+        if affinities.max() == Some(Affinity::None) {
+            notes.push(format!(
+                "{name} stays: its service is global, or does not follow its volumes"
+            ));
+        } else {
+            volumes.push(name.clone());
+        }
+    }
+    if volumes.is_empty() {
+        notes.push(format!("{} has no volume to move", from.hostname()));
+    }
+    (volumes, notes)
+}
+
+pub(super) fn only_home<'t>(all: &ServiceVolumes<'t>, volume: &str) -> Result<&'t Node, ApiError> {
     let homes = if all.names().any(|name| name == volume) { all.homes(volume) } else { Vec::new() };
     match homes.as_slice() {
         [] => Err(ApiError::not_found(format!(
@@ -53,9 +91,15 @@ fn only_home<'t>(all: &ServiceVolumes<'t>, volume: &str) -> Result<&'t Node, Api
     }
 }
 
-/// Returns the nodes to try as target, those with the fewest written volumes first.
-pub(super) fn targets(tables: &Tables, plan: &MovePlan) -> Vec<NodeId> {
-    if let Some(to) = &plan.to {
+/// Returns the nodes to try as target, those with the fewest written volumes first. `planned` has the targets of
+/// the earlier volumes of a dry run.
+pub(super) fn targets(
+    tables: &Tables,
+    plan: &MovePlan,
+    volume: &str,
+    planned: &[NodeId],
+) -> Vec<NodeId> {
+    if let Some(to) = plan.to.as_ref().or(plan.request.targets.get(volume)) {
         return vec![to.clone()];
     }
     let mut nodes = Vec::from_iter(tables.nodes.values().filter(|node| {
@@ -63,36 +107,20 @@ pub(super) fn targets(tables: &Tables, plan: &MovePlan) -> Vec<NodeId> {
             && node.status.state == NodeState::Ready
             && node.spec.availability == Availability::Active
     }));
-    nodes.sort_by_key(|node| (node.volume_uses.len(), node.hostname()));
+    let volumes =
+        |node: &Node| node.volume_uses.len() + planned.iter().filter(|id| **id == node.id).count();
+    nodes.sort_by_key(|node| (volumes(node), node.hostname()));
     nodes.into_iter().map(|node| node.id.clone()).collect()
 }
 
-/// Service and slot of a user of the moved volumes.
-pub(super) type Slot = (ServiceId, u64);
-
-/// Returns the slots that run with the volumes, or wait to.
-pub(super) fn live_users(tables: &Tables, moved: &VolumeMove) -> Vec<Slot> {
-    let all = ServiceVolumes::of(tables);
-    let source = tables.nodes.get(&moved.from);
-    let users =
-        source.into_iter().flat_map(|source| moved.volumes.iter().map(move |name| (name, source)));
-    let live = users
-        .flat_map(|(name, source)| all.users_on(name, source))
-        .filter(|user| user.task.is_live());
-    live.map(|user| (user.service.id.clone(), user.task.slot)).collect()
-}
-
-/// Returns the state of a slot that does not run on the target yet. A slot that has been removed meanwhile is done.
-pub(super) fn not_running(tables: &Tables, slots: &[Slot], target: &NodeId) -> Option<Blocker> {
-    slots.iter().find_map(|slot| slot_blocker(tables, slot, target))
-}
-
-fn slot_blocker(tables: &Tables, (service, slot): &Slot, target: &NodeId) -> Option<Blocker> {
-    let tasks = tables.tasks.of(service).filter(|task| task.slot == *slot);
-    let task = tasks.max_by_key(|task| (task.is_live(), task.logical_time()))?;
-    let has_arrived = task.node_id.as_ref() == Some(target)
-        && matches!(task.status.state, TaskState::Running | TaskState::Complete);
-    let is_removed = task.desired_state == swarmnet_model::DesiredState::Remove;
-    (!has_arrived && !is_removed)
-        .then(|| Blocker::NotRunning { task: task.name(), service: service.clone() })
+pub(super) fn purpose(tables: &Tables, moved: &VolumeMove) -> Purpose {
+    let volumes = ServiceVolumes::of(tables);
+    let replaces = |source: &Node| {
+        moved.volumes.iter().any(|name| volumes.replaces_current(name, source, &moved.to))
+    };
+    if tables.nodes.get(&moved.from).is_some_and(|source| replaces(source)) {
+        Purpose::Replace
+    } else {
+        Purpose::Move
+    }
 }

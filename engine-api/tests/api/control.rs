@@ -18,6 +18,7 @@ use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::network::bans::{Ban, BanRequest};
 use swarmnet_model::node::ManagerMember;
+use swarmnet_model::node::host_network::StoppingPart;
 use swarmnet_model::view::{Backend, NetworkItem, NetworkShown, Peer};
 use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
@@ -268,7 +269,11 @@ impl ControlPlane for FakeControl {
         Ok(Vec::new())
     }
 
-    async fn hand_over(&self) {}
+    async fn hand_over(&self, _part: StoppingPart) {}
+
+    fn registry_logins(&self, _tables: &Tables, _service: &Service) -> [Option<SecretText>; 2] {
+        [None, None]
+    }
 
     async fn volume_command(&self, _command: VolumeCommand) -> Result<Value, CallError> {
         Err(CallError::api(Code::NotFound, "a test has no volumes"))

@@ -18,6 +18,7 @@ mod subnet;
 mod subnet6;
 mod validate;
 mod volume;
+mod volume_pins;
 
 pub use attached::attached;
 #[cfg(test)]

@@ -7,7 +7,7 @@ use swarmnet_model::{
 use crate::control::decision::CallDecision;
 use crate::raft::{RaftView, Reachability};
 use crate::store::Change;
-use crate::volumes::volume_memory::note_losses;
+use crate::volumes::volume_memory::note_removal;
 
 /// Writes the spec. The role in the spec is a desired state: the node then gets a certificate for
 /// this role, and joins or leaves Raft.
@@ -112,7 +112,7 @@ pub(super) fn remove(tables: &Tables, id: &NodeId, force: bool) -> Result<CallDe
         CallDecision::done(Change::RemoveNode { id: id.clone() }),
         tables.volume_records().clone(),
     );
-    note_losses(&mut records, node, |_| true);
+    note_removal(tables, &mut records, node, None);
     decision.changes.extend(Change::put_volume_records(tables, records));
     Ok(decision)
 }

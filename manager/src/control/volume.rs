@@ -7,12 +7,14 @@ use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::limits::{VOLUME_MOVES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser};
+use swarmnet_model::rules::volume_warnings::constraint_removal;
 use swarmnet_model::{
-    CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState, Reply, Tables,
-    Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
+    CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState, Reply, Service,
+    Tables, Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
 };
 
 use super::decision::CallDecision;
+use super::volume_pins;
 use crate::orchestrator::new_task;
 use crate::scheduler::{Scheduler, is_move_idle};
 use crate::store::Change;
@@ -27,33 +29,61 @@ pub(super) fn decide(
     let mut records = tables.volume_records().clone();
     let mut changes = Vec::new();
     let mut reply = Reply::Done;
+    let moves_pins = matches!(call, VolumeCall::WithPins(_));
+    let call = if let VolumeCall::WithPins(step) = call { step } else { call };
     match call {
+        VolumeCall::WithPins(_) => {
+            return Err(refused("WithPins needs a step of a move".to_owned()));
+        }
+        VolumeCall::Lock { volume, node } => {
+            let volumes = [volume.clone()].into();
+            check_free(tables, &volumes)?;
+            let id = MoveId::generate(ids);
+            reply = Reply::Created(id.to_string());
+            records.moves.push(VolumeMove {
+                id,
+                volumes,
+                from: node.clone(),
+                to: node.clone(),
+                phase: MovePhase::Copying,
+                renewed_at: now,
+            });
+        }
+        VolumeCall::Choose { volume, node } => {
+            changes = choose(tables, &mut records, volume, node, now)?
+        }
         VolumeCall::Begin { volume, from, to } => {
-            let volumes = volumes_to_move(tables, volume, from)?;
+            let volumes = volumes_to_move(tables, volume, from, to)?;
             let id = MoveId::generate(ids);
             let from = from.clone();
             let to = to.clone();
             reply = Reply::Created(id.to_string());
             let begun =
                 VolumeMove { id, volumes, from, to, phase: MovePhase::Copying, renewed_at: now };
-            check(tables, &begun)?;
+            check(tables, &begun, moves_pins)?;
             records.moves.push(begun);
         }
         VolumeCall::Renew(id) => find(&mut records, id)?.renewed_at = now,
         VolumeCall::Stop(id) => {
             let stopped = find(&mut records, id)?;
-            check(tables, stopped)?;
+            if stopped.is_lock() {
+                check_stoppable(tables, stopped)?;
+            } else {
+                check(tables, stopped, moves_pins)?;
+            }
             if stopped.phase == MovePhase::Copying {
                 stopped.phase = MovePhase::Stopping;
                 stopped.renewed_at = now;
             }
             changes = keep_source_home(tables, stopped, now);
         }
-        VolumeCall::Commit(id) => changes = commit(tables, &mut records, id, now)?,
+        VolumeCall::Commit(id) => changes = commit(tables, &mut records, id, moves_pins, now)?,
         VolumeCall::Abort(id) => records.moves.retain(|record| record.id != *id),
         VolumeCall::AcceptLoss { volume } => {
-            records.loss_of(volume).ok_or_else(|| CallError::not_found("lost volume", volume))?;
-            records.lost.retain(|lost| lost.volume != *volume);
+            if !records.is_in_doubt(volume) {
+                return Err(CallError::not_found("lost volume", volume));
+            }
+            records.accept(volume);
         }
     }
     changes.extend(Change::put_volume_records(tables, records));
@@ -86,47 +116,94 @@ fn volumes_to_move(
     tables: &Tables,
     volume: &str,
     from: &NodeId,
+    to: &NodeId,
 ) -> Result<BTreeSet<String>, CallError> {
     tables.require(Feature::VolumeMoves)?;
     let all = ServiceVolumes::of(tables);
     let source = ready_node(tables, from)?;
     let records = tables.volume_records();
-    if !all.homes(volume).iter().any(|home| home.id == *from) {
+    let replaces = all.replaces_current(volume, source, to);
+    if replaces {
+        tables.require(Feature::VolumeMaintenance)?;
+    } else if !all.homes(volume).iter().any(|home| home.id == *from) {
         return Err(refused(format!(
             "{} does not have the present copy of volume {volume}",
             source.hostname()
         )));
     }
-    let volumes = all.group(volume, source);
-    if let Some(name) = volumes.iter().find(|name| records.move_of(name).is_some()) {
-        return Err(refused(format!("volume {name} is being moved already")));
+    let mut volumes = all.group(volume, source);
+    if replaces {
+        let written = all.group(volume, ready_node(tables, to)?).into_iter();
+        volumes.extend(written.filter(|name| all.replaces_current(name, source, to)));
+    }
+    check_free(tables, &volumes)?;
+    if records.outdated.len() + volumes.len() > VOLUME_RECORDS_MAX {
+        return Err(refused(format!(
+            "a swarm may have {VOLUME_RECORDS_MAX} outdated copies: run `swarmnet volume prune`"
+        )));
+    }
+    Ok(volumes)
+}
+
+fn check_free(tables: &Tables, volumes: &BTreeSet<String>) -> Result<(), CallError> {
+    let records = tables.volume_records();
+    for name in volumes {
+        match records.move_of(name) {
+            Some(record) if record.is_lock() => {
+                return Err(refused(format!(
+                    "another `swarmnet volume` command is working on volume {name}"
+                )));
+            }
+            Some(_) => return Err(refused(format!("volume {name} is being moved already"))),
+            None => {}
+        }
     }
     if records.moves.len() >= VOLUME_MOVES_MAX {
         return Err(refused(format!(
             "{VOLUME_MOVES_MAX} moves are under way: wait for one to end"
         )));
     }
-    if records.outdated.len() + volumes.len() > VOLUME_RECORDS_MAX {
-        return Err(refused(format!(
-            "a swarm may have {VOLUME_RECORDS_MAX} outdated copies: remove some that `swarmnet volume ls` names"
-        )));
+    Ok(())
+}
+
+/// Checks that the users of a locked volume would return to it after a stop.
+fn check_stoppable(tables: &Tables, lock: &VolumeMove) -> Result<(), CallError> {
+    let users = ServiceVolumes::of(tables).users_of_move(lock);
+    match users.iter().find(|user| reason_to_stay(tables, user).is_some()) {
+        Some(user) => Err(refused(format!(
+            "service {} is not bound to its volume: stop it yourself",
+            user.service.spec.name
+        ))),
+        None => Ok(()),
     }
-    Ok(volumes)
 }
 
 /// Checks that all users of the volumes can follow them, and find nobody else there.
-fn check(tables: &Tables, moved: &VolumeMove) -> Result<(), CallError> {
+fn check(tables: &Tables, moved: &VolumeMove, moves_pins: bool) -> Result<(), CallError> {
     let source = ready_node(tables, &moved.from)?;
     let target = ready_node(tables, &moved.to)?;
     let all = ServiceVolumes::of(tables);
     let host = target.hostname();
-    let mut slots = BTreeMap::new();
+
+    // Once the target has the new copy, slots that have last run there seem to use it.
+    let is_other_user = |user: &&VolumeUser<'_>| {
+        moved.phase == MovePhase::Copying || user.task.is_live() && user.task.node_id.is_some()
+    };
     for name in &moved.volumes {
         let blocker = if source.id == target.id {
             Some(format!("it is on {host} already"))
+        } else if tables
+            .volume_records()
+            .left
+            .iter()
+            .any(|copy| copy.volume == *name && copy.node == target.id)
+        {
+            Some(format!("{host} may have the better copy: see `swarmnet status`"))
         } else if target.has_shared_volume(name) {
             Some(format!("{host} has a volume of this name on shared storage"))
-        } else if let Some(user) = all.users_on(name, target).next() {
+        } else if let Some(user) = all.users_on(name, target).find(is_other_user)
+            && !all.replaces_current(name, source, &target.id)
+        {
             Some(format!("task {} uses another volume of this name on {host}", user.task.name()))
         } else if !all.group(name, source).is_subset(&moved.volumes) {
             Some("its users have got further volumes meanwhile".to_owned())
@@ -136,15 +213,50 @@ fn check(tables: &Tables, moved: &VolumeMove) -> Result<(), CallError> {
         if let Some(blocker) = blocker {
             return Err(refused(format!("volume {name} cannot move: {blocker}")));
         }
-        slots.extend(all.users_on(name, source).map(|user| (&user.task.id, *user)));
     }
-    let successors = Vec::from_iter(slots.values().map(|VolumeUser { service, task, .. }| Task {
-        slot: task.slot,
-        ..new_task(tables, service, task.id.clone(), task.created_at)
-    }));
-    Scheduler::refusal_on(tables, &successors, &target.id).map_or(Ok(()), |(task, why)| {
-        Err(refused(format!("task {} cannot run on {host}: {why}", task.name())))
-    })
+    let repinned = if moves_pins { volume_pins::repinned(tables, moved) } else { BTreeMap::new() };
+    let mut successors = Vec::new();
+    for VolumeUser { service, task, node, .. } in all.users_of_move(moved) {
+        if node == Some(&source.id) {
+            let service = repinned.get(&service.id).unwrap_or(service);
+            check_constraints(tables, service, task, [source, target])?;
+            successors.push(Task {
+                slot: task.slot,
+                ..new_task(tables, service, task.id.clone(), task.created_at)
+            });
+        }
+    }
+    match Scheduler::refusal_on(tables, &successors, &target.id) {
+        Some((task, why)) => {
+            Err(refused(format!("task {} cannot run on {host}: {why}", task.name())))
+        }
+        None => Ok(()),
+    }
+}
+
+fn check_constraints(
+    tables: &Tables,
+    service: &Service,
+    task: &Task,
+    [source, target]: [&Node; 2],
+) -> Result<(), CallError> {
+    let constraints = service.spec.task.placement.constraints.iter();
+    let unmet: Vec<_> =
+        constraints.filter(|constraint| !volume_pins::admits(constraint, target)).collect();
+    let Some(first) = unmet.first() else { return Ok(()) };
+    let are_pins =
+        unmet.iter().all(|constraint| volume_pins::is_movable(tables, service, constraint, source));
+    let advice = if are_pins {
+        "Add --update-constraint to move it with the data, or remove it"
+    } else {
+        "To remove it"
+    };
+    let removal = constraint_removal(&service.spec.name, unmet.iter().copied());
+    Err(refused(format!(
+        "task {} cannot run on {}: it has the constraint {first}. {advice}: {removal}",
+        task.name(),
+        target.hostname()
+    )))
 }
 
 fn reason_to_stay(tables: &Tables, user: &VolumeUser<'_>) -> Option<String> {
@@ -174,10 +286,11 @@ fn commit(
     tables: &Tables,
     records: &mut VolumeRecords,
     id: &MoveId,
+    moves_pins: bool,
     now: Timestamp,
 ) -> Result<Vec<Change>, CallError> {
     let moved = find(records, id)?.clone();
-    check(tables, &moved)?;
+    check(tables, &moved, moves_pins)?;
     if moved.phase != MovePhase::Stopped || !is_move_idle(tables, &moved) {
         return Err(refused("the users of the volume have not stopped".to_owned()));
     }
@@ -188,5 +301,41 @@ fn commit(
     let at = tables.logical_time(now);
     records.moves.retain(|record| record.id != *id);
     moved.volumes.iter().for_each(|name| records.outdate(name, [&moved.from, &moved.to], at));
-    Ok(record_home(tables, &moved.volumes, &moved.to, at))
+    records.left.retain(|copy| copy.node != moved.from || !moved.volumes.contains(&copy.volume));
+    let mut changes = record_home(tables, &moved.volumes, &moved.to, at);
+    if moves_pins {
+        for service in volume_pins::repinned(tables, &moved).into_values() {
+            changes.push(Change::UpdateService {
+                expected: service.spec_version,
+                service: Box::new(service),
+            });
+        }
+    }
+    Ok(changes)
+}
+
+fn choose(
+    tables: &Tables,
+    records: &mut VolumeRecords,
+    volume: &str,
+    node: &NodeId,
+    now: Timestamp,
+) -> Result<Vec<Change>, CallError> {
+    let chosen = ready_node(tables, node)?;
+    if !chosen.has_volume(volume) {
+        return Err(refused(format!("{} has no volume {volume}", chosen.hostname())));
+    }
+    // The caller holds the lock for this node.
+    if records.move_of(volume).is_some_and(|record| !record.is_lock() || record.to != *node) {
+        return Err(refused(format!(
+            "another `swarmnet volume` command is working on volume {volume}"
+        )));
+    }
+    let at = tables.logical_time(now);
+    records.outdated.retain(|copy| copy.volume != volume || copy.node != *node);
+    for other in ServiceVolumes::of(tables).replaced_by(volume, chosen).map_err(refused)? {
+        records.outdate(volume, [&other.id, node], at);
+    }
+    records.accept(volume);
+    Ok(record_home(tables, &[volume.to_owned()].into(), node, at))
 }

@@ -17,3 +17,5 @@ mod peers;
 pub mod plan;
 pub(crate) mod registry_logins;
 pub mod views;
+
+pub use registry_logins::logins_of;

@@ -211,15 +211,15 @@ fn standalone(
 fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let node_down = node.is_none_or(|node| node.status.is_unreachable());
-    let is_handed_over = node.is_some_and(|node| node.is_stopping())
-        && tables.service_labels(task).options().floating.is_some();
+    let node_stops = node.is_some_and(|node| node.is_stopping());
     let is_to_stop = task.desired_state.is_terminal()
         || task.status.is_unhealthy()
-        || task.status.lacks_exit_code()
-        || is_handed_over;
+        || task.status.lacks_exit_code();
     match (task.status.state, node_down, is_to_stop) {
         (TaskState::Running, true, _) => BackendState::Down,
         (TaskState::Running, false, true) => BackendState::Draining,
+        // Unlike a draining backend, this one still serves if it is the last of its service.
+        (TaskState::Running, false, false) if node_stops => BackendState::Down,
         (TaskState::Running, false, false) => BackendState::Active,
         _ => BackendState::Placed,
     }

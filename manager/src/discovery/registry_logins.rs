@@ -10,7 +10,9 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE};
 use serde_json::{Map, Value};
 use swarmnet_model::service::image_name::{is_official, namespace, registry};
 use swarmnet_model::service::registry::LoginOrigin;
-use swarmnet_model::{RegistryAccess, RegistryLogin, SecretText, Service, ServiceId, Timestamp};
+use swarmnet_model::{
+    RegistryAccess, RegistryLogin, SecretText, Service, ServiceId, Tables, Timestamp,
+};
 
 /// Members with a secret. The CLI also sends an object for a user who is not logged in.
 const SECRET_MEMBERS: [&str; 4] = ["password", "auth", "identitytoken", "registrytoken"];
@@ -148,6 +150,18 @@ impl RegistryLogins {
     fn newest(&self, group: &Group) -> Option<&SecretText> {
         self.groups.get(group)?.values().next_back()
     }
+}
+
+/// Returns the credentials that a new task of the service would get.
+pub fn logins_of(tables: &Tables, service: &Service) -> [Option<SecretText>; 2] {
+    let mut logins = RegistryLogins {
+        are_shared: tables.swarm_options().share_logins == Some(true),
+        ..RegistryLogins::default()
+    };
+    for other in tables.services.values() {
+        logins.follow(None, Some(other));
+    }
+    logins.of(&service.id, &service.spec.task.container.image)
 }
 
 #[cfg(test)]

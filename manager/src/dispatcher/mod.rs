@@ -36,3 +36,4 @@ pub mod session;
 mod share;
 mod split_writes;
 mod tunnel_keys;
+mod withdrawal;

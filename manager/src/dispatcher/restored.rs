@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use swarmnet_model::limits::VOLUME_RECORDS_MAX;
 use swarmnet_model::rules::local_volumes::{self, is_sole_writer};
+use swarmnet_model::volume_move::origin;
 use swarmnet_model::{
-    NodeId, NodeReason, Role, Tables, Task, TaskId, TaskState, TaskStatus, Timestamp,
+    Node, NodeId, NodeReason, Role, Tables, Task, TaskId, TaskState, TaskStatus, Timestamp,
+    VolumeRecords,
 };
 use swarmnet_proto::v1::VolumeWriter;
 
@@ -57,8 +59,23 @@ pub(crate) fn volumes(
             newer.entry(name.clone()).and_modify(|known| *known = at.max(*known)).or_insert(at);
         }
     }
-    let Some(at) = newer.values().max().copied() else { return Vec::new() };
-    let (mut records, mut changes) = (tables.volume_records().clone(), Vec::new());
+    let mut records = tables.volume_records().clone();
+    for name in node.volumes().filter(|name| !newer.contains_key(*name)) {
+        doubt_copy(tables, &mut records, node, name);
+    }
+    let Some(at) = newer.values().max().copied() else {
+        return Vec::from_iter(Change::put_volume_records(tables, records));
+    };
+    // The new writer may have got its data by a move, or have started on an empty volume.
+    for other in tables.nodes.values().filter(|other| other.id != *id) {
+        for name in newer
+            .keys()
+            .filter(|name| other.volume_uses.contains_key(*name) && is_sole_volume(tables, name))
+        {
+            records.doubt(name, &other.id);
+        }
+    }
+    let mut changes = Vec::new();
     for task in tables.tasks.values() {
         let Some(old) = task.node_id.as_ref().or(task.last_node()).filter(|old| *old != id) else {
             continue;
@@ -74,6 +91,40 @@ pub(crate) fn volumes(
     changes.extend(record_home(tables, &BTreeSet::from_iter(newer.into_keys()), id, at));
     changes.extend(Change::put_volume_records(tables, records));
     changes
+}
+
+/// Notes a copy that may have moved to the node since the backup, while no task ran that could prove this.
+fn doubt_copy(tables: &Tables, records: &mut VolumeRecords, node: &Node, name: &str) {
+    let is_elsewhere = tables
+        .nodes
+        .values()
+        .any(|other| other.id != node.id && other.volume_uses.contains_key(name));
+    let is_used = || {
+        tables
+            .tasks
+            .on(&node.id)
+            .any(|task| task.is_live() && local_volumes::of_task(task).any(|(own, _)| own == name))
+    };
+    // A move onto an outdated copy sets that copy aside.
+    let may_be_renewed = || node.volumes().filter_map(origin).any(|(volume, _)| volume == name);
+    if is_elsewhere
+        && is_sole_volume(tables, name)
+        && node.has_data_in(name)
+        && !is_used()
+        && (records.successor(name, &node.id).is_none() || may_be_renewed())
+    {
+        records.outdated.retain(|copy| copy.volume != name || copy.node != node.id);
+        records.doubt(name, &node.id);
+    }
+}
+
+/// False if replicas have separate volumes of this name.
+fn is_sole_volume(tables: &Tables, name: &str) -> bool {
+    tables.services.values().all(|service| {
+        local_volumes::mounts(&service.spec.task.container)
+            .filter(|mount| mount.source == name && !mount.read_only)
+            .all(|mount| local_volumes::is_exclusive(mount, service.spec.mode))
+    })
 }
 
 fn sole_volumes<'t>(tables: &'t Tables, task: &'t Task) -> impl Iterator<Item = String> {

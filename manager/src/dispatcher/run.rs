@@ -37,6 +37,8 @@ pub enum LoopRequest {
     /// Has every node with a session probe the paths to its peers; the reply names the nodes that
     /// were asked.
     Probe { command: Vec<u8>, reply: oneshot::Sender<BTreeSet<NodeId>> },
+    /// Asks whether every node has withdrawn these tasks.
+    AreWithdrawn { tasks: Vec<TaskId>, reply: oneshot::Sender<bool> },
     /// Sends commands to nodes. A command for a node without a session is dropped; the caller repeats
     /// it.
     SendCommands { commands: Vec<v1::NodeCommand> },
@@ -178,6 +180,13 @@ impl Dispatcher {
             LoopRequest::Probe { command, reply } => {
                 // The caller may have given up; then the nodes' findings are dropped.
                 let _ = reply.send(self.probe(&command));
+            }
+            LoopRequest::AreWithdrawn { tasks, reply } => {
+                let mut nodes =
+                    self.connected.values().map(|connected| connected.session.backends());
+                let everywhere =
+                    nodes.all(|backends| tasks.iter().all(|task| backends.is_withdrawn(task)));
+                let _ = reply.send(everywhere && now >= self.cold_until);
             }
             LoopRequest::SendCommands { commands } => self.send_commands(commands),
             LoopRequest::Leave { node_id } => {

@@ -29,6 +29,7 @@ use super::reported_status;
 use super::restored;
 use super::run::LoopRequest;
 use super::share::LogShares;
+use super::withdrawal;
 use super::{split_writes, tunnel_keys};
 use crate::control;
 use crate::nodes::address;
@@ -328,6 +329,15 @@ impl Dispatcher for DispatcherService {
         turn.map_err(|_| Status::resource_exhausted("this node asks too often about images"))?;
         let references = images::named_images(&self.store.snapshot(), asked);
         Ok(Response::new(v1::Images { references }))
+    }
+
+    async fn await_withdrawal(
+        &self,
+        request: Request<v1::WithdrawalRequest>,
+    ) -> Result<Response<v1::WithdrawalResponse>, Status> {
+        let node_id = self.caller(&request)?;
+        withdrawal::wait(&self.store, &self.inbox, &node_id).await?;
+        Ok(Response::new(v1::WithdrawalResponse {}))
     }
 
     async fn leave(

@@ -28,7 +28,7 @@ pub(super) fn alerts(tables: &Tables, now: Timestamp) -> Vec<Alert> {
     });
     kept.flat_map(|service| {
         let own = Vec::from_iter(tables.tasks.of(&service.id));
-        let mut alerts = volumes::waits(tables, service, &own);
+        let mut alerts = volumes::waits(&copies, service, &own);
         if alerts.is_empty() {
             alerts.extend(match service.spec.mode.is_job() {
                 true => labels::failed_run(service, &own),

@@ -6,36 +6,38 @@ use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
 
 /// Returns an alert for each task that waits for a volume.
-pub(super) fn waits(tables: &Tables, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
+pub(super) fn waits(copies: &Copies<'_>, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
+    let tables = copies.tables;
     let serving = tasks.iter().filter(|task| tables.serves(task));
     let serving: BTreeMap<_, _> =
         serving.filter_map(|task| Some((task.slot, node_of(tables, task)?))).collect();
-    let alert = |task: &&Task| wait_alert(tables, service, task, &serving);
+    let alert = |task: &&Task| wait_alert(copies, service, task, &serving);
     tasks.iter().filter(|task| task.waits_for_volume()).map(alert).collect()
 }
 
 /// Returns the alert for a task that waits for a volume; `serving` has the nodes of the serving slots.
 fn wait_alert(
-    tables: &Tables,
+    copies: &Copies<'_>,
     service: &Service,
     task: &Task,
     serving: &BTreeMap<u64, &Node>,
 ) -> Alert {
     let name = task.name();
     let err = task.status.err.as_deref().unwrap_or_default();
-    if local_volumes::holding_move(tables, task).is_some() {
+    if local_volumes::holding_move(copies.tables, task).is_some() {
         let what = format!("task {name} waits: {err}");
         return Alert::risk(
             "swarm",
             what,
             "it does not serve meanwhile",
-            "nothing: it starts when the move ends or fails",
+            "nothing: it starts when the command ends or fails",
         );
     }
-    let remedy = remedy(tables, service, task);
+    let remedy = remedy(copies, service, task);
     let Some(node) = serving.get(&task.slot) else {
         let what = format!("task {name} waits for its data: {err}");
         return Alert::fault(
@@ -53,7 +55,7 @@ fn wait_alert(
     Alert::risk(host, what, "it stops if you switch this node off", &remedy)
 }
 
-fn remedy(tables: &Tables, service: &Service, task: &Task) -> String {
+fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
     let volumes = BTreeSet::from_iter(local_volumes::of_task(task).map(|(name, _)| name));
     let name = &service.spec.name;
     let Some(first) = volumes.first() else {
@@ -61,21 +63,13 @@ fn remedy(tables: &Tables, service: &Service, task: &Task) -> String {
     };
     if task.status.reason == Some(TaskReason::AmbiguousVolume) {
         return format!(
-            "compare the copies, and run on the nodes with the outdated ones: {}",
-            removal(first)
+            "compare the copies, and name the node with the right one: swarmnet volume accept {first} NODE"
         );
     }
-    let last = task.last_node().and_then(|id| {
-        tables.nodes.get(tables.volume_records().successor(first, id).unwrap_or(id))
-    });
-    let recorded = || {
-        tables
-            .nodes
-            .values()
-            .find(|node| volumes.iter().any(|volume| node.volume_uses.contains_key(volume)))
-    };
-    let any = || tables.nodes.values().find(|node| node.has_volume(first));
-    match last.or_else(recorded).or_else(any) {
+    let current = volumes.iter().find_map(|volume| copies.users.copy_of(volume, task));
+    let any =
+        || copies.tables.nodes.values().find(|node| node.has_volume(first)).map(AsRef::as_ref);
+    match current.or_else(any) {
         Some(home) if home.status.state == NodeState::Ready => {
             let volume = volumes.iter().find(|volume| home.has_volume(volume)).unwrap_or(first);
             let host = home.hostname();
@@ -100,9 +94,11 @@ pub(super) fn without_node(node: &Node) -> String {
     format!("If it does not come back{loss}: docker node rm{force} {}", node.hostname())
 }
 
-/// Returns the command that removes a copy. The containers of ended tasks would keep it.
-fn removal(volume: &str) -> String {
-    format!("docker ps -aq -f volume={volume} | xargs -r docker rm && docker volume rm {volume}")
+/// Returns the remedy for a task on `host`, while another node has a copy, too.
+fn choice(name: &str, host: &str, other: &str) -> String {
+    format!(
+        "if the task has the right data: swarmnet volume accept {name} {host}. To give it the other copy: swarmnet volume move --from {other} {name} {host}"
+    )
 }
 
 fn node_of<'t>(tables: &'t Tables, task: &Task) -> Option<&'t Node> {
@@ -112,6 +108,7 @@ fn node_of<'t>(tables: &'t Tables, task: &Task) -> Option<&'t Node> {
 /// Copies of all local volumes.
 pub(super) struct Copies<'t> {
     tables: &'t Tables,
+    users: VolumeUsers,
     by_name: BTreeMap<&'t str, Vec<&'t Node>>,
     /// Copies that live tasks of replicated services mount.
     mounted: BTreeSet<(String, &'t NodeId)>,
@@ -119,7 +116,12 @@ pub(super) struct Copies<'t> {
 
 impl<'t> Copies<'t> {
     pub(super) fn of(tables: &'t Tables) -> Self {
-        let mut copies = Self { tables, by_name: BTreeMap::new(), mounted: BTreeSet::new() };
+        let mut copies = Self {
+            tables,
+            users: VolumeUsers::of(tables),
+            by_name: BTreeMap::new(),
+            mounted: BTreeSet::new(),
+        };
         for node in tables.nodes.values() {
             for name in node.description.iter().flat_map(|description| &description.volumes.local) {
                 copies.by_name.entry(name).or_default().push(node);
@@ -146,8 +148,11 @@ impl<'t> Copies<'t> {
                     continue;
                 }
                 match local_volumes::is_exclusive(mount, service.spec.mode) {
-                    true => alerts
-                        .extend(self.loss(task, &name).or_else(|| self.other_copies(task, &name))),
+                    true => alerts.extend(
+                        self.loss(task, &name)
+                            .or_else(|| self.left_copy(task, &name))
+                            .or_else(|| self.other_copies(task, &name)),
+                    ),
                     false => of_replicas.extend([name]),
                 }
             }
@@ -170,8 +175,41 @@ impl<'t> Copies<'t> {
         Some(Alert::fault("swarm", what, "its clients see an empty or outdated volume", &remedy))
     }
 
+    /// Returns an alert for a task that has started without data that another node still has.
+    fn left_copy(&self, task: &Task, name: &str) -> Option<Alert> {
+        let own = self.users.copy_of(name, task)?;
+        let left = self
+            .tables
+            .volume_records()
+            .left
+            .iter()
+            .find(|copy| copy.volume == name && copy.node != own.id)?;
+        let source = self.tables.nodes.get(&left.node)?.hostname();
+        let host = own.hostname();
+        if left.is_from_restore {
+            let what = format!(
+                "task {} uses volume {name} on {host}, and the restored backup does not tell whether the copy on {source} is outdated",
+                task.name()
+            );
+            return Some(Alert::fault(
+                "swarm",
+                what,
+                "its clients may see an outdated volume",
+                &choice(name, host, source),
+            ));
+        }
+        let what = format!(
+            "task {} has started on {host} without the data of volume {name}, which is on {source}",
+            task.name()
+        );
+        let remedy = format!(
+            "bring the data over: swarmnet volume move --from {source} {name} {host}. To continue without it: swarmnet volume accept {name}"
+        );
+        Some(Alert::fault("swarm", what, "its clients see an empty or outdated volume", &remedy))
+    }
+
     fn other_copies(&self, task: &Task, name: &str) -> Option<Alert> {
-        let own = node_of(self.tables, task)?;
+        let own = self.users.copy_of(name, task)?;
         let selector = task.spec.placement.selector();
         // Services that constraints keep apart may use one name on purpose.
         let counts = |node: &&&Node| match self.mounted.contains(&(name.to_owned(), &node.id)) {
@@ -183,18 +221,14 @@ impl<'t> Copies<'t> {
         };
         let others = self.by_name.get(name)?.iter().filter(|node| node.id != own.id).filter(counts);
         let others: BTreeSet<_> = others.map(|node| node.hostname()).collect();
-        others.first()?;
+        let first = *others.first()?;
         let host = own.hostname();
         let others = short_list(others);
         let what = format!(
             "task {} uses volume {name} on {host}, and another copy is on {others}",
             task.name()
         );
-        let remedy = format!(
-            "if the task has the right data, run on {others}: {}. Else scale service {} to 0, run that on {host}, and scale it up again",
-            removal(name),
-            task.service_name
-        );
+        let remedy = choice(name, host, first);
         Some(Alert::risk(
             "swarm",
             what,

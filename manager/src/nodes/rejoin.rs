@@ -14,7 +14,7 @@ use swarmnet_model::{IdSource, Node, NodeReason, NodeState, Tables, Timestamp};
 
 use crate::plan::Plan;
 use crate::store::Change;
-use crate::volumes::volume_memory::note_losses;
+use crate::volumes::volume_memory::note_removal;
 
 /// Time within which the managers notice that a host is lost: three heartbeat periods, or longer with thousands of
 /// nodes. The host may have joined again before.
@@ -34,7 +34,7 @@ pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
     for old in nodes().filter(in_state(NodeState::Down)).filter(|node| node.manager.is_none()) {
         let new = host(old).and_then(|host| newest.get(&host));
         if let Some(new) = new.filter(|new| is_over(old, new.created_at)) {
-            note_losses(&mut records, old, |name| !new.may_have_volume(name));
+            note_removal(tables, &mut records, old, Some(new));
             changes.extend(pass_on_volumes(old, new, tables.logical_time(now)));
             changes.push(Change::RemoveNode { id: old.id.clone() });
         }

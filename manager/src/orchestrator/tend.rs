@@ -46,14 +46,15 @@ impl<'a> ServicePass<'a> {
         (slot.tasks, slot.lost) = (others, lost);
     }
 
-    /// Replaces the tasks at the source of a volume's move, whatever their restart policy says. The scheduler
+    /// Replaces the tasks at both nodes of a volume's move, whatever their restart policy says. The scheduler
     /// holds the successor back until the move has ended.
     fn stop_for_volume_move(&mut self, service: &Service, slot: &Slot<'a>) -> bool {
-        let is_at_source = |task: &&Task| {
-            holding_move(self.tables, task)
-                .is_some_and(|it| task.node_id.as_ref() == Some(&it.from))
+        let is_held = |task: &&Task| {
+            holding_move(self.tables, task).is_some_and(|moved| {
+                task.node_id.as_ref().is_some_and(|node| [&moved.from, &moved.to].contains(&node))
+            })
         };
-        let (leaving, staying): (Vec<_>, Vec<_>) = slot.live().partition(is_at_source);
+        let (leaving, staying): (Vec<_>, Vec<_>) = slot.live().partition(is_held);
         if leaving.is_empty() || service.spec.mode.is_per_node() {
             return false;
         }

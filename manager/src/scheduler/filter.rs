@@ -154,6 +154,9 @@ impl<'t> TaskNeeds<'t> {
         if !node.has_engine() {
             return Err(NodeRefusal::Engine);
         }
+        if node.is_stopping() {
+            return Err(NodeRefusal::NotReady);
+        }
         let generic = resources(self.task, load).ok_or(NodeRefusal::Resources)?;
         if self.missing_plugin(node).is_some() {
             return Err(NodeRefusal::Plugins);

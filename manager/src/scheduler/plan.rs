@@ -58,12 +58,17 @@ impl Scheduler {
     /// assignment adds to the load for the next.
     pub fn plan(&mut self, tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
         self.follow(tables);
+        let mut plan = self.assign_waiting(tables, now);
+        volume_records::update(tables, &self.volumes, now, &mut plan);
+        plan
+    }
+
+    fn assign_waiting(&mut self, tables: &Tables, now: Timestamp) -> Plan {
         let leads_since = *self.leads_since.get_or_insert(now);
         let mut waiting: Vec<&Arc<Task>> =
             self.waiting.iter().filter_map(|id| self.tables.tasks.get(id)).collect();
         waiting.sort_by_key(|task| (task.logical_time(), &task.service_id, task.slot, &task.id));
         let (mut plan, mut gate) = (Plan::default(), StartGate::new(tables));
-        volume_records::update(tables, &self.volumes, now, &mut plan);
         let is_restoring = !waiting.is_empty() && volume_records::awaits_restored_nodes(tables);
         waiting.retain(|task| {
             if let Some(text) = volume_records::wait(tables, task, is_restoring) {

@@ -163,11 +163,10 @@ impl Search<'_> {
 
     fn last_node(&self) -> Option<VolumeHome> {
         let last = self.task.slot_facts.last_node.as_ref()?;
-        let records = self.tables.volume_records();
-        let moved_to = self.claims.iter().find_map(|claim| records.successor(&claim.name, last));
-        let node = self.tables.nodes.get(moved_to.unwrap_or(last))?;
-        let is_local = self.claims.iter().any(|claim| node.may_have_volume(&claim.name));
-        VolumeHome::preferring(is_local.then_some(&node.id))
+        let current =
+            self.claims.iter().filter_map(|claim| self.users.current(&claim.name, Some(last)));
+        // A volume that has moved takes the task along.
+        VolumeHome::preferring(current.map(|node| &node.id).min_by_key(|node| *node == last))
     }
 
     /// Returns the node with the present copy, if the constraints admit a node with an outdated one.
@@ -188,7 +187,7 @@ impl Search<'_> {
         let facts =
             self.claims.iter().filter(|claim| claim.is_exclusive).map(|Claim { name, .. }| {
                 let is_shared = self.tables.nodes.values().any(|node| node.has_shared_volume(name));
-                (name, self.users.last_use(name).map(|last_use| last_use.node), is_shared)
+                (name, self.users.current(name, None).map(|node| &node.id), is_shared)
             });
         let facts: Vec<_> = facts.collect();
         let score = |node: &Node| self.score_copies(node, &facts);
@@ -210,7 +209,7 @@ impl Search<'_> {
         let mut filled = 0;
         let mut present = 0;
         for (name, last, is_shared) in facts.iter().filter(|fact| self.is_present(node, fact.0)) {
-            written += usize::from(*last == Some(&node.id) && node.may_have_volume(name));
+            written += usize::from(*last == Some(&node.id));
             filled += usize::from(!is_shared && node.has_data_in(name));
             present += usize::from(!is_shared && node.has_volume(name));
         }

@@ -2,20 +2,24 @@
 //!
 //! The scheduler itself declares a move `Stopped`: its plans are written in order, so no earlier assignment can follow.
 
-use swarmnet_model::cluster::volumes::{LostVolume, OutdatedCopy};
+use swarmnet_model::cluster::volumes::{LeftCopy, LostVolume, OutdatedCopy, SuspendedMark};
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::rules::volume_users::VolumeUsers;
-use swarmnet_model::{MovePhase, NodeReason, Tables, Task, Timestamp, VolumeMove};
+use swarmnet_model::{
+    MovePhase, Node, NodeId, NodeReason, Tables, Task, Timestamp, VolumeMove, VolumeRecords,
+};
 
 use crate::plan::Plan;
 use crate::store::Change;
+use crate::volumes::volume_memory::record_home;
 
 /// Returns why a pending task gets no node for now; `is_restoring` as by [`awaits_restored_nodes`].
 pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<String> {
     if let Some(moved) = local_volumes::holding_move(tables, task) {
-        return Some(format!("local volume {} is being moved", short_list(&moved.volumes)));
+        let work = if moved.is_lock() { "exported" } else { "moved" };
+        return Some(format!("local volume {} is being {work}", short_list(&moved.volumes)));
     }
     let spec = &tables.services.get(&task.service_id).filter(|_| is_restoring)?.spec;
     let mut volumes = local_volumes::of_task(task);
@@ -38,7 +42,8 @@ pub(crate) fn is_move_idle(tables: &Tables, moved: &VolumeMove) -> bool {
     })
 }
 
-/// Ends expired moves, confirms stops, and removes the records that no longer hold.
+/// Ends expired moves, confirms stops, removes the records that no longer hold, and notes the data that the
+/// assignments of the plan leave behind.
 pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan: &mut Plan) {
     let mut records = tables.volume_records().clone();
     // After the clock was set back, the lease counts from now.
@@ -53,23 +58,136 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
         }
     }
     records.outdated.retain(|copy| is_still_outdated(tables, users, copy));
-    records.lost.retain(|lost| !is_back(tables, users, lost));
-    plan.changes.extend(Change::put_volume_records(tables, records));
+    records.left.retain(|copy| is_still_left(tables, users, copy));
+    let mut changes = Vec::new();
+    // One volume at a time, because each changes the record of its node as a whole.
+    if let Some((lost, node)) =
+        records.lost.iter().find_map(|lost| Some((lost.clone(), rejoined(tables, users, lost)?)))
+    {
+        records.lost.retain(|other| *other != lost);
+        changes = record_home(tables, &[lost.volume].into(), &node.id, tables.logical_time(now));
+    }
+    for mark in std::mem::take(&mut records.suspended) {
+        resume_mark(tables, users, mark, &mut records, now);
+    }
+    for change in &plan.changes {
+        if let Change::AssignTask { id, node_id, .. } = change {
+            note_left_copies(tables, users, &tables.tasks[id], node_id, &mut records);
+        }
+    }
+    // The records come before the assignments, so that no task starts without its fault.
+    changes.extend(Change::put_volume_records(tables, records));
+    plan.changes.splice(..0, changes);
 }
 
-/// False once the copy or its successor's node is gone, or the user has sent a writer to the copy.
+/// False once the copy or its successor is gone, or the user has sent a writer to the copy.
 fn is_still_outdated(tables: &Tables, users: &VolumeUsers, copy: &OutdatedCopy) -> bool {
     tables.nodes.get(&copy.node).is_some_and(|node| node.may_have_volume(&copy.volume))
-        && tables.nodes.contains_key(&copy.successor)
+        && tables.nodes.get(&copy.successor).is_some_and(|node| node.may_have_volume(&copy.volume))
         && !users.has_writer_since(&copy.volume, &copy.node, copy.since)
 }
 
-/// True if the removed host has joined again with its data, before a task has got another copy.
-fn is_back(tables: &Tables, users: &VolumeUsers, lost: &LostVolume) -> bool {
+/// Returns the removed host if it has joined again with its data, before a task has got another copy.
+fn rejoined<'t>(tables: &'t Tables, users: &VolumeUsers, lost: &LostVolume) -> Option<&'t Node> {
     let LostVolume { volume, hostname } = lost;
     let is_elsewhere =
         users.last_use(volume).is_some_and(|last| tables.nodes.contains_key(last.node));
-    !is_elsewhere
-        && users.created_on(volume).is_none()
-        && tables.nodes.values().any(|node| node.hostname() == hostname && node.has_data_in(volume))
+    if is_elsewhere || users.created_on(volume).is_some() {
+        return None;
+    }
+    host_with_data(tables, hostname, volume)
+}
+
+fn host_with_data<'t>(tables: &'t Tables, hostname: &str, volume: &str) -> Option<&'t Node> {
+    let mut nodes = tables.nodes.values().map(AsRef::as_ref);
+    nodes.find(|node| node.hostname() == hostname && node.has_data_in(volume))
+}
+
+/// Marks the copy of a host that has rejoined as outdated again. The mark stays suspended until both hosts are nodes.
+fn resume_mark(
+    tables: &Tables,
+    users: &VolumeUsers,
+    mark: SuspendedMark,
+    records: &mut VolumeRecords,
+    now: Timestamp,
+) {
+    let volume = &mark.volume;
+    let old = host_with_data(tables, &mark.hostname, volume);
+    let current = users.current(volume, None);
+    if old.zip(current).is_some_and(|(old, current)| old.id == current.id) {
+        return;
+    }
+    let is_used = |node: &Node| {
+        users
+            .writers_of(volume)
+            .any(|task| task.is_live() && task.node_id.as_ref() == Some(&node.id))
+    };
+    let successor = host_with_data(tables, &mark.successor_hostname, volume);
+    match old.zip(successor.and_then(|node| users.current(volume, Some(&node.id)))) {
+        Some((old, new)) if old.id != new.id && !is_used(old) && !records.is_in_doubt(volume) => {
+            records.outdate(volume, [&old.id, &new.id], tables.logical_time(now))
+        }
+        _ => records.suspended.push(mark),
+    }
+}
+
+/// Notes the current copies that a sole writer will not find on its node. While a volume is in doubt, its
+/// fault keeps naming the original data.
+fn note_left_copies(
+    tables: &Tables,
+    users: &VolumeUsers,
+    task: &Task,
+    node: &NodeId,
+    records: &mut VolumeRecords,
+) {
+    let Some(service) = tables.services.get(&task.service_id) else { return };
+    for (name, mount) in local_volumes::of_task(task) {
+        let is_bound = local_volumes::is_sole_writer(mount, service.spec.mode)
+            && local_volumes::affinity(mount, &service.spec, tables) == Affinity::Required;
+        if !is_bound {
+            continue;
+        }
+        let is_other = |home: &&Node| home.id != *node;
+        if records.left.iter().any(|copy| copy.volume == name && copy.is_from_restore) {
+            // The doubt must outlast a task that goes to the doubted copy.
+            if let Some(home) = users.current(&name, None).filter(is_other) {
+                records.doubt(&name, &home.id);
+            }
+        } else if !records.is_in_doubt(&name)
+            && let Some(home) = expected_copy(users, &name, task).filter(is_other)
+        {
+            records.leave(&name, &home.id);
+        }
+    }
+}
+
+/// Returns the node with the data that a task's slot has had so far.
+fn expected_copy<'u>(users: &'u VolumeUsers, name: &str, task: &Task) -> Option<&'u Node> {
+    let of_slot = users.writers_of(name).filter(|other| {
+        other.service_id == task.service_id && other.slot == task.slot && other.has_run()
+    });
+    let last_node =
+        task.last_node().or_else(|| of_slot.max_by_key(|other| other.logical_time())?.last_node());
+    if let Some(own) = last_node.and_then(|node| users.current(name, Some(node))) {
+        return Some(own);
+    }
+    // Services that constraints keep apart may use one name on purpose.
+    let home = users.current(name, None)?;
+    let mut there = users.writers_of(name).filter(|other| other.node_id.as_ref() == Some(&home.id));
+    (!there.any(|other| other.service_id != task.service_id && other.job_iteration.is_none()))
+        .then_some(home)
+}
+
+/// False once the writer has returned to the copy, or the copy has been brought over.
+fn is_still_left(tables: &Tables, users: &VolumeUsers, copy: &LeftCopy) -> bool {
+    let is_current = users.current(&copy.volume, None).is_some_and(|node| node.id == copy.node);
+    let is_elsewhere = users
+        .writers_of(&copy.volume)
+        .any(|task| task.is_live() && task.node_id.as_ref() != Some(&copy.node));
+    let may_be_better = if copy.is_from_restore {
+        tables.nodes.get(&copy.node).is_some_and(|node| node.may_have_volume(&copy.volume))
+    } else {
+        tables.volume_records().successor(&copy.volume, &copy.node).is_none()
+    };
+    (is_elsewhere || !is_current) && may_be_better
 }

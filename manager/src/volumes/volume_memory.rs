@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::cluster::volumes::LostVolume;
+use swarmnet_model::cluster::volumes::{LostVolume, SuspendedMark};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, Tables, Task, Timestamp, VolumeRecords, rules::local_volumes};
@@ -102,19 +102,46 @@ pub(crate) fn record_home(
     changes
 }
 
-/// Adds the volumes that a node has written last to the lost ones, before the node is removed.
-pub(crate) fn note_losses(
+/// Updates the records before a node is removed; `heir` is the new node of the same host, if it has joined already.
+pub(crate) fn note_removal(
+    tables: &Tables,
     records: &mut VolumeRecords,
     node: &Node,
-    is_lost: impl Fn(&str) -> bool,
+    heir: Option<&Node>,
 ) {
-    for volume in node.volume_uses.keys().filter(|name| is_lost(name)) {
-        records.lost.retain(|lost| lost.volume != *volume);
-        records
-            .lost
-            .push(LostVolume { volume: volume.clone(), hostname: node.hostname().to_owned() });
+    let heir_with = |volume: &str| heir.filter(|heir| heir.may_have_volume(volume));
+    let left: Vec<_> =
+        records.left.extract_if(.., |copy| copy.node == node.id).map(|copy| copy.volume).collect();
+    for volume in node.volume_uses.keys().chain(&left) {
+        match heir_with(volume) {
+            Some(heir) if left.contains(volume) => records.leave(volume, &heir.id),
+            Some(_) => {}
+            // An earlier loss names the host with the original data.
+            None if records.loss_of(volume).is_some() => {}
+            None => records
+                .lost
+                .push(LostVolume { volume: volume.clone(), hostname: node.hostname().to_owned() }),
+        }
     }
     records.lost.drain(..records.lost.len().saturating_sub(VOLUME_RECORDS_MAX));
+
+    let hostname = |id| tables.nodes.get(id).map(|node| node.hostname().to_owned());
+    let marks: Vec<_> = records
+        .outdated
+        .extract_if(.., |copy| copy.node == node.id || copy.successor == node.id)
+        .collect();
+    for copy in &marks {
+        if let Some((hostname, successor_hostname)) =
+            hostname(&copy.node).zip(hostname(&copy.successor))
+        {
+            records.suspended.push(SuspendedMark {
+                volume: copy.volume.clone(),
+                hostname,
+                successor_hostname,
+            });
+        }
+    }
+    records.suspended.drain(..records.suspended.len().saturating_sub(VOLUME_RECORDS_MAX));
 }
 
 fn has_room(node: &Node, name: &str) -> bool {

@@ -10,7 +10,7 @@ use crate::store::Change;
 
 impl World {
     /// Carries out the words after `volume`; returns a refusal, or the records.
-    pub(super) fn volume_event(&mut self, words: &[&str]) -> String {
+    pub(crate) fn volume_event(&mut self, words: &[&str]) -> String {
         let id = MoveId::generate(&mut || 1);
         let node = NodeId::from_text;
         let call = match *words {

@@ -113,8 +113,13 @@ impl Tables {
     }
 
     pub fn volume_records(&self) -> &VolumeRecords {
-        static NONE: VolumeRecords =
-            VolumeRecords { moves: Vec::new(), outdated: Vec::new(), lost: Vec::new() };
+        static NONE: VolumeRecords = VolumeRecords {
+            moves: Vec::new(),
+            outdated: Vec::new(),
+            lost: Vec::new(),
+            left: Vec::new(),
+            suspended: Vec::new(),
+        };
         self.cluster.as_ref().map_or(&NONE, |cluster| &cluster.volumes)
     }
 

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
 use crate::id::{MoveId, NodeId};
+use crate::limits::VOLUME_RECORDS_MAX;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -19,9 +20,32 @@ pub struct VolumeRecords {
     pub outdated: Vec<OutdatedCopy>,
     /// The oldest first.
     pub lost: Vec<LostVolume>,
+    #[serde(skip)]
+    pub left: Vec<LeftCopy>,
+    /// The oldest first.
+    #[serde(skip)]
+    pub suspended: Vec<SuspendedMark>,
 }
 
-/// Move of volumes that tasks use together.
+/// Copy that may have the newest data, although the sole writer has been sent to another node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeftCopy {
+    pub volume: String,
+    pub node: NodeId,
+    /// After a restore, it is unknown whether the data has moved since the backup.
+    #[serde(default)]
+    pub is_from_restore: bool,
+}
+
+/// [`OutdatedCopy`] of which one node has been removed. It applies again if the host rejoins, with a new id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SuspendedMark {
+    pub volume: String,
+    pub hostname: String,
+    pub successor_hostname: String,
+}
+
+/// Move of volumes that tasks use together. With the same node at both ends, it only locks a volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VolumeMove {
@@ -78,13 +102,67 @@ pub enum VolumeCall {
     Stop(MoveId),
     Commit(MoveId),
     Abort(MoveId),
-    /// Ends the fault about a lost volume.
+    /// Locks a volume against moves. `Stop` then stops its users on the node, and `Abort` ends the lock.
+    Lock {
+        volume: String,
+        node: NodeId,
+    },
+    /// A step of a move that also changes the constraints that pin the users to the source.
+    WithPins(Box<Self>),
+    /// Makes the copy of a node the current one, and the others outdated.
+    Choose {
+        volume: String,
+        node: NodeId,
+    },
+    /// Ends the fault about a volume that is lost or left behind.
     AcceptLoss {
         volume: String,
     },
 }
 
+impl VolumeMove {
+    pub fn is_lock(&self) -> bool {
+        self.from == self.to
+    }
+}
+
 impl VolumeRecords {
+    /// Notes a copy that is left behind.
+    pub fn leave(&mut self, volume: &str, node: &NodeId) {
+        self.note_left(LeftCopy {
+            volume: volume.to_owned(),
+            node: node.clone(),
+            is_from_restore: false,
+        });
+    }
+
+    /// Notes a copy whose relation to the current copy the restored records do not tell.
+    pub fn doubt(&mut self, volume: &str, node: &NodeId) {
+        self.note_left(LeftCopy {
+            volume: volume.to_owned(),
+            node: node.clone(),
+            is_from_restore: true,
+        });
+    }
+
+    fn note_left(&mut self, copy: LeftCopy) {
+        self.left.retain(|known| known.volume != copy.volume || known.node != copy.node);
+        if self.left.len() < VOLUME_RECORDS_MAX {
+            self.left.push(copy);
+        }
+    }
+
+    /// True while the user has to decide whether the current copy has the right data.
+    pub fn is_in_doubt(&self, volume: &str) -> bool {
+        self.loss_of(volume).is_some() || self.left.iter().any(|copy| copy.volume == volume)
+    }
+
+    /// Ends the doubt about a volume.
+    pub fn accept(&mut self, volume: &str) {
+        self.lost.retain(|lost| lost.volume != volume);
+        self.left.retain(|copy| copy.volume != volume);
+    }
+
     pub fn find(&self, id: &MoveId) -> Option<&VolumeMove> {
         self.moves.iter().find(|record| record.id == *id)
     }

@@ -11,8 +11,15 @@ pub struct HostNetwork {
     pub addresses: Vec<IpNetwork>,
     /// True if a program moves floating addresses to this node.
     pub has_hook: bool,
-    /// True from the start of a shutdown or of `docker swarm leave`.
+    /// True from just before the host or its engine stops, until both are back.
     pub is_stopping: bool,
+}
+
+/// Part of a node that is about to stop. The host includes its engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoppingPart {
+    Engine,
+    Host,
 }
 
 impl HostNetwork {

@@ -59,6 +59,17 @@ fn is_plain_local(mount: &Mount) -> bool {
     }
 }
 
+/// Returns the path on the node behind a bind mount, or behind a volume with the option `o=bind`.
+pub fn host_path(mount: &Mount) -> Option<&str> {
+    if let MountKind::Bind { .. } = mount.kind {
+        return Some(&mount.source);
+    }
+    let MountKind::Volume { driver: Some(driver), .. } = &mount.kind else { return None };
+    let binds =
+        driver.options.get("o")?.split(',').any(|option| matches!(option, "bind" | "rbind"));
+    driver.options.get("device").map(String::as_str).filter(|_| binds)
+}
+
 /// True if each task gets a new volume.
 pub(super) fn is_transient(mount: &Mount) -> bool {
     mount.source.is_empty() || PER_TASK.iter().any(|part| mount.source.contains(part))

@@ -9,5 +9,7 @@ pub mod service_labels;
 pub mod service_volumes;
 pub mod up_to_date;
 pub mod update_rules;
+pub mod volume_prune;
 pub mod volume_users;
+pub mod volume_warnings;
 pub mod warnings;

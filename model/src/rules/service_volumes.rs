@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::local_volumes::{self, mounts};
+use super::volume_users::VolumeUsers;
 use crate::cluster::tables::Tables;
+use crate::cluster::volumes::VolumeMove;
 use crate::id::NodeId;
 use crate::node::Node;
 use crate::service::Service;
@@ -18,13 +20,14 @@ pub struct VolumeUser<'t> {
     /// Newest task of the slot; a live one before an ended one.
     pub task: &'t Task,
     pub mount: &'t Mount,
-    /// Node of the slot's copy; `None` for a slot that has never run.
+    /// Node of the slot's copy; `None` if there is none yet.
     pub node: Option<&'t NodeId>,
 }
 
 /// Users of all volumes that a service mounts, or has written.
 pub struct ServiceVolumes<'t> {
     tables: &'t Tables,
+    writers: VolumeUsers,
     users: BTreeMap<String, Vec<VolumeUser<'t>>>,
 }
 
@@ -38,16 +41,14 @@ impl<'t> ServiceVolumes<'t> {
             .map(|mount| &mount.source);
         let mut users: BTreeMap<_, Vec<_>> =
             recorded.chain(named).map(|name| (name.clone(), Vec::new())).collect();
+        let writers = VolumeUsers::of(tables);
         for (service, task) in newest_tasks(tables) {
             for (name, mount) in local_volumes::of_task(task) {
-                let last = task
-                    .last_node()
-                    .map(|node| tables.volume_records().successor(&name, node).unwrap_or(node));
-                let node = task.node_id.as_ref().filter(|_| task.is_live()).or(last);
+                let node = writers.copy_of(&name, task).map(|node| &tables.nodes[&node.id].id);
                 users.entry(name).or_default().push(VolumeUser { service, task, mount, node });
             }
         }
-        Self { tables, users }
+        Self { tables, writers, users }
     }
 
     pub fn names(&self) -> impl Iterator<Item = &str> {
@@ -56,22 +57,81 @@ impl<'t> ServiceVolumes<'t> {
 
     /// Returns the nodes whose copies tasks use, or would use. Without users and without a record, all copies count.
     pub fn homes(&self, name: &str) -> Vec<&'t Node> {
+        let current = self.writers.current(name, None).map(|node| &node.id);
         let is_present =
             |node: &&Node| self.tables.volume_records().successor(name, &node.id).is_none();
         let copies =
             self.tables.nodes.values().map(AsRef::as_ref).filter(|node| node.has_volume(name));
         let (homes, others): (Vec<_>, Vec<_>) = copies.filter(is_present).partition(|node| {
-            node.volume_uses.contains_key(name) || self.users_on(name, node).next().is_some()
+            current == Some(&node.id) || self.users_on(name, node).next().is_some()
         });
         if homes.is_empty() { others } else { homes }
     }
 
+    pub fn users(&self, name: &str) -> &[VolumeUser<'t>] {
+        self.users.get(name).map_or(&[], Vec::as_slice)
+    }
+
     /// Returns the users of a node's copy. A slot that has never run goes to the copy that was written last.
     pub fn users_on(&self, name: &str, node: &Node) -> impl Iterator<Item = &VolumeUser<'t>> {
-        let users = self.users.get(name).into_iter().flatten();
-        users.filter(move |user| {
-            user.node.map_or(node.volume_uses.contains_key(name), |id| *id == node.id)
-        })
+        self.users(name).iter().filter(move |user| user.node == Some(&node.id))
+    }
+
+    /// Returns the users that a move concerns. If it brings a copy that was left behind, they are on the target.
+    pub fn users_of_move(&self, moved: &VolumeMove) -> Vec<VolumeUser<'t>> {
+        let users = moved.volumes.iter().flat_map(|name| self.users(name));
+        let concerned =
+            users.filter(|user| [Some(&moved.from), Some(&moved.to)].contains(&user.node));
+        let by_task: BTreeMap<_, _> = concerned.map(|user| (&user.task.id, *user)).collect();
+        by_task.into_values().collect()
+    }
+
+    /// Returns the nodes whose copies become outdated if the user declares the copy of `chosen` current.
+    ///
+    /// # Errors
+    /// A task still writes one of these copies.
+    pub fn replaced_by(&self, name: &str, chosen: &Node) -> Result<Vec<&'t Node>, String> {
+        // A writer that has left the data behind has no data of its own.
+        let has_own_users = self.users_on(name, chosen).next().is_some()
+            && !self.tables.volume_records().is_in_doubt(name);
+        // Replicas, and services that constraints keep apart, have separate data under one name.
+        let is_separate = |user: &&VolumeUser<'_>| {
+            !local_volumes::is_exclusive(user.mount, user.service.spec.mode)
+                || has_own_users && !user.service.spec.task.placement.selector().may_match(chosen)
+        };
+        let mut replaced = Vec::new();
+        for node in
+            self.tables.nodes.values().filter(|node| node.id != chosen.id && node.has_volume(name))
+        {
+            let writers: Vec<_> =
+                self.users_on(name, node).filter(|user| !user.mount.read_only).collect();
+            if writers.iter().any(is_separate) {
+                continue;
+            }
+            if let Some(user) =
+                writers.iter().find(|user| user.task.is_live() && user.task.node_id.is_some())
+            {
+                return Err(format!(
+                    "task {} writes volume {name} on {}. Stop it first: docker service scale {}=0",
+                    user.task.name(),
+                    node.hostname(),
+                    user.service.spec.name
+                ));
+            }
+            replaced.push(node.as_ref());
+        }
+        Ok(replaced)
+    }
+
+    /// True if the source has an unused copy with data, which is to replace the current copy on the target.
+    pub fn replaces_current(&self, name: &str, source: &Node, target: &NodeId) -> bool {
+        let records = self.tables.volume_records();
+        let homes = self.homes(name);
+        let is_left = records.left.iter().any(|copy| copy.volume == name && copy.node == source.id);
+        source.has_data_in(name)
+            && (is_left || records.successor(name, &source.id).is_none())
+            && homes.iter().any(|home| home.id == *target)
+            && (is_left || homes.iter().all(|home| home.id != source.id))
     }
 
     /// Returns a volume with those that must move together with it: all that its users write on the node.

@@ -1,4 +1,4 @@
-//! Pure: finds the node that has written a local volume last, from the listed tasks and the nodes' records.
+//! Pure: finds the current copy of a local volume, from the listed tasks and the nodes' records.
 //!
 //! Tasks of global services do not count: they have a volume on each node.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::difference::{MapDifference, differences};
-use crate::{NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
+use crate::{Node, NodeId, Tables, Task, TaskId, TaskState, Timestamp, rules::local_volumes};
 
 /// Tasks and records of each volume, kept from snapshot to snapshot.
 #[derive(Default)]
@@ -25,6 +25,30 @@ pub struct LastUse<'u> {
 }
 
 impl VolumeUsers {
+    pub fn of(tables: &Tables) -> Self {
+        let mut users = Self::default();
+        users.follow(tables);
+        users
+    }
+
+    /// Returns the node with the current copy. The scheduler, the status and all commands decide by this.
+    ///
+    /// Replicas may have separate volumes of one name, so a slot that has run passes its last node. Without one, the
+    /// node that has written the volume last counts. An outdated copy stands for the copy that has replaced it.
+    pub fn current(&self, name: &str, last_node: Option<&NodeId>) -> Option<&Node> {
+        let last = last_node.or_else(|| Some(self.last_use(name)?.node))?;
+        let current = self.tables.volume_records().successor(name, last).unwrap_or(last);
+        self.tables.nodes.get(current).map(AsRef::as_ref).filter(|node| node.may_have_volume(name))
+    }
+
+    /// Returns the node with the copy that a task has, or that its successor would get.
+    pub fn copy_of(&self, name: &str, task: &Task) -> Option<&Node> {
+        match task.node_id.as_ref().filter(|_| task.is_live()) {
+            Some(own) => self.tables.nodes.get(own).map(AsRef::as_ref),
+            None => self.current(name, task.last_node()),
+        }
+    }
+
     /// Updates to a newer snapshot; returns the volumes whose last use may differ now.
     pub fn follow(&mut self, tables: &Tables) -> BTreeSet<String> {
         let before = std::mem::replace(&mut self.tables, tables.clone());
@@ -101,7 +125,8 @@ impl VolumeUsers {
         there.any(|task| task.has_run() && (task.is_live() || task.logical_time() > since))
     }
 
-    fn writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
+    /// Returns the placed tasks with write access, including ended ones.
+    pub fn writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
         self.writers.get(name).into_iter().flat_map(BTreeMap::values).map(AsRef::as_ref)
     }
 }

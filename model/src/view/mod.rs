@@ -211,7 +211,7 @@ pub enum BackendState {
     Active,
     /// No new flows; open flows finish.
     Draining,
-    /// The node is lost. Open TCP connections continue, in case only the managers cannot reach the
+    /// The node is lost, or about to stop. Open TCP connections continue, in case only the managers cannot reach the
     /// node; other traffic goes to another backend, if the service has one.
     Down,
 }

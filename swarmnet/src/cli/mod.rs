@@ -4,6 +4,7 @@ mod backup;
 mod ban;
 mod checks;
 mod common;
+pub(crate) mod confirm;
 mod daemon;
 mod debug;
 mod docker_socket;

@@ -30,12 +30,15 @@ pub(crate) enum PortAction {
         daemon: DaemonSocket,
     },
 
-    /// Hand the floating addresses of this node over before it shuts down
+    /// Send clients to other nodes before this node or its engine stops
     ///
-    /// The systemd units run this. Until its daemon restarts, the node takes no floating address, and its tasks
-    /// of services with such an address get no new connections. For maintenance, drain the node instead.
+    /// The systemd units run this. Until its daemon restarts, the node takes no floating address and no new task.
+    /// Its tasks get no new connections, unless they are the last of their service.
     #[command(after_help = "Example:\n  swarmnet port hand-over")]
     HandOver {
+        /// Only the Docker Engine stops: the effect ends when it is back. Does nothing with live-restore
+        #[arg(long)]
+        engine_only: bool,
         #[command(flatten)]
         daemon: DaemonSocket,
     },

@@ -14,18 +14,62 @@ pub(crate) enum VolumeAction {
     Ls(DaemonQuery),
     /// Move a volume to another node, together with the tasks that use it
     ///
+    /// The target first pulls the images, and checks that it can start the tasks.
     /// The volume is copied while its tasks run. They stop for the last changes and the verification, and start on
-    /// the new node. The old copy is kept. If the command is interrupted before that, the tasks go on where they were.
+    /// the new node. The old copy is kept. If the command is interrupted before that, the tasks continue where they were.
     #[command(
         override_usage = "swarmnet volume move [OPTIONS] VOLUME [NODE]\n       swarmnet volume move [OPTIONS] --from NODE [NODE]",
         after_help = "Example:\n  swarmnet volume move shop_data node03\n  swarmnet volume move --from node01 node03"
     )]
     Move(VolumeMoveArgs),
-    /// Accept that a volume was lost with its node, so that `swarmnet status` no longer reports it
-    #[command(after_help = "Example:\n  swarmnet volume accept shop_data")]
+    /// Accept the data that a volume has now, so that `swarmnet status` no longer reports a loss
+    #[command(
+        after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_data node02"
+    )]
     Accept {
         /// Name of the volume
         volume: String,
+        /// Make the copy on this node the current one, and mark the other copies as outdated
+        node: Option<String>,
+        #[command(flatten)]
+        daemon: DaemonSocket,
+    },
+    /// Remove outdated copies of volumes, with the containers of their ended tasks
+    ///
+    /// A copy is kept if the current copy cannot be checked, or if it was modified later than the current copy.
+    #[command(
+        after_help = "Example:\n  swarmnet volume prune\n  swarmnet volume prune --yes shop_data"
+    )]
+    Prune {
+        /// Only the copies of this volume
+        volume: Option<String>,
+        /// Do not ask for confirmation
+        #[arg(short, long, alias = "force", short_alias = 'f')]
+        yes: bool,
+        #[command(flatten)]
+        daemon: DaemonSocket,
+    },
+    /// Write a volume to standard output as a tar archive
+    #[command(after_help = "Example:\n  swarmnet volume export --stop shop_data >shop_data.tar")]
+    Export {
+        /// Name of the volume
+        volume: String,
+        /// Stop the tasks that use the volume until the export has ended
+        #[arg(long)]
+        stop: bool,
+        /// Node whose copy to export; by default the current copy
+        #[arg(long, value_name = "NODE")]
+        from: Option<String>,
+        #[command(flatten)]
+        daemon: DaemonSocket,
+    },
+    /// Restore a tar archive from standard input into an empty volume, which becomes the current copy
+    #[command(after_help = "Example:\n  swarmnet volume import shop_data node02 <shop_data.tar")]
+    Import {
+        /// Name of the volume
+        volume: String,
+        /// Node that gets the volume
+        node: String,
         #[command(flatten)]
         daemon: DaemonSocket,
     },
@@ -41,6 +85,15 @@ pub(crate) struct VolumeMoveArgs {
     pub(crate) volume: Option<String>,
     /// Target; by default the active node with the fewest volumes that can run the tasks
     pub(crate) node: Option<String>,
+    /// Also change the constraints that pin the services to the old node
+    #[arg(long)]
+    pub(crate) update_constraint: bool,
+    /// Check the move and print its plan, without pulling or copying anything
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Do not ask before using a target that the command has chosen
+    #[arg(short, long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
 }

@@ -54,6 +54,18 @@ pub(super) fn ask_json<T: DeserializeOwned>(
     runtime()?.block_on(async { understand(open(socket, request).await?).await })
 }
 
+/// Calls the daemon like [`ask_json`], for work whose time depends on the amount of data.
+pub(super) fn ask_without_limit<T: DeserializeOwned>(
+    socket: &Path,
+    line: &str,
+    body: &impl Serialize,
+) -> anyhow::Result<T> {
+    let request = request(line, Some(&to_value(body)?))?;
+    runtime()?.block_on(async {
+        understand(send(socket, request).await.with_context(|| asking(socket))?).await
+    })
+}
+
 /// Calls the daemon like [`ask_json`], and returns each line of the answer as it arrives, without a time limit.
 pub(super) fn follow<T: DeserializeOwned>(
     socket: &Path,

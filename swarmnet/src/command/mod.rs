@@ -21,6 +21,8 @@ mod setup;
 mod status;
 mod version;
 mod volume;
+mod volume_backup;
+mod volume_prune;
 
 use std::process::ExitCode;
 

@@ -13,10 +13,14 @@ pub(super) fn run(action: &PortAction) -> anyhow::Result<()> {
             let _: Value = ask_json(&daemon.socket, "POST /swarm/port/take", port)?;
             println!("This node keeps port {port} for no program any more.");
         }
-        PortAction::HandOver { daemon } => {
+        PortAction::HandOver { engine_only, daemon } => {
             // systemd keeps the socket of a stopped daemon open, and a shutdown must not wait for it.
             ping(&daemon.socket).context("the swarmnet daemon does not answer")?;
-            let _: Value = ask(&daemon.socket, "POST /swarm/port/hand-over", &[])?;
+            let _: Value = ask(
+                &daemon.socket,
+                &format!("POST /swarm/port/hand-over?engine={engine_only}"),
+                &[],
+            )?;
         }
     }
     Ok(())

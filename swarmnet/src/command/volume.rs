@@ -1,15 +1,22 @@
 //! `swarmnet volume`.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::io::{IsTerminal as _, stdin};
+use std::path::Path;
 
 use anyhow::bail;
 use serde::de::IgnoredAny;
 use swarmnet_agent::debug::table;
+use swarmnet_model::NodeId;
 use swarmnet_model::volume_move::{
-    CopyState, ListedVolume, MoveProgress, MoveRequest, OtherCopy, size_text,
+    CopyReference, CopyState, ExportRequest, ListedVolume, MoveProgress, MoveRequest, OtherCopy,
+    size_text,
 };
 
 use super::api::{ask, ask_json, follow};
+use super::{volume_backup, volume_prune};
+use crate::cli::confirm::confirm;
 use crate::cli::output::stdout;
 use crate::cli::{Output, VolumeAction, VolumeMoveArgs};
 
@@ -23,7 +30,26 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
             }
         }
         VolumeAction::Move(args) => move_volumes(args)?,
-        VolumeAction::Accept { volume, daemon } => {
+        VolumeAction::Prune { volume, yes, daemon } => {
+            volume_prune::run(&daemon.socket, volume.as_deref(), *yes)?
+        }
+        VolumeAction::Export { volume, stop, from, daemon } => {
+            let request = ExportRequest { volume: volume.clone(), from: from.clone(), stop: *stop };
+            volume_backup::export(&daemon.socket, &request)?;
+        }
+        VolumeAction::Import { volume, node, daemon } => {
+            volume_backup::import(
+                &daemon.socket,
+                &CopyReference { volume: volume.clone(), node: node.clone() },
+            )?;
+            writeln!(stdout(), "The current copy of volume {volume} is on {node}.")?;
+        }
+        VolumeAction::Accept { volume, node: Some(node), daemon } => {
+            let copy = CopyReference { volume: volume.clone(), node: node.clone() };
+            ask_json::<IgnoredAny>(&daemon.socket, "POST /swarm/volumes/choose", &copy)?;
+            writeln!(stdout(), "The current copy of volume {volume} is on {node}.")?;
+        }
+        VolumeAction::Accept { volume, node: None, daemon } => {
             ask_json::<IgnoredAny>(&daemon.socket, "POST /swarm/volumes/accept", volume)?;
             writeln!(stdout(), "The loss of volume {volume} is accepted.")?;
         }
@@ -36,11 +62,36 @@ fn move_volumes(args: &VolumeMoveArgs) -> anyhow::Result<()> {
         (Some(_), None) => (None, args.volume.clone()),
         _ => (args.volume.clone(), args.node.clone()),
     };
-    let request = MoveRequest { volume, from: args.from.clone(), to };
-    for line in follow(&args.daemon.socket, "POST /swarm/volumes/move", &request)? {
+    let mut request = MoveRequest {
+        volume,
+        from: args.from.clone(),
+        to,
+        targets: BTreeMap::new(),
+        update_constraint: args.update_constraint,
+        dry_run: args.dry_run,
+    };
+    if request.to.is_none() && !args.dry_run && !args.yes && stdin().is_terminal() {
+        request.targets =
+            follow_move(&args.daemon.socket, &MoveRequest { dry_run: true, ..request.clone() })?;
+        if request.targets.is_empty() {
+            return Ok(());
+        }
+        confirm("Continue?", false)?;
+    }
+    follow_move(&args.daemon.socket, &request).map(drop)
+}
+
+/// Prints the progress of a move. Returns the targets of a dry run, by volume.
+fn follow_move(socket: &Path, request: &MoveRequest) -> anyhow::Result<BTreeMap<String, NodeId>> {
+    let mut targets = BTreeMap::new();
+    for line in follow(socket, "POST /swarm/volumes/move", request)? {
         // A closed output must not end the move.
         let _written = match line? {
-            MoveProgress::Done => return Ok(()),
+            MoveProgress::Done => return Ok(targets),
+            MoveProgress::Planned { volume, to } => {
+                targets.insert(volume, to);
+                continue;
+            }
             MoveProgress::Failed(why) => bail!("{why}"),
             MoveProgress::Step(step) => writeln!(stdout(), "{step}"),
             MoveProgress::Sent { bytes, total } => {

@@ -16,11 +16,13 @@ use swarmnet_engine_api::{
 };
 use swarmnet_manager::Manager;
 use swarmnet_manager::health::task_history::history;
+use swarmnet_model::Service;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::diagnostics::health::OWN_HOST;
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::network::bans::{Ban, BanRequest};
+use swarmnet_model::node::host_network::StoppingPart;
 use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
@@ -200,8 +202,8 @@ impl ControlPlane for NodeControl {
     }
 
     async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError> {
-        self.agent()?;
-        self.volumes.carry_out(command).await.map_err(|it| unanswered(&*it))
+        let preflight = self.agent()?.agent.preflight();
+        self.volumes.carry_out(command, preflight).await.map_err(|it| unanswered(&*it))
     }
 
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError> {
@@ -231,9 +233,13 @@ impl ControlPlane for NodeControl {
             .map_err(|error| unanswered(&error))?
     }
 
-    async fn hand_over(&self) {
+    fn registry_logins(&self, tables: &Tables, service: &Service) -> [Option<SecretText>; 2] {
+        swarmnet_manager::discovery::logins_of(tables, service)
+    }
+
+    async fn hand_over(&self, part: StoppingPart) {
         if let Ok(local) = self.agent() {
-            local.agent.floating().hand_over().await;
+            local.agent.withdrawal().before_stop(part).await;
         }
     }
 

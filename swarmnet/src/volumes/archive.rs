@@ -11,10 +11,10 @@ use tar::{Archive, Builder, Header};
 use super::handle::{Attributes, about};
 use super::walk::{Kind, ROOT};
 
-const TAR_BLOCK_BYTES: usize = 512;
+pub(super) const TAR_BLOCK_BYTES: usize = 512;
 const CHANGE_RECORD: &str = "SWARMNET.change";
 /// Bytes of an entry with its headers: the library keeps headers in memory.
-const ENTRY_BYTES_MAX: usize = 16 << 20;
+pub(super) const ENTRY_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Change {
@@ -60,7 +60,7 @@ impl<W: Write> Writer<W> {
 }
 
 /// Reader that ends when its budget is used up.
-struct Budgeted<'b, R>(R, &'b Cell<usize>);
+pub(super) struct Budgeted<'b, R>(pub(super) R, pub(super) &'b Cell<usize>);
 
 impl<R: Read> Read for Budgeted<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

@@ -12,36 +12,46 @@ use anyhow::{Context as _, bail, ensure};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde_json::{Value, json};
 use swarmnet_agent::engine::events::TASK_ID_LABEL;
+use swarmnet_agent::task::preflight::Preflight;
 use swarmnet_docker_client::Api;
 use swarmnet_docker_client::objects::{ContainerSummary, Volume, VolumeList};
+use swarmnet_model::Clock as _;
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use swarmnet_model::volume_move::{
-    CopyState, IncomingCopy, VolumeCommand, VolumeFacts, VolumePass, origin, size_text,
+    ChangedFiles, CopyState, Extent, IncomingCopy, PassRequest, Purpose, VolumeCommand,
+    VolumeFacts, VolumePass, origin, size_text,
 };
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::baseline::Baseline;
+use super::export::export;
 use super::handle::Handle;
+use super::import::import;
 use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
 use super::send::send;
 use super::signature::Digester;
-use super::walk::{Kind, walk};
+use super::walk::{Entry, Kind, walk};
+use crate::clock::SystemClock;
 
 /// Jobs that read or write volumes at the same time, each in a thread.
 const JOBS_MAX: usize = 32;
 
-/// Unit of `st_blocks`.
-const STAT_BLOCK_BYTES: u64 = 512;
+/// Baselines that are kept. That of a move whose manager has died stays until newer ones displace it.
+const BASELINES_MAX: usize = 8;
 
-/// Function for a node's part of a pass.
-type Part = fn(&Handle, Digester, &UnixStream) -> io::Result<()>;
+/// Baseline that its pass fills. Only a manager whose pass has succeeded asks for it.
+type SharedBaseline = Arc<Mutex<Option<Baseline>>>;
 
 pub(crate) struct Volumes {
     engine: Api,
     jobs: Arc<Semaphore>,
     /// Lock held while copies are created, renamed or removed.
     names: Mutex<()>,
+    /// The oldest first.
+    baselines: Mutex<Vec<(IncomingCopy, SharedBaseline)>>,
 }
 
 impl Volumes {
@@ -50,15 +60,28 @@ impl Volumes {
             engine: Api::new(engine),
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             names: Mutex::new(()),
+            baselines: Mutex::default(),
         }
     }
 
-    pub(crate) async fn carry_out(&self, command: VolumeCommand) -> anyhow::Result<Value> {
+    pub(crate) async fn carry_out(
+        &self,
+        command: VolumeCommand,
+        preflight: Preflight,
+    ) -> anyhow::Result<Value> {
         Ok(match command {
-            VolumeCommand::Inspect { volumes } => json!(self.inspect(&volumes).await?),
+            VolumeCommand::Inspect { volumes, skips_files } => {
+                json!(self.inspect(&volumes, skips_files, preflight.root()?).await?)
+            }
+            VolumeCommand::Check(check) => json!(preflight.check(*check).await?),
+            VolumeCommand::Changes { copy } => json!(self.changes(&copy).await?),
+            VolumeCommand::Release { volume, removes_volume } => {
+                json!(self.release(&volume, removes_volume).await?)
+            }
             VolumeCommand::Prepare { copy, bytes } => json!(self.prepare(&copy, bytes).await?),
             VolumeCommand::Activate { copy, labels } => json!(self.activate(&copy, &labels).await?),
             VolumeCommand::Discard { copy } => {
+                self.baselines.lock().await.retain(|(known, _)| *known != copy);
                 let _names = self.names.lock().await;
                 json!(self.engine.delete(&path_of(&copy.name())?).await?)
             }
@@ -67,15 +90,27 @@ impl Volumes {
 
     /// Begins a pass, and returns the connection with it. The pass ends when that closes.
     pub(crate) async fn begin(&self, pass: VolumePass) -> anyhow::Result<tokio::net::UnixStream> {
-        let (name, id, run): (_, _, Part) = match pass {
-            VolumePass::Send(copy) => (copy.volume, copy.id, send),
-            VolumePass::Receive(copy) => (copy.name(), copy.id, receive),
+        let name = match &pass {
+            VolumePass::Send(request) => request.copy.volume.clone(),
+            VolumePass::Export(volume) => volume.clone(),
+            VolumePass::Receive(PassRequest { copy, .. }) | VolumePass::Import(copy) => copy.name(),
         };
+        let baseline = SharedBaseline::default();
+        // The pass holds the lock to its end, so that nobody reads half a baseline.
+        let mut filling = Arc::clone(&baseline).lock_owned().await;
+        if let VolumePass::Send(PassRequest { copy, extent: Extent::Baseline }) = &pass {
+            let mut baselines = self.baselines.lock().await;
+            baselines.retain(|(known, _)| known.volume != copy.volume);
+            if baselines.len() == BASELINES_MAX {
+                baselines.remove(0);
+            }
+            baselines.push((copy.clone(), baseline));
+        }
         let directory = directory(&self.engine.get(&path_of(&name)?).await?)?;
         let root = Handle::root(&directory)?;
         let (own, theirs) = UnixStream::pair()?;
         self.job(move || {
-            if let Err(error) = run(&root, Digester::of(&id), &own) {
+            if let Err(error) = run_pass(&pass, &root, &own, &mut filling) {
                 tracing::debug!(%error, volume = name, "the manager has left a pass");
             }
         })?;
@@ -99,7 +134,12 @@ impl Volumes {
         }))
     }
 
-    async fn inspect(&self, names: &[String]) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
+    async fn inspect(
+        &self,
+        names: &[String],
+        skips_files: bool,
+        root: (u32, u32),
+    ) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
         let running = self.engine.running_containers().await?;
         let mut facts = BTreeMap::new();
         let abandoned = CancellationToken::new();
@@ -108,21 +148,61 @@ impl Volumes {
             let Some(volume) = self.engine.find::<Volume>(&path_of(name)?).await? else { continue };
             let directory = directory(&volume)?;
             let abandoned = abandoned.clone();
-            let bytes = self.job(move || disk_usage(&directory, &abandoned))?.await?;
-            let bytes = bytes.with_context(|| format!("reading volume {name}"))?;
+            let of_files = if skips_files {
+                Ok(VolumeFacts::default())
+            } else {
+                self.job(move || file_facts(&directory, &abandoned))?.await?
+            };
+            let of_files = of_files.with_context(|| format!("reading volume {name}"))?;
             let writers = running.iter().filter(|container| is_standalone_writer(container, name));
             let standalone_writers = writers.map(|container| container.name().to_owned()).collect();
             facts.insert(
                 name.clone(),
-                VolumeFacts { bytes, labels: volume.labels, standalone_writers },
+                VolumeFacts { labels: volume.labels, standalone_writers, root, ..of_files },
             );
         }
         Ok(facts)
     }
 
+    async fn changes(&self, copy: &IncomingCopy) -> anyhow::Result<Option<ChangedFiles>> {
+        let known = self.baselines.lock().await.iter().find(|(known, _)| known == copy).cloned();
+        let Some((_, baseline)) = known else { return Ok(None) };
+        let baseline = baseline.lock_owned().await;
+        let root = Handle::root(&directory(&self.engine.get(&path_of(&copy.volume)?).await?)?)?;
+        Ok(self
+            .job(move || baseline.as_ref().map_or(Ok(None), |baseline| baseline.changes(&root)))?
+            .await??)
+    }
+
+    async fn release(&self, name: &str, removes_volume: bool) -> anyhow::Result<()> {
+        let _names = self.names.lock().await;
+        self.baselines.lock().await.retain(|(known, _)| known.volume != name);
+        let mut users = self.engine.all_containers().await?;
+        users.retain(|container| container.mounts_of(name).next().is_some());
+        let is_ended_task = |container: &ContainerSummary| {
+            container.labels.contains_key(TASK_ID_LABEL)
+                && matches!(container.state.as_str(), "exited" | "dead" | "created")
+        };
+        if removes_volume
+            && let Some(user) = users.iter().find(|container| !is_ended_task(container))
+        {
+            bail!("container {} uses it", user.name());
+        }
+        for container in users.iter().filter(|container| is_ended_task(container)) {
+            // Without force, and without the container's anonymous volumes.
+            self.engine.delete(&format!("/containers/{}", container.id)).await?;
+        }
+        if removes_volume {
+            self.engine.delete(&path_of(name)?).await?;
+        }
+        Ok(())
+    }
+
     async fn prepare(&self, copy: &IncomingCopy, bytes: u64) -> anyhow::Result<()> {
         let _names = self.names.lock().await;
-        self.check_unused(&copy.volume).await?;
+        if copy.purpose != Purpose::Replace {
+            self.check_unused(&copy.volume).await?;
+        }
         for volume in self.engine.get::<VolumeList>("/volumes").await?.volumes {
             if origin(&volume.name) == Some((&copy.volume, CopyState::Incomplete)) {
                 self.engine.delete(&path_of(&volume.name)?).await?;
@@ -130,6 +210,7 @@ impl Volumes {
         }
         let incoming = self.create(&copy.name(), &BTreeMap::new()).await?;
         if let Some(present) = self.engine.find(&path_of(&copy.volume)?).await? {
+            check_empty_for_import(copy, &directory(&present)?)?;
             let is_beside =
                 fs::symlink_metadata(directory(&present)?)?.dev() == fs::metadata(&incoming)?.dev();
             ensure!(
@@ -160,6 +241,7 @@ impl Volumes {
         let incoming = directory(&self.engine.get(&path_of(&copy.name())?).await?)?;
         let root = Handle::root(&incoming).context("the copy is gone")?;
         let home = self.create(&copy.volume, labels).await?;
+        check_empty_for_import(copy, &home)?;
         let mut set_aside = None;
         if fs::read_dir(&home)?.next().is_some() {
             let empty =
@@ -196,6 +278,41 @@ impl Volumes {
     }
 }
 
+fn run_pass(
+    pass: &VolumePass,
+    root: &Handle,
+    stream: &UnixStream,
+    baseline: &mut Option<Baseline>,
+) -> io::Result<()> {
+    match pass {
+        VolumePass::Send(PassRequest { copy, extent }) => {
+            let digester = Digester::of(&copy.id);
+            if *extent == Extent::Baseline {
+                *baseline = Baseline::begin(root, digester, SystemClock.now());
+            }
+            send(root, digester, extent, stream, |entry, is_equal| {
+                if let Some(baseline) = baseline {
+                    baseline.note(entry, is_equal);
+                }
+            })
+        }
+        VolumePass::Receive(PassRequest { copy, extent }) => {
+            receive(root, Digester::of(&copy.id), extent, stream)
+        }
+        VolumePass::Export(_) => export(root, stream),
+        VolumePass::Import(_) => import(root, stream),
+    }
+}
+
+fn check_empty_for_import(copy: &IncomingCopy, directory: &Path) -> anyhow::Result<()> {
+    ensure!(
+        copy.purpose != Purpose::Import || fs::read_dir(directory)?.next().is_none(),
+        "volume {} is not empty there: import it on another node, or under another name",
+        copy.volume
+    );
+    Ok(())
+}
+
 fn path_of(name: &str) -> anyhow::Result<String> {
     ensure!(is_valid_name(name), "{name:?} is no name of a volume");
     Ok(format!("/volumes/{name}"))
@@ -215,13 +332,24 @@ fn is_standalone_writer(container: &ContainerSummary, volume: &str) -> bool {
         && container.mounts_of(volume).any(|mount| mount.is_writable)
 }
 
-fn disk_usage(directory: &Path, abandoned: &CancellationToken) -> io::Result<u64> {
-    let mut bytes = 0;
+fn file_facts(directory: &Path, abandoned: &CancellationToken) -> io::Result<VolumeFacts> {
+    let mut facts = VolumeFacts::default();
     walk(&Handle::root(directory)?, |entry| {
-        if !matches!(entry.kind, Kind::HardLink(_)) {
-            bytes += entry.handle.metadata.blocks() * STAT_BLOCK_BYTES;
-        }
+        add_file(&mut facts, entry);
         if abandoned.is_cancelled() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
     })?;
-    Ok(bytes)
+    Ok(facts)
+}
+
+fn add_file(facts: &mut VolumeFacts, entry: &Entry<'_>) {
+    let metadata = &entry.handle.metadata;
+    if !matches!(entry.kind, Kind::HardLink(_)) {
+        facts.bytes += entry.handle.disk_bytes();
+    }
+    facts.modified = facts.modified.max(metadata.mtime());
+    // The size of a directory depends on the file system.
+    let size = if metadata.is_file() { metadata.len() } else { 0 };
+    let line =
+        format!("{} {size} {}.{}", entry.path.display(), metadata.mtime(), metadata.mtime_nsec());
+    facts.fingerprint = xxh3_64_with_seed(line.as_bytes(), facts.fingerprint);
 }

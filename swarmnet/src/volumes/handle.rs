@@ -9,15 +9,19 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use nix::fcntl::{AT_FDCWD, readlinkat};
-use nix::libc::{ENOTSUP, O_DIRECTORY, O_NOATIME, O_NOFOLLOW, O_PATH};
-use nix::sys::stat::{UtimensatFlags, utimensat};
+use nix::fcntl::{AT_FDCWD, OFlag, openat, readlinkat};
+use nix::libc::{ENOTSUP, O_DIRECTORY, O_NOATIME, O_PATH};
+use nix::sys::stat::{Mode, UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 
-const PERMISSION_BITS: u32 = 0o7777;
-/// Extended attribute that the engine of each node sets for itself.
-const SELINUX_LABEL: &str = "security.selinux";
+pub(super) const PERMISSION_BITS: u32 = 0o7777;
+/// Unit of `st_blocks`.
+const STAT_BLOCK_BYTES: u64 = 512;
+/// Extended attributes that belong to a node or its file system: the label that each engine sets, a setting of
+/// btrfs, and the second names under which XFS lists ACLs.
+const LOCAL_ATTRIBUTES: [&str; 4] =
+    ["security.selinux", "btrfs.compression", "trusted.SGI_ACL_FILE", "trusted.SGI_ACL_DEFAULT"];
 
 /// File descriptor with `O_PATH`, and the file's metadata at the time of opening.
 pub(super) struct Handle {
@@ -26,31 +30,31 @@ pub(super) struct Handle {
 }
 
 /// Seconds and nanoseconds.
-type Time = (i64, i64);
+pub(super) type Time = (i64, i64);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Attributes {
-    owner: (u32, u32),
-    mode: u32,
-    modified: Time,
-    extended: Vec<(OsString, Vec<u8>)>,
+    pub(super) owner: (u32, u32),
+    pub(super) mode: u32,
+    pub(super) modified: Time,
+    pub(super) extended: Vec<(OsString, Vec<u8>)>,
 }
 
 impl Handle {
     /// Opens the directory of a volume.
     pub(super) fn root(path: &Path) -> io::Result<Self> {
-        Self::open(path, O_DIRECTORY)
+        Self::of(OpenOptions::new().read(true).custom_flags(O_PATH | O_DIRECTORY).open(path)?)
     }
 
     pub(super) fn child(&self, name: &OsStr) -> io::Result<Self> {
         if !self.metadata.is_dir() {
             return Err(io::ErrorKind::NotADirectory.into());
         }
-        Self::open(&self.path().join(name), O_NOFOLLOW)
+        let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        Self::of(openat(&self.file, name, flags, Mode::empty())?.into())
     }
 
-    fn open(path: &Path, flags: i32) -> io::Result<Self> {
-        let file = OpenOptions::new().read(true).custom_flags(O_PATH | flags).open(path)?;
+    fn of(file: File) -> io::Result<Self> {
         Ok(Self { metadata: file.metadata()?, file })
     }
 
@@ -69,6 +73,10 @@ impl Handle {
 
     pub(super) fn link_target(&self) -> io::Result<OsString> {
         Ok(readlinkat(&self.file, "")?)
+    }
+
+    pub(super) fn disk_bytes(&self) -> u64 {
+        self.metadata.blocks() * STAT_BLOCK_BYTES
     }
 
     pub(super) fn accessed(&self) -> Time {
@@ -96,10 +104,10 @@ impl Handle {
         let path = self.path();
         std::os::unix::fs::chown(&path, Some(wanted.owner.0), Some(wanted.owner.1))?;
         for name in self.extended_names()? {
-            xattr::remove_deref(&path, name)?;
+            xattr::remove_deref(&path, &name).map_err(about_attribute(&name))?;
         }
         for (name, value) in &wanted.extended {
-            xattr::set_deref(&path, name, value)?;
+            xattr::set_deref(&path, name, value).map_err(about_attribute(name))?;
         }
         if !self.metadata.is_symlink() {
             fs::set_permissions(&path, Permissions::from_mode(wanted.mode))?;
@@ -120,7 +128,7 @@ impl Handle {
     fn extended_names(&self) -> io::Result<Vec<OsString>> {
         match xattr::list_deref(self.path()) {
             Err(error) if error.raw_os_error() == Some(ENOTSUP) => Ok(Vec::new()),
-            names => Ok(names?.filter(|name| name != SELINUX_LABEL).collect()),
+            names => Ok(names?.filter(|name| !is_local_attribute(name)).collect()),
         }
     }
 }
@@ -128,4 +136,12 @@ impl Handle {
 /// Returns a function that adds the name of a file to an error.
 pub(super) fn about(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+pub(super) fn is_local_attribute(name: &OsStr) -> bool {
+    LOCAL_ATTRIBUTES.iter().any(|local| name == *local)
+}
+
+fn about_attribute(name: &OsStr) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("attribute {}: {error}", name.display()))
 }

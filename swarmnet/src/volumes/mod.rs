@@ -1,4 +1,4 @@
-//! This node's part in `swarmnet volume`: it measures, sends and receives the engine's local volumes.
+//! This node's part in `swarmnet volume`: it measures, sends, receives, exports and imports the engine's local volumes.
 //!
 //! ```text
 //!   source: send ◄── signature ── receive :target      Passes repeat until one finds no difference.
@@ -6,8 +6,14 @@
 //! ```
 
 mod archive;
+#[cfg(test)]
+mod backup_tests;
+mod baseline;
 mod commands;
+mod export;
+mod frames;
 mod handle;
+mod import;
 mod receive;
 mod send;
 mod signature;

@@ -13,12 +13,12 @@ use std::thread;
 use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::syncfs;
-use swarmnet_model::volume_move::{OUTCOME_MARK, PassOutcome, size_text};
+use swarmnet_model::volume_move::{Extent, OUTCOME_MARK, PassOutcome, size_text};
 
 use super::archive::{self, Change};
 use super::handle::Handle;
 use super::signature::{Digester, Line};
-use super::walk::{BLOCK_BYTES, Entry, Kind, ROOT, block_buffer, blocks, walk};
+use super::walk::{BLOCK_BYTES, Entry, Kind, ROOT, block_buffer, blocks, walk_part};
 
 /// Bytes that stay free on the target: a full disk would stop its other tasks, and its manager.
 pub(super) const RESERVE_BYTES: u64 = 128 << 20;
@@ -27,11 +27,16 @@ const RESERVE_INODES: u64 = 10_000;
 const RESERVE_SHARE: u64 = 20;
 
 /// Brings a copy up to date and onto the disk, and writes the outcome as the last line.
-pub(super) fn receive(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
+pub(super) fn receive(
+    root: &Handle,
+    digester: Digester,
+    extent: &Extent,
+    stream: &UnixStream,
+) -> io::Result<()> {
     let applied = OnceLock::<PassOutcome>::new();
     thread::scope(|scope| {
         thread::Builder::new().spawn_scoped(scope, || apply_all(root, stream, &applied))?;
-        answer(root, digester, stream, &applied)
+        answer(root, digester, extent, stream, &applied)
     })
 }
 
@@ -39,11 +44,12 @@ pub(super) fn receive(root: &Handle, digester: Digester, stream: &UnixStream) ->
 fn answer(
     root: &Handle,
     digester: Digester,
+    extent: &Extent,
     stream: &UnixStream,
     applied: &OnceLock<PassOutcome>,
 ) -> io::Result<()> {
     let mut output = BufWriter::new(stream);
-    let signed = sign(root, digester, &mut output, || applied.get().is_some());
+    let signed = sign(root, digester, extent, &mut output, || applied.get().is_some());
     let outcome = match (signed, applied.get()) {
         (Ok(()), _) => applied.wait().clone(),
         // A failed change also ends the signature, and is the better explanation.
@@ -93,6 +99,7 @@ fn check_inodes(directory: &Path) -> io::Result<()> {
 fn sign(
     root: &Handle,
     digester: Digester,
+    extent: &Extent,
     output: &mut impl Write,
     has_ended: impl Fn() -> bool,
 ) -> io::Result<()> {
@@ -104,7 +111,9 @@ fn sign(
             line.write(output)
         }
     };
-    walk(root, |entry| sign_entry(entry, digester, &mut buffer, &mut write))?;
+    walk_part(root, &|path| digester.is_in(extent, path), |entry| {
+        sign_entry(entry, digester, &mut buffer, &mut write)
+    })?;
     write(Line::End)?;
     output.flush()
 }
@@ -125,7 +134,7 @@ fn sign_entry(
     })
 }
 
-fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result<()> {
+pub(super) fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result<()> {
     let (parent, name) = resolve(root, path)?;
     let inside = parent.path().join(name);
     if !matches!(change, Change::Remove) && free_bytes(&root.path())? < RESERVE_BYTES {
@@ -170,7 +179,7 @@ fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) -> io::Result
 }
 
 /// Opens the directory that holds a path, name by name, and returns it with the last name.
-fn resolve<'p>(root: &Handle, path: &'p Path) -> io::Result<(Handle, &'p OsStr)> {
+pub(super) fn resolve<'p>(root: &Handle, path: &'p Path) -> io::Result<(Handle, &'p OsStr)> {
     let outside = || io::Error::other("lies outside the volume");
     let mut parent = root.child(OsStr::new("."))?;
     let mut last = OsStr::new(".");

@@ -4,10 +4,12 @@ use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+use swarmnet_model::volume_move::Extent;
+
 use super::archive::{Change, Writer};
 use super::handle::Handle;
 use super::signature::{Digester, Line};
-use super::walk::{BLOCK_BYTES, Entry, Kind, ZEROS, block_buffer, blocks, walk};
+use super::walk::{BLOCK_BYTES, Entry, Kind, ZEROS, block_buffer, blocks, walk_part};
 
 /// Bytes of adjacent blocks in one entry of the archive.
 const EXTENT_BYTES_MAX: usize = 256 << 10;
@@ -23,15 +25,28 @@ struct Sender<R, W: Write> {
 }
 
 /// Sends the changes of a volume. The target learns of an error from the archive.
-pub(super) fn send(root: &Handle, digester: Digester, stream: &UnixStream) -> io::Result<()> {
+///
+/// `compared` is called for each file, with true if the target had it already.
+pub(super) fn send(
+    root: &Handle,
+    digester: Digester,
+    extent: &Extent,
+    stream: &UnixStream,
+    mut compared: impl FnMut(&Entry<'_>, bool),
+) -> io::Result<()> {
     let signature = BufReader::new(stream);
     let archive = Writer::new(BufWriter::with_capacity(BLOCK_BYTES, stream));
     let mut sender =
         Sender { signature, line: Line::End, archive, digester, extent: (0, Vec::new()) };
     let mut buffer = block_buffer();
+    let includes = |path: &Path| digester.is_in(extent, path);
     let sent = sender
         .advance()
-        .and_then(|()| walk(root, |entry| sender.entry(entry, &mut buffer)))
+        .and_then(|()| {
+            walk_part(root, &includes, |entry| {
+                sender.entry(entry, &mut buffer).map(|is_equal| compared(entry, is_equal))
+            })
+        })
         .and_then(|()| sender.remove_while(|_| true));
     sender.archive.end(sent.err().map(|error| error.to_string()))?;
     // The target can only write its outcome while the rest of its signature is taken.
@@ -60,7 +75,8 @@ impl<R: BufRead, W: Write> Sender<R, W> {
         Ok(())
     }
 
-    fn entry(&mut self, entry: &Entry<'_>, buffer: &mut [u8]) -> io::Result<()> {
+    /// Brings a file up to date; true if it was equal already.
+    fn entry(&mut self, entry: &Entry<'_>, buffer: &mut [u8]) -> io::Result<bool> {
         let path = entry.path;
         let (own_kind, own_attributes) = self.digester.entry(entry)?;
         self.remove_while(|other| other < path)?;
@@ -81,7 +97,7 @@ impl<R: BufRead, W: Write> Sender<R, W> {
             is_equal &= !self.content(entry, buffer)?;
         }
         if is_equal || matches!(entry.kind, Kind::HardLink(_)) {
-            return Ok(());
+            return Ok(is_equal);
         }
         let size = entry.handle.metadata.len();
         let accessed = entry.handle.accessed();
@@ -89,7 +105,8 @@ impl<R: BufRead, W: Write> Sender<R, W> {
             path,
             &Change::Set { size, accessed, attributes: entry.handle.attributes()? },
             &[],
-        )
+        )?;
+        Ok(false)
     }
 
     /// Sends the blocks of a file that differ; true if there were any.

@@ -2,11 +2,13 @@
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, Read as _, Write};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use swarmnet_model::MoveId;
-use swarmnet_model::volume_move::SIGNATURE_LINE_BYTES_MAX;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
+use swarmnet_model::volume_move::{Extent, SIGNATURE_LINE_BYTES_MAX};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128_with_seed};
 
 use super::walk::{Entry, Kind};
 
@@ -37,6 +39,18 @@ impl Digester {
 
     pub(super) fn bytes(self, bytes: &[u8]) -> u128 {
         xxh3_128_with_seed(bytes, self.0)
+    }
+
+    pub(super) fn path(self, path: &Path) -> u64 {
+        xxh3_64_with_seed(path.as_os_str().as_bytes(), self.0)
+    }
+
+    /// True if a pass compares this path.
+    pub(super) fn is_in(self, extent: &Extent, path: &Path) -> bool {
+        match extent {
+            Extent::All | Extent::Baseline => true,
+            Extent::Only(paths) => paths.contains(&self.path(path)),
+        }
     }
 
     /// Returns the digests of kind and attributes. A further hard link has no attributes of its own.

@@ -8,28 +8,33 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use swarmnet_model::MoveId;
-use swarmnet_model::volume_move::PassOutcome;
+use swarmnet_model::volume_move::{Extent, PassOutcome};
+use swarmnet_model::{MoveId, Timestamp};
 use tempfile::{TempDir, tempdir};
 
 use super::archive::{Change, Writer};
+use super::baseline::Baseline;
 use super::handle::Handle;
 use super::receive::receive;
 use super::send::send;
 use super::signature::Digester;
-use super::walk::{BLOCK_BYTES, Kind};
+use super::walk::{BLOCK_BYTES, Entry, Kind};
 
 fn digester() -> Digester {
     Digester::of(&MoveId::from_text("move"))
 }
 
 /// Receives into `target` what `source` writes, as a manager carries it. Returns the bytes of the archive, too.
-fn carry(target: &Path, source: impl FnOnce(UnixStream) + Send) -> (PassOutcome, u64) {
+fn carry(
+    target: &Path,
+    extent: &Extent,
+    source: impl FnOnce(UnixStream) + Send,
+) -> (PassOutcome, u64) {
     let (sender, from_source) = UnixStream::pair().unwrap();
     let (receiver, from_target) = UnixStream::pair().unwrap();
     thread::scope(|scope| {
         scope.spawn(|| source(sender));
-        scope.spawn(move || receive(&Handle::root(target).unwrap(), digester(), &receiver));
+        scope.spawn(move || receive(&Handle::root(target).unwrap(), digester(), extent, &receiver));
         let sent = scope.spawn(|| {
             let sent = std::io::copy(&mut &from_source, &mut &from_target);
             from_target.shutdown(std::net::Shutdown::Write).map(|()| sent.unwrap_or(0)).unwrap_or(0)
@@ -47,7 +52,18 @@ fn carry(target: &Path, source: impl FnOnce(UnixStream) + Send) -> (PassOutcome,
 }
 
 fn pass(source: &Path, target: &Path) -> (PassOutcome, u64) {
-    carry(target, |stream| drop(send(&Handle::root(source).unwrap(), digester(), &stream)))
+    pass_over(source, target, &Extent::All, |_, _| ())
+}
+
+fn pass_over(
+    source: &Path,
+    target: &Path,
+    extent: &Extent,
+    compared: impl FnMut(&Entry<'_>, bool) + Send,
+) -> (PassOutcome, u64) {
+    carry(target, extent, |stream| {
+        drop(send(&Handle::root(source).unwrap(), digester(), extent, &stream, compared))
+    })
 }
 
 /// Makes passes until one finds no difference, and compares the directories without the product's code.
@@ -56,7 +72,7 @@ fn settle(source: &Path, target: &Path) {
     assert_eq!(tree(target), tree(source));
 }
 
-fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
+pub(super) fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
     let mut tree = BTreeMap::new();
     let mut open = vec![root.to_owned()];
     while let Some(path) = open.pop() {
@@ -88,7 +104,7 @@ fn tree(root: &Path) -> BTreeMap<PathBuf, String> {
     tree
 }
 
-fn directories<const N: usize>() -> [TempDir; N] {
+pub(super) fn directories<const N: usize>() -> [TempDir; N] {
     [(); N].map(|()| tempdir().unwrap())
 }
 
@@ -141,39 +157,92 @@ fn a_later_pass_sends_only_changed_blocks_whatever_the_times_say() {
     assert_eq!(tree(target.path()), tree(source.path()));
 }
 
-#[test]
-fn random_changes_reach_the_copy() {
-    let [source, target] = directories();
-    let mut state = 0_u64;
+fn change_randomly(source: &Path, round: u64) {
+    let mut state = round << 32;
     let mut below = |bound: u64| {
         state += 1;
         u64::try_from(digester().bytes(&state.to_le_bytes()) % u128::from(bound)).unwrap()
     };
-    for _ in 0..40 {
-        for _ in 0..12 {
-            let [path, other] = [(); 2].map(|()| {
-                (0..=below(2)).fold(source.path().to_owned(), |path, _| {
-                    path.join(["a", "a.b", "b", "c"][usize::try_from(below(4)).unwrap()])
-                })
-            });
-            let offset = below(5) * 20_000;
-            let file = || File::options().create(true).truncate(false).write(true).open(&path);
-            // Steps that do not fit the tree fail, and change nothing.
-            let _ = match below(9) {
-                0 => fs::create_dir(&path),
-                1 => fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path)),
-                2 => fs::rename(&path, &other),
-                3 if path.is_file() => fs::hard_link(&path, &other),
-                4 => symlink("nowhere/else", &path),
-                5 => file().and_then(|file| file.set_len(offset)),
-                6 => file().and_then(|file| file.write_all_at(&[0; 70_000], offset)),
-                _ => file().and_then(|file| {
-                    file.write_all_at(&[u8::try_from(below(255)).unwrap(); 30_000], offset)
-                }),
-            };
-        }
+    for _ in 0..12 {
+        let [path, other] = [(); 2].map(|()| {
+            (0..=below(2)).fold(source.to_owned(), |path, _| {
+                path.join(["a", "a.b", "b", "c"][usize::try_from(below(4)).unwrap()])
+            })
+        });
+        let offset = below(5) * 20_000;
+        let file = || File::options().create(true).truncate(false).write(true).open(&path);
+        // Steps that do not fit the tree fail, and change nothing.
+        let _ = match below(9) {
+            0 => fs::create_dir(&path),
+            1 => fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path)),
+            2 => fs::rename(&path, &other),
+            3 if path.is_file() => fs::hard_link(&path, &other),
+            4 => symlink("nowhere/else", &path),
+            5 => file().and_then(|file| file.set_len(offset)),
+            6 => file().and_then(|file| file.write_all_at(&[0; 70_000], offset)),
+            _ => file().and_then(|file| {
+                file.write_all_at(&[u8::try_from(below(255)).unwrap(); 30_000], offset)
+            }),
+        };
+    }
+}
+
+#[test]
+fn random_changes_reach_the_copy() {
+    let [source, target] = directories();
+    for round in 0..40 {
+        change_randomly(source.path(), round);
         settle(source.path(), target.path());
     }
+}
+
+/// Returns a baseline that trusts all present files, once the clock of the file system has advanced.
+fn baseline_of(source: &Path, target: &Path) -> Baseline {
+    settle(source, target);
+    let mut baseline = Baseline::new(digester(), Timestamp(i64::MAX));
+    pass_over(source, target, &Extent::Baseline, |entry, is_equal| baseline.note(entry, is_equal))
+        .0
+        .unwrap();
+    let now = || tempfile::tempfile().unwrap().metadata().unwrap().modified().unwrap();
+    let before = now();
+    while now() == before {
+        thread::yield_now();
+    }
+    baseline
+}
+
+/// Copies only the files that the baseline names, and returns their number.
+fn settle_changes(baseline: &Baseline, source: &Path, target: &Path) -> usize {
+    let paths = baseline.changes(&Handle::root(source).unwrap()).unwrap().unwrap().paths;
+    let count = paths.len();
+    let extent = Extent::Only(paths);
+    assert!((0..4).any(|_| pass_over(source, target, &extent, |_, _| ()).0.unwrap() == 0));
+    assert_eq!(tree(target), tree(source));
+    count
+}
+
+#[test]
+fn skipping_unchanged_files_misses_no_random_change() {
+    let [source, target] = directories();
+    for round in 0..60 {
+        let baseline = baseline_of(source.path(), target.path());
+        change_randomly(source.path(), round);
+        settle_changes(&baseline, source.path(), target.path());
+    }
+}
+
+#[test]
+fn skipping_finds_a_write_that_keeps_size_and_modification_time() {
+    let [source, target] = directories();
+    for name in 0..100 {
+        fs::write(source.path().join(name.to_string()), "old").unwrap();
+    }
+    let baseline = baseline_of(source.path(), target.path());
+    let file = File::options().write(true).open(source.path().join("7")).unwrap();
+    let before = file.metadata().unwrap().modified().unwrap();
+    file.write_all_at(b"new", 0).unwrap();
+    file.set_modified(before).unwrap();
+    assert!(settle_changes(&baseline, source.path(), target.path()) <= 3);
 }
 
 #[test]
@@ -199,7 +268,7 @@ fn an_archive_changes_nothing_outside_the_copy() {
     ];
     for (path, change) in changes {
         let [target] = directories();
-        let (outcome, _) = carry(target.path(), |stream| {
+        let (outcome, _) = carry(target.path(), &Extent::All, |stream| {
             BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().contains("End"));
             let mut archive = Writer::new(&stream);
             for (name, to) in
@@ -224,7 +293,7 @@ fn an_archive_changes_nothing_outside_the_copy() {
 #[test]
 fn an_archive_without_its_end_is_no_copy() {
     let [target] = directories();
-    let (outcome, _) = carry(target.path(), |stream| {
+    let (outcome, _) = carry(target.path(), &Extent::All, |stream| {
         BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().contains("End"));
         Writer::new(&stream)
             .append(Path::new("_data/file"), &Change::Create(Kind::File), &[])

@@ -45,8 +45,9 @@ pub(super) struct Entry<'w> {
     pub(super) handle: &'w Handle,
 }
 
-struct Walk<F> {
+struct Walk<'w, F> {
     visit: F,
+    includes: &'w dyn Fn(&Path) -> bool,
     device: u64,
     /// First path and number of missing links, by inode.
     linked: BTreeMap<u64, (OsString, u64)>,
@@ -58,12 +59,26 @@ pub(super) fn walk(
     root: &Handle,
     visit: impl FnMut(&Entry<'_>) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut walk =
-        Walk { visit, device: root.metadata.dev(), linked: BTreeMap::new(), names_bytes: 0 };
+    walk_part(root, &|_| true, visit)
+}
+
+/// Like [`walk`], but skips each path below the root that is not included, with its content.
+pub(super) fn walk_part(
+    root: &Handle,
+    includes: &dyn Fn(&Path) -> bool,
+    visit: impl FnMut(&Entry<'_>) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut walk = Walk {
+        visit,
+        includes,
+        device: root.metadata.dev(),
+        linked: BTreeMap::new(),
+        names_bytes: 0,
+    };
     walk.enter(root, &mut PathBuf::from(ROOT))
 }
 
-impl<F: FnMut(&Entry<'_>) -> io::Result<()>> Walk<F> {
+impl<F: FnMut(&Entry<'_>) -> io::Result<()>> Walk<'_, F> {
     fn enter(&mut self, handle: &Handle, path: &mut PathBuf) -> io::Result<()> {
         // The names are read before the visit: the target of a move adds files as soon as it has named a directory.
         let names = self.names(handle, path).map_err(about(path))?;
@@ -93,7 +108,10 @@ impl<F: FnMut(&Entry<'_>) -> io::Result<()>> Walk<F> {
             return Err(io::Error::other(format!("more than {DEPTH_MAX} levels of directories")));
         }
         for entry in fs::read_dir(handle.path())? {
-            names.push(self.keep(entry?.file_name())?);
+            let name = entry?.file_name();
+            if (self.includes)(&path.join(&name)) {
+                names.push(self.keep(name)?);
+            }
         }
         names.sort_unstable();
         Ok(names)

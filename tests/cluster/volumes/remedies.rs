@@ -164,7 +164,7 @@ fn about_nodes(lab: &Lab) {
 
 fn about_volumes(lab: &Lab) {
     sh(lab, "node02", "docker run --network none -v db:/data busybox touch /data/old");
-    follow(lab, "another copy is on node02", ("node02", "docker ps -aq"), "");
+    follow(lab, "another copy is on node02", ("master", "swarmnet volume accept"), "");
 
     lab.docker("node update --availability drain node01");
     follow(lab, "task db.1 waits for its data", ("master", "swarmnet volume move"), "node02");

@@ -59,6 +59,11 @@ pub(crate) fn owner(lab: &Lab, hosts: &[String], cgroup: String) -> Owner {
 }
 
 fn act_on_service(lab: &Lab, host: &str, service: Service, action: Action) -> Result<()> {
+    if service == Service::Engine && matches!(action, Action::Stop) {
+        // As in the engine's systemd unit.
+        let _refusal =
+            exec::inside(lab, host, &["swarmnet", "port", "hand-over", "--engine-only"]).output();
+    }
     let request = match action {
         Action::Stop => Request::Stop(service),
         Action::Kill => Request::Kill(service),

@@ -89,6 +89,6 @@ impl Election {
     fn place(&self, node: NodeKey, state: State, status: MemberStatus) -> impl Ord + use<> {
         // A former holder still has the flows of its clients.
         let was_holder = state.takeover.holder == Some(node);
-        (status.fitness, was_holder, status.peers, self.priority(node))
+        (status.fitness, was_holder, status.preference, self.priority(node))
     }
 }

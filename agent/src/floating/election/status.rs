@@ -23,7 +23,7 @@ impl Election {
         let (reached, missed) = self.members.count(candidacy);
         self.status = MemberStatus {
             fitness,
-            peers: reached.try_into().unwrap_or(u8::MAX),
+            preference: preference(reached, self.other_addresses),
             may_take: is_willing
                 && candidacy.is_standby
                 && observed.is_connected
@@ -108,4 +108,12 @@ impl Election {
             .filter(|node| Some(*node) != self.state().takeover.holder)
             .collect()
     }
+}
+
+/// Prefers the node that reaches most peers, and then the node with the fewest other addresses: some clouds give
+/// a host only one. Every version compares this number, so all members agree on the order.
+fn preference(reached_peers: usize, other_addresses: usize) -> u8 {
+    const STEPS: usize = 16;
+    let free = (STEPS - 1).saturating_sub(other_addresses);
+    (reached_peers.min(STEPS - 1) * STEPS + free).try_into().unwrap_or(u8::MAX)
 }

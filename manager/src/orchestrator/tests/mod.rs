@@ -3,6 +3,7 @@
 
 mod convergence;
 mod laws;
+mod maintenance;
 mod scenarios;
 pub(crate) mod simulation;
 mod update_scenarios;

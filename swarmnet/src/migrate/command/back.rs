@@ -9,9 +9,10 @@ use swarmnet_docker_client::Api;
 use swarmnet_model::Clock;
 use swarmnet_model::migrate::Blocker;
 
-use super::terminal::{confirm, print, print_notes};
+use super::terminal::{print, print_notes};
 use super::{verify, watch};
 use crate::cli::MoveArgs;
+use crate::cli::confirm::confirm;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::engine;

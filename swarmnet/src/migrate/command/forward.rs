@@ -19,11 +19,12 @@ use swarmnet_model::{FileObjectKind, NodeId, Role, Tables};
 use tokio::time::{Instant, sleep};
 
 use super::nodes::{UnreadyNodes, unready};
-use super::terminal::{confirm, count, print_notes, read_unlock_key, refuse};
+use super::terminal::{count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
 use crate::check_config::{self, CheckMark};
 use crate::cli::MoveArgs;
+use crate::cli::confirm::confirm;
 use crate::config::Config;
 use crate::config::firewall_mode;
 use crate::docker_socket::{DockerSocket, SocketHolder};

@@ -19,23 +19,6 @@ pub(super) fn refuse(blockers: &[Blocker]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Asks a question, unless `yes` is set.
-///
-/// # Errors
-/// Any answer but yes.
-pub(super) fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {
-    if yes {
-        return Ok(());
-    }
-    print!("{question} [y/N] ");
-    stdout().flush()?;
-    let mut answer = String::new();
-    stdin().read_line(&mut answer)?;
-    let agrees = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
-    ensure!(agrees, "stopped, because the answer was not yes (--yes skips the question)");
-    Ok(())
-}
-
 /// Returns `1 node` or `3 nodes`.
 pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })

@@ -1,0 +1,194 @@
+//! Steps that all commands about volumes share: calls to the leader and to nodes, the lease, and waits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use swarmnet_model::limits::{CALL_TIMEOUT, VOLUME_MOVE_LEASE};
+use swarmnet_model::volume_move::{VolumeCommand, VolumeFacts};
+use swarmnet_model::{
+    Call, CallError, MoveId, MovePhase, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
+};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::error::{Blocker, MoveError};
+use super::node;
+use crate::app::App;
+use crate::error::ApiError;
+use crate::reply::created_id;
+
+const POLL: Duration = Duration::from_millis(50);
+/// A lease survives one renewal that times out.
+const RENEW_EVERY: Duration = VOLUME_MOVE_LEASE.checked_div(5).unwrap();
+const RENEW_TIMEOUT: Duration = VOLUME_MOVE_LEASE.checked_div(3).unwrap();
+/// Longest wait for tasks to stop, and to start.
+pub(super) const TASKS_TIMEOUT: Duration = Duration::from_secs(600);
+
+pub(super) type Outcome<T = ()> = Result<T, MoveError>;
+pub(super) type Facts = BTreeMap<String, VolumeFacts>;
+
+pub(super) struct Operation<'a> {
+    pub(super) app: &'a App,
+    /// True if the constraints that pin the users move, too.
+    pub(super) moves_pins: bool,
+}
+
+impl<'a> Operation<'a> {
+    pub(super) fn new(app: &'a App) -> Self {
+        Self { app, moves_pins: false }
+    }
+
+    pub(super) async fn call(&self, call: VolumeCall) -> Outcome<Reply> {
+        let call = if self.moves_pins { VolumeCall::WithPins(Box::new(call)) } else { call };
+        let answer = timeout(CALL_TIMEOUT, self.app.control.call(Call::Volume(call))).await;
+        answer.unwrap_or_else(|_| Err(CallError::deadline())).map_err(MoveError::Refused)
+    }
+
+    /// Begins a move or a lock, and returns its record.
+    pub(super) async fn begin(&self, call: VolumeCall) -> Outcome<VolumeMove> {
+        let id = MoveId::from_text(created_id(self.call(call).await?)?);
+        record(&*self.app.tables().await?, &id).cloned()
+    }
+
+    pub(super) async fn lock(&self, volume: &str, node: &NodeId) -> Outcome<VolumeMove> {
+        self.begin(VolumeCall::Lock { volume: volume.to_owned(), node: node.clone() }).await
+    }
+
+    /// Runs work for as long as the lease of its record lasts.
+    pub(super) async fn under_lease<T>(
+        &self,
+        moved: &VolumeMove,
+        work: impl Future<Output = Outcome<T>>,
+    ) -> Outcome<T> {
+        tokio::select! {
+            done = work => done,
+            Err(expired) = self.renew(moved) => Err(expired),
+            () = self.app.cancel.cancelled() => Err(MoveError::DaemonStops),
+        }
+    }
+
+    /// Runs work under a lease, and then removes the record. Without a leader, the record expires.
+    pub(super) async fn and_release<T>(
+        &self,
+        moved: &VolumeMove,
+        work: impl Future<Output = Outcome<T>>,
+    ) -> Outcome<T> {
+        let done = self.under_lease(moved, work).await;
+        self.app.cancel.run_until_cancelled(self.call(VolumeCall::Abort(moved.id.clone()))).await;
+        done
+    }
+
+    pub(super) async fn stop_users(&self, moved: &VolumeMove) -> Outcome {
+        self.call(VolumeCall::Stop(moved.id.clone())).await?;
+        self.wait(TASKS_TIMEOUT, |tables| running_users(tables, moved)).await
+    }
+
+    /// Waits until the target has reported the volumes. Only then does the scheduler send their users there.
+    pub(super) async fn await_report(&self, moved: &VolumeMove) -> Outcome {
+        let host = self.host(&moved.to);
+        self.wait(CALL_TIMEOUT, |tables| Ok(unreported(tables, moved, &host))).await
+    }
+
+    /// Returns the facts of all these volumes on a node.
+    pub(super) async fn inspect(
+        &self,
+        node: &NodeId,
+        volumes: Vec<String>,
+        skips_files: bool,
+    ) -> Outcome<Facts> {
+        let command = VolumeCommand::Inspect { volumes: volumes.clone(), skips_files };
+        let facts: Facts = self.command(node, command).await?;
+        if facts.keys().eq(&volumes) { Ok(facts) } else { Err(MoveError::VolumeRemoved) }
+    }
+
+    /// Returns the facts of the volumes at the source, unless a container that is no task can write them.
+    pub(super) async fn inspect_source(
+        &self,
+        moved: &VolumeMove,
+        skips_files: bool,
+    ) -> Outcome<Facts> {
+        let facts =
+            self.inspect(&moved.from, moved.volumes.iter().cloned().collect(), skips_files).await?;
+        match facts.values().flat_map(|volume| &volume.standalone_writers).next() {
+            Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone() }),
+            None => Ok(facts),
+        }
+    }
+
+    /// Sends a command whose failure leaves only something that `swarmnet volume prune` removes.
+    pub(super) async fn clean_up(&self, node: &NodeId, command: VolumeCommand) {
+        let _done = timeout(CALL_TIMEOUT, self.command::<()>(node, command)).await;
+    }
+
+    /// Keeps the move alive; returns when it has expired, or one of its nodes is down.
+    async fn renew(&self, moved: &VolumeMove) -> Outcome {
+        loop {
+            sleep(RENEW_EVERY).await;
+            // A new leader may be on its way; only the record tells whether the move has expired.
+            let _renewed =
+                timeout(RENEW_TIMEOUT, self.call(VolumeCall::Renew(moved.id.clone()))).await;
+            let tables = self.known()?;
+            record(&tables, &moved.id)?;
+            let is_down = |id: &&NodeId| {
+                tables.nodes.get(*id).is_none_or(|node| node.status.state == NodeState::Down)
+            };
+            if let Some(node) = [&moved.from, &moved.to].into_iter().find(is_down) {
+                return Err(MoveError::NodeDown { host: self.host(node) });
+            }
+        }
+    }
+
+    /// Waits until `blocker` finds none; after the time limit, the blocker is the error.
+    pub(super) async fn wait(
+        &self,
+        time_limit: Duration,
+        blocker: impl Fn(&Tables) -> Outcome<Option<Blocker>>,
+    ) -> Outcome {
+        let deadline = Instant::now() + time_limit;
+        while let Some(blocker) = blocker(&*self.known()?)? {
+            if Instant::now() > deadline {
+                return Err(MoveError::TimedOut { after: time_limit, blocker });
+            }
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn command<T: DeserializeOwned>(
+        &self,
+        node: &NodeId,
+        command: VolumeCommand,
+    ) -> Outcome<T> {
+        node::command(self.app, node, command).await.map_err(|error| self.about(node, error))
+    }
+
+    pub(super) fn about(&self, node: &NodeId, error: ApiError) -> MoveError {
+        MoveError::Node { host: self.host(node), error }
+    }
+
+    pub(super) fn known(&self) -> Outcome<Arc<Tables>> {
+        self.app.control.known_tables().ok_or(MoveError::Demoted)
+    }
+
+    pub(super) fn host(&self, id: &NodeId) -> String {
+        let known =
+            self.known().ok().and_then(|tables| Some(tables.nodes.get(id)?.hostname().to_owned()));
+        known.unwrap_or_else(|| id.to_string())
+    }
+}
+
+fn record<'t>(tables: &'t Tables, id: &MoveId) -> Outcome<&'t VolumeMove> {
+    tables.volume_records().find(id).ok_or(MoveError::Expired)
+}
+
+fn running_users(tables: &Tables, moved: &VolumeMove) -> Outcome<Option<Blocker>> {
+    let phase = record(tables, &moved.id)?.phase;
+    Ok((phase != MovePhase::Stopped).then_some(Blocker::UsersRun))
+}
+
+fn unreported(tables: &Tables, moved: &VolumeMove, host: &str) -> Option<Blocker> {
+    let target = tables.nodes.get(&moved.to);
+    let is_reported = |name: &String| target.is_some_and(|node| node.may_have_volume(name));
+    (!moved.volumes.iter().all(is_reported)).then(|| Blocker::Unreported { host: host.to_owned() })
+}

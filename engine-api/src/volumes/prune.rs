@@ -1,0 +1,78 @@
+//! `swarmnet volume prune`: lists stale copies, and removes one after checking both nodes.
+
+use swarmnet_model::rules::volume_prune::{StaleCopy, classify, stale_copies};
+use swarmnet_model::volume_move::{
+    CopyReference, CopyState, PrunableCopy, VolumeCommand, VolumeFacts,
+};
+use swarmnet_model::{Feature, NodeId};
+
+use super::error::MoveError;
+use super::operation::{Operation, Outcome};
+use crate::app::Exchange;
+use crate::reply::{self, Answer};
+use crate::route::node::find;
+
+pub(crate) async fn list_stale(x: Exchange) -> Answer {
+    let tables = x.app.tables().await?;
+    tables.require(Feature::VolumeMaintenance)?;
+    reply::ok(&Vec::from_iter(stale_copies(&tables).iter().map(listed)))
+}
+
+fn listed(copy: &StaleCopy<'_>) -> PrunableCopy {
+    PrunableCopy {
+        name: copy.name.to_owned(),
+        volume: copy.volume.to_owned(),
+        node: copy.node.hostname().to_owned(),
+        node_id: copy.node.id.clone(),
+        current_node: copy.current.map(|node| node.hostname().to_owned()),
+    }
+}
+
+/// Removes one copy, and answers with its size.
+pub(crate) async fn prune(mut x: Exchange) -> Answer {
+    let CopyReference { volume: name, node } = x.typed_body().await?;
+    let tables = x.app.tables().await?;
+    tables.require(Feature::VolumeMaintenance)?;
+    let node = find(&tables, &node)?;
+    let (volume, _) = classify(&tables, &name, node);
+    let operation = Operation::new(&x.app);
+    // Under the lock, no move can make the copy current again.
+    let lock = operation.lock(volume, &node.id).await?;
+    reply::ok(&operation.and_release(&lock, remove(&operation, &name, &node.id)).await?)
+}
+
+async fn remove(operation: &Operation<'_>, name: &str, node: &NodeId) -> Outcome<u64> {
+    let (volume, home, state) = current_copy(operation, name, node).await?;
+    let (stale, current) =
+        tokio::try_join!(facts(operation, node, name), facts(operation, &home, &volume))?;
+    // The records know nothing of writes by hand, or of the time since a restored backup.
+    if state == CopyState::Outdated && stale.modified > current.modified {
+        return Err(MoveError::NewerThanCurrent { host: operation.host(&home) });
+    }
+    // Reading a large volume takes time, in which its node may have been removed.
+    current_copy(operation, name, node).await?;
+    let release = VolumeCommand::Release { volume: name.to_owned(), removes_volume: true };
+    operation.command::<()>(node, release).await?;
+    Ok(stale.bytes)
+}
+
+/// Returns the volume of a stale copy, the node with the current copy, and the stale copy's state.
+async fn current_copy(
+    operation: &Operation<'_>,
+    name: &str,
+    node: &NodeId,
+) -> Outcome<(String, NodeId, CopyState)> {
+    let tables = operation.app.tables().await?;
+    match stale_copies(&tables).into_iter().find(|copy| copy.name == name && copy.node.id == *node)
+    {
+        Some(StaleCopy { volume, current: Some(home), state, .. }) => {
+            Ok((volume.to_owned(), home.id.clone(), state))
+        }
+        _ => Err(MoveError::NotPrunable),
+    }
+}
+
+async fn facts(operation: &Operation<'_>, node: &NodeId, name: &str) -> Outcome<VolumeFacts> {
+    let mut facts = operation.inspect(node, vec![name.to_owned()], false).await?;
+    facts.remove(name).ok_or(MoveError::VolumeRemoved)
+}

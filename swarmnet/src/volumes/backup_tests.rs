@@ -1,0 +1,96 @@
+//! Exports and imports between directories of this machine, with GNU tar as the other party.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::Path;
+use std::process::Command;
+
+use super::archive::TAR_BLOCK_BYTES;
+use super::export::write_archive;
+use super::handle::Handle;
+use super::import::extract;
+use super::tests::{directories, tree};
+
+fn fill(root: &Path) {
+    let long = root.join("n".repeat(200));
+    fs::create_dir(&long).unwrap();
+    fs::write(root.join("table"), [vec![0; 100_000], vec![7; 70_001]].concat()).unwrap();
+    fs::write(long.join("program"), "text").unwrap();
+    fs::set_permissions(long.join("program"), fs::Permissions::from_mode(0o6751)).unwrap();
+    fs::hard_link(long.join("program"), root.join("same")).unwrap();
+    symlink("./table", root.join("link")).unwrap();
+    xattr::set(root.join("table"), "user.note", b"text").unwrap();
+}
+
+fn exported(root: &Path) -> Vec<u8> {
+    let mut archive = Vec::new();
+    write_archive(&Handle::root(root).unwrap(), &mut archive).unwrap();
+    archive.extend([0; 2 * TAR_BLOCK_BYTES]);
+    archive
+}
+
+fn import(root: &Path, archive: &[u8]) -> io::Result<()> {
+    extract(&Handle::root(root).unwrap(), archive)
+}
+
+#[expect(clippy::disallowed_methods, reason = "GNU tar is the oracle")]
+fn tar(directory: &Path, arguments: &[&str]) -> Vec<u8> {
+    let output = Command::new("tar").current_dir(directory).args(arguments).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    output.stdout
+}
+
+#[test]
+fn an_import_restores_an_export() {
+    let [source, target] = directories();
+    fill(source.path());
+    xattr::set(source.path().join("table"), "user.binary", b"a\n\0b").unwrap();
+    import(target.path(), &exported(source.path())).unwrap();
+    assert_eq!(tree(target.path()), tree(source.path()));
+}
+
+#[test]
+fn gnu_tar_reads_an_export() {
+    let [source, target, other] = directories();
+    fill(source.path());
+    let file = other.path().join("archive");
+    fs::write(&file, exported(source.path())).unwrap();
+    tar(target.path(), &["--xattrs", "-xpf", file.to_str().unwrap()]);
+    assert_eq!(tree(target.path()), tree(source.path()));
+}
+
+#[test]
+fn an_import_reads_gnu_tar() {
+    let [source, target] = directories();
+    fill(source.path());
+    import(target.path(), &tar(source.path(), &["--xattrs", "-c", "."])).unwrap();
+    assert_eq!(tree(target.path()), tree(source.path()));
+}
+
+#[test]
+fn an_archive_that_ends_early_is_refused() {
+    let [source] = directories();
+    fill(source.path());
+    let archive = exported(source.path());
+    for length in (0..archive.len()).step_by(TAR_BLOCK_BYTES) {
+        let [target] = directories();
+        assert!(import(target.path(), &archive[..length]).is_err(), "{length}");
+    }
+}
+
+#[test]
+fn an_import_changes_nothing_outside_the_volume() {
+    let [source, outside] = directories();
+    symlink(outside.path(), source.path().join("link")).unwrap();
+    fs::write(source.path().join("file"), "text").unwrap();
+    let before = tree(outside.path());
+    let sibling = format!("../{}", outside.path().file_name().unwrap().display());
+    for directory in ["link", &sibling] {
+        let [target] = directories();
+        let rename = format!("--transform=s,^file,{directory}/file,");
+        let archive = tar(source.path(), &["-cP", &rename, "link", "file"]);
+        assert!(import(target.path(), &archive).is_err(), "{directory}");
+        assert_eq!(tree(outside.path()), before);
+    }
+}
