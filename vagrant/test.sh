@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Provisions three hosts as `vagrant up` does, but without Vagrant, and makes a swarm of them.
-# usage, as root, after `make package`: vagrant/test.sh [containers [setup] | machines [encryption | floating | move | publish]]
+# usage, as root, after `make package`: vagrant/test.sh [containers [setup | reboots] | machines [encryption | floating | move | publish]]
 # containers (hosts/containers.sh) take three minutes, emulated machines with Debian's own kernel (hosts/machines.sh) most of an hour.
 # Only machines try encrypted networks (encryption.sh); with the word `encryption`, the test ends there.
 # With the word `floating`, the hosts begin with the last release (`tests/build-previous.sh release`; floating.sh).
 # With the word `move`, the hosts begin as a Docker swarm, which moves to swarmnet and back (move.sh).
 # With the word `publish`, the test ends when every node answers for a published service.
+# With the word `reboots`, each host and each engine restarts under load (reboots.sh).
 # With the word `setup`, `swarmnet setup` and install.sh do the installing (setup.sh).
 #
 # Each host is a Debian 12 of its own (SUITE=trixie: Debian 13), whose systemd starts the rest.
@@ -141,7 +142,7 @@ name_host() { # host, its files: gives it the names that Vagrant gives it
 # Command: runs it while visitors ask every host; each of them must be answered.
 with_visitors() {
     local answered missed
-    visit &
+    visit "${HOSTS[@]}" &
     "$@"
     touch $DISKS/enough
     wait $!
@@ -149,10 +150,10 @@ with_visitors() {
     echo "$answered visitors were answered, $missed were not"
     [ "$answered" -gt 100 ] && [ "$missed" = 0 ] || { echo "a published port went away" >&2; exit 1; }
 }
-visit() {
+visit() { # hosts
     local host
     until [ -e $DISKS/enough ]; do
-        for host in "${HOSTS[@]}"; do
+        for host; do
             if page "$host" >/dev/null; then echo answered; else echo "missed by $host"; fi
         done
     done >$DISKS/visits
@@ -252,6 +253,12 @@ wait_for "three nodes are ready" three_ready
 user master 'docker node ls'
 
 for host in "${HOSTS[@]}"; do import_page "$host"; done
+if [ "$PART" = reboots ]; then
+    # shellcheck source=reboots.sh
+    source vagrant/reboots.sh
+    test_reboots
+    exit 0
+fi
 if [ "${1:-}" = machines ] && [ "$PART" != publish ]; then
     # shellcheck source=encryption.sh
     source vagrant/encryption.sh
