@@ -87,6 +87,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("lost", Measure::Lab(lost::measure)),
     ("floating", Measure::Lab(floating::measure)),
     ("volume", Measure::Lab(volume::measure)),
+    ("volume-files", Measure::Lab(volume::measure_small_files)),
     ("host", Measure::Alone(host::measure)),
     ("open", Measure::Alone(open::measure)),
     ("emulated", Measure::Counted(emulated::measure)),

@@ -17,17 +17,55 @@ const WRITER: &str = "now() { cut -d' ' -f1 /proc/uptime >>/data/times; }; now; 
     trap 'for file in /data/table*; do for page in $(seq 0 100 12700); do \
     dd if=/dev/urandom of=$file bs=8k count=1 seek=$page conv=notrunc; done; done 2>/dev/null; now; exit' TERM; \
     sleep 100000 & wait";
+const IDLE_WRITER: &str = "now() { cut -d' ' -f1 /proc/uptime >>/data/times; }; now; \
+    trap 'now; exit' TERM; sleep 100000 & wait";
 const FOLDER: &str = "$(docker volume inspect -f '{{.Mountpoint}}' db)";
 
 fn sh(lab: &Lab, host: &str, line: &str) -> String {
     lab.ok(host, &["sh", "-c", line])
 }
 
-pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
+/// Creates the writer, and returns its host and the other worker.
+fn create(lab: &Lab, script: &str) -> [&'static str; 2] {
     let create = "docker service create --quiet --name db --stop-grace-period 2m --constraint node.role==worker --mount source=db,target=/data busybox sh -c";
-    lab.ok("master", &[&Vec::from_iter(create.split(' '))[..], &[WRITER]].concat());
+    lab.ok("master", &[&Vec::from_iter(create.split(' '))[..], &[script]].concat());
     let mut hosts = ["node01", "node02"];
     hosts.sort_by_key(|host| lab.task_containers(host).is_empty());
+    hosts
+}
+
+pub(crate) fn measure_small_files(lab: &Lab) -> Vec<Row> {
+    let mut hosts = create(lab, IDLE_WRITER);
+    sh(
+        lab,
+        hosts[0],
+        &format!(
+            "cd {FOLDER}; for n in $(seq 50); do mkdir $n; head -c 1000K /dev/urandom | split -a 3 -b 1K - $n/; done; sync"
+        ),
+    );
+    let mut down = Samples::new();
+    let mut restart = Samples::new();
+    for _ in 0..ROUNDS {
+        lab.docker("service update --quiet --force --update-monitor 1s db");
+        restart.push(downtime_ms(lab));
+        sh(lab, "master", &format!("swarmnet volume move db {}", hosts[1]));
+        down.push(downtime_ms(lab));
+        remove_copy(lab, hosts[0]);
+        hosts.reverse();
+    }
+    lab.remove_all_services();
+    remove_copy(lab, hosts[0]);
+    vec![Row {
+        name: "downtime with small files / restart".to_owned(),
+        unit: Unit::Milliseconds,
+        ours: down,
+        peer: restart,
+        conditions: vec!["50,000 files of 1 KiB, of which one changes".to_owned()],
+    }]
+}
+
+pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
+    let mut hosts = create(lab, WRITER);
     sh(
         lab,
         hosts[0],
@@ -109,7 +147,8 @@ fn first_copy_seconds(lab: &Lab, target: &str) -> f64 {
         .map(|line| (line.unwrap(), Instant::now()));
     let steps = Vec::from_iter(lines.filter(|(line, _)| !line.starts_with(' ')));
     assert!(command.wait().unwrap().success(), "{steps:?}");
-    (steps[1].1 - steps[0].1).as_secs_f64()
+    let first = steps.iter().position(|(line, _)| line.starts_with("copying")).unwrap();
+    (steps[first + 1].1 - steps[first].1).as_secs_f64()
 }
 
 fn downtime_ms(lab: &Lab) -> f64 {
