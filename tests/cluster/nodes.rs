@@ -40,6 +40,25 @@ pub(crate) fn drain_without_a_lost_request(lab: &Lab) {
     assert_eq!(lab.docker("node inspect node01 --format {{.Spec.Labels}}").trim(), "map[]");
 }
 
+pub(crate) fn stop_without_a_lost_request(lab: &Lab) {
+    lab.create("--name web --mode global --restart-delay 1s --publish 8097:80 whoami");
+    let client = Client::on_host(lab, "client", "stop", "--each 10.20.20.120 8097");
+    wait_for("an answer", || !client.lines(lab).is_empty());
+    for part in ["engine", "host"] {
+        let before = lab.task_containers("node01");
+        lab.lab_ok(&["stop", "node01", part]);
+        lab.lab_ok(&["start", "node01", part]);
+        wait_for("a new task", || {
+            lab.task_containers("node01").iter().any(|id| !before.contains(id))
+        });
+        wait_for("a status without faults", || lab.sh("master", "swarmnet status").ok());
+    }
+    assert_lost_nothing(lab, client);
+
+    lab.lab_ok(&["stop", "master", "daemon"]);
+    lab.ok("node01", &["timeout", "8", "swarmnet", "port", "hand-over"]);
+}
+
 /// What `node ls` on a host says of another's manager.
 fn manager_status(lab: &Lab, asked: &str, of: &str) -> String {
     let format = "{{.Hostname}}={{.ManagerStatus}}";

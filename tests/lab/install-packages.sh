@@ -66,6 +66,7 @@ need_group() {
             need python3 /usr/bin/python3
             need socat socat
             need jq jq
+            need restic restic
             need tshark tshark
             need fail2ban fail2ban-server
             need python3-pyinotify /usr/share/doc/python3-pyinotify

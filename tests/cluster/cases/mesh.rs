@@ -57,6 +57,7 @@ pub(super) const CASES: &[Case] = &[
     gate("floating_keeps_connections_without_the_only_manager", Destructive(floating::failover::keeps_connections_without_the_only_manager)),
     full("floating_moves_within_a_second", Destructive(floating::failover::moves_within_a_second)).alone(),
     full("floating_leaves_a_node_whose_daemon_stays_away", Shared(floating::failover::leaves_a_node_whose_daemon_stays_away)),
+    full("floating_addresses_prefer_different_nodes", Destructive(floating::addresses_prefer_different_nodes)),
     full("floating_handover_loses_no_request", Destructive(floating::handover::loses_no_request)),
     full("floating_keeps_connections_with_substitute_ports", Destructive(floating::handover::keeps_connections_with_substitute_ports)),
     on_request("floating_stays_for_ten_busy_minutes", Shared(floating::failover::stays_for_ten_busy_minutes)),

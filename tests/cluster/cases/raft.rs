@@ -16,6 +16,7 @@ pub(super) const CASES: &[Case] = &[
     gate("a_new_swarm_warns_of_nothing", Forming(form::a_new_swarm_warns_of_nothing)),
     gate("wrong_tokens_are_refused", Shared(form::wrong_tokens_are_refused)),
     full("a_worker_refuses_manager_commands", Shared(form::a_worker_refuses_manager_commands)),
+    full("nodes_stop_without_a_lost_request", Destructive(nodes::stop_without_a_lost_request)),
     gate("nodes_drain_without_a_lost_request", Shared(nodes::drain_without_a_lost_request)),
     gate("nodes_change_their_role_in_place", Shared(nodes::change_their_role_in_place)),
     full("nodes_are_removed", Shared(nodes::are_removed)),

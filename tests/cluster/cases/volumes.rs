@@ -2,7 +2,7 @@
 
 use crate::runner::case::Body::Destructive;
 use crate::runner::case::{Case, full, gate};
-use crate::volumes::{databases, moves, remedies};
+use crate::volumes::{databases, maintenance, moves, remedies};
 
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
@@ -13,6 +13,10 @@ pub(super) const CASES: &[Case] = &[
     full("volume_moves_keep_files_as_they_are", Destructive(moves::keep_files_as_they_are)).matrix(),
     full("volume_moves_name_their_blockers", Destructive(moves::name_their_blockers)),
     full("volume_moves_outlive_crashes", Destructive(moves::outlive_crashes)),
+    full("databases_return_from_restic_and_tar", Destructive(databases::return_from_restic_and_tar)),
+    full("volume_moves_change_nothing_if_tasks_cannot_start", Destructive(maintenance::change_nothing_if_tasks_cannot_start)),
+    full("volume_moves_take_constraints_along", Destructive(maintenance::take_constraints_along)),
+    full("volumes_that_were_left_are_brought_over", Destructive(maintenance::left_volumes_are_brought_over)),
     full("remedies_end_their_findings", Destructive(remedies::end_their_findings)),
     full("remedies_about_hosts_end_their_findings", Destructive(remedies::about_hosts_end_their_findings)),
     full("remedies_work_on_a_full_disk", Destructive(remedies::work_on_a_full_disk)),

@@ -8,6 +8,8 @@ pub(crate) mod ports;
 pub(crate) mod serving;
 pub(crate) mod upgrade;
 
+use std::collections::BTreeSet;
+
 use swarmnet_tests::harness::floating::{choose_holder, holder};
 
 use crate::lab::{HOSTS, Lab, until, wait_for};
@@ -66,4 +68,16 @@ fn await_status(lab: &Lab, words: &str) {
         "{words}:\n{}",
         swarmnet(lab, "master", "status")
     );
+}
+
+pub(crate) fn addresses_prefer_different_nodes(lab: &Lab) {
+    let mut holders = BTreeSet::new();
+    for number in 1..=HOSTS.len() {
+        let address = format!("10.20.20.20{number}");
+        lab.create(&format!(
+            "--name web{number} --label {LABEL}={address} --publish 808{number}:80 whoami"
+        ));
+        assert!(holders.insert(holder(lab, &HOSTS, &address)), "{address}: {holders:?}");
+        wait_until_healthy(lab);
+    }
 }

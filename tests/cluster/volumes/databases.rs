@@ -89,6 +89,40 @@ pub(crate) fn follow_the_page_to_a_new_node(lab: &Lab) {
     year.check("the page");
 }
 
+pub(crate) fn return_from_restic_and_tar(lab: &Lab) {
+    const EXPORT: &str = "swarmnet volume export --stop shop_data";
+    const RESTIC: &str = "RESTIC_PASSWORD=secret restic --no-cache --repo repository";
+    let year = Year::begin(lab, &POSTGRES);
+    let run = |line: &str| {
+        let script = format!("set -o pipefail; cd {} && {line}", year.folder.path().display());
+        lab.ok("master", &["bash", "-c", &script])
+    };
+    run(&format!("{EXPORT} >whole.tar"));
+    year.check("an export");
+    let programs = [
+        (
+            format!("{RESTIC} init && {EXPORT} | {RESTIC} backup --stdin"),
+            format!("{RESTIC} dump latest stdin"),
+        ),
+        (format!("mkdir files && {EXPORT} | tar -xp -C files"), "tar -c -C files .".to_owned()),
+    ];
+    for (store, load) in programs {
+        lab.docker("service scale --detach shop_db=0");
+        run(&store);
+        for host in ["node01", "node02"] {
+            wait_for("the loss of the volume", || {
+                lab.sh(host, "docker volume rm --force shop_data").ok()
+            });
+        }
+        run("! head -c 2000000 whole.tar | swarmnet volume import shop_data node02");
+        assert_eq!(sh(lab, "node02", "docker volume ls --quiet --filter name=shop_data"), "");
+        run(&format!("{load} | swarmnet volume import shop_data node02"));
+        run("! swarmnet volume import shop_data node02 <whole.tar");
+        lab.docker("service scale --detach shop_db=1");
+        year.check(&load);
+    }
+}
+
 impl<'a> Year<'a> {
     fn begin(lab: &'a Lab, database: &'a Database) -> Self {
         let (Database { image, file, write, .. }, folder) =

@@ -1,6 +1,7 @@
 //! Data in local volumes, through the operations of a year.
 
 pub(crate) mod databases;
+pub(crate) mod maintenance;
 pub(crate) mod moves;
 pub(crate) mod remedies;
 mod tasks;
