@@ -30,7 +30,9 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
     {
         return false;
     }
-    if task.spec.placement == wanted.placement {
+    // A volume move changes the constraints of a job without repeating its work.
+    let is_ended_job = task.job_iteration.is_some() && task.status.state.is_terminal();
+    if is_ended_job || task.spec.placement == wanted.placement {
         return true;
     }
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));

@@ -42,6 +42,8 @@ pub(crate) fn take_constraints_along(lab: &Lab) {
     create_writer(lab, "db", "");
     lab.docker("service update --detach --constraint-add node.hostname==node01 db");
     assert_contains(&refusal(lab, "swarmnet volume move db node02"), "--update-constraint");
+    lab.docker("service create --quiet --name dump --mode replicated-job --constraint node.hostname==node01 --mount source=db,target=/data busybox true");
+    let runs = lab.docker("service ps --quiet dump");
     let plan = sh(lab, "master", "swarmnet volume move --dry-run --update-constraint db node02");
     assert_contains(&plan, "would restart db.1 on node02");
     assert_eq!(sh(lab, "node02", "docker volume ls --quiet"), "");
@@ -56,6 +58,7 @@ pub(crate) fn take_constraints_along(lab: &Lab) {
     assert_contains(&sh(lab, "master", "swarmnet volume prune --yes"), "removed db on node01");
     assert_eq!(sh(lab, "node01", "docker volume ls --quiet"), "");
     await_row(lab, "db");
+    assert_eq!(lab.docker("service ps --quiet dump"), runs, "the move has repeated a job");
 }
 
 pub(crate) fn left_volumes_are_brought_over(lab: &Lab) {
