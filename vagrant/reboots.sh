@@ -11,6 +11,7 @@ all_tasks_answer() {
 
 reboot_host() {
     on "$1" systemctl reboot
+    # shellcheck disable=SC2154 # test.sh declares it
     wait "${process[$1]}" || true
     boot "$1"
 }
