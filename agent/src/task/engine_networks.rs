@@ -38,7 +38,8 @@ impl EngineNetworks {
         leases: Leases,
         seen: watch::Sender<Vec<EngineNetwork>>,
     ) -> Self {
-        let (changes, refreshes) = (Semaphore::new(1), Semaphore::new(1));
+        let changes = Semaphore::new(1);
+        let refreshes = Semaphore::new(1);
         Self { engine, leases, changes, refreshes, seen }
     }
 

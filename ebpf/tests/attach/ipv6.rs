@@ -115,7 +115,8 @@ fn clients_come_by_devices_without_ethernet_headers() {
 
 /// Puts the client `t5` behind the router `c`, on a link with the smallest MTU of IPv6.
 fn behind_a_narrow_link(lab: &Lab) {
-    let (router, client) = (lab.ns("c"), lab.ns("t5"));
+    let router = lab.ns("c");
+    let client = lab.ns("t5");
     must(&format!("ip netns add {client}"));
     must(&format!("ip -n {router} link add far type veth peer name eth0 netns {client}"));
     must(&format!("ip -n {router} link set far mtu 1280 up"));

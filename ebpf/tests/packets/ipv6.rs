@@ -411,7 +411,8 @@ fn the_egress_by_ipv6_is_only_for_the_own_address_and_leads_to_no_other_task() {
 #[ignore = "needs root; run by make test"]
 fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() {
     let world = World::new();
-    let (alias, addr6) = (Be32::new(node_alias(CLIENT6.into())), Be128::new(CLIENT6));
+    let alias = Be32::new(node_alias(CLIENT6.into()));
+    let addr6 = Be128::new(CLIENT6);
     let node = Node { addr: alias, addr6, src6: Be128::new(HOST), uplink: UP, ..Node::default() };
     world.maps.set::<Nodes>(&1, &node).unwrap();
     world.maps.set::<Peers>(&alias, &Peer { node: 1, ipv6: 1 }).unwrap();
@@ -420,7 +421,7 @@ fn long_frames_reach_a_node_with_ipv6_as_fragments_and_its_alias_is_no_sender() 
     let sent = run(&world, "host", &outer("10.20.20.100")).unwrap();
     assert_eq!(
         (sent[20], &sent[22..54]),
-        (44, &[HOST, CLIENT6].map(|it| it.octets()).concat()[..])
+        (44, &[HOST, CLIENT6].map(|address| address.octets()).concat()[..])
     );
     assert_eq!(run(&world, "host", &outer("10.20.20.7")).unwrap_err(), "drop NO_ENDPOINT");
     world.maps.set::<Nodes>(&1, &Node { uplink: 0, ..node }).unwrap();

@@ -194,7 +194,8 @@ fn attachment(
         let text = format!("network {} not manually attachable", wanted.network);
         return Err(CallError::manager(Code::PermissionDenied, text));
     }
-    if let Some(text) = tables.nodes.get(&container.node_id).and_then(|it| blocker(it, network)) {
+    if let Some(text) = tables.nodes.get(&container.node_id).and_then(|node| blocker(node, network))
+    {
         return Err(CallError::manager(Code::FailedPrecondition, text));
     }
     let asked = asked_address(network, wanted)?;

@@ -26,7 +26,8 @@ pub fn import(
     now: Timestamp,
     ids: &mut dyn IdSource,
 ) -> (Tables, Vec<Blocker>) {
-    let (mut tables, mut blockers) = (Tables::default(), Vec::new());
+    let mut tables = Tables::default();
+    let mut blockers = Vec::new();
     let mut note = |title: &str, written: Result<(), String>| {
         blockers.extend(written.err().map(|reason| Blocker::refused(title, &reason)));
     };

@@ -146,7 +146,8 @@ impl Subscription {
 
     /// Makes a new plan after an event or a timeout; returns warnings for the reader.
     fn pass(&mut self) -> Option<Vec<LogLine>> {
-        let (now, follow) = (Instant::now(), self.command.options.follow);
+        let now = Instant::now();
+        let follow = self.command.options.follow;
         let events = self.reading.events();
         if events.is_empty() && now < self.due {
             return None;

@@ -171,7 +171,10 @@ pub(super) fn before_install(facts: &MachineFacts) -> Vec<Finding> {
         later.extend(engine(facts));
     }
     let mut findings = judge(facts);
-    findings.iter_mut().filter(|it| later.contains(it)).for_each(|it| it.mark = CheckMark::Warning);
+    findings
+        .iter_mut()
+        .filter(|finding| later.contains(finding))
+        .for_each(|finding| finding.mark = CheckMark::Warning);
     findings
 }
 

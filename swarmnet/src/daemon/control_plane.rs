@@ -203,7 +203,7 @@ impl ControlPlane for NodeControl {
 
     async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError> {
         let preflight = self.agent()?.agent.preflight();
-        self.volumes.carry_out(command, preflight).await.map_err(|it| unanswered(&*it))
+        self.volumes.carry_out(command, preflight).await.map_err(|error| unanswered(&*error))
     }
 
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError> {

@@ -159,7 +159,9 @@ impl DockerSocket {
 
     /// Checks and restores the chosen names until cancelled.
     pub(crate) async fn keep(self, at_end: AtEnd, stop: CancellationToken) {
-        let (mut due, mut polls, mut complaint) = (Vec::new(), 0, String::new());
+        let mut due = Vec::new();
+        let mut polls = 0;
+        let mut complaint = String::new();
         loop {
             // Begins before the check, so that no change is missed.
             let watch = self.watch();
