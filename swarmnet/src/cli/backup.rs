@@ -8,7 +8,7 @@ use super::common::DaemonSocket;
 
 #[derive(Args, Debug)]
 pub(crate) struct BackupArgs {
-    /// File to write; an older one is replaced
+    /// Output file; overwritten if it exists
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
@@ -16,9 +16,9 @@ pub(crate) struct BackupArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct RestoreArgs {
-    /// File that `swarmnet backup` wrote
+    /// File created by `swarmnet backup`
     pub(crate) file: PathBuf,
-    /// Address or interface by which other nodes reach this one [default: its only address]
+    /// Address or interface to advertise to other nodes [default: the node's only address]
     #[arg(long, value_name = "ADDR")]
     pub(crate) advertise_addr: Option<String>,
     #[command(flatten)]

@@ -9,7 +9,7 @@ use super::common::{DaemonSocket, ListQuery, duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BanCommand {
-    /// Ban clients, and end their open connections
+    /// Ban clients and close their connections
     #[command(after_help = "Example:\n  swarmnet ban add 203.0.113.7 2001:db8::/32 --for 1h")]
     Add {
         /// Addresses or prefixes
@@ -18,7 +18,7 @@ pub(crate) enum BanCommand {
         #[command(flatten)]
         new: NewBans,
     },
-    /// End bans of one list
+    /// Remove bans from a list
     #[command(after_help = "Example:\n  swarmnet ban rm 203.0.113.7")]
     Rm {
         /// Addresses or prefixes, as they were banned
@@ -27,7 +27,7 @@ pub(crate) enum BanCommand {
         #[command(flatten)]
         target: BanTarget,
     },
-    /// List the bans of this node
+    /// List this node's bans
     #[command(after_help = "Example:\n  swarmnet ban ls")]
     Ls {
         /// Show only this list
@@ -36,12 +36,12 @@ pub(crate) enum BanCommand {
         #[command(flatten)]
         query: ListQuery,
     },
-    /// Replace the bans of one list by those of a file
+    /// Replace a ban list with the contents of a file
     #[command(
         after_help = "Example:\n  swarmnet ban replace --list firehol --skip-private firehol_level1.netset"
     )]
     Replace {
-        /// File with an address or prefix on each line; - is the standard input
+        /// File with one address or prefix per line, or - for standard input
         #[arg(default_value = "-")]
         file: PathBuf,
         #[command(flatten)]
@@ -51,10 +51,10 @@ pub(crate) enum BanCommand {
 
 #[derive(Args, Debug)]
 pub(crate) struct NewBans {
-    /// Time of the bans, such as 1h or 7d; without it, they stay until they are removed
+    /// Ban duration, such as 1h or 7d [default: until removed]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub(crate) time: Option<Duration>,
-    /// Leave out private, loopback and link-local ranges, which some public lists have
+    /// Skip private, loopback and link-local ranges, which some public lists include
     #[arg(long)]
     pub(crate) skip_private: bool,
     #[command(flatten)]
@@ -63,7 +63,7 @@ pub(crate) struct NewBans {
 
 #[derive(Args, Debug)]
 pub(crate) struct BanTarget {
-    /// List of the bans, if not the list "default"; a client is banned while any list has it
+    /// Ban list to use instead of "default"; a client is banned while it is on any list
     #[arg(long, value_name = "NAME")]
     pub(crate) list: Option<String>,
     #[command(flatten)]

@@ -40,7 +40,7 @@ pub(crate) enum Output {
 /// Arguments of commands that print an answer of the daemon.
 #[derive(Args, Debug)]
 pub(crate) struct DaemonQuery {
-    /// Form of the output
+    /// Output format
     #[arg(
         short,
         long,

@@ -9,7 +9,7 @@ use super::common::{DaemonSocket, duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ComposeAction {
-    /// Deploy the project as a stack, and wait until its services run
+    /// Deploy the project as a stack and wait for its services to start
     ///
     /// Run it on a manager that has Docker Compose v2. Exits with 1 and the cause if a service does not start.
     #[command(
@@ -51,13 +51,13 @@ pub(crate) struct ProjectArgs {
 pub(crate) struct DeployArgs {
     #[command(flatten)]
     pub(crate) project: ProjectArgs,
-    /// Build all images first; without this option, only missing images are built
+    /// Rebuild all images; by default, only missing images are built
     #[arg(long)]
     pub(crate) build: bool,
     /// Send your registry logins to the nodes, for private images
     #[arg(long)]
     pub(crate) with_registry_auth: bool,
-    /// Longest wait for the services
+    /// Maximum time to wait for the services
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "10m")]
     pub(crate) timeout: Duration,
 }

@@ -17,54 +17,54 @@ pub(crate) struct DebugArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DebugView {
-    /// VIPs and published ports with their backends
+    /// List VIPs and published ports with their backends
     #[command(after_help = "Example:\n  swarmnet debug lb")]
     Lb(ViewArgs),
-    /// Networks, endpoints and peers
+    /// List networks, endpoints and peers
     #[command(after_help = "Example:\n  swarmnet debug overlay -o json")]
     Overlay(ViewArgs),
-    /// Published ports with their services, addresses and permitted clients
+    /// List published ports with their services, addresses and allowed clients
     #[command(after_help = "Example:\n  swarmnet debug ingress")]
     Ingress(ViewArgs),
-    /// Dropped packets by reason, with cause and fix
+    /// Show dropped packets by reason, with cause and fix
     #[command(after_help = "Example:\n  swarmnet debug drops")]
     Drops(ViewArgs),
-    /// Differences between the managers' plan and this node's kernel and containers
+    /// Compare this node's kernel and containers with the desired state
     ///
-    /// What is being changed at the moment does not count. Exits with 1 if there is a difference.
+    /// Changes in progress are ignored. Exits with 1 if there is a difference.
     #[command(after_help = "Example:\n  swarmnet debug verify")]
     Verify(DaemonQuery),
-    /// Path of a connection from node to node, and the point where it fails
+    /// Trace a connection across nodes and show where it fails
     ///
     /// FROM is a task (`web.1`), a service, a node, an address, or `outside`. Nothing is sent.
-    /// Exits with 1 if the connection would not be made.
+    /// Exits with 1 if the connection would fail.
     #[command(
         after_help = "Example:\n  swarmnet debug trace web db:5432\n  swarmnet debug trace outside node01:30000"
     )]
     Trace(TraceArgs),
-    /// Addresses of a DNS name for a container, and the name servers for all other names
+    /// Resolve a DNS name as a container would, and show its upstream name servers
     #[command(after_help = "Example:\n  swarmnet debug dns db --from web.1")]
     Dns(DnsArgs),
-    /// IPv6 client behind an alias such as 250.1.2.3, or the alias of an IPv6 address
+    /// Look up the IPv6 client behind an alias such as 250.1.2.3, or the reverse
     #[command(after_help = "Example:\n  swarmnet debug client 250.1.2.3")]
     Client(ClientArgs),
-    /// Traffic of the containers on this node, with dropped packets
+    /// Show container traffic and dropped packets on this node
     #[command(after_help = "Example:\n  swarmnet debug flows --follow")]
     Flows(FlowsArgs),
-    /// History of a task: time of each state, and the nodes that refuse the task
+    /// Show a task's state history and which nodes cannot run it
     #[command(after_help = "Example:\n  swarmnet debug task web.1")]
     Task(TaskArgs),
-    /// Raft state of the managers: leader, term and log entries
+    /// Show the Raft leader, term and log entries
     #[command(after_help = "Example:\n  swarmnet debug raft")]
     Raft(DaemonQuery),
-    /// All of the above from all nodes, in one file for somebody who helps
+    /// Collect diagnostics from all nodes into a support bundle
     ///
-    /// It has names, addresses, labels, errors and counters; no environment, no secrets, no logs.
+    /// Includes names, addresses, labels, errors and counters, but no environment, secrets or logs.
     #[command(after_help = "Example:\n  swarmnet debug bundle bundle.json")]
     Bundle(BundleArgs),
-    /// Packets of a service's tasks on all nodes, as lines or as a pcapng file
+    /// Capture a service's packets on all nodes, as text or pcapng
     ///
-    /// Type it on a manager. It follows new tasks until Ctrl-C. Exits with 1 if no task could be captured.
+    /// Run it on a manager. It follows new tasks until Ctrl-C. Exits with 1 if no task could be captured.
     #[command(
         after_help = "Example:\n  swarmnet debug capture web --peer db --count 20\n  swarmnet debug capture web --port 80 --duration 10s -w web.pcapng"
     )]
@@ -75,19 +75,19 @@ pub(crate) enum DebugView {
 pub(crate) struct CaptureArgs {
     /// Service, or task such as `web.2`
     pub(crate) service: String,
-    /// Only packets from and to this service, task, address or prefix
+    /// Filter by service, task, address or prefix
     #[arg(long)]
     pub(crate) peer: Option<String>,
-    /// Only packets from and to this port
+    /// Filter by port
     #[arg(long)]
     pub(crate) port: Option<NonZeroU16>,
-    /// End after this number of packets
+    /// Stop after N packets
     #[arg(short, long, value_name = "N")]
     pub(crate) count: Option<NonZeroU64>,
-    /// End after this time, such as 10s
+    /// Stop after this duration, such as 10s
     #[arg(long, value_parser = duration)]
     pub(crate) duration: Option<Duration>,
-    /// Write a pcapng file; `-` is the standard output
+    /// Write a pcapng file, or `-` for standard output
     #[arg(short, long, value_name = "FILE")]
     pub(crate) write: Option<PathBuf>,
     #[command(flatten)]
@@ -98,7 +98,7 @@ pub(crate) struct CaptureArgs {
 pub(crate) struct TraceArgs {
     /// Source of the connection
     pub(crate) from: String,
-    /// Target of the connection: name or address, with a port unless a port is published
+    /// Destination name or address; the port is optional if one is published
     #[arg(value_name = "TO[:PORT]")]
     pub(crate) to: String,
     /// Also open the connection, and show where packets are dropped
@@ -121,7 +121,7 @@ pub(crate) struct DnsArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ClientArgs {
-    /// Address from the log of an app, or IPv6 address of a client
+    /// Alias from an application log, or a client's IPv6 address
     pub(crate) address: IpAddr,
     #[command(flatten)]
     pub(crate) query: DaemonQuery,
@@ -129,7 +129,7 @@ pub(crate) struct ClientArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct TaskArgs {
-    /// Name such as `web.1`, or id
+    /// Task name, such as `web.1`, or ID
     pub(crate) task: String,
     #[command(flatten)]
     pub(crate) query: DaemonQuery,
@@ -137,7 +137,7 @@ pub(crate) struct TaskArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct BundleArgs {
-    /// File to write; an existing file is replaced
+    /// Output file; overwritten if it exists
     pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
@@ -154,7 +154,7 @@ pub(crate) struct FlowsArgs {
 
 #[derive(Args, Debug)]
 pub(crate) struct ViewArgs {
-    /// Form of the output
+    /// Output format
     #[arg(
         short,
         long,
@@ -164,7 +164,7 @@ pub(crate) struct ViewArgs {
         ignore_case = true
     )]
     pub(crate) output: Output,
-    /// Directory of the daemon's state
+    /// Daemon state directory
     #[arg(
         long,
         value_name = "DIR",

@@ -8,18 +8,18 @@ use super::common::path;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DockerSocketAction {
-    /// Let swarmnet answer there, in front of the engine
+    /// Serve the Docker socket from swarmnet
     ///
-    /// Docker commands without DOCKER_HOST and containers that mount the socket then reach the swarm.
-    /// What is not about the swarm goes on to the engine, whose own socket stands beside:
-    /// /var/run/docker-engine.sock. No container restarts, no running command is cut off, and it holds
-    /// over reboots. Containers that mounted the socket before reach the engine until they restart.
+    /// Docker commands without DOCKER_HOST and containers that mount the socket then reach the
+    /// swarm. Other requests are forwarded to the engine at /var/run/docker-engine.sock. The change
+    /// persists across reboots and does not interrupt containers or running commands. Containers
+    /// that already mount the socket use the engine until they restart.
     #[command(after_help = "Example:\n  swarmnet docker-socket take")]
     Take(DockerSocketArgs),
-    /// Give the path back to the engine; works without a daemon, too
+    /// Return the socket to the engine, even if the daemon is down
     #[command(after_help = "Example:\n  swarmnet docker-socket release")]
     Release(DockerSocketArgs),
-    /// Apply the stored choice again: for the engine's systemd unit, before containers start
+    /// Reapply the saved choice; the engine's systemd unit runs this before containers start
     #[command(after_help = "Example:\n  swarmnet docker-socket apply")]
     Apply(DockerSocketArgs),
 }
@@ -27,19 +27,19 @@ pub(crate) enum DockerSocketAction {
 /// Paths of the sockets, with the same defaults as for the daemon.
 #[derive(Args, Debug)]
 pub(crate) struct DockerSocketArgs {
-    /// The daemon's file with options [default: /etc/swarmnet/swarmnet.toml, if it exists]
+    /// Daemon configuration file [default: /etc/swarmnet/swarmnet.toml, if it exists]
     #[arg(long, value_name = "FILE", env = "SWARMNET_CONFIG", value_parser = path)]
     pub(crate) config: Option<PathBuf>,
     /// The daemon's own socket [default: /run/swarmnet/docker.sock]
     #[arg(long, value_name = "PATH", env = "SWARMNET_SOCKET")]
     pub(crate) socket: Option<String>,
-    /// Usual socket of the Docker Engine [default: unix:///var/run/docker.sock]
+    /// Standard Docker Engine socket [default: unix:///var/run/docker.sock]
     #[arg(long, value_name = "URL", env = "SWARMNET_ENGINE")]
     pub(crate) engine: Option<String>,
-    /// Directory of the daemon's state [default: /var/lib/swarmnet]
+    /// Daemon state directory [default: /var/lib/swarmnet]
     #[arg(long, value_name = "DIR", env = "SWARMNET_STATE_DIR")]
     pub(crate) state_dir: Option<String>,
-    /// Keep an earlier choice: for packages
+    /// Keep an earlier choice (for packages)
     #[arg(long)]
     pub(crate) unless_chosen: bool,
 }

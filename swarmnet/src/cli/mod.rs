@@ -52,9 +52,9 @@ pub(crate) use volume::{VolumeAction, VolumeMoveArgs};
 
 /// Docker Swarm mode with an eBPF data plane.
 ///
-/// The daemon runs beside a Docker Engine. Clusters, nodes and services are managed with the docker
-/// command line: over /var/run/docker.sock once swarmnet has taken it (`swarmnet docker-socket take`), or
-/// over the daemon's own socket (`export DOCKER_HOST=unix:///run/swarmnet/docker.sock`).
+/// The daemon runs alongside the Docker Engine. Manage clusters, nodes and services with the Docker
+/// CLI, either through /var/run/docker.sock (after `swarmnet docker-socket take`) or through the
+/// daemon's own socket (`export DOCKER_HOST=unix:///run/swarmnet/docker.sock`).
 #[derive(Debug, Parser)]
 #[command(
     name = "swarmnet",
@@ -70,46 +70,47 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run the daemon of this node
+    /// Run the daemon on this node
     ///
-    /// Options may also stand in the file (one per line, `state-dir = "/var/lib/swarmnet"`) or in
-    /// the environment (SWARMNET_STATE_DIR). Flags win over the environment, the environment over
-    /// the file, the file over the defaults. Stopping the daemon leaves containers and flows alone.
+    /// You can also set options in the configuration file (`state-dir = "/var/lib/swarmnet"`) or
+    /// the environment (SWARMNET_STATE_DIR). Flags override the environment, which overrides the
+    /// file. Stopping the daemon does not affect containers or connections.
     #[command(after_help = "Example:\n  swarmnet daemon --engine unix:///var/run/docker.sock")]
     Daemon(Box<DaemonArgs>),
-    /// Install swarmnet on hosts over SSH and make a swarm of them, or upgrade it
+    /// Install or upgrade swarmnet over SSH and create a swarm
     ///
-    /// All hosts are checked before one is changed. Run it again after an interruption, with a further host, or with
-    /// newer release files: then it upgrades node by node, and stops at the first one that is not healthy.
+    /// Checks all hosts before making changes. Run it again to resume, to add a host, or to upgrade
+    /// to newer release files. Upgrades proceed one node at a time and stop at the first unhealthy
+    /// node.
     #[command(
         after_help = "Example:\n  swarmnet setup --managers 3 root@host1 root@host2 root@host3"
     )]
     Setup(SetupArgs),
-    /// Choose whether swarmnet or the Docker Engine answers at /var/run/docker.sock
+    /// Choose whether swarmnet or the Docker Engine serves /var/run/docker.sock
     #[command(after_help = "Example:\n  swarmnet docker-socket take\n  \
                             swarmnet docker-socket release")]
     DockerSocket {
         #[command(subcommand)]
         action: DockerSocketAction,
     },
-    /// Check whether this machine has what swarmnet needs, before or after its installation
+    /// Check that this machine meets the requirements, before or after installation
     ///
-    /// One line for each check: ✓ is good, ! is worth a look, ✗ must be fixed. Each of the last two has a remedy.
-    /// Nothing is changed. Exits with 1 if something must be fixed.
+    /// Prints one line per check: ✓ passed, ! warning, ✗ failed. Warnings and failures include a
+    /// fix. Makes no changes. Exits with 1 if a check fails.
     #[command(after_help = "Example:\n  swarmnet check-config")]
     CheckConfig(CheckConfigArgs),
-    /// Show the problems of the swarm, each with a remedy
+    /// Show problems in the swarm and how to fix them
     ///
     /// Works on any node; only managers show details about services. ✗ is a fault, ! is a warning, and … is in
-    /// progress. Exits with 1 if there is a fault, or if the time of --wait runs out.
+    /// progress. Exits with 1 if there is a fault or --wait times out.
     #[command(
         after_help = "Example:\n  swarmnet status\n  swarmnet status --wait 60\n  swarmnet status --since 12h"
     )]
     Status(StatusArgs),
-    /// List jobs with their last run, its result and the next run, on a manager
+    /// List jobs with their last result and next run (managers only)
     #[command(after_help = "Example:\n  swarmnet jobs")]
     Jobs(ListQuery),
-    /// Show CPU and memory usage by service and node, on a manager
+    /// Show CPU and memory usage by service and node (managers only)
     #[command(after_help = "Example:\n  swarmnet stats\n  swarmnet stats db")]
     Stats(StatsArgs),
     /// Deploy a Docker Compose project, or convert it to a stack file
@@ -127,29 +128,29 @@ pub(crate) enum Command {
     /// Trace connections, inspect tasks and capture packets
     #[command(after_help = "Example:\n  swarmnet debug lb\n  swarmnet debug drops -o json")]
     Debug(DebugArgs),
-    /// Test how the nodes of the cluster reach each other
+    /// Test connectivity between nodes
     #[command(after_help = "Example:\n  swarmnet connectivity test")]
     Connectivity(ConnectivityArgs),
-    /// Forward a port to a service, or choose who owns a published port of this node
+    /// Forward a port to a service, or manage this node's published ports
     #[command(after_help = "Example:\n  swarmnet port take 80")]
     Port {
         #[command(subcommand)]
         action: PortAction,
     },
-    /// Show who has called whom in the whole swarm, with the verdicts of network policy
+    /// Show connections across the swarm, with network policy verdicts
     ///
-    /// Run it on a manager. Each node counts from its boot. Bytes are estimated from samples.
+    /// Run it on a manager. Counters start when a node boots. Bytes are estimated from samples.
     #[command(
         after_help = "Example:\n  swarmnet flows --to shop_db\n  swarmnet flows --denied --follow"
     )]
     Flows(SwarmFlowsArgs),
-    /// Keep clients from the published ports and the tasks of this node
+    /// Block clients from this node's published ports and tasks
     #[command(after_help = "Example:\n  swarmnet ban add 203.0.113.7 --for 1h")]
     Ban {
         #[command(subcommand)]
         action: BanCommand,
     },
-    /// List network policies, change that of a network, or get labels for a stack, on a manager
+    /// List, change or suggest network policies (managers only)
     #[command(
         after_help = "Example:\n  swarmnet policy set apps isolate=stacks trusted=traefik\n  swarmnet policy suggest shop"
     )]
@@ -157,10 +158,10 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: PolicyAction,
     },
-    /// List or change the settings of the swarm, on a manager
+    /// List or change swarm settings (managers only)
     #[command(after_help = "Example:\n  swarmnet settings\n  swarmnet settings set rebalance true")]
     Settings(SettingsArgs),
-    /// List the local volumes of services, or move them to another node, on a manager
+    /// List, move, back up and restore local volumes (managers only)
     #[command(
         after_help = "Example:\n  swarmnet volume ls\n  swarmnet volume move shop_data node03"
     )]
@@ -168,22 +169,23 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: VolumeAction,
     },
-    /// Write all objects of the swarm into one sealed file
+    /// Back up the swarm to an encrypted file
     ///
-    /// Services, networks, secrets, configs and the keys of the swarm, as they are at this moment. Run it on a
-    /// manager. Volumes are not in it.
+    /// Run it on a manager. The backup contains services, networks, secrets, configs and the
+    /// swarm's keys, but no volumes.
     #[command(after_help = "Example:\n  swarmnet backup /root/swarm.backup")]
     Backup(BackupArgs),
-    /// Lead the swarm of a backup, when all its managers are lost
+    /// Restore a swarm from a backup after losing all managers
     ///
-    /// Run it on a node that is in no swarm; it reads the key of the backup from standard input. Workers that
-    /// still run find the new manager by themselves, and their containers run on.
+    /// Run it on a node that is not in a swarm. It reads the backup key from standard input.
+    /// Workers reconnect automatically, and their containers keep running.
     #[command(after_help = "Example:\n  swarmnet restore /root/swarm.backup")]
     Restore(RestoreArgs),
-    /// Move a running Docker swarm to swarmnet, with its services, networks, secrets and configs
+    /// Migrate a running Docker swarm, with its services, networks, secrets and configs
     ///
-    /// Run it on every node, on the managers last. Nothing moves until the last manager has shown the plan and
-    /// asked. Then each container stops and starts once. Exits with 1 if something cannot move, or differs afterwards.
+    /// Run it on every node, managers last. The migration starts when you confirm the plan on the
+    /// last manager. Each container restarts once. Exits with 1 if something cannot be migrated or
+    /// differs afterwards.
     #[command(
         after_help = "Example:\n  swarmnet move --check\n  swarmnet move\n  swarmnet move --back"
     )]
@@ -191,14 +193,14 @@ pub(crate) enum Command {
     /// Print the version
     #[command(after_help = "Example:\n  swarmnet version")]
     Version,
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     #[command(after_help = "Example:\n  swarmnet completion bash > \
                       /usr/share/bash-completion/completions/swarmnet")]
     Completion {
-        /// Shell the script is for
+        /// Target shell
         shell: Shell,
     },
-    /// Let this node forward the IPv4 packets of containers, and no others, until its next boot
+    /// Enable IPv4 forwarding for container traffic only, until the next reboot
     #[command(after_help = "Example:\n  swarmnet enable-forwarding")]
     EnableForwarding,
     /// Write the man pages of all commands, for packages
@@ -207,7 +209,7 @@ pub(crate) enum Command {
         /// Existing directory to write them to
         directory: PathBuf,
     },
-    /// Answer the engine's network plugin calls while no daemon runs; started by the daemon
+    /// Handle network plugin requests while the daemon is down; started by the daemon
     #[command(
         hide = true,
         after_help = "Example:\n  swarmnet plugin-standby /var/lib/swarmnet \

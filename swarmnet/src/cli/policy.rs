@@ -8,15 +8,15 @@ use super::common::{DaemonSocket, ListQuery, duration};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PolicyAction {
-    /// Show for each service whether its policy is enforced, audited or open, and why
+    /// Show whether each service's policy is enforced, audited or open, and why
     #[command(after_help = "Example:\n  swarmnet policy ls")]
     Ls(ListQuery),
-    /// Set policy labels of an overlay network, all at once; `docker network inspect` shows them
+    /// Set an overlay network's policy labels atomically; `docker network inspect` shows them
     #[command(
         after_help = "Example:\n  swarmnet policy set apps isolate=stacks trusted=traefik mode=audit"
     )]
     Set {
-        /// Name or id of the network
+        /// Network name or ID
         network: String,
         /// isolate, trusted or mode, with a value
         #[arg(required = true, value_name = "LABEL=VALUE", value_parser = assignment)]
@@ -24,10 +24,10 @@ pub(crate) enum PolicyAction {
         #[command(flatten)]
         daemon: DaemonSocket,
     },
-    /// Remove policy labels of an overlay network
+    /// Remove policy labels from an overlay network
     #[command(after_help = "Example:\n  swarmnet policy unset apps mode")]
     Unset {
-        /// Name or id of the network
+        /// Network name or ID
         network: String,
         /// isolate, trusted or mode
         #[arg(required = true, value_name = "LABEL")]
@@ -35,12 +35,12 @@ pub(crate) enum PolicyAction {
         #[command(flatten)]
         daemon: DaemonSocket,
     },
-    /// Print labels that allow the observed traffic of a stack, for its stack file
+    /// Print stack file labels that allow a stack's observed traffic
     #[command(after_help = "Example:\n  swarmnet policy suggest shop")]
     Suggest {
-        /// Name of the stack, or of a service outside all stacks
+        /// Name of a stack or a standalone service
         stack: String,
-        /// Only flows that were seen within this time, such as 7d
+        /// Only use flows seen in this period, such as 7d
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         since: Option<Duration>,
         #[command(flatten)]
@@ -50,19 +50,19 @@ pub(crate) enum PolicyAction {
 
 #[derive(Args, Debug)]
 pub(crate) struct SwarmFlowsArgs {
-    /// Only this caller: a service with or without its stack, a stack, or a standalone container
+    /// Filter by source: a service (stack prefix optional), stack or standalone container
     #[arg(long, value_name = "NAME")]
     pub(crate) from: Option<String>,
-    /// Only this callee, or this DNS name, address or prefix outside
+    /// Filter by destination, which can be an external DNS name, address or prefix
     #[arg(long, value_name = "NAME")]
     pub(crate) to: Option<String>,
-    /// Only flows that are denied, or would be without the mode audit
+    /// Only show flows that are denied, or would be outside audit mode
     #[arg(long)]
     pub(crate) denied: bool,
-    /// Only flows that were seen within this time, such as 10m; their counts begin earlier
+    /// Only show flows seen in this period, such as 10m; counts include older traffic
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) since: Option<Duration>,
-    /// Go on, and print what is new every two seconds
+    /// Keep printing new flows every two seconds
     #[arg(short, long)]
     pub(crate) follow: bool,
     #[command(flatten)]

@@ -9,19 +9,20 @@ use super::common::DaemonSocket;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PortAction {
-    /// Reach a TCP port of a service from 127.0.0.1 of this manager
+    /// Forward a TCP port on this manager's 127.0.0.1 to a service
     ///
-    /// The service need not publish the port. Each connection goes to the running task with the lowest slot, on any
-    /// node, and comes from 127.0.0.1 there. Ctrl-C ends the forwarding.
+    /// The port does not have to be published. Connections go to the running task with the lowest
+    /// slot, on any node, and appear to come from 127.0.0.1. Press Ctrl-C to stop.
     #[command(
         after_help = "Example:\n  swarmnet port forward db 15432:5432\n  swarmnet port forward --stdio db.2 5432"
     )]
     Forward(ForwardArgs),
 
-    /// Give a port to its service that this node keeps for a program
+    /// Release a port reserved for a host process to its service
     ///
-    /// A program that listens on a port keeps it when a service publishes the same one, also while the program or the
-    /// node restarts. End the program for good, then run this: the port answers for the service at once.
+    /// If a host process already listens on a port that a service publishes, the port stays
+    /// reserved for the process, even across restarts. Stop the process permanently, then run this
+    /// command. The service gets the port immediately.
     #[command(after_help = "Example:\n  swarmnet port take 80\n  swarmnet port take 53/udp")]
     Take {
         /// Port, such as 80 or 53/udp
@@ -32,11 +33,11 @@ pub(crate) enum PortAction {
 
     /// Send clients to other nodes before this node or its engine stops
     ///
-    /// The systemd units run this. Until its daemon restarts, the node takes no floating address and no new task.
-    /// Its tasks get no new connections, unless they are the last of their service.
+    /// The systemd units run this. Until its daemon restarts, the node accepts no floating
+    /// addresses or new tasks. Its tasks get no new connections unless their service has no others.
     #[command(after_help = "Example:\n  swarmnet port hand-over")]
     HandOver {
-        /// Only the Docker Engine stops: the effect ends when it is back. Does nothing with live-restore
+        /// Hand over only until the Docker Engine is back; has no effect with live-restore
         #[arg(long)]
         engine_only: bool,
         #[command(flatten)]
@@ -48,10 +49,10 @@ pub(crate) enum PortAction {
 pub(crate) struct ForwardArgs {
     /// Service, or task such as `db.2`
     pub(crate) service: String,
-    /// Port on this node and port of the task; the local port 0 takes a free one
+    /// Local port and task port; local port 0 selects a free port
     #[arg(value_name = "[LOCAL:]PORT", value_parser = ports)]
     pub(crate) ports: (u16, NonZeroU16),
-    /// Forward one connection over standard input and output, and listen on no port
+    /// Forward one connection over standard input and output instead of listening
     #[arg(long)]
     pub(crate) stdio: bool,
     #[command(flatten)]

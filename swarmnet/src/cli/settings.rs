@@ -15,7 +15,7 @@ pub(crate) struct SettingsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SettingsAction {
-    /// Print the value of a setting; an empty line if it has its default
+    /// Print a setting's value, or an empty line if it is unset
     #[command(after_help = "Example:\n  swarmnet settings get rebalance")]
     Get(NamedSetting),
     /// Change a setting
@@ -26,14 +26,14 @@ pub(crate) enum SettingsAction {
         /// New value
         value: String,
     },
-    /// Give a setting its default
+    /// Reset a setting to its default
     #[command(after_help = "Example:\n  swarmnet settings unset update.deadline")]
     Unset(NamedSetting),
 }
 
 #[derive(Args, Debug)]
 pub(crate) struct NamedSetting {
-    /// Name of the setting, as `swarmnet settings` lists it
+    /// Setting name, as listed by `swarmnet settings`
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,

@@ -6,31 +6,31 @@ use clap::Args;
 
 #[derive(Args, Debug)]
 pub(crate) struct SetupArgs {
-    /// Destinations as for ssh; a user other than root needs sudo without a password
+    /// SSH destinations; non-root users need passwordless sudo
     #[arg(value_name = "HOST", required = true, value_parser = destination)]
     pub(crate) hosts: Vec<String>,
-    /// Folder or base URL of the release files
+    /// Directory or base URL of the release files
     #[arg(long, value_name = "SOURCE", default_value = ".")]
     pub(crate) from: String,
     /// Public SSH key that must have signed SHA256SUMS
     #[arg(long, value_name = "FILE")]
     pub(crate) key: Option<PathBuf>,
-    /// Least number of managers, taken from the first hosts; no manager is demoted
+    /// Minimum number of managers, chosen from the first hosts; never demotes one
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
     pub(crate) managers: u8,
-    /// Interface or subnet by which new nodes reach each other [default: the route to the leader; for a new swarm a private network that all hosts share, else the addresses of the SSH connections]
+    /// Interface or subnet for traffic between new nodes [default: the route to the leader; for a new swarm, a private network shared by all hosts, or else the SSH addresses]
     #[arg(long, value_name = "INTERFACE|SUBNET")]
     pub(crate) advertise_addr: Option<String>,
-    /// Configuration file for ssh, as with its -F
+    /// SSH configuration file, as in `ssh -F`
     #[arg(long, value_name = "FILE")]
     pub(crate) ssh_config: Option<PathBuf>,
-    /// Time for a node to become healthy
+    /// Time to wait for a node to become healthy
     #[arg(long, value_name = "SECONDS", default_value_t = 90, value_parser = crate::cli::options::seconds)]
     pub(crate) wait: u64,
-    /// Upgrade although `swarmnet status` shows faults; a new fault still stops the upgrade
+    /// Upgrade even if `swarmnet status` reports faults; a new fault still stops the upgrade
     #[arg(long)]
     pub(crate) ignore_faults: bool,
-    /// Check all hosts and print the plan; change nothing
+    /// Check all hosts and print the plan without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,
 }

@@ -15,14 +15,15 @@ pub(crate) enum VolumeAction {
     /// Move a volume to another node, together with the tasks that use it
     ///
     /// The target first pulls the images, and checks that it can start the tasks.
-    /// The volume is copied while its tasks run. They stop for the last changes and the verification, and start on
-    /// the new node. The old copy is kept. If the command is interrupted before that, the tasks continue where they were.
+    /// The volume is copied while its tasks run. They stop for the final sync and verification,
+    /// then start on the new node. The old copy is kept. If the move is interrupted, the tasks
+    /// continue on the old node.
     #[command(
         override_usage = "swarmnet volume move [OPTIONS] VOLUME [NODE]\n       swarmnet volume move [OPTIONS] --from NODE [NODE]",
         after_help = "Example:\n  swarmnet volume move shop_data node03\n  swarmnet volume move --from node01 node03"
     )]
     Move(VolumeMoveArgs),
-    /// Accept the data that a volume has now, so that `swarmnet status` no longer reports a loss
+    /// Accept a volume's current data, so that `swarmnet status` stops reporting a loss
     #[command(
         after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_data node02"
     )]
@@ -34,14 +35,14 @@ pub(crate) enum VolumeAction {
         #[command(flatten)]
         daemon: DaemonSocket,
     },
-    /// Remove outdated copies of volumes, with the containers of their ended tasks
+    /// Remove outdated volume copies and their stopped task containers
     ///
     /// A copy is kept if the current copy cannot be checked, or if it was modified later than the current copy.
     #[command(
         after_help = "Example:\n  swarmnet volume prune\n  swarmnet volume prune --yes shop_data"
     )]
     Prune {
-        /// Only the copies of this volume
+        /// Only prune this volume
         volume: Option<String>,
         /// Do not ask for confirmation
         #[arg(short, long, alias = "force", short_alias = 'f')]
@@ -54,10 +55,10 @@ pub(crate) enum VolumeAction {
     Export {
         /// Name of the volume
         volume: String,
-        /// Stop the tasks that use the volume until the export has ended
+        /// Stop the tasks that use the volume during the export
         #[arg(long)]
         stop: bool,
-        /// Node whose copy to export; by default the current copy
+        /// Node to export from [default: the one with the current copy]
         #[arg(long, value_name = "NODE")]
         from: Option<String>,
         #[command(flatten)]
@@ -68,7 +69,7 @@ pub(crate) enum VolumeAction {
     Import {
         /// Name of the volume
         volume: String,
-        /// Node that gets the volume
+        /// Node to import to
         node: String,
         #[command(flatten)]
         daemon: DaemonSocket,
@@ -77,10 +78,10 @@ pub(crate) enum VolumeAction {
 
 #[derive(Args, Debug)]
 pub(crate) struct VolumeMoveArgs {
-    /// Node that has the volume. Without VOLUME, all its volumes move, one slot at a time
+    /// Source node. Without VOLUME, moves all its volumes, one slot at a time
     #[arg(long, value_name = "NODE")]
     pub(crate) from: Option<String>,
-    /// Name of the volume. With --from and no further argument, this is the target
+    /// Volume name, or the target node if it is the only argument with --from
     #[arg(required_unless_present = "from")]
     pub(crate) volume: Option<String>,
     /// Target; by default the active node with the fewest volumes that can run the tasks
@@ -91,7 +92,7 @@ pub(crate) struct VolumeMoveArgs {
     /// Check the move and print its plan, without pulling or copying anything
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask before using a target that the command has chosen
+    /// Do not ask to confirm an automatically selected target
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]
