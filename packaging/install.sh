@@ -3,15 +3,15 @@
 # All work is in functions, so a download that was cut off runs nothing.
 set -eu
 
-USAGE="usage: install.sh [OPTION…] [FOLDER | URL]
+USAGE="usage: install.sh [OPTION…] [DIRECTORY | URL]
 
-Takes the file for this host from FOLDER or from the base URL (default: the folder of this script), verifies it,
+Gets the file for this host from DIRECTORY or the base URL (default: this script's directory), verifies it,
 runs its check-config, and installs it. Containers keep running.
 
   --key FILE       public key that must have signed SHA256SUMS
-  --format FORMAT  deb, rpm or tar (default: the installed one, else by the package manager)
+  --format FORMAT  deb, rpm or tar (default: the installed one, otherwise detected from the package manager)
   --check          stop after check-config
-  --force          install also after a failed check-config, or over a newer version
+  --force          install even if check-config fails or a newer version is installed
   --describe       print what this host has and needs, for swarmnet setup"
 # Files of an installation from the tar archive; written last, so it also marks a complete installation.
 FILE_LIST=/usr/share/doc/swarmnet/installed-files
@@ -116,7 +116,7 @@ fetch_package() {
     fetch SHA256SUMS
     if [ -n "$key" ]; then verify_signature; else warn_without_key; fi
     grep -Ex "[0-9a-f]{64}  swarmnet[-_][0-9][0-9a-z.+]*$suffix" "$work/SHA256SUMS" >"$work/sum" || true
-    [ "$(wc -l <"$work/sum")" = 1 ] || fail "SHA256SUMS must name exactly one file swarmnet…$suffix"
+    [ "$(wc -l <"$work/sum")" = 1 ] || fail "SHA256SUMS must list exactly one file swarmnet…$suffix"
     name=$(cut -c67- "$work/sum")
     fetch "$name"
     (cd "$work" && sha256sum --status --check sum) || fail "$name does not match SHA256SUMS; nothing was changed"
@@ -136,14 +136,14 @@ unpack() {
 }
 
 check_host() {
-    [ -d /run/systemd/system ] || fail "systemd does not run here; see \"Without systemd\" in docs/install.md"
+    [ -d /run/systemd/system ] || fail "systemd is not running; see \"Without systemd\" in docs/install.md"
     [ ! -e /etc/systemd/system/swarmnet.service ] ||
-        fail "/etc/systemd/system/swarmnet.service would hide the new unit; docs/install.md tells how to remove it"
+        fail "/etc/systemd/system/swarmnet.service would hide the new unit; docs/install.md explains how to remove it"
     [ "$format" != tar ] || { has nft && has iptables; } || fail "install nftables and iptables first"
     "$work/root/usr/bin/swarmnet" version >/dev/null ||
         fail "swarmnet does not start here; it needs glibc 2.34, and a TMPDIR without noexec"
     [ "$(printf '%s\n' "$installed" "$version" | sort -V | tail -n 1)" = "$version" ] || [ -n "$force" ] ||
-        fail "$installed is installed, which is newer than $version; --force goes back"
+        fail "$installed is installed, which is newer than $version; use --force to downgrade"
     "$work/root/usr/bin/swarmnet" check-config --before-install || [ -n "$force" ] ||
         fail "this host is not ready; nothing was changed"
 }
@@ -201,7 +201,7 @@ main() {
     umask 022
     # The lock needs no file of its own, and only root can open this folder.
     exec 9</root
-    flock --wait 600 9 || fail "another install.sh still runs"
+    flock --wait 600 9 || fail "another install.sh is still running"
     find_installation
     choose_format
     if [ "$mode" = describe ]; then printf 'suffix=%s\ninstalled=%s\n' "$suffix" "$installed"; return; fi

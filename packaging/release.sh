@@ -63,7 +63,7 @@ cp packaging/install.sh "$files"
 if [ -n "$key" ]; then
     ssh-keygen -q -Y sign -f "$key" -n swarmnet-release "$files/SHA256SUMS"
 else
-    echo "SHA256SUMS is not signed; SIGNING_KEY=FILE names a key" >&2
+    echo "SHA256SUMS is not signed; set SIGNING_KEY=FILE to sign it" >&2
 fi
 mkdir -p "$destination"
 rm -f "$destination"/{SHA256SUMS*,swarmnet[-_][0-9]*}

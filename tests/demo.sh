@@ -160,7 +160,7 @@ for from in client "${NODES[@]}"; do
     for name in "${names[@]}"; do visit "$from" "http://$name:30000"; done
 done
 capture master swarmnet debug trace 10.20.20.50 node01:30000
-expect '✓ the connection would be made'
+expect '✓ the connection would succeed'
 
 step "three tasks, and each of them answers"
 on master docker service scale webserver=3

@@ -67,7 +67,7 @@ impl Dispatcher for Manager {
         request: Request<v1::SessionRequest>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         if !*self.0.leads.borrow() {
-            return Err(Status::unavailable("this manager does not lead"));
+            return Err(Status::unavailable("this manager is not the leader"));
         }
         let description = document::decode("description", &request.into_inner().description);
         self.0.description.send_replace(description.unwrap());
@@ -121,7 +121,7 @@ impl Dispatcher for Manager {
         &self,
         _request: Request<v1::HealthRequest>,
     ) -> Result<Response<v1::HealthResponse>, Status> {
-        Err(Status::unavailable("this manager does not lead"))
+        Err(Status::unavailable("this manager is not the leader"))
     }
 
     async fn attach(
@@ -129,7 +129,7 @@ impl Dispatcher for Manager {
         request: Request<v1::AttachRequest>,
     ) -> Result<Response<v1::AttachResponse>, Status> {
         if !*self.0.leads.borrow() {
-            return Err(Status::unavailable("this manager does not lead"));
+            return Err(Status::unavailable("this manager is not the leader"));
         }
         let call: AttachCall = document::decode("call", &request.into_inner().call).unwrap();
         let given = match &call {
@@ -167,7 +167,7 @@ impl Dispatcher for Manager {
         _request: Request<v1::LeaveRequest>,
     ) -> Result<Response<v1::LeaveResponse>, Status> {
         if !*self.0.leads.borrow() {
-            return Err(Status::unavailable("this manager does not lead"));
+            return Err(Status::unavailable("this manager is not the leader"));
         }
         self.0.left.send_replace(true);
         Ok(Response::new(v1::LeaveResponse {}))

@@ -20,7 +20,7 @@ pub enum Cause {
     NoConnection(io::Error),
     #[error("the Docker Engine does not answer: {0}")]
     BrokenOff(io::Error),
-    #[error("the answer of the Docker Engine cannot be read: {0}")]
+    #[error("invalid response from the Docker Engine: {0}")]
     Unreadable(serde_json::Error),
     /// The request may still take effect.
     #[error("the Docker Engine did not answer within {} s", .after.as_secs())]

@@ -54,7 +54,7 @@ export function showDetails(cluster) {
   showTasks(shown);
   const rest = tasks.length - shown.length;
   setText(find('#more-tasks'), rest ? `+ ${plural(rest, 'more task')}` : '');
-  setText(find('#log-title'), taskId ? `Log of ${task?.name ?? 'a task that is gone'}` : 'Log');
+  setText(find('#log-title'), taskId ? `Log of ${task?.name ?? 'a removed task'}` : 'Log');
   setAttribute(find('#log-all'), 'href', linkTo(name));
   find('#log-all').hidden = !taskId;
   return followLog(taskId ? `tasks/${taskId}` : service && `services/${service.id}`);

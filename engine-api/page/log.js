@@ -62,7 +62,7 @@ function receive(lines) {
 
 function showWaiting() {
   const more = waiting.length ? ` (${count(waiting.length)} new)` : '';
-  setText(pause, isPaused ? `Go on${more}` : 'Pause');
+  setText(pause, isPaused ? `Resume${more}` : 'Pause');
   if (isPaused || !waiting.length) return;
   const isAtEnd = box.scrollHeight - box.scrollTop - box.clientHeight < 30;
   box.append(...waiting.map(lineElement));

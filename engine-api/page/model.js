@@ -8,8 +8,8 @@ const WORDS = {
   failed: 'failed', rejected: 'rejected', orphaned: 'lost',
 };
 const UPDATES = {
-  updating: 'update', paused: 'update stands still',
-  rollback_started: 'rollback', rollback_paused: 'rollback stands still',
+  updating: 'update', paused: 'update stalled',
+  rollback_started: 'rollback', rollback_paused: 'rollback stalled',
 };
 
 /** Adds to the server's state how its services, tasks and nodes belong together. */

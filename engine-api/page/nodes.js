@@ -66,7 +66,7 @@ function condition({ id, state, availability }) {
 }
 
 function factsOf({ id, role, leader, state, availability, message, address, labels }) {
-  if (!id) return 'These tasks wait for a place.';
+  if (!id) return 'These tasks are waiting for a node.';
   const availabilities = { drain: 'drained', pause: 'paused: takes no new tasks' };
   const labelTexts = Object.entries(labels).map(([name, value]) => (value ? `${name}=${value}` : name));
   return [

@@ -36,8 +36,8 @@ export function showServices() {
   stacks.sort(([a], [b]) => !a - !b || byName(a, b));
   stacks.sort(([, left], [, right]) => isFaulty(right[0]) - isFaulty(left[0]));
   showStacks(stacks.map(stack => [...stack, found.length <= UNFOLDED_SERVICES_MAX]));
-  const none = services.length ? `No service is called “${filter.value}”.`
-    : 'There are no services yet. Begin with: docker stack deploy --compose-file compose.yaml NAME';
+  const none = services.length ? `No service matches “${filter.value}”.`
+    : 'There are no services yet. Deploy one with: docker stack deploy --compose-file compose.yaml NAME';
   setText(find('#no-services'), found.length ? '' : none);
 }
 

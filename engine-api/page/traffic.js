@@ -31,7 +31,7 @@ function showTraffic() {
   drawMap(shown);
   showDrops(flows.filter(({ dropped }) => dropped));
   const quieter = hidden ? `and ${plural(hidden, 'quieter service')}` : '';
-  setText(find('#traffic-note'), flows.length ? quieter : 'Nothing flows between services, or from outside to them.');
+  setText(find('#traffic-note'), flows.length ? quieter : 'No traffic to or between services.');
 }
 
 function dropItem() {

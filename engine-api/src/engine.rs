@@ -39,7 +39,7 @@ use crate::version::{ApiVersion, EngineRange};
 /// API version of swarmnet's own requests to the engine.
 const INTERNAL_VERSION: ApiVersion = ApiVersion::new(1, 41);
 const UNREACHABLE: &str = "Cannot connect to the Docker Engine on this node";
-const UNREADABLE: &str = "The Docker Engine on this node gave an answer that cannot be read";
+const UNREADABLE: &str = "The Docker Engine on this node returned an invalid response";
 
 /// Facts about the engine, known without a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -177,7 +177,7 @@ impl Engine {
             Err(Cause::BrokenOff(error)) => Err(self.broke_off(error)),
             Err(Cause::Unreadable(_)) => Err(self.failed(UNREADABLE)),
             Err(Cause::TimedOut { .. }) => {
-                Err(self.failed("The Docker Engine on this node did not answer in time"))
+                Err(self.failed("The Docker Engine on this node did not respond in time"))
             }
         }
     }
@@ -211,7 +211,7 @@ impl Engine {
     }
 
     fn broke_off(&self, error: impl Display) -> ApiError {
-        self.failed(format_args!("The Docker Engine on this node broke off: {error}"))
+        self.failed(format_args!("The Docker Engine on this node closed the connection: {error}"))
     }
 }
 

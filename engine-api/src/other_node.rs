@@ -92,10 +92,10 @@ pub(crate) async fn read(node: &NodeId, response: Response<Incoming>) -> Result<
 /// Reads a node's answer as the type that belongs to the request.
 pub(crate) fn typed<T: DeserializeOwned>(node: &NodeId, answer: Value) -> Result<T, ApiError> {
     serde_json::from_value(answer).map_err(|error| {
-        ApiError::unavailable(format!("node {node} has another version of swarmnet: {error}"))
+        ApiError::unavailable(format!("node {node} runs a different version of swarmnet: {error}"))
     })
 }
 
 pub(crate) fn away(node: &NodeId, error: impl std::fmt::Display) -> ApiError {
-    ApiError::unavailable(format!("node {node} does not answer: {error}"))
+    ApiError::unavailable(format!("node {node} does not respond: {error}"))
 }

@@ -38,7 +38,7 @@ pub(crate) fn empty(status: StatusCode) -> Answer {
 
 fn json(status: StatusCode, value: &impl Serialize) -> Answer {
     let mut bytes = serde_json::to_vec(value).map_err(|error| {
-        let message = format!("cannot write the answer: {error}");
+        let message = format!("cannot write the response: {error}");
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     })?;
     bytes.push(b'\n');
@@ -91,7 +91,7 @@ pub(crate) fn created_id(reply: Reply) -> Result<String, ApiError> {
         Reply::Created(id) => Ok(id),
         Reply::Done => Err(ApiError::new(
             StatusCode::INTERNAL_SERVER_ERROR,
-            "the managers created an object without naming it",
+            "the managers created an object without returning its ID",
         )),
     }
 }

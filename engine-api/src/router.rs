@@ -225,7 +225,7 @@ async fn node_itself(x: Exchange, segments: &[&str]) -> Answer {
         (GET | HEAD, ["_ping"]) => info::ping(&x),
         (GET, ["metrics"]) => Ok(metrics::page(x.app.control.metrics().await)),
         (GET, ["distribution", BUILT_IMAGES, ..]) => {
-            Err(ApiError::not_found("the image is in no registry"))
+            Err(ApiError::not_found("the image is not in a registry"))
         }
         (GET, ["version"]) => info::version(x).await,
         (GET, ["info"]) => info::info(x).await,

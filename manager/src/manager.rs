@@ -384,7 +384,7 @@ impl Manager {
         let subscription = base36(OsIds.bits());
         let reading = self.logs.open(subscription.clone(), selector.clone());
         let reading = reading.ok_or_else(|| {
-            let text = format!("this manager serves {LOG_READERS_MAX} readers of logs already");
+            let text = format!("this manager already serves {LOG_READERS_MAX} log readers");
             CallError::manager(Code::Unavailable, text)
         })?;
         let manager = self.tls.node_id();

@@ -72,15 +72,15 @@ features! {
     SchedulePrefixes:  8, "0.3", Managers, false, "schedules with @every or CRON_TZ";
     DeviceRequests:    9, "0.3", TaskNode, false, "CDI devices and GPU capabilities";
     NetworkPolicy:    10, "0.3", TaskNode, true,  "network policies";
-    Locality:         11, "0.3", AllNodes, false, "preferences for near tasks";
+    Locality:         11, "0.3", AllNodes, false, "locality preferences";
     Floating:         12, "0.3", AllNodes, false, "floating addresses";
     LongPortRanges:   13, "0.3", AllNodes, false, "services with more than 2,768 published ports";
     Rendezvous:       14, "0.3", AllNodes, false, "stable choices of tasks for published ports";
     FailoverDelay:    15, "0.3", Managers, false, "failover times above two seconds";
-    SlotAddresses:    16, "0.3", Managers, true,  "addresses that slots keep";
+    SlotAddresses:    16, "0.3", Managers, true,  "persistent slot addresses";
     VolumeMoves:      17, "0.3", AllNodes, false, "the commands of swarmnet volume";
     FloatingPorts:    18, "0.3", AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
-    LabelSpellings:   19, "0.3", AllNodes, false, "free spellings of label values";
+    LabelSpellings:   19, "0.3", AllNodes, false, "alternative spellings of label values";
     PolicyNames:      20, "0.3", AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
     DenyLists:        21, "0.3", AllNodes, false, "deny lists for published ports";
     TaskStreams:      22, "0.3", TaskNode, false, "captures and port forwarding";

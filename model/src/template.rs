@@ -242,7 +242,7 @@ mod tests {
             ("{{.Task.ID 1}}", "template: expansion:1: can't give argument to non-function"),
             (
                 "{{.Task}}",
-                "template: expansion:1: not a text: name one of its fields: ID, Name, Sl",
+                "template: expansion:1: not a string: specify one of its fields: ID, Name, Sl",
             ),
             (
                 "{{eq .Task.Slot 2}}",

@@ -6,32 +6,32 @@ groups:
         expr: max(swarmnet_has_leader) == 0
         for: 1m
         annotations:
-          summary: The managers of the swarm have no leader. Containers go on, but nothing can be changed.
+          summary: The managers of the swarm have no leader. Containers keep running, but nothing can be changed.
       - alert: SwarmServerDown
         expr: max(swarm_manager_nodes{state="down"}) > 0
         for: 2m
         annotations:
-          summary: The managers hear nothing of {{ $value }} node(s).
+          summary: The managers have lost contact with {{ $value }} node(s).
       - alert: SwarmServerAlone
         expr: swarmnet_session_up == 0
         for: 2m
         annotations:
-          summary: "{{ $labels.instance }} reaches no manager."
+          summary: "{{ $labels.instance }} cannot reach a manager."
       - alert: SwarmEngineAway
         expr: swarmnet_engine_up == 0
         for: 1m
         annotations:
-          summary: The Docker Engine of {{ $labels.instance }} does not answer.
+          summary: The Docker Engine of {{ $labels.instance }} does not respond.
       - alert: SwarmNetworkBehind
         expr: swarmnet_told_generation > swarmnet_applied_generation
         for: 2m
         annotations:
-          summary: The network of {{ $labels.instance }} is not as the managers want it (swarmnet debug verify).
+          summary: The network of {{ $labels.instance }} is out of sync (swarmnet debug verify).
       - alert: SwarmServiceRefuses
         expr: sum by (service) (rate(swarmnet_service_refused_total[2m])) > 0
         for: 2m
         annotations:
-          summary: "Service {{ $labels.service }} is called, but none of its tasks serves."
+          summary: "Service {{ $labels.service }} receives traffic, but has no available task."
       - alert: SwarmTableNearlyFull
         expr: swarmnet_table_fill_ratio > 0.8
         for: 10m
@@ -41,7 +41,7 @@ groups:
         expr: max(swarm_manager_tasks_total{state="pending"}) > 0
         for: 5m
         annotations:
-          summary: "{{ $value }} task(s) find no node."
+          summary: "{{ $value }} task(s) cannot be scheduled."
       - alert: SwarmFault
         expr: sum(swarmnet_alerts{severity="fault"}) > (sum(swarmnet_service_alerts{severity="fault"}) or vector(0))
         for: 1m

@@ -28,7 +28,7 @@ mv "%{buildroot}/usr/share/zsh/vendor-completions" "%{buildroot}/usr/share/zsh/s
 if [ "$1" = 0 ]; then
     systemctl --quiet disable --now swarmnet.service swarmnet.socket swarmnet-plugin.socket
     /usr/bin/swarmnet daemon --cleanup --log warn ||
-        echo "Some of swarmnet is left. To remove it, start the Docker Engine, install swarmnet again and remove it." >&2
+        echo "swarmnet was only partly removed. To finish, start the Docker Engine, reinstall swarmnet and remove it again." >&2
     rmdir /run/swarmnet 2>/dev/null || true
 fi
 

@@ -25,7 +25,7 @@ pub(crate) enum StateError {
     ForeignOwner { path: PathBuf, owner: u32 },
     #[error("{path} can be used by group or others (mode {mode:o}): chmod {fix} {path}")]
     OpenToOthers { path: PathBuf, mode: u32, fix: &'static str },
-    #[error("{path} is in use: is a swarmnet daemon running already?")]
+    #[error("{path} is in use: is a swarmnet daemon already running?")]
     InUse { path: PathBuf },
     #[error("reading {path}")]
     Read { path: PathBuf, source: io::Error },

@@ -38,7 +38,7 @@ pub(crate) fn hold_at_every_entry_node(lab: &Lab) {
     wait_for("the refusal of a further address", || {
         ban(lab, "add fd20::110 --for 1s").text().contains("of node node01")
     });
-    assert_contains(&ban(lab, "add 10.20.20.500").text(), "is no address");
+    assert_contains(&ban(lab, "add 10.20.20.500").text(), "is not an address");
     assert_contains(&ban(lab, "replace < /dev/null").text(), "the list is empty");
 
     let open = Vec::from_iter(clients.iter().flat_map(|it| it.connect(1)));

@@ -34,7 +34,7 @@ pub(crate) fn names_the_hop(lab: &Lab) {
     wait_for("a good test", || is_good(lab));
     let good = test(lab, "master", &[]);
     assert_contains(&good.stdout, "1450 of 1450");
-    assert_contains(&good.stdout, "3 nodes, 6 ways between them: all carry full frames");
+    assert_contains(&good.stdout, "3 nodes, 6 paths between them: all carry full frames");
     assert_eq!(ways(lab).len(), 6);
     let worker = test(lab, "node01", &[]);
     assert_eq!(worker.code, Some(1));
@@ -54,7 +54,7 @@ fn a_cut_way_is_named(lab: &Lab) {
     let failed = failing(lab);
     lab.ok("node02", &["nft", "delete table ip blocked"]);
     assert_eq!(blocked.code, Some(1));
-    assert_contains(&blocked.stdout, "node01 → node02: nothing of node01 arrives at node02");
+    assert_contains(&blocked.stdout, "node01 → node02: no traffic from node01 arrives at node02");
     let remedy = format!("let 4789/udp pass from {} to {}", address("node01"), address("node02"));
     assert_contains(&blocked.stdout, &remedy);
     assert!(!blocked.stdout.contains("node02 → node01:"), "{}", blocked.stdout);

@@ -91,14 +91,14 @@ pub(crate) fn is_given_back_and_taken_again(lab: &Lab) {
         if is_killed {
             lab.lab_ok(&["kill", "node01", "daemon"]);
         }
-        assert_contains(&swarmnet(lab, "node01", "release"), "The Docker Engine answers");
+        assert_contains(&swarmnet(lab, "node01", "release"), "The Docker Engine listens");
         assert_eq!(swarm_state(lab, "node01"), "inactive", "the engine itself");
         if is_killed {
             lab.lab_ok(&["start", "node01", "daemon"]);
             assert_eq!(swarm_state(lab, "node01"), "inactive", "it stays as it was chosen");
         }
         assert_eq!(inside(), "active", "a container keeps the socket that it has mounted");
-        assert_contains(&swarmnet(lab, "node01", "take"), "swarmnet answers");
+        assert_contains(&swarmnet(lab, "node01", "take"), "swarmnet listens");
         assert_eq!(swarm_state(lab, "node01"), "active");
     }
     assert_eq!(plain(lab, "node01", started), since, "the container runs on");

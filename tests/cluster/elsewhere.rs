@@ -45,6 +45,6 @@ pub(crate) fn containers_are_at_hand(lab: &Lab) {
     lab.lab_ok(&["pause", "node02", "daemon"]);
     let away = lab.sh("master", "timeout 20 docker exec far.1 hostname");
     lab.lab_ok(&["resume", "node02", "daemon"]);
-    assert_contains(&away.stderr, "the container is on node node02, which does not answer");
+    assert_contains(&away.stderr, "the container is on node node02, which does not respond");
     wait_for("the container again", || lab.sh("master", "docker exec far.1 hostname").ok());
 }

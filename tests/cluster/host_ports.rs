@@ -73,13 +73,13 @@ pub(crate) fn stay_with_their_programs(lab: &Lab) {
     end_program(lab, "node02");
     let swarmnet = binaries().join("swarmnet");
     let status = || lab.on("master", &[swarmnet.to_str().unwrap(), "status"]).text();
-    wait_for("the program is missed", || status().contains("is kept for busybox"));
-    assert_contains(&take(lab, "node02"), "for no program any more");
+    wait_for("the program is missed", || status().contains("is reserved for busybox"));
+    assert_contains(&take(lab, "node02"), "is no longer reserved for a process");
     wait_for("the service has the port", || is_programs(lab, "client", "node02") == Some(false));
     // The next case publishes the port again.
     for host in ["master", "node01"] {
         end_program(lab, host);
-        assert_contains(&take(lab, host), "for no program any more");
+        assert_contains(&take(lab, host), "is no longer reserved for a process");
     }
 }
 

@@ -151,8 +151,8 @@ fn the_alias_is_explained(lab: &Lab, alias: &str) {
         let rows: Vec<_> = rows.collect();
         assert!(HOSTS.iter().all(|host| rows.contains(&vec![alias, CLIENT6, host])), "{table}");
     }
-    assert_contains(&debug(lab, "master", "client 2001:db8::1"), "no node remembers");
-    assert_contains(&debug(lab, "master", "client 10.0.0.1"), "stands for no IPv6 client");
+    assert_contains(&debug(lab, "master", "client 2001:db8::1"), "no node has a record of");
+    assert_contains(&debug(lab, "master", "client 10.0.0.1"), "is not an IPv6 client alias");
 }
 
 pub(crate) fn large_transfers_outlive_the_daemon(lab: &Lab) {

@@ -36,7 +36,7 @@ fn servers_join_by_ipv6(lab: &Lab) {
     assert_contains(&lab.docker("swarm join-token worker"), "[fd20::100]:2377");
     let join = |options: &str| format!("swarm join --token {} {options}", token.trim());
     let by_ipv4 = lab.refused("node01", &join("--advertise-addr 10.20.20.110 [fd20::100]:2377"));
-    assert_contains(&by_ipv4, "the nodes of this swarm meet by IPv6");
+    assert_contains(&by_ipv4, "the nodes of this swarm communicate over IPv6");
     for (host, options) in
         [("node01", "--advertise-addr fd20::110 fd20::100"), ("node02", "[fd20::100]:2377")]
     {

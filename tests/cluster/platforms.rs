@@ -39,7 +39,7 @@ pub(crate) fn the_swarm_answers_by_tcp(lab: &Lab) {
     let options = tls.map(|(key, file)| format!("{key} = \"{files}/{file}\"\n")).concat();
     lab.set_options("master", &format!("{options}tls-addr = \":2376\""));
     wait_for("an alert", || {
-        swarmnet(lab, "master", "status").contains("does not answer at tls-addr")
+        swarmnet(lab, "master", "status").contains("cannot serve the API at tls-addr")
     });
     restart_engine("{}");
 
@@ -120,10 +120,7 @@ pub(crate) fn check_config_names_unfit_hosts(lab: &Lab) {
         &check("SWARMNET_TEST_SHORT_TUNNEL_KEY=1"),
         "packets, from the source address of the route",
     );
-    assert_contains(
-        &check("PATH=/absent"),
-        "✗ the rules for the egress of containers cannot be written",
-    );
+    assert_contains(&check("PATH=/absent"), "✗ the egress rules for containers cannot be written");
     assert_contains(&check("unshare -Urnm"), "use a virtual machine");
 }
 

@@ -90,7 +90,7 @@ pub(crate) fn prefers_the_private_network(engine: Engine) {
     let said = admin.types("swarmnet setup --advertise-addr eth0 master node01 node02", false);
     assert_contains(
         &said,
-        "master is a node at 10.20.20.100, which --advertise-addr eth0 does not name",
+        "master is a node at 10.20.20.100, which --advertise-addr eth0 does not match",
     );
     admin.types("swarmnet setup master node02", true);
     assert_eq!(addresses(lab), HOSTS.map(crate::lab::address));
@@ -113,6 +113,6 @@ fn asks_before_it_uses_public_addresses(lab: &Lab, admin: &Administrator) {
     assert_eq!(addresses(lab), ["", "", ""]);
     admin.types(&at_terminal("y"), true);
     assert_contains(&admin.types("swarmnet setup master node02", true), "203.0.113.120 is public");
-    let risk = "! swarm: network ingress is not encrypted, and master, node01, node02 send at public addresses";
+    let risk = "! swarm: network ingress is not encrypted, and master, node01, node02 communicate over public addresses";
     wait_for(risk, || swarmnet(lab, "master", "status").contains(risk));
 }

@@ -26,7 +26,7 @@ pub(crate) fn containers_can_be_stopped_but_not_started(lab: &Lab) {
         let ran = engine(line);
         assert_eq!(ran.ok(), line != "restart sb1", "{line}: {}", ran.text());
     }
-    assert_contains(&engine("start sb1").text(), "swarmnet does not run on this node");
+    assert_contains(&engine("start sb1").text(), "swarmnet is not running on this node");
     assert!(!lab.sh("node01", "ip -br link").stdout.contains("swpo"), "devices are left");
     lab.lab_ok(&["start", "node01", "daemon"]);
     wait_for("the container starts again", || engine("start sb1").ok());

@@ -31,8 +31,8 @@ const fn fault(
 }
 
 const ENGINE: &str = "the Docker Engine does not answer";
-const UNHEARD: &str = "hear nothing of this node";
-const UNMANAGED: &str = "no answer from these managers: 10.20.20.100:2377";
+const UNHEARD: &str = "have lost contact with this node";
+const UNMANAGED: &str = "no response from these managers: 10.20.20.100:2377";
 const FREE: &str = "node01: nft delete table ip fault";
 const SMALL_DISK: &str = "node01: disk=$(mktemp) && truncate -s 60M $disk && mkfs.ext4 -q $disk && mkdir -p /var/lib/containerd && mount $disk /var/lib/containerd && rm $disk && { cat /dev/zero > /var/lib/containerd/full || true; }";
 const REMOVE: &str = "master: docker service rm broken";
@@ -50,7 +50,7 @@ const SERVICE_FAULTS: &[Fault] = &[
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 --mount type=bind,source=/no/such/folder,target=/data nginx", REMOVE), "master", "node01", "/no/such/folder"),
     fault(("master: (timeout 9 nc -l -p 8099 </dev/null >/dev/null 2>&1 &); docker service create --detach --name broken --mode global --publish 8099:80 nginx", REMOVE), "node02", "master", "8099/tcp"),
     fault(("master: docker service create --detach --name broken --mount type=volume,source=data,target=/data,volume-driver=nas nginx", REMOVE), "master", "swarm", "no suitable node (missing plugin"),
-    fault(("master: docker service create --quiet --name broken nginx && docker service update --detach --args false broken", REMOVE), "master", "swarm", "the update of service broken stands still"),
+    fault(("master: docker service create --quiet --name broken nginx && docker service update --detach --args false broken", REMOVE), "master", "swarm", "the update of service broken is stalled"),
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 --health-cmd false --health-interval 1s --health-retries 1 nginx", REMOVE), "master", "node01", "unhealthy"),
     fault(("master: docker service create --detach --name broken --constraint node.hostname==node01 alpine no-such-program", REMOVE), "master", "node01", "no-such-program"),
     fault(("master: docker service create --detach --name broken --replicas 4 --replicas-max-per-node 1 nginx", REMOVE), "master", "swarm", "max replicas per node limit exceed"),
@@ -64,7 +64,7 @@ const SERVICE_FAULTS: &[Fault] = &[
 const SERVER_FAULTS: &[Fault] = &[
     fault(("lab: stop node02 engine", "lab: start node02 engine"), "node01", "node02", ENGINE),
     fault(("lab: pause node02 engine", "lab: resume node02 engine"), "master", "node02", ENGINE),
-    fault(("lab: stop node02 daemon", "lab: start node02 daemon"), "node02", "this server", "the swarmnet daemon does not answer"),
+    fault(("lab: stop node02 daemon", "lab: start node02 daemon"), "node02", "this server", "the swarmnet daemon does not respond"),
     fault(("lab: pause node02 daemon", "lab: resume node02 daemon"), "master", "node02", UNHEARD),
     fault(("lab: stop node02 host", "lab: start node02 host"), "node01", "node02", UNHEARD),
     fault(("lab: cut node02 master", "lab: heal"), "node02", "node02", UNMANAGED),
@@ -75,9 +75,9 @@ const SERVER_FAULTS: &[Fault] = &[
     fault(("lab: clock node02 +120d", "lab: clock node02"), "node02", "node02", "the clock of this node or of the managers is wrong"),
     fault(("lab: clock master +120d", "lab: clock master"), "node01", "node01", "the clock of this node or of the managers is wrong"),
     fault((SMALL_DISK, "node01: umount /var/lib/containerd"), "master", "node01", "the disk of /var/lib/containerd has 0 MB left"),
-    fault(("master: docker node promote node01", "master: docker node demote node01"), "node02", "swarm", "2 managers are not safer than one"),
-    fault(("master: docker node promote node01 node02\nmaster: test $(docker node ls | grep -c Reachable) = 2\nlab: stop node02 daemon", ONE_MANAGER), "node01", "node02", "1 of 3 managers do not answer the others"),
-    fault(("master: docker node promote node01 node02\nmaster: test $(docker node ls | grep -c Reachable) = 2\nlab: stop node01 daemon\nlab: stop node02 daemon", ONE_MANAGER), "master", "master", "no answer from these managers: 10.20.20.110:2377"),
+    fault(("master: docker node promote node01", "master: docker node demote node01"), "node02", "swarm", "2 managers are no safer than one"),
+    fault(("master: docker node promote node01 node02\nmaster: test $(docker node ls | grep -c Reachable) = 2\nlab: stop node02 daemon", ONE_MANAGER), "node01", "node02", "1 of 3 managers are unreachable"),
+    fault(("master: docker node promote node01 node02\nmaster: test $(docker node ls | grep -c Reachable) = 2\nlab: stop node01 daemon\nlab: stop node02 daemon", ONE_MANAGER), "master", "master", "no response from these managers: 10.20.20.110:2377"),
 ];
 
 /// Returns host and words of each alert.

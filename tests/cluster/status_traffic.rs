@@ -15,7 +15,7 @@ pub(crate) fn is_named(lab: &Lab) {
         )
     };
     lab.ok("node02", &["nft", &rule("output", "oifname swn-host")]);
-    names("✗ node02: the published port 8080/tcp does not answer this node itself");
+    names("✗ node02: the published port 8080/tcp is unreachable from this node itself");
     run("node02", "nft delete table inet fault");
 
     lab.ok(

@@ -9,10 +9,10 @@ const TRACES: &[(&str, &str)] = &[
     ("db web", "✓"),
     ("outside node02:8091", "✓"),
     ("node01 web", "✓"),
-    ("web db:81", "no program of db.1 listens on port 81"),
+    ("web db:81", "no process in db.1 listens on port 81"),
     ("web lone:80", "shares no network with it: docker service update --network-add"),
-    ("lone db:80", "nobody is called db on the networks of lone.1: no network of the swarm"),
-    ("web no-such:80", "nobody is called no-such"),
+    ("lone db:80", "the name db does not exist on the networks of lone.1: no swarm network"),
+    ("web no-such:80", "the name no-such does not exist"),
     ("outside node02:8092", "no service publishes port 8092"),
     ("outside held", "✓"),
     ("outside node01:8093", "✓"),
@@ -21,14 +21,14 @@ const TRACES: &[(&str, &str)] = &[
     ("bare node01:8091", "✓"),
     ("bare web", "call a port that web publishes, at any node: node02:PORT"),
     ("bare 192.0.2.1:80", "✓ it leaves the swarm"),
-    ("outside node02:8091 --live", "leave --live out"),
+    ("outside node02:8091 --live", "omit --live"),
     ("web bare:80", "bare uses the network of its nodes"),
     ("shy web", "✓"),
     ("web shy:8000", "listens on port 8000 of 127.0.0.1 only"),
-    ("inner 192.0.2.1:80", "inner.1 has no way to 192.0.2.1"),
+    ("inner 192.0.2.1:80", "inner.1 has no route to 192.0.2.1"),
     ("web 192.0.2.1:80", "✓ it leaves the swarm"),
-    ("nobody db:80", "nobody is no running task"),
-    ("web db", "to which port?"),
+    ("nobody db:80", "nobody is not a running task"),
+    ("web db", "specify a port"),
 ];
 
 pub(crate) fn tells_where_a_connection_ends(lab: &Lab) {
@@ -54,11 +54,14 @@ pub(crate) fn tells_where_a_connection_ends(lab: &Lab) {
     lab.lab_ok(&["cut", "node01", "node02"]);
     let lost = trace("web db:80 --live");
     lab.lab_ok(&["heal"]);
-    assert_contains(&lost, "no node has dropped it");
+    assert_contains(&lost, "no node dropped it");
 
     let dns = |words: &str| lab.sh("master", &format!("{swarmnet} debug dns {words}")).text();
     assert_contains(&dns("db --from web.1"), "virtual address of service db on front");
-    assert_contains(&dns("no-such --from web"), "nothing on these networks is called no-such");
+    assert_contains(
+        &dns("no-such --from web"),
+        "the name no-such does not exist on these networks",
+    );
     lab.sh("master", "docker exec web.1 wget -q -O /dev/null http://db/");
     let flows = lab.sh("node01", &format!("{swarmnet} debug flows")).text();
     let ends = |line: &str| line.split_whitespace().take(2).map(str::to_owned).collect::<Vec<_>>();

@@ -132,7 +132,9 @@ pub(crate) fn say_for_what_they_wait(lab: &Lab) {
     lab.docker("service update --detach --quiet --force room");
     let why = "no suitable node (scheduling constraints not satisfied on 2 nodes; \
                insufficient resources on 1 node)";
-    let waits = format!("updating: update in progress (waits for room beside the old task: {why})");
+    let waits = format!(
+        "updating: update in progress (waiting for capacity alongside the old task: {why})"
+    );
     wait_for("the reason in the status", || state(lab, "room") == waits);
     let task = lab.docker("service ps room -q --no-trunc").lines().next().unwrap().to_owned();
     let tasks = "service ps room --no-trunc --format {{.CurrentState}}|{{.Error}}";

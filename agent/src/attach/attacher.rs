@@ -136,7 +136,7 @@ impl NetworkAttacher {
         if !request.networks.is_empty()
             && let Err(left) = self.detach(&request.id, Some(given)).await
         {
-            tracing::warn!(attachment.id = %request.id, error = %left, "attachment not given back");
+            tracing::warn!(attachment.id = %request.id, error = %left, "failed to release an attachment");
         }
         error
     }

@@ -77,7 +77,7 @@ impl AttachmentFollower {
                 standalone_containers(&view, &self.node_id).cloned().collect();
             if seen.as_ref() != Some(&present) {
                 if let Err(error) = self.pass(&view).await {
-                    debug!(%error, "standalone containers not looked at");
+                    debug!(%error, "failed to check standalone containers");
                 }
                 seen = Some(present);
             }
@@ -115,7 +115,7 @@ impl AttachmentFollower {
         if self.has_left_files {
             match self.remove_left_files().await {
                 Ok(()) => self.has_left_files = false,
-                Err(error) => debug!(%error, "files of removed containers not removed"),
+                Err(error) => debug!(%error, "failed to delete the files of removed containers"),
             }
         }
         if standalone_containers(view, &self.node_id).next().is_none() {
@@ -155,12 +155,12 @@ impl AttachmentFollower {
         match ask(&self.attacher.managers, call).await {
             Ok(_) => {
                 if let AttachCall::Detach { id, from: None } = call {
-                    info!(attachment.id = %id, "container gone, attachment given back");
+                    info!(attachment.id = %id, "container gone, attachment released");
                     self.attacher.wiring.release(id).await;
                     self.has_left_files = true;
                 }
             }
-            Err(error) => debug!(%error, "managers not told of a standalone container"),
+            Err(error) => debug!(%error, "failed to report a standalone container to the managers"),
         }
     }
 
@@ -180,7 +180,7 @@ impl AttachmentFollower {
         if self.attacher.engine_networks.lacks(networks)
             && let Err(error) = self.attacher.engine_networks.ensure(networks).await
         {
-            debug!(%error, "engine networks of standalone containers not made");
+            debug!(%error, "failed to create engine networks for standalone containers");
         }
     }
 }

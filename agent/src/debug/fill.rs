@@ -65,11 +65,11 @@ pub fn alerts(tables: &[(&str, f64)], host: &str) -> Vec<Alert> {
                 "nothing: the daemon removes the oldest counters",
             ),
             _ if table.ends_with("_connections") => (
-                "further connections of the busiest service may break while they are idle",
+                "additional connections of the busiest service may break while they are idle",
                 "raise max-connections in /etc/swarmnet/swarmnet.toml, and reboot the node",
             ),
             _ => (
-                "when it is full, new services and tasks are not reached from this node",
+                "when it is full, new services and tasks are unreachable from this node",
                 "remove unused services and networks",
             ),
         };

@@ -102,9 +102,9 @@ impl HostFirewall {
         let client = Some(client.into());
         let call = Incoming { interface, client, protocol: Protocol::Tcp, to: to.into() };
         Some(match call.at_service(&self.rules, port) {
-            Verdict::Accept if route.is_none() => {
-                Verdict::Drop("the routing table, which has no way back to the client,".to_owned())
-            }
+            Verdict::Accept if route.is_none() => Verdict::Drop(
+                "the routing table, which has no route back to the client,".to_owned(),
+            ),
             verdict @ (Verdict::Accept | Verdict::Unknown(_) | Verdict::Drop(_)) => verdict,
         })
     }
@@ -160,9 +160,9 @@ impl HostFirewall {
         let chain = dropping(Some(public_address(Family::Ipv4)), Some(HTTPS))?;
         let what = format!("{chain} drops the egress of tasks");
         Some(match dropping(None, None) {
-            Some(_) => Alert::fault(host, what, "they reach nothing outside", EGRESS_REMEDY),
+            Some(_) => Alert::fault(host, what, "they cannot reach external hosts", EGRESS_REMEDY),
             None => {
-                Alert::risk(host, what, "they do not reach the internet by HTTPS", EGRESS_REMEDY)
+                Alert::risk(host, what, "they cannot reach the internet over HTTPS", EGRESS_REMEDY)
             }
         })
     }
@@ -185,7 +185,7 @@ impl HostFirewall {
         Some(Alert::risk(
             host,
             format!("firewall rules have no effect on published ports: {places}"),
-            "with firewall = \"bypass\", clients reach these ports whatever the rules say",
+            "with firewall = \"bypass\", clients reach these ports regardless of the rules",
             "set firewall = \"auto\" in /etc/swarmnet/swarmnet.toml, then: systemctl restart swarmnet",
         ))
     }
@@ -197,18 +197,23 @@ impl HostFirewall {
             self.rules.tables.iter().any(|table| table.name == TABLE && table.sees(family));
         let (what, remedy) = if forwards.is_ok_and(|is_on| !is_on) {
             (
-                format!("the node forwards no {family} packets"),
+                format!("the node does not forward {family} packets"),
                 "start the Docker Engine, or: swarmnet enable-forwarding",
             )
         } else if !has_table && self.rules.unread.is_none() {
             (
                 format!("swarmnet's nft table for {family} is missing"),
-                "journalctl -u swarmnet says why",
+                "check the log: journalctl -u swarmnet",
             )
         } else {
             return None;
         };
-        Some(Alert::fault(host, what, "clients do not reach the published ports there", remedy))
+        Some(Alert::fault(
+            host,
+            what,
+            "clients cannot reach the published ports on this node",
+            remedy,
+        ))
     }
 
     /// Returns the best verdict on a client of a port, over the addresses of the host.
@@ -241,7 +246,7 @@ impl HostFirewall {
         let is_total = by_chain.values().flatten().count() == ports.len()
             && matches!(self.best(&any, family, None), Some(Verdict::Drop(_)));
         let new = if is_total && family == Family::Ipv4 { Alert::fault } else { Alert::risk };
-        let effect = "no other machine reaches these published ports there";
+        let effect = "other machines cannot reach these published ports on this node";
         let alert = |(chain, ports)| {
             let what = format!("{chain} drops all {family} clients of {}", listed(ports)?);
             Some(new(host, what, effect, PORT_REMEDY))

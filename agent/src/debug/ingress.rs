@@ -172,7 +172,7 @@ fn owned(evidence: &Evidence, owner: &Owner) -> IngressPort {
         conflict: true,
         owner: Some(match owner.listens {
             true => owner.program.name.clone(),
-            false => format!("{}, which does not run now", owner.program.name),
+            false => format!("{}, which is not running", owner.program.name),
         }),
     }
 }

@@ -58,17 +58,17 @@ pub enum DebugError {
     Files(#[from] LocalError),
     #[error("no such task on this node: {task}")]
     NoTask { task: String },
-    #[error("this packet is not one of a trace")]
+    #[error("this packet is not part of a trace")]
     NoTrace,
-    #[error("only a manager knows that")]
+    #[error("this information is only available on a manager")]
     NoManager,
-    #[error("nobody can ask for the name {name:?}")]
+    #[error("{name:?} is not a valid DNS name")]
     NoName { name: String },
     #[error("loading the programs for a trace")]
     Programs(#[source] DataplaneError),
     #[error("running a program")]
     Run(#[source] std::io::Error),
-    #[error("the packet goes in a circle on this node")]
+    #[error("the packet loops on this node")]
     Circle,
     #[error("writing the answer")]
     Json(#[source] serde_json::Error),

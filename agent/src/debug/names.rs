@@ -139,9 +139,9 @@ fn otherwise(dns_client: &DnsClient) -> String {
         servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     };
     match &dns_client.upstreams {
-        Upstreams::Nobody => "nobody: all networks of the task are internal".to_owned(),
+        Upstreams::Nobody => "none: all networks of the task are internal".to_owned(),
         Upstreams::Host => "the name servers of the host".to_owned(),
-        Upstreams::Own { servers: own, .. } => format!("{} (named by the user)", servers(own)),
+        Upstreams::Own { servers: own, .. } => format!("{} (set by the user)", servers(own)),
         Upstreams::Engines { .. } => "the engine's resolver in the container".to_owned(),
     }
 }

@@ -80,7 +80,7 @@ pub(super) fn explain(
     } else {
         TRUSTED
     };
-    Some((text, format!("if the call is wanted, add {wanted} to {}", place(label.name))))
+    Some((text, format!("to allow the call, add {wanted} to {}", place(label.name))))
 }
 
 fn caller(evidence: &Evidence, call: &Call) -> Option<Names> {

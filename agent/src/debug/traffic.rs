@@ -57,7 +57,7 @@ fn visits(evidence: &Evidence) -> Result<Vec<Traffic>, DebugError> {
             }
         };
         let stat = evidence.maps.svc_stat(index)?;
-        let why = if stat.refused > 0 { "no container of the service serves" } else { "" };
+        let why = if stat.refused > 0 { "the service has no available container" } else { "" };
         found.push(Traffic {
             counted_by: format!("service {index}"),
             from: Party::outside(),

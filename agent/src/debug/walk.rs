@@ -119,11 +119,12 @@ impl PacketTracer<'_> {
         let overlay = own().find(|e| !e.is_gateway() && e.address.contains(to));
         let task = self.evidence.task_name(&id);
         if own().next().is_none() {
-            self.say(format!("{task} calls {to}, port {port}; it is on no network of the swarm"));
+            self.say(format!("{task} calls {to}, port {port}; it is not on a swarm network"));
             return Ok(WalkStep::End(End::Host));
         }
         let Some(endpoint) = overlay.or_else(|| own().find(|e| e.is_gateway())) else {
-            let why = format!("{task} has no way to {to}: it is on no network with this address");
+            let why =
+                format!("{task} has no route to {to}: none of its networks contains this address");
             let remedy = "docker service update --network-add NETWORK SERVICE".to_owned();
             return Ok(WalkStep::End(End::Lost { why, remedy }));
         };
@@ -163,7 +164,8 @@ impl PacketTracer<'_> {
             None => self.device(is_uplink)?.map(|(index, _)| index),
         };
         let Some(ifindex) = device else {
-            let why = "no network interface of this node has the programs of swarmnet".to_owned();
+            let why = "swarmnet's eBPF programs are not attached to any interface of this node"
+                .to_owned();
             return Ok(WalkStep::End(End::Lost {
                 why,
                 remedy: "swarmnet debug verify".to_owned(),
@@ -220,7 +222,7 @@ impl PacketTracer<'_> {
         Ok(match action {
             ACT_TUNNEL => {
                 let to = remote.addr();
-                let what = if is_answer { "the answer goes" } else { "goes" };
+                let what = if is_answer { "the reply goes" } else { "goes" };
                 let encrypted = ifindex == self.encrypted_device()?;
                 let tunnel = if encrypted { "encrypted tunnel" } else { "tunnel" };
                 self.say(format!("{what} through the {tunnel} to {}", self.node_at(to)));
@@ -228,7 +230,7 @@ impl PacketTracer<'_> {
             }
             ACT_PEER => self.deliver(ifindex, outcome.frame, is_answer)?,
             ACT_EGRESS | ACT_NEIGH | ACT_INGRESS if is_answer => {
-                self.say(format!("the answer leaves for {}", frame::addresses(&outcome.frame).1));
+                self.say(format!("the reply leaves for {}", frame::addresses(&outcome.frame).1));
                 WalkStep::End(End::Answered)
             }
             _ => WalkStep::End(End::Host),
@@ -297,7 +299,7 @@ impl PacketTracer<'_> {
         let iface = self.evidence.maps.get::<Ifaces>(&ifindex)?.unwrap_or_default();
         let Party { name, service } = self.parties.get(iface.vni, iface.addr.addr());
         if is_answer {
-            self.say(format!("the answer arrives at {name}"));
+            self.say(format!("the reply arrives at {name}"));
             return Ok(WalkStep::End(End::Answered));
         }
         self.say(format!("arrives in the container of {name}"));
@@ -309,20 +311,23 @@ impl PacketTracer<'_> {
             Ok(WalkStep::End(End::Lost { why, remedy: remedy.to_owned() }))
         };
         match sandbox.and_then(|sandbox| served(&sandbox, port)) {
-            Some(PortAccess::Everyone) => self.say(format!("a program listens on port {port}")),
+            Some(PortAccess::Everyone) => self.say(format!("a process listens on port {port}")),
             Some(PortAccess::LoopbackOnly) => {
-                let why = format!("the program of {name} listens on port {port} of 127.0.0.1 only");
-                return lost(why, "have it listen on 0.0.0.0: others do not reach 127.0.0.1");
+                let why = format!("the process in {name} listens on port {port} of 127.0.0.1 only");
+                return lost(
+                    why,
+                    "configure it to listen on 0.0.0.0: other containers cannot reach 127.0.0.1",
+                );
             }
             Some(PortAccess::Closed) => {
-                let why = format!("no program of {name} listens on port {port}");
+                let why = format!("no process in {name} listens on port {port}");
                 return lost(
                     why,
                     &format!("it may use another port: docker service logs {service}"),
                 );
             }
             None => {
-                let why = format!("no program runs in the container of {name}");
+                let why = format!("no process is running in the container of {name}");
                 return lost(why, &format!("docker service ps {service}"));
             }
         }

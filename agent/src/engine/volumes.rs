@@ -48,7 +48,7 @@ pub(crate) fn warning(
     }
     let differing = differing.join(", ");
     Some(format!(
-        "volume {name} was made with other driver options ({differing}) and keeps them until it is \
+        "volume {name} was created with different driver options ({differing}) and keeps them until it is \
              removed from this node"
     ))
 }
@@ -80,7 +80,7 @@ mod tests {
         let warning = |volume| warning("data", &asked, &volume);
         assert_eq!(
             warning(volume("local", &old)).unwrap(),
-            "volume data was made with other driver options (device, o) and keeps them until it is \
+            "volume data was created with different driver options (device, o) and keeps them until it is \
              removed from this node"
         );
         assert!(warning(volume("local", &[])).unwrap().contains("(device, o, type)"));

@@ -104,7 +104,7 @@ impl Watcher {
         let version = facts.version.clone();
         if self.facts.send_replace(Some(facts)).is_none() {
             self.backoff.reset();
-            info!(version, "the Docker Engine answers");
+            info!(version, "the Docker Engine is available");
             self.standalone.send_modify(|count| *count += 1);
             self.wake(Wake::All).await;
         }
@@ -112,7 +112,7 @@ impl Watcher {
 
     fn report_absence(&self, error: &EngineError) {
         if self.facts.send_replace(None).is_some() {
-            warn!(%error, "the Docker Engine is away");
+            warn!(%error, "the Docker Engine is unavailable");
         }
     }
 

@@ -91,7 +91,7 @@ impl Proxy {
                         return Ok(refusal(StatusCode::URI_TOO_LONG, it.message()));
                     }
                     Err(status) => {
-                        tracing::debug!(task = %self.task, addr, %status, "an API request waits for a manager")
+                        tracing::debug!(task = %self.task, addr, %status, "an API request is waiting for a manager")
                     }
                 }
                 failed = Some(addr);

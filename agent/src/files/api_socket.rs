@@ -78,7 +78,7 @@ impl ApiSockets {
         {
             let task = TaskId::from_text(entry.file_name().to_string_lossy());
             if let Err(error) = self.serve(files, &task) {
-                tracing::error!(%task, %error, "the API socket of a task does not answer until the task is replaced");
+                tracing::error!(%task, %error, "the API socket of a task is unavailable until the task is replaced");
             }
         }
     }

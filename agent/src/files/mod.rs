@@ -197,7 +197,7 @@ fn remove_others(directory: &Path, tasks: &BTreeSet<&TaskId>) -> io::Result<()> 
 /// Logs a failed removal; the next sweep tries again.
 fn report(removed: io::Result<()>) {
     if let Err(error) = removed {
-        tracing::warn!(%error, "secrets and configs of a task not removed");
+        tracing::warn!(%error, "failed to remove a task's secrets and configs");
     }
 }
 

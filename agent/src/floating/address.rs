@@ -158,7 +158,7 @@ impl Address {
         if has_moved {
             let shown = describe(self.address, state, &tick.desired.nodes);
             let what =
-                if self.held { "floating address taken" } else { "floating address given up" };
+                if self.held { "floating address taken" } else { "floating address released" };
             tracing::info!(address = %self.address, holder = shown.holder, cause = shown.cause, "{what}");
         }
         Ok(entry)

@@ -82,7 +82,7 @@ impl FloatingAddresses {
         if self.report.send_replace(report).failure != failure
             && let Some(error) = failure
         {
-            tracing::warn!(error, "floating addresses do not work, trying again");
+            tracing::warn!(error, "floating addresses failed, retrying");
         }
     }
 

@@ -30,7 +30,7 @@ impl HookRun {
         run.spawn(async move {
             attempt(&program, address, TIMEOUT).await.map_err(|error| {
                 // The hook's output may have a token of the cloud.
-                tracing::warn!(%address, "the floating-hook has failed; swarmnet status on a manager says why");
+                tracing::warn!(%address, "the floating-hook failed; for details, run swarmnet status on a manager");
                 format!("{}: {error}", program.display())
             })
         });
@@ -72,15 +72,15 @@ impl HookCheck {
 pub fn hook_alert(program: &Path, host: &str) -> Option<Alert> {
     let what =
         format!("the floating-hook {} cannot run: {}", program.display(), check(program).err()?);
-    let remedy = "install the program with mode 755 and Unix line ends, or correct floating-hook in /etc/swarmnet/swarmnet.toml";
-    Some(Alert::fault(host, what, "this node cannot take a floating address over", remedy))
+    let remedy = "install the program with mode 755 and Unix line endings, or correct floating-hook in /etc/swarmnet/swarmnet.toml";
+    Some(Alert::fault(host, what, "this node cannot take over a floating address", remedy))
 }
 
 /// Checks that a program and its interpreter are executable files.
 fn check(program: &Path) -> io::Result<()> {
     let is_executable = |path: &Path| match path.metadata()?.is_file() {
         true => Ok(access(path, AccessFlags::X_OK)?),
-        false => Err(io::Error::other("it is no file")),
+        false => Err(io::Error::other("it is not a file")),
     };
     is_executable(program)?;
     let mut head = Vec::new();

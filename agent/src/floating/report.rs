@@ -11,8 +11,8 @@ use super::desired::{Desired, NodeKey};
 use super::state::{Role, State};
 use crate::netlink::link::Mac;
 
-const UNSERVED: &str = "clients do not reach the service at this address";
-const CANDIDATES: &str = "it needs a node that is up, not drained, in its subnet or with a working floating-hook, within swarmnet.publish.floating.constraints, without its ports in closed-ports, and that reaches a task and other nodes";
+const UNSERVED: &str = "clients cannot reach the service at this address";
+const CANDIDATES: &str = "check that a node is up and not drained, is in the subnet or has a working floating-hook, meets swarmnet.publish.floating.constraints, does not list the ports in closed-ports, and can reach a task and other nodes";
 
 /// Address and host name of each node.
 type Nodes = BTreeMap<NodeKey, (IpAddr, String)>;
@@ -51,7 +51,7 @@ pub(crate) fn describe(
     let cause = match takeover.previous.map(name) {
         Some(previous) if takeover.is_handover => format!("handed over by {previous}"),
         Some(previous) => format!("{previous} failed"),
-        None if takeover.at.is_some() => "no holder before".to_owned(),
+        None if takeover.at.is_some() => "no previous holder".to_owned(),
         None => String::new(),
     };
     FloatingAddress {
@@ -69,14 +69,14 @@ pub(super) fn failure_alert(host: &str, failure: &str) -> Alert {
     Alert::fault(
         host,
         what,
-        "it takes no address over",
+        "it cannot take over an address",
         "systemctl restart swarmnet; its unit must allow AF_PACKET",
     )
 }
 
 pub(super) fn stopping_alert(host: &str) -> Alert {
     let effect =
-        "it takes no floating address and no new task, and its tasks get no new connections";
+        "it accepts no floating addresses or new tasks, and its tasks get no new connections";
     Alert::risk(
         host,
         "this node has handed over for a shutdown",
@@ -107,7 +107,7 @@ impl AddressReport {
             alerts.extend(self.without_standby(host, address));
             alerts.extend(self.other_clients(host, address, desired));
         } else if takeover.holder.is_none() && alerts.is_empty() {
-            let what = format!("no holder of the floating address {address} is heard");
+            let what = format!("no node is announcing the floating address {address}");
             alerts.push(Alert::fault(host, what, UNSERVED, CANDIDATES));
         }
         alerts
@@ -131,7 +131,7 @@ impl AddressReport {
                 "the cloud translates the floating address {address} to {anchor}, where its ports are closed"
             );
             let remedy = format!(
-                "set floating-anchor = \"{anchor}\" in /etc/swarmnet/swarmnet.toml, and on each other candidate its own such address. Then: systemctl restart swarmnet"
+                "set floating-anchor = \"{anchor}\" in /etc/swarmnet/swarmnet.toml, and likewise on every other candidate, with its own address. Then: systemctl restart swarmnet"
             );
             return Some(Alert::fault(host, what, UNSERVED, &remedy));
         }
@@ -142,7 +142,8 @@ impl AddressReport {
         match self.peers.iter().map(|(_, status)| status.check).max().unwrap_or_default() {
             Check::Answered => None,
             Check::Lost => {
-                let what = format!("no other node sees the floating address {address} answer");
+                let what =
+                    format!("the floating address {address} does not respond to any other node");
                 Some(Alert::fault(
                     host,
                     what,
@@ -151,10 +152,10 @@ impl AddressReport {
                 ))
             }
             Check::Unanswered => unchecked(
-                "it does not answer the pings of other nodes",
-                "ask it from outside, and allow ICMP from the nodes in the firewall of the cloud",
+                "it does not respond to pings from other nodes",
+                "test it from outside, and allow ICMP from the nodes in the cloud firewall",
             ),
-            Check::Impossible => unchecked("no other node can ask it", "ask it from outside"),
+            Check::Impossible => unchecked("no other node can probe it", "test it from outside"),
         }
     }
 
@@ -162,11 +163,11 @@ impl AddressReport {
         let (what, effect) = match self.state.role == Role::Leaving {
             true => (
                 format!("no other node may hold the floating address {address}"),
-                "this node keeps it, and the address ends with the node",
+                "this node keeps it, and the address goes down if the node fails",
             ),
             false => (
-                format!("no standby is ready to take the floating address {address} over"),
-                "the address ends with this node",
+                format!("no standby is ready to take over the floating address {address}"),
+                "the address goes down if this node fails",
             ),
         };
         (self.ready_standbys.is_empty() && !self.has_successor)
@@ -185,7 +186,7 @@ impl AddressReport {
         Some(Alert::risk(
             host,
             what,
-            "who reaches the address depends on its holder",
+            "access to the address depends on which node holds it",
             "give all candidates the same list",
         ))
     }
@@ -194,9 +195,12 @@ impl AddressReport {
 fn hook_failure_alert(host: &str, address: IpAddr, role: Role, failure: &str) -> Alert {
     let what = format!("{HOOK_FAILS}{address}: {failure}");
     match role.holds() {
-        true => {
-            Alert::fault(host, what, UNSERVED, "correct the hook, which is tried again and again")
-        }
-        false => Alert::risk(host, what, "the node has passed the address on", "correct the hook"),
+        true => Alert::fault(host, what, UNSERVED, "fix the hook; it is retried automatically"),
+        false => Alert::risk(
+            host,
+            what,
+            "the node has handed the address to another node",
+            "fix the hook",
+        ),
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
         alerts.push(Alert::fault(
             host,
             "the Docker Engine does not answer",
-            "no container can be started or stopped there; those that have ended start on other nodes",
+            "containers cannot be started or stopped there; those that exit are replaced on other nodes",
             "systemctl status docker; journalctl -u docker; then: systemctl restart docker",
         ));
     }
@@ -60,13 +60,13 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
     alerts.extend(seen.retransmitting.iter().map(|(percent, task)| lossy(host, task, *percent)));
     if !seen.silent_name_servers.is_empty() {
         let servers: Vec<_> = seen.silent_name_servers.iter().map(ToString::to_string).collect();
-        let what = format!("no name server of this node answers: {}", servers.join(", "));
-        let effect = "containers there find services by name, but nothing outside the swarm";
+        let what = format!("no name server of this node responds: {}", servers.join(", "));
+        let effect = "its containers can resolve service names, but not external names";
         alerts.push(Alert::risk(
             host,
             what,
             effect,
-            "see `dns` in the engine's daemon.json, else /etc/resolv.conf",
+            "check `dns` in the engine's daemon.json, or /etc/resolv.conf",
         ));
     }
     alerts
@@ -75,19 +75,20 @@ pub(super) fn judge(seen: &NodeObservations<'_>) -> Vec<Alert> {
 pub(super) fn slow_engine(host: &str) -> Alert {
     Alert::risk(
         host,
-        "the Docker Engine answers slowly",
+        "the Docker Engine responds slowly",
         "its settings and containers are not checked",
         "try again; journalctl -u docker",
     )
 }
 
 fn unreachable(host: &str, port: u16, reason: &str) -> Alert {
-    let what = format!("the published port {port}/tcp does not answer this node itself: {reason}");
-    let remedy = "see whether the firewall passes the interface swn-host; swarmnet debug trace follows a packet";
+    let what =
+        format!("the published port {port}/tcp is unreachable from this node itself: {reason}");
+    let remedy = "check that the firewall allows the interface swn-host; trace a packet with swarmnet debug trace";
     Alert::fault(
         host,
         what,
-        "programs on this node, such as a proxy, do not reach the service",
+        "processes on this node, such as a proxy, cannot reach the service",
         remedy,
     )
 }
@@ -107,29 +108,31 @@ fn lossy(host: &str, task: &str, percent: u64) -> Alert {
 fn owned(host: &str, port: &OwnedPort) -> Alert {
     let OwnedPort { port, address, program, listens } = port;
     let place = address.map_or_else(String::new, |address| format!(" at {address}"));
-    let take =
-        format!("publish another port; or give it to the service: swarmnet port take {port}");
+    let take = format!(
+        "publish another port, or release this one to the service: swarmnet port take {port}"
+    );
     if *listens {
         let what = format!("{program} has {port}, a published port of a service{place}");
-        let effect = "the program keeps it: there, clients reach the program and not the service";
-        return Alert::risk(host, what, effect, &format!("{take}, once the program has ended"));
+        let effect = "on this node, clients reach that process instead of the service";
+        return Alert::risk(host, what, effect, &format!("{take}, after stopping the process"));
     }
-    let what = format!("{port}, a published port of a service, is kept for {program}{place}");
-    let effect = "the program does not run now: there, nobody answers at this port";
-    Alert::risk(host, what, effect, &format!("start the program; {take}"))
+    let what = format!("{port}, a published port of a service, is reserved for {program}{place}");
+    let effect = "the process is not running, so nothing responds on this port there";
+    Alert::risk(host, what, effect, &format!("start the process; {take}"))
 }
 
 fn disk_alert(host: &str, disk: &DiskSpace) -> Option<Alert> {
     let free = disk.free >> 20;
     let path = disk.path.display();
     let what = format!("the disk of {path} has {free} MB left");
-    let remedy = "make room: docker system df; docker system prune";
-    let effect = "containers and images cannot be written, and a manager cannot keep its log";
+    let remedy = "free up disk space: docker system df; docker system prune";
+    let effect = "containers and images cannot be written, and a manager cannot write its log";
     if disk.free < DISK_FULL {
         return Some(Alert::fault(host, what, effect, remedy));
     }
     if let Some(files) = disk.files_free.filter(|files| *files < FILES_FULL) {
-        let what = format!("the disk of {path} has room, but can take only {files} more files");
+        let what =
+            format!("the disk of {path} has free space, but inodes for only {files} more files");
         let remedy = "remove small files: df -i; docker system prune";
         return Some(Alert::fault(host, what, effect, remedy));
     }
@@ -140,18 +143,18 @@ fn disk_alert(host: &str, disk: &DiskSpace) -> Option<Alert> {
 fn clock(host: &str, ahead: i64) -> Option<Alert> {
     let off = ahead.abs();
     let (direction, effect) = match ahead > 0 {
-        true => ("ahead of", "certificates may seem to have ended: this node may be locked out"),
-        false => ("behind", "what is written down there has a wrong time"),
+        true => ("ahead of", "certificates may appear expired: this node may be locked out"),
+        false => ("behind", "timestamps from this node are wrong"),
     };
     let what = format!(
-        "the clock is {} {direction} that of the leading manager",
+        "the clock is {} {direction} the leader's clock",
         duration_text(Duration::from_secs(off.unsigned_abs()))
     );
-    let remedy = "set it, and let something keep it: apt install systemd-timesyncd; timedatectl";
+    let remedy = "enable time synchronization: apt install systemd-timesyncd; timedatectl";
     if off > CLOCK_S_BROKEN {
         return Some(Alert::fault(host, what, effect, remedy));
     }
-    (off > CLOCK_S_MAX).then(|| Alert::risk(host, what, "logs are in a wrong order", remedy))
+    (off > CLOCK_S_MAX).then(|| Alert::risk(host, what, "logs appear out of order", remedy))
 }
 
 fn old_swarm(host: &str, age: i64) -> Option<Alert> {
@@ -175,9 +178,9 @@ fn data_plane(host: &str, before: &PlaneState, now: &PlaneState) -> Vec<Alert> {
             1 => String::new(),
             count => format!(", and {} more", count - 1),
         };
-        let what = format!("the network is not as it should be: {first}{more}");
-        let effect = "some containers there may not be reached";
-        let remedy = "journalctl -u swarmnet says why; swarmnet debug verify lists them";
+        let what = format!("the network is out of sync: {first}{more}");
+        let effect = "some containers on this node may be unreachable";
+        let remedy = "find the cause with journalctl -u swarmnet; list the differences with swarmnet debug verify";
         alerts.push(Alert::fault(host, what, effect, remedy));
     }
     let grown = now.drops.iter().filter_map(|dropped| {
@@ -187,7 +190,7 @@ fn data_plane(host: &str, before: &PlaneState, now: &PlaneState) -> Vec<Alert> {
     });
     alerts.extend(grown.map(|(dropped, packets)| {
         let what = format!("{packets} packets were dropped within a second: {}", dropped.cause);
-        let effect = "whoever sent them gets no answer";
+        let effect = "the senders get no response";
         Alert::risk(host, what, effect, dropped.fix)
     }));
     alerts
@@ -274,13 +277,13 @@ mod tests {
                 "Fault: the Docker Engine does not answer",
                 "Fault: the disk of /full has 1 MB left",
                 "Risk: the disk of /low has 900 MB left",
-                "Fault: the disk of /many has room, but can take only 0 more files",
-                "Fault: the clock is 2 h behind that of the leading manager",
-                "Fault: the network is not as it should be: set a",
+                "Fault: the disk of /many has free space, but inodes for only 0 more files",
+                "Fault: the clock is 2 h behind the leader's clock",
+                "Fault: the network is out of sync: set a",
                 "Risk: 7 packets were dropped within a second: a table is full",
                 "Risk: sshd (pid 7) has 22/tcp, a published port of a service",
-                "Risk: 80/tcp, a published port of a service, is kept for nginx (pid 8) at 10.0.0.1",
-                "Risk: no name server of this node answers: 10.0.0.53",
+                "Risk: 80/tcp, a published port of a service, is reserved for nginx (pid 8) at 10.0.0.1",
+                "Risk: no name server of this node responds: 10.0.0.53",
             ]
         );
     }

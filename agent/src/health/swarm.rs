@@ -51,8 +51,9 @@ pub(crate) async fn health(
             }
         }
         Err(busy) if busy.code() == Code::FailedPrecondition => {
-            let (what, effect) = ("a connectivity test goes on", "nobody knows how the others are");
-            let waits = Alert::risk("swarm", what, effect, "ask again in some seconds");
+            let (what, effect) =
+                ("a connectivity test is in progress", "the state of the other nodes is unknown");
+            let waits = Alert::risk("swarm", what, effect, "try again in a few seconds");
             let alerts = own.alerts(None).await.into_iter().chain([waits]).collect();
             return Health { alerts, ..Health::default() };
         }
@@ -62,7 +63,7 @@ pub(crate) async fn health(
     let mut missing = without_leader(&own.hostname, &silent, problem);
     if let Some(full) = full_disk(&own.state_dir) {
         missing.remedy = format!(
-            "{full}, and a manager cannot lead without room: docker system prune. If that is not enough: {}",
+            "{full}, and a manager cannot lead without disk space: docker system prune. If that is not enough: {}",
             missing.remedy
         );
     }
@@ -87,26 +88,27 @@ async fn silent(addresses: Vec<String>) -> Vec<String> {
 
 fn without_leader(host: &str, silent: &[String], problem: Option<String>) -> Alert {
     let reason = problem.map(|problem| format!(" ({problem})")).unwrap_or_default();
-    let effect = "containers and published ports go on, but nothing can be changed from here";
+    let effect =
+        "containers and published ports keep working, but nothing can be changed from here";
     // Certificates are renewed long before their end, except for removed nodes.
     if names_expired_certificate(&reason) {
         let what = format!(
-            "the clock of this node or of the managers is wrong: certificates do not count{reason}"
+            "the clock of this node or of the managers is wrong: certificates are rejected{reason}"
         );
-        let remedy = "compare `date` on all of them. Set the wrong one, and let something keep it: \
-                      apt install systemd-timesyncd; timedatectl. If all are right, this node was removed from the \
-                      swarm while it was off: docker swarm leave --force, and join again";
+        let remedy = "compare `date` on all of them. Enable time synchronization where it is wrong: \
+                      apt install systemd-timesyncd; timedatectl. If all are correct, this node was removed from the \
+                      swarm while it was offline: docker swarm leave --force, and join again";
         return Alert::fault(host, what, effect, remedy);
     }
     if silent.is_empty() {
         let what = format!("the managers have no leader, or refuse this node{reason}");
-        let remedy = "more than half of the managers must run and reach each other. If they are lost for good: \
+        let remedy = "more than half of the managers must be running and able to reach each other. If they are permanently lost: \
                       docker swarm init --force-new-cluster";
         return Alert::fault(host, what, effect, remedy);
     }
-    let what = format!("no answer from these managers: {}{reason}", silent.join(", "));
-    let remedy = "start them (systemctl start swarmnet), and let this node reach 2377/tcp there. If most of them \
-                  are lost for good: docker swarm init --force-new-cluster on one that is left";
+    let what = format!("no response from these managers: {}{reason}", silent.join(", "));
+    let remedy = "start them (systemctl start swarmnet), and allow 2377/tcp from this node. If most of them \
+                  are permanently lost: docker swarm init --force-new-cluster on a remaining manager";
     Alert::fault(host, what, effect, remedy)
 }
 
@@ -118,7 +120,7 @@ mod tests {
     fn the_silent_managers_are_named() {
         let silent = ["10.0.0.2:2377".to_owned()];
         let alert = without_leader("node01", &silent, Some("connection refused".to_owned()));
-        let text = "no answer from these managers: 10.0.0.2:2377 (connection refused)";
+        let text = "no response from these managers: 10.0.0.2:2377 (connection refused)";
         assert_eq!(alert.what, text);
         assert!(
             without_leader("node01", &[], None).what.starts_with("the managers have no leader")

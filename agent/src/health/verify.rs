@@ -28,7 +28,7 @@ impl Checkup {
         let received = self.views.borrow().clone();
         let mut found = Vec::new();
         if let Some(problem) = self.problem.borrow().as_ref() {
-            let what = format!("this node works by what it was told before: {problem}");
+            let what = format!("this node is using its last known configuration: {problem}");
             found.push(Difference::new(Sources::ManagersAndNode, what));
         }
         let state = self.wiring.inspect().await;
@@ -58,7 +58,8 @@ fn compare(
     let missing = without.map(|assigned| format!("{} has no container", assigned.task.name()));
     let strange =
         containers.iter().filter(|(_, task)| !view.contains_key(&ItemKey::Task((*task).clone())));
-    let left = strange.map(|(id, task)| format!("container {id:.12} is left of task {task}"));
+    let left =
+        strange.map(|(id, task)| format!("container {id:.12} is left over from task {task}"));
     missing.chain(left).map(|what| Difference::new(Sources::NodeAndContainers, what)).collect()
 }
 
@@ -89,7 +90,7 @@ mod tests {
         let old = TaskId::from_text("t0");
         assert_eq!(
             texts(&[("c0", &old)]),
-            ["web.1 has no container", "container c0 is left of task t0"]
+            ["web.1 has no container", "container c0 is left over from task t0"]
         );
     }
 }

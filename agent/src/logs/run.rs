@@ -37,13 +37,13 @@ async fn run(parts: LogParts, mut commands: mpsc::Receiver<LogCommand>, stop: Ca
             Some(ended) = sending.join_next() => match ended {
                 Ok(ended) => drop(under_way.remove(&ended)),
                 Err(error) => {
-                    tracing::error!(%error, "sending logs has failed");
+                    tracing::error!(%error, "failed to send logs");
                     under_way.clear();
                 }
             },
             Some(command) = commands.recv() => {
                 if under_way.len() >= LOG_STREAMS_PER_NODE_MAX {
-                    warn!(bound = LOG_STREAMS_PER_NODE_MAX, "too many readers of logs");
+                    warn!(bound = LOG_STREAMS_PER_NODE_MAX, "too many log readers");
                     continue;
                 }
                 // A user gets the existing lines first, then follows: the second request may arrive
@@ -60,11 +60,11 @@ async fn run(parts: LogParts, mut commands: mpsc::Receiver<LogCommand>, stop: Ca
 async fn carry_out(parts: Arc<LogParts>, command: LogCommand) -> (String, bool) {
     let subscription = (command.subscription.clone(), command.options.follow);
     let Some(addr) = parts.managers.address_of(&command.manager) else {
-        debug!(manager = %command.manager, "logs are wanted by an unknown manager");
+        debug!(manager = %command.manager, "an unknown manager requested logs");
         return subscription;
     };
     if let Err(status) = publish(&parts, &addr, command).await {
-        debug!(manager = addr, %status, "logs not sent to their end");
+        debug!(manager = addr, %status, "log stream interrupted");
     }
     subscription
 }

@@ -16,7 +16,7 @@ use super::sysctl;
 pub enum ForwardingError {
     #[error("writing the rules that keep the host from routing")]
     Firewall(#[from] FirewallError),
-    #[error("switching forwarding on")]
+    #[error("enabling forwarding")]
     Sysctl(#[from] io::Error),
 }
 

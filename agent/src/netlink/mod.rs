@@ -59,7 +59,7 @@ pub enum NetlinkError {
         #[source]
         source: rtnetlink::Error,
     },
-    #[error("{what}: no answer within {} s", CALL_TIMEOUT.as_secs())]
+    #[error("{what}: no response within {} s", CALL_TIMEOUT.as_secs())]
     Timeout { what: String },
     #[error("counting IPsec policies")]
     Policies(#[source] io::Error),

@@ -27,13 +27,13 @@ pub enum FirewallError {
         #[source]
         source: std::io::Error,
     },
-    #[error("{program}: no answer within {} s", RUN_TIMEOUT.as_secs())]
+    #[error("{program}: no response within {} s", RUN_TIMEOUT.as_secs())]
     Timeout { program: &'static str },
     #[error("{program} refused: {message}")]
     Refused { program: &'static str, message: String },
     #[error("the rules have more than {} MiB", LISTING_BYTES_MAX >> 20)]
     TooLong,
-    #[error("{program} printed something that is no listing")]
+    #[error("{program} printed unexpected output")]
     Listing {
         program: &'static str,
         #[source]

@@ -199,7 +199,7 @@ where
         while !rest.is_empty() {
             // The decoder's error may quote the message, which has the private key.
             let message = NetlinkMessage::<GenlMessage<F>>::deserialize(rest)
-                .map_err(|_| io::Error::other("the kernel's answer is not understood"))?;
+                .map_err(|_| io::Error::other("unexpected response from the kernel"))?;
             let length = (message.header.length as usize).next_multiple_of(4);
             rest = rest.get(length..).unwrap_or_default();
             let code = if let NetlinkPayload::InnerMessage(answer) = message.payload {

@@ -39,7 +39,7 @@ pub fn policies() -> io::Result<Policies> {
     socket.set_non_blocking(true)?;
     socket.send(&question(), 0)?;
     let (answer, _) = socket.recv_from_full()?;
-    read(&answer).ok_or_else(|| io::Error::other("the kernel's policies are not understood"))
+    read(&answer).ok_or_else(|| io::Error::other("cannot parse the kernel's policies"))
 }
 
 fn question() -> Vec<u8> {

@@ -92,7 +92,7 @@ pub async fn run(
 }
 
 async fn findings(inputs: &ProbeInputs, number: u64) -> Result<Findings, String> {
-    let received = inputs.views.borrow().clone().ok_or("the node is in no swarm")?;
+    let received = inputs.views.borrow().clone().ok_or("the node is not in a swarm")?;
     let maps = inputs.maps.borrow().clone().ok_or("the data plane is not loaded")?;
     let own = node_addr(&received.view, &received.node_id).ok_or("the node has no address yet")?;
     let view = &received.view;

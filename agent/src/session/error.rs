@@ -18,7 +18,7 @@ const TRANSPORT: &str = "transport error";
 pub enum SessionError {
     #[error("{call} failed: {}", reason(.status))]
     Refused { call: &'static str, status: Box<Status> },
-    #[error("{call} was not answered in time")]
+    #[error("{call} timed out")]
     Silent { call: &'static str },
     #[error(transparent)]
     Document(#[from] BadDocument),

@@ -18,7 +18,7 @@ pub(crate) async fn notify(managers: &KnownManagers) {
         client.leave(v1::LeaveRequest {}).await.map(drop)
     };
     match managers.ask(BOUND, leave).await {
-        Ok(()) => info!("the managers know that this node leaves"),
-        Err(status) => warn!(%status, "no manager noted that this node leaves"),
+        Ok(()) => info!("notified the managers that this node is leaving"),
+        Err(status) => warn!(%status, "no manager confirmed that this node is leaving"),
     }
 }

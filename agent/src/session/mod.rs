@@ -131,7 +131,7 @@ impl Sessions {
     async fn await_facts(&mut self) {
         let known = self.parts.facts.wait_for(Option::is_some);
         if timeout(FIRST_FACTS_WAIT, known).await.is_err() {
-            warn!("joining the managers without an answer from the Docker Engine");
+            warn!("joining the managers without a response from the Docker Engine");
         }
     }
 
@@ -152,7 +152,7 @@ impl Sessions {
             return false;
         }
         let Some(called) = self.parts.wiring.take_call() else { return false };
-        info!(manager = %called, "no known manager answers: trying the one that has called");
+        info!(manager = %called, "no known manager responds: trying the one that contacted this node");
         matches!(self.try_one(&called.to_string()).await, AttemptResult::Session)
     }
 

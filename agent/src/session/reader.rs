@@ -74,12 +74,12 @@ impl SessionReader<'_> {
                 .log_commands
                 .try_send(document::decode("log_order", &message.log_command)?)
         {
-            debug!(%error, "order of logs ignored, it will come again");
+            debug!(%error, "log request ignored, it will be retried");
         }
         if !message.relay_command.is_empty() {
             let command = document::decode("relay_order", &message.relay_command)?;
             if let Err(error) = self.parts.relay_commands.try_send(command) {
-                debug!(%error, "order of a connection ignored");
+                debug!(%error, "connection request ignored");
             }
         }
         let Some(update) = self.incoming.take(&message)? else { return Ok(()) };

@@ -204,7 +204,7 @@ pub async fn keep_written(
         match written.await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
-                warn!(error = &error as &dyn std::error::Error, "local state not written");
+                warn!(error = &error as &dyn std::error::Error, "failed to write the local state");
             }
             Err(error) => warn!(%error, "writing the local state was interrupted"),
         }

@@ -37,7 +37,7 @@ pub(crate) enum Blocker {
     #[error("network with name {name} already exists")]
     ForeignNetwork { name: String },
     /// The engine has reserved the container's name, but not created the container yet.
-    #[error("the Docker Engine is still making the container")]
+    #[error("the Docker Engine is still creating the container")]
     Unfinished,
     /// The volume holds only part of the image's files yet.
     #[error("the Docker Engine is still copying the image's files to a volume of the container")]

@@ -133,7 +133,7 @@ impl ImageCleanup {
     async fn follow_pulls(&self) {
         while self.record.watch().wait_for(|pulled| !pulled.is_empty()).await.is_ok() {
             if let Err(error) = self.store.pulls(|image, at| self.leave_to_user(image, at)).await {
-                debug!(%error, "pulls of users not followed");
+                debug!(%error, "failed to watch image pulls by users");
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -168,7 +168,7 @@ impl ImageCleanup {
             self.note_use(|image| (!idle.contains(image)).then_some(true)).await;
             if !idle.is_empty() && Instant::now() >= next_check {
                 if let Err(error) = self.sweep(&idle, &views, managers).await {
-                    debug!(%error, "images not checked");
+                    debug!(%error, "failed to check images");
                 }
                 next_check = Instant::now() + period;
             }
@@ -274,9 +274,11 @@ impl ImageCleanup {
                 self.record.edit(|pulled| pulled.retain(|known, _| known != image)).await;
             }
             Err(error @ EngineError::Conflict { .. }) => {
-                debug!(image = image.reference, %error, "image stays: it is in use");
+                debug!(image = image.reference, %error, "image kept: it is in use");
             }
-            Err(error) => warn!(image = image.reference, %error, "unused image not removed"),
+            Err(error) => {
+                warn!(image = image.reference, %error, "failed to remove an unused image")
+            }
         }
     }
 }

@@ -61,7 +61,7 @@ impl ImageRecord {
             replace_content_synced(&file, &serde_json::to_vec(&stored)?, 0o600)
         };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            warn!(%error, "list of pulled images not written");
+            warn!(%error, "failed to write the list of pulled images");
         }
     }
 }

@@ -127,7 +127,7 @@ impl ImagePuller {
             }
             Err(EngineError::TimedOut { after }) => {
                 let seconds = after.as_secs();
-                let message = format!("pulling {image} failed: nothing arrived for {seconds} s");
+                let message = format!("pulling {image} failed: no data received for {seconds} s");
                 Err(EngineError::Refused { message })
             }
             Err(error) => Err(error),
@@ -136,7 +136,7 @@ impl ImagePuller {
 
     /// Pulls a present image again; returns the reason why the image may be outdated.
     async fn refresh(&self, image: &str, logins: &Logins) -> PullResult {
-        let silence = Ok(Some("its registry does not answer".to_owned()));
+        let silence = Ok(Some("its registry does not respond".to_owned()));
         if self.is_silent(image) {
             return silence;
         }
@@ -148,7 +148,7 @@ impl ImagePuller {
             }
             // Images built on the node are in no registry.
             Err(EngineError::Missing { message }) if logins.own.is_none() => {
-                debug!(image, message, "image not refreshed")
+                debug!(image, message, "failed to refresh an image")
             }
             Err(away @ EngineError::Away { .. }) => return Err(away),
             Err(refusal) => return Ok(Some(refusal.to_string())),

@@ -155,7 +155,8 @@ impl Preparer {
     /// Returns facts about the engine. Files cannot be prepared without the user id of root in the
     /// engine's containers.
     pub(super) fn engine_facts(&self) -> Result<EngineFacts, EngineError> {
-        let away = || EngineError::Away { reason: "it has told nothing of itself yet".to_owned() };
+        let away =
+            || EngineError::Away { reason: "it has not reported its details yet".to_owned() };
         self.facts.borrow().clone().ok_or_else(away)
     }
 

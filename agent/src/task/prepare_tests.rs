@@ -158,7 +158,7 @@ async fn a_restarted_agent_waits_for_a_container_that_is_being_made() {
     let second = node(&engine);
     second.tell([running(1)], true);
     second.pass(60).await;
-    let reason = "the Docker Engine is still making the container";
+    let reason = "the Docker Engine is still creating the container";
     assert_eq!(second.status(1).err.as_deref(), Some(reason));
     second.reaches(1, TaskState::Running).await;
     assert_eq!(second.status(1).err, None);
@@ -188,7 +188,7 @@ async fn a_slow_registry_is_waited_for_and_a_silent_one_is_told() {
     node.engine.slow("pull nginx", HANGS);
     node.tell([running(1), running(2)], true);
     node.reaches(2, TaskState::Running).await;
-    let warning = "image nginx may be outdated: its registry does not answer";
+    let warning = "image nginx may be outdated: its registry does not respond";
     assert_eq!(node.status(2).err.as_deref(), Some(warning));
     node.end().await;
 }
@@ -249,7 +249,10 @@ async fn a_volume_that_keeps_other_driver_options_is_told() {
     node.reaches(2, TaskState::Running).await;
     assert_eq!(node.status(1).err, None);
     assert!(
-        node.status(2).err.unwrap().starts_with("volume data was made with other driver options")
+        node.status(2)
+            .err
+            .unwrap()
+            .starts_with("volume data was created with different driver options")
     );
     node.end().await;
 }

@@ -308,7 +308,7 @@ impl Runner {
                 match found {
                     Ok(found) => self.take_found(found),
                     Err(error) => {
-                        debug!(%error, "containers and networks not listed");
+                        debug!(%error, "failed to list containers and networks");
                         self.safety.note_event();
                     }
                 }
@@ -316,7 +316,7 @@ impl Runner {
             JobResult::Collected(result) => {
                 self.collecting = false;
                 if let Err(error) = result {
-                    warn!(%error, "engine networks not removed");
+                    warn!(%error, "failed to remove engine networks");
                     self.safety.note_event();
                 }
             }

@@ -393,10 +393,10 @@ impl Worker {
     /// Reports the reason why the task has to wait; the state stays the same.
     fn hinder(&self, job: &Job, error: &dyn std::error::Error) {
         let text = chain(error);
-        debug!(task.id = %job.task_id, error = text, "task has to be tried again");
+        debug!(task.id = %job.task_id, error = text, "retrying task");
         let hindered = step::hindered(&self.status(job), self.clock.now(), &text);
         if let Some(status) = hindered.filter(|_| !job.goal.is_end()) {
-            warn!(task.id = %job.task_id, error = text, "task has to wait");
+            warn!(task.id = %job.task_id, error = text, "task is waiting");
             self.reporter.put(&job.task_id, status);
         }
     }

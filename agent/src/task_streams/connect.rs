@@ -31,7 +31,7 @@ pub(super) async fn open(
     task: &TaskId,
     port: u16,
 ) -> Result<Connection, CallError> {
-    let ended = || CallError::api(Code::Unavailable, format!("task {task} does not run"));
+    let ended = || CallError::api(Code::Unavailable, format!("task {task} is not running"));
     let Sandbox { netns, place } = sandboxes.open(task).await?.ok_or_else(ended)?;
     let connecting = spawn_blocking(move || netns::inside(&netns, || connect(port)));
     let socket = async { TcpStream::from_std(connecting.await??) }.await.map_err(|error| {

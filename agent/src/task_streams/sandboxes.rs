@@ -43,7 +43,7 @@ impl Sandboxes {
         };
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| {
             refusal(format!(
-                "{TASK_STREAMS_PER_NODE_MAX} connections and captures are open already"
+                "{TASK_STREAMS_PER_NODE_MAX} connections and captures are already open"
             ))
         })?;
         let Some(id) = self.container(task) else { return Ok(None) };

@@ -10,15 +10,15 @@ use crate::netlink::nft_rules::PortAddress;
 pub enum PluginError {
     #[error("the request could not be read")]
     Body,
-    #[error("the request is not the JSON of this call: {0}")]
+    #[error("invalid JSON for this request: {0}")]
     Json(#[from] serde_json::Error),
     #[error("swarmnet was restarted during this call: try again")]
     Repeated,
     #[error(
-        "swarmnet does not run on this node, so no container can join its networks: start swarmnet, then the container"
+        "swarmnet is not running on this node, so no container can join its networks: start swarmnet, then the container"
     )]
     NoDaemon,
-    #[error("swarmnet does not know the call {path}")]
+    #[error("swarmnet does not support the request {path}")]
     UnknownCall { path: String },
     #[error("swarmnet did not finish in time; see its log")]
     Timeout,
@@ -59,8 +59,8 @@ pub enum ClaimError {
     #[error("port {port} of this node is in use by {program}")]
     InUse { port: String, program: String },
     #[error(
-        "port {port} of this node is kept for {program}, which does not run now: \
-         `swarmnet port take {port}` frees it"
+        "port {port} of this node is reserved for {program}, which is not running: \
+         `swarmnet port take {port}` releases it"
     )]
     Kept { port: String, program: String },
     #[error("port {at} of this node cannot be taken: {source}")]

@@ -106,7 +106,9 @@ impl AnswerEdits {
             return Ok(answer);
         }
         let (mut head, body) = answer.into_parts();
-        let broke_off = |error| ApiError::unavailable(format!("the engine broke off: {error}"));
+        let broke_off = |error| {
+            ApiError::unavailable(format!("the connection to the engine was lost: {error}"))
+        };
         let bytes = body::collect(body, ENGINE_ANSWER_BYTES_MAX).await.map_err(broke_off)?;
         // An answer that is not JSON is passed on unchanged.
         let Ok(mut value) = serde_json::from_slice::<Value>(&bytes) else {

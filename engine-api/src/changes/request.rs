@@ -332,7 +332,7 @@ pub(super) fn one_mac_address(body: &mut Value) -> Result<(), ApiError> {
             continue;
         }
         if !is_main {
-            let what = "a MAC address for another network than that of HostConfig.NetworkMode";
+            let what = "a MAC address for a network other than that of HostConfig.NetworkMode";
             let field = format!("NetworkingConfig.EndpointsConfig.{name}.MacAddress");
             return Err(needs(&field, what, ApiVersion::new(1, 44), None));
         }
@@ -360,7 +360,7 @@ pub(super) fn check_later_mac_address(body: &mut Value) -> Result<(), ApiError> 
     if mac.is_empty() || is_generated_mac(mac) {
         return Ok(());
     }
-    let what = "a MAC address for a container that exists already";
+    let what = "a MAC address for an existing container";
     Err(needs("EndpointConfig.MacAddress", what, ApiVersion::new(1, 54), None))
 }
 

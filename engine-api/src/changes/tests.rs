@@ -301,7 +301,7 @@ fn other_bodies() -> Vec<Example> {
             NEW,
             "POST /networks/n/connect",
             connect(json!({"MacAddress": "02:11:22:33:44:55"})),
-            Refused("\"EndpointConfig.MacAddress\" (a MAC address for a container"),
+            Refused("\"EndpointConfig.MacAddress\" (a MAC address for an existing container"),
         ),
     ]
 }

@@ -21,7 +21,7 @@ pub(super) fn cluster(answers: &DockerAnswers, store: &DockerStore) -> Result<Cl
     let old = &answers.swarm;
     if old.root_rotation_in_progress {
         return Err(ApiError::unavailable(
-            "the rotation of its certificate authority has not ended",
+            "the rotation of its certificate authority has not finished",
         ));
     }
     let root_ca = RootCa {

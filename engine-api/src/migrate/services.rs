@@ -56,7 +56,7 @@ pub fn unfinished_update(service: &Service, tasks: &[ImportedTask]) -> Option<Bl
     let state = service.update_status.state.as_str();
     let remedy = match state {
         "" | "completed" | "rollback_completed" => return None,
-        "updating" | "rollback_started" => "wait for its end".to_owned(),
+        "updating" | "rollback_started" => "wait for it to finish".to_owned(),
         _ => format!("docker service rollback {name}, or update it with a spec that works"),
     };
     // Docker also pauses the update of a one-shot service, because its new task ends.
@@ -67,7 +67,7 @@ pub fn unfinished_update(service: &Service, tasks: &[ImportedTask]) -> Option<Bl
     {
         return None;
     }
-    Some(Blocker::new(format!("service {name}: its update has not ended ({state})"), remedy))
+    Some(Blocker::new(format!("service {name}: its update has not finished ({state})"), remedy))
 }
 
 fn spec(

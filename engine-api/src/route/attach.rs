@@ -117,7 +117,7 @@ async fn create_read(x: Exchange, bytes: Bytes) -> Answer {
     let (at_once, further) = endpoints.split_at(endpoints.len().min(at_once_max(&x)));
     let made = match convert::create(&document, at_once, &attached.resolv_conf) {
         Some(creation) => make(&x, &creation, further).await,
-        None => Err(ApiError::unavailable("the agent has given no network")),
+        None => Err(ApiError::unavailable("the agent returned no network")),
     };
     if !made.as_ref().is_ok_and(BufferedAnswer::is_success) {
         release_attachment(&x.app, &attached.id, None).await;
@@ -169,7 +169,7 @@ async fn ask(app: &App, request: AttachRequest) -> Result<AttachedNetworks, ApiE
 async fn release_attachment(app: &App, id: &TaskId, network: Option<&NetworkId>) {
     let given_back = timeout(CALL_TIMEOUT, app.control.detach(id, network)).await;
     if !matches!(given_back, Ok(Ok(()))) {
-        tracing::warn!(attachment.id = %id, "attachment not given back at once");
+        tracing::warn!(attachment.id = %id, "failed to release an attachment immediately");
     }
 }
 
@@ -303,7 +303,7 @@ pub(crate) async fn connect(mut x: Exchange, reference: &str) -> Answer {
         },
     )
     .await?;
-    let mut outcome = Err(ApiError::unavailable("the agent has given no network"));
+    let mut outcome = Err(ApiError::unavailable("the agent returned no network"));
     let settings = document["EndpointConfig"].clone();
     let overlay =
         attached.endpoints.iter().map(|given| EngineEndpoint::of(given, settings.clone()));

@@ -227,7 +227,7 @@ pub(crate) async fn prune(x: Exchange) -> Answer {
         // `docker system prune` ends at the first error, and a full disk leaves a swarm without a leader.
         match prune_swarm(&x.app, &filters).await {
             Ok(pruned) => names.extend(pruned),
-            Err(error) => tracing::warn!(error = error.message(), "swarm networks not pruned"),
+            Err(error) => tracing::warn!(error = error.message(), "failed to prune swarm networks"),
         }
     }
     reply::ok(&json!({"NetworksDeleted": (!names.is_empty()).then_some(names)}))

@@ -83,7 +83,7 @@ fn texts(answers: Vec<(&str, Vec<PortOwner>)>) -> Vec<String> {
     )| {
         let at = address.map_or_else(String::new, |address| format!(" at {address}"));
         format!(
-            "port {port}{at} belongs to {program} on {}: there, clients reach that program and not \
+            "port {port}{at} belongs to {program} on {}: there, clients reach that process instead of \
              the service",
             short_list(nodes)
         )
@@ -109,7 +109,7 @@ mod tests {
             texts(answers),
             [
                 "port 22/tcp belongs to sshd on node0, node1, node2, node3, node4 and 2 more: there, \
-              clients reach that program and not the service"
+              clients reach that process instead of the service"
             ]
         );
     }

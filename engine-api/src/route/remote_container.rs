@@ -203,7 +203,7 @@ pub(crate) async fn answer(x: Exchange, node: NodeId) -> Answer {
     let hostname = hostname.unwrap_or_else(|| node.to_string());
     let away = |reason: &str| {
         ApiError::unavailable(format!(
-            "the container is on node {hostname}, which does not answer: {reason}"
+            "the container is on node {hostname}, which does not respond: {reason}"
         ))
     };
     // Every node understands this version, also with an older engine.

@@ -29,7 +29,7 @@ pub(super) fn of_schedule(spec: &ServiceSpec) -> Option<String> {
     let name = &spec.name;
     spec.is_scheduled().then(|| {
         format!(
-            "the job runs first at its scheduled time; without --detach, docker waits until then. To run \
+            "the job will first run at its scheduled time; without --detach, docker waits until then. To run \
              it now: docker service update --force {name}"
         )
     })

@@ -50,7 +50,7 @@ async fn restart_with_signal(x: Exchange) -> Answer {
     let container = Container::read(&x).await?;
     if container.auto_remove {
         return Err(ApiError::bad_request(
-            "a container made with --rm is gone once it stops: the Docker Engine on this node is \
+            "a container created with --rm is removed when it stops: the Docker Engine on this node is \
              too old to restart it with another signal",
         ));
     }

@@ -29,7 +29,7 @@ pub(crate) fn info(host: &Host, why: &str) -> Value {
         "Name": host.name,
         "Labels": [], "ServerVersion": "",
         "Swarm": null,
-        "Warnings": [format!("WARNING: {why}; what is shown of it is empty")],
+        "Warnings": [format!("WARNING: {why}; its fields are empty")],
     })
 }
 

@@ -151,7 +151,7 @@ impl Capture {
             self.stop
                 .is_cancelled()
                 .then_some(())
-                .ok_or_else(|| io::Error::other("the connection has ended"))
+                .ok_or_else(|| io::Error::other("the connection was closed"))
         };
         let stopping = async {
             self.stop.cancelled().await;

@@ -40,7 +40,7 @@ pub(super) async fn open(
     check(app, node)?;
     let place = Arc::clone(&app.task_streams).try_acquire_owned().map_err(|_| {
         let text = format!(
-            "this manager has {TASK_STREAMS_PER_MANAGER_MAX} connections and captures open already"
+            "this manager already has {TASK_STREAMS_PER_MANAGER_MAX} connections and captures open"
         );
         ApiError::new(StatusCode::TOO_MANY_REQUESTS, text)
     })?;

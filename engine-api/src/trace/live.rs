@@ -41,14 +41,14 @@ impl Tracer<'_> {
                 let loss = grown(&before, &self.drops().await).map_or_else(
                     || Loss {
                         host: host.clone(),
-                        why: "nobody answers a real connection, and no node has dropped it"
+                        why: "a real connection got no response, and no node dropped it"
                             .to_owned(),
                         remedy: "swarmnet connectivity test: it may be lost between the nodes"
                             .to_owned(),
                     },
                     |(node, cause)| Loss {
                         host: self.host(&node),
-                        why: format!("nobody answers a real connection, and meanwhile this node has dropped: {cause}"),
+                        why: format!("a real connection got no response, and meanwhile this node dropped: {cause}"),
                         remedy: "swarmnet debug drops, on this node".to_owned(),
                     },
                 );

@@ -40,7 +40,7 @@ const NODES_MAX: usize = 3;
 pub(crate) async fn query(mut x: Exchange) -> Answer {
     let bytes = body::read_json(&mut x.request).await?;
     let question: Question = serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::bad_request(format!("no such question: {error}")))?;
+        .map_err(|error| ApiError::bad_request(format!("invalid query: {error}")))?;
     if let Question::Client(address) = question {
         return reply::ok(&client::find(&x.app, address).await?);
     }
@@ -68,7 +68,7 @@ fn placed(app: &App, question: &Question) -> Option<(NodeId, Question)> {
 pub(crate) async fn trace(mut x: Exchange) -> Answer {
     let bytes = body::read_json(&mut x.request).await?;
     let request: TraceRequest = serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::bad_request(format!("this is no trace: {error}")))?;
+        .map_err(|error| ApiError::bad_request(format!("invalid trace request: {error}")))?;
     let tables = x.app.tables().await?;
     let _alone = x.app.trace_lock.lock().await;
     let visited = BTreeSet::new();
@@ -97,7 +97,7 @@ impl Tracer<'_> {
             let from = &request.from;
             let suggestion = short_name::suggestion(self.tables.kept_services(), from);
             ApiError::not_found(format!(
-                "{from} is no running task, no service with one, no node and no address{suggestion}"
+                "{from} is not a running task, a service with one, a node or an address{suggestion}"
             ))
         };
         let caller = caller(self.tables, &request.from).ok_or_else(unknown)?;
@@ -110,7 +110,8 @@ impl Tracer<'_> {
         };
         let Some(TraceStart { node, start }) = first else { return Ok(()) };
         if request.live && !matches!(start, Start::Task { .. }) {
-            let text = "only a container on a network of the swarm can make a real connection: leave --live out";
+            let text =
+                "only a container on a swarm network can make a real connection: omit --live";
             return Err(ApiError::bad_request(text));
         }
         self.walk(node.clone(), start.clone()).await?;
@@ -167,10 +168,13 @@ impl Tracer<'_> {
             return Ok(None);
         }
         let networks = match answer.networks.as_slice() {
-            [] => "no network of the swarm".to_owned(),
+            [] => "no swarm network".to_owned(),
             names => names.join(", "),
         };
-        let why = format!("nobody is called {name} on the networks of {}: {networks}", task.name());
+        let why = format!(
+            "the name {name} does not exist on the networks of {}: {networks}",
+            task.name()
+        );
         let remedy = match service(self.tables, name) {
             Some(found) if found.spec.task.predefined == Some(PredefinedNetwork::Host) => {
                 format!(
@@ -188,7 +192,7 @@ impl Tracer<'_> {
                 )
             }
             None => format!(
-                "the name goes to {}; docker service ls shows the names of the swarm{}",
+                "the name is forwarded to {}; docker service ls lists the service names{}",
                 answer.otherwise,
                 short_name::suggestion(self.tables.kept_services(), name)
             ),
@@ -216,7 +220,7 @@ impl Tracer<'_> {
         }
         self.trace.lost = Some(Loss {
             host: host.to_owned(),
-            why: format!("nodes do not know services by name: nobody is called {name} there"),
+            why: format!("nodes cannot resolve service names: {name} is unknown there"),
             remedy: format!("call a port that {name} publishes, at any node: {host}:PORT"),
         });
         Ok(None)
@@ -245,7 +249,7 @@ impl Tracer<'_> {
             return to_node(held.node, held.port);
         }
         let port = port.or(published).ok_or_else(|| {
-            ApiError::bad_request(format!("to which port? For example {name}:80"))
+            ApiError::bad_request(format!("specify a port, for example {name}:80"))
         })?;
         if let Some(node) = node(tables, name) {
             let holders: Vec<_> = held.iter().filter(|held| held.port == port).collect();
@@ -268,7 +272,7 @@ impl Tracer<'_> {
         }
         let own = own.filter(|_| published.is_some());
         let own = own.and_then(|own| tables.nodes.get(&own)).ok_or_else(|| {
-            ApiError::not_found(format!("{name} is no node, and no service that publishes a port"))
+            ApiError::not_found(format!("{name} is not a node or a service that publishes a port"))
         })?;
         to_node(own, port)
     }
@@ -277,7 +281,7 @@ impl Tracer<'_> {
     fn port(&self, name: &str, port: Option<u16>) -> Result<u16, ApiError> {
         let known = || service(self.tables, name).and_then(published).map(|port| port.target_port);
         port.or_else(known)
-            .ok_or_else(|| ApiError::bad_request(format!("to which port? For example {name}:80")))
+            .ok_or_else(|| ApiError::bad_request(format!("specify a port, for example {name}:80")))
     }
 
     async fn walk(&mut self, mut node: NodeId, mut start: Start) -> Result<(), ApiError> {
@@ -294,7 +298,7 @@ impl Tracer<'_> {
                 }
                 End::Answered => return Ok(()),
                 End::Host => {
-                    self.add_step(&host, "leaves by the routes of the node".to_owned());
+                    self.add_step(&host, "leaves through the node's routes".to_owned());
                     self.trace.leaves = true;
                     return Ok(());
                 }
@@ -307,7 +311,7 @@ impl Tracer<'_> {
             let from = self.tables.nodes.get(&node).map(|it| target::ipv4_of(it)).transpose()?;
             let next = target::node(self.tables, &to.to_string());
             let (Some(from), Some(next)) = (from, next) else {
-                let why = format!("it goes to {to}, which is no node of the swarm");
+                let why = format!("it goes to {to}, which is not a node of the swarm");
                 let remedy = "docker node ls; swarmnet debug verify".to_owned();
                 self.trace.lost = Some(Loss { host, why, remedy });
                 return Ok(());
@@ -315,7 +319,7 @@ impl Tracer<'_> {
             node = next.id.clone();
             start = Start::Tunnel { from, vni, frame, is_answer, encrypted };
         }
-        Err(ApiError::unavailable("the packet goes round in the swarm"))
+        Err(ApiError::unavailable("the packet loops within the swarm"))
     }
 
     fn add_step(&mut self, host: &str, what: String) {

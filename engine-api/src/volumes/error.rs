@@ -23,13 +23,13 @@ pub(super) enum MoveError {
     StartFailed { task: String, reason: String, has_any_run: bool },
     #[error("a task has changed the data there. To copy it back, run `swarmnet volume move` again")]
     Written,
-    #[error("moving back has failed: {0}")]
+    #[error("moving back failed: {0}")]
     NotMovedBack(Box<Self>),
-    #[error("the stream has broken off ({0})")]
+    #[error("the stream was interrupted ({0})")]
     Stream(#[from] io::Error),
     #[error("{reason}")]
     InUse { reason: String },
-    #[error("it is no outdated copy of a volume whose current copy is known")]
+    #[error("it is not an outdated copy of a volume whose current copy is known")]
     NotPrunable,
     #[error("it was modified later than the current copy on {host}")]
     NewerThanCurrent { host: String },
@@ -37,13 +37,13 @@ pub(super) enum MoveError {
     Node { host: String, error: ApiError },
     #[error("no other active node can take volume {volume}")]
     NoTarget { volume: String },
-    #[error("the command has ended")]
+    #[error("the command was interrupted")]
     ClientLeft,
-    #[error("the daemon stops")]
+    #[error("the daemon is stopping")]
     DaemonStops,
-    #[error("this node is no manager any more")]
+    #[error("this node is no longer a manager")]
     Demoted,
-    #[error("the move has expired, because the leader was out of reach")]
+    #[error("the move has expired, because the leader was unreachable")]
     Expired,
     #[error("{host} is down")]
     NodeDown { host: String },
@@ -51,17 +51,15 @@ pub(super) enum MoveError {
     VolumeRemoved,
     #[error("the standalone container {container} can write there: stop it first")]
     StandaloneWriter { container: String },
-    #[error(
-        "{from} or {to} has broken off the copy ({error}): see `swarmnet status`, and try again"
-    )]
+    #[error("{from} or {to} aborted the copy ({error}): see `swarmnet status`, and try again")]
     BrokenOff { from: String, to: String, error: io::Error },
-    #[error("the copy has stood still for {} s: check the disks of {from} and {to}", .after.as_secs())]
+    #[error("the copy has stalled for {} s: check the disks of {from} and {to}", .after.as_secs())]
     Stalled { from: String, to: String, after: Duration },
     /// Failure of a pass, in the words of the target.
     #[error("{reason}")]
     Pass { reason: String },
     #[error(
-        "the copies keep differing: a program still writes, or the target's file system loses attributes"
+        "the copies keep differing: a process is still writing, or the target's file system loses attributes"
     )]
     KeepsDiffering,
     #[error("after {} s, {blocker}", .after.as_secs())]
@@ -77,11 +75,11 @@ pub(super) enum MoveError {
 /// Condition that a move waits for.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Blocker {
-    #[error("the users have not stopped")]
+    #[error("the tasks have not stopped")]
     UsersRun,
     #[error("{host} has not reported the volume")]
     Unreported { host: String },
-    #[error("task {task} does not run: see `docker service ps --no-trunc {service}`")]
+    #[error("task {task} is not running: see `docker service ps --no-trunc {service}`")]
     NotRunning { task: String, service: ServiceId },
 }
 

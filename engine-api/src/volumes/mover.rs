@@ -152,7 +152,7 @@ impl Mover<'_> {
             operation.under_lease(moved, progress.while_attached(transfer.run(facts))).await;
         let stopped_at = copied.as_ref().ok().copied();
         if let Err(error) = self.commit(moved, copied.map(drop)).await {
-            tracing::warn!(volumes, from, to, why = error.to_string(), "move of volumes failed");
+            tracing::warn!(volumes, from, to, why = error.to_string(), "volume move failed");
             operation.app.cancel.run_until_cancelled(transfer.discard()).await;
             return Err(error);
         }
@@ -169,7 +169,7 @@ impl Mover<'_> {
         }
         if arrival.has_users() {
             let downtime = stopped_at.map_or(Duration::ZERO, |at| at.elapsed());
-            progress.say(format!("the users of {volumes} run on {to}"));
+            progress.say(format!("the tasks that use {volumes} are running on {to}"));
             progress.say(format!("actual downtime: {:.1} s", downtime.as_secs_f64()));
         }
         if operation.moves_pins {

@@ -28,7 +28,7 @@ pub(super) fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, Ap
         (Some(from), _) => from,
         (None, Some(volume)) => only_home(&all, volume)?,
         (None, None) => {
-            return Err(ApiError::bad_request("name a Volume, or the node to move From"));
+            return Err(ApiError::bad_request("specify a Volume, or the node to move From"));
         }
     };
     let (volumes, notes) = match &request.volume {

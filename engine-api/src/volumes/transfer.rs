@@ -52,17 +52,17 @@ impl Transfer<'_> {
             self.pass(&copy, Extent::All, facts.bytes).await?;
         }
         // A writer has changed more during the long first pass than during this one.
-        progress.say("copying what has changed meanwhile".to_owned());
+        progress.say("copying recent changes".to_owned());
         let mut expected = Duration::ZERO;
         for copy in self.copies() {
             expected += self.catch_up(&copy).await? * FINAL_PASSES_USUAL;
         }
         progress.say(format!(
-            "expected downtime: {:.1} s, plus the time that the users need to stop and start",
+            "expected downtime: {:.1} s, plus the time that the tasks need to stop and start",
             expected.as_secs_f64()
         ));
 
-        progress.say("stopping the users".to_owned());
+        progress.say("stopping the tasks".to_owned());
         let stopped_at = Instant::now();
         operation.stop_users(moved).await?;
         progress.say("copying the last changes, and verifying".to_owned());
@@ -76,7 +76,7 @@ impl Transfer<'_> {
             let name = copy.volume.clone();
             let activate = VolumeCommand::Activate { copy, labels: facts.labels };
             if let Some(older) = operation.command::<Option<String>>(&moved.to, activate).await? {
-                progress.say(format!("what {name} held on {to} before is kept as {older}"));
+                progress.say(format!("the previous content of {name} on {to} is kept as {older}"));
             }
         }
         operation.await_report(moved).await?;

@@ -94,8 +94,7 @@ impl CaService {
         let tables = self.store.snapshot();
         let node = tables.nodes.get(&peer.node_id).ok_or_else(|| not_a_node(&peer.node_id))?;
         if peer.issued_at <= tables.version && !node.may_have(&peer.key) {
-            let text =
-                format!("another certificate has taken the place of this one of node {}", node.id);
+            let text = format!("this certificate of node {} has been replaced", node.id);
             return Err(Status::permission_denied(text));
         }
         let mut keys = vec![peer.key.clone()];
@@ -118,11 +117,11 @@ impl CaService {
         // Unknown callers are refused before a majority is asked.
         returning(&self.store.snapshot(), issue_request, &request.key()).ok_or_else(stranger)?;
         if !(self.is_current)().await {
-            return Err(Status::unavailable("this manager does not lead: ask another one"));
+            return Err(Status::unavailable("this manager is not the leader: try another one"));
         }
         let tables = self.store.snapshot();
         let node = returning(&tables, issue_request, &request.key()).ok_or_else(stranger)?;
-        tracing::info!(node.id = %node.id, "node comes back after its certificate has ended");
+        tracing::info!(node.id = %node.id, "node reconnected with an expired certificate");
         let keys = if node.keys.is_empty() { vec![request.key()] } else { node.keys.clone() };
         self.certify_with_keys(node, keys, request).await
     }
@@ -140,7 +139,7 @@ impl CaService {
             self.store.propose(vec![change]).await.map_err(|error| refused(&error))?;
         }
         if role != node.role {
-            tracing::info!(node.id = %node.id, role = role.as_str(), "node gets another role");
+            tracing::info!(node.id = %node.id, role = role.as_str(), "changing the role of a node");
         }
         self.certify(&node.id, request)
     }
@@ -159,7 +158,7 @@ impl CaService {
             .and_then(|token| token::role_of(&cluster.join_tokens, token.as_secret().expose()));
         role.ok_or_else(|| {
             failed_joins.count(source, now);
-            tracing::warn!(%source, "join with a wrong token");
+            tracing::warn!(%source, "join attempt with an invalid token");
             Status::invalid_argument(WRONG_TOKEN)
         })
     }
@@ -251,7 +250,7 @@ impl Ca for CaService {
             let PeerAddr(source) = *request
                 .extensions()
                 .get()
-                .ok_or_else(|| Status::internal("the transport did not name the source"))?;
+                .ok_or_else(|| Status::internal("the source address is unknown"))?;
             return self.join(source.ip().to_canonical(), issue_request).await.map(Response::new);
         }
         if request.extensions().get::<PeerIdentity>().is_some() {
@@ -334,7 +333,7 @@ fn not_issued(error: &IssueError) -> Status {
 fn refused(error: &ProposeError) -> Status {
     match error {
         ProposeError::NotLeader { leader } => {
-            let mut status = Status::unavailable("this manager does not lead");
+            let mut status = Status::unavailable("this manager is not the leader");
             let addr = leader.as_ref().and_then(|leader| leader.addr.parse().ok());
             if let Some(addr) = addr {
                 status.metadata_mut().insert(LEADER_METADATA, addr);

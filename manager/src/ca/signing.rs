@@ -22,13 +22,13 @@ pub enum IssueError {
     BadRoot(#[source] rcgen::Error),
     #[error("the CA certificate is not the certificate of one certificate authority in PEM format")]
     NoRoot,
-    #[error("the CA key cannot be read, or is not that of the CA certificate")]
+    #[error("the CA key cannot be read, or does not match the CA certificate")]
     NoRootKey,
     #[error("the CA certificate is not valid now")]
     Expired,
     #[error("the names in the CA certificate are of a kind that is not supported")]
     Names,
-    #[error("no node would believe certificates of this CA")]
+    #[error("nodes would not trust certificates from this CA")]
     NotBelieved(#[source] IdentityError),
     #[error("the certificate cannot be signed")]
     Signing(#[source] rcgen::Error),

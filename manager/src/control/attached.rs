@@ -224,12 +224,10 @@ fn attachment(
 /// Returns the reason why a node cannot take part in a network.
 fn blocker(node: &Node, network: &Network) -> Option<String> {
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
-        return Some("the swarmnet of this node is too old for IPv6".to_owned());
+        return Some("swarmnet on this node is too old for IPv6".to_owned());
     }
     if network.spec.labels.options().isolate.is_some() && !node.supports(Feature::NetworkPolicy) {
-        return Some(
-            "the swarmnet of this node is too old for network policy: upgrade it".to_owned(),
-        );
+        return Some("swarmnet on this node is too old for network policy: upgrade it".to_owned());
     }
     let reason = node.encryption_blocker().filter(|_| network.encrypted)?;
     Some(format!("this node cannot encrypt: {reason}"))
@@ -245,12 +243,12 @@ fn asked_address(
     let both = network.subnet.dual_stack().ok_or_else(|| invalid("the network has no IPv6"))?;
     match (wanted.address, both.ipv4_of(address6)) {
         (Some(address), twin) if twin != Some(address) => {
-            Err(invalid(&format!("beside {address} it must be {}", both.ipv6_of(address))))
+            Err(invalid(&format!("with {address} it must be {}", both.ipv6_of(address))))
         }
         (_, Some(twin)) => Ok(Some(twin)),
         (_, None) => {
             let (first, end) = (both.ipv6.network(), both.ipv6_of(both.ipv4.broadcast()));
-            Err(invalid(&format!("it must lie between {first} and {end}")))
+            Err(invalid(&format!("it must be between {first} and {end}")))
         }
     }
 }

@@ -220,8 +220,8 @@ async fn an_address_given_meanwhile_is_not_given_twice() {
 async fn a_wished_ipv6_address_brings_its_twin_or_is_refused_with_the_reason() {
     let store = store();
     for (network, address, address6, answer) in [
-        ("net", Some([10, 0, 1, 9]), "fd00::4d", "beside 10.0.1.9 it must be fd00::9"),
-        ("net", None, "fd00::100", "it must lie between fd00:: and fd00::ff"),
+        ("net", Some([10, 0, 1, 9]), "fd00::4d", "with 10.0.1.9 it must be fd00::9"),
+        ("net", None, "fd00::100", "it must be between fd00:: and fd00::ff"),
         ("other", None, "fd00::4d", "the network has no IPv6"),
         ("net", None, "fd00::4d", "net=10.0.1.77/24"),
         ("net", Some([10, 0, 1, 77]), "fd00::4d", "net=10.0.1.77/24"),

@@ -42,7 +42,7 @@ fn refusal(tables: &Tables, address: IpAddr) -> Option<String> {
     }
     let may_reach = |node: &Node| node.host_network().is_none_or(|host| host.reaches(address));
     let reason = format!(
-        "{address} is no host address in a subnet of any node; for an address of a cloud, give the nodes the option floating-hook"
+        "{address} is not a host address in a subnet of any node; for a cloud address, set the option floating-hook on the nodes"
     );
     (!tables.nodes.values().any(|node| may_reach(node))).then_some(reason)
 }

@@ -51,7 +51,7 @@ fn check_devices(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel
         return Ok(());
     }
     let reason = format!(
-        "the devices of all services need more than {NAME_LIST_BYTES_MAX} bytes: name folders"
+        "the devices of all services need more than {NAME_LIST_BYTES_MAX} bytes: specify directories"
     );
     Err(BadLabel::new(DEVICES, reason))
 }
@@ -65,7 +65,7 @@ fn check_zones(spec: &ServiceSpec, others: &[&Service]) -> Result<(), BadLabel> 
     }
     Err(BadLabel::new(
         label,
-        format!("all services together may name {ZONE_LABELS_MAX} node labels"),
+        format!("all services together can use at most {ZONE_LABELS_MAX} node labels"),
     ))
 }
 
@@ -229,7 +229,7 @@ mod tests {
         let devices: Vec<_> = (0..500).map(|number| format!("/dev/ttyUSB{number}")).collect();
         assert!(
             refusal("", &format!("swarmnet.devices={}", devices.join(",")))
-                .ends_with("name folders")
+                .ends_with("specify directories")
         );
     }
 
@@ -254,10 +254,10 @@ mod tests {
         };
         let many = Vec::from_iter((2..67).map(|n| format!("10.1.0.{n}"))).join(",");
         for (value, reason) in [
-            ("", "no unicast address"),
-            ("10.1.0.64/28", "no unicast address"),
-            ("224.0.0.1", "no unicast address"),
-            ("::ffff:10.1.0.9", "no unicast address"),
+            ("", "not a unicast address"),
+            ("10.1.0.64/28", "not a unicast address"),
+            ("224.0.0.1", "not a unicast address"),
+            ("::ffff:10.1.0.9", "not a unicast address"),
             ("10.1.0.1", "an address of node n1"),
             ("10.1.0.9,fd00::1", "an address of node n1"),
             ("10.2.0.9", "in a subnet of any node"),

@@ -174,7 +174,8 @@ fn vni(tables: &Tables, spec: &NetworkSpec) -> Result<Vni, CallError> {
     })?;
     match tables.networks.values().find(|network| network.vni == wanted) {
         Some(other) => {
-            let state = if other.pending_delete { ", whose last tasks still stop" } else { "" };
+            let state =
+                if other.pending_delete { ", whose last tasks are still stopping" } else { "" };
             let name = &other.spec.name;
             let message =
                 format!("VXLAN identifier {wanted} is already in use by network {name}{state}");

@@ -59,8 +59,7 @@ fn a_vni_rests_until_the_tasks_of_its_removed_network_have_stopped() {
     };
     assert_eq!(vni(&spec), "4099", "the name is free, the VNI 4098 is not");
     spec.options.insert(VNI_OPTION.to_owned(), "4098".to_owned());
-    let text =
-        "VXLAN identifier 4098 is already in use by network gone, whose last tasks still stop";
+    let text = "VXLAN identifier 4098 is already in use by network gone, whose last tasks are still stopping";
     assert_eq!(vni(&spec), text);
 }
 
@@ -276,7 +275,7 @@ fn an_ipv6_subnet_is_taken_or_refused_with_the_reason() {
     let taken = created(with_ipv6("2001:db8::7/120", "2001:db8::1")).unwrap();
     assert_eq!(taken.subnet.ipv6.unwrap().to_string(), "2001:db8::/120");
     for (subnet, gateway, reason) in [
-        ("fd00:2::/121", "", "beside 10.0.2.0/24 the prefix has at most 120 bits"),
+        ("fd00:2::/121", "", "with 10.0.2.0/24 the prefix has at most 120 bits"),
         ("fe80::/64", "", "a part of 2000::/3 or fc00::/7"),
         ("::ffff:10.9.0.0/120", "", "a part of 2000::/3 or fc00::/7"),
         ("2000::/2", "", "a part of 2000::/3 or fc00::/7"),

@@ -176,9 +176,9 @@ mod tests {
         for (words, on_container, reason) in [
             ("swarmnet.policy.alow=a", None, "label swarmnet.policy.alow: unknown on a service"),
             ("swarmnet.policy.isolate=stacks", None, "unknown on a service"),
-            ("swarmnet.policy.allow=all", None, "write *:80 for anybody"),
+            ("swarmnet.policy.allow=all", None, "use *:80 for any caller"),
             ("swarmnet.policy.allow=api,443", None, "or service/443"),
-            ("swarmnet.policy.allow=", None, "\"\" is no caller"),
+            ("swarmnet.policy.allow=", None, "\"\" is not a caller"),
             ("swarmnet.policy.egress=none", None, "needs a service on an overlay network"),
             ("net=apps", Some("swarmnet.policy.allow"), "no effect on a container"),
         ] {
@@ -255,7 +255,7 @@ mod tests {
             # Counted for 3 days: n1
             # Missing: the flows of n2
             # Missing: connections that were not counted: 1
-            # Left out, because denied: bad to s_db:22/tcp
+            # Omitted because denied: bad to s_db:22/tcp
             # Containers that need the same --name in each run: vpn
             services:
               api:
@@ -267,7 +267,7 @@ mod tests {
                 deploy:
                   labels:
                     swarmnet.policy.allow: "none"
-                    # A policy is in force, and stays. The next line would replace it without an audit:
+                    # A policy is already enforced. The next line would replace it without an audit:
                     # swarmnet.policy.allow: "api:5432/tcp,container/vpn,service/api:icmp"
                     swarmnet.policy.egress: "[fd00::1]:53/udp,internet:443/tcp"
                     swarmnet.policy.mode.egress: audit

@@ -248,7 +248,7 @@ fn check_surroundings(
     }
     let hint = match spec.labels.options().floating.is_some() {
         true => format!(
-            "; services share a port in ingress mode only if {PUBLISH_ADDRESS} keeps them to different floating addresses"
+            "; services share a port in ingress mode only if {PUBLISH_ADDRESS} restricts them to different floating addresses"
         ),
         false => String::new(),
     };

@@ -49,7 +49,7 @@ fn checked(tables: &Tables, wanted: Ipv6Network, ipv4: &Subnet) -> Result<Ipv6Ne
     let longest = EXTRA_BITS + ipv4.subnet.prefix();
     if subnet.prefix() > longest {
         let ipv4 = ipv4.subnet;
-        return Err(invalid(&format!("beside {ipv4} the prefix has at most {longest} bits")));
+        return Err(invalid(&format!("with {ipv4} the prefix has at most {longest} bits")));
     }
     let overlaps = |other: &Ipv6Network| other.contains(subnet.ip()) || subnet.contains(other.ip());
     let taken = tables
@@ -78,7 +78,7 @@ fn free(tables: &Tables) -> Result<Ipv6Network, CallError> {
     let mut all = (0..=u16::MAX).map(|number| Ipv6Addr::from_bits(site | u128::from(number) << 64));
     all.find(is_free).and_then(|first| Ipv6Network::new(first, 64).ok()).ok_or_else(|| {
         let site = Ipv6Addr::from_bits(site);
-        let message = format!("no /64 is left in {site}/48: name an IPv6 subnet");
+        let message = format!("no /64 is left in {site}/48: specify an IPv6 subnet");
         CallError::manager(Code::FailedPrecondition, message)
     })
 }

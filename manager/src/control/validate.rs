@@ -53,8 +53,8 @@ fn check_host_network(spec: &ServiceSpec) -> Result<(), CallError> {
     }
     match spec.endpoint.ports.iter().find(|port| port.mode == PublishMode::Ingress) {
         Some(port) => Err(CallError::invalid(format!(
-            "EndpointSpec: port {} cannot be published: tasks on the network host listen on the \
-             addresses of their node themselves",
+            "EndpointSpec: port {} cannot be published: tasks on the host network listen directly on \
+             their node's addresses",
             port.target_port
         ))),
         None => Ok(()),

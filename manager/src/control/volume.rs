@@ -107,9 +107,9 @@ fn find<'r>(records: &'r mut VolumeRecords, id: &MoveId) -> Result<&'r mut Volum
 fn ready_node<'t>(tables: &'t Tables, id: &NodeId) -> Result<&'t Node, CallError> {
     let node = tables.nodes.get(id).ok_or_else(|| CallError::not_found("node", id.as_str()))?;
     let is_ready = node.status.state == NodeState::Ready && node.has_engine();
-    is_ready
-        .then_some(&**node)
-        .ok_or_else(|| refused(format!("{} or its Docker Engine does not answer", node.hostname())))
+    is_ready.then_some(&**node).ok_or_else(|| {
+        refused(format!("{} or its Docker Engine does not respond", node.hostname()))
+    })
 }
 
 fn volumes_to_move(
@@ -127,7 +127,7 @@ fn volumes_to_move(
         tables.require(Feature::VolumeMaintenance)?;
     } else if !all.homes(volume).iter().any(|home| home.id == *from) {
         return Err(refused(format!(
-            "{} does not have the present copy of volume {volume}",
+            "{} does not have the current copy of volume {volume}",
             source.hostname()
         )));
     }
@@ -139,7 +139,7 @@ fn volumes_to_move(
     check_free(tables, &volumes)?;
     if records.outdated.len() + volumes.len() > VOLUME_RECORDS_MAX {
         return Err(refused(format!(
-            "a swarm may have {VOLUME_RECORDS_MAX} outdated copies: run `swarmnet volume prune`"
+            "a swarm can have at most {VOLUME_RECORDS_MAX} outdated copies: run `swarmnet volume prune`"
         )));
     }
     Ok(volumes)
@@ -154,13 +154,13 @@ fn check_free(tables: &Tables, volumes: &BTreeSet<String>) -> Result<(), CallErr
                     "another `swarmnet volume` command is working on volume {name}"
                 )));
             }
-            Some(_) => return Err(refused(format!("volume {name} is being moved already"))),
+            Some(_) => return Err(refused(format!("volume {name} is already being moved"))),
             None => {}
         }
     }
     if records.moves.len() >= VOLUME_MOVES_MAX {
         return Err(refused(format!(
-            "{VOLUME_MOVES_MAX} moves are under way: wait for one to end"
+            "{VOLUME_MOVES_MAX} moves are in progress: wait for one to finish"
         )));
     }
     Ok(())
@@ -191,7 +191,7 @@ fn check(tables: &Tables, moved: &VolumeMove, moves_pins: bool) -> Result<(), Ca
     };
     for name in &moved.volumes {
         let blocker = if source.id == target.id {
-            Some(format!("it is on {host} already"))
+            Some(format!("it is already on {host}"))
         } else if tables
             .volume_records()
             .left
@@ -206,7 +206,7 @@ fn check(tables: &Tables, moved: &VolumeMove, moves_pins: bool) -> Result<(), Ca
         {
             Some(format!("task {} uses another volume of this name on {host}", user.task.name()))
         } else if !all.group(name, source).is_subset(&moved.volumes) {
-            Some("its users have got further volumes meanwhile".to_owned())
+            Some("its tasks now use additional volumes".to_owned())
         } else {
             all.users_on(name, source).find_map(|user| reason_to_stay(tables, user))
         };
@@ -292,7 +292,7 @@ fn commit(
     let moved = find(records, id)?.clone();
     check(tables, &moved, moves_pins)?;
     if moved.phase != MovePhase::Stopped || !is_move_idle(tables, &moved) {
-        return Err(refused("the users of the volume have not stopped".to_owned()));
+        return Err(refused("the tasks that use the volume have not stopped".to_owned()));
     }
     let target = ready_node(tables, &moved.to)?;
     if let Some(name) = moved.volumes.iter().find(|name| !target.may_have_volume(name)) {

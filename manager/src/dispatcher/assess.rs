@@ -61,7 +61,7 @@ fn tested(scope: &TestScope<'_>, node: &Node, found: &BTreeMap<NodeId, Findings>
             "is its daemon running, and does it reach the managers?",
         ),
         None => problem(
-            "did not tell in time what it found".to_owned(),
+            "did not report its results in time".to_owned(),
             "see the daemon's log on that node",
         ),
     };
@@ -92,10 +92,13 @@ fn path(way: &NodePair<'_>, findings: &Findings, all: &BTreeMap<NodeId, Findings
     let found = findings.paths.iter().find(|path| path.to == way.to.id);
     let problem = match found {
         Some(found) => way.problem(found, findings.mtu, all),
-        None => Some(way.at(
-            "was not tested in time".to_owned(),
-            "run the test again; a node that has just joined is known everywhere soon".to_owned(),
-        )),
+        None => Some(
+            way.at(
+                "was not tested in time".to_owned(),
+                "run the test again; a node that has just joined may not be known to all nodes yet"
+                    .to_owned(),
+            ),
+        ),
     };
     PathTested {
         from: way.from.hostname.clone(),
@@ -134,8 +137,8 @@ impl NodePair<'_> {
             return Some(self.too_narrow(found, mtu));
         }
         if !found.whole {
-            let what = "answers of full size do not come back".to_owned();
-            return Some(self.back().at(what, "see the way back, and its MTU".to_owned()));
+            let what = "full-size replies are lost".to_owned();
+            return Some(self.back().at(what, "check the return path and its MTU".to_owned()));
         }
         if let Some(percent @ 20..) = found.bulk_loss_percent {
             let what =
@@ -153,7 +156,8 @@ impl NodePair<'_> {
         let (from, to, port) = (self.from, self.to, self.port);
         if self.encrypted {
             // A handshake needs both directions, so the blocked one is not known.
-            let what = format!("nothing encrypted of {} arrives at {}", from.hostname, to.hostname);
+            let what =
+                format!("no encrypted traffic from {} arrives at {}", from.hostname, to.hostname);
             let fix = format!(
                 "let {port}/udp pass between {} and {}, in both directions: host firewalls, security groups",
                 from.addr, to.addr
@@ -173,7 +177,7 @@ impl NodePair<'_> {
                 "let {port}/udp pass from {} to {}: host firewalls, security groups, routes",
                 from.addr, to.addr
             );
-            (format!("nothing of {} arrives at {}", from.hostname, to.hostname), fix)
+            (format!("no traffic from {} arrives at {}", from.hostname, to.hostname), fix)
         };
         if seen_by_other == Some(true) {
             let back = self.back();
@@ -187,7 +191,7 @@ impl NodePair<'_> {
     fn remedy_of_refusal(&self) -> String {
         let (addr, port) = (self.to.addr, self.port);
         format!(
-            "is the daemon running there, is {port}/udp rejected on the way, has {addr} a route?"
+            "check that the daemon is running there, that {port}/udp is allowed, and that {addr} has a route"
         )
     }
 
@@ -195,15 +199,15 @@ impl NodePair<'_> {
         let overhead = tunnel_overhead(self.encrypted);
         let (carried, needed) = (found.largest + overhead, mtu + overhead);
         let outcome = match found.whole {
-            true => "larger ones travel in fragments, which is slow",
+            true => "larger ones are fragmented, which is slow",
             false => "larger ones are lost",
         };
         let what = format!(
             "the underlay carries only {carried} bytes, full frames need {needed}: {outcome}"
         );
         let fix = format!(
-            "raise the MTU on the way to {needed}, or tell {} with `ip route … mtu {carried}`, or \
-             make networks with `-o com.docker.network.driver.mtu={}`",
+            "raise the path MTU to {needed}, or configure {} with `ip route … mtu {carried}`, or \
+             create networks with `-o com.docker.network.driver.mtu={}`",
             self.from.hostname, carried
         );
         self.at(what, fix)
@@ -268,7 +272,8 @@ mod tests {
     fn silence_is_the_way_on_which_nothing_arrives() {
         let both = result(silent("b", false), silent("a", false));
         assert!(!both.is_good());
-        let texts = ["a → b: nothing of a arrives at b", "b → a: nothing of b arrives at a"];
+        let texts =
+            ["a → b: no traffic from a arrives at b", "b → a: no traffic from b arrives at a"];
         assert_eq!(problems(&both), texts);
         let back = result(silent("b", true), silent("a", false));
         assert_eq!(problems(&back), [texts[0], texts[0]], "a hears b: its answers are lost");
@@ -295,7 +300,7 @@ mod tests {
             ]
         );
         let pieces = result(narrow(true), good("a"));
-        assert!(problems(&pieces)[0].ends_with("in fragments, which is slow"));
+        assert!(problems(&pieces)[0].ends_with("are fragmented, which is slow"));
         assert!(pieces.paths[0].problem.as_ref().unwrap().fix.contains("driver.mtu=1400"));
     }
 
@@ -310,7 +315,10 @@ mod tests {
         };
         let found = [(NodeId::from_text("a"), findings)].into();
         let result = assess(&TestScope { tables: &world.tables, asked: &BTreeSet::new() }, &found);
-        assert_eq!(problems(&result), ["a → b, encrypted: nothing encrypted of a arrives at b"]);
+        assert_eq!(
+            problems(&result),
+            ["a → b, encrypted: no encrypted traffic from a arrives at b"]
+        );
         assert!(result.paths[0].problem.as_ref().unwrap().fix.starts_with("let 7946/udp pass"));
     }
 
@@ -329,7 +337,7 @@ mod tests {
         let result = assess(&TestScope { tables: &world.tables, asked: &asked }, &found);
         let reasons: Vec<_> =
             result.nodes.iter().map(|n| n.problem.as_ref().map(|p| &*p.what)).collect();
-        let late = Some("did not tell in time what it found");
+        let late = Some("did not report its results in time");
         let away = Some("not tested: it has no session with the managers now");
         assert_eq!(reasons, [None, Some("not tested: the node is down"), late, away]);
         let ways: Vec<_> = result.paths.iter().map(|p| (&*p.from, &*p.to)).collect();

@@ -67,7 +67,8 @@ pub(super) async fn ask_nodes(
 ) -> Result<NodeAnswers, CallError> {
     // The lower half of the random number: no two tests have the same number.
     let test = (ids.bits() & u128::from(u64::MAX)).try_into().unwrap_or(u64::MAX);
-    let busy = || CallError::manager(Code::FailedPrecondition, "a connectivity test goes on");
+    let busy =
+        || CallError::manager(Code::FailedPrecondition, "a connectivity test is in progress");
     let (_guard, mut findings) = inbox.test.begin(test, nodes).ok_or_else(busy)?;
     let command = document::encode(&ProbeCommand { test, now, without_ways: !test_paths });
     let (reply_tx, reply_rx) = oneshot::channel();

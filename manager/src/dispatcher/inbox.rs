@@ -49,5 +49,5 @@ impl Drop for OpenInbox {
 }
 
 pub(super) fn not_leading() -> Status {
-    Status::unavailable("this manager does not lead")
+    Status::unavailable("this manager is not the leader")
 }

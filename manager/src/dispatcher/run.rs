@@ -190,7 +190,7 @@ impl Dispatcher {
             }
             LoopRequest::SendCommands { commands } => self.send_commands(commands),
             LoopRequest::Leave { node_id } => {
-                tracing::info!(node.id = %node_id, "node leaves the swarm");
+                tracing::info!(node.id = %node_id, "node is leaving the swarm");
                 self.connected.remove(&node_id);
                 self.absences.begin(node_id, now, SessionState::Left);
                 return true;
@@ -223,7 +223,7 @@ impl Dispatcher {
                 ..Default::default()
             };
             if let Err(error) = connected.stream.try_send(message) {
-                tracing::debug!(node.id = node_id, %error, "no room for an order");
+                tracing::debug!(node.id = node_id, %error, "request queue is full");
             }
         }
     }
@@ -269,7 +269,7 @@ impl Dispatcher {
 
     /// Restarts all waits for nodes: while this manager stood still, no heartbeat could arrive.
     fn restart_waits(&mut self, now: Instant) {
-        tracing::warn!(late = ?now.saturating_duration_since(self.due), "this manager stood still");
+        tracing::warn!(late = ?now.saturating_duration_since(self.due), "this manager was stalled");
         let period = self.period();
         for connected in self.connected.values_mut() {
             connected.session.note_message(now);
@@ -330,7 +330,7 @@ impl Dispatcher {
         let store = self.store.clone();
         self.writes.spawn(async move {
             if let Err(error) = store.propose(changes).await {
-                tracing::warn!(%error, "node statuses not written, next pass tries again");
+                tracing::warn!(%error, "failed to write node statuses, retrying on the next pass");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         });

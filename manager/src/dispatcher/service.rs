@@ -326,7 +326,7 @@ impl Dispatcher for DispatcherService {
         let asked = request.into_inner().references;
         let cost = images::cost(&self.store.snapshot(), &asked);
         let turn = self.shares.await_turn(&node, cost).await;
-        turn.map_err(|_| Status::resource_exhausted("this node asks too often about images"))?;
+        turn.map_err(|_| Status::resource_exhausted("too many image requests from this node"))?;
         let references = images::named_images(&self.store.snapshot(), asked);
         Ok(Response::new(v1::Images { references }))
     }

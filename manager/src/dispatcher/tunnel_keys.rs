@@ -30,7 +30,10 @@ pub(super) fn accepted(
             let owner = others
                 .find(|node| node.tunnel_key().is_some_and(|k| k.public_key == key.public_key));
             let Some(owner) = owner else { return Some(report) };
-            format!("its key is that of node {}; `ip netns del swarmnet` makes a new one", owner.id)
+            format!(
+                "it has the same key as node {}; `ip netns del swarmnet` generates a new one",
+                owner.id
+            )
         }
     };
     Some(NodeEncryption::Unable { reason })

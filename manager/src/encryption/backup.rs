@@ -22,16 +22,16 @@ const KEY_PREFIX: &str = "SWNKEY-1-";
 pub enum BackupError {
     #[error("there is no swarm to back up")]
     NoSwarm,
-    #[error("this is no backup of a swarm, or one of a newer swarmnet")]
+    #[error("this is not a swarm backup, or it was created by a newer swarmnet")]
     Unknown,
     #[error(
-        "the backup does not open: the key belongs to another swarm or to another authority of this swarm \
+        "cannot decrypt the backup: the key belongs to another swarm or to another CA of this swarm \
          (`docker swarm ca --rotate`), or the file is damaged"
     )]
     Sealed,
     #[error("the backup cannot be read: a newer swarmnet may have written it")]
     Undecodable(#[from] serde_json::Error),
-    #[error("the key of a backup begins with {KEY_PREFIX} and has 64 hexadecimal digits after it")]
+    #[error("a backup key consists of {KEY_PREFIX} followed by 64 hexadecimal digits")]
     NoKey,
 }
 

@@ -78,7 +78,7 @@ impl Relays {
         let ordering = async {
             loop {
                 if let Err(status) = commands.send(vec![command.clone()]).await {
-                    tracing::debug!(%status, "order of a connection not sent");
+                    tracing::debug!(%status, "failed to send a connection request");
                 }
                 sleep(COMMAND_REPEAT_INTERVAL).await;
             }
@@ -123,9 +123,10 @@ impl Relay for RelayService {
         let first = first.map_err(|_| Status::deadline_exceeded("no first message"))??;
         let id = first.unwrap_or_default().id;
         let user = self.relays.take(&id, &peer.node_id);
-        let user = user.ok_or_else(|| Status::not_found("nobody waits for this connection"))?;
+        let user =
+            user.ok_or_else(|| Status::not_found("no request is waiting for this connection"))?;
         let (own, theirs) = duplex(BUFFER_BYTES);
-        user.send(theirs).map_err(|_| Status::cancelled("whoever waited has left"))?;
+        user.send(theirs).map_err(|_| Status::cancelled("the client has disconnected"))?;
         let (outgoing_tx, outgoing_rx) = mpsc::channel(PIECES_QUEUED_MAX);
         // Ends when either side closes.
         #[expect(
@@ -137,7 +138,9 @@ impl Relay for RelayService {
                 // The node ends its stream when its user has received everything.
                 Ok(true) => drop(incoming.message().await),
                 Ok(false) => {}
-                Err(error) => tracing::debug!(%error, "a connection to a node's API broke off"),
+                Err(error) => {
+                    tracing::debug!(%error, "a connection to a node's API was interrupted")
+                }
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(outgoing_rx).map(Ok))))

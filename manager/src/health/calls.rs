@@ -130,7 +130,7 @@ fn denial(flow: &Flow, caller: &ServiceSpec, callee: Option<&ServiceSpec>) -> Al
     );
     let remedy = match owner.labels.get(label) {
         Some(present) => format!(
-            "if the calls are wanted: {}",
+            "to allow the calls: {}",
             allow_command(&owner.name, label, present, &format!("{peer}{port}"))
         ),
         None => "see which network isolates them: swarmnet policy ls".to_owned(),

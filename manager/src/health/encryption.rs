@@ -44,15 +44,15 @@ pub(super) fn exposure(tables: &Tables) -> Option<Alert> {
     let clear = BTreeSet::from_iter(clear.map(|it| it.spec.name.as_str()));
     public.first().and(clear.first())?;
     let what = format!(
-        "network {} is not encrypted, and {} send at public addresses",
+        "network {} is not encrypted, and {} communicate over public addresses",
         short_list(clear),
         short_list(public)
     );
-    let remedy = "let the nodes join at the addresses of a private network or a VPN, or create these networks anew with --opt encrypted";
+    let remedy = "join the nodes over a private network or a VPN, or recreate these networks with --opt encrypted";
     Some(Alert::risk(
         "swarm",
         what,
-        "whoever is on the way can read and forge the packets of containers",
+        "anyone on the network path can read and forge container traffic",
         remedy,
     ))
 }

@@ -18,7 +18,7 @@ pub(super) fn early_start(
         .filter(|task| task.is_live())
         .find_map(|task| gate.passed_over(service, task))?;
     let what = format!(
-        "service {} has started by the timeout, although {awaited} is not ready",
+        "service {} started after the timeout, although {awaited} is not ready",
         service.spec.name
     );
     let remedy = format!("docker service ps --no-trunc {awaited}; docker service logs {awaited}");

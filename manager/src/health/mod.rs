@@ -142,7 +142,7 @@ fn limit(alerts: &mut Vec<Alert>) {
     let more = alerts.len().saturating_sub(ALERTS_MAX);
     if more > 0 {
         alerts.truncate(ALERTS_MAX);
-        let what = format!("{more} more things are wrong");
+        let what = format!("{more} more problems");
         alerts.push(Alert::risk("swarm", what, "they are not shown", "fix those above first"));
     }
 }
@@ -172,7 +172,7 @@ fn down_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
 fn down_node(node: &Node) -> Alert {
     let (host, message) = (node.hostname(), node.status.message.as_str());
     if node.status.reason == Some(NodeReason::Left) {
-        let remedy = format!("let it join again. {}", volumes::without_node(node));
+        let remedy = format!("rejoin it to the swarm. {}", volumes::without_node(node));
         return Alert::risk(host, "this node has left the swarm", "it is still listed", &remedy);
     }
     if node.status.reason == Some(NodeReason::Moving) {
@@ -181,20 +181,20 @@ fn down_node(node: &Node) -> Alert {
              update --availability drain {host}. Sole writers of volumes wait for it. {}",
             volumes::without_node(node)
         );
-        let what = "this node has not moved over from Docker Swarm";
+        let what = "this node has not migrated from Docker Swarm";
         return Alert::fault(host, what, "its tasks wait for it", &remedy);
     }
     let reason = if message.is_empty() { String::new() } else { format!(" ({message})") };
     let remedy = format!(
-        "start the node and its daemon (systemctl start swarmnet), and let it reach the managers at 2377/tcp. \
-         `swarmnet status` there says more. {}",
+        "start the node and its daemon (systemctl start swarmnet), and allow 2377/tcp to the managers. For details, run \
+         `swarmnet status` there. {}",
         volumes::without_node(node)
     );
-    let what = format!("the managers hear nothing of this node{reason}");
+    let what = format!("the managers have lost contact with this node{reason}");
     let effect = if node.status.state == NodeState::Unknown {
-        "its tasks run on; others take their place if it does not come back"
+        "its tasks keep running, and are replaced if it does not come back"
     } else {
-        "its services run on other nodes, as far as there is room; the sole writer of a local volume waits for it"
+        "its services run on other nodes, if they have capacity; the sole writer of a local volume waits for it"
     };
     Alert::fault(host, what, effect, &remedy)
 }
@@ -208,15 +208,15 @@ fn manager_alert(inputs: &HealthInputs<'_>) -> Option<Alert> {
     let spare = (all.len() - lost.len().min(all.len())).saturating_sub(majority);
     let effect = "if one more manager is lost, nothing can be changed until it is back";
     if !lost.is_empty() {
-        let what = format!("{} of {} managers do not answer the others", lost.len(), all.len());
-        let remedy = "start it again, or let another node take its place: docker node promote";
+        let what = format!("{} of {} managers are unreachable", lost.len(), all.len());
+        let remedy = "restart it, or promote another node: docker node promote";
         let made = if spare == 0 { Alert::fault } else { Alert::risk };
-        let effect = if spare == 0 { effect } else { "the others do its work" };
+        let effect = if spare == 0 { effect } else { "the other managers take over" };
         return Some(made(&lost.join(", "), what, effect, remedy));
     }
     (all.len() > 1 && spare == 0).then(|| {
-        let what = format!("{} managers are not safer than one", all.len());
-        Alert::risk("swarm", what, effect, "make it three: docker node promote NAME")
+        let what = format!("{} managers are no safer than one", all.len());
+        Alert::risk("swarm", what, effect, "add a third manager: docker node promote NAME")
     })
 }
 
@@ -241,7 +241,7 @@ fn path_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
         |id| inputs.tables.nodes.get(id).is_some_and(|node| node.status.state == NodeState::Ready);
     let nodes = inputs.connectivity.nodes.iter().filter(|node| is_ready(&node.id));
     let mute = nodes.filter_map(|node| {
-        let effect = "what was started there runs on, but nothing new reaches this node";
+        let effect = "its existing tasks keep running, but this node receives no updates";
         Some((node.problem.as_ref()?, effect))
     });
     // A busy node may lose a frame of ten.
@@ -251,7 +251,7 @@ fn path_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
     // Without an MTU, the node had no time to test all paths.
     let tested = inputs.connectivity.paths.iter().filter(|path| path.mtu > 0 && !lost_few(path));
     let paths = tested.filter_map(|path| {
-        Some((path.problem.as_ref()?, "tasks on these two nodes do not reach each other well"))
+        Some((path.problem.as_ref()?, "traffic between tasks on these two nodes is unreliable"))
     });
     let mut merged = BTreeSet::new();
     let new = mute.chain(paths).filter(|(problem, _)| merged.insert((&problem.hop, &problem.what)));
@@ -266,7 +266,7 @@ fn version_alert(tables: &Tables) -> Option<Alert> {
             versions.iter().map(|version| if version.is_empty() { "older" } else { version });
         let what =
             format!("nodes have different versions: {}", known.collect::<Vec<_>>().join(", "));
-        let effect = "neighbouring versions work together; do not stay like this for long";
+        let effect = "consecutive versions are compatible, but finish the upgrade soon";
         Alert::risk("swarm", what, effect, "install the same version everywhere")
     })
 }

@@ -77,7 +77,7 @@ fn removed(tables: &Tables, service: &Service) -> Option<Alert> {
     let what =
         format!("the last update or rollback of service {name} has removed {}", short_list(&lost));
     let remedy = format!(
-        "add the label again. If the loss is wanted, any further change ends this message: docker service update --detach --label-add reviewed={} {name}",
+        "add the label again. If the removal was intended, any other change clears this message: docker service update --detach --label-add reviewed={} {name}",
         service.spec_version.0
     );
     (!lost.is_empty()).then(|| Alert::risk("swarm", what, "the service runs without it", &remedy))
@@ -87,7 +87,7 @@ fn wrong(object: &str, error: &BadLabel) -> Alert {
     Alert::fault(
         "swarm",
         format!("{object} has no valid network policy: {error}"),
-        "a wrong value allows nothing, and a wrong label denies nothing",
+        "an invalid value allows nothing, and an unknown label denies nothing",
         "correct or remove the label",
     )
 }
@@ -109,7 +109,8 @@ fn unknown_callers(
     let unknown = short_list(entries?.iter().filter(is_unknown).map(|entry| &entry.text));
     let what =
         format!("{object} allows callers that do not exist, or are on other networks: {unknown}");
-    let effect = "a caller with a misspelt name is denied, and whoever takes the name is allowed";
+    let effect =
+        "a caller with a misspelt name is denied, and any caller that takes the name is allowed";
     (!unknown.is_empty())
         .then(|| Alert::risk("swarm", what, effect, &format!("correct the label {label}")))
 }
@@ -135,9 +136,9 @@ fn open_ports(tables: &Tables, service: &Service) -> Option<Alert> {
     );
     let what = format!("port {ports} opens the protected service {} to everybody", spec.name);
     let remedy =
-        format!("name the clients in the label {PUBLISH_ALLOW}; 0.0.0.0/0,::/0 if all are meant");
+        format!("list the clients in the label {PUBLISH_ALLOW}; 0.0.0.0/0,::/0 allows all");
     is_protected.then(|| {
-        Alert::risk("swarm", what, "denied callers reach it at the address of a node", &remedy)
+        Alert::risk("swarm", what, "denied callers can reach it through a node's address", &remedy)
     })
 }
 

@@ -73,7 +73,7 @@ fn remedy(service: &Service, closed: &ClosedPort) -> String {
         closed.listeners.iter().find(|socket| socket.is_ipv4() && !socket.ip().is_loopback());
     let Some(open) = open.filter(|_| !has_wrong_address).map(SocketAddr::port) else {
         return format!(
-            "configure the program to listen on 0.0.0.0:{port}. To see its arguments and variables: docker service inspect --pretty {name}"
+            "configure the application to listen on 0.0.0.0:{port}. To see its arguments and variables: docker service inspect --pretty {name}"
         );
     };
     let mut ports = service.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
@@ -81,7 +81,7 @@ fn remedy(service: &Service, closed: &ClosedPort) -> String {
         ports.find(|published| published.target_port == port && closed.caller.is_none())
     else {
         return format!(
-            "let the caller use port {open}. To see all callers: swarmnet flows --to {name}"
+            "configure the caller to use port {open}. To see all callers: swarmnet flows --to {name}"
         );
     };
     let mode = if published.mode == PublishMode::Host { ",mode=host" } else { "" };

@@ -71,7 +71,7 @@ fn failing_slots(evidence: &Evidence<'_>, service: &Service) -> Option<Alert> {
     let alert = match (healthy, running) {
         (0, 0) => Alert::fault(host, what, "the service is down", &remedy),
         (0, _) => Alert::fault(host, what, "the service is down after each failure", &remedy),
-        _ => Alert::risk(host, what, "the other tasks do its work", &remedy),
+        _ => Alert::risk(host, what, "the remaining tasks handle the load", &remedy),
     };
     Some(Alert { output, ..alert })
 }
@@ -87,7 +87,7 @@ fn failed_run(evidence: &Evidence<'_>, job: &Service) -> Option<Alert> {
     let name = &job.spec.name;
     let what = format!("the last run of job {name} has not completed: {text}");
     let remedy = format!("{remedy}; to run it now: docker service update --force {name}");
-    Some(Alert { output, ..Alert::risk("swarm", what, "its work is not done", &remedy) })
+    Some(Alert { output, ..Alert::risk("swarm", what, "the job's work is incomplete", &remedy) })
 }
 
 fn stuck(evidence: &Evidence<'_>, service: &Service, update: &UpdateStatus) -> Option<Alert> {
@@ -95,10 +95,10 @@ fn stuck(evidence: &Evidence<'_>, service: &Service, update: &UpdateStatus) -> O
         return None;
     }
     let name = &service.spec.name;
-    let what = format!("the update of service {name} stands still: {}", update.message);
+    let what = format!("the update of service {name} is stalled: {}", update.message);
     let effect = "old and new tasks run side by side";
     let remedy = format!(
-        "fix the cause and run `docker service update {name}`, or go back: docker service rollback {name}"
+        "fix the cause and run `docker service update {name}`, or roll back: docker service rollback {name}"
     );
     let tasks = evidence.tables.tasks.of(&service.id);
     let failed = tasks

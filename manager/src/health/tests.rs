@@ -77,9 +77,9 @@ fn the_worst_comes_first() {
     assert_eq!(
         judged(text, &[], &[("n2", vec![engine])]),
         [
-            "Fault n3: the managers hear nothing of this node",
+            "Fault n3: the managers have lost contact with this node",
             "Fault n2: its engine hangs",
-            "Risk swarm: 2 managers are not safer than one",
+            "Risk swarm: 2 managers are no safer than one",
         ]
     );
 }
@@ -97,14 +97,8 @@ fn lost_managers_count_by_what_is_left() {
     let managers = |count: usize| {
         (1..=count).map(|number| format!("node n{number} manager\n")).collect::<String>()
     };
-    assert_eq!(
-        judged(&managers(3), &["n3"], &[]),
-        ["Fault n3: 1 of 3 managers do not answer the others"]
-    );
-    assert_eq!(
-        judged(&managers(5), &["n3"], &[]),
-        ["Risk n3: 1 of 5 managers do not answer the others"]
-    );
+    assert_eq!(judged(&managers(3), &["n3"], &[]), ["Fault n3: 1 of 3 managers are unreachable"]);
+    assert_eq!(judged(&managers(5), &["n3"], &[]), ["Risk n3: 1 of 5 managers are unreachable"]);
 }
 
 #[test]

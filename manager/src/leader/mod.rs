@@ -96,7 +96,7 @@ pub async fn run(
                 continue;
             },
         }
-        tracing::info!(term, "this manager leads");
+        tracing::info!(term, "this manager is now the leader");
         let mut running = JoinSet::new();
         for task in &tasks {
             let work = (task.start)(store.clone(), lead.clone());
@@ -108,10 +108,10 @@ pub async fn run(
         }
         tokio::select! {
             () = cancel.cancelled() => {}
-            () = group.await_end_of_leadership(term) => tracing::info!(term, "no longer leads"),
+            () = group.await_end_of_leadership(term) => tracing::info!(term, "no longer the leader"),
             Some(ended) = running.join_next() => match ended {
-                Ok(task) => tracing::info!(task, "leader's task has ended: all start anew"),
-                Err(error) => tracing::error!(%error, "leader's task has failed: all start anew"),
+                Ok(task) => tracing::info!(task, "a leader task exited: restarting all of them"),
+                Err(error) => tracing::error!(%error, "a leader task failed: restarting all of them"),
             },
         }
         lead.cancel();
@@ -235,7 +235,7 @@ impl Pacing {
 
     fn warn(&mut self, name: &str, what: &str) {
         if !self.warned {
-            tracing::warn!(task = name, what, "loop does not come to rest");
+            tracing::warn!(task = name, what, "loop does not converge");
             self.warned = true;
         }
     }
@@ -267,7 +267,7 @@ async fn propose(
             }
             // A later pass could not write this change either; the rest must not wait.
             Err(error @ ProposeError::TooLarge { .. }) => {
-                tracing::warn!(%error, "one change not written");
+                tracing::warn!(%error, "failed to write a change");
                 failed = true;
             }
             Err(error @ ProposeError::Refused(_)) if singles => {
@@ -279,7 +279,7 @@ async fn propose(
                 return PassResult::Ended;
             }
             Err(error @ (ProposeError::TimedOut | ProposeError::OverShare)) => {
-                tracing::warn!(%error, "changes not written");
+                tracing::warn!(%error, "failed to write changes");
                 return PassResult::Failed;
             }
         }

@@ -20,7 +20,7 @@ pub(crate) fn sender(sender: NodeCommands) -> SendCommands {
                 relay: Vec::new(),
             });
             if let Err(status) = sender.send(commands.collect()).await {
-                tracing::debug!(%status, "orders of logs not sent");
+                tracing::debug!(%status, "failed to send log requests");
             }
         })
     })

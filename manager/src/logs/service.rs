@@ -54,7 +54,7 @@ impl Logs for LogsService {
         let sending = self
             .broker
             .join(&first.subscription, &peer.node_id)
-            .ok_or_else(|| Status::not_found("nobody waits for these lines"))?;
+            .ok_or_else(|| Status::not_found("no client is waiting for these lines"))?;
         let (store, node) = (self.store.clone(), peer.node_id);
         let incoming =
             PublishedLines { sending: Some(sending), batches, store, node, granted: false };
@@ -126,7 +126,7 @@ impl PublishedLines {
             if line.text.len() > LOG_LINE_BYTES_MAX
                 || line.attributes.len() > LOG_ATTRIBUTES_BYTES_MAX
             {
-                return Err(Status::invalid_argument("text: longer than a line may be"));
+                return Err(Status::invalid_argument("text: line too long"));
             }
             kept.push(LogLine {
                 node_id: self.node.clone(),

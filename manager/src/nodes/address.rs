@@ -39,7 +39,7 @@ pub(crate) fn other_version(
     let other = known.next().filter(|other| other.is_ipv4() != addr.is_ipv4())?;
     let version = if other.is_ipv4() { "IPv4" } else { "IPv6" };
     Some(format!(
-        "the nodes of this swarm meet by {version}, so {addr} cannot be used: give the node an {version} address"
+        "the nodes of this swarm communicate over {version}, so {addr} cannot be used: give the node an {version} address"
     ))
 }
 
@@ -55,7 +55,7 @@ mod tests {
         let refusal = |nodes, addr: &str| {
             other_version(&World::given(nodes).tables, None, addr.parse().unwrap())
         };
-        assert!(refusal("node n1", "fd20::1").unwrap().contains("meet by IPv4"));
+        assert!(refusal("node n1", "fd20::1").unwrap().contains("communicate over IPv4"));
         assert_eq!(refusal("node n1", "10.9.9.9"), None);
         assert_eq!(refusal("node n1 down", "fd20::1"), None);
     }

@@ -111,7 +111,9 @@ impl<'a> ServicePass<'a> {
         let refused = waits.find_map(|attempt| attempt.slot.live().find_map(refusal));
         let message = match refused {
             Some(refusal) if self.update_policy.starts_first() => {
-                format!("update in progress (waits for room beside the old task: {refusal})")
+                format!(
+                    "update in progress (waiting for capacity alongside the old task: {refusal})"
+                )
             }
             Some(refusal) => format!("update in progress (the old task stays: {refusal})"),
             None => self.in_progress(),

@@ -59,7 +59,7 @@ pub struct RaftConfig {
 /// Reason why a linearizable read is impossible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    #[error("this manager does not lead, or no majority confirms that it does")]
+    #[error("this manager is not the leader, or cannot confirm it with a majority")]
     NotLeading,
     #[error("this manager did not apply the index in time")]
     Behind,
@@ -416,7 +416,7 @@ impl RaftGroup {
 
     async fn shut_down(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "Raft did not stop in order");
+            tracing::warn!(%error, "Raft did not stop cleanly");
         }
     }
 

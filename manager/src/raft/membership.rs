@@ -207,7 +207,9 @@ async fn release(store: &Store, node: NodeId) {
     let change = Change::SetManager { id: node.clone(), member: None };
     match store.propose(vec![change]).await {
         Ok(_) => tracing::info!(node.id = %node, "manager has left Raft"),
-        Err(error) => tracing::warn!(node.id = %node, %error, "node not told yet to be a worker"),
+        Err(error) => {
+            tracing::warn!(node.id = %node, %error, "node not yet notified of its demotion")
+        }
     }
 }
 

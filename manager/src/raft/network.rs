@@ -176,7 +176,7 @@ impl PeerClient {
                 }
                 if self.contact.note_failure(self.target) {
                     let reason = status.message();
-                    tracing::warn!(addr = self.addr, reason, "another manager does not answer");
+                    tracing::warn!(addr = self.addr, reason, "another manager does not respond");
                 }
                 return Err(unreachable_peer(&status));
             }
@@ -184,7 +184,7 @@ impl PeerClient {
         let answer: Answer<T, E> =
             document::decode("payload", &message.payload).map_err(|e| unreachable_peer(&e))?;
         if self.contact.note_answer(self.target) {
-            tracing::info!(addr = self.addr, "the other manager answers again");
+            tracing::info!(addr = self.addr, "the other manager responds again");
         }
         answer.map_err(|error| RemoteError::new(self.target, error).into())
     }

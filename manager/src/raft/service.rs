@@ -113,7 +113,7 @@ impl RaftReceiver {
         if !self.has_met_newer.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 %error,
-                "the leading manager runs a newer swarmnet: this one takes no part in the swarm until you upgrade it",
+                "the leader runs a newer swarmnet: this manager cannot participate in the swarm until you upgrade it",
             );
         }
         Status::invalid_argument(format!("an older swarmnet runs there: {error}"))
@@ -155,10 +155,10 @@ impl RaftReceiver {
         if self.persists(id) && !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 raft.id = id,
-                "another manager takes itself for one of this swarm and is not: run `docker swarm leave --force` there",
+                "another manager wrongly claims to be part of this swarm: run `docker swarm leave --force` there",
             );
         }
-        Err(Status::failed_precondition(format!("manager {id} is out of Raft")))
+        Err(Status::failed_precondition(format!("manager {id} is no longer a Raft member")))
     }
 
     /// Notes a message of a manager that is out of Raft; true if it has sent them for longer than a demotion takes.
@@ -183,7 +183,7 @@ pub(crate) fn certified_manager<T>(
     let peer = tls.peer(request)?;
     match peer.role {
         Role::Manager => Ok(peer),
-        Role::Worker => Err(Status::permission_denied("a worker takes no part in Raft")),
+        Role::Worker => Err(Status::permission_denied("a worker does not participate in Raft")),
     }
 }
 
@@ -265,7 +265,7 @@ impl raft_server::Raft for RaftService {
                 SnapshotError::Undecodable(error) => receiver.refuse_newer(error),
                 SnapshotError::Io { .. } | SnapshotError::Damaged(_) | SnapshotError::Stopped => {
                     let cause = error.source().map(ToString::to_string);
-                    tracing::error!(%error, cause, "the leader's snapshot is not taken: it sends it again");
+                    tracing::error!(%error, cause, "snapshot rejected: the leader will resend it");
                     Status::internal(error.to_string())
                 }
             }),

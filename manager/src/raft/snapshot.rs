@@ -23,7 +23,7 @@ pub enum SnapshotError {
     Damaged(#[from] DamagedRecord),
     #[error("the snapshot cannot be decoded")]
     Undecodable(#[source] serde_json::Error),
-    #[error("the snapshot's task was cut off")]
+    #[error("the snapshot task was interrupted")]
     Stopped,
 }
 

@@ -51,7 +51,7 @@ pub(super) fn pack(to: u64, rpc: InstallSnapshotRequest<TypeConfig>) -> Vec<u8> 
 pub(super) fn unpack(
     payload: &[u8],
 ) -> Result<(Option<u64>, InstallSnapshotRequest<TypeConfig>), Status> {
-    let short = || Status::invalid_argument("the snapshot piece is cut short");
+    let short = || Status::invalid_argument("the snapshot piece is truncated");
     let (length, rest) = payload.split_first_chunk::<4>().ok_or_else(short)?;
     let length = usize::try_from(u32::from_le_bytes(*length)).map_err(|_| short())?;
     let (head, data) = rest.split_at_checked(length).ok_or_else(short)?;

@@ -8,7 +8,7 @@ use super::{DataKeyError, LogError, SnapshotError};
 /// Error that keeps Raft from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("the Raft directory {path} cannot be made")]
+    #[error("the Raft directory {path} cannot be created")]
     Directory { path: PathBuf, source: io::Error },
     #[error(transparent)]
     DataKey(#[from] DataKeyError),
@@ -27,17 +27,15 @@ pub enum StartError {
     )]
     Newer(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error(
-        "this manager lacks the entries {from} to {to} of its Raft log: a crash has cut off the snapshot that \
-         held them. It joins the other managers anew; if they are lost, restore a backup"
+        "this manager lacks the entries {from} to {to} of its Raft log: a crash truncated the snapshot that \
+         held them. It will rejoin the other managers; if they are lost, restore a backup"
     )]
     Incomplete { from: u64, to: u64 },
     #[error("Raft could not start from its log")]
     Raft(#[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("the start was cut off")]
+    #[error("startup was interrupted")]
     CutOff,
-    #[error(
-        "this manager has no state of a swarm: go on with another manager, or restore a backup"
-    )]
+    #[error("this manager has no swarm state: use another manager, or restore a backup")]
     NoSwarm,
 }
 

@@ -237,7 +237,7 @@ impl Change {
 /// Reason for which a transaction was refused as a whole.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
-    #[error("{kind} {id} was changed meanwhile")]
+    #[error("{kind} {id} was modified concurrently")]
     Conflict { kind: String, id: String },
     #[error("{kind} {id} does not exist")]
     Missing { kind: String, id: String },
@@ -245,8 +245,8 @@ pub enum Refused {
     Exists { kind: String, id: String },
     #[error("{kind} {id} is in use by {user}")]
     InUse { kind: String, id: String, user: String },
-    #[error("the call was carried out already")]
+    #[error("the request was already applied")]
     Repeated { reply: Reply },
-    #[error("nobody remembers whether the call was carried out")]
+    #[error("it is unknown whether the request was applied")]
     Forgotten,
 }

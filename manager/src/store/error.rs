@@ -21,7 +21,7 @@ pub enum ProposeError {
     Refused(#[source] Refused),
     /// This manager does not lead. If it lost the leadership while the proposal waited, the next leader may still apply
     /// the entry.
-    #[error("this manager does not lead")]
+    #[error("this manager is not the leader")]
     NotLeader { leader: Option<LeaderHint> },
     /// Raft has stopped on this manager. Other managers may still apply the entry.
     #[error("Raft has stopped on this manager")]
@@ -30,7 +30,7 @@ pub enum ProposeError {
     #[error("too few managers confirmed the transaction in time")]
     TimedOut,
     /// Not sent, because the node that asks for the write has written more than its share.
-    #[error("this node writes too much into the swarm's log: it has to wait")]
+    #[error("this node writes too much to the Raft log and is being rate-limited")]
     OverShare,
     /// Not sent, because the transaction is too large for an entry.
     #[error("the transaction has {bytes} bytes, more than the {TRANSACTION_BYTES_MAX} of an entry")]

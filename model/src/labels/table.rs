@@ -59,7 +59,7 @@ labels! {
     AFTER: Vec<String> = "swarmnet.after", value::services, list, |_| Some(ServiceLabels),
         ["db,migrate", "tasks start after these services", "services.md#start-after-other-services"];
     AFTER_TIMEOUT: Duration = "swarmnet.after.timeout", value::timeout, duration, |_| Some(ServiceLabels),
-        ["30m", "longest wait for these services", "services.md#start-after-other-services"];
+        ["30m", "maximum wait for these services", "services.md#start-after-other-services"];
     API: () = "swarmnet.api", |text| value::one_of(text, [("read", ())]), keyword, |_| Some(TaskApi),
         ["read", "tasks get a read-only Docker API, on any node", "task-api.md#a-read-only-api-for-tasks"];
     DEVICES: Devices = "swarmnet.devices", Devices::parse, list,
@@ -67,37 +67,37 @@ labels! {
         ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "services.md#devices-gpus-privileges-shared-memory"];
     FAILOVER_AFTER: Duration = "swarmnet.failover.after", value::failover_time, duration,
         |it| (*it > Duration::from_secs(2)).then_some(FailoverDelay),
-        ["2s", "time without heartbeats after which the tasks of a node are replaced", "operations.md#a-node-fails"];
+        ["2s", "time without heartbeats before a node's tasks are replaced", "operations.md#a-node-fails"];
     GPUS: GpuRequest = "swarmnet.gpus", GpuRequest::parse, list,
         |it| Some(if it.capabilities.is_empty() { ContainerOptions } else { DeviceRequests }),
         ["all,capabilities=video", "as `docker run --gpus`", "services.md#devices-gpus-privileges-shared-memory"];
     IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword, |_| None,
-        ["true", "refuses changes of the data", "services.md#secrets-and-configs"];
+        ["true", "rejects changes to the data", "services.md#secrets-and-configs"];
     ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell, |it| Some(policy::feature(it)),
         ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "policy.md#labels"];
     EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)), |it| Some(policy::feature(it)),
-        ["10.1.0.0/16:5432,api.example.com:443", "destinations outside the swarm that tasks may reach", "policy.md#labels"];
+        ["10.1.0.0/16:5432,api.example.com:443", "external destinations that tasks may reach", "policy.md#labels"];
     ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword, |_| Some(NetworkPolicy),
-        ["stacks", "each stack, or each service, by itself", "policy.md#labels"];
+        ["stacks", "isolates each stack or each service", "policy.md#labels"];
     MODE: Mode = "swarmnet.policy.mode", Mode::parse, keyword, |_| Some(NetworkPolicy),
-        ["audit", "counts what would be denied, and denies nothing", "policy.md#labels"];
+        ["audit", "counts violations without blocking them", "policy.md#labels"];
     EGRESS_MODE: Mode = "swarmnet.policy.mode.egress", Mode::parse, keyword, |_| Some(PolicyNames),
-        ["audit", "the same for egress alone", "policy.md#labels"];
+        ["audit", "the same, for egress only", "policy.md#labels"];
     TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell, |it| Some(policy::feature(it)),
-        ["traefik", "callers that reach everybody on the network", "policy.md#labels"];
+        ["traefik", "callers allowed to reach the whole network", "policy.md#labels"];
     PRIVILEGED: bool = "swarmnet.privileged", value::switch, keyword, |_| Some(ContainerOptions),
         ["true", "as `docker run --privileged`", "services.md#devices-gpus-privileges-shared-memory"];
     PUBLISH_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address", value::prefixes, list,
         |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
-        ["10.20.0.0/16", "node addresses at which published ports answer", "ports.md#who-may-reach-a-published-port"];
+        ["10.20.0.0/16", "node addresses that serve published ports", "ports.md#who-may-reach-a-published-port"];
     PUBLISH_ALLOW: Vec<IpNetwork> = "swarmnet.publish.allow", value::prefixes, list,
         |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
         ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "ports.md#who-may-reach-a-published-port"];
     PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list, |_| Some(DenyLists),
-        ["192.0.2.0/24", "clients that may not reach published ports", "bans.md#a-fixed-list-on-all-nodes"];
+        ["192.0.2.0/24", "clients blocked from published ports", "bans.md#a-fixed-list-on-all-nodes"];
     FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
         |_| Some(Floating),
-        ["10.20.20.200", "addresses for published ports that move to another node if theirs fails", "floating.md#floating-addresses"];
+        ["10.20.20.200", "addresses for published ports that fail over between nodes", "floating.md#floating-addresses"];
     FLOATING_CONSTRAINTS: Vec<Constraint> = "swarmnet.publish.floating.constraints", value::constraints, |text| list(&joined_at(text, ["==", "!="])),
         |_| None,
         ["node.labels.edge==true", "nodes that may hold these addresses", "floating.md#which-node-holds-the-address"];
@@ -108,12 +108,12 @@ labels! {
         |_| Some(ServiceLabels),
         ["client", "sticky sessions by client address", "services.md#sticky-sessions-and-fixed-addresses"];
     REBALANCE: bool = "swarmnet.rebalance", value::switch, keyword, |_| Some(ServiceLabels),
-        ["true", "tasks move to emptier nodes", "services.md#rebalancing"];
+        ["true", "moves tasks to less loaded nodes", "services.md#rebalancing"];
     SHARE_LOGINS: bool = "swarmnet.registry.share-logins", value::switch, keyword, |_| None,
         ["true", "all services may use the newest login of a registry", "services.md#images"];
     SCHEDULE: Schedule = "swarmnet.schedule", Schedule::parse, Schedule::respell,
         |it| Some(if it.has_prefix() { SchedulePrefixes } else { ServiceLabels }),
-        ["0 3 * * *", "runs a job by a cron expression", "services.md#cron-jobs"];
+        ["0 3 * * *", "runs a job on a cron schedule", "services.md#cron-jobs"];
     TIMEZONE: TimeZone = "swarmnet.schedule.timezone", schedule::zone, keyword, |_| Some(ServiceLabels),
         ["Europe/Berlin", "time zone of the schedule", "services.md#cron-jobs"];
     SECURITY_OPT: Vec<String> = "swarmnet.security-opt", container::security_options, list, |_| Some(SecurityOptions),
@@ -121,7 +121,7 @@ labels! {
     SHM_SIZE: i64 = "swarmnet.shm-size", container::size, keyword, |_| Some(ContainerOptions),
         ["1g", "as `docker run --shm-size`", "services.md#devices-gpus-privileges-shared-memory"];
     UPDATE_DEADLINE: Duration = "swarmnet.update.deadline", value::deadline, duration, |_| None,
-        ["2m", "time for a new task of a rolling update to run", "services.md#rolling-updates"];
+        ["2m", "time limit for a new task to start during an update", "services.md#rolling-updates"];
     VIP_PREFER: Locality = "swarmnet.vip.prefer", |text| value::locality(text.trim()), value::respell_locality,
         |_| Some(Locality),
         ["node.labels.zone", "the VIP prefers tasks on the caller's node, or in its zone", "networking.md#locality"];

@@ -100,7 +100,7 @@ pub(super) fn floating_addresses(text: &str) -> Result<BTreeSet<IpAddr>, String>
         }
         IpAddr::V6(it) => (1..0xfe80).contains(&it.segments()[0]),
     };
-    let expected = "no unicast address, such as 192.0.2.7 or 2001:db8::7";
+    let expected = "not a unicast address, such as 192.0.2.7 or 2001:db8::7";
     entries(text).map(|it| expect(it.parse().ok().filter(is_unicast), it, expected)).collect()
 }
 
@@ -126,6 +126,6 @@ pub fn prefixes(text: &str) -> Result<Vec<IpNetwork>, String> {
 /// Reads an address or a prefix; `10.1.2.3/8` means `10.0.0.0/8`.
 pub(crate) fn prefix(text: &str) -> Result<IpNetwork, String> {
     let prefix = text.parse().and_then(|it: IpNetwork| IpNetwork::new(it.network(), it.prefix()));
-    let expected = "no address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32";
+    let expected = "not an address or prefix, such as 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32";
     expect(prefix.ok(), text, expected)
 }

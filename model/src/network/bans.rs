@@ -16,7 +16,7 @@ pub const NEVER: u64 = u64::MAX;
 pub const DEFAULT_LIST: &str = "default";
 const LIST_NAME_MAX: usize = 100;
 /// A download that has failed must not end the bans.
-pub const EMPTY_LIST: &str = "the list is empty; to end its bans, give /dev/null as the file";
+pub const EMPTY_LIST: &str = "the list is empty; to remove its bans, pass /dev/null as the file";
 
 /// Banned prefixes, each with the end of its ban in seconds since 1970.
 pub type BanList = BTreeMap<IpNetwork, u64>;
@@ -145,13 +145,10 @@ fn refuse_nodes(prefix: IpNetwork, nodes: &BTreeMap<IpAddr, String>) -> Result<(
     let Some((address, node)) = nodes.range(prefix.ip()..=prefix.broadcast()).next() else {
         return Ok(());
     };
-    let hint = if block_list::has_private(prefix) {
-        "; --skip-private leaves such ranges out"
-    } else {
-        ""
-    };
+    let hint =
+        if block_list::has_private(prefix) { "; --skip-private skips such ranges" } else { "" };
     Err(invalid(format!(
-        "{prefix} has the address {address} of node {node}, which cannot be banned{hint}"
+        "{prefix} contains the address {address} of node {node}, which cannot be banned{hint}"
     )))
 }
 
@@ -159,7 +156,7 @@ fn not_banned(lists: &BanLists, name: &str, prefix: IpNetwork, now: u64) -> Call
     let covers =
         |ban: &Ban| ban.prefix.prefix() <= prefix.prefix() && ban.prefix.contains(prefix.ip());
     let hint = match BanRequest::default().rows(lists, now).into_iter().find(covers) {
-        Some(ban) if ban.list == name => format!("; it is a part of the ban {}", ban.prefix),
+        Some(ban) if ban.list == name => format!("; it is part of the ban {}", ban.prefix),
         Some(ban) => format!("; --list {} has the ban {}", ban.list, ban.prefix),
         None => String::new(),
     };
@@ -254,7 +251,7 @@ mod tests {
         let expected = "1.2.3.0/24:99 5.6.7.8/32:99 9.9.9.9/32:99 2001:db8::1/128:99 ";
         assert_eq!(after(&[(Add, "8.8.8.8", None), (Replace, list, None)]), expected);
         assert!(
-            after(&[(Replace, "<html>", None)]).starts_with("line 1: \"<html>\" is no address")
+            after(&[(Replace, "<html>", None)]).starts_with("line 1: \"<html>\" is not an address")
         );
         assert!(after(&[(Add, "1.1.1.1 10.0.0.0/8", None)]).contains("10.0.0.1 of node n1"));
     }

@@ -27,7 +27,7 @@ pub struct PortOwner {
 
 /// Error for a text that is not a port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no port, such as 22 or 53/udp")]
+#[error("{0:?} is not a port, such as 22 or 53/udp")]
 pub struct NoPort(String);
 
 impl FromStr for NodePort {

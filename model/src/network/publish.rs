@@ -164,7 +164,7 @@ mod tests {
         let error = |label, text| read(label, text).unwrap_err();
         assert_eq!(
             error(PUBLISH_ALLOW.name, ""),
-            "label swarmnet.publish.allow: \"\" is no address or prefix, such as 192.0.2.7, \
+            "label swarmnet.publish.allow: \"\" is not an address or prefix, such as 192.0.2.7, \
              10.0.0.0/8 or 2001:db8::/32"
         );
         assert!(error(PUBLISH_ADDRESS.name, "10.0.0.1,eth0").contains("\"eth0\""));

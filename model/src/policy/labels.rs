@@ -60,8 +60,8 @@ pub fn check_callers(
     let is_new = |name: &&str| stored.into_iter().flat_map(names).all(|it| it != *name);
     let Some(name) = names(new).filter(|it| is_keyword(it)).find(is_new) else { return Ok(()) };
     let ways =
-        format!("write *:80 for anybody at a port, or service/{name} for a service of this name");
-    Err(BadLabel::new(label, format!("{name:?} is no caller: {ways}")))
+        format!("use *:80 for any caller on a port, or service/{name} for a service of this name");
+    Err(BadLabel::new(label, format!("{name:?} is not a valid caller: {ways}")))
 }
 
 /// Checks an object on which policy labels would have no effect.

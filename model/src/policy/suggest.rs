@@ -182,8 +182,7 @@ fn label(spec: &ServiceSpec, label: &str, observed: &Observed, is_in_force: bool
     if !is_in_force || present == Some(&suggested) {
         return vec![line(&suggested)];
     }
-    let note =
-        "# A policy is in force, and stays. The next line would replace it without an audit:";
+    let note = "# A policy is already enforced. The next line would replace it without an audit:";
     present
         .map(line)
         .into_iter()
@@ -230,9 +229,9 @@ fn warnings(flows: &Flows, calls: &Calls<'_>) -> impl Iterator<Item = String> {
             "Missing: connections that were not counted:",
             short_list(Some(flows.lost).filter(|it| *it > 0)),
         ),
-        ("Left out, because denied:", listed(&calls.denied)),
-        ("Left out, because the port was closed:", listed(&calls.refused)),
-        ("Left out, because the name is not known:", listed(&calls.nameless)),
+        ("Omitted because denied:", listed(&calls.denied)),
+        ("Omitted because the port was closed:", listed(&calls.refused)),
+        ("Omitted because the name is not known:", listed(&calls.nameless)),
         (
             "Containers that need the same --name in each run:",
             short_list(BTreeSet::from_iter(containers)),

@@ -44,7 +44,7 @@ fn second_writer(spec: &ServiceSpec, tables: &Tables) -> Option<String> {
     });
     overlaps.then(|| {
         let volume = &mount.source;
-        format!("with start-first, two tasks write volume {volume} at once: use stop-first, unless the program is made for that")
+        format!("with start-first, two tasks write to volume {volume} concurrently: use stop-first, unless the application supports that")
     })
 }
 

@@ -34,7 +34,7 @@ pub enum TemplateFault {
     NoField { field: String, known: &'static str },
     #[error("map has no entry for key \"{0}\"")]
     MissingKey(String),
-    #[error("not a text: name one of its fields: {known}")]
+    #[error("not a string: specify one of its fields: {known}")]
     NotPrintable { known: &'static str },
     #[error("{kind} target {target} not found")]
     NoFile { kind: &'static str, target: String },

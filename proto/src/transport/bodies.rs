@@ -155,7 +155,7 @@ impl Account {
     fn hold(&self, length: usize) -> Result<(), Status> {
         self.release();
         let part = self.shares.take(&self.caller, length, self.bounds).ok_or_else(|| {
-            Status::resource_exhausted("too many bytes of unfinished calls: try again later")
+            Status::resource_exhausted("too much data in pending requests: try again later")
         })?;
         *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(part);
         Ok(())

@@ -31,7 +31,7 @@ pub enum IdentityError {
     Root,
     #[error(transparent)]
     Subject(#[from] BadSubject),
-    #[error("the node certificate, its key and the root certificate do not fit together")]
+    #[error("the node certificate, its key and the root certificate do not match")]
     Mismatch(#[source] rustls::Error),
 }
 

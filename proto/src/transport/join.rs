@@ -28,7 +28,7 @@ const ROOT_BYTES_MAX: usize = 64 << 10;
 pub enum JoinError {
     #[error("cannot connect to {addr}: {source}")]
     Unreachable { addr: String, source: std::io::Error },
-    #[error("{addr} does not answer as a swarm manager: {status}")]
+    #[error("{addr} does not respond as a swarm manager: {status}")]
     NoManager { addr: String, status: Box<tonic::Status> },
     #[error("remote CA does not match fingerprint")]
     Fingerprint,
@@ -52,7 +52,7 @@ pub async fn fetch_root(addr: &str, expected: RootDigest) -> Result<String, Join
     let refused = |status| JoinError::NoManager { addr: addr.to_owned(), status: Box::new(status) };
     let response = tokio::time::timeout(GET_ROOT_TIMEOUT, client.get_root(GetRootRequest {}))
         .await
-        .map_err(|_| refused(tonic::Status::deadline_exceeded("no answer in 5 s")))?
+        .map_err(|_| refused(tonic::Status::deadline_exceeded("no response within 5 s")))?
         .map_err(refused)?;
     let text = pem::normalise(&response.into_inner().certificate_pem).ok_or(JoinError::BadRoot)?;
     match RootDigest::of_normalised(&text) == expected {

@@ -206,7 +206,7 @@ impl Acceptor {
         let identity = match shown.map(|der| PeerIdentity::from_certificate(der)).transpose() {
             Ok(identity) => identity,
             Err(error) => {
-                tracing::warn!(%addr, %error, "certificate names no node");
+                tracing::warn!(%addr, %error, "certificate does not identify a node");
                 return None;
             }
         };
@@ -224,7 +224,7 @@ impl Acceptor {
         let caller = Caller::Node(peer.node_id.clone());
         let share = self.nodes.take(&caller, 1, CONNECTIONS.of(Some(role)));
         if share.is_none() {
-            tracing::debug!(node.id = %peer.node_id, "too many connections: this one is closed");
+            tracing::debug!(node.id = %peer.node_id, "too many connections: closing this one");
         }
         share
     }

@@ -64,7 +64,7 @@ impl Slots {
         if let Some((source, number)) = oldest
             && let Some(lost) = self.remove(source, number)
         {
-            tracing::debug!(%source, "too many connections without a certificate: the oldest is cut");
+            tracing::debug!(%source, "too many connections without a certificate: closing the oldest");
             lost.cancel();
         }
     }

@@ -139,10 +139,9 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     findings.extend(engine(facts));
     findings.extend(facts.option_alerts.iter().map(Finding::of_alert));
     findings.extend(
-        facts
-            .tls_error
-            .iter()
-            .map(|it| Finding::bad(format!("tls-addr: {it}"), "name the files that dockerd had")),
+        facts.tls_error.iter().map(|it| {
+            Finding::bad(format!("tls-addr: {it}"), "specify the files that dockerd used")
+        }),
     );
     findings.extend(facts.lacks_forwarding.then(forwarding));
     findings.extend(facts.will_forward_ipv6.then(forwarding6));
@@ -181,7 +180,8 @@ pub(super) fn before_install(facts: &MachineFacts) -> Vec<Finding> {
 fn kernel(facts: &MachineFacts) -> Finding {
     let linux = &facts.linux;
     let missing = facts.missing_options.join(", CONFIG_");
-    let wanted = format!("boot a kernel that has CONFIG_{missing}, as those of distributions have");
+    let wanted =
+        format!("boot a kernel with CONFIG_{missing}, such as a standard distribution kernel");
     let works = format!("Linux {linux} loads all eBPF programs and carries VXLAN packets");
     match facts.kernel.as_ref().map_err(|error| shortened(error)) {
         Err(_) if facts.is_in_user_namespace => Finding::bad(USER_NAMESPACE, USER_NAMESPACE_REMEDY),
@@ -189,7 +189,7 @@ fn kernel(facts: &MachineFacts) -> Finding {
             Finding::bad(format!("Linux {linux} is built without CONFIG_{missing}"), wanted)
         }
         Err(error) if !missing.is_empty() => {
-            Finding::bad(format!("Linux {linux} lacks something: {error}"), wanted)
+            Finding::bad(format!("Linux {linux} lacks a required feature: {error}"), wanted)
         }
         Ok(TunnelSource::Programs) => Finding::good(works),
         Ok(TunnelSource::Route) => {
@@ -200,8 +200,8 @@ fn kernel(facts: &MachineFacts) -> Finding {
             "report this line; a build with another compiler may load: CLANG=clang-19 cargo build --release",
         ),
         Err(error) => Finding::bad(
-            format!("Linux {linux} lacks something: {error}"),
-            "swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights",
+            format!("Linux {linux} lacks a required feature: {error}"),
+            "run as root, on a kernel with the eBPF features of Linux 5.15; this check decides, not the version number",
         ),
     }
 }
@@ -217,7 +217,7 @@ fn shortened(error: &str) -> String {
 fn source_address((own, peer): (Ipv4Addr, Ipv4Addr)) -> Finding {
     Finding::bad(
         format!(
-            "the route to node {peer} has another source address than {own}, so that node drops VXLAN packets"
+            "the route to node {peer} has a source address other than {own}, so that node drops VXLAN packets"
         ),
         format!("add \"src {own}\" to the route, or boot Linux 5.19 or newer"),
     )
@@ -225,7 +225,7 @@ fn source_address((own, peer): (Ipv4Addr, Ipv4Addr)) -> Finding {
 
 fn nft(error: &str) -> Finding {
     Finding::bad(
-        format!("the rules for the egress of containers cannot be written: {}", shortened(error)),
+        format!("the egress rules for containers cannot be written: {}", shortened(error)),
         "install nftables, and the package with the kernel's modules",
     )
 }
@@ -258,13 +258,13 @@ fn engine(facts: &MachineFacts) -> Vec<Finding> {
     match &facts.engine {
         EngineState::Ready { version, live_restore } => {
             let restore = match live_restore {
-                true => Finding::good("containers run on while the Docker Engine restarts"),
+                true => Finding::good("containers keep running while the Docker Engine restarts"),
                 false => Finding::warning(
                     "when the Docker Engine restarts, its containers stop",
-                    "write \"live-restore\": true into /etc/docker/daemon.json, then: systemctl reload docker",
+                    "set \"live-restore\": true in /etc/docker/daemon.json, then: systemctl reload docker",
                 ),
             };
-            vec![Finding::good(format!("Docker Engine {version} answers")), restore]
+            vec![Finding::good(format!("Docker Engine {version} is running")), restore]
         }
         state @ (EngineState::InSwarm | EngineState::Away { .. }) => {
             let complaint = engine::complaint(state, &facts.engine_path).unwrap_or_default();
@@ -283,7 +283,7 @@ fn forwarding6() -> Finding {
 
 fn forwarding() -> Finding {
     Finding::bad(
-        "the Docker Engine does not start with its nftables backend while the node forwards no packets",
+        "the Docker Engine does not start with its nftables backend while IP forwarding is disabled",
         "swarmnet enable-forwarding   # the package runs this before each start of the engine",
     )
 }
@@ -300,7 +300,7 @@ fn port_is_free(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
             format!("port {port}/{protocol} is in use by {holder}"),
             match port == DATA_PATH_PORT {
                 true => "docker swarm init --data-path-port 4790   # another port for the swarm",
-                false => "give this program another port, or stop it",
+                false => "move this process to another port, or stop it",
             },
         ),
         Some(UsedPort { holder: None, .. }) => Finding::bad(
@@ -332,14 +332,14 @@ fn port_is_open(facts: &MachineFacts, (protocol, port): (Protocol, u16)) -> Opti
 
 fn gpu_toolkit() -> Finding {
     Finding::warning(
-        "NVIDIA's driver is there without its Container Toolkit, so tasks with swarmnet.gpus do not come here",
+        "NVIDIA's driver is installed without its Container Toolkit, so tasks with swarmnet.gpus are not scheduled here",
         "install nvidia-container-toolkit, then restart the Docker Engine",
     )
 }
 
 fn remedy() -> Finding {
     Finding::warning(
-        "firewalld may refuse the packets of containers to the outside",
+        "firewalld may block outgoing packets from containers",
         "install the package, which has a zone for them, then: firewall-cmd --reload",
     )
 }
@@ -357,7 +357,8 @@ fn mtu(facts: &MachineFacts) -> Option<Finding> {
         (None, None) => return None,
     };
     let what = format!("{what}, so containers get {inside}");
-    let remedy = format!("raise it, if your network carries more: ip link set {name} mtu BYTES");
+    let remedy =
+        format!("raise it if your network supports a larger MTU: ip link set {name} mtu BYTES");
     Some(match inside {
         MTU_MIN.. => Finding::good(what),
         _ => Finding::warning(what, remedy),
@@ -366,9 +367,9 @@ fn mtu(facts: &MachineFacts) -> Option<Finding> {
 
 fn clock(facts: &MachineFacts) -> Finding {
     match facts.keeps_time {
-        true => Finding::good("a program keeps the clock right"),
+        true => Finding::good("the clock is synchronized"),
         false => Finding::warning(
-            "no program is known to keep the clock right, and certificates depend on it",
+            "no time synchronization detected; certificates need an accurate clock",
             "apt install systemd-timesyncd, if nothing else sets the clock",
         ),
     }
@@ -384,10 +385,10 @@ fn addresses(facts: &MachineFacts) -> Finding {
     let pool: Ipv4Network = ADDRESS_POOL.parse().expect("it is a prefix");
     let wider = |network: &&Ipv4Network| network.prefix() > 0 && pool.is_subnet_of(**network);
     match facts.networks.iter().find(wider) {
-        None => Finding::good(format!("{pool} has room for the networks of containers")),
+        None => Finding::good(format!("{pool} has room for container networks")),
         Some(network) => Finding::warning(
             format!(
-                "this machine has a route to {network}, from which networks of containers get their addresses"
+                "this machine has a route to {network}, from which container networks get their addresses"
             ),
             "choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14",
         ),
@@ -399,7 +400,7 @@ fn docker_socket(holder: SocketHolder) -> Finding {
         SocketHolder::Swarmnet => Finding::good("docker commands reach the swarm"),
         SocketHolder::Engine => Finding::warning(
             "docker commands reach the Docker Engine, not the swarm",
-            "swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for commands about it",
+            "swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for swarm commands",
         ),
     }
 }

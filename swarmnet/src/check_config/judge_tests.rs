@@ -81,15 +81,15 @@ fn everything_in_the_way_is_told_with_its_remedy() {
         ..facts()
     };
     expect_test::expect![[r#"
-            ✗ Linux 6.1.0 lacks something: no VXLAN | swarmnet needs Linux 5.15 or newer, as Debian 12 and Ubuntu 22.04 have it, and root rights
-            ✗ port 2377/tcp is in use by nginx (pid 7) | give this program another port, or stop it
+            ✗ Linux 6.1.0 lacks a required feature: no VXLAN | run as root, on a kernel with the eBPF features of Linux 5.15; this check decides, not the version number
+            ✗ port 2377/tcp is in use by nginx (pid 7) | move this process to another port, or stop it
             ! the firewall drops 2377/tcp from the subnet of eth0, in chain INPUT of iptables | ufw allow proto tcp from 10.0.0.0/24 to any port 2377   # the range of your nodes
             ✗ port 4789/udp is in use by the VXLAN device flannel.1 | docker swarm init --data-path-port 4790   # another port for the swarm
             ! the firewall drops 4789/udp from the subnet of eth0, in chain INPUT of iptables | ufw allow proto udp from 10.0.0.0/24 to any port 4789   # the range of your nodes
-            ! wg0 carries packets of 1300 bytes, so containers get 1250 | raise it, if your network carries more: ip link set wg0 mtu BYTES
-            ! no program is known to keep the clock right, and certificates depend on it | apt install systemd-timesyncd, if nothing else sets the clock
-            ! this machine has a route to 10.0.0.0/8, from which networks of containers get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14
-            ! docker commands reach the Docker Engine, not the swarm | swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for commands about it
+            ! wg0 carries packets of 1300 bytes, so containers get 1250 | raise it if your network supports a larger MTU: ip link set wg0 mtu BYTES
+            ! no time synchronization detected; certificates need an accurate clock | apt install systemd-timesyncd, if nothing else sets the clock
+            ! this machine has a route to 10.0.0.0/8, from which container networks get their addresses | choose another range for them: docker swarm init --default-addr-pool 172.20.0.0/14
+            ! docker commands reach the Docker Engine, not the swarm | swarmnet docker-socket take, or set DOCKER_HOST=unix:///run/swarmnet/docker.sock for swarm commands
         "#]].assert_eq(&told(&facts));
 }
 
@@ -132,7 +132,7 @@ fn firewalld_needs_the_zone_of_the_package() {
         ]}));
         told(&MachineFacts { firewall, ..facts() })
     };
-    assert!(told("swarmnet").starts_with("! firewalld may refuse"), "{}", told("swarmnet"));
+    assert!(told("swarmnet").starts_with("! firewalld may block"), "{}", told("swarmnet"));
     assert_eq!(told("firewalld"), "");
 }
 
@@ -174,7 +174,7 @@ fn options_that_the_kernel_is_built_without_are_named() {
     let without = "✗ Linux 6.1.0 is built without CONFIG_VXLAN, CONFIG_NFT_NAT | boot a kernel";
     assert!(told(&missing).starts_with(without), "{}", told(&missing));
     let refused = MachineFacts { kernel: Err("no VXLAN".to_owned()), ..missing };
-    assert!(told(&refused).contains("no VXLAN | boot a kernel that has CONFIG_VXLAN, CONFIG"));
+    assert!(told(&refused).contains("no VXLAN | boot a kernel with CONFIG_VXLAN, CONFIG"));
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub(crate) fn is_in_user_namespace() -> bool {
 pub(crate) fn check(bpffs: &Path) -> anyhow::Result<()> {
     if !geteuid().is_root() {
         bail!(
-            "swarmnet needs root: it makes network devices and loads BPF programs. Start it with \
+            "swarmnet needs root: it creates network devices and loads BPF programs. Start it with \
              sudo or as a system service."
         );
     }
@@ -45,13 +45,13 @@ pub(crate) fn check(bpffs: &Path) -> anyhow::Result<()> {
     match statfs(bpffs) {
         Ok(found) if found.filesystem_type() == BPF_FS_MAGIC => Ok(()),
         Ok(_) => bail!(
-            "{path} is not a BPF file system. Mount one: mount -t bpf bpf {path}, or name another \
+            "{path} is not a BPF file system. Mount one: mount -t bpf bpf {path}, or specify another \
              with --bpffs.",
             path = bpffs.display()
         ),
         Err(error) => bail!(
             "{path}: {error}. Mount a BPF file system there (mkdir -p {path} && mount -t bpf bpf \
-             {path}), or name another with --bpffs.",
+             {path}), or specify another with --bpffs.",
             path = bpffs.display()
         ),
     }
@@ -70,7 +70,7 @@ pub(crate) fn check_attach_mode(mode: AttachMode) -> anyhow::Result<()> {
         return Ok(());
     }
     bail!(
-        "--attach-mode tcx needs Linux 6.6, this is {release}: use auto (which takes clsact here) \
+        "--attach-mode tcx needs Linux 6.6, this is {release}: use auto (which selects clsact here) \
          or clsact."
     )
 }

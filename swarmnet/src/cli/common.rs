@@ -93,5 +93,5 @@ impl ListQuery {
 }
 
 pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
-    spelling::read_duration(text).ok_or("write a duration, such as 90s, 10m or 24h")
+    spelling::read_duration(text).ok_or("expected a duration, such as 90s, 10m or 24h")
 }

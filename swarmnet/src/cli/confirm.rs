@@ -17,6 +17,6 @@ pub(crate) fn confirm(question: &str, yes: bool) -> anyhow::Result<()> {
     let mut answer = String::new();
     stdin().read_line(&mut answer)?;
     let agrees = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
-    ensure!(agrees, "stopped, because the answer was not yes (--yes skips the question)");
+    ensure!(agrees, "aborted, because the answer was not yes (--yes skips the prompt)");
     Ok(())
 }

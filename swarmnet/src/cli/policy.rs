@@ -70,6 +70,7 @@ pub(crate) struct SwarmFlowsArgs {
 }
 
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
-    let (label, value) = text.split_once('=').ok_or("write LABEL=VALUE, such as isolate=stacks")?;
+    let (label, value) =
+        text.split_once('=').ok_or("expected LABEL=VALUE, such as isolate=stacks")?;
     Ok((label.to_owned(), value.to_owned()))
 }

@@ -39,7 +39,7 @@ pub(crate) struct SetupArgs {
 fn destination(text: &str) -> Result<String, &'static str> {
     let is_allowed = |char: char| char.is_alphanumeric() || "@.-_:/[]%+".contains(char);
     if text.is_empty() || text.starts_with('-') || !text.chars().all(is_allowed) {
-        return Err("write HOST, USER@HOST or ssh://USER@HOST:PORT, with spaces between hosts");
+        return Err("expected HOST, USER@HOST or ssh://USER@HOST:PORT, with spaces between hosts");
     }
     Ok(text.to_owned())
 }

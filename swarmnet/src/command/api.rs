@@ -96,19 +96,22 @@ async fn open(socket: &Path, request: Request) -> anyhow::Result<Response> {
 }
 
 fn asking(socket: &Path) -> String {
-    format!("asking the daemon at {} (is it running? --socket names another)", socket.display())
+    format!(
+        "connecting to the daemon at {} (is it running? use --socket for another path)",
+        socket.display()
+    )
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     timeout(limit, call)
         .await
-        .map_err(|_| io::Error::other("its socket is open, but nobody answers"))?
+        .map_err(|_| io::Error::other("its socket is open, but it does not respond"))?
 }
 
 /// Returns the JSON body of a response, or the refusal in it.
 pub(super) async fn understand<T: DeserializeOwned>(response: Response) -> anyhow::Result<T> {
     ensure!(response.status == 200, "{}", response.message().await);
-    within(TIMEOUT, response.json()).await.context("the daemon's answer cannot be read")
+    within(TIMEOUT, response.json()).await.context("invalid response from the daemon")
 }
 
 #[cfg(test)]
@@ -138,11 +141,8 @@ mod tests {
         let refused = |answer| asked(&[], answer).unwrap_err();
         let worker = "HTTP/1.0 503 Service Unavailable\r\nA: b\r\n\r\n{\"message\":\"no manager\"}";
         assert_eq!(refused(worker), "no manager");
-        assert_eq!(
-            refused("HTTP/1.0 200 OK\r\n\r\nnonsense"),
-            "the daemon's answer cannot be read"
-        );
-        assert!(refused("").starts_with("asking the daemon at"));
+        assert_eq!(refused("HTTP/1.0 200 OK\r\n\r\nnonsense"), "invalid response from the daemon");
+        assert!(refused("").starts_with("connecting to the daemon at"));
         assert_eq!(asked(b"a", "HTTP/1.0 200 OK\r\n\r\n[1,2]").unwrap(), [1, 2]);
     }
 }

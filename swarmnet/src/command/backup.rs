@@ -21,7 +21,7 @@ pub(super) fn back_up(args: &BackupArgs) -> anyhow::Result<()> {
     replace_synced(file, &sealed, 0o600).with_context(|| format!("writing {}", file.display()))?;
     writeln!(
         stdout(),
-        "{}: {}\n\nTo restore it, you need this key. Keep it in another place. Later backups of this \
+        "{}: {}\n\nTo restore it, you need this key. Store it separately. Later backups of this \
          swarm have the same key, until `docker swarm ca --rotate` changes it.\n\n    {key}",
         file.display(),
         contents(&tables),
@@ -67,7 +67,7 @@ pub(super) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
     writeln!(
         stdout(),
         "Swarm restored: {found}. This node ({node}) is its only manager.\n\n\
-         Workers that still run find it within half a minute, and their containers run on."
+         Running workers reconnect within 30 seconds, and their containers keep running."
     )?;
     Ok(())
 }

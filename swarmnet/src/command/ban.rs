@@ -57,7 +57,7 @@ fn row(ban: &Ban) -> Vec<String> {
 
 fn ban(action: BanAction, prefixes: String, new: &NewBans) -> anyhow::Result<()> {
     let seconds = new.time.map(|time| time.as_secs());
-    ensure!(seconds != Some(0), "--for must be at least 1s; leave it out for a ban without an end");
+    ensure!(seconds != Some(0), "--for must be at least 1s; omit it for a permanent ban");
     let list = new.target.list.clone();
     let request = BanRequest { action, prefixes, seconds, list, skip_private: new.skip_private };
     send(&new.target.daemon, &request).map(drop)
@@ -83,7 +83,7 @@ fn read(file: &Path) -> anyhow::Result<String> {
         File::open(file).and_then(|mut file| take(&mut file))
     };
     let length = read.with_context(|| format!("reading {}", file.display()))?;
-    ensure!(length < BAN_LIST_BYTES_MAX, "a list has less than {BAN_LIST_BYTES_MAX} bytes");
+    ensure!(length < BAN_LIST_BYTES_MAX, "a list must be smaller than {BAN_LIST_BYTES_MAX} bytes");
     // The daemon refuses any other text without entries.
     ensure!(length > 0 || file == Path::new("/dev/null"), EMPTY_LIST);
     Ok(String::from_utf8_lossy(&bytes).into_owned())

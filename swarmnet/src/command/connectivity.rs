@@ -39,7 +39,10 @@ impl Display for ConnectivityText<'_> {
         table::write(f, &["FROM", "TO", "RESULT", "ROUND TRIP", "LARGEST PACKET"], &rows)?;
         if self.0.is_good() {
             let (nodes, ways) = (self.0.nodes.len(), self.0.paths.len());
-            return writeln!(f, "\n{nodes} nodes, {ways} ways between them: all carry full frames");
+            return writeln!(
+                f,
+                "\n{nodes} nodes, {ways} paths between them: all carry full frames"
+            );
         }
         let mut told = Vec::new();
         for problem in problems(self.0) {
@@ -103,7 +106,7 @@ mod tests {
             "FROM  TO  RESULT  ROUND TRIP  LARGEST PACKET\n\
              a     b   ok      0.214 ms    1450 of 1450\n\
              b     a   ok      0.214 ms    1450 of 1450\n\
-             \n2 nodes, 2 ways between them: all carry full frames\n"
+             \n2 nodes, 2 paths between them: all carry full frames\n"
         );
     }
 

@@ -49,11 +49,16 @@ fn refuse_blockers(config: &Config) -> anyhow::Result<()> {
     let runtime = super::api::runtime()?;
     let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).info());
     if let Some(alert) = info.ok().and_then(|info| setup::authorization(&info, "")) {
-        bail!("{}, and keeps its socket: {}. To go on, {}", alert.what, alert.effect, alert.remedy);
+        bail!(
+            "{}, and keeps its socket: {}. To continue, {}",
+            alert.what,
+            alert.effect,
+            alert.remedy
+        );
     }
     match runtime.block_on(engine::ask(&config.engine)) {
         EngineState::InSwarm => bail!(
-            "the Docker Engine is in a swarm of its own, and keeps its socket. Bring that swarm along \
+            "the Docker Engine is in a swarm of its own, and keeps its socket. Migrate that swarm \
              (swarmnet move), or leave it (docker swarm leave --force), then run: swarmnet docker-socket take"
         ),
         EngineState::Ready { .. } | EngineState::Away { .. } => Ok(()),
@@ -64,17 +69,17 @@ fn outcome(config: &Config, chosen: SocketHolder, holder: SocketHolder, is_there
     let usual = config.docker_socket.display();
     match (chosen, holder) {
         (_, SocketHolder::Swarmnet) => format!(
-            "swarmnet answers at {usual}. The Docker Engine itself: docker -H unix://{}",
+            "swarmnet listens on {usual}. The Docker Engine itself: docker -H unix://{}",
             config.engine.display()
         ),
         (SocketHolder::Swarmnet, SocketHolder::Engine) => format!(
-            "No swarmnet daemon listens: {usual} stays with the Docker Engine until one is started."
+            "No swarmnet daemon is running: {usual} stays with the Docker Engine until one is started."
         ),
         (SocketHolder::Engine, SocketHolder::Engine) if is_there => {
-            format!("The Docker Engine answers at {usual}.")
+            format!("The Docker Engine listens on {usual}.")
         }
         (SocketHolder::Engine, SocketHolder::Engine) => format!(
-            "The Docker Engine does not run: {usual} is there when it is started (systemctl restart \
+            "The Docker Engine is not running: {usual} will appear when it starts (systemctl restart \
              docker.socket docker)."
         ),
     }

@@ -129,16 +129,12 @@ impl fmt::Display for FlowTable<'_> {
         }
         table::write(f, &head, &rows)?;
         if self.0.lost > 0 {
-            writeln!(
-                f,
-                "! {} connections are missing: the counters had no room for them",
-                self.0.lost
-            )?;
+            writeln!(f, "! {} connections are missing: the counters were full", self.0.lost)?;
         }
         if !self.0.silent.is_empty() {
             writeln!(
                 f,
-                "! the flows of {} are missing: down, too old, or no answer; see `swarmnet status`",
+                "! the flows of {} are missing: down, too old, or no response; see `swarmnet status`",
                 short_list(&self.0.silent)
             )?;
         }

@@ -19,7 +19,8 @@ pub(super) fn run(args: &MoveArgs) -> anyhow::Result<()> {
     ensure!(geteuid().is_root(), "a move reads the files of Docker Swarm: run it as root (sudo)");
     let config =
         Config::load(&DaemonArgs { config: args.config.clone(), ..DaemonArgs::default() })?;
-    ping(&config.socket).context("the swarmnet daemon does not run (systemctl start swarmnet)")?;
+    ping(&config.socket)
+        .context("the swarmnet daemon is not running (systemctl start swarmnet)")?;
     let began = Instant::now();
     while !args.forget && ping(&config.engine).is_err() && began.elapsed() < ENGINE_SOCKET_TIME {
         sleep(Duration::from_millis(100));

@@ -11,11 +11,11 @@ pub(super) fn run(action: &PortAction) -> anyhow::Result<()> {
         PortAction::Forward(args) => super::port_forward::run(args)?,
         PortAction::Take { port, daemon } => {
             let _: Value = ask_json(&daemon.socket, "POST /swarm/port/take", port)?;
-            println!("This node keeps port {port} for no program any more.");
+            println!("Port {port} is no longer reserved for a process on this node.");
         }
         PortAction::HandOver { engine_only, daemon } => {
             // systemd keeps the socket of a stopped daemon open, and a shutdown must not wait for it.
-            ping(&daemon.socket).context("the swarmnet daemon does not answer")?;
+            ping(&daemon.socket).context("the swarmnet daemon does not respond")?;
             let _: Value = ask(
                 &daemon.socket,
                 &format!("POST /swarm/port/hand-over?engine={engine_only}"),

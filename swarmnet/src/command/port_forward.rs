@@ -53,7 +53,7 @@ async fn listen(
         .await
         .with_context(|| format!("listening on 127.0.0.1:{local}"))?;
     println!(
-        "Forwarding {} to port {remote} of {}. Ctrl-C ends it.",
+        "Forwarding {} to port {remote} of {}. Press Ctrl-C to stop.",
         listener.local_addr()?,
         plain(&args.service)
     );
@@ -73,7 +73,7 @@ async fn listen(
         tokio::select! {
             (client, _) = accept(&listener), if connections.len() < CONNECTIONS_MAX => connections.push(serve(client)),
             Some(ended) = connections.next() => if let Err(error) = ended {
-                eprintln!("! a connection is not forwarded: {}", plain(&format!("{error:#}")));
+                eprintln!("! failed to forward a connection: {}", plain(&format!("{error:#}")));
             },
         }
     }

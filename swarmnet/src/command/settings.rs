@@ -46,9 +46,7 @@ fn short(key: &str) -> &str {
 fn find(name: &str) -> anyhow::Result<&'static str> {
     let keys = SETTINGS.map(|(key, _)| key);
     let found = keys.into_iter().find(|key| short(key) == short(name));
-    found.with_context(|| {
-        format!("no setting is named {name:?}: use {}", keys.map(short).join(", "))
-    })
+    found.with_context(|| format!("unknown setting {name:?}: use {}", keys.map(short).join(", ")))
 }
 
 fn value<'s>(swarm: &'s Swarm, key: &str) -> Option<&'s str> {

@@ -37,7 +37,7 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<()> {
             health.alerts.iter().map(|alert| alert.service.as_ref().unwrap_or(&alert.host)),
         )?,
     }
-    ensure!(health.is_good(), "something does not work");
+    ensure!(health.is_good(), "the swarm has faults");
     ensure!(
         args.wait.is_none() || health.in_progress.is_empty(),
         "operations are still in progress"
@@ -48,9 +48,9 @@ pub(super) fn run(args: &StatusArgs) -> anyhow::Result<()> {
 /// Returns the health of the swarm; a daemon that does not answer is itself reported as a fault.
 fn health(args: &StatusArgs) -> anyhow::Result<Health> {
     if let Err(error) = ping(&args.query.daemon.socket) {
-        let what = format!("the swarmnet daemon does not answer: {error}");
-        let effect = "containers and published ports go on; new names wait, and nothing can be changed from here";
-        let remedy = "systemctl start swarmnet; journalctl -u swarmnet says why it ended";
+        let what = format!("the swarmnet daemon does not respond: {error}");
+        let effect = "containers and published ports keep working; DNS updates are delayed, and nothing can be changed from here";
+        let remedy = "systemctl start swarmnet; to see why it stopped: journalctl -u swarmnet";
         let alerts = vec![Alert::fault(OWN_HOST, what, effect, remedy)];
         return Ok(Health { alerts, ..Health::default() });
     }

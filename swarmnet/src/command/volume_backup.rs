@@ -18,7 +18,7 @@ const END_OF_ARCHIVE: [u8; 1_024] = [0; 1_024];
 pub(super) fn export(socket: &Path, request: &ExportRequest) -> anyhow::Result<()> {
     ensure!(
         !io::stdout().is_terminal(),
-        "the archive would go to a terminal: redirect it to a file or a program"
+        "refusing to write the archive to a terminal: redirect it to a file or a pipe"
     );
     runtime()?.block_on(write_archive(socket, request))
 }
@@ -39,7 +39,7 @@ async fn write_archive(socket: &Path, request: &ExportRequest) -> anyhow::Result
     loop {
         match Frame::read(&mut daemon)
             .await
-            .context("the archive is incomplete: the daemon has broken off")?
+            .context("the archive is incomplete: the daemon closed the connection")?
         {
             Frame::Data(data) => write(&data)?,
             Frame::Last(Ok(())) => return write(&END_OF_ARCHIVE),
@@ -51,7 +51,7 @@ async fn write_archive(socket: &Path, request: &ExportRequest) -> anyhow::Result
 pub(super) fn import(socket: &Path, copy: &CopyReference) -> anyhow::Result<()> {
     ensure!(
         !io::stdin().is_terminal(),
-        "the archive must come from standard input: redirect a file or a program"
+        "the archive must come from standard input: redirect a file or use a pipe"
     );
     let runtime = runtime()?;
     let imported = runtime.block_on(read_archive(socket, copy));
@@ -70,10 +70,10 @@ async fn read_archive(socket: &Path, copy: &CopyReference) -> anyhow::Result<()>
     };
     match answer {
         Ok(Frame::Last(outcome)) => {
-            outcome.map_err(|reason| anyhow!("the import has failed: {reason}"))
+            outcome.map_err(|reason| anyhow!("the import failed: {reason}"))
         }
         Ok(Frame::Data(_)) | Err(_) => {
-            bail!("the daemon has broken off; `swarmnet volume ls` shows the current copy")
+            bail!("the daemon closed the connection; `swarmnet volume ls` shows the current copy")
         }
     }
 }

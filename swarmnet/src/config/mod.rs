@@ -109,11 +109,11 @@ pub(crate) enum ConfigError {
     NotToml { path: PathBuf, source: Box<toml::de::Error> },
     #[error("{path}: unknown key `{key}`{suggestion}")]
     UnknownKey { path: PathBuf, key: String, suggestion: String },
-    #[error("{path}: `{key}` must be a text, such as {key} = \"…\"")]
+    #[error("{path}: `{key}` must be a string, such as {key} = \"…\"")]
     NotText { path: PathBuf, key: String },
-    #[error("{path}: `{key}` is there twice")]
+    #[error("{path}: `{key}` is set twice")]
     Twice { path: PathBuf, key: String },
-    #[error("`{value}` is not a value of {key}: use one of {choices}")]
+    #[error("`{value}` is not a valid value for {key}: use one of {choices}")]
     NoChoice { key: &'static str, value: String, choices: String },
     #[error("closed-ports")]
     Ports(#[from] BadPort),
@@ -150,8 +150,8 @@ pub(crate) enum ConfigError {
     )]
     NoUnixSocket { value: String },
     #[error(
-        "{path} is named as swarmnet's own socket and as the Docker Engine's: leave `socket` as it is; \
-         `swarmnet docker-socket take` lets swarmnet answer at the engine's path"
+        "{path} is set as both swarmnet's socket and the Docker Engine's: leave `socket` as it is; \
+         `swarmnet docker-socket take` makes swarmnet listen on the engine's path"
     )]
     OwnSocket { path: PathBuf },
 }
@@ -596,14 +596,14 @@ mod tests {
         }
         assert_eq!(
             merged(DaemonArgs::default(), "attach-mode = \"xdp\""),
-            "`xdp` is not a value of attach-mode: use one of auto, tcx, clsact"
+            "`xdp` is not a valid value for attach-mode: use one of auto, tcx, clsact"
         );
         assert_eq!(
             file("socket = [\"/a\", \"/b\"]").unwrap_err().to_string(),
-            "/etc/s.toml: `socket` must be a text, such as socket = \"…\""
+            "/etc/s.toml: `socket` must be a string, such as socket = \"…\""
         );
         let twice = file("state_dir = \"/s\"\nstate-dir = \"/t\"").unwrap_err().to_string();
-        assert_eq!(twice, "/etc/s.toml: `state-dir` is there twice");
+        assert_eq!(twice, "/etc/s.toml: `state-dir` is set twice");
     }
 
     #[test]

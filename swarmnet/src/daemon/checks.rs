@@ -44,7 +44,7 @@ async fn alerts(
 ) -> Vec<Alert> {
     let remedy = "correct the options in /etc/swarmnet/swarmnet.toml, or free the port";
     let closed = tcp_problem
-        .map(|what| Alert::fault(&host, what, "clients by TCP do not reach the swarm", remedy));
+        .map(|what| Alert::fault(&host, what, "TCP clients cannot reach the swarm", remedy));
     // The agent names an engine that does not answer.
     let engine = Api::new(&config.engine);
     let (setup, tables, firewall) = tokio::join!(

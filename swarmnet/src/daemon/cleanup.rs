@@ -35,7 +35,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     removed.context("the data plane could not be removed entirely")?;
     files?;
-    released.context("the Docker Engine's socket could not be put back")?;
+    released.context("the Docker Engine's socket could not be restored")?;
     if let Err(error) = engine {
         bail!(
             "the data plane is removed, but not everything in the Docker Engine: {error}. Start \

@@ -36,7 +36,7 @@ pub(crate) async fn release(plane: DataPlane, engine: Api) {
         }
         for port in unclaimed.intersection(&unclaimed_before).filter_map(|port| port.parse().ok()) {
             if plane.take_port(port).await.is_ok() {
-                tracing::info!(%port, "the container with this published port has ended");
+                tracing::info!(%port, "the container with this published port has exited");
             }
         }
         unclaimed_before = &unclaimed - &unclaimed_before;

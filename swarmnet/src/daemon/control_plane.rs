@@ -136,7 +136,7 @@ impl NodeControl {
             may_be_the_disk.then(|| full_disk(&self.directories.state_dir)).flatten()
         {
             error.message = format!(
-                "{} On this manager, {full}: make room with `docker system prune`.",
+                "{} On this manager, {full}: free up space with `docker system prune`.",
                 error.message
             );
         }
@@ -169,7 +169,7 @@ fn unanswered(error: &dyn std::error::Error) -> CallError {
 /// Returns the alert for a manager that should run on this node and does not: no other node knows
 /// the reason.
 fn manager_trouble(local: &LocalNode) -> Option<Alert> {
-    let (host, effect) = (OWN_HOST, "its manager takes no part in the swarm");
+    let (host, effect) = (OWN_HOST, "its manager is not participating in the swarm");
     if local.state == LocalState::Locked {
         return Some(Alert::fault(host, "its manager is locked", effect, "docker swarm unlock"));
     }

@@ -77,9 +77,7 @@ fn starts(starts: &Starts) -> MetricFamily {
     metric.set_histogram(histogram);
     let mut family = MetricFamily::default();
     family.set_name("swarmnet_task_start_seconds".to_owned());
-    family.set_help(
-        "Time from the creation of a task until it runs, since this manager's start".to_owned(),
-    );
+    family.set_help("Time from task creation to running, since this manager started".to_owned());
     family.set_field_type(MetricType::HISTOGRAM);
     family.set_metric(vec![metric]);
     family
@@ -89,16 +87,16 @@ struct Metrics(Registry);
 
 impl Metrics {
     fn of_node(&self, node: &AgentMetrics) -> prometheus::Result<()> {
-        let (drops, names) = ("Dropped packets", "DNS queries of containers");
+        let (drops, names) = ("Dropped packets", "DNS queries from containers");
         self.counters("swarmnet_dropped_packets_total", drops, "reason", &node.drops)?;
         self.counters("swarmnet_names_total", names, "outcome", &node.names)?;
-        let engine = "Whether the Docker Engine answers";
+        let engine = "Whether the Docker Engine responds";
         self.gauge("swarmnet_engine_up", engine, node.engine_answers.into())?;
         let session = "Whether this node has a session with a manager";
         self.gauge("swarmnet_session_up", session, node.has_session.into())?;
-        let received = "Last change of the managers that this node was told";
+        let received = "Latest cluster change received by this node";
         self.gauge("swarmnet_told_generation", received, node.received)?;
-        let applied = "Last change of the managers that is in the kernel";
+        let applied = "Latest cluster change applied to the kernel";
         self.gauge("swarmnet_applied_generation", applied, node.applied)
     }
 
@@ -130,13 +128,13 @@ impl Metrics {
             by_service(|asked| asked.bytes),
             by_service(|asked| asked.refused),
         );
-        let help = "Connections to a service that began on this node";
+        let help = "Connections to a service opened on this node";
         self.counters("swarmnet_service_connections_total", help, "service", &connections)?;
-        let help = "Bytes that this node has sent to a service for clients of its ports";
+        let help = "Bytes sent by this node to a service for published port clients";
         self.counters("swarmnet_service_bytes_total", help, "service", &bytes)?;
-        let help = "Packets refused because no task of the service served";
+        let help = "Packets refused because no task was available";
         self.counters("swarmnet_service_refused_total", help, "service", &refused)?;
-        let help = "Used part of a table of the network, from 0 to 1";
+        let help = "Utilization of a network table, from 0 to 1";
         let fill = GaugeVec::new(Opts::new("swarmnet_table_fill_ratio", help), &["table"])?;
         for (table, ratio) in &load.fill {
             fill.with_label_values(&[table]).set(*ratio);
@@ -145,13 +143,13 @@ impl Metrics {
     }
 
     fn of_flows(&self, load: &Load) -> prometheus::Result<()> {
-        let help = "Connections to the containers of this node over overlays, and their egress";
+        let help = "Overlay and egress connections of this node's containers";
         self.counters("swarmnet_policy_connections_total", help, "verdict", &load.verdicts)?;
-        let help = "Connections that are in no flow, for lack of room";
+        let help = "Connections not counted because the flow table was full";
         self.counter("swarmnet_flow_lost_connections_total", help, load.flows.lost)?;
         let family = |name: &str, what: &str| {
             let help = format!(
-                "{what} of the {FLOW_SERIES_MAX} flows of this node with most connections, without allowed egress"
+                "{what} of this node's top {FLOW_SERIES_MAX} flows by connections, excluding allowed egress"
             );
             IntCounterVec::new(Opts::new(name, help), &["caller", "callee", "port", "verdict"])
         };
@@ -180,15 +178,18 @@ impl Metrics {
     }
 
     fn of_manager(&self, manager: &ManagerMetrics) -> prometheus::Result<()> {
-        self.gauge("swarm_manager_leader", "Whether this manager leads", manager.leads.into())?;
+        self.gauge(
+            "swarm_manager_leader",
+            "Whether this manager is the leader",
+            manager.leads.into(),
+        )?;
         let leader = "Whether this manager knows a leader";
         self.gauge("swarmnet_has_leader", leader, manager.has_leader.into())?;
-        let applied = "Last entry of the log that this manager has applied";
+        let applied = "Last Raft log entry applied by this manager";
         self.gauge("swarmnet_raft_applied_index", applied, manager.applied)?;
-        let elections = "Elections among the managers, with or without a winner";
+        let elections = "Leader elections, including failed ones";
         self.counter("swarmnet_raft_elections_total", elections, manager.elections)?;
-        let lost =
-            "Sessions that nodes have lost for lack of heartbeats, since this manager's start";
+        let lost = "Node sessions lost to missed heartbeats, since this manager started";
         self.counter("swarmnet_lost_sessions_total", lost, manager.lost_sessions)?;
         self.gauges("swarm_manager_nodes", "Nodes by state", &manager.nodes)?;
         self.gauges("swarm_manager_tasks_total", "Tasks by state", &manager.tasks)?;
@@ -201,7 +202,7 @@ impl Metrics {
     fn of_services(&self, manager: &ManagerMetrics) -> prometheus::Result<()> {
         let tasks = self.family(
             "swarmnet_service_tasks",
-            "Desired and running tasks of a service that is no job",
+            "Desired and running tasks of a service, excluding jobs",
             &["service", "state"],
         )?;
         let mut restarts = Vec::new();
@@ -211,7 +212,7 @@ impl Metrics {
             tasks.with_label_values(&[name, "running"]).set(service.tasks.running as f64);
             restarts.push((name, service.restarts));
         }
-        let help = "Tasks of a service that have failed or exited; updates and drains do not count";
+        let help = "Failed or exited tasks of a service, excluding updates and drains";
         self.counters("swarmnet_service_restarts_total", help, "service", &restarts)?;
         let succeeded = self.family(
             "swarmnet_job_last_success_timestamp_seconds",
@@ -220,7 +221,7 @@ impl Metrics {
         )?;
         let failed = self.family(
             "swarmnet_job_failed",
-            "Whether the last run of a job has failed",
+            "Whether the last run of a job failed",
             &["service"],
         )?;
         for job in &manager.jobs {
@@ -240,7 +241,7 @@ impl Metrics {
         )?;
         let by_service = self.family(
             "swarmnet_service_alerts",
-            "Those of the findings that concern a service",
+            "Findings that concern a service",
             &["service", "severity"],
         )?;
         let nodes = checked.health.nodes.iter().map(|node| node.hostname.as_str());

@@ -118,12 +118,12 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     notify(NotifyState::Ready);
     tracing::info!(socket = %config.socket.display(), "ready");
     signals.wait().await;
-    tracing::info!("stopping: containers and flows go on");
+    tracing::info!("stopping: containers and connections keep running");
     notify(NotifyState::Stopping);
     stop.cancel();
     let ended = async { while tasks.join_next().await.is_some() {} };
     if tokio::time::timeout(STOP_TIMEOUT, ended).await.is_err() {
-        tracing::warn!("not everything has ended in time");
+        tracing::warn!("shutdown timed out");
     }
     plane.shutdown().await;
     Ok(())
@@ -169,7 +169,7 @@ async fn watch_engine(socket: PathBuf, stop: CancellationToken) {
         if known.as_ref() != Some(&state) {
             match (&state, engine::complaint(&state, &socket)) {
                 (engine::EngineState::Ready { version, .. }, _) => {
-                    tracing::info!(%version, "the Docker Engine answers");
+                    tracing::info!(%version, "the Docker Engine is available");
                 }
                 (_, Some(complaint)) => tracing::warn!("{complaint}"),
                 (_, None) => {}

@@ -49,7 +49,7 @@ fn link(from: &Path, socket: FileId, to: &Path) -> anyhow::Result<PathBuf> {
         .with_context(|| format!("linking {} to {}", from.display(), fresh.display()))?;
     if file(&fresh)? != Some(socket) {
         remove(&fresh)?;
-        bail!("{} has changed at this moment", from.display());
+        bail!("{} was modified concurrently", from.display());
     }
     Ok(fresh)
 }

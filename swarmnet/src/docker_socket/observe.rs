@@ -56,9 +56,8 @@ fn ask(path: &Path, api: &Path, file: FileId) -> anyhow::Result<FoundSocket> {
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
             Ok(FoundSocket::Engine { file, listens: false })
         }
-        Err(error) => {
-            Err(error).with_context(|| format!("asking who listens at {}", path.display()))
-        }
+        Err(error) => Err(error)
+            .with_context(|| format!("checking which process listens on {}", path.display())),
     }
 }
 

@@ -56,11 +56,13 @@ pub(crate) enum Action {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::TakeUsual => "swarmnet answers at the engine's usual path",
-            Self::LinkEngine(SocketName::Usual, _) => "the engine answers at its usual path",
-            Self::LinkEngine(SocketName::Aside, _) => "the engine's socket has its second name",
-            Self::Remove(SocketName::Usual) => "nobody answers at the engine's usual path",
-            Self::Remove(SocketName::Aside) => "the engine's second name is removed",
+            Self::TakeUsual => "swarmnet listens on the engine's default path",
+            Self::LinkEngine(SocketName::Usual, _) => "the engine listens on its default path",
+            Self::LinkEngine(SocketName::Aside, _) => {
+                "the engine's socket is available at its alternate path"
+            }
+            Self::Remove(SocketName::Usual) => "nothing listens on the engine's default path",
+            Self::Remove(SocketName::Aside) => "the engine's alternate path was removed",
         })
     }
 }

@@ -43,7 +43,7 @@ pub(crate) async fn ask(socket: &Path) -> EngineState {
 
 fn understand(info: &Value) -> EngineState {
     let Ok(info) = Info::deserialize(info) else {
-        return EngineState::Away { reason: "its answer cannot be read".to_owned() };
+        return EngineState::Away { reason: "its response is invalid".to_owned() };
     };
     match info.swarm.local_node_state.as_str() {
         "" | "inactive" => EngineState::Ready {
@@ -75,7 +75,7 @@ pub(crate) fn complaint(state: &EngineState, socket: &Path) -> Option<String> {
         EngineState::InSwarm => Some(in_swarm(socket)),
         EngineState::Away { reason } => Some(format!(
             "The Docker Engine at {} cannot be reached ({reason}). Start it (systemctl start \
-             docker), or name its socket with --engine. It is picked up as soon as it answers.",
+             docker), or specify its socket with --engine. swarmnet connects as soon as it responds.",
             socket.display()
         )),
     }
@@ -84,7 +84,7 @@ pub(crate) fn complaint(state: &EngineState, socket: &Path) -> Option<String> {
 /// Returns the error for users of `init` and `join`, and for the log.
 pub(crate) fn in_swarm(socket: &Path) -> String {
     format!(
-        "The Docker Engine of this node is part of a swarm of its own. Bring that swarm along with \
+        "The Docker Engine of this node is part of a swarm of its own. Migrate that swarm with \
          \"swarmnet move\", or leave it with \"docker -H unix://{} swarm leave --force\" and try again.",
         PathBuf::from(socket).display()
     )

@@ -51,7 +51,7 @@ impl EngineSetup {
         if self.is_selinux_enforced
             && self.info.security_options.iter().any(|option| option == "name=selinux")
         {
-            let effect = "tasks may not read their secrets, configs, resolv.conf and hosts, which have no label";
+            let effect = "tasks may be unable to read their secrets, configs, resolv.conf and hosts, which have no label";
             let remedy = "start the engine without selinux-enabled, as docker-ce does by default";
             alerts.push(Alert::fault(
                 host,
@@ -63,7 +63,7 @@ impl EngineSetup {
         alerts.extend(self.tcp_hosts.iter().map(|url| {
             let addr = url.trim_start_matches("tcp://");
             let remedy = format!(
-                "take it out of the engine's hosts (-H), set tls-addr = \"{addr}\", tlscacert, tlscert and tlskey in \
+                "remove it from the engine's hosts (-H), set tls-addr = \"{addr}\", tlscacert, tlscert and tlskey in \
                  /etc/swarmnet/swarmnet.toml, and restart both; or let clients use ssh://"
             );
             Alert::risk(host, format!("the Docker Engine listens at {url}"), "clients there do not see swarmnet's swarm", &remedy)
@@ -91,8 +91,9 @@ impl EngineSetup {
 pub(crate) fn authorization(info: &Info, host: &str) -> Option<Alert> {
     let names = &info.plugins.authorization;
     let what = format!("the Docker Engine has the authorization plugin {}", names.join(", "));
-    let effect = "swarmnet does not ask it, so every user of swarmnet's socket can run any service";
-    let remedy = "stay with Docker Swarm, or take the plugin out of the engine's options";
+    let effect =
+        "swarmnet does not consult it, so every user of swarmnet's socket can run any service";
+    let remedy = "stay with Docker Swarm, or remove the plugin from the engine's options";
     (!names.is_empty()).then(|| Alert::fault(host, what, effect, remedy))
 }
 

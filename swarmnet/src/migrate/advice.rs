@@ -16,7 +16,7 @@ pub(super) fn notes(service: &Service, tasks: &[ImportedTask]) -> Vec<String> {
     let name = service.spec.name.as_str();
     let mut notes = Vec::new();
     if service.is_job() && live(service, tasks).next().is_some() {
-        notes.push(format!("the running tasks of the job {name} begin again"));
+        notes.push(format!("the running tasks of the job {name} will restart"));
     }
     let spec = service.spec.json().to_string();
     if spec
@@ -24,7 +24,7 @@ pub(super) fn notes(service: &Service, tasks: &[ImportedTask]) -> Vec<String> {
         .any(|word| word == GATEWAY_BRIDGE)
     {
         notes.push(format!(
-            "{name} names {GATEWAY_BRIDGE}; containers will reach their node at 169.254.1.1"
+            "{name} refers to {GATEWAY_BRIDGE}; containers will reach their node at 169.254.1.1"
         ));
     }
     notes

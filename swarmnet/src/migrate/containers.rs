@@ -75,7 +75,7 @@ pub(super) async fn remove_remains(engine: &Api, node: &NodeId) -> anyhow::Resul
     {
         let name = network.name.as_str();
         bail!(
-            "the Docker Engine keeps the old network {name}; if that lasts: systemctl restart docker"
+            "the Docker Engine keeps the old network {name}; if this persists: systemctl restart docker"
         );
     }
     Ok(())

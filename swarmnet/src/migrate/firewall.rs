@@ -104,10 +104,7 @@ let new = self.replacements(rule)?;
             }
         }
         if let Some(more @ 1..) = notes.len().checked_sub(NOTES_MAX) {
-            notes.splice(
-                NOTES_MAX..,
-                [format!("{more} further firewall rules will not match tasks")],
-            );
+            notes.splice(NOTES_MAX.., [format!("{more} more firewall rules will not match tasks")]);
         }
         notes.extend(
             self.rules.unread.iter().map(|why| format!("the firewall is not checked: {why}")),
@@ -232,7 +229,7 @@ let new = self.replacements(rule)?;
         match (call.translated(&self.rules, port.to), self.after(call, port)) {
             (Verdict::Drop(chain), Verdict::Accept | Verdict::Unknown(_))
             | (Verdict::Unknown(chain), Verdict::Accept) => Some(format!(
-                "the move would open port {name} to clients that the firewall keeps out, in {chain}"
+                "the move would open port {name} to clients that the firewall blocks, in {chain}"
             )),
             (Verdict::Accept, Verdict::Drop(chain)) => Some(format!(
                 "after the move, the firewall would drop clients of port {name}, in {chain}"

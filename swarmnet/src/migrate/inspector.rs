@@ -124,7 +124,7 @@ impl Inspector {
 
     /// Compares the node with its inventory from before the move, until both have been equal once.
     pub(crate) async fn after_move(&self) -> anyhow::Result<Verdict> {
-        anyhow::ensure!(self.folder.progress()?.stage == Stage::Moved, "its move has not ended");
+        anyhow::ensure!(self.folder.progress()?.stage == Stage::Moved, "its move has not finished");
         let before = self
             .folder
             .inventory()?

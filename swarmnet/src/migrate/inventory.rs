@@ -107,7 +107,7 @@ impl Inventory {
             }
         }
         for (addr, owner) in self.ports.iter().filter(|(addr, _)| !now.ports.contains_key(addr)) {
-            let problem = format!("port {addr} of {owner} accepts no connection");
+            let problem = format!("port {addr} of {owner} does not accept connections");
             verdict.missing.push(Blocker::new(
                 problem,
                 format!("check that {owner} runs, and publishes the port"),
@@ -151,7 +151,7 @@ fn compare_task(old: &Container, service: &str, now: &Inventory, verdict: &mut V
                 "docker service ps --no-trunc {service}; if it runs elsewhere, add a constraint for this node"
             );
             verdict.missing.push(Blocker::new(
-                format!("task {name} does not run beside its data in {source}"),
+                format!("task {name} is not running on the node with its data in {source}"),
                 remedy,
             ));
         }
@@ -171,7 +171,7 @@ fn compare_standalone(old: &Container, now: &Inventory, verdict: &mut Verdict) {
     }
     let Some(new) = new else {
         verdict.missing.push(Blocker::new(
-            format!("container {name} does not run"),
+            format!("container {name} is not running"),
             format!("docker start {name}"),
         ));
         return;
@@ -241,11 +241,11 @@ mod tests {
             problems,
             [
                 "task db.1 no longer has a at /data",
-                "task queue.1 does not run beside its data in b",
-                "container cron does not run",
+                "task queue.1 is not running on the node with its data in b",
+                "container cron is not running",
                 "container proxy is not on network front",
                 "container proxy does not publish its port 80/tcp",
-                "port 10.0.0.1:80 of proxy accepts no connection",
+                "port 10.0.0.1:80 of proxy does not accept connections",
             ]
         );
     }

@@ -189,11 +189,11 @@ impl Mover {
         let text = format!("{error:#}");
         let noted = self.folder.note(|progress| {
             if progress.error.replace(text.clone()).as_ref() != Some(&text) {
-                tracing::warn!(error = text, "the move from Docker Swarm waits");
+                tracing::warn!(error = text, "the move from Docker Swarm is waiting");
             }
         });
         if let Err(error) = noted {
-            tracing::debug!(%error, "the error of the move is not stored");
+            tracing::debug!(%error, "failed to store the error of the move");
         }
     }
 
@@ -401,7 +401,7 @@ impl Mover {
         let local = self.status.borrow().local.clone();
         ensure!(
             local.node_id.as_ref() == Some(id),
-            "swarmnet has not entered the swarm: {}",
+            "swarmnet has not joined the swarm: {}",
             local.error
         );
         if local.state == LocalState::Locked {
@@ -436,7 +436,7 @@ impl Mover {
         request: impl FnOnce(Answer<()>) -> Request,
     ) -> anyhow::Result<()> {
         let (reply, answer) = oneshot::channel();
-        self.requests.send(request(reply)).await.ok().context("the daemon stops")?;
+        self.requests.send(request(reply)).await.ok().context("the daemon is stopping")?;
         Ok(answer.await??)
     }
 }

@@ -175,7 +175,7 @@ impl Restart<'_> {
                     service = name,
                     count,
                     wanted,
-                    "no further replica can start beside its data: scale the service yourself"
+                    "no more replicas can start on the nodes with their data: scale the service yourself"
                 );
                 break;
             }

@@ -51,7 +51,7 @@ impl Mover {
     async fn record_present(&self, id: &NodeId) -> anyhow::Result<()> {
         // Else the remaining managers would start this node's tasks elsewhere, without their files.
         if let Err(error) = pause::pause(&self.swarmnet.within(MANAGERS_TIMEOUT), id).await {
-            tracing::debug!(%error, "nodes of swarmnet not paused");
+            tracing::debug!(%error, "failed to pause swarmnet's nodes");
         }
         let (progress, inventory) =
             (self.folder.progress()?, self.inspector.before_way_back().await?);
@@ -117,7 +117,7 @@ impl Mover {
             let started =
                 self.engine.post(&format!("/containers/{}/start", container.id), &json!({})).await;
             warnings.extend(started.err().map(|it| {
-                format!("the container {} does not start: {}", container.name, it.cause)
+                format!("the container {} failed to start: {}", container.name, it.cause)
             }));
         }
         let is_paused = may_wait && !warnings.is_empty() && began.elapsed() > TIMED_OUT;
@@ -136,7 +136,7 @@ impl Mover {
         warnings.extend(
             before
                 .bound_to_swarmnet()
-                .map(|name| format!("the container {name} has to be created again")),
+                .map(|name| format!("the container {name} must be recreated")),
         );
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         Ok(self.folder.note(|progress| progress.has_restored_standalone = true)?)

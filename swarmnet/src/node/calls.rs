@@ -29,7 +29,7 @@ pub(crate) async fn run(manager: Arc<Manager>, own: String, stop: CancellationTo
             continue;
         }
         if let Err(error) = call_all(own, &lost(&tables)).await {
-            tracing::debug!(%error, "nodes without a session are not called");
+            tracing::debug!(%error, "failed to contact nodes without a session");
         }
     }
 }

@@ -160,17 +160,17 @@ impl NodeFile {
             return;
         }
         if let Err(error) = self.change(state_dir, |file| file.place.clone_from(&now)) {
-            tracing::warn!(%error, "further addresses of this host are not stored");
+            tracing::warn!(%error, "failed to store this host's additional addresses");
         }
     }
 
     /// Adopts a new address of the host, in memory and on disk.
     pub(crate) fn follow(&mut self, state_dir: &Path) {
         let Some(moved) = self.moved_here() else { return };
-        tracing::info!(addr = ?moved.own_addr(), "this host has another address: the node follows it");
+        tracing::info!(addr = ?moved.own_addr(), "this host's address changed: updating the node");
         *self = moved;
         if let Err(error) = self.save(state_dir) {
-            tracing::warn!(%error, "the new address is not stored: the next start finds it again");
+            tracing::warn!(%error, "failed to store the new address: it will be detected again at the next start");
         }
     }
 

@@ -69,7 +69,7 @@ async fn change_files(
         changed = NodeFile { raft_id: changed.raft_id, data_path, ..new };
     }
     let raft_id = changed.raft_id.context("this node has no manager")?;
-    let addr = changed.own_control_addr().context("no address to be reached at is known")?;
+    let addr = changed.own_control_addr().context("no advertise address is known")?;
     let member = raft::Member { node_id: tls.node_id(), addr: addr.to_string() };
     let (state_dir, cluster) = (files.state_dir(), tls.cluster_id());
     let (directory, now) = (state_dir.to_owned(), SystemClock.now());

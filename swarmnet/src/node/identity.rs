@@ -62,7 +62,7 @@ impl IdentityFiles {
             return Ok(None);
         };
         let root_ca_pem = files::read(&self.path(ROOT), PUBLIC)?.unwrap_or_default();
-        let mut reason = String::from("there is no key beside it");
+        let mut reason = String::from("its key file is missing");
         for name in [KEY, NEXT_KEY] {
             let Some(content) = files::read(&self.path(name), PRIVATE)? else { continue };
             let key = match self.lock.read(&content) {

@@ -43,7 +43,7 @@ pub(crate) async fn keep_locked(
                 Ok(()) => set = wanted,
                 Err(error) => {
                     let error = format!("{error:#}");
-                    tracing::error!(%error, "the keys on disk do not follow autolock yet");
+                    tracing::error!(%error, "the keys on disk do not match the autolock setting yet");
                     retry = true;
                 }
             }

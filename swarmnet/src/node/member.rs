@@ -201,7 +201,7 @@ impl Member {
     /// removes its data. The agent and its tasks are not affected.
     pub(crate) async fn change_role(&mut self) {
         self.acting = *self.certified.borrow();
-        tracing::info!(role = self.acting.as_str(), "this node has another role");
+        tracing::info!(role = self.acting.as_str(), "this node's role changed");
         if self.acting == Role::Manager {
             return self.retry_manager().await;
         }
@@ -234,7 +234,7 @@ impl Member {
             .and_then(|()| self.file.change(state_dir, |file| file.raft_id = None));
         match removed {
             Ok(()) => tracing::info!("the Raft log of this worker is removed"),
-            Err(error) => tracing::error!(%error, "state of a manager is left on disk"),
+            Err(error) => tracing::error!(%error, "failed to remove the manager state from disk"),
         }
     }
 
@@ -252,7 +252,7 @@ impl Member {
         if let Some(failed) = self.manager.take() {
             if let Some(reason) = failed.manager().failure() {
                 let error = format!("{:#}", anyhow::Error::from_boxed(reason));
-                tracing::error!(error, "the manager has failed and starts anew");
+                tracing::error!(error, "the manager failed and is restarting");
             }
             bounded("manager", failed.stop()).await;
         }
@@ -303,7 +303,7 @@ async fn start_manager(
     probe: NodeProbe,
 ) -> anyhow::Result<ManagerRole> {
     let state_dir = files.state_dir();
-    let own = file.own_control_addr().context("no address to be reached at is known")?.to_string();
+    let own = file.own_control_addr().context("no advertise address is known")?.to_string();
     if let Some(own) = file.translated_manager() {
         tls.set_own_manager(own);
     }
@@ -341,14 +341,14 @@ async fn place_in_raft(
         Some(known) if !raft::has_log(state_dir) => {
             let given = join_raft(tls, &file.managers, own, Some(known)).await;
             given.context(
-                "the Raft log is lost: this manager waits for the others, to join them anew. If they are lost, \
+                "the Raft log is lost: this manager is waiting to rejoin the others. If they are lost, \
                  too, restore a backup",
             )?
         }
         Some(known) => match ask_others(tls, &file.managers, own).await {
             Some(Err(error)) => {
                 let error = anyhow::Error::new(error);
-                return Err(error.context("the other managers go on without this one"));
+                return Err(error.context("the other managers continue without this one"));
             }
             // The manager was promoted again while offline: its log belongs to its old membership.
             // Ids only grow; a smaller id comes from a manager that lags behind.
@@ -383,7 +383,7 @@ async fn ask_others(
                 Ok(Ok(given)) => return Some(given),
                 Ok(Err(error)) if error.code == Code::PermissionDenied => refusal = Some(error),
                 Ok(Err(_)) => {}
-                Err(error) => tracing::error!(%error, "asking a manager has failed"),
+                Err(error) => tracing::error!(%error, "a request to a manager failed"),
             }
         }
         None
@@ -412,7 +412,7 @@ async fn keep_managers(
         if !managers.is_empty() && managers != file.managers {
             if let Err(error) = file.change(&state_dir, |file| file.managers.clone_from(&managers))
             {
-                tracing::warn!(%error, "list of managers not stored");
+                tracing::warn!(%error, "failed to store the list of managers");
             }
             addresses.send_replace(managers);
         }
@@ -425,6 +425,6 @@ async fn keep_managers(
 
 async fn bounded(what: &'static str, ending: impl Future<Output = ()>) {
     if timeout(STOP_TIMEOUT, ending).await.is_err() {
-        tracing::warn!(role = what, "does not end in time: left behind");
+        tracing::warn!(role = what, "did not stop in time: abandoned");
     }
 }

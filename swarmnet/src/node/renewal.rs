@@ -148,8 +148,7 @@ async fn renew(renewal: &Renewal, role: Role) -> anyhow::Result<()> {
                 failure = anyhow::anyhow!("{addr} does not know this node as {}", role.as_str());
             }
             Ok(response) if has_ended(&response.certificate_pem, SystemClock.now()) => {
-                failure =
-                    anyhow::anyhow!("{addr} gives certificates that have ended: a clock is wrong");
+                failure = anyhow::anyhow!("{addr} issues expired certificates: a clock is wrong");
             }
             Ok(response) => {
                 let certificate_pem = String::from_utf8(response.certificate_pem)?;
@@ -193,7 +192,7 @@ pub(crate) async fn keep_alive(
 /// Issues a new certificate for this manager if the current one has expired.
 pub(crate) fn revive(manager: &Manager, tls: &TlsContext, files: &IdentityFiles) {
     if let Err(error) = certify_itself(manager, tls, files) {
-        tracing::warn!(error = format!("{error:#}"), "this manager's certificate has ended");
+        tracing::warn!(error = format!("{error:#}"), "this manager's certificate has expired");
     }
 }
 
@@ -209,7 +208,7 @@ fn certify_itself(
     let key = NodeKey::known(&present.key_pem)?;
     let certificate_pem = manager.certify_itself(&key)?;
     store_and_use(tls, files, &NodeIdentity { certificate_pem, ..present })?;
-    tracing::info!("the certificate of this manager had ended: it has a new one");
+    tracing::info!("renewed this manager's expired certificate");
     Ok(())
 }
 

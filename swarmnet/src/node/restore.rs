@@ -55,7 +55,7 @@ pub(crate) async fn restore_swarm(
 ) -> anyhow::Result<Member> {
     let cluster = tables.cluster.clone().context("the backup has no swarm")?;
     if let Some(manager) = answering(&tables).await {
-        bail!("a manager of this swarm still answers at {manager}: join it, or stop it first");
+        bail!("a manager of this swarm still responds at {manager}: join it, or stop it first");
     }
     let (id, now) = (NodeId::generate(&mut OsIds), SystemClock.now());
     let raft_id = cluster.next_raft_id;

@@ -55,7 +55,7 @@ pub(crate) async fn stage_first_manager(
     let cluster = tables.cluster.clone().context("the tables have no swarm")?;
     let addresses = advertise::for_init(addresses, &interfaces::known()?)?;
     let (file, advertise) = NodeFile::of_only_manager(&addresses, FIRST_RAFT_ID)?;
-    let old = tables.nodes.get(id).context("this host is no node of the swarm")?;
+    let old = tables.nodes.get(id).context("this host is not a node of the swarm")?;
     let manager = Some(ManagerMember { raft_id: FIRST_RAFT_ID, addr: advertise.to_string() });
     let node = Node { manager, ..Node::clone(old) };
     tables.nodes.insert(id.clone(), Arc::new(node));

@@ -97,7 +97,7 @@ impl Node {
         };
         if let Err(error) = resumed {
             let text = format!("{error:#}");
-            tracing::error!(error = %text, "the stored membership cannot be taken up");
+            tracing::error!(error = %text, "the stored membership cannot be restored");
             self.error = Some(text);
         }
         self.publish();
@@ -139,7 +139,7 @@ impl Node {
                 Some(request) = self.requests.recv() => self.serve(request).await,
                 Some(ended) = self.attempt.join_next() => match ended {
                     Ok(result) => self.joined(result).await,
-                    Err(error) => tracing::error!(%error, "join attempt has failed"),
+                    Err(error) => tracing::error!(%error, "join attempt failed"),
                 },
                 () = until(answer_by) => self.answer_late(),
                 () = other_role => self.change_role().await,
@@ -286,7 +286,7 @@ impl Node {
             Ok((plan, addresses)) => {
                 let pending = PendingJoin { request: request.clone(), key_pem: plan.key_pem() };
                 if let Err(error) = pending.save(self.files.state_dir()) {
-                    tracing::warn!(%error, "this join will not go on after a restart");
+                    tracing::warn!(%error, "this join will not resume after a restart");
                 }
                 self.begin_join(plan, addresses, Some(reply));
             }
@@ -382,7 +382,7 @@ impl Node {
                 }
                 if let Err(error) = member.leave().await {
                     let error = format!("{error:#}");
-                    tracing::warn!(%error, "not everything of the swarm could be removed");
+                    tracing::warn!(%error, "the swarm's resources were only partly removed");
                 }
             }
         }
@@ -393,7 +393,7 @@ impl Node {
 
     fn forget(&self) {
         if let Err(error) = leave::remove_files(&self.files) {
-            tracing::error!(%error, "state of a swarm is left on disk");
+            tracing::error!(%error, "failed to remove the swarm state from disk");
         }
     }
 

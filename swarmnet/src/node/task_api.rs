@@ -185,7 +185,7 @@ impl Share {
             drop(processor);
             std::thread::sleep(began.elapsed() * PAUSE_FACTOR);
         });
-        result_rx.await.map_err(|_| Status::internal("the answer could not be rendered"))
+        result_rx.await.map_err(|_| Status::internal("the response could not be rendered"))
     }
 }
 

@@ -44,8 +44,8 @@ pub(crate) fn no_manager_to_go_on() -> CallError {
 /// would be lost.
 pub(crate) fn majority_is_there() -> CallError {
     unavailable(
-        "This swarm has a leader and needs no new cluster. `--force-new-cluster` is for a manager \
-         whose others are lost. To go on with fewer managers, run \"docker node demote\" for them.",
+        "This swarm has a leader and needs no new cluster. `--force-new-cluster` is for recovering \
+         from a lost quorum. To continue with fewer managers, run \"docker node demote\" for them.",
     )
 }
 

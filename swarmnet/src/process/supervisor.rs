@@ -18,7 +18,7 @@ pub(crate) fn store(name: &str, socket: BorrowedFd<'_>) {
     // Keeps the socket in the store even after a socket error.
     let state = [NotifyState::FdStore, NotifyState::FdName(name), NotifyState::Custom("FDPOLL=0")];
     if let Err(error) = sd_notify::notify_with_fds(false, &state, &[socket]) {
-        tracing::warn!(%error, name, "the supervisor does not keep a socket");
+        tracing::warn!(%error, name, "failed to store a socket with the supervisor");
     }
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn forget(name: &str) {
     if let Err(error) =
         sd_notify::notify(false, &[NotifyState::FdStoreRemove, NotifyState::FdName(name)])
     {
-        tracing::warn!(%error, name, "the supervisor does not close a socket");
+        tracing::warn!(%error, name, "failed to remove a socket from the supervisor");
     }
 }
 

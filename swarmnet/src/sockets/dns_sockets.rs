@@ -32,7 +32,7 @@ impl StoredSockets {
         if let (Some(udp), Some(tcp)) = (self.udp, self.tcp) {
             return Ok(Sockets { udp: udp.into(), tcp: tcp.into() });
         }
-        let sockets = Sockets::open().context("making the sockets of the resolver")?;
+        let sockets = Sockets::open().context("creating the resolver's sockets")?;
         store(UDP, sockets.udp.as_fd());
         store(TCP, sockets.tcp.as_fd());
         Ok(sockets)

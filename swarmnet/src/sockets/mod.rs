@@ -61,7 +61,7 @@ impl Sockets {
                 dns_sockets::TCP => stored.tcp = Some(socket),
                 name if name.starts_with(task_listeners::PREFIX) => of_tasks.inherit(name, socket),
                 name if OUTDATED.contains(&name) => {
-                    tracing::warn!(%name, "the supervisor holds port 53 of this host, which swarmnet needs no more: remove this socket from its configuration");
+                    tracing::warn!(%name, "the supervisor holds port 53 of this host, which swarmnet no longer needs: remove this socket from its configuration");
                 }
                 _ => tracing::warn!(%name, "inherited socket with an unknown name"),
             }

@@ -77,7 +77,7 @@ pub(crate) fn end(config: &Config) -> anyhow::Result<()> {
     match ended {
         Ok(_) => Ok(()),
         Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => Ok(()),
-        Err(error) => Err(error).context("the standby of the network plugin does not end"),
+        Err(error) => Err(error).context("the standby of the network plugin did not exit"),
     }
 }
 
@@ -171,7 +171,7 @@ async fn stand_by(args: &PluginStandbyArgs) -> anyhow::Result<()> {
     let plugin = listener(StdListener::from(plugin))?;
     let standby = Arc::new(Standby::open(&args.state_dir)?);
     eprintln!(
-        "swarmnet: no daemon runs: containers can be stopped, but none can join a swarm network"
+        "swarmnet: the daemon is not running: containers can be stopped, but none can join a swarm network"
     );
     let stop = CancellationToken::new();
     let served = server::run(plugin, standby, stop.clone());

@@ -48,7 +48,7 @@ fn remove_stale(path: &Path) -> anyhow::Result<()> {
     }
     if std::os::unix::net::UnixStream::connect(path).is_ok() {
         bail!(
-            "another process listens on {}: is a swarmnet daemon running already?",
+            "another process listens on {}: is a swarmnet daemon already running?",
             path.display()
         );
     }

@@ -50,7 +50,7 @@ impl TcpApi {
             let text = match open().await {
                 Ok(opened) => break opened,
                 Err(error) => {
-                    format!("the swarm does not answer at tls-addr {}: {error:#}", self.addr)
+                    format!("cannot serve the API at tls-addr {}: {error:#}", self.addr)
                 }
             };
             if problem.send_replace(Some(text.clone())).as_ref() != Some(&text) {
@@ -59,7 +59,7 @@ impl TcpApi {
             sleep(RETRY).await;
         };
         problem.send_replace(None);
-        tracing::info!(addr = %self.addr, "the API is served by TCP");
+        tracing::info!(addr = %self.addr, "serving the API over TCP");
         accept(listener, acceptor, api_socket.into()).await;
     }
 }
@@ -85,7 +85,7 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, api_socket: Arc<Pa
         };
         open.spawn(async move {
             if let Err(error) = serving.await {
-                tracing::debug!(%client, "a TCP client of the API has ended: {error:#}");
+                tracing::debug!(%client, "a TCP client of the API disconnected: {error:#}");
             }
         });
     }

@@ -57,7 +57,7 @@ async fn run(addr: SocketAddr, state_dir: &Path, api_socket: PathBuf) -> anyhow:
     let acceptor = page_acceptor(&pem).context("page.pem cannot be used")?;
     let listener = TcpListener::bind(addr).await.context("page-addr cannot be used")?;
     let gate = Arc::new(PageGate::new(password, api_socket));
-    tracing::info!(%addr, password = %state_dir.join(PASSWORD_FILE).display(), "the web UI is served");
+    tracing::info!(%addr, password = %state_dir.join(PASSWORD_FILE).display(), "serving the web UI");
     let answer = move |stream: TcpStream| {
         let (acceptor, gate) = (acceptor.clone(), Arc::clone(&gate));
         async move {

@@ -16,7 +16,7 @@ const REFUSALS: [&str; 5] = [
     "may not make this call",
     "was removed",
     "not a member",
-    "takes no part in Raft",
+    "does not participate in Raft",
 ];
 
 pub(super) struct Actor<'a> {

@@ -35,7 +35,7 @@ pub(crate) fn names_the_chain_that_drops(lab: &Lab) {
     nft(&format!("table inet own {{ chain f {{\n{rules}}}; }}"));
     await_status(lab, "✓ no faults");
     lab.await_page("client", "http://node02:8080/");
-    assert_contains(&trace(port), "✓ the connection would be made");
+    assert_contains(&trace(port), "✓ the connection would succeed");
     nft("insert rule inet own f limit rate over 100/second drop");
     assert_contains(&trace(port), "? swarmnet passes it, but the firewall's verdict is unknown");
 

@@ -80,8 +80,8 @@ pub(crate) fn leaves_a_switch_port_that_passes_nothing(lab: &Lab) {
     wait_for("an answer", || answer(lab, "client", &port).is_some());
     let last = others("node01").into_iter().find(|it| *it != next).unwrap();
     sh("client", &format!("ip link set to-{last} down"));
-    await_status(lab, &format!("no standby is ready to take the floating address {PUBLIC} over"));
-    await_status(lab, &format!("no other node sees the floating address {PUBLIC} answer"));
+    await_status(lab, &format!("no standby is ready to take over the floating address {PUBLIC}"));
+    await_status(lab, &format!("the floating address {PUBLIC} does not respond to any other node"));
     sh("client", &format!("ip link set to-{last} up; ip link set to-node01 master public"));
     wait_until_healthy(lab);
 

@@ -19,7 +19,7 @@ pub(super) fn share_a_number(lab: &Lab, [inner, outer]: [&str; 2]) {
     let refusal = lab.refused("master", &format!("service create {} whoami", at("inner", inner)));
     assert_contains(
         &refusal,
-        "swarmnet.publish.address keeps them to different floating addresses",
+        "swarmnet.publish.address restricts them to different floating addresses",
     );
     for (name, address) in [("inner", inner), ("outer", outer)] {
         lab.create(&format!(

@@ -51,7 +51,7 @@ pub(crate) fn serves_only_the_ports_of_its_services(lab: &Lab) {
     assert!(row.is_match(&swarmnet(lab, "node01", "status")));
     assert_contains(
         &swarmnet(lab, "master", &format!("debug trace outside {PORT}")),
-        "the answer leaves for",
+        "the reply leaves for",
     );
     for (wrong, reason) in
         [(address("node01"), "of node node01"), ("172.17.0.9", "in a subnet of any node")]

@@ -30,7 +30,7 @@ pub(crate) fn run_jobs_by_the_clock(lab: &Lab) {
     let example =
         block("docker service create --detach --name backup").replace("0 3 * * *", "0 3 29 2 *");
     let created = lab.sh("master", &example);
-    assert_contains(&created.text(), "the job runs first at its scheduled time");
+    assert_contains(&created.text(), "the job will first run at its scheduled time");
     let runs = || {
         let format = "{{.JobStatus.JobIteration.Index}}";
         lab.docker(&format!("service inspect backup --format {format}"))

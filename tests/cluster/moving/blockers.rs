@@ -84,7 +84,7 @@ fn a_node_without_its_daemon_is_not_ready(swarm: &DockerSwarm) {
     let check = || swarm.line("master", "swarmnet move --check");
     wait_for("node01 is ready", || !check().contains("node01 is not"));
     swarm.0.lab_ok(&["kill", "node01", "daemon"]);
-    assert_contains(&check(), "node01 is not ready: its daemon gives no sign of life");
+    assert_contains(&check(), "node01 is not ready: its daemon does not respond");
     swarm.0.lab_ok(&["start", "node01", "daemon"]);
 }
 

@@ -88,7 +88,7 @@ pub(crate) fn outlives_power_cuts(engine: Engine) {
     });
     assert_contains(
         &swarm.try_line("master", "swarmnet status").stdout,
-        "has not moved over from Docker Swarm",
+        "has not migrated from Docker Swarm",
     );
     worker.boot();
     swarm.await_moved();

@@ -33,7 +33,7 @@ pub(crate) fn follows_rotated_keys(engine: Engine) {
     let began = Instant::now();
     let said = swarm.line("master", "swarmnet move --yes --without node02");
     println!("  moved in {} s", began.elapsed().as_secs());
-    assert_contains(&said, "away for up to about 50 seconds");
+    assert_contains(&said, "down for up to about 50 seconds");
     assert!(!said.contains("/swarm/leave"), "no waiting daemon holds up Docker's manager: {said}");
     assert_eq!(swarm.0.ready_nodes(), 2);
 

@@ -54,7 +54,7 @@ pub(crate) fn wait_for_their_networks_on_the_way_back(engine: Engine) {
     swarm.go_back_on("node01");
     wait_for("a first try", || {
         let log = swarm.0.lab_ok(&["logs", "node01", "daemon"]);
-        log.contains("standalone containers wait") || log.contains("does not start")
+        log.contains("standalone containers wait") || log.contains("failed to start")
     });
     swarm.go_back_on("node02");
     swarm.0.await_page("client", "http://node01:7001/");

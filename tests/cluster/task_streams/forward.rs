@@ -82,7 +82,7 @@ pub(crate) fn passes_half_closes_on(lab: &Lab) {
     let all = Vec::from_iter((0..TASK_STREAMS_PER_NODE_MAX).map(|_| connect()));
     assert_contains(
         &swarmnet(lab, "port forward --stdio db 7").text(),
-        "256 connections and captures are open",
+        "256 connections and captures are already open",
     );
     lab.docker("exec db.1 true");
     // The task closes none of them.

@@ -79,7 +79,7 @@ pub(crate) fn name_their_blockers(lab: &Lab) {
     assert_refused(lab, "node01", "db node02", "not a swarm manager");
     assert_refused(lab, "master", "dv node02", "no service has a local volume dv");
     assert_refused(lab, "master", "db node09", "node node09 not found");
-    assert_refused(lab, "master", "db node01", "it is on node01 already");
+    assert_refused(lab, "master", "db node01", "it is already on node01");
     lab.docker("service update --detach --constraint-add node.role==worker db");
     assert_refused(lab, "master", "db master", "task db.1 cannot run on master");
     for (host, words) in [
@@ -114,7 +114,7 @@ pub(crate) fn name_their_blockers(lab: &Lab) {
 }
 
 /// Steps of a move, by the line that the command prints before them.
-const STEPS: [&str; 3] = ["copying db", "stopping the users", "copying the last changes"];
+const STEPS: [&str; 3] = ["copying db", "stopping the tasks", "copying the last changes"];
 
 pub(crate) fn outlive_crashes(lab: &Lab) {
     // Each task counts on from the last number in the volume, and ignores the signal to stop for a second.

@@ -33,7 +33,7 @@ fn await_remedy(lab: &Lab, finding: &str) -> String {
 fn follow(lab: &Lab, finding: &str, (host, begins): (&str, &str), node: &str) {
     let told = await_remedy(lab, finding);
     let command = &told[told.find(begins).unwrap_or_else(|| panic!("no {begins:?} in {told:?}"))..];
-    let command = [". ", "; ", ", ", ")", " on one that"]
+    let command = [". ", "; ", ", ", ")", " on a remaining"]
         .iter()
         .fold(command, |command, end| command.split(end).next().unwrap());
     let command = command.replace("NODE", node).replace("NAME", node);
@@ -112,7 +112,7 @@ pub(crate) fn work_on_a_full_disk(lab: &Lab) {
 
 fn about_services(lab: &Lab) {
     lab.docker("service update --detach --entrypoint false db");
-    follow(lab, "the update of service db stands still", ("master", "docker service rollback"), "");
+    follow(lab, "the update of service db is stalled", ("master", "docker service rollback"), "");
 
     lab.docker("service create --detach --name absent --constraint node.labels.no==node nginx");
     lab.docker("service create --detach --name web --label swarmnet.after=absent nginx");
@@ -144,7 +144,7 @@ fn about_services(lab: &Lab) {
 
 fn about_nodes(lab: &Lab) {
     lab.docker("node promote node01");
-    follow(lab, "2 managers are not safer", ("master", "docker node promote"), "node02");
+    follow(lab, "2 managers are no safer", ("master", "docker node promote"), "node02");
     wait_for("three managers", || lab.docker("node ls").matches("Reachable").count() == 2);
     wait_for("one manager", || lab.sh("master", "docker node demote node01 node02").ok());
 
@@ -156,7 +156,7 @@ fn about_nodes(lab: &Lab) {
     lab.docker("service create --detach --name web --publish 8099:80 whoami");
     await_remedy(lab, "has 8099/tcp");
     sh(lab, "node01", "kill $(cat /run/nc.pid)");
-    await_remedy(lab, "is kept for");
+    await_remedy(lab, "is reserved for");
     follow(lab, "8099/tcp", ("node01", "swarmnet port take"), "");
     lab.await_page("client", "http://node01:8099/");
     lab.docker("service rm web");
@@ -171,7 +171,7 @@ fn about_volumes(lab: &Lab) {
     lab.docker("node update --availability active node01");
 
     lab.docker("service update --detach --update-order start-first db");
-    await_remedy(lab, "two tasks write volume db at once");
+    await_remedy(lab, "two tasks write to volume db concurrently");
     lab.docker("node update --availability drain node02");
     follow(lab, "task db.1 keeps serving on node02", ("master", "swarmnet volume move"), "master");
     lab.docker("node update --availability active node02");
@@ -195,9 +195,10 @@ fn about_a_lost_node(lab: &Lab) {
 fn about_daemons(lab: &Lab) {
     lab.lab_ok(&["stop", "node01", "engine"]);
     follow(lab, "the Docker Engine does not answer", ("node01", "systemctl restart"), "");
-    for (host, finding) in
-        [("node01", "hear nothing of this node"), ("master", "the swarmnet daemon does not answer")]
-    {
+    for (host, finding) in [
+        ("node01", "have lost contact with this node"),
+        ("master", "the swarmnet daemon does not respond"),
+    ] {
         lab.lab_ok(&["stop", host, "daemon"]);
         follow(lab, finding, (host, "systemctl start"), "");
     }
@@ -218,7 +219,12 @@ fn about_the_firewall(lab: &Lab) {
     follow(lab, "have no effect on published ports", ("node01", "systemctl restart"), "");
 
     sh(lab, "node01", "sysctl net.ipv4.ip_forward=0");
-    follow(lab, "the node forwards no IPv4 packets", ("node01", "swarmnet enable-forwarding"), "");
+    follow(
+        lab,
+        "the node does not forward IPv4 packets",
+        ("node01", "swarmnet enable-forwarding"),
+        "",
+    );
     lab.await_page("client", "http://node01:8080/");
     lab.docker("service rm web");
 }
@@ -240,7 +246,7 @@ fn about_managers(lab: &Lab) {
     lab.docker("node promote node02");
     wait_for("two managers", || lab.docker("node ls").contains("Reachable"));
     lab.lab_ok(&["kill", "node02", "host"]);
-    follow(lab, "no answer from these managers", ("master", "docker swarm init"), "");
+    follow(lab, "no response from these managers", ("master", "docker swarm init"), "");
 
     lab.docker("swarm update --autolock");
     let key = lab.docker("swarm unlock-key -q");

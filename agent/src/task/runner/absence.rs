@@ -90,7 +90,7 @@ impl EngineAbsence {
                 }
             }
             Some(since) if since.elapsed() >= NOTICE => {
-                warn!(task.id = %task, "container ended while the Docker Engine is away");
+                warn!(task.id = %task, "container exited while the Docker Engine was unavailable");
                 self.reporter.put(task, step::ended_while_engine_away(&status, now, entry.goal));
             }
             // An engine that is stopping keeps its event stream open, but accepts no new calls.

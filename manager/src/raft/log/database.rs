@@ -36,7 +36,7 @@ pub enum LogError {
     #[error("the log entry at index {index} is missing")]
     Gap { index: u64 },
     /// Raft never writes such a sequence: between two versions with a journal, a version without one has used the log.
-    #[error("the log entry at index {index} does not belong behind the one before it")]
+    #[error("the log entry at index {index} does not follow the previous entry")]
     Contradiction { index: u64 },
     #[error(transparent)]
     DataKey(#[from] DataKeyError),

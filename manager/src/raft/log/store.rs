@@ -319,7 +319,7 @@ impl LogWriter {
         let indexes: Vec<u64> = writes.iter().filter_map(LogWrite::entry).collect();
         let stored = self.disk.write(writes, self.unwritten.applied()).map_err(|error| {
             let cause = error.source().map(ToString::to_string);
-            tracing::error!(%error, cause, "this manager takes no part in Raft until that works");
+            tracing::error!(%error, cause, "this manager cannot participate in Raft until this is fixed");
             let error = Arc::new(error);
             self.unwritten.fail(Arc::clone(&error));
             error

@@ -66,7 +66,7 @@ fn distribute_images(args: &DeployArgs, conversion: &mut Conversion) -> anyhow::
     if !outdated.is_empty() {
         let status =
             docker::compose(&args.project).args(["build", "--"]).args(outdated).status()?;
-        ensure!(status.success(), "`docker compose build` has failed");
+        ensure!(status.success(), "`docker compose build` failed");
     }
     let by_image: BTreeMap<_, _> =
         conversion.builds.iter().map(|(service, image)| (image, service)).collect();
@@ -77,7 +77,7 @@ fn distribute_images(args: &DeployArgs, conversion: &mut Conversion) -> anyhow::
         let image = format!("{repository}:{tag}");
         ensure!(
             docker::cli(&args.project).args(["tag", &inspected.id, &image]).status()?.success(),
-            "tagging {built} has failed"
+            "tagging {built} failed"
         );
         ask_json::<()>(
             socket,

@@ -99,6 +99,6 @@ pub(super) fn deploy_stack(args: &DeployArgs, name: &str, stack: &Value) -> anyh
         }
         is_about_built_image &= !line.is_empty();
     }
-    ensure!(output.status.success(), "`docker stack deploy` has failed");
+    ensure!(output.status.success(), "`docker stack deploy` failed");
     Ok(())
 }

@@ -79,7 +79,7 @@ pub(super) fn until_running(
         }
         ensure!(
             without_problem_at.elapsed() < PROBLEM_TIME,
-            "stack {stack} does not start{findings}"
+            "stack {stack} failed to start{findings}"
         );
         ensure!(
             good_checks > 0 || began.elapsed() < timeout,

@@ -18,7 +18,7 @@ pub(super) fn run(args: &BundleArgs) -> anyhow::Result<()> {
     let nodes = bundle["nodes"].as_object().map_or(0, serde_json::Map::len);
     writeln!(
         stdout(),
-        "{file}: {nodes} nodes, {} kB. Read it before you give it away.",
+        "{file}: {nodes} nodes, {} kB. Review it before you share it.",
         text.len() / 1000
     )?;
     Ok(())

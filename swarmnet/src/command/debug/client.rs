@@ -21,7 +21,7 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
     if let IpAddr::V4(address) = address {
         ensure!(
             is_client6_alias(address),
-            "{address} stands for no IPv6 client: aliases begin with 248 to 255"
+            "{address} is not an IPv6 client alias: aliases begin with 248 to 255"
         );
     }
     let question = Question::Client(address);
@@ -32,9 +32,9 @@ pub(super) fn run(ClientArgs { address, query }: &ClientArgs) -> anyhow::Result<
         Output::Table => write!(stdout(), "{}", ClientTable(&answer.seen))?,
     }
     if !answer.silent.is_empty() {
-        eprintln!("no answer from {}", short_list(&answer.silent));
+        eprintln!("no response from {}", short_list(&answer.silent));
     }
-    ensure!(!answer.seen.is_empty(), "no node remembers the client {address}");
+    ensure!(!answer.seen.is_empty(), "no node has a record of the client {address}");
     Ok(())
 }
 

@@ -24,6 +24,6 @@ pub(super) fn run(args: &DnsArgs) -> anyhow::Result<()> {
     if let Some(policy) = &answer.refused_by {
         bail!("the network policy of {from} does not allow the name {name}: egress={policy}");
     }
-    ensure!(!answer.addresses.is_empty(), "nothing on these networks is called {name}");
+    ensure!(!answer.addresses.is_empty(), "the name {name} does not exist on these networks");
     Ok(())
 }

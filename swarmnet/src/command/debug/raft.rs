@@ -21,7 +21,7 @@ pub(super) fn run(args: &DaemonQuery) -> anyhow::Result<()> {
             Some(reached) => {
                 writeln!(out, "{name}: has {reached}, lacks {}", last.saturating_sub(reached))?;
             }
-            None => writeln!(out, "{name}: the leader knows how far it is")?,
+            None => writeln!(out, "{name}: only the leader knows its progress")?,
         }
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(super) fn run(args: &TraceArgs) -> anyhow::Result<()> {
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&trace)?)?,
         Output::Table => write!(out, "{}", text(&trace))?,
     }
-    ensure!(trace.lost.is_none(), "the connection would not be made");
+    ensure!(trace.lost.is_none(), "the connection would fail");
     Ok(())
 }
 
@@ -35,7 +35,7 @@ fn text(trace: &Trace) -> String {
             text += "? swarmnet passes it, but the firewall's verdict is unknown\n"
         }
         None if trace.leaves => text += "✓ it leaves the swarm; what happens there is not known\n",
-        None => text += "✓ the connection would be made, and its answer would arrive\n",
+        None => text += "✓ the connection would succeed, and its reply would arrive\n",
         Some(Loss { host, why, remedy }) => {
             text += &format!("✗ {host}: {why}\n");
             if !remedy.is_empty() {

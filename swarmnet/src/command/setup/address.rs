@@ -32,7 +32,7 @@ pub(super) fn choose(
     let subnet: Option<IpNetwork> = wanted.and_then(|it| it.parse().ok());
     ensure!(
         subnet.is_some() || !wanted.is_some_and(|it| it.contains('/')),
-        "--advertise-addr is no subnet such as 10.0.0.0/24"
+        "--advertise-addr is not a subnet such as 10.0.0.0/24"
     );
     let is_of_ssh = |address: &IpNetwork| Some(address.ip()) == host.ssh_address;
     let candidates = usable().filter_map(|(interface, address)| {
@@ -49,7 +49,7 @@ pub(super) fn choose(
         let listed: Vec<String> =
             usable().map(|(interface, address)| format!("{interface} {address}")).collect();
         format!(
-            "{}: --advertise-addr must name an interface or a subnet of these: [{}]",
+            "{}: --advertise-addr must be one of these interfaces or subnets: [{}]",
             host.name,
             listed.join(", ")
         )
@@ -97,8 +97,8 @@ pub(super) fn check_node(host: &HostFacts, wanted: Option<&str>) -> anyhow::Resu
     ensure!(
         host.addresses.iter().any(has_address)
             || wanted.parse().is_ok_and(|it: IpNetwork| it.contains(address)),
-        "{} is a node at {address}, which --advertise-addr {wanted} does not name. Leave the option out. To change the \
-         address, drain the node, run `docker swarm leave` there (on the last manager with --force, which ends the swarm), \
+        "{} is a node at {address}, which --advertise-addr {wanted} does not match. Omit the option. To change the \
+         address, drain the node, run `docker swarm leave` there (on the last manager with --force, which deletes the swarm), \
          and run this command again",
         host.name
     );

@@ -105,7 +105,7 @@ impl Setup<'_> {
 
     async fn promote(&self, facts: &HostFacts) -> anyhow::Result<()> {
         let manager = &self.hosts[self.manager];
-        let id = facts.node.as_deref().context("it is no node")?;
+        let id = facts.node.as_deref().context("it is not a node")?;
         let mut node: Node = manager.get(&format!("/nodes/{id}")).await?;
         node.spec.set_role("manager");
         let path = format!("/nodes/{id}/update?version={}", node.version.index);

@@ -46,7 +46,7 @@ pub(super) fn run(args: &SetupArgs) -> anyhow::Result<()> {
     super::api::runtime()?.block_on(async {
         let result = tokio::select! {
             biased;
-            Ok(()) = tokio::signal::ctrl_c() => Err(anyhow!("interrupted; the same command goes on from here")),
+            Ok(()) = tokio::signal::ctrl_c() => Err(anyhow!("interrupted; run the same command again to resume")),
             result = set_up(args, &hosts) => result,
         };
         for host in &hosts {
@@ -84,11 +84,7 @@ async fn set_up(args: &SetupArgs, hosts: &[Host]) -> anyhow::Result<()> {
     progress.print(setup.manager, "test the connectivity …");
     let test = async || {
         let result: Connectivity = manager.post("/swarm/connectivity", &json!({})).await?;
-        ensure!(
-            result.is_good(),
-            "the connectivity test has failed:\n{}",
-            ConnectivityText(&result)
-        );
+        ensure!(result.is_good(), "the connectivity test failed:\n{}", ConnectivityText(&result));
         Ok(result)
     };
     let result = wait::retry(CONVERGENCE_SECONDS, test).await?;

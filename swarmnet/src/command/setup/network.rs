@@ -68,7 +68,7 @@ pub(super) async fn try_ports(setup: &Setup<'_>, progress: &Progress<'_>) -> any
         let (host, (address, role)) =
             (&setup.hosts[index], join(index).context("it does not join")?);
         if !paths::can_try(host).await? || !paths::can_try(manager).await? {
-            progress.print(index, "! the ports are not tried, because a host lacks bash");
+            progress.print(index, "! the ports were not tested, because a host lacks bash");
             return Ok(());
         }
         paths::try_tcp(host, (at.ip(), CONTROL_PORT).into()).await?;
@@ -126,7 +126,7 @@ pub(super) async fn warn_of_public(
         .for_each(|(host, address)| progress.print(*host, &format!("! {address} is public")));
     writeln!(stdout(), "{EXPOSED}")?;
     if asks && stdin().is_terminal() {
-        writeln!(stdout(), "Go on with the public addresses? [y/N]")?;
+        writeln!(stdout(), "Continue with the public addresses? [y/N]")?;
         // A thread of its own reads, so that Ctrl-C ends the command meanwhile.
         let (answered, answer) = tokio::sync::oneshot::channel();
         std::thread::spawn(|| answered.send(stdin().lines().next()));

@@ -36,13 +36,13 @@ pub(super) async fn host(host: &Host, release: &Release, wait: u64) -> anyhow::R
         "inactive" => {}
         "" => bail!("the Docker Engine does not answer: systemctl start docker"),
         _ => bail!(
-            "this host is in a Docker swarm. To bring it along, run install.sh and then `swarmnet move` on each node"
+            "this host is in a Docker swarm. To migrate it, run install.sh and then `swarmnet move` on each node"
         ),
     }
     let runs = value("daemon") == "active";
     ensure!(
         runs || value("certificate").is_empty(),
-        "this host is a node, but swarmnet does not run: see `journalctl -u swarmnet` there, or run install.sh"
+        "this host is a node, but swarmnet is not running: see `journalctl -u swarmnet` there, or run install.sh"
     );
     let swarm = if runs { membership(host, wait).await? } else { Membership::default() };
     let package = release.package(value("suffix"))?;
@@ -70,7 +70,7 @@ async fn membership(host: &Host, wait: u64) -> anyhow::Result<Membership> {
         let swarm = host.get::<Info>("/info").await?.swarm;
         ensure!(
             swarm.local_node_state != "pending",
-            "this node still looks for its managers: see `swarmnet status` there"
+            "this node is still looking for its managers: see `swarmnet status` there"
         );
         Ok(swarm)
     };

@@ -67,12 +67,12 @@ fn check_hosts(hosts: &[HostFacts], swarm: Option<&SwarmFacts>) -> anyhow::Resul
         }
         let Some(node) = node else { continue };
         let Some(swarm) = swarm else {
-            bail!("{name} is a worker: name a manager of its swarm, too")
+            bail!("{name} is a worker: also specify a manager of its swarm")
         };
         let manager = &hosts[swarm.manager].name;
         ensure!(
             swarm.roles.contains_key(node),
-            "{name} is in another swarm than {manager}: leave it out, or run `docker swarm leave` there"
+            "{name} is in a different swarm than {manager}: omit it, or run `docker swarm leave` there"
         );
     }
     Ok(())
@@ -107,7 +107,7 @@ fn memberships(
         count += usize::from(role == Role::Manager);
         steps.push((index, action));
     }
-    ensure!(count >= managers, "--managers {managers}: these hosts give only {count}");
+    ensure!(count >= managers, "--managers {managers}: these hosts provide only {count}");
     Ok(steps)
 }
 
@@ -284,12 +284,12 @@ mod tests {
             shown(&fresh(2), None, 1, Some("10.1.0.0/244")),
         ];
         expect_test::expect![[r"
-            h3 is in another swarm than h1: leave it out, or run `docker swarm leave` there
-            h2 is a worker: name a manager of its swarm, too
+            h3 is in a different swarm than h1: omit it, or run `docker swarm leave` there
+            h2 is a worker: also specify a manager of its swarm
             h1 and h1 are the same host
-            --managers 3: these hosts give only 2
-            h1: --advertise-addr must name an interface or a subnet of these: [wan 203.0.113.1/32, lan 10.1.0.1/24]
-            --advertise-addr is no subnet such as 10.0.0.0/24
+            --managers 3: these hosts provide only 2
+            h1: --advertise-addr must be one of these interfaces or subnets: [wan 203.0.113.1/32, lan 10.1.0.1/24]
+            --advertise-addr is not a subnet such as 10.0.0.0/24
         "]]
         .assert_eq(&refusals.concat());
     }

@@ -38,7 +38,7 @@ pub(super) async fn output_with_cause(
     let write = async { stdin.write_all(input).await.or(Ok(())) };
     let run = async { tokio::try_join!(write, read(stdout), read(stderr), child.wait()) };
     let Ok(ended) = timeout(limit, run).await else {
-        bail!("{program} has not ended after {} s", limit.as_secs());
+        bail!("{program} timed out after {} s", limit.as_secs());
     };
     let ((), stdout, stderr, status) = ended.with_context(|| format!("reading from {program}"))?;
     if status.success() {

@@ -37,7 +37,7 @@ pub(super) struct Package {
 impl Release {
     pub(super) async fn open(source: &str, key: Option<&Path>) -> anyhow::Result<Self> {
         let source = source.trim_end_matches('/').to_owned();
-        let sums = fetch(&source, SUMS).await.context("--from must name the release files")?;
+        let sums = fetch(&source, SUMS).await.context("--from must point to the release files")?;
         if let Some(key) = key {
             let verified = verify_signature(&source, &sums, key).await;
             verified
@@ -83,7 +83,7 @@ impl Release {
         });
         match (packages.next(), packages.next()) {
             (Some(package), None) => Ok(package),
-            _ => bail!("{SUMS} must name exactly one file swarmnet…{suffix}"),
+            _ => bail!("{SUMS} must list exactly one file swarmnet…{suffix}"),
         }
     }
 
@@ -92,7 +92,7 @@ impl Release {
         if name == SUMS {
             return Ok(&self.sums);
         }
-        let file = self.files.get(name).with_context(|| format!("{SUMS} does not name {name}"))?;
+        let file = self.files.get(name).with_context(|| format!("{SUMS} does not list {name}"))?;
         let read = async || {
             let content = fetch(&self.source, name).await?;
             ensure!(digest(&content) == file.digest, "{name} does not match {SUMS}");
@@ -132,7 +132,7 @@ async fn verify_signature(source: &str, sums: &[u8], key: &Path) -> anyhow::Resu
     let folder = tempfile::tempdir()?;
     let signers: String =
         fs::read_to_string(key).await?.lines().map(|line| format!("swarmnet {line}\n")).collect();
-    ensure!(!signers.contains("PRIVATE KEY"), "name the public key");
+    ensure!(!signers.contains("PRIVATE KEY"), "specify the public key");
     let signature = fetch(source, SIGNATURE).await?;
     for (name, content) in
         [("signers", signers.as_bytes()), ("signature", &signature), ("sums", sums)]
@@ -185,7 +185,7 @@ mod tests {
         assert_eq!(release.file(deb).await.unwrap(), b"whole");
         assert!(release.file(rpm).await.unwrap_err().to_string().contains("does not match"));
         assert!(
-            release.file("install.sh").await.unwrap_err().to_string().contains("does not name")
+            release.file("install.sh").await.unwrap_err().to_string().contains("does not list")
         );
     }
 }

@@ -78,7 +78,7 @@ impl Host {
                 .await?;
         let output = String::from_utf8_lossy(&output);
         let own = output.split_once(&format!("{MARKER}\n")).map(|(_, own)| own.to_owned());
-        own.with_context(|| format!("the login runs no commands: {}", output.trim()))
+        own.with_context(|| format!("this login cannot run commands: {}", output.trim()))
     }
 
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
@@ -116,7 +116,7 @@ impl Host {
                     .context(String::from_utf8_lossy(&read(stderr).await?).trim().to_owned()),
             }
         };
-        timeout(SHORT, call).await.context("the daemon has not answered")?
+        timeout(SHORT, call).await.context("the daemon did not respond")?
     }
 
     pub(super) async fn disconnect(&self) {

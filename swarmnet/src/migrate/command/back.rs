@@ -58,7 +58,7 @@ pub(crate) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
     let is_back = DockerNode::observe(&engine).await?.is_in_swarm() || restart_engine()?;
     match is_back {
         true => println!("  The Docker Engine has restarted. With autolock: docker swarm unlock"),
-        false => println!("  Now restart the Docker Engine. It then is in Docker Swarm again."),
+        false => println!("  Now restart the Docker Engine. It will rejoin Docker Swarm."),
     }
     println!("  Run \"swarmnet move --back\" on your other nodes, the managers first.");
     if folder.inventory_of_way_back()?.is_none() {
@@ -73,7 +73,7 @@ pub(crate) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
     );
     let differences = verdict.unwrap_or_default().differences;
     print(&differences);
-    ensure!(differences.is_empty(), "not all is as before");
+    ensure!(differences.is_empty(), "some checks found differences");
     Ok(())
 }
 
@@ -99,7 +99,8 @@ async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
         let (progress, mut verdict) =
             (folder.progress()?, inspector.after_way_back(&before).await?);
         if progress.stage == Stage::Returning {
-            let problem = progress.error.unwrap_or_else(|| "the way back has not ended".to_owned());
+            let problem =
+                progress.error.unwrap_or_else(|| "the rollback has not finished".to_owned());
             verdict
                 .missing
                 .push(Blocker::new(problem, "bring all nodes back; journalctl -u swarmnet"));
@@ -116,7 +117,7 @@ async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
 fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {
     ensure!(
         !node.has_live_restore && engine::settings().live_restore != Some(true),
-        "Docker Swarm does not start with live-restore: write \"live-restore\": false into \
+        "Docker Swarm does not start with live-restore: set \"live-restore\": false in \
          /etc/docker/daemon.json, then: systemctl reload docker"
     );
     let certificate = folder.copied_certificate()?;
@@ -135,10 +136,7 @@ fn restart_engine() -> anyhow::Result<bool> {
     }
     let status = Command::new("systemctl").args(["restart", "docker.service"]).status();
     let status = status.context("running systemctl")?;
-    ensure!(
-        status.success(),
-        "restart the Docker Engine yourself; it then is in Docker Swarm again"
-    );
+    ensure!(status.success(), "restart the Docker Engine yourself; it will rejoin Docker Swarm");
     Ok(true)
 }
 

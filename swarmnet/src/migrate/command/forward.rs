@@ -53,7 +53,7 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     let engine = Api::new(&config.engine);
     ensure!(
         folder.command()? != Some(MoveCommand::Back),
-        "this node is on its way back: see swarmnet move --back"
+        "this node is returning to Docker Swarm: see swarmnet move --back"
     );
     let node = DockerNode::observe(&engine).await?;
     match (folder.progress()?.stage, folder.command()?) {
@@ -66,7 +66,7 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
         }
         _ => return finish(config, &[], STOP_GRACE_PERIOD).await,
     }
-    ensure!(node.is_in_swarm(), "the Docker Engine is in no swarm, so there is nothing to move");
+    ensure!(node.is_in_swarm(), "the Docker Engine is not in a swarm, so there is nothing to move");
     let is_late = has_manager_moved(&node, ANSWER_TIME).await?;
     ensure!(is_late || node.state != "locked", "this manager is locked: run docker swarm unlock");
     let blockers = local_blockers(config, &engine, &node).await?;
@@ -128,7 +128,7 @@ async fn finish(config: &Config, services: &[Service], outage: Duration) -> anyh
     let folder = MoveFolder::new(&config.state_dir);
     let swarmnet = Api::new(&config.socket);
     let Some(progress) = watch::until_moved(&folder).await? else {
-        bail!("the move was called off")
+        bail!("the move was cancelled")
     };
     if folder.inventory()?.is_none() {
         println!("! An earlier swarmnet has moved this node, without a record to compare.");
@@ -183,7 +183,7 @@ async fn local_blockers(
     let socket = DockerSocket::new(config);
     if socket.has_choice() && socket.chosen()? == SocketHolder::Engine {
         println!(
-            "! As chosen, the engine keeps {}: commands and containers that use it will not reach the swarm. \
+            "! As configured, the engine keeps {}: commands and containers that use it will not reach the swarm. \
              After the move: swarmnet docker-socket take",
             config.docker_socket.display()
         );
@@ -251,13 +251,13 @@ async fn on_manager(
     if !others.absent.is_empty() {
         let absent = count(others.absent.len(), "node");
         println!(
-            "! The move leaves out {absent}: containers there run on, and start on other nodes, too, unless they wait for a volume."
+            "! The move excludes {absent}: containers there keep running, and also start on other nodes, unless they wait for a volume."
         );
     }
     let outage = outage(&tables, &node.id);
     let seconds = outage.as_secs();
     println!(
-        "Each container stops and starts once. Your services are away for up to about {seconds} seconds."
+        "Each container stops and starts once. Your services will be down for up to about {seconds} seconds."
     );
     confirm("Move now?", args.yes)?;
     // The question may have been open for long.
@@ -308,7 +308,7 @@ async fn await_nodes(
         }
         if !std::mem::replace(&mut has_told, true) {
             println!(
-                "  Docker needs up to {} seconds to hear which nodes are ready.",
+                "  Docker needs up to {} seconds to detect which nodes are ready.",
                 SIGN_TIME.as_secs()
             );
         }

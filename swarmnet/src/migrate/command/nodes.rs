@@ -29,7 +29,7 @@ pub(super) fn unready(
 ) -> UnreadyNodes {
     let is_named = |node: &Node, name: &String| node.hostname() == name || node.id == **name;
     let unknown = without.iter().filter(|name| !nodes.iter().any(|node| is_named(node, name)));
-    let mistake = |name| Blocker::new(format!("--without: {name} is no node"), "docker node ls");
+    let mistake = |name| Blocker::new(format!("--without: {name} is not a node"), "docker node ls");
     let mut found =
         UnreadyNodes { mistakes: unknown.map(mistake).collect(), ..UnreadyNodes::default() };
     for node in nodes
@@ -44,14 +44,14 @@ pub(super) fn unready(
                 (false, _) => ("down", "run \"swarmnet move\""),
                 (true, false) => ("not ready", "run \"swarmnet move\""),
                 (true, true) => {
-                    ("not ready: its daemon gives no sign of life", "start or upgrade swarmnet")
+                    ("not ready: its daemon does not respond", "start or upgrade swarmnet")
                 }
             };
             let remedy = format!("{step} there, or leave it out: --without {host}");
             found.missing.push(Blocker::new(format!("{host} is {state}"), remedy));
             found.lacks_manager |= manages && !is_ready(node);
         } else if manages {
-            let problem = format!("--without: the manager {host} would go on with Docker Swarm");
+            let problem = format!("--without: the manager {host} would stay in Docker Swarm");
             found.mistakes.push(Blocker::new(problem, format!("docker node demote {host}")));
         } else {
             found.absent.push(NodeId::from_text(&node.id));

@@ -48,7 +48,7 @@ pub(super) fn report(verdict: &Verdict, success: &str) -> anyhow::Result<()> {
     print_notes(&verdict.notes);
     print(&verdict.differences);
     print(&verdict.missing);
-    ensure!(verdict.holds(), "not all is as before; this command checks again");
+    ensure!(verdict.holds(), "some checks found differences; run this command to check again");
     println!("✓ {success}");
     Ok(())
 }

@@ -28,7 +28,7 @@ pub(super) async fn until(
             return Ok(progress);
         }
         if let Some(error) = progress.error.as_ref().filter(|_| progress.error != told) {
-            println!("! {error}\n    the daemon tries again, also without this command");
+            println!("! {error}\n    the daemon keeps retrying, even if you stop this command");
         }
         ensure!(
             limit.is_none_or(|limit| began.elapsed() < limit),

@@ -9,7 +9,7 @@ pub(crate) enum DockerFileError {
         "the Raft log of Docker Swarm is damaged after entry {after}: begin the move on another manager"
     )]
     DamagedLog { after: u64 },
-    #[error("the key of Docker Swarm's log does not open with the swarm's unlock key")]
+    #[error("the key of Docker Swarm's log cannot be decrypted with the swarm's unlock key")]
     Locked,
     #[error("swarmnet does not support swarms in FIPS mode")]
     Fips,

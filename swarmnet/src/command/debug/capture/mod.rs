@@ -123,7 +123,7 @@ impl Output {
                 let task = self.tasks.get_mut(&task).context(UNKNOWN)?;
                 if task.dropped == 0 && packets > 0 {
                     eprintln!(
-                        "! packets of {} come faster than they are read, so the capture drops some",
+                        "! packets of {} arrive faster than they are read, so the capture drops some",
                         task.name
                     );
                 }

@@ -46,7 +46,7 @@ impl Pcapng {
         let file = file.with_context(|| format!("writing {}", path.display()))?;
         ensure!(
             !file.is_terminal(),
-            "--write: a terminal cannot show pcapng; name a file, or add a pipe"
+            "--write: a terminal cannot show pcapng; specify a file or use a pipe"
         );
         let mut it = Self { blocks: PcapNgWriter::new(Vec::new())?, file, names: BTreeMap::new() };
         it.flush()?;
