@@ -107,7 +107,7 @@ END
 The cluster is removed. What to try next:
   keep it up for your own commands:  make demo KEEP=1
   follow the tutorial:               docs/tutorial.md
-  install swarmnet on your servers:  docs/install.md
+  install swarmnet on your hosts:    docs/guides/install.md
 END
     fi
     exit "$status"

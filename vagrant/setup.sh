@@ -62,12 +62,15 @@ refusals_change_nothing() {
     for host in "${HOSTS[@]}"; do is_untouched "$host"; done
 }
 
-fresh_hosts_become_a_swarm() {
-    title "three fresh hosts become a swarm, as README says"
-    local began=$SECONDS commands
-    commands=$(block README.md "tar -xzf swarmnet_")
-    commands=${commands/root@host1 root@host2 root@host3/--from $OLD --ssh-config $ADMIN/config ${TARGETS[*]}}
+run_setup_block() { # release, commands of a guide
+    local commands=${2/root@master root@node01 root@node02/--from $1 --ssh-config $ADMIN/config ${TARGETS[*]}}
     (cd "$ADMIN/new" && ip netns exec "$LAN" bash -ec "${commands/amd64/$(dpkg --print-architecture)}")
+}
+
+fresh_hosts_become_a_swarm() {
+    title "three fresh hosts become a swarm, as the guide says"
+    local began=$SECONDS commands
+    run_setup_block "$OLD" "$(block docs/guides/install.md "tar -xzf swarmnet_")"
     echo "swarmnet setup took $((SECONDS - began)) s"
     [ $((SECONDS - began)) -lt 60 ] || fail "it must take less than a minute"
     three_ready
@@ -106,7 +109,7 @@ upgrade_loses_no_request() {
         --label swarmnet.api=read page
     wait_for "every node answers" all_answer
     before=$(containers)
-    with_visitors "${SETUP[@]}" --from "$NEW" "${TARGETS[@]}"
+    with_visitors run_setup_block "$NEW" "$(block docs/guides/upgrade.md "tar -xzf swarmnet_")"
     [ "$(containers)" = "$before" ] || fail "a container was started again"
     for host in "${HOSTS[@]}"; do runs "$host" "$NEW"; done
 }
@@ -185,8 +188,8 @@ every_format_installs() {
     refuses "name the folder or the URL" install_sh node02
     provide_rpm_dependencies
     install_upgrade_remove deb "apt-get purge swarmnet"
-    install_upgrade_remove rpm "$(block docs/install.md "rpm --erase swarmnet")"
-    install_upgrade_remove tar "$(block docs/install.md "systemctl disable --now")"
+    install_upgrade_remove rpm "$(block docs/guides/uninstall.md "rpm --erase swarmnet")"
+    install_upgrade_remove tar "$(block docs/guides/uninstall.md "systemctl disable --now")"
 }
 
 docker_swarm_is_left_to_move() {

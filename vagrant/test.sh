@@ -366,14 +366,15 @@ is_as_before() { # host
 
 printf '\n== swarmnet is removed from node02\n'
 on node02 docker run --detach --name plain page >/dev/null
-reads node02 "$(block docs/install.md "docker swarm leave --force")"
+on node02 docker swarm leave --force
+reads node02 "$(block docs/guides/uninstall.md "apt-mark manual")"
 is_as_before node02
 
 printf '\n== it is installed again, and leaves the engine its socket\n'
 on node02 cp /tmp/swarmnet.deb /tmp/swarmnet_1.deb
 reads node02 "$(block docs/install.md "echo 'swarmnet swarmnet/docker-socket boolean false' | debconf-set-selections")"
 wait_for "docker commands reach the engine" reaches_engine node02
-reads node02 "$(block docs/install.md "apt install ./swarmnet_*.deb")"
+reads node02 "$(block docs/guides/upgrade.md "apt install ./swarmnet_*.deb")"
 reads node02 "$(block docs/install.md "swarmnet docker-socket take")"
 wait_for "docker commands reach the engine" reaches_engine node02
 on node02 apt-get purge --yes swarmnet
@@ -387,9 +388,9 @@ by_hand() {
 }
 by_hand
 on node02 docker swarm init --advertise-addr 10.20.20.120 >/dev/null
-reads node02 "$(block docs/moving.md "docker swarm leave --force          ")"
+reads node02 "$(block docs/install.md "docker swarm leave --force")"
 wait_for "docker commands reach the engine" reaches_engine node02
-reads node02 "$(block docs/moving.md "systemctl disable --now swarmnet.service swarmnet.socket swarmnet-plugin.socket")"
+reads node02 "$(block docs/install.md "systemctl disable --now swarmnet.service swarmnet.socket swarmnet-plugin.socket")"
 is_as_before node02
 by_hand
 reads node02 "apt install ./swarmnet_1.deb"

@@ -12,6 +12,7 @@ use swarmnet_tests::harness::engine::Engine;
 use crate::lab::{HOSTS, Lab, until};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+const PACKAGED_DOCS: &str = "/usr/share/doc/swarmnet";
 /// What only looks may need a moment until the cluster is as the page shows it.
 const LOOKS: [&str; 11] = [
     " debug ",
@@ -36,23 +37,37 @@ struct Step<'a> {
 
 /// Types the commands of a page, in a new folder with the files that the reader saves.
 pub(crate) fn follow(lab: &Lab, page: &str) {
-    let folder = tempfile::tempdir().unwrap();
+    follow_in(lab, page, tempfile::tempdir().unwrap().path(), "");
+}
+
+/// Like [`follow`], in a given folder and with environment variables in the form `A=1 B=2`.
+pub(crate) fn follow_in(lab: &Lab, page: &str, folder: &Path, variables: &str) {
     for (name, text) in files(&read(page)) {
-        std::fs::write(folder.path().join(name), text).unwrap();
+        std::fs::write(folder.join(name), text).unwrap();
     }
-    type_commands(lab, page, folder.path());
+    type_commands(lab, page, folder, variables);
 }
 
 /// Types the commands of a page in the page's own folder.
 pub(crate) fn follow_in_place(lab: &Lab, page: &str) {
-    type_commands(lab, page, Path::new(ROOT).join(page).parent().unwrap());
+    type_commands(lab, page, Path::new(ROOT).join(page).parent().unwrap(), "");
 }
 
-fn read(page: &str) -> String {
+pub(crate) fn read(page: &str) -> String {
     std::fs::read_to_string(Path::new(ROOT).join(page)).unwrap()
 }
 
-fn type_commands(lab: &Lab, page: &str, folder: &Path) {
+/// Returns the part of a host that a command restarts. The lab does this itself, because it has no systemd.
+fn restarted_part(command: &str) -> Option<&'static str> {
+    match command {
+        "systemctl reboot" => Some("host"),
+        "systemctl restart docker" => Some("engine"),
+        "systemctl restart swarmnet" => Some("daemon"),
+        _ => None,
+    }
+}
+
+fn type_commands(lab: &Lab, page: &str, folder: &Path, variables: &str) {
     let text = read(page);
     // The oldest engine is asked by Debian's command line, the others by the newest installed one.
     let path = if lab.engine() == Engine::V20 { "/usr/bin:$PATH" } else { "$PATH" };
@@ -63,12 +78,18 @@ fn type_commands(lab: &Lab, page: &str, folder: &Path) {
             lab.lab_ok(&Vec::from_iter(words.split(' ')));
             continue;
         }
+        if let Some(part) = restarted_part(&step.command) {
+            lab.lab_ok(&["stop", step.host, part]);
+            lab.lab_ok(&["start", step.host, part]);
+            continue;
+        }
         if token.is_empty() && step.command.contains("$TOKEN") {
             // A user copies it from the line before.
             token = lab.docker("swarm join-token --quiet worker").trim().to_owned();
         }
-        let place = format!("cd {}; PATH={path} TOKEN={token}", folder.display());
-        let line = format!("{place}; {}", step.command);
+        let place =
+            format!("cd {}; PATH={path} TOKEN={token}; export PATH {variables}", folder.display());
+        let line = format!("{place}; {}", step.command.replace(PACKAGED_DOCS, ROOT));
         let shows_text = step.shown.iter().any(|line| !["", "…"].contains(&line.trim()));
         let mut printed = String::new();
         let mut run = || {
@@ -78,6 +99,7 @@ fn type_commands(lab: &Lab, page: &str, folder: &Path) {
         };
         let only_looks = LOOKS.iter().any(|word| step.command.contains(word));
         let fits = if only_looks { until(run) } else { run() };
+        print!("{printed}");
         assert!(fits, "{page}:{}: {} fails, or prints\n{printed}", step.line, step.command);
     }
 }
@@ -115,7 +137,7 @@ fn steps(page: &str) -> Vec<Step<'_>> {
 }
 
 /// Compares lines; blank ones do not count.
-fn are_shown(shown: &[&str], printed: &[&str]) -> bool {
+pub(crate) fn are_shown(shown: &[&str], printed: &[&str]) -> bool {
     let blank = |line: &&&str| line.trim().is_empty();
     if let Some(at) = printed.iter().position(|line| blank(&line)) {
         return are_shown(shown, &[&printed[..at], &printed[at + 1..]].concat());

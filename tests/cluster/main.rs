@@ -36,6 +36,7 @@ mod form;
 mod frames;
 mod global;
 mod guard;
+mod guides;
 mod health;
 mod host_ports;
 mod ipv6;

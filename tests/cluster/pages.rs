@@ -9,6 +9,7 @@ use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
 const PAGES: &[(&str, &str)] = &[
     ("README.md", include_str!("../../README.md")),
     ("docs/install.md", include_str!("../../docs/install.md")),
+    ("docs/compose.md", include_str!("../../docs/compose.md")),
     ("docs/dns.md", include_str!("../../docs/dns.md")),
     ("docs/ipv6.md", include_str!("../../docs/ipv6.md")),
     ("docs/ports.md", include_str!("../../docs/ports.md")),
@@ -25,13 +26,11 @@ const ON_WHOLE_MACHINES: &str =
 const ELSEWHERE: &[(&str, &str)] = &[
     ("make demo", "CI runs its `make test`; the rest runs by hand"),
     ("docker service create --detach --name backup", "labels_run_jobs_by_the_clock"),
-    ("make release", "`make test-setup` builds two releases"),
     ("docker swarm init --force-new-cluster", "nodes_that_manage_may_be_lost"),
 ];
 /// What a reader writes in another way, and the lab's way.
 const OWN_WORDS: &[(&str, &str)] = &[
     ("10.0.0.1", "10.20.20.100"),
-    ("host2", "node01"),
     ("192.168.1.", "10.20.20."),
     ("docker run ", "docker run --detach "),
     ("pihole/pihole", "nginx"),
@@ -113,9 +112,6 @@ pub(crate) fn commands_work(lab: &Lab) {
         assert!(lab.sh(host, join).ok());
     }
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
-    let served = reader.types("master", "README.md", "docker node ls");
-    assert_contains(&served, "Welcome to nginx!");
-    reader.types("master", "docs/operations.md", "swarmnet status");
     reader.types("node01", "docs/status.md", "swarmnet debug verify");
     types_about_connections(&reader);
     types_about_services(&reader);
@@ -148,6 +144,8 @@ fn types_about_services(reader: &Reader<'_>) {
     reader.types("master", "docs/ports.md", "docker service update --label-add");
     reader.types("master", "docs/services.md", "docker stack deploy");
     reader.lab.docker("stack rm shop");
+    reader.lab.docker("tag nginx shop-web:7");
+    reader.types("master", "docs/compose.md", "swarmnet image push");
     let there = |block: String| block + "docker node ls";
     reader.types_as("master", "docs/install.md", "export DOCKER_HOST=", there);
 }
@@ -181,7 +179,7 @@ fn types_about_managers(reader: &Reader<'_>) {
     let program = binaries().join("swarmnet").display().to_string();
     let told = lab.ok("master", &[&program, "backup", &file]);
     let key = told.split_whitespace().find(|word| word.starts_with("SWNKEY-")).expect(&told);
-    reader.types("master", "docs/moving.md", "docker swarm leave --force");
+    reader.types("master", "docs/install.md", "docker swarm leave --force");
     reader.types_as("master", page, "swarmnet restore", |block| {
         format!("echo {key} | {}", block.replace("/root/swarm.backup", &file))
     });

@@ -26,10 +26,10 @@ echo package >swarmnet_1.deb
 chmod +x ssh systemctl
 sha256sum install.sh swarmnet_1.deb >SHA256SUMS"#;
 
-struct Administrator(TempDir);
+pub(crate) struct Administrator(TempDir);
 
 impl Administrator {
-    fn new(lab: &Lab) -> Self {
+    pub(crate) fn new(lab: &Lab) -> Self {
         let (folder, program) = (tempfile::tempdir().unwrap(), binaries().join("swarmnet-lab"));
         let command = format!("{} --name {}", program.display(), lab.name());
         assert!(
@@ -45,7 +45,7 @@ impl Administrator {
 
     /// Runs a shell line, checks whether it succeeds, and returns its output.
     #[track_caller]
-    fn types(&self, line: &str, succeeds: bool) -> String {
+    pub(crate) fn types(&self, line: &str, succeeds: bool) -> String {
         let path = format!(
             "{}:{}:{}",
             self.0.path().display(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use super::{assert_none, root};
+use super::{assert_none, root, sources};
 
 /// Words to avoid, and Docker's or the kernel's word.
 const WORDS: [(&str, &str); 8] = [
@@ -38,9 +38,16 @@ fn has_heading(page: &str, anchor: &str) -> bool {
 #[test]
 fn links_lead_to_files_and_headings() {
     let mut offences = BTreeSet::new();
-    for (path, text) in
-        pages(&["", "docs", "docs/reference", "examples", "ebpf/bpf", "tests/lab", "vagrant"])
-    {
+    for (path, text) in pages(&[
+        "",
+        "docs",
+        "docs/guides",
+        "docs/reference",
+        "examples",
+        "ebpf/bpf",
+        "tests/lab",
+        "vagrant",
+    ]) {
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -58,7 +65,7 @@ fn links_lead_to_files_and_headings() {
 #[test]
 fn the_manual_uses_dockers_words() {
     let mut offences = BTreeSet::new();
-    for (path, text) in pages(&["", "docs", "docs/reference", "examples"]) {
+    for (path, text) in pages(&["", "docs", "docs/guides", "docs/reference", "examples"]) {
         let text = OTHER_SERVERS
             .iter()
             .fold(text.to_lowercase(), |text, it| text.replace(it, ""))
@@ -69,6 +76,67 @@ fn the_manual_uses_dockers_words() {
         );
     }
     assert_none("words that Docker's manual does not use", &offences);
+}
+
+#[test]
+fn the_index_links_to_every_page_for_users() {
+    let docs = root().join("docs");
+    let index = fs::read_to_string(docs.join("README.md")).unwrap();
+    let missing = pages(&["docs", "docs/guides", "docs/reference"])
+        .into_iter()
+        .map(|(path, _)| path.strip_prefix(&docs).unwrap().display().to_string())
+        .filter(|page| !["README.md", "developing.md"].contains(&page.as_str()))
+        .filter(|page| !index.contains(&format!("]({page})")));
+    assert_none("pages that docs/README.md lacks", &missing.collect());
+}
+
+/// Returns the language and the content of each code block.
+fn code_blocks(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'))
+}
+
+/// Returns the page and the content of each `sh` block that the scripts in `vagrant` run.
+fn blocks_of_scripts() -> Vec<(String, String)> {
+    let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
+    let scripts = read("vagrant/test.sh") + &read("vagrant/setup.sh");
+    let resolve = |call: &str| {
+        let (page, rest) = call.split_once(" \"").unwrap();
+        let start = rest.split('"').next().unwrap();
+        let text = read(page);
+        let (_, content) = code_blocks(&text)
+            .find(|(language, content)| *language == "sh" && content.starts_with(start))
+            .unwrap_or_else(|| panic!("{page} has no block {start:?}"));
+        (page.to_owned(), content.to_owned())
+    };
+    scripts.split("$(block ").skip(1).map(resolve).collect()
+}
+
+#[test]
+fn a_test_runs_every_block_of_the_guides() {
+    let scripted = blocks_of_scripts();
+    let cases: String = sources()
+        .into_iter()
+        .filter_map(|(path, text)| path.starts_with("tests/cluster/").then_some(text))
+        .collect();
+    let mut offences = BTreeSet::new();
+    for (path, text) in pages(&["docs/guides"]) {
+        let page = path.strip_prefix(root()).unwrap().display().to_string();
+        let is_passed_to = |function: &str| {
+            cases.lines().any(|line| line.trim().starts_with(function) && line.contains(&page))
+        };
+        for (language, content) in code_blocks(&text) {
+            let runs = match language.split(' ').collect::<Vec<_>>()[..] {
+                ["console"] | ["yaml", _] => is_passed_to("console::follow"),
+                ["text"] => is_passed_to("compare_setup"),
+                ["sh"] => scripted.contains(&(page.clone(), content.to_owned())),
+                _ => false,
+            };
+            if !runs {
+                offences.insert(format!("{page}: {content}"));
+            }
+        }
+    }
+    assert_none("blocks that no test runs", &offences);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate};
 use crate::task_streams::{self, capture, forward};
 use crate::{
-    access, connectivity, events, logs, observe, open_connections, page, pages, runner, setup,
-    status, task_api, trace, tutorial,
+    access, connectivity, events, guides, logs, observe, open_connections, page, pages, runner,
+    setup, status, task_api, trace, tutorial,
 };
 
 #[rustfmt::skip]
@@ -18,6 +18,11 @@ pub(super) const CASES: &[Case] = &[
     full("pages_show_a_capture", Shared(tutorial::capture_page_works)),
     full("setup_prefers_the_private_network", OwnLab(setup::prefers_the_private_network)),
     full("pages_have_commands_that_work", Destructive(pages::commands_work)),
+    full("guides_install_upgrade_and_uninstall", OwnLab(guides::install_upgrade_and_uninstall)),
+    full("guides_deploy_a_compose_project", Destructive(guides::deploy_a_compose_project)),
+    full("guides_restore_and_reboot_a_database", Destructive(guides::restore_and_reboot_a_database)),
+    full("guides_monitor_and_alert", Destructive(guides::monitor_and_alert)),
+    full("guides_troubleshoot_and_restrict_traffic", Destructive(guides::troubleshoot_and_restrict_traffic)),
     full("the_connectivity_test_names_the_hop", Shared(connectivity::names_the_hop)),
     gate("logs_come_from_all_nodes", Shared(logs::come_from_all_nodes)),
     full("logs_are_followed_with_new_tasks", Shared(logs::are_followed_with_new_tasks)),

@@ -1,13 +1,15 @@
 //! One command brings a project with a database, a migration and its own image to HTTPS.
 
+use std::path::Path;
+
 use swarmnet_tests::harness::packages;
 
 use super::Project;
+use crate::console;
 use crate::lab::{Lab, wait_for};
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/https");
 const DEPLOY: &str = "swarmnet compose deploy --build";
-const VARIABLES: &str = "DOMAIN=shop.example.com\nFLOATING_ADDRESS=10.20.20.200\nDB_PASSWORD='se$ret'\n\
+const VARIABLES: &str = "DB_PASSWORD='se$ret'\n\
     ACME_SERVER=https://10.20.20.100:14000/dir\nCERTBOT_IMAGE=certbot:2\n";
 const APPLICATION: &str = r#"
 services:
@@ -39,6 +41,8 @@ configs: {pebble: {file: pebble.crt}}
 const PEBBLE: &str = r#"{"pebble": {"listenAddress": "10.20.20.100:14000", "managementListenAddress": "10.20.20.100:15000",
     "certificate": "pebble.crt", "privateKey": "pebble.key", "httpPort": 80, "tlsPort": 443}}"#;
 const REQUEST: &str = "curl -fsS -m 10 --cacert /run/root.crt --resolve shop.example.com:443:10.20.20.200 https://shop.example.com/";
+/// Stands in for public DNS and a public certificate authority.
+const CURL_OPTIONS: &str = "cacert /run/root.crt\nresolve shop.example.com:443:10.20.20.200";
 const MAKE_DUE: &str = r#"docker secret inspect shop_certificate | jq '.[0].Spec | .Labels["renew-at"] = "0"' |
     curl -fs --unix-socket /run/swarmnet/docker.sock --json @- \
     "http://d/secrets/shop_certificate/update?version=$(docker secret inspect -f '{{.Version.Index}}' shop_certificate)""#;
@@ -73,12 +77,14 @@ pub(crate) fn goes_live(lab: &Lab) {
     let project = Project::new(lab);
     let page = || lab.sh("client", REQUEST).text().trim().to_owned();
     let tasks = |services: &str| project.run(&format!("docker service ps -q {services} | sort"));
-    project.run(&format!("cp {EXAMPLE}/* .; echo version 1 >index.html"));
+    project.run("echo version 1 >index.html");
     project.write(".env", VARIABLES);
     project.write("compose.override.yaml", APPLICATION);
     project.write("Dockerfile", "FROM nginx\nCOPY index.html /usr/share/nginx/html/\n");
     start_pebble(lab, &project);
-    println!("{}", project.run(DEPLOY));
+    lab.ok("client", &["sh", "-ec", "mkdir /run/shop; echo \"$0\" >/run/.curlrc", CURL_OPTIONS]);
+    let variables = "DOCKER_CONFIG=/run/cli CURL_HOME=/run";
+    console::follow_in(lab, "docs/guides/https.md", Path::new("/run/shop"), variables);
     assert_eq!(page(), "version 1");
 
     let all = "shop_app shop_db shop_migrate shop_proxy";

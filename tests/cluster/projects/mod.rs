@@ -10,10 +10,10 @@ use swarmnet_tests::harness::packages;
 use crate::lab::{Lab, Ran};
 
 /// Directory on the manager, with Debian's Docker Compose.
-struct Project<'l>(&'l Lab);
+pub(crate) struct Project<'l>(&'l Lab);
 
 impl<'l> Project<'l> {
-    fn new(lab: &'l Lab) -> Self {
+    pub(crate) fn new(lab: &'l Lab) -> Self {
         let plugins =
             packages::unpacked("trixie", "docker-compose").join("usr/libexec/docker/cli-plugins");
         lab.ok(

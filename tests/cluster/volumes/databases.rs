@@ -85,7 +85,7 @@ pub(crate) fn follow_the_page_to_a_new_node(lab: &Lab) {
     lab.docker("node update --availability pause node02");
     let year = Year::begin(lab, &POSTGRES);
     lab.docker("node update --availability active node02");
-    console::follow(lab, "docs/operations.md");
+    console::follow(lab, "docs/guides/replace-node.md");
     year.check("the page");
 }
 
