@@ -99,7 +99,6 @@ fn type_commands(lab: &Lab, page: &str, folder: &Path, variables: &str) {
         };
         let only_looks = LOOKS.iter().any(|word| step.command.contains(word));
         let fits = if only_looks { until(run) } else { run() };
-        print!("{printed}");
         assert!(fits, "{page}:{}: {} fails, or prints\n{printed}", step.line, step.command);
     }
 }

@@ -20,7 +20,6 @@ fn compare_setup(administrator: &Administrator, page: &str) {
     let block = guide.lines().skip_while(|line| *line != "```text").skip(1);
     let shown = Vec::from_iter(block.take_while(|line| *line != "```"));
     let printed = administrator.types(command, true);
-    print!("{printed}");
     assert!(console::are_shown(&shown, &Vec::from_iter(printed.lines())), "{page}:\n{printed}");
 }
 

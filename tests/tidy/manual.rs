@@ -17,6 +17,7 @@ const WORDS: [(&str, &str); 8] = [
     ("jobs by the clock", "cron jobs"),
     ("mend", "fix"),
 ];
+const NOT_IN_THE_INDEX: [&str; 3] = ["README.md", "developing.md", "test-coverage.md"];
 const OTHER_SERVERS: [&str; 4] = ["name server", "dns server", "nfs server", "web server"];
 
 fn pages(folders: &[&str]) -> Vec<(PathBuf, String)> {
@@ -85,7 +86,7 @@ fn the_index_links_to_every_page_for_users() {
     let missing = pages(&["docs", "docs/guides", "docs/reference"])
         .into_iter()
         .map(|(path, _)| path.strip_prefix(&docs).unwrap().display().to_string())
-        .filter(|page| !["README.md", "developing.md"].contains(&page.as_str()))
+        .filter(|page| !NOT_IN_THE_INDEX.contains(&page.as_str()))
         .filter(|page| !index.contains(&format!("]({page})")));
     assert_none("pages that docs/README.md lacks", &missing.collect());
 }
