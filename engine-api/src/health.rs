@@ -25,8 +25,7 @@ pub(crate) async fn health(app: &App) -> Result<Health, CallError> {
         && let Some(tables) = app.control.known_tables()
     {
         // A hanging engine has an alert of its own.
-        let _late =
-            timeout(ENGINE_TIMEOUT, recommend_pushes(app, &tables, &mut health.alerts)).await;
+        let _late = timeout(ENGINE_TIMEOUT, recommend_pushes(app, &mut health.alerts)).await;
         health.alerts.extend(
             spawn_blocking(move || fields_without_effect(&tables)).await.unwrap_or_default(),
         );
@@ -35,22 +34,11 @@ pub(crate) async fn health(app: &App) -> Result<Health, CallError> {
 }
 
 /// Recommends `swarmnet image push` for the images that other nodes lack and this node has.
-async fn recommend_pushes(app: &App, tables: &Tables, alerts: &mut [Alert]) {
+async fn recommend_pushes(app: &App, alerts: &mut [Alert]) {
     for alert in alerts {
-        let Some(service) = tables
-            .kept_services()
-            .find(|service| alert.service.as_ref() == Some(&service.spec.name))
-        else {
+        let Some(image) = alert.missing_image.as_ref().filter(|image| !image.contains('@')) else {
             continue;
         };
-        let image = &service.spec.task.container.image;
-        let is_cause = |task: &Task| {
-            task.status.reason == Some(TaskReason::ImageUnavailable)
-                && task.status.err.as_ref().is_some_and(|error| alert.what.contains(error))
-        };
-        if image.contains('@') || !tables.tasks.of(&service.id).any(is_cause) {
-            continue;
-        }
         let command = format!("swarmnet image push {}", shell_word(image));
         if app.engine.image(image).await.is_ok() {
             alert.remedy =

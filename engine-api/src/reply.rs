@@ -1,11 +1,14 @@
 //! Answers of the API: status, JSON with a line end, common headers.
 
+use futures::{Stream, StreamExt};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue, SERVER};
 use http::{HeaderMap, Response, StatusCode};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
 use serde::Serialize;
 use swarmnet_model::Reply;
 
-use crate::body::{self, Body};
+use crate::body::{self, Body, BoxError};
 use crate::error::ApiError;
 use crate::version::ApiVersion;
 
@@ -24,6 +27,18 @@ pub(crate) fn ok(value: &impl Serialize) -> Answer {
 /// Returns status 201 with a JSON value.
 pub(crate) fn created(value: &impl Serialize) -> Answer {
     json(StatusCode::CREATED, value)
+}
+
+/// Returns status 200 with a line of JSON for each item of a stream.
+pub(crate) fn lines(items: impl Stream<Item: Serialize> + Send + 'static) -> Answer {
+    let frames = items.map(|item| {
+        let mut line = serde_json::to_vec(&item)?;
+        line.push(b'\n');
+        Ok::<_, BoxError>(Frame::data(line.into()))
+    });
+    let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
+    Ok(response)
 }
 
 /// Returns a status without a body.

@@ -18,7 +18,7 @@ pub(super) const UPSTREAMS_MAX: usize = 3;
 
 /// Address of the engine's resolver in each container. As an upstream, the address would lead back
 /// here.
-pub(super) const ENGINE_RESOLVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
+pub(crate) const ENGINE_RESOLVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
 
 /// File that names the host's own name servers.
 const RESOLV_CONF: &str = "/etc/resolv.conf";

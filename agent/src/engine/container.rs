@@ -15,6 +15,7 @@ use swarmnet_ebpf::abi::RESOLVER;
 use swarmnet_model::labels::ServiceLabels;
 use swarmnet_model::node::resources::Resources;
 use swarmnet_model::rules::fixed_address;
+use swarmnet_model::service::SERVICE_NAME_LABEL;
 use swarmnet_model::task::TaskSpec;
 use swarmnet_model::task::container::{DnsConfig, Healthcheck, LogDriver, Ulimit};
 use swarmnet_model::template::{
@@ -182,7 +183,7 @@ fn labels(context: &TemplateContext<'_>) -> BTreeMap<String, String> {
         ("com.docker.swarm.task.name", task.container_name()),
         (NODE_ID_LABEL, context.node_id.to_string()),
         ("com.docker.swarm.service.id", task.service_id.to_string()),
-        ("com.docker.swarm.service.name", task.service_name.clone()),
+        (SERVICE_NAME_LABEL, task.service_name.clone()),
     ];
     let mut labels = task.spec.container.labels.clone();
     labels.extend(ours.map(|(key, value)| (key.to_owned(), value)));

@@ -11,11 +11,9 @@ use swarmnet_model::diagnostics::applications::ClosedPort;
 use swarmnet_model::diagnostics::flows::Flow;
 use swarmnet_model::{Protocol, Task};
 
+use crate::dns::ENGINE_RESOLVER;
 use crate::netlink::diag_message::TCP;
 use crate::netlink::sock_diag::SockDiag;
-
-/// The engine's resolver listens here in every container.
-const ENGINE_RESOLVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 
 type Sockets = BTreeSet<(Protocol, SocketAddr)>;
 

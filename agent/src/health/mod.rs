@@ -120,16 +120,23 @@ impl Checkup {
 
     /// Returns the alerts, and the number of packets for services without a task during the check.
     async fn check_node(&self, managers_time: Option<Timestamp>) -> (Vec<Alert>, u64) {
+        let ((mut alerts, unserved_packets), of_floating) =
+            tokio::join!(self.check_host(managers_time), self.floating_alerts());
+        alerts.extend(of_floating);
+        (alerts, unserved_packets)
+    }
+
+    /// Compares two observations of the host that are [`RECHECK_DELAY`] apart.
+    async fn check_host(&self, managers_time: Option<Timestamp>) -> (Vec<Alert>, u64) {
         let clock_ahead = managers_time.map_or(0, |theirs| self.clock.now().0 - theirs.0);
         let before = self.wiring.inspect().await;
         let pids = self.running_tasks().iter().map(|(task, pid)| (task.name(), *pid)).collect();
         let segments = retransmissions::read(&pids);
-        let (silent_name_servers, engine_answers, of_daemon, unreachable_ports, of_floating, ()) = tokio::join!(
+        let (silent_name_servers, engine_answers, of_daemon, unreachable_ports, ()) = tokio::join!(
             name_servers::silent(),
             self.engine_answers(),
             timeout(ENGINE_ANSWER, (self.daemon_checks)(self.hostname.clone())),
             own_ports::unreachable(&before.open_ports),
-            self.floating_alerts(),
             sleep(RECHECK_DELAY)
         );
         let now = self.wiring.inspect().await;
@@ -146,7 +153,6 @@ impl Checkup {
             before,
             now,
         });
-        alerts.extend(of_floating);
         // An engine that does not answer at all has an alert of its own.
         alerts.extend(of_daemon.unwrap_or_else(|_| {
             Vec::from_iter(engine_answers.then(|| judge::slow_engine(&self.hostname)))

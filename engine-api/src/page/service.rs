@@ -1,5 +1,6 @@
 //! Settings and usage of the service that is open in the web UI.
 
+use swarmnet_model::node::resources::NANO_CPUS;
 use swarmnet_model::task::container::Mount;
 use swarmnet_model::volume_move::size_text;
 
@@ -7,8 +8,6 @@ use crate::app::Exchange;
 use crate::reply;
 use crate::reply::Answer;
 use crate::route::{reports, service};
-
-const NANO_CPUS: f64 = 1e9;
 
 /// Responds with pairs of a title and a text.
 pub(super) async fn properties(x: Exchange, id: &str) -> Answer {

@@ -58,11 +58,7 @@ pub(crate) async fn push(mut x: Exchange) -> Answer {
     let (lines, mut received) = mpsc::channel(NODES_AT_ONCE);
     let push = Push { app: Arc::clone(&x.app), name, image, lines };
     x.app.tracker.spawn(push.run(targets.into_values().collect()));
-    let frames = poll_fn(move |context| received.poll_recv(context))
-        .map(|line| Ok::<_, BoxError>(Frame::data(format!("{}\n", json!(line)).into())));
-    let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
-    Ok(response)
+    reply::lines(poll_fn(move |context| received.poll_recv(context)))
 }
 
 /// Adds `:latest`, because the engine would save all tags of a bare name.

@@ -52,11 +52,7 @@ pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
         app.cancel.run_until_cancelled(progress.lines.send(last)).await
     });
     let began = Instant::now();
-    let frames = unfold(lines_rx, move |lines| next_line(lines, began))
-        .map(|line| Ok::<_, BoxError>(Frame::data(format!("{}\n", json!(line)).into())));
-    let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
-    Ok(response)
+    reply::lines(unfold(lines_rx, move |lines| next_line(lines, began)))
 }
 
 async fn next_line(

@@ -3,6 +3,7 @@
 use swarmnet_model::constraint::Constraint;
 use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::{shell_word, short_list};
+use swarmnet_model::node::resources::NANO_CPUS;
 use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::{
     Availability, Node, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
@@ -11,7 +12,6 @@ use swarmnet_model::{
 use super::evidence::Evidence;
 
 const MEBIBYTE: i64 = 1 << 20;
-const NANO_CPUS: f64 = 1e9;
 
 pub(super) struct Cause {
     pub(super) text: String,
@@ -46,6 +46,11 @@ pub(super) fn of(evidence: &Evidence<'_>, task: &Task) -> Cause {
     }
 }
 
+pub(super) fn missing_image(task: &Task) -> Option<String> {
+    let is_missing = task.status.reason == Some(TaskReason::ImageUnavailable);
+    is_missing.then(|| task.spec.container.image.clone())
+}
+
 fn error_text(task: &Task, now: Timestamp) -> String {
     let status = &task.status;
     if let Some(error) = &status.err {
@@ -66,8 +71,8 @@ fn remedy(evidence: &Evidence<'_>, task: &Task) -> String {
     let name = &task.service_name;
     let status = &task.status;
     let host = evidence.host_of(task);
-    if status.reason == Some(TaskReason::ImageUnavailable) {
-        let image = shell_word(&task.spec.container.image);
+    if let Some(image) = missing_image(task) {
+        let image = shell_word(&image);
         return format!(
             "check the name, and try on {host}: docker pull {image}. A private registry needs: docker service update --with-registry-auth {name}"
         );

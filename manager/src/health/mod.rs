@@ -229,6 +229,7 @@ fn own_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
             host: host.to_owned(),
             service: None,
             output: None,
+            missing_image: None,
             ..alert.clone()
         }))
     });

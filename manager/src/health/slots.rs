@@ -8,6 +8,7 @@ use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::slot_record::FAILURE_MEMORY;
 use swarmnet_model::{
     DesiredState, NodeState, Service, ServiceMode, Tables, Task, TaskReason, TaskState, Timestamp,
+    UpdateState,
 };
 
 use super::evidence::Evidence;
@@ -62,6 +63,13 @@ pub(super) fn is_stopping(tables: &Tables, task: &Task) -> bool {
     let is_reachable =
         tables.node_of(task).is_some_and(|node| node.status.state == NodeState::Ready);
     task.desired_state.is_terminal() && !task.status.state.is_terminal() && is_reachable
+}
+
+/// True for a task with an outdated spec, unless the update that will replace it is paused.
+pub(super) fn is_being_replaced(tables: &Tables, service: &Service, task: &Task) -> bool {
+    let state = service.update_status.as_ref().map(|status| status.state);
+    let is_paused = matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused));
+    !is_paused && !is_up_to_date(task, service, tables)
 }
 
 /// Judges the tasks of one slot, the newest first.
@@ -161,7 +169,9 @@ fn waits_as_planned(
     }
     // A task that stops may hold the port, the memory or the volume that its successor needs.
     task.status.state <= TaskState::Pending
-        && (is_replacing || holding_move(evidence.tables, task).is_some())
+        && (is_replacing
+            || is_being_replaced(evidence.tables, service, task)
+            || holding_move(evidence.tables, task).is_some())
 }
 
 fn is_late(task: &Task, now: Timestamp) -> bool {

@@ -9,6 +9,8 @@ use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
 
+use super::slots::is_being_replaced;
+
 /// Returns an alert for each task that waits for a volume.
 pub(super) fn waits(copies: &Copies<'_>, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
     let tables = copies.tables;
@@ -19,7 +21,9 @@ pub(super) fn waits(copies: &Copies<'_>, service: &Service, tasks: &[&Task]) -> 
     tasks
         .iter()
         .filter(|task| {
-            task.waits_for_volume() && local_volumes::holding_move(tables, task).is_none()
+            task.waits_for_volume()
+                && local_volumes::holding_move(tables, task).is_none()
+                && !is_being_replaced(tables, service, task)
         })
         .map(alert)
         .collect()

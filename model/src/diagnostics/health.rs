@@ -35,6 +35,9 @@ pub struct Alert {
     /// Text that the program or its health check has written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
+    /// Image that a node lacks and cannot pull, if that is the cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_image: Option<String>,
 }
 
 impl Alert {
@@ -48,6 +51,7 @@ impl Alert {
             remedy: remedy.to_owned(),
             service: None,
             output: None,
+            missing_image: None,
         }
     }
 

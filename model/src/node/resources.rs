@@ -36,3 +36,6 @@ impl GenericResource {
         }
     }
 }
+
+/// Docker's unit of CPU time in one CPU.
+pub const NANO_CPUS: f64 = 1e9;

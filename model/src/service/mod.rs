@@ -55,6 +55,8 @@ impl ServiceSpec {
 
 /// Label with the stack of a service or network.
 pub const STACK_LABEL: &str = "com.docker.stack.namespace";
+/// Label of a task's container with the name of its service.
+pub const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
 
 /// Returns the stack of a service or a task, from the labels of the service.
 pub fn stack_of(labels: &BTreeMap<String, String>) -> Option<&str> {

@@ -8,9 +8,9 @@ use serde::Deserialize;
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::Timestamp;
 use swarmnet_model::diagnostics::usage::Usage;
+use swarmnet_model::service::SERVICE_NAME_LABEL;
 use tokio::time::sleep;
 
-const SERVICE_NAME_LABEL: &str = "com.docker.swarm.service.name";
 const MEASURING_TIME: Duration = Duration::from_millis(500);
 const CONTAINERS_AT_ONCE: usize = 128;
 

@@ -14,6 +14,7 @@ use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::migrate::AnonymousVolumes;
 use swarmnet_model::rules::local_volumes::is_anonymous;
+use swarmnet_model::service::SERVICE_NAME_LABEL;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -26,7 +27,6 @@ use super::record::{MoveFolder, Progress};
 use super::replicas::{Replicas, is_data_path, is_on_node};
 use crate::config::Config;
 
-const SERVICE_LABEL: &str = "com.docker.swarm.service.name";
 const TASK_LABEL: &str = "com.docker.swarm.task.name";
 const CONNECT_TIME: Duration = Duration::from_secs(1);
 const PORTS_AT_ONCE: usize = 256;
@@ -112,7 +112,7 @@ impl Inspector {
         let mut bound = Vec::new();
         for listed in self.engine.all_containers().await? {
             let mode = &listed.host_config.network_mode;
-            if !listed.labels.contains_key(SERVICE_LABEL)
+            if !listed.labels.contains_key(SERVICE_NAME_LABEL)
                 && networks.iter().any(|network| network.has_name_or_id(mode))
                 && let Some(found) = self.swarmnet.container(&listed.id).await?
             {
@@ -149,7 +149,7 @@ impl Inspector {
     pub(crate) async fn after_way_back(&self, before: &Inventory) -> Result<Verdict, ApiFailure> {
         let counts = |listed: &ContainerSummary| {
             listed.is_running()
-                || has_completed(listed) && listed.labels.contains_key(SERVICE_LABEL)
+                || has_completed(listed) && listed.labels.contains_key(SERVICE_NAME_LABEL)
         };
         self.compare(&self.engine, before, counts).await
     }
@@ -229,7 +229,7 @@ impl Inspector {
         let mut container = Container {
             id: found.id.clone(),
             name: task.unwrap_or(found.name()).to_owned(),
-            service: task.and(labels.get(SERVICE_LABEL)).cloned(),
+            service: task.and(labels.get(SERVICE_NAME_LABEL)).cloned(),
             ports: published.map(|(port, _)| port.clone()).collect(),
             networks: settings.networks.keys().cloned().collect(),
             ..Container::default()

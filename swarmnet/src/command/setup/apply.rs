@@ -85,7 +85,9 @@ impl Setup<'_> {
         let healthy = async || {
             check_daemon(host, &facts.offered).await?;
             check_ready(host, &self.hosts[self.manager], role).await?;
-            check_health(host, &self.known_faults).await
+            check_health(host, &self.known_faults).await.context(
+                "if a fault is older than this upgrade, repeat the command with --ignore-faults",
+            )
         };
         retry(self.wait, healthy).await
     }

@@ -56,8 +56,11 @@ pub(super) async fn faults(host: &Host) -> anyhow::Result<Vec<Alert>> {
 
 /// Checks that the swarm has no faults but the `known` ones.
 pub(super) async fn check_health(host: &Host, known: &[Alert]) -> anyhow::Result<()> {
-    // Times and counts in a text change from call to call.
-    let kind = |alert: &Alert| (alert.host.clone(), alert.what.replace(char::is_numeric, ""));
+    // Times and counts in a text change from call to call, and a failing task changes its node.
+    let kind = |alert: &Alert| match &alert.service {
+        Some(service) => format!("service {service}"),
+        None => format!("{}: {}", alert.host, alert.what.replace(char::is_numeric, "")),
+    };
     let mut faults = faults(host).await?;
     for old in known {
         if let Some(index) = faults.iter().position(|alert| kind(alert) == kind(old)) {
