@@ -3,6 +3,7 @@
 
 CLIPPY_VERSION=0.1.95
 SHELLCHECK_VERSION=0.9.0
+MYPY_VERSION=1.0.1
 
 excuse_lints() { # linter, the project's version of it
     [ -z "${STRICT:-}" ] && [[ $("$1" --version) != *" $2"* ]] || return 1
@@ -19,7 +20,12 @@ find_scripts() {
         -exec awk 'FILENAME ~ /\.sh$/ || /^#!.*[\/ ](ba)?sh( |$)/ { print FILENAME } { nextfile }' {} + | cut -c3-
 }
 
+lint_python() {
+    pyflakes3 examples && mypy --strict --cache-dir target/mypy examples/*/*.py
+}
+
 lint_scripts() {
+    lint_python || excuse_lints mypy $MYPY_VERSION || return 1
     find_scripts | grep -Evx "$UNCHECKED" | xargs -d '\n' shellcheck || excuse_lints shellcheck $SHELLCHECK_VERSION
 }
 

@@ -18,7 +18,7 @@ cluster() { (cd tests && as_root env GOGC=400 "$(cases_program)" "$@"); }
 
 check_sources() {
     must "formatting" "$CARGO" fmt --all --check
-    if $INSTALL lint; then must "lints of scripts" lint_scripts; else leave_out "no shellcheck" "lints of scripts"; fi
+    if $INSTALL lint; then must "lints of scripts" lint_scripts; else leave_out "linters are missing" "lints of scripts"; fi
     must "tidy" quick_build cargo_test --test tidy
 }
 

@@ -42,7 +42,11 @@ need_group() {
             need libbpf-dev /usr/include/bpf/bpf_helpers.h
             need ca-certificates /etc/ssl/certs/ca-certificates.crt
             ;;
-        lint) need shellcheck shellcheck ;;
+        lint)
+            need shellcheck shellcheck
+            need pyflakes3 pyflakes3
+            need mypy mypy
+            ;;
         lab)
             need iproute2 ip
             need nftables nft
