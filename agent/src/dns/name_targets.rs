@@ -8,17 +8,10 @@ use swarmnet_model::{ServiceId, TaskId};
 
 use super::name::Name;
 
-/// Service or backend that owns a DNS name.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NameOwner {
-    Service(ServiceId),
-    Backend(TaskId),
-}
-
 /// Sorted addresses without duplicates; shared between stacks with equal addresses.
 type Addresses = Arc<[Ipv4Addr]>;
 
-/// Addresses, ports and owners of a DNS name.
+/// Addresses and ports of a DNS name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NameEntry {
     addresses: Addresses,
@@ -26,8 +19,6 @@ pub struct NameEntry {
     /// addresses.
     stacks: Box<[(Box<str>, Addresses)]>,
     pub ports: Vec<Port>,
-    /// Owners of the name; sorted, without duplicates.
-    pub(super) owners: Vec<NameOwner>,
 }
 
 /// Port of a service, as in an SRV record.
@@ -40,7 +31,6 @@ pub struct Port {
 /// DNS name while its owners are collected.
 #[derive(Default)]
 pub(super) struct CollectedName {
-    pub(super) owners: Vec<NameOwner>,
     pub(super) ports: Vec<Port>,
     /// Targets from all owners.
     pub(super) targets: NameTargets,
@@ -105,7 +95,7 @@ impl CollectedName {
             (name, if *own == *addresses { Arc::clone(&addresses) } else { own.into() })
         };
         let stacks = self.stacks.into_iter().map(of_stack).collect();
-        NameEntry { addresses, stacks, ports: self.ports, owners: ordered(self.owners) }
+        NameEntry { addresses, stacks, ports: self.ports }
     }
 }
 
@@ -182,7 +172,7 @@ fn rank(state: BackendState) -> u8 {
     }
 }
 
-pub(super) fn ordered<T: Ord>(mut many: Vec<T>) -> Vec<T> {
+fn ordered<T: Ord>(mut many: Vec<T>) -> Vec<T> {
     many.sort_unstable();
     many.dedup();
     many.shrink_to_fit();

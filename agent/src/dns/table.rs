@@ -7,8 +7,7 @@ use swarmnet_model::difference::differences;
 use swarmnet_model::{ItemKey, NodeView};
 use tokio::sync::watch;
 
-use super::names_update::updated_names;
-use super::records::Names;
+use super::index::Names;
 use super::zone::Zone;
 use crate::endpoint_journal::EndpointJournal;
 
@@ -25,7 +24,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// Rebuilds the zone for a new view. Building all names takes time: 0.1 s for 100,000 tasks.
+    /// Rebuilds the zone for a new view. Indexing a large view takes time.
     /// Call from a single thread at a time; `journal` is read at the end, because attachments may
     /// change meanwhile.
     pub fn view_changed(
@@ -57,7 +56,7 @@ impl Table {
     fn followed_names(&self, view: &NodeView) -> Option<Arc<Names>> {
         let (before, zone) = (self.known_view(), self.zone.load());
         match names_differ(&before, view) {
-            true => updated_names(zone.names(), &before, view).map(Arc::new),
+            true => zone.names().updated(&before, view).map(Arc::new),
             false => Some(Arc::clone(zone.names())),
         }
     }

@@ -10,10 +10,11 @@ use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{assigned, network};
 use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
 
+use super::index::{Names, Network};
 use super::message::Query;
 use super::name::Name;
 use super::name_targets::{NameEntry, Port};
-use super::records::{Names, Network, link};
+use super::records::link;
 use super::resolv_conf::{ENGINE_RESOLVER, UPSTREAMS_MAX, is_upstream};
 use crate::endpoint_journal::{Endpoint, EndpointJournal, NetworkKind};
 use crate::wiring::task_networks::{engine_name, leaves_by_node_network};
@@ -37,6 +38,8 @@ pub struct DnsClient {
     links: BTreeMap<Name, Name>,
     /// Networks in search order: by name, as in Docker.
     networks: Vec<Arc<Network>>,
+    /// View from which the records of these networks are built.
+    view: NodeView,
     pub upstreams: Upstreams,
     /// Upstreams for names without a dot, if these differ.
     for_short_names: Option<Upstreams>,
@@ -145,8 +148,8 @@ impl DnsClient {
     /// Returns the entry of the first network on which the DNS client's stack owns the name, else of the
     /// first network with the name.
     fn look_up(&self, name: &[u8]) -> Option<ResolvedName<'_>> {
-        self.first(|network| network.find(name))
-            .or_else(|| self.first(|network| network.find_below(name)))
+        self.first(|network| network.find(&self.view, name))
+            .or_else(|| self.first(|network| network.find_below(&self.view, name)))
     }
 
     fn first<'a>(
@@ -172,7 +175,7 @@ impl DnsClient {
 
     /// Returns the name of an address on the DNS client's networks.
     pub fn name_of(&self, addr: IpAddr) -> Option<&Name> {
-        self.networks.iter().find_map(|network| network.name_of(addr))
+        self.networks.iter().find_map(|network| network.name_of(&self.view, addr))
     }
 }
 
@@ -214,6 +217,7 @@ fn dns_client(names: &Names, view: &NodeView, own: &[&Endpoint], task: &TaskId) 
         stack,
         links: links(view, task),
         networks,
+        view: view.clone(),
         upstreams,
         for_short_names,
     }

@@ -1,0 +1,263 @@
+//! Pure: index from groups of DNS names to their owners in the node's view.
+//!
+//! The records of a group are built at the first query for one of its names, and are kept until one of
+//! its owners changes. An update takes time in proportion to the changed groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+
+use swarmnet_model::difference::differences;
+use swarmnet_model::network::dual_stack::DualStack;
+use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, networks};
+use swarmnet_model::{NetworkId, NodeView};
+
+use super::name::{Name, before};
+use super::name_targets::NameEntry;
+use super::owners::{GroupKey, Owner};
+use super::records::Records;
+
+/// Most changed owners for an update; beyond, a new index costs less.
+const CHANGED_MAX: usize = 1_000;
+
+/// DNS names of all networks of this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Names {
+    networks: BTreeMap<NetworkId, Arc<Network>>,
+}
+
+/// DNS names of a network. Lookups need the view that the index is up to date with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Network {
+    item: Arc<NetworkItem>,
+    name: Option<Name>,
+    /// A persistent map: changing a single group does not copy the rest.
+    groups: OrdMap<GroupKey, Arc<Group>>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Group {
+    /// Sorted, without duplicates.
+    owners: Box<[ItemKey]>,
+    records: OnceLock<Box<Records>>,
+}
+
+impl Group {
+    fn of<'a>(owners: impl Iterator<Item = &'a ItemKey>) -> Arc<Self> {
+        Arc::new(Self { owners: owners.cloned().collect(), records: OnceLock::new() })
+    }
+}
+
+impl Network {
+    /// Builds the index from the groups of each owner, in the order of the owners.
+    fn new(item: &NetworkItem, mut members: Vec<(GroupKey, &ItemKey)>) -> Self {
+        members.sort_by_key(|(group, _)| *group);
+        members.dedup_by_key(|(group, owner)| (*group, std::ptr::from_ref(*owner)));
+        let mut groups = OrdMap::new();
+        for members in members.chunk_by(|(left, _), (right, _)| left == right) {
+            let (group, _) = members[0];
+            groups.insert(group, Group::of(members.iter().map(|(_, owner)| *owner)));
+        }
+        Self { item: Arc::new(item.clone()), name: Name::from_text(&item.name), groups }
+    }
+
+    pub fn name(&self) -> Option<&Name> {
+        self.name.as_ref()
+    }
+
+    pub fn dual_stack(&self) -> Option<DualStack> {
+        self.item.subnet.dual_stack()
+    }
+
+    pub fn find(&self, view: &NodeView, name: &[u8]) -> Option<&NameEntry> {
+        self.records(view, GroupKey::of_query(name))?.entries.get(name)
+    }
+
+    /// Returns the entry of `name` if the name ends with the network's own name.
+    pub fn find_below(&self, view: &NodeView, name: &[u8]) -> Option<&NameEntry> {
+        self.find(view, before(name, self.name.as_ref()?.as_bytes())?)
+    }
+
+    pub fn name_of(&self, view: &NodeView, addr: IpAddr) -> Option<&Name> {
+        let addr = match addr {
+            IpAddr::V4(addr) => addr,
+            IpAddr::V6(addr) => self.dual_stack()?.ipv4_of(addr)?,
+        };
+        self.records(view, GroupKey::of_address(addr))?.reverse.get(&addr)
+    }
+
+    fn records(&self, view: &NodeView, key: GroupKey) -> Option<&Records> {
+        let group = self.groups.get(&key)?;
+        Some(group.records.get_or_init(|| {
+            let owners = group.owners.iter().filter_map(|owner| Owner::find(view, owner));
+            Box::new(Records::build(view, &self.item, key, owners))
+        }))
+    }
+
+    fn owners(&self, key: GroupKey) -> &[ItemKey] {
+        self.groups.get(&key).map_or(&[], |group| &group.owners)
+    }
+}
+
+impl Names {
+    /// Builds the index of all networks of a view.
+    pub fn build(view: &NodeView) -> Self {
+        let mut members: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (key, item) in view {
+            if let Some(owner) = Owner::of(item) {
+                owner.visit_groups(view, |network, group| {
+                    members.entry(network).or_default().push((group, key))
+                });
+            }
+        }
+        let networks = networks(view).map(|network| {
+            let members = members.remove(&network.id).unwrap_or_default();
+            (network.id.clone(), Arc::new(Network::new(network, members)))
+        });
+        Self { networks: networks.collect() }
+    }
+
+    /// Returns the index of `after` from this index of `before`; `None` if it must be built again.
+    pub fn updated(&self, before: &NodeView, after: &NodeView) -> Option<Self> {
+        let changed = self.changed_owners(before, after)?;
+        // Each group that had or has a changed owner, with the changed owners that it has now.
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for key in &changed {
+            if let Some(owner) = Owner::find(before, key) {
+                owner.visit_groups(before, |network, group| {
+                    groups.entry((network, group)).or_default();
+                });
+            }
+            if let Some(owner) = Owner::find(after, key) {
+                owner.visit_groups(after, |network, group| {
+                    groups.entry((network, group)).or_default().push(*key)
+                });
+            }
+        }
+        let mut names = self.clone();
+        for ((id, group), mut owners) in groups {
+            let Some(network) = names.networks.get_mut(id).map(Arc::make_mut) else { continue };
+            let former = self.networks[id].owners(group);
+            owners.extend(former.iter().filter(|owner| !changed.contains(owner)));
+            owners.sort();
+            owners.dedup();
+            if owners.is_empty() {
+                network.groups.remove(&group);
+            } else {
+                network.groups.insert(group, Group::of(owners.into_iter()));
+            }
+        }
+        Some(names)
+    }
+
+    /// Returns the owners whose names may differ; `None` if they are many, or if a network differs.
+    fn changed_owners<'a>(
+        &'a self,
+        before: &'a NodeView,
+        after: &'a NodeView,
+    ) -> Option<BTreeSet<&'a ItemKey>> {
+        let mut changed = BTreeSet::new();
+        for difference in differences(before, after) {
+            match difference.key {
+                ItemKey::Network(_) => return None,
+                ItemKey::Settings | ItemKey::Peer(_) | ItemKey::Task(_) => continue,
+                ItemKey::Backend(_) => {}
+                // The names of a backend also depend on its service.
+                ItemKey::Service(id) => {
+                    let group = GroupKey::of_service(before, id);
+                    changed
+                        .extend(self.networks.values().flat_map(|network| network.owners(group)));
+                }
+            }
+            changed.insert(difference.key);
+            if changed.len() > CHANGED_MAX {
+                return None;
+            }
+        }
+        Some(changed)
+    }
+
+    pub fn network(&self, id: &NetworkId) -> Option<&Arc<Network>> {
+        self.networks.get(id)
+    }
+
+    /// True if the address belongs to an overlay of this node.
+    pub fn own(&self, addr: IpAddr) -> bool {
+        self.networks.values().any(|network| match addr {
+            IpAddr::V4(addr) => network.item.subnet.subnet.contains(addr),
+            IpAddr::V6(addr) => network.dual_stack().is_some_and(|both| both.ipv6.contains(addr)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::dns::fixture::World;
+
+    const NETWORKS: &str = "network net 10.0.1.0/24\nnetwork other 10.0.2.0/24\n";
+
+    /// Lines of which each may or may not be there; names collide across services, tasks and aliases.
+    const LINES: [&str; 16] = [
+        "service web vip net=10.0.1.2 port:http:80",
+        "service web vip net=10.0.1.3,api other=10.0.2.2 port:http:81 port:admin:82 stack:two",
+        "service api dnsrr net=-,web port:grpc:50 stack:one",
+        "service web.1 vip net=10.0.1.4",
+        "service api vip other=10.0.2.4,web stack:two",
+        "task web.1 active net=10.0.1.10,api",
+        "task web.1 draining net=10.0.1.10 other=10.0.2.10",
+        "task web.2 placed net=10.0.1.11 host:web",
+        "task web.2 active net=10.0.1.11,short other=10.0.2.11",
+        "task web.3 down net=10.0.1.12 host:short",
+        "task api.1 active net=10.0.1.20,web other=10.0.2.20",
+        "task api.1 placed net=10.0.1.21 host:API",
+        "task api.2 active other=10.0.2.22,short",
+        "plain web active net=10.0.1.30,short",
+        "plain lone active net=10.0.1.31,api other=10.0.2.31",
+        "task web.1.1 active net=10.0.1.40",
+    ];
+
+    fn view(lines: u16) -> NodeView {
+        let here = LINES.iter().enumerate().filter(|(bit, _)| lines & (1 << bit) != 0);
+        let lines: Vec<_> = here.map(|(_, line)| *line).collect();
+        World::of(&format!("{NETWORKS}{}", lines.join("\n"))).view
+    }
+
+    /// Builds the records of every group, and compares them with those from all owners of the view.
+    fn queried(names: Names, view: &NodeView) -> Names {
+        for network in names.networks.values() {
+            for group in network.groups.keys() {
+                let expected = Records::build(
+                    view,
+                    &network.item,
+                    *group,
+                    view.values().filter_map(Owner::of),
+                );
+                assert_eq!(network.records(view, *group), Some(&expected));
+            }
+        }
+        names
+    }
+
+    proptest! {
+        #[test]
+        fn names_that_follow_are_those_that_are_built(steps in prop::collection::vec(any::<u16>(), 2..8)) {
+            let mut before = view(steps[0]);
+            let mut names = queried(Names::build(&before), &before);
+            for step in &steps[1..] {
+                let after = view(*step);
+                names = queried(names.updated(&before, &after).unwrap(), &after);
+                prop_assert_eq!(&names, &queried(Names::build(&after), &after));
+                before = after;
+            }
+        }
+    }
+
+    #[test]
+    fn another_network_needs_all_names_anew() {
+        let (before, after) = (NodeView::new(), view(1));
+        assert_eq!(Names::default().updated(&before, &after), None);
+    }
+}

@@ -1,0 +1,116 @@
+//! Pure: divides DNS names into groups, and lists the groups in which a service or a backend has names.
+//!
+//! `web`, `tasks.web`, `web.1`, `web.1.<id>` and `_http._tcp.web` are in one group, so an index of
+//! groups is much smaller than one of names.
+
+use std::hash::{DefaultHasher, Hasher};
+use std::net::Ipv4Addr;
+
+use swarmnet_model::view::{Backend, Item, ItemKey, ServiceItem, service};
+use swarmnet_model::{NetworkId, NodeView, ServiceId};
+
+use super::name::labels;
+
+/// Consecutive addresses in one group of reverse names.
+const ADDRESSES_PER_GROUP: u32 = 64;
+
+/// Hash that related names share. A collision only makes a group larger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct GroupKey(u64);
+
+impl GroupKey {
+    pub(super) fn of_text(name: &str) -> Self {
+        Self::of_labels(name.as_bytes().split(|byte| *byte == b'.'))
+    }
+
+    pub(super) fn of_query(name: &[u8]) -> Self {
+        Self::of_labels(labels(name))
+    }
+
+    pub(super) fn of_address(address: Ipv4Addr) -> Self {
+        Self((address.to_bits() / ADDRESSES_PER_GROUP).into())
+    }
+
+    /// Returns the group that has all backends of a service, even before the service is in the view.
+    pub(super) fn of_service(view: &NodeView, id: &ServiceId) -> Self {
+        Self::of_text(service(view, id).map_or_else(|| id.as_str(), |service| &service.name))
+    }
+
+    /// Hashes the first label after the prefixes `_port._proto.` and `tasks.`.
+    fn of_labels<'a>(labels: impl Iterator<Item = &'a [u8]>) -> Self {
+        let mut first = None;
+        for label in labels {
+            if label.starts_with(b"_") {
+                first = None;
+            } else if first.is_none() && !label.eq_ignore_ascii_case(b"tasks") {
+                first = Some(label);
+            }
+        }
+        let label = first.unwrap_or_default();
+        let mut hasher = DefaultHasher::new();
+        if label.iter().any(u8::is_ascii_uppercase) {
+            hasher.write(&label.to_ascii_lowercase());
+        } else {
+            hasher.write(label);
+        }
+        Self(hasher.finish())
+    }
+}
+
+/// Item of a view that has DNS names.
+#[derive(Clone, Copy)]
+pub(super) enum Owner<'a> {
+    Service(&'a ServiceItem),
+    Backend(&'a Backend),
+}
+
+impl<'a> Owner<'a> {
+    pub(super) fn of(item: &'a Item) -> Option<Self> {
+        match item {
+            Item::Service(service) => Some(Self::Service(service)),
+            Item::Backend(backend) => Some(Self::Backend(backend)),
+            Item::Settings(_) | Item::Peer(_) | Item::Network(_) | Item::Task(_) => None,
+        }
+    }
+
+    pub(super) fn find(view: &'a NodeView, key: &ItemKey) -> Option<Self> {
+        Self::of(view.get(key)?)
+    }
+
+    /// Calls `visit` at least once for each group with a name of this owner.
+    pub(super) fn visit_groups(
+        self,
+        view: &NodeView,
+        mut visit: impl FnMut(&'a NetworkId, GroupKey),
+    ) {
+        match self {
+            Self::Service(service) => {
+                for vip in &service.vips {
+                    visit(&vip.network_id, GroupKey::of_text(&service.name));
+                    visit(&vip.network_id, GroupKey::of_address(vip.address.ip()));
+                }
+                for network in &service.networks {
+                    for name in network.aliases.iter().chain([&service.name]) {
+                        visit(&network.network_id, GroupKey::of_text(name));
+                    }
+                }
+            }
+            Self::Backend(backend) => {
+                let of_task = GroupKey::of_text(&backend.task_name);
+                let of_service =
+                    backend.service_id.as_ref().map(|id| GroupKey::of_service(view, id));
+                for attachment in &backend.attachments {
+                    let network = &attachment.network_id;
+                    visit(network, of_task);
+                    visit(network, GroupKey::of_address(attachment.address.ip()));
+                    if let Some(group) = of_service.filter(|group| *group != of_task) {
+                        visit(network, group);
+                    }
+                    for name in attachment.aliases.iter().chain(&backend.hostname) {
+                        visit(network, GroupKey::of_text(name));
+                    }
+                }
+            }
+        }
+    }
+}
