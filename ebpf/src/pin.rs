@@ -245,6 +245,25 @@ impl Pins {
         Ok(())
     }
 
+    /// Prepares for an adopted [`LRU_CT`], and returns its size, which it must keep. All maps in an outer
+    /// map have the same type, so the outer map that the loader would create does not fit.
+    pub(crate) fn accept_lru_flows(&self) -> Result<Option<u32>, PinError> {
+        let path = self.outer_map(MapId::Ct);
+        let accept = || {
+            if !self.map(MapId::Ct).exists() {
+                return Ok(None);
+            }
+            let flows = sys::obj_get(&self.map(MapId::Ct))?;
+            let info = sys::map_info(flows.as_fd())?;
+            let is_lru = info.kind == LRU_CT.kind as u32;
+            if is_lru && !path.exists() {
+                sys::obj_pin(sys::outer_map_create(flows.as_fd())?.as_fd(), &path)?;
+            }
+            Ok(is_lru.then_some(info.max_entries))
+        };
+        accept().map_err(|source| PinError::Kernel { call: "creating", path, source })
+    }
+
     /// Compares every pinned map with this program's specification.
     ///
     /// Returns the maps whose size differs from `size_of_map`. They keep their size, because they
@@ -267,7 +286,9 @@ impl Pins {
                 source,
             })?;
             compare(&path, map, &info)?;
-            let can_grow = map.spec().growth.is_some() && info.max_entries < size_of_map(map);
+            let can_grow = map.spec().growth.is_some()
+                && info.kind == map.spec().kind as u32
+                && info.max_entries < size_of_map(map);
             if info.max_entries != size_of_map(map) && !can_grow {
                 other_size.push((map, info.max_entries));
             }

@@ -199,11 +199,12 @@ impl Dataplane {
         pins.adopt_flows()?;
         let size = |map: MapId| options.sizes.get(&map).copied().unwrap_or(map.spec().max_entries);
         let other_sizes = pins.check(size)?;
+        let lru_size = pins.accept_lru_flows()?;
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
         let mut ebpf = load_object(object, &pins, run_mode, &size)?;
         let programs = load_programs(object, &mut ebpf, |_| true)?;
         let tables = Arc::new(KernelMaps::own(&pins, |map| {
-            let limit = size(map);
+            let limit = lru_size.filter(|_| map == MapId::Ct).unwrap_or_else(|| size(map));
             if options.preallocate {
                 TableSize { initial: limit, limit }
             } else {

@@ -48,7 +48,12 @@ impl TableSize {
     pub(crate) fn small(map: MapId, limit: u32) -> Self {
         let spec = map.spec();
         let cpus = || aya::util::online_cpus().map_or(1, |it| u32::try_from(it.len()).unwrap_or(1));
-        let least = if spec.kind == MapType::LruHash { LRU_PER_CPU * cpus() } else { 0 };
+        // `held` gets its full size before it is used.
+        let least = if spec.kind == MapType::LruHash && map != MapId::Held {
+            LRU_PER_CPU * cpus()
+        } else {
+            0
+        };
         Self { initial: spec.growth.map_or(limit, |it| it.initial.max(least).min(limit)), limit }
     }
 }

@@ -74,9 +74,9 @@ struct held { /* a frame */
 
 /* maps that the agent writes */
 PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
-PINNED_MAP(ifaces, HASH, 16384, LAZY, __u32, struct iface);
+GROWING_MAP(ifaces, HASH, OF_AGENT, LAZY, __u32, struct iface);
 GROWING_MAP(eps, HASH, OF_AGENT, LAZY, struct ep_key, struct ep);
-PINNED_MAP(peers, HASH, 16384, LAZY, __be32, struct peer);
+GROWING_MAP(peers, HASH, OF_AGENT, LAZY, __be32, struct peer);
 PINNED_MAP(nodes, ARRAY, 2 * NODE_ENCRYPTED, 0, __u32, struct node);
 GROWING_MAP(vnis, HASH, OF_AGENT, LAZY, __u32, struct vni);
 PINNED_MAP(svc, ARRAY, 16384, MMAP, __u32, struct svc);
@@ -86,7 +86,7 @@ GROWING_MAP(ports, HASH, OF_AGENT, LAZY, struct port_key, struct port);
 PINNED_MAP(port_bitmap, ARRAY, 65536 / 64, 0, __u32, __u64);
 PINNED_MAP(local_addrs, HASH, 1024, 0, __be32, __u32);
 GROWING_MAP(mesh_local, HASH, OF_AGENT, LAZY, struct mesh_key, struct mesh_target);
-PINNED_MAP(askers, HASH, SWN_MAX_DNS_CLIENTS, LAZY, __u32, struct dns_client);
+GROWING_MAP(askers, HASH, OF_AGENT, LAZY, __u32, struct dns_client);
 GROWING_MAP(netns, HASH, OF_AGENT, LAZY, __u64, struct netns);
 PINNED_MAP(allow_src, LPM, 131072, LAZY, struct allow_key, __u32);
 PINNED_MAP(local_addrs6, HASH, 1024, LAZY, __be32, struct addr6); /* by alias */
@@ -106,7 +106,7 @@ PINNED_MAP(capacities, ARRAY, 64, 0, __u32, __u32); /* no program reads it */
 PINNED_MAP(probes, HASH, 4096, LAZY, __u64, struct probe);
 
 /* maps that the programs write */
-PINNED_MAP(ct_open, HASH, 131072, LAZY, struct ct_key, struct ct_val); /* established */
+GROWING_MAP(ct_open, HASH, OF_PROGRAMS, LAZY, struct ct_key, struct ct_val); /* established */
 GROWING_MAP(ct_new, LRU, OF_PROGRAMS, 0, struct ct_key, struct ct_val); /* not established yet, or ended */
 PINNED_MAP(ct_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 GROWING_MAP(visitors, HASH, OF_PROGRAMS, LAZY, struct ct_key, struct client6); /* of established flows */
@@ -117,7 +117,7 @@ GROWING_MAP(sock_rev, LRU, OF_PROGRAMS, 0, struct sock_key, struct sock_val);
 GROWING_MAP(origins, LRU, OF_PROGRAMS, 0, struct origin_key, struct origin); /* of recent long replies through netfilter */
 PINNED_MAP(lflags, ARRAY, 8192, MMAP, __u32, __u32);
 PINNED_MAP(drops, PERCPU, SWN_MAX_DROPS, 0, __u32, struct counter);
-PINNED_MAP(svc_stats, PERCPU, 16384, 0, __u32, struct svc_stat);
+PINNED_MAP(svc_stats, BPF_MAP_TYPE_PERCPU_HASH, 16384, LAZY, __u32, struct svc_stat);
 GROWING_MAP(traffic, LRU, OF_PROGRAMS, 0, struct traffic_key, struct traffic);
 GROWING_MAP(policy_ct, LRU, OF_PROGRAMS, 0, struct policy_ct_key, struct policy_ct);
 GROWING_MAP(policy_open, HASH, OF_PROGRAMS, LAZY, struct policy_ct_key, struct policy_open);
@@ -133,15 +133,8 @@ PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connectio
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct asked);
 
-/*
- * later fragments that wait for the first one; not pinned, because they are useless after a second
- */
-struct {
-	__uint(type, LRU);
-	__uint(max_entries, 512);
-	__type(key, struct held_key);
-	__type(value, struct held);
-} held SEC(".maps");
+/* later fragments that wait for the first one */
+GROWING_MAP(held, LRU, OF_PROGRAMS, 0, struct held_key, struct held);
 
 struct {
 	__uint(type, PERCPU);

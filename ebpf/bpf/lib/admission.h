@@ -74,7 +74,7 @@ CHECKED_ONCE int client_refusal(const struct pkt *p, const struct entry *e)
 	client = p->src;
 	/* The task's answer would go from this node to a node's tunnel port. An alias may stand for a node. */
 	if (is_tunnel_port(p->proto, p->sport) &&
-	    (e->flags & ENTRY_IPV6 || bpf_map_lookup_elem(&peers, &client) || bpf_map_lookup_elem(&local_addrs, &client)))
+	    (e->flags & ENTRY_IPV6 || table_lookup(peers, &client) || bpf_map_lookup_elem(&local_addrs, &client)))
 		return DROP_VTEP_PEER;
 	if (!(e->flags & (CT_TO_TASK | ENTRY_IPV6)) && is_banned(client, e->svc, e->port_flags) &&
 	    !bpf_map_lookup_elem(&local_addrs, &client))

@@ -48,7 +48,7 @@ CHECKED_ONCE int is_banned(__be32 client, __u32 svc, __u32 port_flags)
 {
 	struct prefix6_key k = { .prefixlen = 64, .owner = LIST_IPV4, .addr = { { client } } };
 
-	return (has_ban4(&k, client) || is_denied(&k, svc, port_flags)) && !bpf_map_lookup_elem(&peers, &k.addr);
+	return (has_ban4(&k, client) || is_denied(&k, svc, port_flags)) && !table_lookup(peers, &k.addr);
 }
 
 CHECKED_ONCE int is_banned6(const struct addr6 *client, __u32 svc, __u32 port_flags)

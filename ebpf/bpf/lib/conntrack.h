@@ -66,7 +66,7 @@ static __always_inline void ct_key_of(struct ct_key *k, const struct pkt *p, __u
 
 static __always_inline struct ct_val *ct_find(const struct ct_key *k)
 {
-	struct ct_val *v = bpf_map_lookup_elem(&ct_open, k);
+	struct ct_val *v = table_lookup(ct_open, k);
 
 	return v ? v : table_lookup(ct_new, k);
 }
@@ -74,12 +74,12 @@ static __always_inline struct ct_val *ct_find(const struct ct_key *k)
 /* Removes an entry from `ct_open`, if it is there. */
 static __always_inline void ct_remove(const struct ct_key *k)
 {
-	struct ct_val *v = bpf_map_lookup_elem(&ct_open, k);
+	struct ct_val *v = table_lookup(ct_open, k);
 
 	if (!v)
 		return;
 	charge_share(&ct_shares, share_of(v->svc, k->proto), -1);
-	bpf_map_delete_elem(&ct_open, k);
+	table_delete(ct_open, k);
 }
 
 static __always_inline int same_key(const struct ct_key *a, const struct ct_key *b)
@@ -266,12 +266,12 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 	flow->key = *k;
 	flow->val = *v;
 	o = ct_other(&flow->key, &flow->val, &flow->other);
-	known = !!bpf_map_lookup_elem(&ct_open, &flow->key);
+	known = !!table_lookup(ct_open, &flow->key);
 	established = !ct_closing(&flow->val) &&
 		      (known || (goes_on && charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), 2)));
 	if (o) {
 		ct_note(o, flow->val.flags, flow->val.expires);
-		if (established ? known && bpf_map_lookup_elem(&ct_open, &flow->other) : !known)
+		if (established ? known && table_lookup(ct_open, &flow->other) : !known)
 			return 0;
 	}
 	ct_mirror(&flow->key, &flow->val, &flow->mirror);
@@ -284,8 +284,10 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 			return 0;
 	}
 	if (established) {
-		bpf_map_update_elem(&ct_open, &flow->other, &flow->mirror, BPF_ANY);
-		bpf_map_update_elem(&ct_open, &flow->key, &flow->val, BPF_ANY);
+		table_update(ct_open, &flow->other, &flow->mirror, BPF_ANY);
+		/* A later packet tries again if the table has not grown yet. */
+		if (table_update(ct_open, &flow->key, &flow->val, BPF_ANY) && !known)
+			charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), -2);
 	} else {
 		ct_leave(&flow->other, &flow->mirror);
 		if (!known)
@@ -367,7 +369,7 @@ CHECKED_ONCE int ct_find_client(struct ct_key *rev, __be32 client, __u32 port)
 	for (n = 0; n <= KNOWN_SUBSTITUTES; n++) {
 		BARRIER(client); /* clang would compute the hash ahead, and keep its parts on the stack */
 		key->dport = n ? substitute_port(client, port, n - 1) : port;
-		v = bpf_map_lookup_elem(&ct_open, key);
+		v = table_lookup(ct_open, key);
 		if (v && v->caddr == client && v->cport == port) {
 			rev->dport = key->dport;
 			return 1;
@@ -389,7 +391,7 @@ static __always_inline int ct_superseded(const struct ct_key *k, const struct ct
 	    v->expires + CT_IN_FLIGHT >= now_s() + CT_TCP_CLOSING)
 		return 0;
 	ct_pair(k, v, rev);
-	later = ct_find_client(rev, k->src, k->sport) ? bpf_map_lookup_elem(&ct_open, rev) : 0;
+	later = ct_find_client(rev, k->src, k->sport) ? table_lookup(ct_open, rev) : 0;
 	return later && later->node != v->node;
 }
 

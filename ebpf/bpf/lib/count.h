@@ -20,9 +20,24 @@ static __always_inline __u16 sample_random(void)
 	return b->random >> 48;
 }
 
+/* Returns this CPU's counters of a service, which take memory only from its first packet on. */
+static __always_inline struct svc_stat *svc_stat_of(__u32 index)
+{
+	static const struct svc_stat empty = {};
+	struct svc_stat *stat;
+
+	if (is_traced())
+		return 0;
+	stat = bpf_map_lookup_elem(&svc_stats, &index);
+	if (stat)
+		return stat;
+	bpf_map_update_elem(&svc_stats, &index, &empty, BPF_NOEXIST);
+	return bpf_map_lookup_elem(&svc_stats, &index);
+}
+
 static __always_inline void count_svc(struct __sk_buff *skb, __u32 index)
 {
-	struct svc_stat *s = is_traced() ? 0 : bpf_map_lookup_elem(&svc_stats, &index);
+	struct svc_stat *s = svc_stat_of(index);
 
 	if (s) {
 		s->packets += 1;
@@ -32,7 +47,7 @@ static __always_inline void count_svc(struct __sk_buff *skb, __u32 index)
 
 static __always_inline void count_flow(__u32 index, __u32 refused)
 {
-	struct svc_stat *s = is_traced() ? 0 : bpf_map_lookup_elem(&svc_stats, &index);
+	struct svc_stat *s = svc_stat_of(index);
 
 	if (s && refused)
 		s->refused += 1;

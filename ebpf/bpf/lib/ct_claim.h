@@ -27,7 +27,7 @@ static __always_inline int ct_same_flow(const struct ct_val *a, const struct ct_
 static __always_inline int ct_rests(const struct ct_key *k, const struct ct_val *v)
 {
 	return k->proto != IPPROTO_TCP && k->proto != IPPROTO_ICMP &&
-	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !bpf_map_lookup_elem(&ct_open, k);
+	       v->expires < now_s() + CT_OTHER - CT_REQUEST && !table_lookup(ct_open, k);
 }
 
 /*

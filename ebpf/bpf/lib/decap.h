@@ -117,7 +117,7 @@ static __always_inline __u16 header_sum(struct outer *o)
  */
 static __noinline int is_local_bridge(__u32 ifindex)
 {
-	struct iface *device = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct iface *device = table_lookup(ifaces, &ifindex);
 
 	return device && device->flags & IFACE_LOCAL;
 }
@@ -149,7 +149,7 @@ static __noinline int decap(struct __sk_buff *skb, __u32 *vni, __u32 *from)
 	 */
 	if (*vni == VNI_MESH_RET && READ_CTX(skb, gso_size))
 		return 0;
-	peer = bpf_map_lookup_elem(&peers, &o.ip.saddr);
+	peer = table_lookup(peers, &o.ip.saddr);
 	if (!peer || peer->ipv6)
 		return 0;
 	/*

@@ -123,7 +123,7 @@ static __always_inline int leads_back(struct __sk_buff *skb, __u32 ifindex, __be
  */
 static __always_inline int to_same_hop(struct __sk_buff *skb, __u32 ifindex, const __u8 *mac)
 {
-	struct iface *uplink = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct iface *uplink = table_lookup(ifaces, &ifindex);
 
 	if (!uplink)
 		DROP(DROP_NO_IFACE);

@@ -25,7 +25,7 @@ CHECKED_ONCE int advance_ring(struct pkt *p, struct ring *ring)
 		return DROP_MCAST_BCAST;
 	index = ring->next;
 	ring->next = 0;
-	ifc = bpf_map_lookup_elem(&ifaces, &index);
+	ifc = table_lookup(ifaces, &index);
 	if (!ifc || ifc->vni != ring->vni || ifc->flags & (IFACE_GW | IFACE_UPLINK) || !copy_allowed())
 		return DROP_MCAST_BCAST;
 	index = ifc->next;
@@ -96,7 +96,7 @@ static __noinline int flood_from_task(struct __sk_buff *skb, const struct iface 
 static __noinline int flood_from_net(struct __sk_buff *skb, struct pkt *p, __u32 vni, __u32 first)
 {
 	const __u8 everybody[6] = { 0xff, 0xff, 0xff, 0xff, 0xff, 0xff };
-	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &first);
+	struct iface *ifc = table_lookup(ifaces, &first);
 	struct ring ring = { .vni = vni, .next = first, .stop = first };
 	__be32 dst = p->odst;
 

@@ -60,8 +60,8 @@ CHECKED_ONCE int track_of_stack(const struct ct_key *inbound, __u32 tcp, __u32 o
 		ct_remove(&flow->key); /* the entry of an earlier connection would hide the new one */
 	} else if (known->expires != v->expires) {
 		*known = *v;
-		if (!bpf_map_lookup_elem(&ct_open, &flow->key) && charge_stack_share(flow))
-			bpf_map_update_elem(&ct_open, &flow->key, v, BPF_ANY);
+		if (!table_lookup(ct_open, &flow->key) && charge_stack_share(flow))
+			table_update(ct_open, &flow->key, v, BPF_ANY);
 	}
 	return 1;
 }

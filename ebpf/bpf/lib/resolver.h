@@ -95,11 +95,11 @@ static __noinline int answer_dns_client(struct __sk_buff *skb, struct pkt *p)
 
 	if (p->osrc != bpf_htonl(SWN_RESOLVER) || !is_dns(p, p->sport))
 		DROP(DROP_RESOLVER_ONLY);
-	a = bpf_map_lookup_elem(&askers, &lidx);
+	a = table_lookup(askers, &lidx);
 	if (!a)
 		DROP(DROP_ASKER_GONE);
 	if (client & SWN_DNS_ON_LINK) {
-		struct iface *ifc = bpf_map_lookup_elem(&ifaces, &a->ifindex);
+		struct iface *ifc = table_lookup(ifaces, &a->ifindex);
 
 		if (!ifc || !(ifc->flags & IFACE_ROUTER))
 			DROP(DROP_ASKER_GONE);

@@ -40,7 +40,7 @@ CHECKED_ONCE int may_forward(const struct iface *ifc, const struct pkt *p, __be3
 
 static __always_inline int is_local_router(const struct ep *ep)
 {
-	struct iface *ifc = ep && ep->kind == EP_LOCAL ? bpf_map_lookup_elem(&ifaces, &ep->ifindex) : 0;
+	struct iface *ifc = ep && ep->kind == EP_LOCAL ? table_lookup(ifaces, &ep->ifindex) : 0;
 
 	return ifc && ifc->flags & IFACE_ROUTER;
 }
@@ -100,7 +100,7 @@ static __noinline int route_from_task(struct __sk_buff *skb, const struct iface 
 /* Applies the hops of a frame from another node; `ifindex` is any attachment of its network. Returns 0 or a drop reason. */
 static __noinline int route_from_net(struct __sk_buff *skb, struct pkt *p, __u32 ifindex)
 {
-	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct iface *ifc = table_lookup(ifaces, &ifindex);
 	struct ep_key next;
 
 	if (!ifc || p->v6 || is_for_all(ifc, p->odst))

@@ -168,7 +168,7 @@ static __noinline int to_vxlan(struct __sk_buff *skb, __u32 node_index, __u32 vn
 static __always_inline __be32 alias_of_peer(const struct addr6 *addr)
 {
 	__be32 alias = node_alias(addr);
-	struct peer *peer = bpf_map_lookup_elem(&peers, &alias);
+	struct peer *peer = table_lookup(peers, &alias);
 	struct node *n = peer ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
 
 	return n && same_addr6(&n->addr6, addr) ? alias : 0;

@@ -72,7 +72,7 @@ static __noinline int gw_egress(struct __sk_buff *skb, const struct iface *ifc,
 		DROP(DROP_GW_ISOLATION);
 	/* Masquerading keeps the port, so the other node's answer would arrive as tunnel traffic. */
 	if (p->proto == IPPROTO_UDP && p->sport && p->sport == c->tunnel_port && !p->err &&
-	    bpf_map_lookup_elem(&peers, &p->odst))
+	    table_lookup(peers, &p->odst))
 		DROP(DROP_VTEP_PEER);
 	/*
 	 * The flow was evicted. The host's stack would treat the segment as a connection of its
@@ -156,7 +156,7 @@ SEC("classifier")
 int sn_from_gw(struct __sk_buff *skb)
 {
 	__u32 ifindex = in_dev(skb);
-	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct iface *ifc = table_lookup(ifaces, &ifindex);
 	struct ether eth;
 	int rc;
 

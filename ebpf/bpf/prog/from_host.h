@@ -18,7 +18,7 @@
  */
 static __noinline int fragment_to_node(struct __sk_buff *skb, const struct conf *c, const struct pkt *p)
 {
-	struct peer *peer = bpf_map_lookup_elem(&peers, &p->odst);
+	struct peer *peer = table_lookup(peers, &p->odst);
 	struct node *n = peer && peer->ipv6 ? bpf_map_lookup_elem(&nodes, &peer->node) : 0;
 	struct client6 ends;
 	struct iphdr ip;

@@ -101,7 +101,7 @@ SEC("classifier")
 int sn_from_task(struct __sk_buff *skb)
 {
 	__u32 ifindex = in_dev(skb);
-	struct iface *ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	struct iface *ifc = table_lookup(ifaces, &ifindex);
 	struct ether eth;
 	int rc;
 

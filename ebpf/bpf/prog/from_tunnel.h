@@ -91,7 +91,7 @@ static __noinline int net_early_fragment(struct __sk_buff *skb, const struct pkt
 	if (!c || !is_client(c, p->osrc))
 		DROP(DROP_MESH_CLIENT);
 	ifindex = route_to(skb, in_dev(skb), p->osrc, p->odst);
-	ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	ifc = table_lookup(ifaces, &ifindex);
 	if (!ifc || !(ifc->flags & IFACE_GW) || ifc->addr != p->odst)
 		DROP(DROP_FRAG_NO_FIRST);
 	if (ifc->flags & IFACE_ENCRYPTED && !is_encrypted(from))
@@ -192,7 +192,7 @@ static __always_inline int admit_from_node(struct __sk_buff *skb, const struct e
 
 	if (outer->vni == VNI_PROBE && is_call(skb, eth))
 		return TC_ACT_UNSPEC; /* no part of the stack handles this ethertype */
-	peer = bpf_map_lookup_elem(&peers, &outer->remote);
+	peer = table_lookup(peers, &outer->remote);
 	if (!peer)
 		DROP(DROP_VTEP_PEER);
 	a->vni = outer->vni;

@@ -41,7 +41,7 @@ static __noinline int poses_as_node(struct __sk_buff *skb, const struct pkt *p)
 	__be32 src = p->osrc;
 
 	return is_local_bridge(in_dev(skb)) &&
-	       (is_for_host(skb, p) || bpf_map_lookup_elem(&peers, &src));
+	       (is_for_host(skb, p) || table_lookup(peers, &src));
 }
 
 /* Headers of a TCP or UDP packet without IP options, up to the ports. */

@@ -94,9 +94,13 @@ impl MapBackend for KernelMaps {
 
     fn update(&self, map: MapId, keys: &[u8], values: &[u8]) -> Result<(), MapError> {
         if map == MapId::Ports {
-            keys.chunks(size_of::<PortKey>())
-                .filter_map(PortKey::from_bytes)
-                .try_for_each(|key| self.add_to_port_bitmap(key))?;
+            for port in keys.chunks(size_of::<PortKey>()).filter_map(PortKey::from_bytes) {
+                self.add_to_port_bitmap(port)?;
+                // Only fragments of datagrams to published ports are received again.
+                if i32::from(port.proto) == libc::IPPROTO_UDP {
+                    self.reserve(MapId::Held);
+                }
+            }
         }
         if self.table(map).needs_room_for(keys.len() / map.spec().key_size as usize) {
             self.grow(map);

@@ -46,7 +46,7 @@ impl OpenMap {
 
     fn value_len(&self) -> usize {
         match self.id.spec().kind {
-            MapType::PercpuArray => stride(self.id) * self.cpus,
+            MapType::PercpuHash | MapType::PercpuArray => stride(self.id) * self.cpus,
             MapType::Hash | MapType::Array | MapType::LruHash | MapType::LpmTrie => {
                 self.id.spec().value_size as usize
             }
@@ -80,7 +80,7 @@ impl OpenMap {
 
     /// Returns the bytes to write: a per-CPU element has one value for each CPU.
     fn for_every_cpu<'a>(&self, value: &'a [u8]) -> Cow<'a, [u8]> {
-        if self.id.spec().kind != MapType::PercpuArray {
+        if !matches!(self.id.spec().kind, MapType::PercpuArray | MapType::PercpuHash) {
             return Cow::Borrowed(value);
         }
         let mut one = value.to_vec();
@@ -206,7 +206,7 @@ impl OpenMap {
             MapType::Array if self.memory.is_some() => {
                 return self.dump_array().map(take);
             }
-            MapType::Array | MapType::PercpuArray | MapType::LpmTrie => {
+            MapType::Array | MapType::PercpuHash | MapType::PercpuArray | MapType::LpmTrie => {
                 self.dump_by_key().map(take)
             }
         };

@@ -272,7 +272,7 @@ impl Maps {
     /// Returns the counters of a service, summed over all CPUs.
     ///
     /// # Errors
-    /// `OutOfRange` beyond the map's size.
+    /// `Kernel` if the map cannot be read.
     pub fn svc_stat(&self, svc: u32) -> Result<SvcStat, MapError> {
         Ok(self.per_cpu::<SvcStats>(&svc)?.iter().fold(SvcStat::default(), |a, b| SvcStat {
             packets: a.packets + b.packets,

@@ -1,5 +1,7 @@
 //! Pure: name, type and size of every map.
 
+use zerocopy::{FromBytes, Immutable, IntoBytes};
+
 use crate::abi::{
     Aliased, AllowKey, Asked, Backend, Be32, Be128, Budget, ConfValue, Counter, CtKey, CtValue,
     DnsClient, EgressKey, Ep, EpKey, EpPolicy, Floating, FlowKey, FlowName, FlowStat, FragKey,
@@ -17,6 +19,8 @@ pub enum MapType {
     Hash = 1,
     /// BPF_MAP_TYPE_ARRAY.
     Array = 2,
+    /// BPF_MAP_TYPE_PERCPU_HASH.
+    PercpuHash = 5,
     /// BPF_MAP_TYPE_PERCPU_ARRAY.
     PercpuArray = 6,
     /// BPF_MAP_TYPE_LRU_HASH.
@@ -84,6 +88,16 @@ pub trait TypedMap {
     type Value: Plain;
 }
 
+/// Value of the map `held`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, FromBytes, IntoBytes, Immutable)]
+#[repr(C)]
+pub struct HeldFrame {
+    time: u32,
+    length: u32,
+    /// 2,048 bytes, in parts because longer arrays have no default.
+    frame: [[u64; 16]; 16],
+}
+
 macro_rules! maps {
     ($($(#[$doc:meta])* $id:ident = $name:literal $kind:ident ($flags:expr) $max:literal
         $(from $initial:literal $trigger:ident)?,
@@ -139,11 +153,11 @@ maps! {
     /// Node-wide settings, element 0.
     Conf = "conf" Array (MMAPABLE) 1, u32 => ConfValue;
     /// Our devices and the uplinks, by interface index.
-    Ifaces = "ifaces" Hash (NO_PREALLOC) 16_384, u32 => Iface;
+    Ifaces = "ifaces" Hash (NO_PREALLOC) 16_384 from 2_048 BeforeWrite, u32 => Iface;
     /// Overlay addresses, with their node or device.
     Eps = "eps" Hash (NO_PREALLOC) 262_144 from 4_096 BeforeWrite, EpKey => Ep;
     /// Outer addresses of the other nodes.
-    Peers = "peers" Hash (NO_PREALLOC) 16_384, Be32 => Peer;
+    Peers = "peers" Hash (NO_PREALLOC) 16_384 from 2_048 BeforeWrite, Be32 => Peer;
     /// Nodes by index; element 0 is this node.
     Nodes = "nodes" Array (0) 8_192, u32 => Node;
     /// Networks in use on this node.
@@ -151,7 +165,7 @@ maps! {
     /// Services by index.
     Svc = "svc" Array (MMAPABLE) 16_384, u32 => Service;
     /// Backend ids; ranges belong to services.
-    Slots = "slots" Array (MMAPABLE | INNER_MAP) 1_048_576 from 32_768 BeforeWrite, u32 => u32;
+    Slots = "slots" Array (MMAPABLE | INNER_MAP) 1_048_576 from 8_192 BeforeWrite, u32 => u32;
     /// Backends by id.
     Backends = "backends" Hash (NO_PREALLOC) 262_144 from 4_096 BeforeWrite, u32 => Backend;
     /// Published ports.
@@ -171,7 +185,7 @@ maps! {
     /// Sizes to which the tables can grow, by [`MapId`].
     Capacities = "capacities" Array (0) 64, u32 => u32;
     /// Established flows.
-    Ct = "ct_open" Hash (NO_PREALLOC) 131_072, CtKey => CtValue;
+    Ct = "ct_open" Hash (NO_PREALLOC) 131_072 from 65_536 WhenFilled, CtKey => CtValue;
     /// Flows that are not established yet, or have ended.
     CtNew = "ct_new" LruHash (0) 131_072 from 8_192 WhenBusy, CtKey => CtValue;
     /// Free entries of `ct_open`, then the used ones of each share.
@@ -183,7 +197,7 @@ maps! {
     /// Published addresses of connections with recent long replies through netfilter.
     Origins = "origins" LruHash (0) 16_384 from 2_048 WhenFilled, OriginKey => Origin;
     /// Overlay attachments by lidx, for answers of the resolver.
-    DnsClients = "askers" Hash (NO_PREALLOC) 8_192, u32 => DnsClient;
+    DnsClients = "askers" Hash (NO_PREALLOC) 8_192 from 2_048 BeforeWrite, u32 => DnsClient;
     /// Sandboxes by network namespace cookie.
     Netns = "netns" Hash (NO_PREALLOC) 16_384 from 1_024 BeforeWrite, u64 => NetnsValue;
     /// Flags (`LFLAG_*`) of overlay attachments, by lidx.
@@ -213,7 +227,7 @@ maps! {
     /// Dropped packets by reason.
     Drops = "drops" PercpuArray (0) 64, u32 => Counter;
     /// Packets per service.
-    SvcStats = "svc_stats" PercpuArray (0) 16_384, u32 => SvcStat;
+    SvcStats = "svc_stats" PercpuHash (NO_PREALLOC) 16_384, u32 => SvcStat;
     /// Traffic between the tasks of this node and other addresses.
     TrafficMap = "traffic" LruHash (0) 16_384 from 2_048 WhenFilled, TrafficKey => Traffic;
     /// Use of the rate limits in this second.
@@ -223,15 +237,15 @@ maps! {
     /// Identities and policies of this node's endpoints, by lidx.
     EpPolicies = "ep_policies" Array (0) 8_192, u32 => EpPolicy;
     /// Outside addresses that services have looked up, with their names.
-    ResolvedMap = "resolved" Hash (NO_PREALLOC) 65_536 from 4_096 BeforeWrite, ResolvedKey => Resolved;
+    ResolvedMap = "resolved" Hash (NO_PREALLOC) 65_536 from 256 BeforeWrite, ResolvedKey => Resolved;
     /// Texts of these names, by hash.
-    DnsNames = "dns_names" Hash (NO_PREALLOC) 32_768 from 2_048 BeforeWrite, u64 => FlowName;
+    DnsNames = "dns_names" Hash (NO_PREALLOC) 32_768 from 256 BeforeWrite, u64 => FlowName;
     /// Banned clients, each with the second at which its ban ends.
     Bans = "bans" LpmTrie (NO_PREALLOC) 1_048_576, Prefix6Key => u32;
     /// Cache of the IPv4 clients without a ban; a new number at `BANS_VERSION` empties it.
     Unbanned = "unbanned" Array (0) 4_097, u32 => u64;
     /// Allowed callers, by policy.
-    PolicyRules = "policy_rules" Hash (NO_PREALLOC) 131_072 from 4_096 BeforeWrite, RuleKey => u32;
+    PolicyRules = "policy_rules" Hash (NO_PREALLOC) 131_072 from 256 BeforeWrite, RuleKey => u32;
     /// Allowed destinations, by policy.
     EgressRules = "egress_rules" LpmTrie (NO_PREALLOC) 131_072, EgressKey => u32;
     /// Directions of connections on overlays.
@@ -250,4 +264,6 @@ maps! {
     FlowNames = "flow_names" LruHash (0) 8_192 from 1_024 BeforeWrite, u64 => FlowName;
     /// Hashes of recent datagrams.
     Datagrams = "datagrams" Array (0) 4_096, u32 => u64;
+    /// Fragments that wait for the first one of their datagram. The agent does not read them.
+    Held = "held" LruHash (0) 512 from 8 WhenFilled, [u32; 5] => HeldFrame;
 }

@@ -14,6 +14,7 @@ use swarmnet_ebpf::program::{AttachMode, Dataplane, Options};
 use swarmnet_ebpf::{conntrack, sizes};
 
 use crate::lab::{Lab, TASKS, inside};
+use crate::takeover::Kept;
 use crate::traffic::DEADLINE;
 use crate::{mesh_works, overlay_works, vip_works};
 
@@ -62,18 +63,19 @@ fn flows(lab: &Lab) -> usize {
 
 #[test]
 #[ignore = "needs root; run by make test"]
-fn the_maps_of_an_idle_node_with_4_gib_are_small() {
+fn the_maps_of_an_idle_node_are_small_with_any_memory() {
     let bytes: u32 = Lab::new("gm", AttachMode::Auto).hosts[0].run(|_| {
         let options = Options {
             bpffs: "/sys/fs/bpf/idle".into(),
-            sizes: sizes::for_memory(4 << 30),
+            sizes: sizes::for_memory(1_024 << 30),
             ..Options::default()
         };
         let maps = std::fs::read_dir(Dataplane::load(&options).unwrap().pins().maps()).unwrap();
         maps.map(|pin| fdinfo(pin.unwrap().path(), "memlock:")).sum()
     });
     let cpus = u32::try_from(aya::util::nr_cpus().unwrap()).unwrap();
-    assert!(bytes < 11_000_000 + cpus * 1_200_000, "{bytes} bytes with {cpus} CPUs");
+    // LRU tables need spare entries for each CPU.
+    assert!(bytes < (8 << 20) + cpus.saturating_sub(2) * 600_000, "{bytes} bytes with {cpus} CPUs");
 }
 
 #[test]
@@ -112,6 +114,54 @@ fn a_flow_table_grows_and_loses_no_flow() {
     }
     begin_flows(&lab, middle..middle + 10_000);
     assert_eq!(flows(&lab), usize::from(middle) + 8_000);
+    mesh_works(&lab);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn established_connections_survive_the_growth_of_their_table() {
+    let lab = serving("ge");
+    let held = lab.hold_answers();
+    let asked = Kept::open(&lab, "c", "10.20.20.100:30000").ends_asking("nothing");
+    lab.hosts[0].run(|plane| {
+        *plane = Some(
+            Dataplane::load(&Options { bpffs: "/sys/fs/bpf".into(), ..Options::default() })
+                .unwrap(),
+        );
+    });
+    assert!(!has_grown(&lab, MapId::Ct));
+    let maps = lab.hosts[0].maps();
+    lab.hosts[0].run(move |_| {
+        // Only the established entries can carry the answer.
+        for key in maps.entries::<CtNew>().unwrap().keys() {
+            maps.delete::<CtNew>(key).unwrap();
+        }
+        let others = (1..20_000).map(|vni| (CtKey { vni, ..CtKey::default() }, CtValue::default()));
+        maps.set_many::<Ct>(others).unwrap();
+    });
+    assert!(has_grown(&lab, MapId::Ct));
+    drop(held);
+    assert!(asked.answer().ends_with("nothing"));
+    mesh_works(&lab);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn the_lru_table_of_an_earlier_release_stays_in_use() {
+    let lab = serving("gl");
+    let other_sizes = lab.hosts[0].run(|plane| {
+        let load = |bpffs: &str| {
+            Dataplane::load(&Options { bpffs: bpffs.into(), ..Options::default() }).unwrap()
+        };
+        // `ct_new` has the type and the layout of that table.
+        let lru = load("/sys/fs/bpf/other").pins().map(MapId::CtNew);
+        std::fs::rename(lru, pins().map(MapId::Ct)).unwrap();
+        std::fs::remove_file(pins().outer_map(MapId::Ct)).unwrap();
+        plane.insert(load("/sys/fs/bpf")).other_sizes().to_vec()
+    });
+    assert!(other_sizes.iter().any(|(map, _)| *map == MapId::Ct), "{other_sizes:?}");
+    let _open = Kept::open(&lab, "c", "10.20.20.100:30000");
+    assert!(!lab.hosts[0].maps().entries::<Ct>().unwrap().is_empty());
     mesh_works(&lab);
 }
 

@@ -262,7 +262,7 @@ fn a_pinned_map_of_another_size_is_kept_and_a_foreign_one_is_refused() {
     let lab = Lab::new("p", AttachMode::Auto);
     let (asked, error) = lab.hosts[0].run(|plane| {
         let bpffs = Path::new("/sys/fs/bpf").to_owned();
-        let sizes = [(MapId::Ct, 16_384)].into();
+        let sizes = [(MapId::Ct, 4_096)].into();
         let options = Options { bpffs, sizes, ..Options::default() };
         let again = Dataplane::load(&options).unwrap();
         let asked = again.other_sizes().to_vec();

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
 use swarmnet_ebpf::conntrack;
-use swarmnet_ebpf::map::MapId;
+use swarmnet_ebpf::map::{Ct, MapId};
 use swarmnet_ebpf::program::{AttachKind, AttachMode, Dataplane, Options};
 
 use crate::lab::{Lab, NODES, TASKS, fill_node, inside};
@@ -12,10 +12,10 @@ use crate::traffic::DEADLINE;
 use crate::{expected, mesh_works, overlay_works, vias, vip_works};
 
 /// A connection that began before the upgrade.
-struct Kept(TcpStream);
+pub(crate) struct Kept(TcpStream);
 
 impl Kept {
-    fn open(lab: &Lab, from: &str, to: &str) -> Self {
+    pub(crate) fn open(lab: &Lab, from: &str, to: &str) -> Self {
         let to: SocketAddr = to.parse().unwrap();
         let stream = inside(&lab.ns(from), move || TcpStream::connect_timeout(&to, DEADLINE));
         let mut stream = stream.unwrap();
@@ -24,7 +24,7 @@ impl Kept {
         Self(stream)
     }
 
-    fn ends_asking(mut self, text: &str) -> Self {
+    pub(crate) fn ends_asking(mut self, text: &str) -> Self {
         self.0.write_all(text.as_bytes()).unwrap();
         self.0.shutdown(Shutdown::Write).unwrap();
         self
@@ -35,7 +35,7 @@ impl Kept {
         self.ends_asking("after").answer()
     }
 
-    fn answer(mut self) -> String {
+    pub(crate) fn answer(mut self) -> String {
         let mut answer = String::new();
         self.0.read_to_string(&mut answer).unwrap_or_else(|error| panic!("it is cut: {error}"));
         answer
@@ -169,7 +169,8 @@ fn an_upgrade_to_larger_flow_tables_keeps_the_flows_and_their_table() {
         *plane = Some(new);
         kept
     });
-    assert!(kept.contains(&(MapId::Ct, 8_192)), "until the next boot: {kept:?}");
+    assert!(kept.iter().all(|(map, _)| *map != MapId::Ct), "it can grow: {kept:?}");
+    assert_eq!(lab.hosts[0].maps().capacity::<Ct>(), 32_768);
     fill(&lab);
     assert_eq!(take_over(&lab), (true, 1));
     let after = conntrack::dump(&lab.hosts[0].maps()).unwrap();

@@ -53,7 +53,7 @@ CHECKED_ONCE int keep_client6(const struct ct_key *k, const struct client6 *v, _
 	} else if (is_open && step == CLIENT6_GOES_ON && flow->flags & CT_SEEN_REPLY) {
 		last.addr = ends.src;
 		last.time = now_s();
-		if (key.proto == IPPROTO_TCP || bpf_map_lookup_elem(&ct_open, &key)) /* datagrams only within their share */
+		if (key.proto == IPPROTO_TCP || table_lookup(ct_open, &key)) /* datagrams only within their share */
 			table_update(visitors, &key, &ends, BPF_ANY);
 		if (key.dir == CT_ENTRY_FWD)
 			table_update(aliases, &key.src, &last, BPF_ANY);

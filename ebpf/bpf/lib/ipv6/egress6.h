@@ -72,7 +72,7 @@ static __noinline int ingress6(struct __sk_buff *skb)
 	if (!task || task == bpf_htonl(SWN_DNAT_ADDR))
 		return PASS_ON;
 	ifindex = route_to(skb, in_dev(skb), bpf_htonl(SWN_MESH_SELF), task);
-	ifc = bpf_map_lookup_elem(&ifaces, &ifindex);
+	ifc = table_lookup(ifaces, &ifindex);
 	if (!ifc || !(ifc->flags & IFACE_IPV6) || ifc->addr != task)
 		DROP(DROP_NO_ENDPOINT);
 	return to_peer(skb, ifindex, ifc->mac);

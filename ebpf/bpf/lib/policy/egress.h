@@ -26,7 +26,7 @@ static __always_inline int is_internet(const struct egress_key *key)
 	    IN_RANGE(addr, 127, 0, 8) || IN_RANGE(addr, 169, 254, 16) || IN_RANGE(addr, 172, 16, 12) ||
 	    IN_RANGE(addr, 192, 168, 16) || IN_RANGE(addr, 198, 18, 15) || IN_RANGE(addr, 224, 0, 3))
 		return 0;
-	return !bpf_map_lookup_elem(&local_addrs, &addr) && !bpf_map_lookup_elem(&peers, &addr);
+	return !bpf_map_lookup_elem(&local_addrs, &addr) && !table_lookup(peers, &addr);
 }
 
 CHECKED_ONCE int allows_destination(const struct egress_key *called, __u64 policy, __u32 shift)
