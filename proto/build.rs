@@ -7,9 +7,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("cargo:rerun-if-changed={file}");
     }
     let descriptors = protox::compile(files, ["."])?;
-    // Thousands of messages share these bytes.
+    // These bytes are shared by thousands of messages, or are too many to copy.
     tonic_prost_build::configure()
         .bytes(".swarmnet.v1.SessionMessage.shared_changes")
+        .bytes(".swarmnet.v1.RelayPiece.data")
         .btree_map(".")
         .compile_fds(descriptors)?;
     Ok(())
