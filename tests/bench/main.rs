@@ -11,6 +11,7 @@
 
 mod bans;
 mod commits;
+mod deploy;
 mod dnat;
 mod dns;
 mod emulated;
@@ -80,6 +81,7 @@ const ROWS: &[(&str, Measure)] = &[
     // This table comes first, because the load of others lets the kernel tables grow.
     ("idle", Measure::Lab(idle::measure)),
     ("start", Measure::Lab(start::measure)),
+    ("deploy", Measure::Lab(deploy::measure)),
     ("mesh", Measure::Lab(mesh::measure)),
     ("published", Measure::Lab(published::measure)),
     ("firewall", Measure::Lab(firewall::measure)),
