@@ -66,7 +66,7 @@ async fn run(
                 let parts = Arc::clone(&parts);
                 open.spawn(async move {
                     if let Err(error) = parts.carry_out(command).await {
-                        debug!(error, "a manager's connection to this node broke off");
+                        debug!(error, "a manager's connection to this node was interrupted");
                     }
                 });
             }
@@ -77,7 +77,7 @@ async fn run(
 impl RelayParts {
     async fn carry_out(&self, command: RelayCommand) -> Result<(), String> {
         let addr = self.managers.address_of(&command.manager);
-        let addr = addr.ok_or_else(|| format!("{} is no manager", command.manager))?;
+        let addr = addr.ok_or_else(|| format!("{} is not a manager", command.manager))?;
         let own = UnixStream::connect(&self.api_socket).await.map_err(|e| e.to_string())?;
         let (pieces_tx, pieces_rx) = mpsc::channel(PIECES_QUEUED_MAX);
         let first = RelayPiece { id: command.id, ..RelayPiece::default() };

@@ -26,7 +26,8 @@ const PREFERENCE_MAX: u16 = 16;
 const HANDLE: TcHandle = TcHandle::new(0, 1);
 
 /// Error text if tcx was asked for and the kernel lacks it.
-const NO_TCX: &str = "the kernel makes no tcx links (Linux 6.6); attach mode auto takes clsact";
+const NO_TCX: &str =
+    "the kernel does not support tcx links (Linux 6.6); attach mode auto uses clsact";
 
 impl Dataplane {
     /// Attaches a program to a device of the current network namespace; idempotent.

@@ -33,7 +33,7 @@ pub const REASONS: &[Reason] = &[
         1,
         "NO_IFACE",
         "a frame came in on a device the maps do not know",
-        "the agent has not written `ifaces` yet; lasting counts mean a leftover device",
+        "the agent has not written `ifaces` yet; a rising count means a leftover device",
     ),
     reason(
         2,
@@ -52,7 +52,7 @@ pub const REASONS: &[Reason] = &[
         5,
         "IPV6_OFF",
         "IPv6 on an IPv4-only network",
-        "normal neighbour discovery noise; disable IPv6 in the image if it disturbs",
+        "normal neighbour discovery noise; disable IPv6 in the image to avoid it",
     ),
     noise(
         6,
@@ -82,7 +82,7 @@ pub const REASONS: &[Reason] = &[
         10,
         "ARP_UNKNOWN",
         "an ARP request for an address outside the network, or a probe for a free one",
-        "stale address in a client; names resolve to living tasks",
+        "stale address in a client; names resolve to running tasks",
     ),
     reason(
         11,
@@ -136,14 +136,14 @@ pub const REASONS: &[Reason] = &[
     reason(
         20,
         "VTEP_PEER",
-        "VXLAN from an address that is no node",
+        "VXLAN from an address that is not a node",
         "foreign sender on the data path port, or a node announces another address: `docker node ls`",
     ),
     reason(
         21,
         "VTEP_VNI",
         "VXLAN for a network that is not used here",
-        "a node works with old placement; lasting counts: `swarmnet debug overlay` on both nodes",
+        "a node has outdated placement; if the count keeps rising: `swarmnet debug overlay` on both nodes",
     ),
     reason(
         22,
@@ -191,7 +191,7 @@ pub const REASONS: &[Reason] = &[
     reason(
         30,
         "ICMP_BAD_INNER",
-        "an ICMP error quotes a packet that is no flow of ours",
+        "an ICMP error refers to an unknown flow",
         "usually late errors of ended flows",
     ),
     reason(
@@ -204,7 +204,7 @@ pub const REASONS: &[Reason] = &[
         32,
         "ENCRYPT_REQUIRED",
         "a packet of an encrypted network has no encrypted tunnel, or came without encryption",
-        "`swarmnet status` names nodes that cannot encrypt; else a machine poses as a node",
+        "`swarmnet status` lists nodes that cannot encrypt; otherwise a machine is impersonating a node",
     ),
     reason(
         33,
@@ -215,19 +215,19 @@ pub const REASONS: &[Reason] = &[
     noise(
         35,
         "RESOLVER_ONLY",
-        "something else than a task's DNS with the resolver's address 169.254.77.53",
-        "ask by UDP or TCP on port 53, unfragmented; late answers that nobody waits for count here too",
+        "traffic to or from the resolver 169.254.77.53 that is not a task's DNS",
+        "query over UDP or TCP on port 53, unfragmented; late responses are also counted here",
     ),
     noise(
         36,
         "ASKER_GONE",
         "the resolver answered a task that has ended",
-        "normal when tasks end; lasting counts: `swarmnet debug overlay`",
+        "normal when tasks end; if the count keeps rising: `swarmnet debug overlay`",
     ),
     reason(
         37,
         "PROBE",
-        "a frame of the connectivity test that nobody waits for, or too many of them",
+        "an unexpected connectivity test frame, or too many of them",
         "late answers count here; else find the peer that sends them",
     ),
     noise(
@@ -239,8 +239,8 @@ pub const REASONS: &[Reason] = &[
     reason(
         39,
         "ASKER_FLOOD",
-        "a task had more DNS queries waiting than one may have",
-        "find the task that asks without waiting for answers",
+        "a task exceeded its limit of pending DNS queries",
+        "find the task that sends queries without waiting for responses",
     ),
     reason(
         40,
@@ -252,7 +252,7 @@ pub const REASONS: &[Reason] = &[
         41,
         "POLICY",
         "denied by network policy",
-        "`swarmnet flows --denied` names caller, callee and port",
+        "`swarmnet flows --denied` shows caller, callee and port",
     ),
     reason(
         42,
@@ -264,7 +264,7 @@ pub const REASONS: &[Reason] = &[
         43,
         "BANNED",
         "the client is banned on this node, or is in the label swarmnet.publish.deny",
-        "if the client is wanted, see swarmnet ban ls on this node, and the label",
+        "to allow the client, check swarmnet ban ls on this node, and the label",
     ),
 ];
 

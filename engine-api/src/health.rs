@@ -6,7 +6,7 @@ use serde_json::Value;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::name::{shell_word, short_list};
 use swarmnet_model::service::image_name::{BUILT_IMAGES, registry};
-use swarmnet_model::{CallError, Document, Health, Tables, Task, TaskReason};
+use swarmnet_model::{CallError, Document, Health, Tables};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 

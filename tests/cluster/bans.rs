@@ -119,7 +119,7 @@ pub(crate) fn hold_with_a_failing_disk(lab: &Lab) {
     // A mount point cannot be replaced.
     lab.ok("node02", &["mount", "--bind", FILE, FILE]);
     for (verb, left) in [("add", 0), ("rm", 3), ("add", 0)] {
-        assert_contains(&ban(lab, &format!("{verb} {CLIENT}")).text(), "the change holds");
+        assert_contains(&ban(lab, &format!("{verb} {CLIENT}")).text(), "the change is active");
         wait_for("the change", || served(clients) == left);
     }
     wait_for("the alert about the disk", || status().contains("bans cannot be written"));

@@ -10,7 +10,7 @@ use crate::replace_file::replace_synced;
 const SUFFIX: &str = ".json";
 
 #[derive(Debug, thiserror::Error)]
-#[error("{path} cannot be read; swarmnet ban replace --list {list} writes it anew")]
+#[error("{path} cannot be read; swarmnet ban replace --list {list} rewrites it")]
 pub struct DamagedList {
     pub(super) list: String,
     pub(super) path: PathBuf,

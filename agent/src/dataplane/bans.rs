@@ -38,7 +38,9 @@ type Entries = BTreeMap<Prefix6Key, u64>;
 pub enum BanError {
     #[error(transparent)]
     Read(#[from] DamagedList),
-    #[error("the change holds, but a restart would undo it until there is room to write {0}")]
+    #[error(
+        "the change is active, but a restart will undo it until there is disk space to write {0}"
+    )]
     Write(PathBuf, #[source] io::Error),
     #[error(transparent)]
     Map(#[from] MapError),
@@ -228,7 +230,7 @@ impl Bans {
                 host,
                 format!("the bans cannot be written to {}", path.display()),
                 effect,
-                "make room: df; docker system prune",
+                "free up disk space: df; docker system prune",
             ));
         }
         let (_, mut damaged) = ban_files::read(&self.file.path);

@@ -43,7 +43,7 @@ pub struct NodeRules {
 
 /// Word of a port list that is no port or range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no port, such as 5432, 8000-8010 or 53/udp")]
+#[error("{0:?} is not a port, such as 5432, 8000-8010 or 53/udp")]
 pub struct BadPort(String);
 
 impl NodeRules {
@@ -118,7 +118,7 @@ mod tests {
     fn an_invalid_port_is_reported() {
         for word in ["http", "80/icmp", "0", "90-80", "70000"] {
             let error = NodeRules::read_ports(&format!("80,{word}")).unwrap_err().to_string();
-            assert!(error.starts_with(&format!("{word:?} is no port")), "{error}");
+            assert!(error.starts_with(&format!("{word:?} is not a port")), "{error}");
         }
     }
 }

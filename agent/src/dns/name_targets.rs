@@ -4,7 +4,6 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use swarmnet_model::view::{Backend, BackendState};
-use swarmnet_model::{ServiceId, TaskId};
 
 use super::name::Name;
 

@@ -7,11 +7,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::stream::{StreamExt as _, iter, poll_fn};
-use http::header::{CONTENT_TYPE, HOST};
-use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::Frame;
-use serde_json::{Value, json};
+use http::header::HOST;
+use http::{Method, Request, StatusCode};
+use http_body_util::BodyExt as _;
+use serde_json::Value;
 use swarmnet_docker_client::objects::Image;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::node::constraint::architecture;

@@ -3,12 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::unfold;
-use http::Response;
-use http::header::{CONTENT_TYPE, HeaderValue};
-use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::Frame;
 use serde_json::json;
 use swarmnet_model::volume_move::{CopyReference, MoveProgress, MoveRequest};
 use swarmnet_model::{Call, Feature, VolumeCall};
@@ -20,7 +15,6 @@ use super::operation::Operation;
 use super::plan::plan;
 use super::progress::Progress;
 use crate::app::Exchange;
-use crate::body::BoxError;
 use crate::reply::{self, Answer};
 use crate::route::node::find;
 

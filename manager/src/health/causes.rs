@@ -57,7 +57,7 @@ fn error_text(task: &Task, now: Timestamp) -> String {
         return error.clone();
     }
     if status.state == TaskState::Complete {
-        return "its program exits immediately with code 0".to_owned();
+        return "its process exits immediately with code 0".to_owned();
     }
     format!(
         "it has been {} for {}: {}",
@@ -87,7 +87,7 @@ fn remedy(evidence: &Evidence<'_>, task: &Task) -> String {
     }
     if status.state == TaskState::Complete {
         return format!(
-            "keep the program in the foreground. If it should run only once: docker service update --restart-condition on-failure --update-failure-action continue {name}"
+            "keep the process in the foreground. If it should run only once: docker service update --restart-condition on-failure --update-failure-action continue {name}"
         );
     }
     let is_refused = |mount: &&Mount| {

@@ -87,7 +87,11 @@ fn failed_run(evidence: &Evidence<'_>, job: &Service) -> Option<Alert> {
     let name = &job.spec.name;
     let what = format!("the last run of job {name} has not completed: {text}");
     let remedy = format!("{remedy}; to run it now: docker service update --force {name}");
-    Some(Alert { output, missing_image: causes::missing_image(task), ..Alert::risk("swarm", what, "the job's work is incomplete", &remedy) })
+    Some(Alert {
+        output,
+        missing_image: causes::missing_image(task),
+        ..Alert::risk("swarm", what, "the job's work is incomplete", &remedy)
+    })
 }
 
 fn stuck(evidence: &Evidence<'_>, service: &Service, update: &UpdateStatus) -> Option<Alert> {

@@ -65,7 +65,7 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
     };
     if task.status.reason == Some(TaskReason::AmbiguousVolume) {
         return format!(
-            "compare the copies, and name the node with the right one: swarmnet volume accept {first} NODE"
+            "compare the copies, and specify the node with the right one: swarmnet volume accept {first} NODE"
         );
     }
     let current = volumes.iter().find_map(|volume| copies.users.copy_of(volume, task));

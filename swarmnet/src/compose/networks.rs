@@ -34,6 +34,9 @@ pub(super) fn translate(stack: &mut Value, report: &mut Report) {
         if alias == name || alias.contains("{{") || !names.contains(&name) {
             continue;
         }
+        if modes.iter().any(|(service, _)| *service == name) {
+            report.note(&format!("services.{name}"), &format!("the name {alias} from container_name, hostname or links does not resolve with network_mode"));
+        }
         for (_, options) in members_mut(entry(stack, &["services", &name]), "networks") {
             push(options, &["aliases"], json!(alias));
         }

@@ -96,5 +96,5 @@ pub(super) fn read(
         apply(&path, &change, &data).map_err(about(&path))?;
         budget.set(ENTRY_BYTES_MAX);
     }
-    Err(io::Error::other("the source has broken off"))
+    Err(io::Error::other("the source closed the connection"))
 }

@@ -215,7 +215,7 @@ impl Volumes {
                 fs::symlink_metadata(directory(&present)?)?.dev() == fs::metadata(&incoming)?.dev();
             ensure!(
                 is_beside,
-                "its volume {} lies on another file system than new volumes",
+                "its volume {} is on a different file system than new volumes",
                 copy.volume
             );
         }
@@ -314,7 +314,7 @@ fn check_empty_for_import(copy: &IncomingCopy, directory: &Path) -> anyhow::Resu
 }
 
 fn path_of(name: &str) -> anyhow::Result<String> {
-    ensure!(is_valid_name(name), "{name:?} is no name of a volume");
+    ensure!(is_valid_name(name), "{name:?} is not a valid volume name");
     Ok(format!("/volumes/{name}"))
 }
 

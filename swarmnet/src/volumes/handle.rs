@@ -66,7 +66,7 @@ impl Handle {
     /// Opens the content of a regular file.
     pub(super) fn content(&self, writes: bool) -> io::Result<File> {
         if !self.metadata.is_file() {
-            return Err(io::Error::other("is no regular file"));
+            return Err(io::Error::other("is not a regular file"));
         }
         OpenOptions::new().read(true).write(writes).custom_flags(O_NOATIME).open(self.path())
     }

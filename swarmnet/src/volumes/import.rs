@@ -35,8 +35,9 @@ pub(super) fn extract(root: &Handle, mut input: impl Read) -> io::Result<()> {
     let budget = Cell::new(ENTRY_BYTES_MAX);
     for entry in Archive::new(Budgeted(&mut input, &budget)).entries()? {
         // The library's text may quote the input.
-        let mut entry = entry
-            .map_err(|_| io::Error::other("the input is no complete, uncompressed tar archive"))?;
+        let mut entry = entry.map_err(|_| {
+            io::Error::other("the input is not a complete, uncompressed tar archive")
+        })?;
         let name = entry.path()?.into_owned();
         // The budget bounds only the headers, which the library keeps in memory.
         budget.set(usize::MAX);

@@ -199,7 +199,7 @@ pub(super) fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) ->
 
 /// Opens the directory that holds a path, name by name, and returns it with the last name.
 pub(super) fn resolve<'p>(root: &Handle, path: &'p Path) -> io::Result<(Handle, &'p OsStr)> {
-    let outside = || io::Error::other("lies outside the volume");
+    let outside = || io::Error::other("is outside the volume");
     let mut parent = root.child(OsStr::new("."))?;
     let mut last = OsStr::new(".");
     for (depth, component) in

@@ -299,7 +299,7 @@ fn an_archive_without_its_end_is_no_copy() {
             .append(Path::new("_data/file"), &Change::Create(Kind::File), &[])
             .unwrap();
     });
-    assert_eq!(outcome, Err("the source has broken off".to_owned()));
+    assert_eq!(outcome, Err("the source closed the connection".to_owned()));
 }
 
 #[test]

@@ -50,7 +50,7 @@ enum SweepError {
         #[source]
         source: io::Error,
     },
-    #[error("the look was cut short")]
+    #[error("the scan was interrupted")]
     Aborted,
 }
 

@@ -25,7 +25,7 @@ use crate::netlink::nft_table::Family;
 /// Failed access to one of the two tables.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
-    #[error("calling conntrack (is the module nf_conntrack_netlink there?)")]
+    #[error("calling conntrack (is the module nf_conntrack_netlink available?)")]
     Conntrack(#[from] io::Error),
     #[error(transparent)]
     Map(#[from] MapError),

@@ -53,7 +53,7 @@ impl FailureLog {
 
     pub(super) fn end_pass(&mut self, last: &RoundResult) {
         match last.reason() {
-            Some(reason) => self.failure(&reason, "the data plane is not as desired, trying again"),
+            Some(reason) => self.failure(&reason, "failed to update the data plane, retrying"),
             None => self.failures.clear(),
         }
     }

@@ -31,7 +31,7 @@ impl Blocker {
 
     pub(super) fn effect(self) -> &'static str {
         match self {
-            Self::Port => "published ports do not answer everywhere",
+            Self::Port => "published ports are not reachable on every interface",
             Self::FullTable => "a table of this node is full",
             Self::Encryption => "this node cannot encrypt",
         }

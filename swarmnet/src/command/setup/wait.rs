@@ -43,7 +43,7 @@ pub(super) async fn check_ready(host: &Host, manager: &Host, role: Role) -> anyh
         bail!("the managers do not list the node as ready: {SEE_STATUS}")
     };
     let manages = node.manager_status.reachability == "reachable" && info.swarm.control_available;
-    ensure!(role == Role::Worker || manages, "the node is no reachable manager: {SEE_STATUS}");
+    ensure!(role == Role::Worker || manages, "the node is not a reachable manager: {SEE_STATUS}");
     Ok(())
 }
 
