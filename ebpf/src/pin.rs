@@ -359,7 +359,7 @@ const LATER_FLOW_MAPS: [MapId; 4] =
     [MapId::CtNew, MapId::Ipv6Clients, MapId::Ipv6ClientsNew, MapId::Aliases];
 
 /// Maps of network policy and bans, shared like [`LATER_FLOW_MAPS`]: the rules hold without a gap in an upgrade.
-const POLICY_MAPS: [MapId; 13] = [
+const POLICY_MAPS: [MapId; 14] = [
     MapId::Bans,
     MapId::Unbanned,
     MapId::ResolvedMap,
@@ -368,7 +368,7 @@ const POLICY_MAPS: [MapId; 13] = [
     MapId::PolicyRules,
     MapId::EgressRules,
     MapId::PolicyCt,
-    MapId::PolicyOpen,
+    MapId::PolicyOpen, MapId::PolicyRecent,
     MapId::FlowStats,
     MapId::FlowShares,
     MapId::FlowTotals,

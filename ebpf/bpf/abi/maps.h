@@ -72,6 +72,15 @@ struct held { /* a frame */
 	__u8 frame[SWN_HELD_LEN + 1];
 };
 
+#define SWN_RECENT_CONNECTION_BITS 9
+struct recent_connection { /* shared with other versions: another layout needs another map name */
+	struct policy_ct_key key;
+	__u32 state; /* enum recent_state */
+	struct policy_ct known;
+	__u32 share; /* index in `policy_shares` */
+	__u32 pad;
+};
+
 /* maps that the agent writes */
 PINNED_MAP(conf, ARRAY, 1, MMAP, __u32, struct conf);
 GROWING_MAP(ifaces, HASH, OF_AGENT, LAZY, __u32, struct iface);
@@ -121,6 +130,7 @@ PINNED_MAP(svc_stats, BPF_MAP_TYPE_PERCPU_HASH, 16384, LAZY, __u32, struct svc_s
 GROWING_MAP(traffic, LRU, OF_PROGRAMS, 0, struct traffic_key, struct traffic);
 GROWING_MAP(policy_ct, LRU, OF_PROGRAMS, 0, struct policy_ct_key, struct policy_ct);
 GROWING_MAP(policy_open, HASH, OF_PROGRAMS, LAZY, struct policy_ct_key, struct policy_open);
+PINNED_MAP(policy_recent, ARRAY, 1 << SWN_RECENT_CONNECTION_BITS, 0, __u32, struct recent_connection);
 PINNED_MAP(policy_shares, ARRAY, 2 * SHARE_OWNERS + 1, MMAP, __u32, __u64);
 GROWING_MAP(flow_stats, HASH, OF_PROGRAMS, LAZY, struct flow_key, struct flow_stat);
 GROWING_MAP(flow_shares, HASH, OF_PROGRAMS, LAZY, __u64, __u32); /* caller + side -> entries of flow_stats */

@@ -86,9 +86,36 @@ fn a_protected_connection_gets_its_place_once_the_table_has_room() {
         .maps
         .set_many::<PolicyOpen>(others.clone().map(|key| (key, PolicyOpenValue::default())))
         .unwrap();
-    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 S");
-    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 A");
+    // A connection within the node goes to the tables immediately.
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.3:80 S");
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.3:80 A");
     others.for_each(|key| assert!(world.maps.delete::<PolicyOpen>(&key).unwrap()));
-    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.5:80 A");
+    world.step("b: tcp 10.0.1.4:4000 > 10.0.1.3:80 A");
     assert_eq!(world.maps.entries::<PolicyOpen>().unwrap().len(), 1);
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn idle_protected_connections_outlast_short_ones_that_take_their_slots() {
+    let world = World::identified();
+    world.protect(2, 2, &[]);
+    let send = |port, flags| world.step(&format!("b: tcp 10.0.1.4:{port} > 10.0.1.5:80 {flags}"));
+    let is_delivered = |port, flags| world.step(&format!("net 1 4096: tcp 10.0.1.5:80 > 10.0.1.4:{port} {flags}")).starts_with("peer b");
+    let idle = 4_000..4_100;
+    for port in 4_000..8_000 {
+        send(port, "S");
+        assert!(is_delivered(port, "SA"));
+        send(port, "A");
+        if !idle.contains(&port) {
+            send(port, "FA");
+            assert!(is_delivered(port, "FA"));
+        }
+    }
+    assert_eq!(world.maps.entries::<PolicyOpen>().unwrap().len(), idle.len());
+    let written = world.maps.entries::<PolicyCt>().unwrap();
+    assert!(written.len() < 2 * idle.len(), "only sampled short connections reach the table");
+    for key in written.keys() { world.maps.delete::<PolicyCt>(key).unwrap(); }
+    world.maps.scan::<FlowStats>(|key, _| drop(world.maps.delete::<FlowStats>(&key))).unwrap();
+    assert!(!is_delivered(9_000, "A"), "the task has opened no such connection");
+    for port in idle { assert!(is_delivered(port, "A"), "{port}"); }
 }

@@ -7,8 +7,7 @@
 #ifndef SWN_CONNECTION_H
 #define SWN_CONNECTION_H
 
-#include "lib/policy/rules.h"
-#include "lib/shares.h"
+#include "lib/policy/recent.h"
 
 #define EPHEMERAL_PORT_MIN 32768
 
@@ -65,6 +64,12 @@ CHECKED_ONCE int open_side(const struct exchange *x)
 	return open && (key->proto == IPPROTO_TCP || open->expires >= now_s()) ? open->side : -1;
 }
 
+/* Returns the share of `policy_open` that pays for a connection: that of its caller. */
+static __always_inline __u32 caller_share(const struct exchange *x, __u64 own)
+{
+	return share_of(x->side == FLOW_CALLEE ? x->peer.name : own, x->key.proto);
+}
+
 /*
  * Updates `policy_open` for a packet, at the cost of the caller's share. A denied TCP connection is there, too,
  * until the agent has told its caller. `known` is the entry of `policy_ct`, or null.
@@ -89,7 +94,7 @@ CHECKED_ONCE int track_open(const struct exchange *x, struct policy_ct *known, _
 		return 0;
 	entry.side = x->side;
 	entry.expires = known->expires;
-	entry.share = share_of(x->side == FLOW_CALLEE ? x->peer.name : own, key->proto);
+	entry.share = caller_share(x, own);
 	if (key->proto == IPPROTO_TCP)
 		known->expires = 0;
 	open = table_lookup(policy_open, key);
@@ -189,6 +194,9 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 	entry.side = side;
 	entry.allowed_by = verdict == FLOW_ALLOWED ? permission(&x->peer, policy) : 0;
 	entry.expires = now_s() + CT_OTHER;
+	if (policy && key->proto == IPPROTO_TCP && x->sample.opens && !x->is_error &&
+	    cache_connection(key, &entry, caller_share(x, own->identity.name)))
+		return verdict;
 	if (!x->is_error)
 		table_update(policy_ct, key, &entry, BPF_ANY);
 	return verdict;
@@ -198,6 +206,7 @@ static __always_inline int judge_unknown(struct exchange *x, const struct ep_pol
 static __always_inline int judge(struct exchange *x)
 {
 	struct ep_policy *own = policy_of(x->key.lidx);
+	struct recent_connection *slot;
 	struct policy_ct *known = 0;
 	__u64 policy;
 	int verdict;
@@ -208,6 +217,9 @@ static __always_inline int judge(struct exchange *x)
 	if (!policy && !(own->identity.name && x->sample.bytes | x->sample.opens))
 		return FLOW_ALLOWED;
 	x->key.task = own->identity.task;
+	slot = recent_slot(&x->key);
+	if (slot && holds_connection(slot, &x->key))
+		write_back(slot);
 	if (x->key.proto != IPPROTO_TCP || !x->sample.opens)
 		known = table_lookup(policy_ct, &x->key);
 	/* Without a policy, too few datagrams come here to keep an entry alive. */

@@ -85,14 +85,21 @@ static __always_inline int judge_ends(const struct pkt *p, const struct ends *e,
 	return verdict < FLOW_DENIED ? 0 : verdict;
 }
 
+static __always_inline int is_still_allowed(const struct policy_ct *known, const struct ep_policy *own,
+					    const struct ep *remote)
+{
+	return known->side != FLOW_CALLEE || known->allowed_by == permission(&remote->identity, policy_id(own));
+}
+
 /*
- * True if `judge_end` would allow a TCP segment to or from another node, and change nothing. Most packets
+ * True if `judge_end` would allow a TCP segment to or from another node, and change no table. Most packets
  * of a protected task end here, with one look-up.
  */
 CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const struct ep *remote, __u32 vni)
 {
 	struct ep_policy *own = p && e && remote ? policy_of(e->from ?: e->to) : 0;
 	struct policy_ct_key key = {};
+	struct recent_connection *slot;
 	struct policy_ct *known;
 
 	if (!own || (e->from && e->to) || p->proto != IPPROTO_TCP || p->err | e->sample.bytes | e->sample.opens)
@@ -100,11 +107,17 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	key.task = own->identity.task;
 	key.peer_task = remote->identity.task;
 	fill_key(&key, p, e, !e->from);
-	known = table_lookup(policy_ct, &key);
-	if (!known || known->expires || p->tcp & (TCP_FIN | TCP_RST) ||
-	    (known->side == FLOW_CALLEE && known->allowed_by != permission(&remote->identity, policy_id(own))))
+	slot = recent_slot(&key);
+	if (slot && holds_connection(slot, &key)) {
+		if (!is_still_allowed(&slot->known, own, remote) || !is_still(remote, vni, key.peer))
+			return 0;
+		note_segment(slot, p->tcp, !e->from);
+		return 1;
+	}
+	if (p->tcp & (TCP_FIN | TCP_RST))
 		return 0;
-	return is_still(remote, vni, key.peer);
+	known = table_lookup(policy_ct, &key);
+	return known && !known->expires && is_still_allowed(known, own, remote) && is_still(remote, vni, key.peer);
 }
 
 /*

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 OR GPL-2.0 */
+/*
+ * recent.h: write-back cache in front of `policy_ct` and `policy_open`, for the new TCP connections of
+ * endpoints with a policy. A short connection begins and ends in its slot, and touches no hash table. A
+ * connection moves to the tables when another one needs the slot, or when a packet needs a full verdict.
+ */
+#ifndef SWN_RECENT_H
+#define SWN_RECENT_H
+
+#include "lib/policy/rules.h"
+#include "lib/shares.h"
+
+enum recent_state {
+	RECENT_USED = 1,
+	RECENT_LOCKED = 2, /* another CPU is filling the slot */
+	RECENT_ESTABLISHED = 4,
+	RECENT_FIN_IN = 8,
+	RECENT_FIN_OUT = 16,
+	RECENT_CLOSED = RECENT_FIN_IN | RECENT_FIN_OUT,
+};
+
+static __always_inline struct recent_connection *recent_slot(const struct policy_ct_key *key)
+{
+	__u32 hash = ((__u32)key->port << 16 ^ key->peer_port ^ key->task ^ key->peer_task) * 0x9e3779b1u;
+	__u32 index = hash >> (32 - SWN_RECENT_CONNECTION_BITS);
+
+	return bpf_map_lookup_elem(&policy_recent, &index);
+}
+
+static __always_inline int holds_connection(const struct recent_connection *slot, const struct policy_ct_key *key)
+{
+	const struct policy_ct_key *held = &slot->key;
+
+	return slot->state & RECENT_USED &&
+	       !((held->task ^ key->task) | (held->peer_task ^ key->peer_task) | (held->peer ^ key->peer) |
+		 (held->port ^ key->port) | (held->peer_port ^ key->peer_port) | (held->proto ^ key->proto) |
+		 (held->is_ipv6 ^ key->is_ipv6) | (held->lidx ^ key->lidx));
+}
+
+/* Updates the state of a cached connection for an allowed segment. */
+static __always_inline void note_segment(struct recent_connection *slot, __u32 tcp, int inbound)
+{
+	__u32 state = tcp & TCP_SYN ? 0 : RECENT_ESTABLISHED;
+
+	if (tcp & TCP_FIN)
+		state |= inbound ? RECENT_FIN_IN : RECENT_FIN_OUT;
+	if (tcp & TCP_RST)
+		state |= RECENT_CLOSED;
+	if (state & ~slot->state)
+		__sync_fetch_and_or(&slot->state, state);
+}
+
+/* Moves the connection in a slot to the tables, in the state that `track_open` would have left. */
+CHECKED_ONCE int write_back(struct recent_connection *slot)
+{
+	struct recent_connection *copy = SCRATCH(SCRATCH_LEAF, struct recent_connection);
+	struct policy_open open = {};
+
+	if (!slot || !copy)
+		return 0;
+	*copy = *slot;
+	if (!(copy->state & RECENT_USED))
+		return 0;
+	open.side = copy->known.side;
+	open.expires = copy->known.expires;
+	open.share = copy->share;
+	if (copy->state & RECENT_ESTABLISHED)
+		copy->known.expires = 0;
+	if (copy->state == (RECENT_USED | RECENT_ESTABLISHED) && charge_share(&policy_shares, open.share, 1) &&
+	    table_update(policy_open, &copy->key, &open, BPF_NOEXIST)) {
+		charge_share(&policy_shares, open.share, -1);
+		copy->known.expires = open.expires; /* the next packet tries again */
+	}
+	table_update(policy_ct, &copy->key, &copy->known, BPF_ANY);
+	/* The slot is released last, so that packets on other CPUs always find the connection. */
+	if (holds_connection(slot, &copy->key))
+		__sync_fetch_and_and(&slot->state, ~RECENT_USED);
+	return 0;
+}
+
+/* True if a slot has a connection that may send more segments. */
+static __always_inline int is_occupied(__u32 state)
+{
+	return state & RECENT_USED && (state & RECENT_CLOSED) != RECENT_CLOSED;
+}
+
+/* Puts a new connection into its slot; returns 0 if another CPU has just taken the slot. */
+static __always_inline int cache_connection(const struct policy_ct_key *key, const struct policy_ct *known,
+					    __u32 share)
+{
+	struct recent_connection *slot = recent_slot(key);
+	__u32 state;
+
+	if (!slot)
+		return 0;
+	if (is_occupied(slot->state))
+		write_back(slot);
+	state = *(volatile __u32 *)&slot->state;
+	if (is_occupied(state) || state & RECENT_LOCKED ||
+	    __sync_val_compare_and_swap(&slot->state, state, RECENT_LOCKED) != state)
+		return 0;
+	slot->key = *key;
+	slot->known = *known;
+	slot->share = share;
+	__sync_lock_test_and_set(&slot->state, RECENT_USED);
+	return 1;
+}
+
+#endif /* SWN_RECENT_H */
