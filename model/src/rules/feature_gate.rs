@@ -52,7 +52,7 @@ impl Tables {
     /// # Errors
     /// `FailedPrecondition`, with a node to upgrade.
     pub fn require(&self, feature: Feature) -> Result<(), CallError> {
-        let FeatureRow { title, release, scope, .. } = feature.row();
+        let FeatureRow { title, scope, .. } = feature.row();
         let with_workers = scope == Scope::AllNodes;
         let counts = |node: &Node| {
             node.manager.is_some() || with_workers && node.status.state != NodeState::Down
@@ -62,8 +62,7 @@ impl Tables {
             return Ok(());
         };
         let (role, host) = (if with_workers { "node" } else { "manager" }, old.hostname());
-        let message =
-            format!("{title} need swarmnet {release} or newer on every {role}: upgrade {host}");
+        let message = format!("{title} need a newer swarmnet on every {role}: upgrade {host}");
         Err(CallError::manager(Code::FailedPrecondition, message))
     }
 }
