@@ -98,7 +98,11 @@ impl Dataplane {
         ebpf.maps().filter(|(name, _)| !name.starts_with('.')).try_for_each(|(_, map)| {
             if let Map::Array(data) | Map::PerCpuArray(data) = map {
                 zero_array(data.fd().as_fd(), cpus)
-            } else if let Map::HashMap(data) | Map::LruHashMap(data) | Map::PerCpuHashMap(data) | Map::LpmTrie(data) = map {
+            } else if let Map::HashMap(data)
+            | Map::LruHashMap(data)
+            | Map::PerCpuHashMap(data)
+            | Map::LpmTrie(data) = map
+            {
                 delete_all(data.fd().as_fd())
             } else if let Map::ArrayOfMaps(outer) = map {
                 let table =

@@ -79,7 +79,8 @@ pub(crate) async fn answer(x: Exchange) -> Answer {
 fn hide_evidence(alert: &mut Alert) {
     alert.what.truncate(alert.what.find("; ").unwrap_or(alert.what.len()));
     alert.remedy = "run `swarmnet status` on a manager".to_owned();
-    alert.output = None; alert.missing_image = None;
+    alert.output = None;
+    alert.missing_image = None;
 }
 
 /// Removes the details of an error, where the engine repeats commands and mount options.

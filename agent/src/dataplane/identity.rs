@@ -1,12 +1,16 @@
 //! Pure: identities of endpoints. They are hashes of names, so all nodes and versions agree without the managers,
 //! and a rule can name a caller that does not exist yet.
 
+use std::collections::hash_map::Entry;
+
 use sha2::{Digest as _, Sha256};
 use swarmnet_ebpf::abi::Identity;
 use swarmnet_model::labels::policy::STACK;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{Backend, NetworkItem, assigned};
-use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
+use swarmnet_model::{Item, ItemKey, NodeView, ServiceId, TaskId};
+
+use crate::dataplane::lookup::Table;
 
 /// Returns 64 bits of a cryptographic hash: a tenant must not find a name with the hash of another one.
 pub fn hash(bytes: impl AsRef<[u8]>) -> u64 {
@@ -56,6 +60,23 @@ impl Names {
             stack: self.stack.as_ref().map_or(0, hash),
             task: task_tag(task),
             vni,
+        }
+    }
+}
+
+/// Computes the identities of many backends, and hashes the names of a service only once.
+#[derive(Default)]
+pub struct Identities<'a>(Table<(ServiceId, Option<&'a str>), Identity>);
+
+impl<'a> Identities<'a> {
+    pub fn of(&mut self, backend: &'a Backend, vni: u32) -> Identity {
+        let compute = || Names::of_backend(backend).identity(&backend.task_id, vni);
+        let Some(service) = &backend.service_id else { return compute() };
+        match self.0.entry((service.clone(), backend.stack.as_deref())) {
+            Entry::Vacant(entry) => *entry.insert(compute()),
+            Entry::Occupied(entry) => {
+                Identity { task: task_tag(&backend.task_id), vni, ..*entry.get() }
+            }
         }
     }
 }

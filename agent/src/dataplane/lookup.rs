@@ -14,7 +14,7 @@ const STEPS_MAX: usize = 4;
 /// Hash map for one look-up per backend, which is faster than in an ordered map. The order of its
 /// entries is never used.
 #[expect(clippy::disallowed_types, reason = "no order of a hash reaches a plan")]
-type Table<K, V> = std::collections::HashMap<K, V>;
+pub type Table<K, V> = std::collections::HashMap<K, V>;
 
 /// Services and networks of a view, by id.
 pub struct Directory<'a> {

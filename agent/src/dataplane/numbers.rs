@@ -168,6 +168,7 @@ impl Numbers {
         missing.add(&wanted.nodes, &self.nodes, nodes, NumberChange::Node);
         let services = free_indexes(&self.services, self.last_service, SERVICES_MAX);
         missing.add(&wanted.services, &self.services, services, NumberChange::Service);
+        missing.entries.reserve(wanted.backends.len().saturating_sub(self.backends.len()));
         let mut last = self.last_backend;
         for backend in &wanted.backends {
             if !self.backends.contains_key(backend) && last < swarmnet_ebpf::abi::SLOT_SEED - 1 {

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -29,6 +29,7 @@ const LOG: &str = "numbers.log";
 /// Number of lines by which the log may exceed the count of numbers before all numbers are written
 /// anew.
 const LINES_MAX: usize = 4_096;
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// Numbers in memory and on disk.
 #[derive(Debug)]
@@ -185,14 +186,13 @@ impl NumbersFile {
     }
 
     fn write_log(&self, entries: &[NumberChange]) -> io::Result<()> {
-        let mut text = Vec::new();
+        let file = OpenOptions::new().append(true).create(true).open(self.directory.join(LOG))?;
+        let mut log = BufWriter::with_capacity(BUFFER_BYTES, file);
         for entry in entries {
-            serde_json::to_writer(&mut text, entry).map_err(io::Error::other)?;
-            text.push(b'\n');
+            serde_json::to_writer(&mut log, entry)?;
+            log.write_all(b"\n")?;
         }
-        let mut log =
-            OpenOptions::new().append(true).create(true).open(self.directory.join(LOG))?;
-        log.write_all(&text)
+        log.flush()
     }
 
     /// Writes all numbers, then removes the log. If the process ends in between, applying the old

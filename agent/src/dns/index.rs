@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use swarmnet_model::difference::differences;
 use swarmnet_model::network::dual_stack::DualStack;
-use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, networks};
+use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, networks, service};
 use swarmnet_model::{NetworkId, NodeView};
 
 use super::name::{Name, before};
@@ -105,7 +105,7 @@ impl Names {
         let mut members: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (key, item) in view {
             if let Some(owner) = Owner::of(item) {
-                owner.visit_groups(view, |network, group| {
+                owner.visit_groups(|network, group| {
                     members.entry(network).or_default().push((group, key))
                 });
             }
@@ -124,12 +124,12 @@ impl Names {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for key in &changed {
             if let Some(owner) = Owner::find(before, key) {
-                owner.visit_groups(before, |network, group| {
+                owner.visit_groups(|network, group| {
                     groups.entry((network, group)).or_default();
                 });
             }
             if let Some(owner) = Owner::find(after, key) {
-                owner.visit_groups(after, |network, group| {
+                owner.visit_groups(|network, group| {
                     groups.entry((network, group)).or_default().push(*key)
                 });
             }
@@ -164,7 +164,8 @@ impl Names {
                 ItemKey::Backend(_) => {}
                 // The names of a backend also depend on its service.
                 ItemKey::Service(id) => {
-                    let group = GroupKey::of_service(before, id);
+                    let service = service(after, id).or_else(|| service(before, id))?;
+                    let group = GroupKey::of_text(&service.name);
                     changed
                         .extend(self.networks.values().flat_map(|network| network.owners(group)));
                 }

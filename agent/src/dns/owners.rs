@@ -3,16 +3,16 @@
 //! `web`, `tasks.web`, `web.1`, `web.1.<id>` and `_http._tcp.web` are in one group, so an index of
 //! groups is much smaller than one of names.
 
-use std::hash::{DefaultHasher, Hasher};
 use std::net::Ipv4Addr;
 
-use swarmnet_model::view::{Backend, Item, ItemKey, ServiceItem, service};
-use swarmnet_model::{NetworkId, NodeView, ServiceId};
+use swarmnet_model::view::{Backend, Item, ItemKey, ServiceItem};
+use swarmnet_model::{NetworkId, NodeView};
 
 use super::name::labels;
 
 /// Consecutive addresses in one group of reverse names.
 const ADDRESSES_PER_GROUP: u32 = 64;
+const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
 /// Hash that related names share. A collision only makes a group larger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,11 +31,6 @@ impl GroupKey {
         Self((address.to_bits() / ADDRESSES_PER_GROUP).into())
     }
 
-    /// Returns the group that has all backends of a service, even before the service is in the view.
-    pub(super) fn of_service(view: &NodeView, id: &ServiceId) -> Self {
-        Self::of_text(service(view, id).map_or_else(|| id.as_str(), |service| &service.name))
-    }
-
     /// Hashes the first label after the prefixes `_port._proto.` and `tasks.`.
     fn of_labels<'a>(labels: impl Iterator<Item = &'a [u8]>) -> Self {
         let mut first = None;
@@ -46,14 +41,8 @@ impl GroupKey {
                 first = Some(label);
             }
         }
-        let label = first.unwrap_or_default();
-        let mut hasher = DefaultHasher::new();
-        if label.iter().any(u8::is_ascii_uppercase) {
-            hasher.write(&label.to_ascii_lowercase());
-        } else {
-            hasher.write(label);
-        }
-        Self(hasher.finish())
+        let bytes = first.unwrap_or_default().iter().map(u8::to_ascii_lowercase);
+        Self(bytes.fold(0, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME)))
     }
 }
 
@@ -78,11 +67,7 @@ impl<'a> Owner<'a> {
     }
 
     /// Calls `visit` at least once for each group with a name of this owner.
-    pub(super) fn visit_groups(
-        self,
-        view: &NodeView,
-        mut visit: impl FnMut(&'a NetworkId, GroupKey),
-    ) {
+    pub(super) fn visit_groups(self, mut visit: impl FnMut(&'a NetworkId, GroupKey)) {
         match self {
             Self::Service(service) => {
                 for vip in &service.vips {
@@ -97,8 +82,8 @@ impl<'a> Owner<'a> {
             }
             Self::Backend(backend) => {
                 let of_task = GroupKey::of_text(&backend.task_name);
-                let of_service =
-                    backend.service_id.as_ref().map(|id| GroupKey::of_service(view, id));
+                // The groups differ only for a service with the name `tasks`.
+                let of_service = backend.task_name.split('.').next().map(GroupKey::of_text);
                 for attachment in &backend.attachments {
                     let network = &attachment.network_id;
                     visit(network, of_task);

@@ -142,7 +142,12 @@ impl Maps {
         &self,
         elements: impl IntoIterator<Item = (M::Key, M::Value)>,
     ) -> Result<(), MapError> {
-        let mut bytes = Elements::default();
+        let elements = elements.into_iter();
+        let (count, _) = elements.size_hint();
+        let mut bytes = Elements {
+            keys: Vec::with_capacity(count * size_of::<M::Key>()),
+            values: Vec::with_capacity(count * size_of::<M::Value>()),
+        };
         for (key, value) in elements {
             bytes.keys.extend_from_slice(key.as_bytes());
             bytes.values.extend_from_slice(value.as_bytes());
@@ -212,7 +217,7 @@ impl Maps {
     }
 
     /// Gives a map that starts small its full size.
-    pub(crate) fn reserve(&self, map: MapId) {
+    pub fn reserve(&self, map: MapId) {
         self.0.reserve(map);
     }
 

@@ -67,7 +67,10 @@ impl World {
         self.maps.set::<EgressRules>(&key, &1).unwrap();
     }
 
-    fn evict_connections(&self) { for index in 0..self.maps.capacity::<PolicyRecent>() { self.maps.set::<PolicyRecent>(&index, &Default::default()).unwrap(); }
+    fn evict_connections(&self) {
+        for index in 0..self.maps.capacity::<PolicyRecent>() {
+            self.maps.set::<PolicyRecent>(&index, &Default::default()).unwrap();
+        }
         for key in self.maps.entries::<PolicyCt>().unwrap().keys() {
             self.maps.delete::<PolicyCt>(key).unwrap();
             self.maps.delete::<PolicyOpen>(key).unwrap();

@@ -100,7 +100,11 @@ fn idle_protected_connections_outlast_short_ones_that_take_their_slots() {
     let world = World::identified();
     world.protect(2, 2, &[]);
     let send = |port, flags| world.step(&format!("b: tcp 10.0.1.4:{port} > 10.0.1.5:80 {flags}"));
-    let is_delivered = |port, flags| world.step(&format!("net 1 4096: tcp 10.0.1.5:80 > 10.0.1.4:{port} {flags}")).starts_with("peer b");
+    let is_delivered = |port, flags| {
+        world
+            .step(&format!("net 1 4096: tcp 10.0.1.5:80 > 10.0.1.4:{port} {flags}"))
+            .starts_with("peer b")
+    };
     let idle = 4_000..4_100;
     for port in 4_000..8_000 {
         send(port, "S");
@@ -114,8 +118,12 @@ fn idle_protected_connections_outlast_short_ones_that_take_their_slots() {
     assert_eq!(world.maps.entries::<PolicyOpen>().unwrap().len(), idle.len());
     let written = world.maps.entries::<PolicyCt>().unwrap();
     assert!(written.len() < 2 * idle.len(), "only sampled short connections reach the table");
-    for key in written.keys() { world.maps.delete::<PolicyCt>(key).unwrap(); }
+    for key in written.keys() {
+        world.maps.delete::<PolicyCt>(key).unwrap();
+    }
     world.maps.scan::<FlowStats>(|key, _| drop(world.maps.delete::<FlowStats>(&key))).unwrap();
     assert!(!is_delivered(9_000, "A"), "the task has opened no such connection");
-    for port in idle { assert!(is_delivered(port, "A"), "{port}"); }
+    for port in idle {
+        assert!(is_delivered(port, "A"), "{port}");
+    }
 }

@@ -19,7 +19,9 @@ use crate::netlink::link::Link;
 /// Returns services with their active backends; draining backends are entries without a slot.
 pub fn desired(inputs: &Inputs) -> State {
     let mut state = State { sockets: inputs.has_cgroup2, ..State::default() };
-    let (mut active, mut down) = (Vec::new(), Vec::new());
+    let mut entries = Vec::with_capacity(inputs.view.len());
+    let mut active = Vec::with_capacity(inputs.view.len());
+    let mut down = Vec::new();
     // The services are walked once, and each number is looked up once: a view may hold a hundred
     // thousand backends.
     let directory = Directory::of(&inputs.view);
@@ -31,7 +33,7 @@ pub fn desired(inputs: &Inputs) -> State {
             let Some(value) = entry(inputs, &directory, backend, key.vni, attachment) else {
                 continue;
             };
-            state.backends.insert(id, value);
+            entries.push((id, value));
             let candidates = match backend.state {
                 BackendState::Active => &mut active,
                 BackendState::Down => &mut down,
@@ -48,8 +50,10 @@ pub fn desired(inputs: &Inputs) -> State {
             }
         }
     }
+    state.backends = entries.into_iter().collect();
     keep_last_backends(&active, &mut down, &mut state);
-    let active = active.into_iter().chain(down).collect();
+    active.extend(down);
+    let active = active.into_iter().collect();
     add_vips(inputs, &active, &mut state);
     add_mesh(inputs, &active, &mut state);
     add_host_ports(inputs, &mut state);

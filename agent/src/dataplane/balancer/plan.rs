@@ -57,7 +57,7 @@ impl fmt::Display for Action {
 
 /// Returns the changes that turn `observed` into `desired`. Backends are written before the
 /// services that name them, and removed after these services.
-pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
+pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item = Action> {
     let set = Edit::sets(&desired.backends, &observed.backends).map(Action::Backend);
     let services = Edit::between(&desired.services, &observed.services)
         .filter(|edit| !is_served(edit, observed))
@@ -68,7 +68,7 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
         (false, true) => Some(Action::DetachSockets),
         (true, true) | (false, false) => None,
     };
-    set.chain(services).chain(gone).chain(sockets).collect()
+    set.chain(services).chain(gone).chain(sockets)
 }
 
 /// True if the service has all slots that fit: it stays the same until its backends change.
@@ -107,6 +107,10 @@ mod tests {
             Action::AttachSockets => state.sockets = true,
             Action::DetachSockets => state.sockets = false,
         }
+    }
+
+    fn plan(desired: &State, observed: &State) -> Vec<Action> {
+        super::plan(desired, observed).collect()
     }
 
     #[test]

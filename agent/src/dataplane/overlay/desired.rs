@@ -10,7 +10,7 @@ use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
 
 use super::{Device, State};
-use crate::dataplane::identity::{Names, has_policy};
+use crate::dataplane::identity::{Identities, has_policy};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::Directory;
 use crate::dataplane::numbers::ServiceKey;
@@ -102,7 +102,7 @@ fn direct_uplinks(inputs: &Inputs) -> BTreeSet<u32> {
 
 /// Returns only the overlay addresses.
 pub fn addresses(inputs: &Inputs) -> State {
-    let mut all = Addresses::new();
+    let mut all = Addresses::with_capacity(inputs.view.len());
     if inputs.node_addr().is_none() {
         return State::default();
     }
@@ -113,6 +113,8 @@ pub fn addresses(inputs: &Inputs) -> State {
     add_vips(inputs, &mut all);
     add_placements(inputs, &mut all);
     add_local(inputs, &mut all);
+    // Sorting the keys alone moves less memory.
+    all.sort_by_cached_key(|(key, _)| (key.vni, key.addr.addr().to_bits()));
     // A map that is collected from a list costs a fraction of a map that grows entry by entry. If
     // two values have the same key, the later value stays.
     State { eps: all.into_iter().collect(), ..State::default() }
@@ -135,13 +137,13 @@ fn add_vips(inputs: &Inputs, addresses: &mut Addresses) {
 /// their addresses exist once they are joined.
 fn add_placements(inputs: &Inputs, addresses: &mut Addresses) {
     let directory = Directory::of(&inputs.view);
+    let mut identities = Identities::default();
     for backend in inputs.backends().filter(|backend| backend.node_id != inputs.node_id) {
         for attachment in &backend.attachments {
             if let Some(network) = directory.network(&attachment.network_id)
                 && let Some(node) = inputs.node_index(&backend.node_id, network.encrypted)
             {
-                let identity =
-                    Names::of_backend(backend).identity(&backend.task_id, network.vni.get());
+                let identity = identities.of(backend, network.vni.get());
                 let value = Ep {
                     kind: abi::EP_REMOTE,
                     node,
@@ -161,7 +163,8 @@ pub fn is_contested(inputs: &Inputs) -> bool {
     let vips = inputs.services().flat_map(|s| &s.vips).map(|v| (v.address.ip(), &v.network_id));
     let placed = inputs.backends().flat_map(|backend| &backend.attachments);
     let placed = placed.map(|a| (a.address.ip(), &a.network_id));
-    let mut claims: Vec<_> = vips.chain(placed).collect();
+    let mut claims: Vec<_> =
+        vips.chain(placed).map(|(address, network)| (address.to_bits(), network)).collect();
     claims.sort_unstable();
     claims.windows(2).any(|pair| pair[0] == pair[1])
 }

@@ -47,21 +47,16 @@ impl fmt::Display for Action {
 }
 
 /// Returns the changes that turn `observed` into `desired`.
-pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
-    let mut actions = Vec::new();
-    if desired.device != observed.device {
-        actions.extend(desired.device.map(Action::Device));
-    }
-    actions.extend(Edit::between(&desired.nodes, &observed.nodes).map(Action::Node));
-    actions.extend(Edit::between(&desired.peers, &observed.peers).map(Action::Peer));
-    actions.extend(Edit::between(&desired.vnis, &observed.vnis).map(Action::Vni));
-    for edit in Edit::between(&desired.eps, &observed.eps) {
-        actions.push(match edit {
-            Edit::Set(key, ep) => Action::Endpoint(key, ep),
-            Edit::Remove(key) => Action::RemoveEndpoint(key),
-        });
-    }
-    actions
+pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item = Action> {
+    let device = desired.device.filter(|_| desired.device != observed.device).map(Action::Device);
+    let nodes = Edit::between(&desired.nodes, &observed.nodes).map(Action::Node);
+    let peers = Edit::between(&desired.peers, &observed.peers).map(Action::Peer);
+    let vnis = Edit::between(&desired.vnis, &observed.vnis).map(Action::Vni);
+    let endpoints = Edit::between(&desired.eps, &observed.eps).map(|edit| match edit {
+        Edit::Set(key, ep) => Action::Endpoint(key, ep),
+        Edit::Remove(key) => Action::RemoveEndpoint(key),
+    });
+    device.into_iter().chain(nodes).chain(peers).chain(vnis).chain(endpoints)
 }
 
 #[cfg(test)]
@@ -112,6 +107,10 @@ mod tests {
             }
         }
         states
+    }
+
+    fn plan(desired: &State, observed: &State) -> Vec<Action> {
+        super::plan(desired, observed).collect()
     }
 
     #[test]

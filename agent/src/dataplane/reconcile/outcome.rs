@@ -74,7 +74,7 @@ impl Outcome {
 
     /// True if the next round must read the host, for the key and the index of the tunnel's device.
     pub(super) fn outdates_host(&self, plans: &Plans) -> bool {
-        self.tunnel_refusal.is_none() && plans.in_order().any(Action::changes_tunnel)
+        self.tunnel_refusal.is_none() && plans.any(Action::changes_tunnel)
     }
 
     /// True if the next round must read the whole maps, because nothing else finds the entries that they lack.

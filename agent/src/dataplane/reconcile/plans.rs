@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::iter::Peekable;
 
 use swarmnet_ebpf::abi::{Backend, Ep, EpKey, Node, POLICY_AUDIT};
 use swarmnet_ebpf::map::{Backends, Eps};
@@ -14,6 +15,7 @@ use crate::dataplane::ingress::plan::Action as Ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
+use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::reconcile::scope::{PartialInputs, Scope};
 use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::{balancer, encryption, ingress, overlay, policy, sandbox};
@@ -76,6 +78,18 @@ impl Action {
         matches!(self, Self::Balancer(action) if action.strands_sockets())
     }
 
+    fn endpoint(&self) -> Option<(EpKey, Ep)> {
+        let Self::Overlay(overlay::plan::Action::Endpoint(key, ep)) = self else { return None };
+        Some((*key, *ep))
+    }
+
+    fn backend(&self) -> Option<(u32, Backend)> {
+        let Self::Balancer(balancer::plan::Action::Backend(Edit::Set(id, backend))) = self else {
+            return None;
+        };
+        Some((*id, *backend))
+    }
+
     /// Applies the change.
     ///
     /// # Errors
@@ -132,6 +146,8 @@ pub enum ApplyStep<'a> {
 /// Highest number of entries per call, so that the runtime's thread is not held for longer than a
 /// few milliseconds.
 const STEP_MAX: usize = 4_096;
+/// Room in a plan for other changes than those of the large maps, so that a long plan is not copied.
+const HOST_ACTIONS: usize = 64;
 
 impl Plans {
     /// Observes the kernel and plans for all subsystems.
@@ -195,8 +211,17 @@ impl Plans {
         } else {
             overlay::desired::addresses
         };
-        let mut addresses = desired(inputs);
-        let services = balancer::desired::desired(inputs);
+        let is_full = input.scope.part().is_none();
+        let ((services, has_double_claim), mut addresses) = join(
+            inputs.view.len(),
+            || {
+                (
+                    balancer::desired::desired(inputs),
+                    is_full && overlay::desired::is_contested(inputs),
+                )
+            },
+            || desired(inputs),
+        );
         let mut before = MapKeys::default();
         let extent = match input.scope.part() {
             None => ReadExtent::Everything,
@@ -216,17 +241,18 @@ impl Plans {
         };
         let balancer = balancer::observe::observe(kernel, numbers, &extent)?;
         let contested = match extent {
-            ReadExtent::Everything => overlay::desired::is_contested(inputs),
+            ReadExtent::Everything => has_double_claim,
             // A service or task outside the part has claimed the address.
             ReadExtent::Keys(_) => overlays.eps.keys().any(|key| !before.eps.contains(key)),
         };
         if !input.is_current {
             addresses.keep_holders_of(&overlays);
         }
-        let plan = overlay::plan::plan(&addresses, &overlays);
-        actions.extend(plan.into_iter().map(Action::Overlay));
-        let plan = balancer::plan::plan(&services, &balancer);
-        actions.extend(plan.into_iter().map(Action::Balancer));
+        let wanted = addresses.eps.len() + services.backends.len() + services.services.len();
+        let present = overlays.eps.len() + balancer.backends.len() + balancer.services.len();
+        actions.reserve(wanted.abs_diff(present) + HOST_ACTIONS);
+        actions.extend(overlay::plan::plan(&addresses, &overlays).map(Action::Overlay));
+        actions.extend(balancer::plan::plan(&services, &balancer).map(Action::Balancer));
         let vacated = Causes::of_addresses(&addresses.eps, &overlays.eps);
         Ok(Self { actions, balancer, nodes: overlays.nodes, contested, vacated })
     }
@@ -283,29 +309,38 @@ impl Plans {
     }
 
     /// Returns the changes in the same order, with neighbouring entries of one map in one step.
-    pub fn steps(&self) -> Vec<ApplyStep<'_>> {
-        let mut steps: Vec<ApplyStep<'_>> = Vec::new();
-        for action in self.in_order() {
-            match (action, steps.last_mut()) {
-                (
-                    Action::Overlay(overlay::plan::Action::Endpoint(key, ep)),
-                    Some(ApplyStep::Endpoints(many)),
-                ) if many.len() < STEP_MAX => many.push((*key, *ep)),
-                (Action::Overlay(overlay::plan::Action::Endpoint(key, ep)), _) => {
-                    steps.push(ApplyStep::Endpoints(vec![(*key, *ep)]));
-                }
-                (
-                    Action::Balancer(balancer::plan::Action::Backend(Edit::Set(id, backend))),
-                    Some(ApplyStep::Backends(many)),
-                ) if many.len() < STEP_MAX => many.push((*id, *backend)),
-                (Action::Balancer(balancer::plan::Action::Backend(Edit::Set(id, backend))), _) => {
-                    steps.push(ApplyStep::Backends(vec![(*id, *backend)]));
-                }
-                (action, _) => steps.push(ApplyStep::One(action)),
+    pub fn steps(&self) -> impl Iterator<Item = ApplyStep<'_>> {
+        let mut actions = self.in_order().peekable();
+        std::iter::from_fn(move || {
+            let next = actions.peek()?;
+            if next.endpoint().is_some() {
+                Some(ApplyStep::Endpoints(take_entries(&mut actions, Action::endpoint)))
+            } else if next.backend().is_some() {
+                Some(ApplyStep::Backends(take_entries(&mut actions, Action::backend)))
+            } else {
+                actions.next().map(ApplyStep::One)
             }
-        }
-        steps
+        })
     }
+
+    pub fn any(&self, condition: fn(&Action) -> bool) -> bool {
+        self.actions.iter().any(condition)
+    }
+}
+
+/// Takes the next actions as long as they write to the same map.
+fn take_entries<'a, T>(
+    actions: &mut Peekable<impl Iterator<Item = &'a Action>>,
+    entry_of: fn(&Action) -> Option<T>,
+) -> Vec<T> {
+    let mut entries = Vec::new();
+    while entries.len() < STEP_MAX
+        && let Some(entry) = actions.peek().copied().and_then(entry_of)
+    {
+        entries.push(entry);
+        actions.next();
+    }
+    entries
 }
 
 fn closes_port_by_own_rules(action: &Action, inputs: &Inputs) -> bool {

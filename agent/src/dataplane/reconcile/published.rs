@@ -69,7 +69,7 @@ impl Published {
     ) -> Result<(), MapError> {
         let RoundInput { inputs, scope, is_current } = round;
         // A failed step does not stop the other steps, so these results are published in any case.
-        if plans.in_order().any(Action::strands_sockets) {
+        if plans.any(Action::strands_sockets) {
             self.backends_left.notify_one();
         }
         if is_current && !plans.is_empty() {

@@ -8,11 +8,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use swarmnet_ebpf::map::{MapId, Maps};
+
 use crate::dataplane::ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::numbers::NumberedKeys;
 use crate::dataplane::reconcile::outcome::{Blocker, Outcome};
+use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::reconcile::plans::{Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::{RoundError, RoundResult};
@@ -52,7 +55,13 @@ impl Reconciler {
     async fn plan_and_apply(&mut self, mut round: Round) -> Result<RoundResult, RoundError> {
         // The numbers are the keys of the maps, so the planners need them.
         let wanted = round.scope.wanted(&round.inputs);
-        self.numbers.assign(&round.kernel, &wanted).map_err(RoundError::Numbers)?;
+        let backends = wanted.backends.len();
+        let ((), assigned) = join(
+            backends,
+            || make_room(&round.kernel.maps, backends),
+            || self.numbers.assign(&round.kernel, &wanted),
+        );
+        assigned.map_err(RoundError::Numbers)?;
         round.inputs.numbers = self.numbers.read();
         round.scope.set_numbers(&round.inputs.numbers);
 
@@ -164,6 +173,16 @@ impl Reconciler {
                 let gone = part.inputs.old.wanted_without_nodes().without(wanted);
                 self.numbers.forget(&gone)
             }
+        }
+    }
+}
+
+/// Lets the large maps grow ahead of many backends, because each growth waits for the kernel.
+fn make_room(maps: &Maps, backends: usize) {
+    const MANY_BACKENDS: usize = 8_192;
+    if backends >= MANY_BACKENDS {
+        for map in [MapId::Eps, MapId::Backends, MapId::Slots] {
+            maps.reserve(map);
         }
     }
 }

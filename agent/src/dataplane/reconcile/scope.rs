@@ -17,6 +17,7 @@ use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy, 
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
+use crate::dataplane::lookup::Table;
 use crate::dataplane::numbers::{NumberedKeys, Numbers};
 use crate::dataplane::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
@@ -110,8 +111,8 @@ pub struct SettledView {
     inputs: Inputs,
     /// Items of the view that are in every part.
     common: NodeView,
-    /// Backends of the view, sorted by service.
-    members: BTreeSet<(ServiceId, TaskId)>,
+    /// Backends of the view, by service.
+    members: Table<ServiceId, BTreeSet<TaskId>>,
 }
 
 /// Items that differ between the view in the maps and a newer one.
@@ -156,10 +157,12 @@ impl MapKeys {
 impl SettledView {
     /// Returns the state after a round that has brought the whole maps to `inputs`.
     pub fn new(inputs: Inputs) -> Self {
-        // A set that is collected from a list costs a fraction of a set that grows entry by entry.
-        let members = backends(&inputs.view)
-            .filter_map(|backend| Some((backend.service_id.clone()?, backend.task_id.clone())));
-        let members = members.collect();
+        let mut members: Table<_, BTreeSet<_>> = Table::default();
+        for backend in backends(&inputs.view) {
+            if let Some(service) = &backend.service_id {
+                members.entry(service.clone()).or_default().insert(backend.task_id.clone());
+            }
+        }
         Self { common: common_items(&inputs.view), inputs, members }
     }
 
@@ -170,11 +173,16 @@ impl SettledView {
         }
         self.inputs = inputs;
         for (task, [old, new]) in &change.backends {
-            if let Some(old) = old {
-                self.members.remove(&(old.clone(), task.clone()));
+            if let Some(old) = old
+                && let Some(members) = self.members.get_mut(old)
+            {
+                members.remove(task);
+                if members.is_empty() {
+                    self.members.remove(old);
+                }
             }
             if let Some(new) = new {
-                self.members.insert((new.clone(), task.clone()));
+                self.members.entry(new.clone()).or_default().insert(task.clone());
             }
         }
     }
@@ -182,6 +190,9 @@ impl SettledView {
     /// Returns the items that differ in a newer view; `None` if there are more than
     /// [`CHANGED_MAX`]. The time depends only on the number of differences.
     pub fn change(&self, view: &NodeView) -> Option<ViewChange> {
+        if view.len().abs_diff(self.inputs.view.len()) > CHANGED_MAX {
+            return None;
+        }
         let mut change = ViewChange::default();
         for (number, item) in differences(&self.inputs.view, view).enumerate() {
             if number >= CHANGED_MAX {
@@ -227,15 +238,10 @@ impl SettledView {
         for inputs in [&self.inputs, inputs] {
             part.add_touching(&inputs.view, change);
         }
-        let members = part.services.iter().flat_map(|service| self.members_of(service));
+        let members =
+            part.services.iter().filter_map(|service| self.members.get(service)).flatten();
         part.backends.extend(members.cloned());
         part
-    }
-
-    fn members_of<'a>(&'a self, service: &'a ServiceId) -> impl Iterator<Item = &'a TaskId> {
-        let first = (service.clone(), TaskId::from_text(""));
-        let members = self.members.range(first..).take_while(move |(of, _)| of == service);
-        members.map(|(_, task)| task)
     }
 
     /// Adds the tasks whose endpoint on this node came, went or changed, with their services.
