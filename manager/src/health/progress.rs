@@ -66,8 +66,14 @@ fn of_service(evidence: &Evidence<'_>, service: &Service) -> Option<String> {
     let current =
         tasks().filter(|task| tables.serves(task) && is_up_to_date(task, service, tables)).count();
     let state = service.update_status.as_ref().map(|status| status.state);
-    if matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted)) {
-        let verb = if state == Some(UpdateState::Updating) { "updating" } else { "rolling back" };
+    // After a change of a secret, the update begins only when no further changes arrive.
+    let is_due = state.is_none()
+        && tasks().any(|task| {
+            task.is_live() && tables.serves(task) && !is_up_to_date(task, service, tables)
+        });
+    if is_due || matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted)) {
+        let verb =
+            if state == Some(UpdateState::RollbackStarted) { "rolling back" } else { "updating" };
         return Some(format!("is {verb}: {current} of {wanted} tasks are up to date"));
     }
     let starting = slots.iter().find_map(|slot| match slot.condition {
