@@ -143,8 +143,8 @@ PINNED_MAP(floating_flows, HASH, 8192, LAZY, struct ct_key, __u32); /* connectio
 PINNED_MAP(budget, PERCPU, 1, 0, __u32, struct budget);
 PINNED_MAP(asked, ARRAY, SWN_MAX_DNS_CLIENTS, 0, __u32, struct asked);
 
-/* later fragments that wait for the first one */
-GROWING_MAP(held, LRU, OF_PROGRAMS, 0, struct held_key, struct held);
+/* later fragments that wait for the first one; the agent lets the table grow before it publishes a UDP port */
+GROWING_MAP(held, LRU, OF_AGENT, 0, struct held_key, struct held);
 
 struct {
 	__uint(type, PERCPU);

@@ -250,6 +250,28 @@ static __always_inline void ct_tell_agent(const struct ct_flow *flow)
 		bpf_map_update_elem(&floating_flows, k, &flow->val.svc, BPF_ANY);
 }
 
+/* Writes both entries of the flow in SCRATCH_LEAF to the right table. `known`: the flow is in `ct_open`. */
+CHECKED_ONCE int ct_store(int known, int established)
+{
+	struct ct_flow *flow = SCRATCH(SCRATCH_LEAF, struct ct_flow);
+
+	if (!flow)
+		return 0;
+	if (established) {
+		table_update(ct_open, &flow->other, &flow->mirror, BPF_ANY);
+		/* A later packet tries again if the table has not grown yet. */
+		if (table_update(ct_open, &flow->key, &flow->val, BPF_ANY) && !known)
+			charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), -2);
+	} else {
+		ct_leave(&flow->other, &flow->mirror);
+		if (!known)
+			return 0;
+		ct_leave(&flow->key, &flow->val);
+	}
+	ct_tell_agent(flow);
+	return 0;
+}
+
 /*
  * Copies flags and expiry to the flow's other entry. An evicted entry is created again. If the flow is
  * now established or has ended, both entries move to the right table. `goes_on`: the client has
@@ -283,19 +305,7 @@ static __always_inline int ct_keep(const struct ct_key *k, const struct ct_val *
 		if (o && (!goes_on || !ct_moved(o, &flow->mirror)))
 			return 0;
 	}
-	if (established) {
-		table_update(ct_open, &flow->other, &flow->mirror, BPF_ANY);
-		/* A later packet tries again if the table has not grown yet. */
-		if (table_update(ct_open, &flow->key, &flow->val, BPF_ANY) && !known)
-			charge_share(&ct_shares, share_of(flow->val.svc, flow->key.proto), -2);
-	} else {
-		ct_leave(&flow->other, &flow->mirror);
-		if (!known)
-			return 0;
-		ct_leave(&flow->key, &flow->val);
-	}
-	ct_tell_agent(flow);
-	return 0;
+	return ct_store(known, established);
 }
 
 /*

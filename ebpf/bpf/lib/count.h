@@ -20,8 +20,8 @@ static __always_inline __u16 sample_random(void)
 	return b->random >> 48;
 }
 
-/* Returns this CPU's counters of a service, which take memory only from its first packet on. */
-static __always_inline struct svc_stat *svc_stat_of(__u32 index)
+/* Adds to this CPU's counters of a service, which take memory only from their first use on. */
+CHECKED_ONCE int add_svc_stat(__u32 index, __u32 packets, __u32 bytes, __u32 flows, __u32 refused)
 {
 	static const struct svc_stat empty = {};
 	struct svc_stat *stat;
@@ -29,30 +29,27 @@ static __always_inline struct svc_stat *svc_stat_of(__u32 index)
 	if (is_traced())
 		return 0;
 	stat = bpf_map_lookup_elem(&svc_stats, &index);
-	if (stat)
-		return stat;
-	bpf_map_update_elem(&svc_stats, &index, &empty, BPF_NOEXIST);
-	return bpf_map_lookup_elem(&svc_stats, &index);
+	if (!stat) {
+		bpf_map_update_elem(&svc_stats, &index, &empty, BPF_NOEXIST);
+		stat = bpf_map_lookup_elem(&svc_stats, &index);
+	}
+	if (!stat)
+		return 0;
+	stat->packets += packets;
+	stat->bytes += bytes;
+	stat->flows += flows;
+	stat->refused += refused;
+	return 0;
 }
 
 static __always_inline void count_svc(struct __sk_buff *skb, __u32 index)
 {
-	struct svc_stat *s = svc_stat_of(index);
-
-	if (s) {
-		s->packets += 1;
-		s->bytes += skb->len;
-	}
+	add_svc_stat(index, 1, skb->len, 0, 0);
 }
 
 static __always_inline void count_flow(__u32 index, __u32 refused)
 {
-	struct svc_stat *s = svc_stat_of(index);
-
-	if (s && refused)
-		s->refused += 1;
-	else if (s)
-		s->flows += 1;
+	add_svc_stat(index, 0, 0, !refused, refused);
 }
 
 /* Adds a frame of `len` bytes to the counters of a pair; `reason` is that of its drop, or 0. */

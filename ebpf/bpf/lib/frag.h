@@ -46,22 +46,23 @@ static __noinline int hold(struct __sk_buff *skb, const struct pkt *p, const str
 {
 	__be32 src = p->osrc, dst = p->odst;
 	struct held_key key = { .of = *k };
+	void *held = inner_map(&held_outer, swn_main);
 	struct held *old, *h = 0;
 	__u32 i, now = now_s();
 
 	/* Nodes of the swarm often send fragments of outer packets; no copies are needed. */
-	if (is_traced() || p->proto != IPPROTO_UDP || !is_served_address(&dst) ||
+	if (!held || is_traced() || p->proto != IPPROTO_UDP || !is_served_address(&dst) ||
 	    table_lookup(peers, &src))
 		return 0;
 	for (i = 0; i < HELD_PIECES; i++) {
 		key.number = i;
-		old = table_lookup(held, &key);
+		old = bpf_map_lookup_elem(held, &key);
 		if (!old || old->time + HELD_SECONDS < now)
 			break;
 	}
 	if (i < HELD_PIECES)
 		h = copy_frame(skb);
-	return h && !table_update(held, &key, h, BPF_ANY);
+	return h && !bpf_map_update_elem(held, &key, h, BPF_ANY);
 }
 
 /*
@@ -71,22 +72,23 @@ static __noinline int hold(struct __sk_buff *skb, const struct pkt *p, const str
 static __noinline int release(struct __sk_buff *skb, const struct frag_key *k)
 {
 	struct held_key key = { .of = *k };
+	void *held = inner_map(&held_outer, swn_main);
 	struct held *h, *first;
 	__u32 i; /* not on the stack: the verifier of Linux 6.1 would find no end of the loop */
 
-	if (is_traced() || !table_lookup(held, &key))
+	if (!held || is_traced() || !bpf_map_lookup_elem(held, &key))
 		return 0;
 	first = copy_frame(skb);
 	if (!first)
 		return 0;
 	for (i = 0; i < HELD_PIECES; i++) {
 		key.number = i;
-		h = table_lookup(held, &key);
+		h = bpf_map_lookup_elem(held, &key);
 		if (!h)
 			break;
 		if (h->time + HELD_SECONDS >= first->time && !put_frame(skb, h))
 			bpf_clone_redirect(skb, in_dev(skb), BPF_F_INGRESS);
-		table_delete(held, &key);
+		bpf_map_delete_elem(held, &key);
 	}
 	return put_frame(skb, first);
 }

@@ -265,7 +265,7 @@ maps! {
     /// Hashes of recent datagrams.
     Datagrams = "datagrams" Array (0) 4_096, u32 => u64;
     /// Fragments that wait for the first one of their datagram. The agent does not read them.
-    Held = "held" LruHash (0) 512 from 8 WhenFilled, [u32; 5] => HeldFrame;
+    Held = "held" LruHash (0) 512 from 8 BeforeWrite, [u32; 5] => HeldFrame;
     /// New TCP connections that are not in `policy_ct` and `policy_open` yet. The agent does not read them.
     PolicyRecent = "policy_recent" Array (0) 512, u32 => [u64; 6];
 }
