@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use swarmnet_tests::harness::lab::Lab;
+use swarmnet_tests::harness::lab::{Lab, wait_for};
 
 use crate::figures::Samples;
 use crate::report::{Row, Unit};
@@ -28,7 +28,11 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
         ours.push(began.elapsed().as_secs_f64() * 1e3);
     }
     for stack in 0..STACKS {
-        lab.docker(&format!("stack rm --detach=false status{stack}"));
+        // With --detach=false, the CLI may count an ended task twice, and then waits forever.
+        lab.docker(&format!("stack rm status{stack}"));
+        wait_for("the stack's tasks end", || {
+            !lab.sh("master", &format!("docker stack ps status{stack}")).ok()
+        });
     }
     let conditions = vec!["each service has one task and a published port".to_owned()];
     vec![Row {
