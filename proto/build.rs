@@ -7,10 +7,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("cargo:rerun-if-changed={file}");
     }
     let descriptors = protox::compile(files, ["."])?;
-    // These bytes are shared by thousands of messages, or are too many to copy.
+    // Thousands of messages share these bytes.
     tonic_prost_build::configure()
         .bytes(".swarmnet.v1.SessionMessage.shared_changes")
-        .bytes(".swarmnet.v1.RelayPiece.data")
         .btree_map(".")
         .compile_fds(descriptors)?;
     Ok(())

@@ -3,7 +3,6 @@
 use std::io;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
 use tokio::sync::mpsc;
 use tokio::time::interval;
@@ -11,8 +10,8 @@ use tonic::Streaming;
 
 use crate::v1::RelayPiece;
 
-/// Most bytes of a piece.
-pub const PIECE_BYTES: usize = 256 << 10;
+/// Bytes of a piece. Managers of every version refuse messages over `SHORT_MESSAGE_BYTES_MAX`.
+const PIECE_BYTES: usize = 32 << 10;
 /// Interval of the checks whether the user is still connected.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -30,14 +29,10 @@ pub async fn carry(
 ) -> io::Result<bool> {
     let (mut read, mut write) = split(stream);
     let sending = async {
-        let mut buffer = BytesMut::with_capacity(PIECE_BYTES);
         loop {
-            // Small pieces share a buffer. The next buffer reuses the memory if all of them have been sent.
-            if buffer.capacity() == 0 {
-                buffer.reserve(PIECE_BYTES);
-            }
-            let length = read.read_buf(&mut buffer).await?;
-            let data = buffer.split().freeze();
+            let mut data = vec![0; PIECE_BYTES];
+            let length = read.read(&mut data).await?;
+            data.truncate(length);
             let piece = RelayPiece { id: String::new(), data, end: length == 0 };
             outgoing.send(piece).await.map_err(io::Error::other)?;
             if length == 0 {

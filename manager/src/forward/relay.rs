@@ -32,7 +32,8 @@ use crate::ids::OsIds;
 /// Longest wait for the connection after the command, and for its first message.
 const ARRIVAL: Duration = Duration::from_secs(5);
 const COMMAND_REPEAT_INTERVAL: Duration = Duration::from_millis(500);
-
+/// Buffer between a relay and its user, in bytes.
+const BUFFER_BYTES: usize = 64 << 10;
 /// Messages queued for the network.
 const PIECES_QUEUED_MAX: usize = 2;
 
@@ -124,7 +125,7 @@ impl Relay for RelayService {
         let user = self.relays.take(&id, &peer.node_id);
         let user =
             user.ok_or_else(|| Status::not_found("no request is waiting for this connection"))?;
-        let (own, theirs) = duplex(relay::PIECE_BYTES);
+        let (own, theirs) = duplex(BUFFER_BYTES);
         user.send(theirs).map_err(|_| Status::cancelled("the client has disconnected"))?;
         let (outgoing_tx, outgoing_rx) = mpsc::channel(PIECES_QUEUED_MAX);
         // Ends when either side closes.
