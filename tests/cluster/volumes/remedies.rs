@@ -116,8 +116,11 @@ fn about_services(lab: &Lab) {
 
     lab.docker("service create --detach --name absent --constraint node.labels.no==node nginx");
     lab.docker("service create --detach --name web --label swarmnet.after=absent nginx");
+    // While the dependency exists, the fault is its own, and the wait counts as progress.
+    await_remedy(lab, "service absent");
+    lab.docker("service rm absent");
     follow(lab, "service web", ("master", "docker service update --label-rm"), "");
-    lab.docker("service rm absent web");
+    lab.docker("service rm web");
 
     lab.create(&format!("--name cache --replicas 3 --mount source=cache,target=/data {SLEEPER}"));
     follow(
