@@ -124,7 +124,7 @@ pub(crate) struct DaemonArgs {
     /// CA that signed the client certificates
     #[arg(long, value_name = "FILE", env = "SWARMNET_TLSCACERT")]
     pub(crate) tlscacert: Option<String>,
-    /// Server certificate for tls-addr
+    /// TLS certificate for tls-addr
     #[arg(long, value_name = "FILE", env = "SWARMNET_TLSCERT")]
     pub(crate) tlscert: Option<String>,
     /// Private key for tlscert
