@@ -258,7 +258,8 @@ mod tests {
 
     #[test]
     fn another_network_needs_all_names_anew() {
-        let (before, after) = (NodeView::new(), view(1));
+        let before = NodeView::new();
+        let after = view(1);
         assert_eq!(Names::default().updated(&before, &after), None);
     }
 }

@@ -51,8 +51,8 @@ pub(crate) async fn health(
             }
         }
         Err(busy) if busy.code() == Code::FailedPrecondition => {
-            let (what, effect) =
-                ("a connectivity test is in progress", "the state of the other nodes is unknown");
+            let what = "a connectivity test is in progress";
+            let effect = "the state of the other nodes is unknown";
             let waits = Alert::risk("swarm", what, effect, "try again in a few seconds");
             let alerts = own.alerts(None).await.into_iter().chain([waits]).collect();
             return Health { alerts, ..Health::default() };

@@ -63,8 +63,8 @@ impl Alert {
 
     /// Returns the alert for a warning about an object; `title` is like `service web`.
     pub fn warning(title: &str, text: &str) -> Self {
-        let (effect, remedy) =
-            ("it does not behave as configured", "fix the definition and redeploy it");
+        let effect = "it does not behave as configured";
+        let remedy = "fix the definition and redeploy it";
         Self::risk("swarm", format!("{title}: {text}"), effect, remedy)
     }
 

@@ -163,8 +163,8 @@ fn list(text: &str, parse: fn(&str) -> Option<Entry>, what: &str) -> Result<Vec<
     if entries(text).count() > POLICY_ENTRIES_MAX {
         return Err(format!("at most {POLICY_ENTRIES_MAX} entries"));
     }
-    let (expected, mut all) =
-        (format!("not a {what}; none cannot be combined with other entries"), Vec::<Entry>::new());
+    let expected = format!("not a {what}; none cannot be combined with other entries");
+    let mut all = Vec::<Entry>::new();
     for word in entries(text).filter(|_| text.trim() != "none") {
         let entry = all.last().and_then(|last| last.continued(word)).or_else(|| parse(word));
         all.push(expect(entry, word, &expected)?);

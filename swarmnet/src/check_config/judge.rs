@@ -138,11 +138,9 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     findings.extend(facts.nft_error.as_deref().map(nft));
     findings.extend(engine(facts));
     findings.extend(facts.option_alerts.iter().map(Finding::of_alert));
-    findings.extend(
-        facts.tls_error.iter().map(|it| {
-            Finding::bad(format!("tls-addr: {it}"), "specify the files that dockerd used")
-        }),
-    );
+    findings.extend(facts.tls_error.iter().map(|error| {
+        Finding::bad(format!("tls-addr: {error}"), "specify the files that dockerd used")
+    }));
     findings.extend(facts.lacks_forwarding.then(forwarding));
     findings.extend(facts.will_forward_ipv6.then(forwarding6));
     for port in [(Protocol::Tcp, CONTROL_PORT), (Protocol::Udp, DATA_PATH_PORT)] {

@@ -169,7 +169,8 @@ fn unanswered(error: &dyn std::error::Error) -> CallError {
 /// Returns the alert for a manager that should run on this node and does not: no other node knows
 /// the reason.
 fn manager_trouble(local: &LocalNode) -> Option<Alert> {
-    let (host, effect) = (OWN_HOST, "its manager is not participating in the swarm");
+    let host = OWN_HOST;
+    let effect = "its manager is not participating in the swarm";
     if local.state == LocalState::Locked {
         return Some(Alert::fault(host, "its manager is locked", effect, "docker swarm unlock"));
     }

@@ -87,7 +87,8 @@ struct Metrics(Registry);
 
 impl Metrics {
     fn of_node(&self, node: &AgentMetrics) -> prometheus::Result<()> {
-        let (drops, names) = ("Dropped packets", "DNS queries from containers");
+        let drops = "Dropped packets";
+        let names = "DNS queries from containers";
         self.counters("swarmnet_dropped_packets_total", drops, "reason", &node.drops)?;
         self.counters("swarmnet_names_total", names, "outcome", &node.names)?;
         let engine = "Whether the Docker Engine responds";
