@@ -10,6 +10,7 @@ use std::path::{Component, Path};
 use std::sync::OnceLock;
 use std::thread;
 
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::sys::statvfs::statvfs;
 use nix::unistd::syncfs;
@@ -79,6 +80,21 @@ pub(super) fn sync(root: &Handle) -> io::Result<()> {
     Ok(syncfs(File::open(root.path())?)?)
 }
 
+/// Lets the disk work on a large file during the transfer, and not only in the final `sync`.
+fn start_writeback(file: &File, offset: u64, length: u64) {
+    const STEP_BYTES: u64 = 8 << 20;
+    let start = offset - offset % STEP_BYTES;
+    if offset + length >= start + STEP_BYTES {
+        // Dirty pages stay in the cache despite this advice. `sync` reports the errors of the disk.
+        let _ = posix_fadvise(
+            file,
+            start.cast_signed(),
+            STEP_BYTES.cast_signed(),
+            PosixFadviseAdvice::POSIX_FADV_DONTNEED,
+        );
+    }
+}
+
 pub(super) fn free_bytes(directory: &Path) -> io::Result<u64> {
     let disk = statvfs(directory)?;
     Ok(disk.blocks_available() * disk.fragment_size())
@@ -146,7 +162,10 @@ pub(super) fn apply(root: &Handle, path: &Path, change: &Change, data: &[u8]) ->
     }
     match change {
         Change::Write { offset } => {
-            return parent.child(name)?.content(true)?.write_all_at(data, *offset);
+            let file = parent.child(name)?.content(true)?;
+            file.write_all_at(data, *offset)?;
+            start_writeback(&file, *offset, data.len() as u64);
+            return Ok(());
         }
         Change::Set { size, accessed, attributes } => {
             let handle = parent.child(name)?;
