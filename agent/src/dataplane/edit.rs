@@ -18,24 +18,11 @@ impl<K: Ord + Clone, V: Clone + PartialEq> Edit<K, V> {
         desired: &'a BTreeMap<K, V>,
         observed: &'a BTreeMap<K, V>,
     ) -> impl Iterator<Item = Self> + 'a {
-        Self::sets(desired, observed).chain(Self::removals(desired, observed))
-    }
-
-    /// Returns only the entries to set.
-    pub fn sets<'a>(
-        desired: &'a BTreeMap<K, V>,
-        observed: &'a BTreeMap<K, V>,
-    ) -> impl Iterator<Item = Self> + 'a {
         let differing = desired.iter().filter(|(key, value)| observed.get(key) != Some(value));
-        differing.map(|(key, value)| Self::Set(key.clone(), value.clone()))
-    }
-
-    /// Returns only the entries to remove.
-    pub fn removals<'a>(
-        desired: &'a BTreeMap<K, V>,
-        observed: &'a BTreeMap<K, V>,
-    ) -> impl Iterator<Item = Self> + 'a {
-        observed.keys().filter(|key| !desired.contains_key(key)).cloned().map(Self::Remove)
+        let gone = observed.keys().filter(|key| !desired.contains_key(key));
+        differing
+            .map(|(key, value)| Self::Set(key.clone(), value.clone()))
+            .chain(gone.cloned().map(Self::Remove))
     }
 
     /// Applies the change to a map in memory, as the kernel applies it to a BPF map.

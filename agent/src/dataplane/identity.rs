@@ -1,20 +1,16 @@
 //! Pure: identities of endpoints. They are hashes of names, so all nodes and versions agree without the managers,
 //! and a rule can name a caller that does not exist yet.
 
-use std::collections::hash_map::Entry;
-
-use sha2::{Digest as _, Sha256};
+use ring::digest::{SHA256, digest};
 use swarmnet_ebpf::abi::Identity;
 use swarmnet_model::labels::policy::STACK;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::view::{Backend, NetworkItem, assigned};
-use swarmnet_model::{Item, ItemKey, NodeView, ServiceId, TaskId};
-
-use crate::dataplane::lookup::Table;
+use swarmnet_model::{Item, ItemKey, NodeView, TaskId};
 
 /// Returns 64 bits of a cryptographic hash: a tenant must not find a name with the hash of another one.
 pub fn hash(bytes: impl AsRef<[u8]>) -> u64 {
-    u64::from_le_bytes(*Sha256::digest(bytes).first_chunk().expect("32 bytes"))
+    u64::from_le_bytes(*digest(&SHA256, bytes.as_ref()).as_ref().first_chunk().expect("32 bytes"))
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "a part of a hash")]
@@ -54,29 +50,20 @@ impl Names {
         }
     }
 
-    pub fn identity(&self, task: &TaskId, vni: u32) -> Identity {
-        Identity {
-            name: hash(&self.name),
-            stack: self.stack.as_ref().map_or(0, hash),
-            task: task_tag(task),
-            vni,
-        }
+    pub fn hashes(&self) -> NameHashes {
+        NameHashes { name: hash(&self.name), stack: self.stack.as_ref().map_or(0, hash) }
     }
 }
 
-/// Computes the identities of many backends, and hashes the names of a service only once.
-#[derive(Default)]
-pub struct Identities<'a>(Table<(ServiceId, Option<&'a str>), Identity>);
+/// Part of an identity that the tasks of a service share.
+#[derive(Clone, Copy, Debug)]
+pub struct NameHashes {
+    name: u64,
+    stack: u64,
+}
 
-impl<'a> Identities<'a> {
-    pub fn of(&mut self, backend: &'a Backend, vni: u32) -> Identity {
-        let compute = || Names::of_backend(backend).identity(&backend.task_id, vni);
-        let Some(service) = &backend.service_id else { return compute() };
-        match self.0.entry((service.clone(), backend.stack.as_deref())) {
-            Entry::Vacant(entry) => *entry.insert(compute()),
-            Entry::Occupied(entry) => {
-                Identity { task: task_tag(&backend.task_id), vni, ..*entry.get() }
-            }
-        }
+impl NameHashes {
+    pub fn identity(self, task_tag: u32, vni: u32) -> Identity {
+        Identity { name: self.name, stack: self.stack, task: task_tag, vni }
     }
 }

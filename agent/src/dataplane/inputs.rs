@@ -10,15 +10,13 @@ use swarmnet_ebpf::abi;
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::view::{
-    AssignedTask, Backend, BackendState, NetworkItem, Peer, ServiceItem, assigned, backends,
-    data_path_port, encryption_scope, network, networks, node_addr, peer, peers, service, services,
-    tasks,
+    AssignedTask, Backend, NetworkItem, Peer, ServiceItem, assigned, backends, data_path_port,
+    encryption_scope, network, networks, node_addr, peer, peers, service, services, tasks,
 };
-use swarmnet_model::{Attachment, NetworkId, NodeId, NodeView, Protocol, ServiceId, TaskId};
+use swarmnet_model::{NetworkId, NodeId, NodeView, Protocol, ServiceId, TaskId};
 
-use crate::dataplane::lookup::Directory;
 use crate::dataplane::node_rules::NodeRules;
-use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
+use crate::dataplane::numbers::Numbers;
 use crate::endpoint_journal::{Endpoint, EndpointJournal, device_names};
 use crate::host_ports::port_owners::PortId;
 use crate::netlink::ipv6::Route6;
@@ -65,11 +63,6 @@ impl Inputs {
 
     pub fn backends(&self) -> impl Iterator<Item = &Backend> {
         backends(&self.view)
-    }
-
-    /// Returns the backends that services send clients to, or did until a moment ago.
-    pub fn serving(&self) -> impl Iterator<Item = &Backend> {
-        self.backends().filter(|b| b.service_id.is_some() && b.state != BackendState::Placed)
     }
 
     pub fn tasks(&self) -> impl Iterator<Item = &AssignedTask> {
@@ -192,66 +185,6 @@ impl Inputs {
     /// Returns the gateway endpoint of a task of this node, with its device.
     pub fn gateway_of(&self, task: &TaskId) -> Option<(&Endpoint, &Link)> {
         self.endpoints_of(task).find(|(e, _)| e.is_gateway())
-    }
-
-    /// Returns the ways on which a backend serves its service's clients: the networks on which the
-    /// service has a VIP, and the mesh (without an attachment). A removed service gets no new ways,
-    /// but its backends keep the ways that have a number until their tasks end.
-    pub fn ways_to<'a>(
-        &'a self,
-        backend: &'a Backend,
-        service: Option<&'a ServiceItem>,
-        directory: &'a Directory<'a>,
-    ) -> impl Iterator<Item = (BackendKey, Option<&'a Attachment>)> {
-        let led = move |attachment: Option<&Attachment>, key: &BackendKey| match service {
-            None => self.numbers.backends.contains_key(key),
-            Some(service) => attachment.map_or(!service.ports.is_empty(), |attachment| {
-                service.vips.iter().any(|vip| vip.network_id == attachment.network_id)
-            }),
-        };
-        let in_mesh = backend.gateway.or(backend.encrypted_gateway).is_some()
-            || backend.node_id == self.node_id;
-        let mesh = in_mesh.then_some((abi::VNI_HOST, None));
-        let overlays = backend.attachments.iter().filter_map(|attachment| {
-            Some((directory.network(&attachment.network_id)?.vni.get(), Some(attachment)))
-        });
-        let keyed = mesh.into_iter().chain(overlays).map(|(vni, attachment)| {
-            (BackendKey { task: backend.task_id.clone(), vni }, attachment)
-        });
-        keyed.filter(move |(key, attachment)| led(*attachment, key))
-    }
-
-    /// Returns the nodes, services and backends that need a number.
-    pub fn wanted(&self) -> NumberedKeys {
-        let others = self.peers().filter(|peer| peer.node_id != self.node_id);
-        let nodes = others.map(|peer| peer.node_id.clone()).collect();
-        NumberedKeys { nodes, ..self.wanted_without_nodes() }
-    }
-
-    /// Returns the services and backends that need a number, in a time that does not grow with the
-    /// number of nodes.
-    pub fn wanted_without_nodes(&self) -> NumberedKeys {
-        let mut wanted = NumberedKeys::default();
-        for service in self.services() {
-            let vips = service.vips.iter().map(|vip| vip.network_id.clone());
-            wanted.services.extend(vips.map(|net| ServiceKey::Vip(service.id.clone(), net)));
-            if !service.ports.is_empty() {
-                wanted.services.insert(ServiceKey::Mesh(service.id.clone()));
-            }
-        }
-        // A set that is collected from a list costs a fraction of a set that grows entry by entry.
-        let directory = Directory::of(&self.view);
-        let ways = |backend| {
-            let service = directory.service_of(backend).map(|(_, service)| service);
-            self.ways_to(backend, service, &directory).map(|(key, _)| key)
-        };
-        wanted.backends = self.serving().flat_map(ways).collect();
-        for task in self.host_tasks() {
-            let id = task.task.id.clone();
-            wanted.services.insert(ServiceKey::Host(id.clone()));
-            wanted.backends.insert(BackendKey { task: id, vni: abi::VNI_HOST });
-        }
-        wanted
     }
 }
 

@@ -2,11 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Range;
+use std::hash::Hash;
 use std::iter::Peekable;
-
-use swarmnet_model::view::{Backend, NetworkItem, ServiceItem};
-use swarmnet_model::view::{networks, services};
-use swarmnet_model::{NetworkId, NodeView, ServiceId};
 
 /// Number of entries that a cursor steps over before it searches the map.
 const STEPS_MAX: usize = 4;
@@ -14,30 +11,33 @@ const STEPS_MAX: usize = 4;
 /// Hash map for one look-up per backend, which is faster than in an ordered map. The order of its
 /// entries is never used.
 #[expect(clippy::disallowed_types, reason = "no order of a hash reaches a plan")]
-pub type Table<K, V> = std::collections::HashMap<K, V>;
+pub type Table<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
-/// Services and networks of a view, by id.
-pub struct Directory<'a> {
-    services: Table<ServiceId, (u32, &'a ServiceItem)>,
-    networks: BTreeMap<&'a NetworkId, &'a NetworkItem>,
+/// List of distinct keys, in the order in which they were added.
+pub struct Positions<K> {
+    keys: Vec<K>,
+    positions: Table<K, u32>,
 }
 
-impl<'a> Directory<'a> {
-    pub fn of(view: &'a NodeView) -> Self {
-        let numbered = (0..).zip(services(view));
-        Self {
-            services: numbered.map(|(n, service)| (service.id.clone(), (n, service))).collect(),
-            networks: networks(view).map(|network| (&network.id, network)).collect(),
+impl<K> Default for Positions<K> {
+    fn default() -> Self {
+        Self { keys: Vec::new(), positions: Table::default() }
+    }
+}
+
+impl<K: Clone + Eq + Hash> Positions<K> {
+    pub fn find_or_add(&mut self, key: &K) -> u32 {
+        if let Some(position) = self.positions.get(key) {
+            return *position;
         }
+        let position = u32::try_from(self.keys.len()).expect("a view fits into memory");
+        self.positions.insert(key.clone(), position);
+        self.keys.push(key.clone());
+        position
     }
 
-    /// Returns the service of a backend, with its position in the view.
-    pub fn service_of(&self, backend: &Backend) -> Option<(u32, &'a ServiceItem)> {
-        self.services.get(backend.service_id.as_ref()?).copied()
-    }
-
-    pub fn network(&self, id: &NetworkId) -> Option<&'a NetworkItem> {
-        self.networks.get(id).copied()
+    pub fn into_keys(self) -> Vec<K> {
+        self.keys
     }
 }
 

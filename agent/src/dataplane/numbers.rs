@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize, Serializer};
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
+use crate::dataplane::sorted_map::SortedMap;
+
 /// Indexes of map `nodes` for the clear tunnel; index 0 is this node.
 pub const NODES_MAX: u32 = swarmnet_ebpf::abi::NODE_ENCRYPTED;
 /// Size of map `svc`; index 0 is never used.
@@ -82,7 +84,8 @@ impl TryFrom<String> for BackendKey {
 pub struct NumberedKeys {
     pub nodes: BTreeSet<NodeId>,
     pub services: BTreeSet<ServiceKey>,
-    pub backends: BTreeSet<BackendKey>,
+    /// Sorted, without duplicates.
+    pub backends: Vec<BackendKey>,
 }
 
 /// Numbers that were given on this node since it booted.
@@ -121,20 +124,18 @@ pub struct MissingNumbers {
     pub without_room: usize,
 }
 
-impl NumberChange {
-    fn backend(&self) -> Option<(&BackendKey, u32)> {
-        if let Self::Backend(key, id) = self { Some((key, *id)) } else { None }
-    }
-}
-
 impl NumberedKeys {
+    fn has_backend(&self, key: &BackendKey) -> bool {
+        self.backends.binary_search(key).is_ok()
+    }
+
     /// Returns the keys that are not in `other`.
     #[must_use]
     pub fn without(&self, other: &Self) -> Self {
         Self {
             nodes: self.nodes.difference(&other.nodes).cloned().collect(),
             services: self.services.difference(&other.services).cloned().collect(),
-            backends: self.backends.difference(&other.backends).cloned().collect(),
+            backends: self.backends.iter().filter(|key| !other.has_backend(key)).cloned().collect(),
         }
     }
 }
@@ -182,17 +183,20 @@ impl Numbers {
     /// Applies changes, in order.
     pub fn take_all(&mut self, entries: &[NumberChange]) {
         let forgets = |entry: &NumberChange| matches!(entry, NumberChange::ForgetBackend(_));
-        if self.backends.is_empty() && !entries.iter().any(forgets) {
-            // A map that is collected from a list costs a fraction of a map that grows entry by
-            // entry.
-            let backends = entries.iter().filter_map(NumberChange::backend);
-            self.backends = backends.map(|(key, id)| (key.clone(), id)).collect();
-            let last = entries.iter().filter_map(NumberChange::backend).map(|(_, id)| id).max();
-            self.last_backend = self.last_backend.max(last.unwrap_or_default());
-            let others = entries.iter().filter(|entry| entry.backend().is_none());
-            return others.for_each(|entry| self.take(entry));
+        if entries.len() < self.backends.len() || entries.iter().any(forgets) {
+            return entries.iter().for_each(|entry| self.take(entry));
         }
-        entries.iter().for_each(|entry| self.take(entry));
+        // Collecting a map from a list is much faster than inserting each entry.
+        let mut backends = Vec::with_capacity(entries.len());
+        for entry in entries {
+            if let NumberChange::Backend(key, id) = entry {
+                self.last_backend = self.last_backend.max(*id);
+                backends.push((key.clone(), *id));
+            } else {
+                self.take(entry);
+            }
+        }
+        self.backends.append(&mut backends.into_iter().collect());
     }
 
     /// Applies a change.
@@ -238,7 +242,7 @@ impl Numbers {
         wanted: &NumberedKeys,
         nodes_held: &BTreeMap<u32, impl Sized>,
         services_held: &BTreeMap<u32, impl Sized>,
-        backends_held: &BTreeMap<u32, impl Sized>,
+        backends_held: &SortedMap<u32, impl Copy + PartialEq>,
     ) -> NumberedKeys {
         let services = self.services.iter().filter(|(key, index)| {
             !wanted.services.contains(key) && !services_held.contains_key(index)
@@ -246,7 +250,7 @@ impl Numbers {
         let backends = self
             .backends
             .iter()
-            .filter(|(key, id)| !wanted.backends.contains(key) && !backends_held.contains_key(id));
+            .filter(|(key, id)| !wanted.has_backend(key) && !backends_held.contains_key(id));
         let nodes = self
             .nodes
             .iter()
@@ -305,7 +309,7 @@ mod tests {
 
     fn forget(numbers: &mut Numbers, wanted: &NumberedKeys, services: &[u32], backends: &[u32]) {
         let held = |of: &[u32]| of.iter().map(|number| (*number, ())).collect::<BTreeMap<_, _>>();
-        let gone = numbers.unwanted(wanted, &held(&[]), &held(services), &held(backends));
+        let gone = numbers.unwanted(wanted, &held(&[]), &held(services), &held(backends).into());
         numbers.forgotten(&gone).iter().for_each(|entry| numbers.take(entry));
     }
 

@@ -3,8 +3,10 @@
 //! `web`, `tasks.web`, `web.1`, `web.1.<id>` and `_http._tcp.web` are in one group, so an index of
 //! groups is much smaller than one of names.
 
+use std::hash::{BuildHasher as _, Hasher as _};
 use std::net::Ipv4Addr;
 
+use foldhash::fast::FixedState;
 use swarmnet_model::view::{Backend, Item, ItemKey, ServiceItem};
 use swarmnet_model::{NetworkId, NodeView};
 
@@ -12,7 +14,6 @@ use super::name::labels;
 
 /// Consecutive addresses in one group of reverse names.
 const ADDRESSES_PER_GROUP: u32 = 64;
-const FNV_PRIME: u64 = 0x0100_0000_01b3;
 
 /// Hash that related names share. A collision only makes a group larger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,8 +42,11 @@ impl GroupKey {
                 first = Some(label);
             }
         }
-        let bytes = first.unwrap_or_default().iter().map(u8::to_ascii_lowercase);
-        Self(bytes.fold(0, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME)))
+        let mut hasher = FixedState::default().build_hasher();
+        for byte in first.unwrap_or_default() {
+            hasher.write_u8(byte.to_ascii_lowercase());
+        }
+        Self(hasher.finish())
     }
 }
 

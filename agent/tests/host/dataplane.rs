@@ -1,6 +1,7 @@
 //! The data plane against a real Docker Engine: containers wired by the plugin protocol, reached
 //! through overlay, VIP and published port, on a host of their own.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use futures::future::join_all;
@@ -12,8 +13,8 @@ use swarmnet_agent::wiring::{TaskNetwork, Wiring};
 use swarmnet_model::network::endpoint::{EndpointSpec, PortSpec};
 use swarmnet_model::view::{Backend, BackendState, NetworkItem, ServiceItem};
 use swarmnet_model::{
-    EndpointMode, NodeId, NodeView, Protocol, PublishMode, Task, TaskState, TaskStatus, Timestamp,
-    Vip, testing,
+    EndpointMode, ItemKey, NodeId, NodeView, Protocol, PublishMode, ServiceId, Task, TaskState,
+    TaskStatus, Timestamp, Vip, testing,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -331,6 +332,43 @@ fn joins_at_the_same_time_succeed_or_fail_each_by_itself() {
         let joined = join_all(numbers.clone().map(join)).await;
         assert_eq!(joined, Vec::from_iter(numbers.map(|n| (is_known(&n), is_known(&n)))));
         assert_eq!(plane.pending().await.unwrap(), Vec::<String>::new());
+        plane.shutdown().await;
+    });
+}
+
+fn add_remote_backends(view: &mut NodeView, count: u32, state: BackendState) {
+    for number in 0..count {
+        let address = Ipv4Addr::from_bits(Ipv4Addr::new(10, 0, 1, 5).to_bits() + number);
+        let backend = Backend {
+            service_id: Some(ServiceId::from_text(SERVICE)),
+            state,
+            attachments: vec![testing::attachment(NETWORK, &format!("{address}/16"))],
+            ..testing::backend(&format!("remote{number}"), "node2")
+        };
+        view.extend([testing::keyed(backend)]);
+    }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn many_backends_are_written_and_outlast_their_service_while_they_drain() {
+    // Enough for growing tables and parallel writes, but not for a round over the whole maps.
+    const BACKENDS: u32 = 9_000;
+    on_a_new_host(|host| async move {
+        host.add_client();
+        let plane = start_data_plane(&host, Attach::Auto, &Sockets::open().unwrap()).await;
+        let mut view = base_view();
+        add_remote_backends(&mut view, BACKENDS, BackendState::Active);
+        tell(&plane, 1, &view).await;
+        assert_eq!(plane.pending().await.unwrap().first(), None);
+
+        view.remove(&ItemKey::Service(ServiceId::from_text(SERVICE)));
+        add_remote_backends(&mut view, BACKENDS, BackendState::Draining);
+        tell(&plane, 2, &view).await;
+        assert_eq!(plane.pending().await.unwrap().first(), None);
+
+        tell(&plane, 3, &base_view()).await;
+        assert_eq!(plane.pending().await.unwrap().first(), None);
         plane.shutdown().await;
     });
 }

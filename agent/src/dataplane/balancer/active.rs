@@ -18,21 +18,18 @@ pub(super) struct ActiveBackend<'a> {
 pub(super) struct ActiveBackends<'a>(Vec<ActiveBackend<'a>>);
 
 impl<'a> ActiveBackends<'a> {
+    /// Expects the backends in the order of their tasks.
+    pub(super) fn new(mut backends: Vec<ActiveBackend<'a>>) -> Self {
+        backends.sort_by_key(|active| (active.service, active.vni));
+        Self(backends)
+    }
+
     /// Returns the backends of a service on a network; `vni` 0: in the mesh.
     pub(super) fn of(&self, service: u32, vni: u32) -> &[ActiveBackend<'a>] {
         let key = (service, vni);
         let from = self.0.partition_point(|active| (active.service, active.vni) < key);
         let rest = self.0.get(from..).unwrap_or_default();
-        let count = rest.partition_point(|active| (active.service, active.vni) == key);
+        let count = rest.iter().take_while(|active| (active.service, active.vni) == key).count();
         rest.get(..count).unwrap_or_default()
-    }
-}
-
-impl<'a> FromIterator<ActiveBackend<'a>> for ActiveBackends<'a> {
-    /// Expects the backends in the order of their tasks.
-    fn from_iter<I: IntoIterator<Item = ActiveBackend<'a>>>(active: I) -> Self {
-        let mut all: Vec<_> = active.into_iter().collect();
-        all.sort_by_key(|active| (active.service, active.vni));
-        Self(all)
     }
 }

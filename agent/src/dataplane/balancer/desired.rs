@@ -5,55 +5,50 @@ use std::collections::BTreeSet;
 use swarmnet_ebpf::abi::{self, Backend, Be32};
 use swarmnet_model::locality::Locality;
 use swarmnet_model::view::{self, BackendState};
-use swarmnet_model::{Attachment, TaskId};
+use swarmnet_model::{NodeId, TaskId};
 
 use super::active::{ActiveBackend, ActiveBackends};
 use super::{ServiceEntry, State, maglev, rendezvous};
-use crate::dataplane::identity::has_policy;
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::lookup::{Cursor, Directory};
+use crate::dataplane::lookup::Cursor;
 use crate::dataplane::numbers::{BackendKey, ServiceKey};
+use crate::dataplane::placements::{BackendAddress, PlacedBackend, Placements};
+use crate::dataplane::sorted_map::SortedMap;
 use crate::endpoint_journal::Endpoint;
 use crate::netlink::link::Link;
 
 /// Returns services with their active backends; draining backends are entries without a slot.
-pub fn desired(inputs: &Inputs) -> State {
+pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
     let mut state = State { sockets: inputs.has_cgroup2, ..State::default() };
-    let mut entries = Vec::with_capacity(inputs.view.len());
-    let mut active = Vec::with_capacity(inputs.view.len());
+    let mut entries = Vec::with_capacity(placements.address_count());
+    let mut active = Vec::with_capacity(placements.address_count());
     let mut down = Vec::new();
-    // The services are walked once, and each number is looked up once: a view may hold a hundred
-    // thousand backends.
-    let directory = Directory::of(&inputs.view);
     let mut numbers = Cursor::new(&inputs.numbers.backends);
-    for backend in inputs.serving() {
-        let (service, item) = directory.service_of(backend).unzip();
-        for (key, attachment) in inputs.ways_to(backend, item, &directory) {
-            let Some(id) = numbers.find(&key).copied() else { continue };
-            let Some(value) = entry(inputs, &directory, backend, key.vni, attachment) else {
-                continue;
-            };
-            entries.push((id, value));
-            let candidates = match backend.state {
-                BackendState::Active => &mut active,
-                BackendState::Down => &mut down,
-                BackendState::Placed | BackendState::Draining => continue,
-            };
-            if let Some(service) = service {
-                candidates.push(ActiveBackend {
-                    service,
-                    vni: key.vni,
-                    task: &backend.task_id,
-                    node: &backend.node_id,
-                    id,
-                });
-            }
+    for (backend, address) in placements.balanced_addresses() {
+        let key = BackendKey { task: backend.task.clone(), vni: address.vni };
+        let node = placements.node_of(backend);
+        let Some(id) = numbers.find(&key).copied() else { continue };
+        let Some(value) = entry(inputs, backend, node, address) else { continue };
+        entries.push((id, value));
+        let candidates = match backend.state {
+            BackendState::Active => &mut active,
+            BackendState::Down => &mut down,
+            BackendState::Placed | BackendState::Draining => continue,
+        };
+        if let Some(service) = placements.position_in_view(backend) {
+            candidates.push(ActiveBackend {
+                service,
+                vni: address.vni,
+                task: &backend.task,
+                node,
+                id,
+            });
         }
     }
-    state.backends = entries.into_iter().collect();
+    state.backends = SortedMap::new(entries, u64::from);
     keep_last_backends(&active, &mut down, &mut state);
     active.extend(down);
-    let active = active.into_iter().collect();
+    let active = ActiveBackends::new(active);
     add_vips(inputs, &active, &mut state);
     add_mesh(inputs, &active, &mut state);
     add_host_ports(inputs, &mut state);
@@ -73,44 +68,41 @@ fn keep_last_backends(
     }
     down.retain(|it| unserved.contains(&(it.service, it.vni)));
     for backend in down {
-        state.backends.entry(backend.id).and_modify(|it| it.state = abi::BE_ACTIVE);
+        if let Some(entry) = state.backends.get(&backend.id).copied() {
+            state.backends.insert(backend.id, Backend { state: abi::BE_ACTIVE, ..entry });
+        }
     }
 }
 
-/// Returns the map entry of a backend for an attachment, or for the mesh.
+/// Returns the map entry for an address of a backend.
 fn entry(
     inputs: &Inputs,
-    directory: &Directory<'_>,
-    backend: &view::Backend,
-    vni: u32,
-    attachment: Option<&Attachment>,
+    backend: &PlacedBackend,
+    node: &NodeId,
+    address: &BackendAddress,
 ) -> Option<Backend> {
-    let (encrypted, has_policy) = match attachment {
-        Some(attachment) => directory
-            .network(&attachment.network_id)
-            .map(|it| (it.encrypted, has_policy(backend, it).into()))?,
-        None => (backend.encrypted_gateway.is_some(), 0),
+    let vni = address.vni;
+    let is_mesh = vni == abi::VNI_HOST;
+    let location = match inputs.node_index(node, address.is_encrypted)? {
+        0 if is_mesh => place(inputs.gateway_of(&backend.task)?),
+        0 => place(local(inputs, &backend.task, vni)?),
+        node => Backend {
+            addr: Be32::new(address.ip?),
+            node,
+            has_policy: address.has_policy.into(),
+            ..Backend::default()
+        },
     };
-    // Without a backend, a node that cannot encrypt refuses clients at once.
-    let encrypted_gateway = || backend.encrypted_gateway.filter(|_| inputs.has_tunnel_key());
-    let place = match (inputs.node_index(&backend.node_id, encrypted)?, attachment) {
-        (0, Some(_)) => local(inputs, &backend.task_id, vni).map(place),
-        (0, None) => inputs.gateway_of(&backend.task_id).map(place),
-        (node, attachment) => {
-            attachment.map(|a| a.address.ip()).or(backend.gateway).or_else(encrypted_gateway).map(
-                |addr| Backend { addr: Be32::new(addr), node, has_policy, ..Backend::default() },
-            )
-        }
-    };
-    let kind = if attachment.is_some() { abi::BE_VIP } else { abi::BE_MESH };
-    Some(Backend { vni, kind, state: map_state(backend.state), ..place? })
+    let kind = if is_mesh { abi::BE_MESH } else { abi::BE_VIP };
+    Some(Backend { vni, kind, state: map_state(backend.state), ..location })
 }
 
 fn add_vips(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
+    let mut numbers = Cursor::new(&inputs.numbers.services);
     for (place, service) in (0..).zip(inputs.services()) {
         for vip in &service.vips {
             let key = ServiceKey::Vip(service.id.clone(), vip.network_id.clone());
-            let found = inputs.network(&vip.network_id).zip(inputs.numbers.services.get(&key));
+            let found = inputs.network(&vip.network_id).zip(numbers.find(&key));
             let Some((network, index)) = found else { continue };
             let vni = network.vni.get();
             let active = active.of(place, vni);
@@ -193,7 +185,9 @@ fn add_host_ports(inputs: &Inputs, state: &mut State) {
         let stops = task.task.desired_state.is_terminal();
         let be_state = if stops { abi::BE_DRAINING } else { abi::BE_ACTIVE };
         let value = Backend { state: be_state, kind: abi::BE_MESH, ..place(gateway) };
-        state.backends.entry(backend).or_insert(value);
+        if !state.backends.contains_key(&backend) {
+            state.backends.insert(backend, value);
+        }
         if stops {
             continue;
         }
@@ -301,13 +295,18 @@ mod tests {
             numbers: Arc::new(numbers.clone()),
             has_cgroup2: true,
         };
-        numbers.missing(&inputs.wanted()).entries.iter().for_each(|entry| numbers.take(entry));
+        let placements = Placements::of(&inputs, numbers);
+        numbers
+            .missing(&placements.wanted(&inputs))
+            .entries
+            .iter()
+            .for_each(|entry| numbers.take(entry));
         inputs.numbers = Arc::new(numbers.clone());
-        let state = desired(&inputs);
+        let state = desired(&inputs, &placements);
         let services = state.services.values().map(|s| {
             format!("service vip={} slots={:?} mesh={}", s.vip, s.vip_slots, s.mesh_slots.len())
         });
-        let backends = state.backends.iter().map(|(id, b)| format!("{id} {}", b.brief()));
+        let backends = state.backends.entries().iter().map(|(id, b)| format!("{id} {}", b.brief()));
         services.chain(backends).collect::<Vec<_>>().join("\n")
     }
 

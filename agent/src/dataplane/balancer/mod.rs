@@ -25,11 +25,13 @@ use std::collections::BTreeMap;
 
 use swarmnet_ebpf::abi::{Backend, Be32};
 
+use crate::dataplane::sorted_map::SortedMap;
+
 /// Services by index, backends by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     pub services: BTreeMap<u32, ServiceEntry>,
-    pub backends: BTreeMap<u32, Backend>,
+    pub backends: SortedMap<u32, Backend>,
     /// True if the socket programs are on the cgroup.
     pub sockets: bool,
 }

@@ -23,7 +23,7 @@ pub fn observe(kernel: &Kernel, numbers: &Numbers, extent: &ReadExtent) -> Resul
     let keys = match extent {
         ReadExtent::Everything => {
             let services = services(maps, numbers.highest_service())?;
-            let backends = maps.entries::<Backends>()?;
+            let backends = maps.entries::<Backends>()?.into();
             return Ok(State { services, backends, sockets });
         }
         ReadExtent::Keys(keys) => keys,
@@ -33,7 +33,9 @@ pub fn observe(kernel: &Kernel, numbers: &Numbers, extent: &ReadExtent) -> Resul
         state.services.extend(service(maps, *index)?.map(|entry| (*index, entry)));
     }
     for id in &keys.backends {
-        state.backends.extend(maps.get::<Backends>(id)?.map(|backend| (*id, backend)));
+        if let Some(backend) = maps.get::<Backends>(id)? {
+            state.backends.insert(*id, backend);
+        }
     }
     Ok(state)
 }

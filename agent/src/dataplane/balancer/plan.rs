@@ -58,11 +58,15 @@ impl fmt::Display for Action {
 /// Returns the changes that turn `observed` into `desired`. Backends are written before the
 /// services that name them, and removed after these services.
 pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item = Action> {
-    let set = Edit::sets(&desired.backends, &observed.backends).map(Action::Backend);
+    let set = desired
+        .backends
+        .changed_from(&observed.backends)
+        .map(|(id, backend)| Action::Backend(Edit::Set(id, backend)));
     let services = Edit::between(&desired.services, &observed.services)
         .filter(|edit| !is_served(edit, observed))
         .map(Action::Service);
-    let gone = Edit::removals(&desired.backends, &observed.backends).map(Action::Backend);
+    let gone =
+        observed.backends.keys_missing_in(&desired.backends).map(Edit::Remove).map(Action::Backend);
     let sockets = match (desired.sockets, observed.sockets) {
         (true, false) => Some(Action::AttachSockets),
         (false, true) => Some(Action::DetachSockets),
@@ -87,6 +91,7 @@ mod tests {
     use swarmnet_ebpf::abi::{BE_ACTIVE, BE_DRAINING};
 
     use super::*;
+    use crate::dataplane::sorted_map::SortedMap;
 
     fn state(ids: &[u32], draining: u32) -> State {
         let entry = |id: &u32| {
@@ -96,13 +101,14 @@ mod tests {
         let slots: Vec<u32> = ids.iter().copied().filter(|id| *id != draining).collect();
         let service = ServiceEntry { vip_slots: slots, ..ServiceEntry::default() };
         let services = if ids.is_empty() { [].into() } else { [(1, service)].into() };
-        let backends = ids.iter().map(entry).collect();
+        let backends = SortedMap::new(ids.iter().map(entry).collect(), u64::from);
         State { services, backends, sockets: draining != 9 }
     }
 
     fn fold(state: &mut State, action: &Action) {
         match action {
-            Action::Backend(edit) => edit.fold(&mut state.backends),
+            Action::Backend(Edit::Set(id, backend)) => state.backends.insert(*id, *backend),
+            Action::Backend(Edit::Remove(id)) => state.backends.retain(|other| other != id),
             Action::Service(edit) => edit.fold(&mut state.services),
             Action::AttachSockets => state.sockets = true,
             Action::DetachSockets => state.sockets = false,

@@ -10,10 +10,11 @@ use swarmnet_model::network::encrypted_mtu;
 use swarmnet_model::view::NetworkItem;
 
 use super::{Device, State};
-use crate::dataplane::identity::{Identities, has_policy};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::lookup::Directory;
+use crate::dataplane::lookup::Cursor;
 use crate::dataplane::numbers::ServiceKey;
+use crate::dataplane::placements::Placements;
+use crate::dataplane::sorted_map::SortedMap;
 use crate::netlink::link::{Framing, Link};
 
 /// Entries of map `eps`; for one address, the most specific source comes last.
@@ -23,9 +24,9 @@ type Addresses = Vec<(EpKey, Ep)>;
 ///
 /// Addresses are keyed by (VNI, address). If two sources name one address, the more specific source
 /// wins: local endpoint, then placement, then VIP, then the network's gateway.
-pub fn desired(inputs: &Inputs) -> State {
+pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
     let Some(own) = inputs.underlay_addr() else { return State::default() };
-    let mut state = addresses(inputs);
+    let mut state = addresses(inputs, placements);
     state.device = Some(Device {
         port: inputs.data_path_port(),
         up: true,
@@ -101,7 +102,7 @@ fn direct_uplinks(inputs: &Inputs) -> BTreeSet<u32> {
 }
 
 /// Returns only the overlay addresses.
-pub fn addresses(inputs: &Inputs) -> State {
+pub fn addresses(inputs: &Inputs, placements: &Placements) -> State {
     let mut all = Addresses::with_capacity(inputs.view.len());
     if inputs.node_addr().is_none() {
         return State::default();
@@ -111,20 +112,18 @@ pub fn addresses(inputs: &Inputs) -> State {
         all.push(place(network, network.subnet.gateway, gateway));
     }
     add_vips(inputs, &mut all);
-    add_placements(inputs, &mut all);
+    add_placements(inputs, placements, &mut all);
     add_local(inputs, &mut all);
-    // Sorting the keys alone moves less memory.
-    all.sort_by_cached_key(|(key, _)| (key.vni, key.addr.addr().to_bits()));
-    // A map that is collected from a list costs a fraction of a map that grows entry by entry. If
-    // two values have the same key, the later value stays.
-    State { eps: all.into_iter().collect(), ..State::default() }
+    let eps = SortedMap::new(all, |key| sort_key(key.vni, key.addr.addr()));
+    State { eps, ..State::default() }
 }
 
 fn add_vips(inputs: &Inputs, addresses: &mut Addresses) {
+    let mut numbers = Cursor::new(&inputs.numbers.services);
     for service in inputs.services() {
         for vip in &service.vips {
             let key = ServiceKey::Vip(service.id.clone(), vip.network_id.clone());
-            let found = inputs.network(&vip.network_id).zip(inputs.numbers.services.get(&key));
+            let found = inputs.network(&vip.network_id).zip(numbers.find(&key));
             if let Some((network, svc)) = found {
                 let value = Ep { kind: abi::EP_VIP, svc: *svc, ..ep() };
                 addresses.push(place(network, vip.address.ip(), value));
@@ -135,38 +134,46 @@ fn add_vips(inputs: &Inputs, addresses: &mut Addresses) {
 
 /// Adds the addresses of tasks on other nodes. Tasks of this node are not taken from the view:
 /// their addresses exist once they are joined.
-fn add_placements(inputs: &Inputs, addresses: &mut Addresses) {
-    let directory = Directory::of(&inputs.view);
-    let mut identities = Identities::default();
-    for backend in inputs.backends().filter(|backend| backend.node_id != inputs.node_id) {
-        for attachment in &backend.attachments {
-            if let Some(network) = directory.network(&attachment.network_id)
-                && let Some(node) = inputs.node_index(&backend.node_id, network.encrypted)
-            {
-                let identity = identities.of(backend, network.vni.get());
-                let value = Ep {
-                    kind: abi::EP_REMOTE,
-                    node,
-                    identity,
-                    has_policy: has_policy(backend, network).into(),
-                    ..ep()
-                };
-                addresses.push(place(network, attachment.address.ip(), value));
-            }
+fn add_placements(inputs: &Inputs, placements: &Placements, addresses: &mut Addresses) {
+    for (backend, address) in placements.overlay_addresses() {
+        if let Some(node @ 1..) =
+            inputs.node_index(placements.node_of(backend), address.is_encrypted)
+            && let Some(addr) = address.ip.map(Be32::new)
+        {
+            let value = Ep {
+                kind: abi::EP_REMOTE,
+                node,
+                addr,
+                identity: placements.identity(address),
+                has_policy: address.has_policy.into(),
+                ..ep()
+            };
+            addresses.push((EpKey { vni: address.vni, addr }, value));
         }
     }
 }
 
 /// True if two services or tasks claim the same address. If one of the two gives it up, the address
 /// is still in use.
-pub fn is_contested(inputs: &Inputs) -> bool {
-    let vips = inputs.services().flat_map(|s| &s.vips).map(|v| (v.address.ip(), &v.network_id));
-    let placed = inputs.backends().flat_map(|backend| &backend.attachments);
-    let placed = placed.map(|a| (a.address.ip(), &a.network_id));
-    let mut claims: Vec<_> =
-        vips.chain(placed).map(|(address, network)| (address.to_bits(), network)).collect();
+pub fn is_contested(inputs: &Inputs, placements: &Placements) -> bool {
+    let mut claims = Vec::with_capacity(inputs.view.len());
+    for vip in inputs.services().flat_map(|service| &service.vips) {
+        if let Some(network) = inputs.network(&vip.network_id) {
+            claims.push(sort_key(network.vni.get(), vip.address.ip()));
+        }
+    }
+    for (_, address) in placements.overlay_addresses() {
+        if let Some(ip) = address.ip {
+            claims.push(sort_key(address.vni, ip));
+        }
+    }
     claims.sort_unstable();
     claims.windows(2).any(|pair| pair[0] == pair[1])
+}
+
+/// Returns a number with the order of the keys of map `eps`.
+fn sort_key(vni: u32, address: Ipv4Addr) -> u64 {
+    u64::from(vni) << u32::BITS | u64::from(address.to_bits())
 }
 
 fn add_local(inputs: &Inputs, addresses: &mut Addresses) {

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use swarmnet_ebpf::abi::{Be32, EP_REMOTE, Ep, EpKey, Node, Peer, VniValue};
 
 use crate::dataplane::encryption;
+use crate::dataplane::sorted_map::SortedMap;
 use crate::netlink::link::{Link, LinkKind};
 
 /// The node's VXLAN device.
@@ -34,14 +35,14 @@ pub struct State {
     /// Networks in use on this node, by VNI.
     pub vnis: BTreeMap<u32, VniValue>,
     /// Overlay addresses in use.
-    pub eps: BTreeMap<EpKey, Ep>,
+    pub eps: SortedMap<EpKey, Ep>,
 }
 
 impl State {
     /// Leaves remote addresses with their observed holders. A view from disk may name former holders, in whose names
     /// network policy would judge the present ones.
     pub fn keep_holders_of(&mut self, observed: &Self) {
-        for (key, wanted) in self.eps.iter_mut().filter(|(_, ep)| ep.kind == EP_REMOTE) {
+        for (key, wanted) in self.eps.entries_mut().filter(|(_, ep)| ep.kind == EP_REMOTE) {
             let held = observed
                 .eps
                 .get(key)
@@ -101,7 +102,7 @@ mod tests {
         let held_by = |task| {
             let mut ep = Ep { kind: EP_REMOTE, ..Ep::default() };
             ep.identity.task = task;
-            State { eps: [(EpKey::default(), ep)].into(), ..State::default() }
+            State { eps: BTreeMap::from([(EpKey::default(), ep)]).into(), ..State::default() }
         };
         let mut desired = held_by(1);
         desired.keep_holders_of(&held_by(2));

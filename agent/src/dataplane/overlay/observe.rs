@@ -34,10 +34,12 @@ pub fn observe(kernel: &Kernel, nodes_known: u32, extent: &ReadExtent) -> Result
 pub fn addresses(kernel: &Kernel, extent: &ReadExtent) -> Result<State, MapError> {
     let mut state = State::default();
     match extent {
-        ReadExtent::Everything => state.eps = kernel.maps.entries::<Eps>()?,
+        ReadExtent::Everything => state.eps = kernel.maps.entries::<Eps>()?.into(),
         ReadExtent::Keys(keys) => {
             for key in &keys.eps {
-                state.eps.extend(kernel.maps.get::<Eps>(key)?.map(|ep| (*key, ep)));
+                if let Some(endpoint) = kernel.maps.get::<Eps>(key)? {
+                    state.eps.insert(*key, endpoint);
+                }
             }
         }
     }

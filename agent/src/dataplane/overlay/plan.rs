@@ -52,15 +52,14 @@ pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item =
     let nodes = Edit::between(&desired.nodes, &observed.nodes).map(Action::Node);
     let peers = Edit::between(&desired.peers, &observed.peers).map(Action::Peer);
     let vnis = Edit::between(&desired.vnis, &observed.vnis).map(Action::Vni);
-    let endpoints = Edit::between(&desired.eps, &observed.eps).map(|edit| match edit {
-        Edit::Set(key, ep) => Action::Endpoint(key, ep),
-        Edit::Remove(key) => Action::RemoveEndpoint(key),
-    });
-    device.into_iter().chain(nodes).chain(peers).chain(vnis).chain(endpoints)
+    let set = desired.eps.changed_from(&observed.eps).map(|(key, ep)| Action::Endpoint(key, ep));
+    let gone = observed.eps.keys_missing_in(&desired.eps).map(Action::RemoveEndpoint);
+    device.into_iter().chain(nodes).chain(peers).chain(vnis).chain(set).chain(gone)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::net::Ipv4Addr;
 
     use expect_test::expect;
@@ -86,7 +85,7 @@ mod tests {
                 state.eps.insert(*key, *ep);
             }
             Action::RemoveEndpoint(key) => {
-                state.eps.remove(key);
+                state.eps.retain(|other| other != key);
             }
         }
     }
@@ -130,9 +129,10 @@ mod tests {
 
     #[test]
     fn a_moved_endpoint_is_replaced_in_place() {
-        let observed = State { eps: [(key(5), remote(1))].into(), ..State::default() };
+        let observed =
+            State { eps: BTreeMap::from([(key(5), remote(1))]).into(), ..State::default() };
         let ep = Ep { kind: EP_LOCAL, ifindex: 7, addr: key(5).addr, ..Ep::default() };
-        let desired = State { eps: [(key(5), ep)].into(), ..State::default() };
+        let desired = State { eps: BTreeMap::from([(key(5), ep)]).into(), ..State::default() };
         let text: Vec<_> = plan(&desired, &observed).iter().map(ToString::to_string).collect();
         expect!["endpoint set vni=4097 10.0.1.5 of a task here"].assert_eq(&text.join("\n"));
     }

@@ -85,7 +85,7 @@ pub fn desired(view: &NodeView, journal: &EndpointJournal) -> State {
     for (_, endpoint) in journal.joined() {
         let (identity, policy) = match policies.names(endpoint) {
             Some(names) => {
-                let identity = names.identity(&endpoint.task, endpoint.vni);
+                let identity = names.hashes().identity(task_tag(&endpoint.task), endpoint.vni);
                 state.names.insert(identity.name, FlowName::new(&names.name));
                 let add = || {
                     policies

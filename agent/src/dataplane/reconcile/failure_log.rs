@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::dataplane::kernel::ApplyError;
 use crate::dataplane::reconcile::outcome::Blocker;
-use crate::dataplane::reconcile::plans::ApplyStep;
+use crate::dataplane::reconcile::plans::Action;
 use crate::dataplane::reconcile::result::RoundResult;
 use crate::error::chain;
 
@@ -31,7 +31,7 @@ impl FailureLog {
         self.earlier_blockers = std::mem::take(&mut self.blockers);
     }
 
-    pub(super) fn blocker(&mut self, blocker: Blocker, action: &ApplyStep<'_>, error: &ApplyError) {
+    pub(super) fn blocker(&mut self, blocker: Blocker, action: &Action, error: &ApplyError) {
         if self.blockers.len() >= TEXTS_MAX {
             return;
         }

@@ -13,6 +13,7 @@
 //!     └──────────────────── RoundMemory ◄───────────────────┘
 //! ```
 
+mod batch;
 mod cookies;
 mod endpoint;
 mod failure_log;

@@ -3,7 +3,7 @@
 use swarmnet_model::network::encryption::NodeEncryption;
 
 use crate::dataplane::kernel::ApplyError;
-use crate::dataplane::reconcile::plans::{Action, ApplyStep, Plans};
+use crate::dataplane::reconcile::plans::{Action, Plans};
 use crate::dataplane::reconcile::result::{RoundError, RoundResult};
 use crate::error::chain;
 
@@ -17,12 +17,12 @@ pub(super) enum Blocker {
 
 impl Blocker {
     /// Returns `None` for an error that fails the round.
-    pub(super) fn of(step: &ApplyStep<'_>, error: &ApplyError) -> Option<Self> {
+    pub(super) fn of(step: &Action, error: &ApplyError) -> Option<Self> {
         if matches!(error, ApplyError::PortTaken { .. } | ApplyError::Uplink { .. }) {
             Some(Self::Port)
         } else if error.is_full() {
             Some(Self::FullTable)
-        } else if matches!(step, ApplyStep::One(action) if action.opens_tunnel()) {
+        } else if step.opens_tunnel() {
             Some(Self::Encryption)
         } else {
             None
@@ -41,19 +41,19 @@ impl Blocker {
 /// Errors of the steps of a plan.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
-    /// Number of entries for which the tables have no room.
-    refused_entries: usize,
+    /// Number of steps for which the tables have no room.
+    refused_steps: usize,
     /// Reason why there is no encrypted tunnel.
     tunnel_refusal: Option<String>,
     pub(super) failure: Option<RoundError>,
 }
 
 impl Outcome {
-    pub(super) fn record(&mut self, step: &ApplyStep<'_>, error: ApplyError) {
+    pub(super) fn record(&mut self, step: &Action, error: ApplyError) {
         match Blocker::of(step, &error) {
             // `Plans::unsettled` never waits for these steps.
             Some(Blocker::Port) => {}
-            Some(Blocker::FullTable) => self.refused_entries += step.count(),
+            Some(Blocker::FullTable) => self.refused_steps += 1,
             Some(Blocker::Encryption) => self.tunnel_refusal = Some(chain(&error)),
             None => {
                 let failure =
@@ -65,7 +65,7 @@ impl Outcome {
 
     /// Returns the result of a round without a failure.
     pub(super) fn result(&self, plans: &Plans) -> RoundResult {
-        let refused = self.refused_entries + usize::from(self.tunnel_refusal.is_some());
+        let refused = self.refused_steps + usize::from(self.tunnel_refusal.is_some());
         match plans.unsettled(refused) {
             Some(action) => RoundResult::Unfinished(Box::new(action.clone())),
             None => RoundResult::Settled,
@@ -79,7 +79,7 @@ impl Outcome {
 
     /// True if the next round must read the whole maps, because nothing else finds the entries that they lack.
     pub(super) fn outdates_maps(&self) -> bool {
-        self.refused_entries > 0
+        self.refused_steps > 0
     }
 
     /// Returns the report for the managers if the host has refused the encrypted tunnel.
@@ -114,7 +114,7 @@ mod tests {
     fn a_full_table_settles_the_round_and_forces_a_full_read() {
         let mut outcome = Outcome::default();
         assert!(!outcome.outdates_maps());
-        outcome.record(&ApplyStep::One(&removal(16)), ApplyError::NoSlots { count: 1 });
+        outcome.record(&removal(16), ApplyError::NoSlots { count: 1 });
         assert!(outcome.failure.is_none());
         assert!(outcome.result(&plans(removal(16))).is_settled());
         assert!(outcome.outdates_maps());
@@ -125,7 +125,7 @@ mod tests {
         let mut outcome = Outcome::default();
         for vni in [16, 17] {
             let error = ApplyError::Journal(std::io::Error::other("disk full"));
-            outcome.record(&ApplyStep::One(&removal(vni)), error);
+            outcome.record(&removal(vni), error);
         }
         let expected = format!("{}: writing the journal: disk full", removal(16));
         assert_eq!(chain(&outcome.failure.unwrap()), expected);

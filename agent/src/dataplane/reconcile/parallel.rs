@@ -1,22 +1,25 @@
 //! Use of a second CPU in large rounds.
 
 use std::panic::resume_unwind;
+use std::thread;
 
-/// Number of entries from which a second thread saves more time than its start takes.
+/// Number of entries that take milliseconds, so that the start of a thread does not matter.
 const ENTRIES_MIN: usize = 4_000;
 
-/// Runs two independent steps that work on so many entries, in parallel if that is faster.
+/// Runs two independent steps that work on so many entries: in parallel, if the entries are many and a
+/// thread can be started.
 pub(super) fn join<A: Send, B>(
     entries: usize,
-    first: impl FnOnce() -> A + Send,
+    first: impl Fn() -> A + Sync,
     second: impl FnOnce() -> B,
 ) -> (A, B) {
-    if entries < ENTRIES_MIN {
-        return (first(), second());
-    }
-    std::thread::scope(|scope| {
-        let thread = scope.spawn(first);
-        let result = second();
-        (thread.join().unwrap_or_else(|panic| resume_unwind(panic)), result)
+    thread::scope(|scope| {
+        if entries >= ENTRIES_MIN
+            && let Ok(thread) = thread::Builder::new().spawn_scoped(scope, &first)
+        {
+            let result = second();
+            return (thread.join().unwrap_or_else(|panic| resume_unwind(panic)), result);
+        }
+        (first(), second())
     })
 }

@@ -4,6 +4,7 @@ use swarmnet_model::network::encryption::NodeEncryption;
 
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::overlay;
+use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::plans::{Action, Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::RoundError;
@@ -25,8 +26,13 @@ impl Reconciler {
         let kernel = kernel.map_err(RoundError::Observe)?;
         let mut inputs = self.inputs(received, &kernel);
         inputs.numbers = self.numbers.read();
-        let input =
-            RoundInput { inputs: &inputs, scope: &Scope::Full, is_current: received.is_complete() };
+        let placements = Placements::of(&inputs, &inputs.numbers);
+        let input = RoundInput {
+            inputs: &inputs,
+            placements: &placements,
+            scope: &Scope::Full,
+            is_current: received.is_complete(),
+        };
         let plans =
             Plans::make(input, &kernel, &self.ports.placeholders).map_err(RoundError::Observe)?;
 
@@ -37,7 +43,9 @@ impl Reconciler {
             Vec::from_iter(plans.in_order().find_map(|action| port_conflict(action, &kernel)));
         for action in plans.in_order() {
             let is_harmless = action.is_harmless() || is_unable && action.opens_tunnel();
-            changes.push(PendingChange { what: action.to_string(), is_harmless });
+            changes.extend(
+                action.descriptions().into_iter().map(|what| PendingChange { what, is_harmless }),
+            );
         }
         Ok(changes)
     }

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::iter::Peekable;
 
-use swarmnet_ebpf::abi::{Backend, Ep, EpKey, Node, POLICY_AUDIT};
-use swarmnet_ebpf::map::{Backends, Eps};
+use swarmnet_ebpf::abi::{Node, POLICY_AUDIT};
 use swarmnet_model::view::uses_policy;
 
 use crate::dataplane::balancer::apply::ServiceWriter;
@@ -14,7 +12,9 @@ use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::ingress::plan::Action as Ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::dataplane::placements::Placements;
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
+use crate::dataplane::reconcile::batch::Batch;
 use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::reconcile::scope::{PartialInputs, Scope};
 use crate::dataplane::resets::causes::Causes;
@@ -28,6 +28,8 @@ pub enum Action {
     Sandbox(sandbox::plan::Action),
     Encryption(encryption::plan::Action),
     Overlay(overlay::plan::Action),
+    /// Endpoints of the overlay and backends of the balancer.
+    Batch(Batch),
     Balancer(balancer::plan::Action),
     Ingress(ingress::plan::Action),
 }
@@ -39,6 +41,7 @@ impl fmt::Display for Action {
             Self::Sandbox(action) => write!(f, "sandbox: {action}"),
             Self::Encryption(action) => write!(f, "encryption: {action}"),
             Self::Overlay(action) => write!(f, "overlay: {action}"),
+            Self::Batch(batch) => write!(f, "overlay and balancer: {batch}"),
             Self::Balancer(action) => write!(f, "balancer: {action}"),
             Self::Ingress(action) => write!(f, "ingress: {action}"),
         }
@@ -52,6 +55,7 @@ impl Action {
             Self::Sandbox(action) => action.is_removal(),
             Self::Encryption(action) => action.is_removal(),
             Self::Overlay(action) => action.is_removal(),
+            Self::Batch(_) => false,
             Self::Balancer(action) => action.is_removal(),
             Self::Ingress(action) => action.is_removal(),
         }
@@ -75,19 +79,18 @@ impl Action {
 
     /// True if the change may leave connected sockets without a backend.
     pub fn strands_sockets(&self) -> bool {
+        if let Self::Batch(batch) = self {
+            return batch.backend_actions().any(|action| action.strands_sockets());
+        }
         matches!(self, Self::Balancer(action) if action.strands_sockets())
     }
 
-    fn endpoint(&self) -> Option<(EpKey, Ep)> {
-        let Self::Overlay(overlay::plan::Action::Endpoint(key, ep)) = self else { return None };
-        Some((*key, *ep))
-    }
-
-    fn backend(&self) -> Option<(u32, Backend)> {
-        let Self::Balancer(balancer::plan::Action::Backend(Edit::Set(id, backend))) = self else {
-            return None;
-        };
-        Some((*id, *backend))
+    /// Returns a line for the change, or for each entry of a batch.
+    pub fn descriptions(&self) -> Vec<String> {
+        let Self::Batch(batch) = self else { return vec![self.to_string()] };
+        let endpoints = batch.endpoint_actions().map(Self::Overlay);
+        let backends = batch.backend_actions().map(Self::Balancer);
+        endpoints.chain(backends).map(|action| action.to_string()).collect()
     }
 
     /// Applies the change.
@@ -106,6 +109,7 @@ impl Action {
             Self::Sandbox(action) => sandbox::apply::apply(kernel, action).await,
             Self::Encryption(action) => encryption::apply::apply(kernel, action).await,
             Self::Overlay(action) => overlay::apply::apply(kernel, action).await,
+            Self::Batch(batch) => Ok(batch.write(&kernel.maps)?),
             Self::Balancer(action) => writer.apply(kernel, action),
             Self::Ingress(action) => {
                 ingress::apply::apply(kernel, placeholders, journal, action).await
@@ -119,6 +123,8 @@ impl Action {
 pub struct RoundInput<'a> {
     pub inputs: &'a Inputs,
     pub scope: &'a Scope,
+    /// Backends that the scope covers.
+    pub placements: &'a Placements,
     /// False for a view from disk.
     pub is_current: bool,
 }
@@ -135,19 +141,6 @@ pub struct Plans {
     /// Overlay addresses that lose their holders.
     vacated: Causes,
 }
-
-/// Changes that are written to the kernel with one call.
-pub enum ApplyStep<'a> {
-    One(&'a Action),
-    Endpoints(Vec<(EpKey, Ep)>),
-    Backends(Vec<(u32, Backend)>),
-}
-
-/// Highest number of entries per call, so that the runtime's thread is not held for longer than a
-/// few milliseconds.
-const STEP_MAX: usize = 4_096;
-/// Room in a plan for other changes than those of the large maps, so that a long plan is not copied.
-const HOST_ACTIONS: usize = 64;
 
 impl Plans {
     /// Observes the kernel and plans for all subsystems.
@@ -203,7 +196,8 @@ impl Plans {
         kernel: &Kernel,
         mut actions: Vec<Action>,
     ) -> Result<Self, ApplyError> {
-        let inputs = input.scope.part().map_or(input.inputs, |part| &part.new);
+        let inputs = input.scope.covered(input.inputs);
+        let placements = input.placements;
         // Without a reading of the host, devices, peers and networks are as the last round left
         // them; comparing them would cost time for every node.
         let desired = if input.scope.includes_host() {
@@ -212,22 +206,23 @@ impl Plans {
             overlay::desired::addresses
         };
         let is_full = input.scope.part().is_none();
-        let ((services, has_double_claim), mut addresses) = join(
-            inputs.view.len(),
+        let (services, (mut addresses, has_double_claim)) = join(
+            placements.address_count(),
+            || balancer::desired::desired(inputs, placements),
             || {
                 (
-                    balancer::desired::desired(inputs),
-                    is_full && overlay::desired::is_contested(inputs),
+                    desired(inputs, placements),
+                    is_full && overlay::desired::is_contested(inputs, placements),
                 )
             },
-            || desired(inputs),
         );
         let mut before = MapKeys::default();
         let extent = match input.scope.part() {
             None => ReadExtent::Everything,
             Some(PartialInputs { old, .. }) => {
-                let old_addresses = overlay::desired::addresses(old);
-                before.add(&old_addresses, &balancer::desired::desired(old));
+                let old_placements = Placements::of(old, &old.numbers);
+                let old_addresses = overlay::desired::addresses(old, &old_placements);
+                before.add(&old_addresses, &balancer::desired::desired(old, &old_placements));
                 let mut keys = before.clone();
                 keys.add(&addresses, &services);
                 ReadExtent::Keys(keys)
@@ -248,11 +243,17 @@ impl Plans {
         if !input.is_current {
             addresses.keep_holders_of(&overlays);
         }
-        let wanted = addresses.eps.len() + services.backends.len() + services.services.len();
-        let present = overlays.eps.len() + balancer.backends.len() + balancer.services.len();
-        actions.reserve(wanted.abs_diff(present) + HOST_ACTIONS);
-        actions.extend(overlay::plan::plan(&addresses, &overlays).map(Action::Overlay));
-        actions.extend(balancer::plan::plan(&services, &balancer).map(Action::Balancer));
+        let batch = Batch {
+            endpoints: Vec::with_capacity(
+                addresses.eps.entries().len().saturating_sub(overlays.eps.entries().len()),
+            ),
+            backends: Vec::with_capacity(
+                services.backends.entries().len().saturating_sub(balancer.backends.entries().len()),
+            ),
+        };
+        let overlay_plan = overlay::plan::plan(&addresses, &overlays);
+        let balancer_plan = balancer::plan::plan(&services, &balancer);
+        append_batched(&mut actions, batch, overlay_plan, balancer_plan);
         let vacated = Causes::of_addresses(&addresses.eps, &overlays.eps);
         Ok(Self { actions, balancer, nodes: overlays.nodes, contested, vacated })
     }
@@ -308,39 +309,36 @@ impl Plans {
         additions.chain(removals)
     }
 
-    /// Returns the changes in the same order, with neighbouring entries of one map in one step.
-    pub fn steps(&self) -> impl Iterator<Item = ApplyStep<'_>> {
-        let mut actions = self.in_order().peekable();
-        std::iter::from_fn(move || {
-            let next = actions.peek()?;
-            if next.endpoint().is_some() {
-                Some(ApplyStep::Endpoints(take_entries(&mut actions, Action::endpoint)))
-            } else if next.backend().is_some() {
-                Some(ApplyStep::Backends(take_entries(&mut actions, Action::backend)))
-            } else {
-                actions.next().map(ApplyStep::One)
-            }
-        })
-    }
-
     pub fn any(&self, condition: fn(&Action) -> bool) -> bool {
         self.actions.iter().any(condition)
     }
 }
 
-/// Takes the next actions as long as they write to the same map.
-fn take_entries<'a, T>(
-    actions: &mut Peekable<impl Iterator<Item = &'a Action>>,
-    entry_of: fn(&Action) -> Option<T>,
-) -> Vec<T> {
-    let mut entries = Vec::new();
-    while entries.len() < STEP_MAX
-        && let Some(entry) = actions.peek().copied().and_then(entry_of)
-    {
-        entries.push(entry);
-        actions.next();
+/// Appends both plans. Their endpoints and backends go into `batch`, which comes between them.
+fn append_batched(
+    actions: &mut Vec<Action>,
+    mut batch: Batch,
+    overlay_plan: impl Iterator<Item = overlay::plan::Action>,
+    balancer_plan: impl Iterator<Item = balancer::plan::Action>,
+) {
+    for action in overlay_plan {
+        if let overlay::plan::Action::Endpoint(key, endpoint) = action {
+            batch.endpoints.push((key, endpoint));
+        } else {
+            actions.push(Action::Overlay(action));
+        }
     }
-    entries
+    let position = actions.len();
+    for action in balancer_plan {
+        if let balancer::plan::Action::Backend(Edit::Set(id, backend)) = action {
+            batch.backends.push((id, backend));
+        } else {
+            actions.push(Action::Balancer(action));
+        }
+    }
+    if batch.count() > 0 {
+        actions.insert(position, Action::Batch(batch));
+    }
 }
 
 fn closes_port_by_own_rules(action: &Action, inputs: &Inputs) -> bool {
@@ -353,6 +351,7 @@ fn closes_port_by_own_rules(action: &Action, inputs: &Inputs) -> bool {
         | Action::Sandbox(_)
         | Action::Encryption(_)
         | Action::Overlay(_)
+        | Action::Batch(_)
         | Action::Balancer(_)
         | Action::Ingress(_) => false,
     }
@@ -365,45 +364,6 @@ fn may_stay_undone(action: &Action) -> bool {
             Ingress::Hold(_) | Ingress::KeepOutgoing(_) | Ingress::Uplink(Edit::Set(..))
         )
     )
-}
-
-impl ApplyStep<'_> {
-    /// Returns the number of changes.
-    pub fn count(&self) -> usize {
-        match self {
-            Self::One(_) => 1,
-            Self::Endpoints(many) => many.len(),
-            Self::Backends(many) => many.len(),
-        }
-    }
-
-    /// Applies the step. If a map is full, the entries that fit are written.
-    ///
-    /// # Errors
-    /// The kernel refused the change; the next pass plans again from the kernel's state.
-    pub async fn apply(
-        &self,
-        kernel: &Kernel,
-        writer: &mut ServiceWriter,
-        placeholders: &mut Placeholders,
-        journal: &JournalFile,
-    ) -> Result<(), ApplyError> {
-        match self {
-            Self::One(action) => action.apply(kernel, writer, placeholders, journal).await,
-            Self::Endpoints(many) => Ok(kernel.maps.set_many::<Eps>(many.iter().copied())?),
-            Self::Backends(many) => Ok(kernel.maps.set_many::<Backends>(many.iter().copied())?),
-        }
-    }
-}
-
-impl fmt::Display for ApplyStep<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::One(action) => action.fmt(f),
-            Self::Endpoints(many) => write!(f, "overlay: {} endpoints set", many.len()),
-            Self::Backends(many) => write!(f, "balancer: {} backends set", many.len()),
-        }
-    }
 }
 
 #[cfg(test)]

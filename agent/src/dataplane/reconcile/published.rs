@@ -67,7 +67,7 @@ impl Published {
         outcome: &Outcome,
         maps: &Maps,
     ) -> Result<(), MapError> {
-        let RoundInput { inputs, scope, is_current } = round;
+        let RoundInput { inputs, scope, is_current, .. } = round;
         // A failed step does not stop the other steps, so these results are published in any case.
         if plans.any(Action::strands_sockets) {
             self.backends_left.notify_one();

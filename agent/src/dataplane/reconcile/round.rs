@@ -14,6 +14,7 @@ use crate::dataplane::ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::numbers::NumberedKeys;
+use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::outcome::{Blocker, Outcome};
 use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::reconcile::plans::{Plans, RoundInput};
@@ -36,8 +37,13 @@ pub(super) struct Round {
 }
 
 impl Round {
-    fn input(&self) -> RoundInput<'_> {
-        RoundInput { inputs: &self.inputs, scope: &self.scope, is_current: self.is_current }
+    fn input<'a>(&'a self, placements: &'a Placements) -> RoundInput<'a> {
+        RoundInput {
+            placements,
+            inputs: &self.inputs,
+            scope: &self.scope,
+            is_current: self.is_current,
+        }
     }
 }
 
@@ -53,20 +59,15 @@ impl Reconciler {
     }
 
     async fn plan_and_apply(&mut self, mut round: Round) -> Result<RoundResult, RoundError> {
+        let placements = Placements::of(round.scope.covered(&round.inputs), &self.numbers.read());
         // The numbers are the keys of the maps, so the planners need them.
-        let wanted = round.scope.wanted(&round.inputs);
-        let backends = wanted.backends.len();
-        let ((), assigned) = join(
-            backends,
-            || make_room(&round.kernel.maps, backends),
-            || self.numbers.assign(&round.kernel, &wanted),
-        );
-        assigned.map_err(RoundError::Numbers)?;
+        let wanted = self.assign_numbers(&round, &placements).map_err(RoundError::Numbers)?;
         round.inputs.numbers = self.numbers.read();
         round.scope.set_numbers(&round.inputs.numbers);
 
-        let mut plans = Plans::make(round.input(), &round.kernel, &self.ports.placeholders)
-            .map_err(RoundError::Observe)?;
+        let mut plans =
+            Plans::make(round.input(&placements), &round.kernel, &self.ports.placeholders)
+                .map_err(RoundError::Observe)?;
         if !round.is_current {
             plans = plans.without_removals(&round.inputs);
         }
@@ -82,7 +83,7 @@ impl Reconciler {
         }
         let outcome = self.apply(&round.kernel, &plans).await;
         self.published
-            .after_round(round.input(), &plans, &outcome, &round.kernel.maps)
+            .after_round(round.input(&placements), &plans, &outcome, &round.kernel.maps)
             .map_err(RoundError::ServedPorts)?;
         if let Some(failure) = outcome.failure {
             return Err(failure);
@@ -93,13 +94,38 @@ impl Reconciler {
             self.memory.seen = None;
         }
         if round.is_current {
-            self.remember(round, &wanted, &plans, &result).map_err(RoundError::Numbers)?;
+            self.remember(round, &placements, &wanted, &plans, &result)
+                .map_err(RoundError::Numbers)?;
         }
         // After `remember`, which assumes that the maps hold the whole view.
         if outcome.outdates_maps() {
             self.memory.settled = None;
         }
         Ok(result)
+    }
+
+    /// Assigns the missing numbers, and returns all keys that need one.
+    fn assign_numbers(
+        &mut self,
+        round: &Round,
+        placements: &Placements,
+    ) -> Result<NumberedKeys, ApplyError> {
+        let addresses = placements.address_count();
+        // Later steps would do this work if needed. It needs no numbers, so a second CPU can do it now.
+        let prepare = || {
+            join(
+                addresses,
+                || make_room(&round.kernel.maps, placements),
+                || placements.task_tags(),
+            );
+        };
+        let assign = || {
+            let wanted = round.scope.wanted(&round.inputs, placements);
+            self.numbers.assign(&round.kernel, &wanted)?;
+            Ok(wanted)
+        };
+        let ((), wanted) = join(addresses, prepare, assign);
+        wanted
     }
 
     fn begin_full_round(&mut self, began: Instant, plans: &Plans) {
@@ -126,16 +152,16 @@ impl Reconciler {
     async fn apply(&mut self, kernel: &Kernel, plans: &Plans) -> Outcome {
         let mut outcome = Outcome::default();
         let is_long = plans.len() > LOGGED_MAX;
-        for step in plans.steps() {
+        for step in plans.in_order() {
             let placeholders = &mut self.ports.placeholders;
             match step.apply(kernel, &mut self.writer, placeholders, &self.journal).await {
                 Ok(()) if is_long => tracing::debug!(%step, "applied"),
                 Ok(()) => tracing::info!(%step, "applied"),
                 Err(error) => {
-                    if let Some(blocker) = Blocker::of(&step, &error) {
-                        self.log.blocker(blocker, &step, &error);
+                    if let Some(blocker) = Blocker::of(step, &error) {
+                        self.log.blocker(blocker, step, &error);
                     }
-                    outcome.record(&step, error);
+                    outcome.record(step, error);
                 }
             }
         }
@@ -149,6 +175,7 @@ impl Reconciler {
     fn remember(
         &mut self,
         round: Round,
+        placements: &Placements,
         wanted: &NumberedKeys,
         plans: &Plans,
         result: &RoundResult,
@@ -162,7 +189,8 @@ impl Reconciler {
                 if result.is_settled() {
                     self.numbers.forget_unwanted(wanted, &plans.nodes, &plans.balancer)?;
                 }
-                self.memory.settled = (!plans.contested).then(|| SettledView::new(inputs));
+                self.memory.settled =
+                    (!plans.contested).then(|| SettledView::new(inputs, placements));
                 Ok(())
             }
             Scope::HostAndChange(part) | Scope::ChangeOnly(part) => {
@@ -170,7 +198,9 @@ impl Reconciler {
                     settled.advance(inputs, &part.change);
                 }
                 // The map of nodes is compared only as a whole.
-                let gone = part.inputs.old.wanted_without_nodes().without(wanted);
+                let old = &part.inputs.old;
+                let old_placements = Placements::of(old, &self.numbers.read());
+                let gone = old_placements.wanted_without_nodes(old).without(wanted);
                 self.numbers.forget(&gone)
             }
         }
@@ -178,9 +208,9 @@ impl Reconciler {
 }
 
 /// Lets the large maps grow ahead of many backends, because each growth waits for the kernel.
-fn make_room(maps: &Maps, backends: usize) {
+fn make_room(maps: &Maps, placements: &Placements) {
     const MANY_BACKENDS: usize = 8_192;
-    if backends >= MANY_BACKENDS {
+    if placements.balanced_addresses().count() >= MANY_BACKENDS {
         for map in [MapId::Eps, MapId::Backends, MapId::Slots] {
             maps.reserve(map);
         }

@@ -19,6 +19,7 @@ use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, Task
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::lookup::Table;
 use crate::dataplane::numbers::{NumberedKeys, Numbers};
+use crate::dataplane::placements::Placements;
 use crate::dataplane::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::Endpoint;
@@ -80,13 +81,18 @@ impl Scope {
         }
     }
 
+    /// Returns the inputs with only those services and backends that the round covers.
+    pub fn covered<'a>(&'a self, inputs: &'a Inputs) -> &'a Inputs {
+        self.part().map_or(inputs, |part| &part.new)
+    }
+
     /// Returns the objects that need a number in this round.
-    pub fn wanted(&self, inputs: &Inputs) -> NumberedKeys {
-        match self {
-            Self::Full => inputs.wanted(),
-            Self::HostAndChange(part) => part.inputs.new.wanted(),
-            // A change of the nodes always makes a round read the host.
-            Self::ChangeOnly(part) => part.inputs.new.wanted_without_nodes(),
+    pub fn wanted(&self, inputs: &Inputs, placements: &Placements) -> NumberedKeys {
+        // A change of the nodes always makes a round read the host.
+        if self.includes_host() {
+            placements.wanted(self.covered(inputs))
+        } else {
+            placements.wanted_without_nodes(self.covered(inputs))
         }
     }
 
@@ -111,8 +117,8 @@ pub struct SettledView {
     inputs: Inputs,
     /// Items of the view that are in every part.
     common: NodeView,
-    /// Backends of the view, by service.
-    members: Table<ServiceId, BTreeSet<TaskId>>,
+    /// Sorted backends of the view, by service.
+    members: Table<ServiceId, Vec<TaskId>>,
 }
 
 /// Items that differ between the view in the maps and a newer one.
@@ -156,13 +162,8 @@ impl MapKeys {
 
 impl SettledView {
     /// Returns the state after a round that has brought the whole maps to `inputs`.
-    pub fn new(inputs: Inputs) -> Self {
-        let mut members: Table<_, BTreeSet<_>> = Table::default();
-        for backend in backends(&inputs.view) {
-            if let Some(service) = &backend.service_id {
-                members.entry(service.clone()).or_default().insert(backend.task_id.clone());
-            }
-        }
+    pub fn new(inputs: Inputs, placements: &Placements) -> Self {
+        let members = placements.tasks_by_service();
         Self { common: common_items(&inputs.view), inputs, members }
     }
 
@@ -175,14 +176,18 @@ impl SettledView {
         for (task, [old, new]) in &change.backends {
             if let Some(old) = old
                 && let Some(members) = self.members.get_mut(old)
+                && let Ok(position) = members.binary_search(task)
             {
-                members.remove(task);
+                members.remove(position);
                 if members.is_empty() {
                     self.members.remove(old);
                 }
             }
             if let Some(new) = new {
-                self.members.entry(new.clone()).or_default().insert(task.clone());
+                let members = self.members.entry(new.clone()).or_default();
+                if let Err(position) = members.binary_search(task) {
+                    members.insert(position, task.clone());
+                }
             }
         }
     }

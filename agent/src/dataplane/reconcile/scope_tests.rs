@@ -7,6 +7,7 @@ use swarmnet_model::view::{Backend, BackendState, NetworkItem, Peer};
 use swarmnet_model::{Attachment, Protocol, PublishMode, PublishedPort, Vip, testing};
 
 use super::*;
+use crate::dataplane::edit::Edit;
 use crate::dataplane::numbers::Numbers;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::{EndpointJournal, NetworkKind, device_names};
@@ -217,16 +218,28 @@ fn backend(n: u8, task: &Placed) -> Backend {
 type Maps = (overlay::State, balancer::State);
 
 fn desired(inputs: &Inputs) -> Maps {
-    (overlay::desired::desired(inputs), balancer::desired::desired(inputs))
+    (
+        overlay::desired::desired(inputs, &placements(inputs)),
+        balancer::desired::desired(inputs, &placements(inputs)),
+    )
+}
+
+fn placements(inputs: &Inputs) -> Placements {
+    Placements::of(inputs, &inputs.numbers)
+}
+
+fn settled_view(inputs: Inputs) -> SettledView {
+    let placements = placements(&inputs);
+    SettledView::new(inputs, &placements)
 }
 
 /// Returns the entries that the kernel would show under these keys.
 fn restricted((overlay, balancer): &Maps, keys: &MapKeys) -> Maps {
     let mut overlay = overlay.clone();
     let mut balancer = balancer.clone();
-    overlay.eps.retain(|key, _| keys.eps.contains(key));
+    overlay.eps.retain(|key| keys.eps.contains(key));
     balancer.services.retain(|index, _| keys.services.contains(index));
-    balancer.backends.retain(|id, _| keys.backends.contains(id));
+    balancer.backends.retain(|id| keys.backends.contains(id));
     (overlay, balancer)
 }
 
@@ -241,13 +254,18 @@ fn apply((overlay, balancer): &mut Maps, wanted: &Maps, there: &Maps) {
                 overlay.eps.insert(key, ep);
             }
             overlay::plan::Action::RemoveEndpoint(key) => {
-                overlay.eps.remove(&key);
+                overlay.eps.retain(|other| *other != key);
             }
         }
     }
     for action in balancer::plan::plan(&wanted.1, &there.1) {
         match action {
-            balancer::plan::Action::Backend(edit) => edit.fold(&mut balancer.backends),
+            balancer::plan::Action::Backend(Edit::Set(id, backend)) => {
+                balancer.backends.insert(id, backend)
+            }
+            balancer::plan::Action::Backend(Edit::Remove(id)) => {
+                balancer.backends.retain(|other| *other != id)
+            }
             balancer::plan::Action::Service(edit) => edit.fold(&mut balancer.services),
             balancer::plan::Action::AttachSockets => balancer.sockets = true,
             balancer::plan::Action::DetachSockets => balancer.sockets = false,
@@ -268,10 +286,11 @@ proptest! {
         let inputs: Vec<_> = worlds.iter().map(World::inputs).collect();
         let mut numbers = Numbers::default();
         for inputs in &inputs {
-            numbers.missing(&inputs.wanted()).entries.iter().for_each(|entry| numbers.take(entry));
+            let wanted = placements(inputs).wanted(inputs);
+            numbers.missing(&wanted).entries.iter().for_each(|entry| numbers.take(entry));
         }
         let numbers = Arc::new(numbers);
-        let mut settled = SettledView::new(inputs[0].clone());
+        let mut settled = settled_view(inputs[0].clone());
         let mut maps = desired(&numbered(&inputs[0], &numbers));
         for inputs in &inputs[1..] {
             let change = settled.change(&inputs.view).unwrap();
@@ -287,14 +306,14 @@ let wanted = desired(&new);
             apply(&mut maps, &wanted, &there);
             prop_assert_eq!(&maps, &desired(&numbered(inputs, &numbers)));
             settled.advance(inputs.clone(), &change);
-            prop_assert_eq!(&settled.members, &SettledView::new(inputs.clone()).members);
+            prop_assert_eq!(&settled.members, &settled_view(inputs.clone()).members);
         }
     }
 
     #[test]
     fn an_equal_view_asks_for_nothing(world in world()) {
         let inputs = world.inputs();
-        let settled = SettledView::new(inputs.clone());
+        let settled = settled_view(inputs.clone());
         let change = settled.change(&world.view()).unwrap();
         prop_assert_eq!(&change, &ViewChange::default());
         let part = settled.part(&inputs, &change);
@@ -317,7 +336,7 @@ fn a_backend_concerns_its_service_and_not_the_host() {
     let before = a_world();
     let mut after = a_world();
     after.tasks[0].as_mut().unwrap().state = 2;
-    let settled = SettledView::new(before.inputs());
+    let settled = settled_view(before.inputs());
     let change = settled.change(&after.view()).unwrap();
     assert!(!change.host);
     let part = settled.part(&after.inputs(), &change);
@@ -327,7 +346,7 @@ fn a_backend_concerns_its_service_and_not_the_host() {
 
 #[test]
 fn ports_peers_and_networks_concern_the_host_and_its_own_address_everything() {
-    let settled = SettledView::new(a_world().inputs());
+    let settled = settled_view(a_world().inputs());
     let change_to = |world: &World| settled.change(&world.view()).unwrap();
     let mut ports = a_world();
     ports.services[1] = Some((1, false));
@@ -347,13 +366,13 @@ fn ports_peers_and_networks_concern_the_host_and_its_own_address_everything() {
 #[test]
 fn an_address_that_two_have_is_contested() {
     let mut inputs = a_world().inputs();
-    assert!(!overlay::desired::is_contested(&inputs));
+    assert!(!overlay::desired::is_contested(&inputs, &placements(&inputs)));
     let mut view = NodeView::clone(&inputs.view);
     let double =
         Backend { task_id: task_id(9), ..backend(0, a_world().tasks[0].as_ref().unwrap()) };
     view.insert(ItemKey::Backend(task_id(9)), Item::Backend(double));
     inputs.view = Arc::new(view);
-    assert!(overlay::desired::is_contested(&inputs));
+    assert!(overlay::desired::is_contested(&inputs, &placements(&inputs)));
 }
 
 #[test]
@@ -369,17 +388,19 @@ fn a_task_wins_over_a_vip_and_a_gateway_that_name_its_address() {
     }
     inputs.view = Arc::new(view);
     let mut numbers = Numbers::default();
-    numbers.take_all(&numbers.missing(&inputs.wanted()).entries);
-    let eps = overlay::desired::addresses(&numbered(&inputs, &Arc::new(numbers))).eps;
+    numbers.take_all(&numbers.missing(&placements(&inputs).wanted(&inputs)).entries);
+    let eps =
+        overlay::desired::addresses(&numbered(&inputs, &Arc::new(numbers)), &placements(&inputs))
+            .eps;
     for claimed in claims {
         let key = EpKey { vni: 4096, addr: claimed.into() };
-        assert_eq!(eps[&key].kind, swarmnet_ebpf::abi::EP_REMOTE, "{claimed}");
+        assert_eq!(eps.get(&key).unwrap().kind, swarmnet_ebpf::abi::EP_REMOTE, "{claimed}");
     }
 }
 
 #[test]
 fn a_large_change_needs_a_full_round() {
-    let settled = SettledView::new(a_world().inputs());
+    let settled = settled_view(a_world().inputs());
     let mut view = a_world().view();
     for number in 0..=CHANGED_MAX {
         if number == CHANGED_MAX {
@@ -394,7 +415,7 @@ fn a_large_change_needs_a_full_round() {
 
 #[test]
 fn a_round_skips_the_host_only_for_changes_of_backends() {
-    let settled = SettledView::new(a_world().inputs());
+    let settled = settled_view(a_world().inputs());
     let scopes = |edit: fn(&mut World)| {
         let mut world = a_world();
         edit(&mut world);

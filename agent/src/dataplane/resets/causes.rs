@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_ebpf::abi::{EP_LOCAL, EP_REMOTE, Ep, EpKey};
 
+use crate::dataplane::sorted_map::SortedMap;
+
 /// Sweeps for an address that has lost its holder. The next holder may need a moment until it can answer.
 const SWEEPS: u8 = 4;
 
@@ -20,9 +22,9 @@ pub struct Causes {
 
 impl Causes {
     /// Returns the addresses that lose their task or container.
-    pub fn of_addresses(desired: &BTreeMap<EpKey, Ep>, observed: &BTreeMap<EpKey, Ep>) -> Self {
+    pub fn of_addresses(desired: &SortedMap<EpKey, Ep>, observed: &SortedMap<EpKey, Ep>) -> Self {
         let holder = |ep: &Ep| (ep.kind, ep.identity.task, ep.ifindex);
-        let lost = observed.iter().filter(|(key, ep)| {
+        let lost = observed.entries().iter().filter(|(key, ep)| {
             [EP_LOCAL, EP_REMOTE].contains(&ep.kind)
                 && desired.get(key).map(holder) != Some(holder(ep))
         });
@@ -64,11 +66,11 @@ mod tests {
 
     use super::*;
 
-    fn held(kind: u8, task: u32) -> BTreeMap<EpKey, Ep> {
-        [(
+    fn held(kind: u8, task: u32) -> SortedMap<EpKey, Ep> {
+        BTreeMap::from([(
             EpKey::default(),
             Ep { kind, identity: Identity { task, ..Identity::default() }, ..Ep::default() },
-        )]
+        )])
         .into()
     }
 
@@ -77,10 +79,10 @@ mod tests {
         let (old, connected) = (held(EP_REMOTE, 1), [EpKey::default()].into());
         assert!(Causes::of_addresses(&old, &old).is_empty());
         assert!(
-            Causes::of_addresses(&[].into(), &held(EP_VIP, 0)).is_empty(),
+            Causes::of_addresses(&SortedMap::default(), &held(EP_VIP, 0)).is_empty(),
             "its tasks may still answer"
         );
-        for new in [[].into(), held(EP_REMOTE, 2), held(EP_LOCAL, 0)] {
+        for new in [SortedMap::default(), held(EP_REMOTE, 2), held(EP_LOCAL, 0)] {
             let causes = Causes::of_addresses(&new, &old);
             assert!(causes.clone().repeated_for(&[].into()).is_empty());
             let sweeps =

@@ -1,0 +1,283 @@
+//! Pure: compact lists of the backends of a view, and of their addresses.
+//!
+//! A view with a hundred thousand backends is much larger than the CPU's caches. So a round reads it
+//! once, and all planners of the large maps work on these lists.
+
+use std::net::Ipv4Addr;
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use swarmnet_ebpf::abi::{Identity, VNI_HOST};
+use swarmnet_model::view::{Backend, BackendState, NetworkItem};
+use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
+
+use crate::dataplane::identity::{NameHashes, Names, has_policy, task_tag};
+use crate::dataplane::inputs::Inputs;
+use crate::dataplane::lookup::{Positions, Table};
+use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
+
+#[derive(Debug)]
+pub struct Placements {
+    /// Services in the order of the view, followed by removed services that still have backends.
+    services: Vec<ServiceId>,
+    services_in_view: usize,
+    nodes: Vec<NodeId>,
+    /// Sorted by task.
+    backends: Vec<PlacedBackend>,
+    /// In the order of their backends.
+    addresses: Vec<BackendAddress>,
+    /// Tag of each backend.
+    task_tags: OnceLock<Vec<u32>>,
+}
+
+#[derive(Debug)]
+pub struct PlacedBackend {
+    pub task: TaskId,
+    /// Position of the service; `None` for a standalone container.
+    service: Option<u32>,
+    pub state: BackendState,
+    names: NameHashes,
+    node: u32,
+}
+
+/// Address of a backend on an overlay network, or in the routing mesh.
+#[derive(Debug)]
+pub struct BackendAddress {
+    backend: u32,
+    /// `VNI_HOST` for the routing mesh.
+    pub vni: u32,
+    /// `None` in the routing mesh, if the view has no address that this node can reach.
+    pub ip: Option<Ipv4Addr>,
+    pub is_encrypted: bool,
+    pub has_policy: bool,
+    /// True if the service sends clients to this address, or did so recently.
+    is_balanced: bool,
+}
+
+impl Placements {
+    /// Reads the view. Addresses of a removed service stay balanced if they are in `numbers`, so that
+    /// their connections continue until the tasks end.
+    pub fn of(inputs: &Inputs, numbers: &Numbers) -> Self {
+        let mut reader = ViewReader::new(inputs, numbers);
+        for backend in inputs.backends() {
+            reader.add_backend(backend);
+        }
+        Self {
+            services: reader.service_positions.into_keys(),
+            services_in_view: reader.services.len(),
+            nodes: reader.node_positions.into_keys(),
+            backends: reader.backends,
+            addresses: reader.addresses,
+            task_tags: OnceLock::new(),
+        }
+    }
+
+    pub fn address_count(&self) -> usize {
+        self.addresses.len()
+    }
+
+    pub fn node_of(&self, backend: &PlacedBackend) -> &NodeId {
+        &self.nodes[backend.node as usize]
+    }
+
+    /// Hashes the ids of all tasks at the first call.
+    pub fn task_tags(&self) -> &[u32] {
+        self.task_tags
+            .get_or_init(|| self.backends.iter().map(|backend| task_tag(&backend.task)).collect())
+    }
+
+    pub fn identity(&self, address: &BackendAddress) -> Identity {
+        let position = address.backend as usize;
+        self.backends[position].names.identity(self.task_tags()[position], address.vni)
+    }
+
+    /// Returns the position of a backend's service among the services of the view.
+    pub fn position_in_view(&self, backend: &PlacedBackend) -> Option<u32> {
+        backend.service.filter(|position| (*position as usize) < self.services_in_view)
+    }
+
+    pub fn overlay_addresses(&self) -> impl Iterator<Item = (&PlacedBackend, &BackendAddress)> {
+        self.addresses().filter(|(_, address)| address.vni != VNI_HOST)
+    }
+
+    pub fn balanced_addresses(&self) -> impl Iterator<Item = (&PlacedBackend, &BackendAddress)> {
+        self.addresses().filter(|(_, address)| address.is_balanced)
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = (&PlacedBackend, &BackendAddress)> {
+        self.addresses.iter().map(|address| (&self.backends[address.backend as usize], address))
+    }
+
+    /// Returns the sorted tasks of each service that has any.
+    pub fn tasks_by_service(&self) -> Table<ServiceId, Vec<TaskId>> {
+        let mut counts = vec![0; self.services.len()];
+        for service in self.backends.iter().filter_map(|backend| backend.service) {
+            counts[service as usize] += 1;
+        }
+        let mut tasks: Vec<_> = counts.into_iter().map(Vec::with_capacity).collect();
+        for backend in &self.backends {
+            if let Some(service) = backend.service {
+                tasks[service as usize].push(backend.task.clone());
+            }
+        }
+        self.services.iter().cloned().zip(tasks).filter(|(_, tasks)| !tasks.is_empty()).collect()
+    }
+
+    /// Returns the nodes, services and backends that need a number.
+    pub fn wanted(&self, inputs: &Inputs) -> NumberedKeys {
+        let others = inputs.peers().filter(|peer| peer.node_id != inputs.node_id);
+        let nodes = others.map(|peer| peer.node_id.clone()).collect();
+        NumberedKeys { nodes, ..self.wanted_without_nodes(inputs) }
+    }
+
+    /// Returns the services and backends that need a number, in a time that does not grow with the
+    /// number of nodes.
+    pub fn wanted_without_nodes(&self, inputs: &Inputs) -> NumberedKeys {
+        let mut services = Vec::with_capacity(self.services.len());
+        for service in inputs.services() {
+            for vip in &service.vips {
+                services.push(ServiceKey::Vip(service.id.clone(), vip.network_id.clone()));
+            }
+            if !service.ports.is_empty() {
+                services.push(ServiceKey::Mesh(service.id.clone()));
+            }
+        }
+        let mut backends = Vec::with_capacity(self.addresses.len());
+        for (backend, address) in self.balanced_addresses() {
+            backends.push(BackendKey { task: backend.task.clone(), vni: address.vni });
+        }
+        for task in inputs.host_tasks() {
+            services.push(ServiceKey::Host(task.task.id.clone()));
+            backends.push(BackendKey { task: task.task.id.clone(), vni: VNI_HOST });
+        }
+        backends.sort_unstable();
+        backends.dedup();
+        NumberedKeys {
+            services: services.into_iter().collect(),
+            backends,
+            ..NumberedKeys::default()
+        }
+    }
+}
+
+struct ViewReader<'a> {
+    inputs: &'a Inputs,
+    numbers: &'a Numbers,
+    has_tunnel_key: bool,
+    networks: Table<NetworkId, &'a NetworkItem>,
+    service_positions: Positions<ServiceId>,
+    node_positions: Positions<NodeId>,
+    /// Services of the view, by position.
+    services: Vec<ServiceSummary<'a>>,
+    /// Networks with a VIP, and `VNI_HOST` for published ports, of one service after the other.
+    served_vnis: Vec<u32>,
+    backends: Vec<PlacedBackend>,
+    addresses: Vec<BackendAddress>,
+}
+
+struct ServiceSummary<'a> {
+    served_vnis: Range<usize>,
+    /// Stack and hashes of the service's previous backend. The next one usually has the same.
+    names: Option<(Option<&'a str>, NameHashes)>,
+}
+
+impl<'a> ViewReader<'a> {
+    fn new(inputs: &'a Inputs, numbers: &'a Numbers) -> Self {
+        let networks: Table<_, _> =
+            inputs.networks().map(|network| (network.id.clone(), network)).collect();
+        let mut service_positions = Positions::default();
+        let mut services = Vec::new();
+        let mut served_vnis = Vec::new();
+        for service in inputs.services() {
+            let start = served_vnis.len();
+            let with_vip = service.vips.iter().filter_map(|vip| networks.get(&vip.network_id));
+            served_vnis.extend(with_vip.map(|network| network.vni.get()));
+            if !service.ports.is_empty() {
+                served_vnis.push(VNI_HOST);
+            }
+            service_positions.find_or_add(&service.id);
+            services.push(ServiceSummary { served_vnis: start..served_vnis.len(), names: None });
+        }
+        let backends_max = inputs.view.len() - services.len();
+        Self {
+            inputs,
+            numbers,
+            has_tunnel_key: inputs.has_tunnel_key(),
+            networks,
+            service_positions,
+            node_positions: Positions::default(),
+            services,
+            served_vnis,
+            backends: Vec::with_capacity(backends_max),
+            addresses: Vec::with_capacity(backends_max),
+        }
+    }
+
+    fn add_backend(&mut self, backend: &'a Backend) {
+        let service = backend.service_id.as_ref().map(|id| self.service_positions.find_or_add(id));
+        let placed = PlacedBackend {
+            task: backend.task_id.clone(),
+            service,
+            state: backend.state,
+            names: self.name_hashes(backend, service),
+            node: self.node_positions.find_or_add(&backend.node_id),
+        };
+        let position = u32::try_from(self.backends.len()).expect("a view fits into memory");
+        let has_gateway = backend.gateway.or(backend.encrypted_gateway).is_some()
+            || backend.node_id == self.inputs.node_id;
+        if has_gateway && self.is_balanced(&placed, VNI_HOST) {
+            // Without a backend, a node that cannot encrypt refuses clients immediately.
+            let encrypted_gateway = backend.encrypted_gateway.filter(|_| self.has_tunnel_key);
+            self.addresses.push(BackendAddress {
+                backend: position,
+                vni: VNI_HOST,
+                ip: backend.gateway.or(encrypted_gateway),
+                is_encrypted: backend.encrypted_gateway.is_some(),
+                has_policy: false,
+                is_balanced: true,
+            });
+        }
+        for attachment in &backend.attachments {
+            let Some(network) = self.networks.get(&attachment.network_id) else { continue };
+            let vni = network.vni.get();
+            self.addresses.push(BackendAddress {
+                backend: position,
+                vni,
+                ip: Some(attachment.address.ip()),
+                is_encrypted: network.encrypted,
+                has_policy: has_policy(backend, network),
+                is_balanced: self.is_balanced(&placed, vni),
+            });
+        }
+        self.backends.push(placed);
+    }
+
+    fn is_balanced(&self, backend: &PlacedBackend, vni: u32) -> bool {
+        let Some(position) = backend.service else { return false };
+        if backend.state == BackendState::Placed {
+            return false;
+        }
+        match self.services.get(position as usize) {
+            Some(service) => self.served_vnis[service.served_vnis.clone()].contains(&vni),
+            None => {
+                self.numbers.backends.contains_key(&BackendKey { task: backend.task.clone(), vni })
+            }
+        }
+    }
+
+    fn name_hashes(&mut self, backend: &'a Backend, service: Option<u32>) -> NameHashes {
+        let stack = backend.stack.as_deref();
+        let summary = service.and_then(|position| self.services.get_mut(position as usize));
+        if let Some(summary) = &summary
+            && let Some((previous_stack, hashes)) = summary.names
+            && previous_stack == stack
+        {
+            return hashes;
+        }
+        let hashes = Names::of_backend(backend).hashes();
+        if let Some(summary) = summary {
+            summary.names = Some((stack, hashes));
+        }
+        hashes
+    }
+}
