@@ -140,7 +140,8 @@ fn outlive_daemon_and_boot(lab: &Lab, clients: &[Client]) {
     change_addresses(lab, "replace");
     assert!(is_only_client_out());
     let listed = Vec::from_iter(ban(lab, "ls").stdout.split_whitespace()).join(" ");
-    assert_contains(&listed, "10.20.20.50/32 in 3");
+    let ends_in = |minutes| listed.contains(&format!("10.20.20.50/32 in {minutes} min "));
+    assert!((50..=60).any(ends_in), "most of the hour is left: {listed}");
 }
 
 /// Debian's configuration with two jails on one log. The short one must not end the ban of the other.
