@@ -21,6 +21,8 @@ pub(super) const SUMMARY: Section = Section { name: "summary", peer: Some("Docke
     ("DNS queries", "dns", "queries per core, swarmnet / Docker 127.0.0.11"),
     ("start of 3 tasks with a published port", "start", "start of 3 tasks --publish 8082:80 / Docker Swarm"),
     ("start of 30 tasks on an overlay network", "start", "start of 30 tasks --network bench-overlay / Docker Swarm"),
+    ("deployment of a stack with 30 services", "deploy", "stack of 30 services / Docker Swarm"),
+    ("rolling update of 10 replicas with health checks", "deploy", "rolling update of 10 replicas / Docker Swarm"),
     ("writes by one client of the Docker API", "failover", "writes by the API / Docker Swarm"),
     ("leader failover", "failover", "leader killed / Docker Swarm"),
     ("CPU of an idle manager", "idle", "idle CPU: manager / Docker Swarm"),
