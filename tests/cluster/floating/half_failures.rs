@@ -89,16 +89,26 @@ pub(crate) fn leaves_a_switch_port_that_passes_nothing(lab: &Lab) {
     await_status(lab, "the option allowed-clients differs");
 }
 
-/// Measures the time from a connection's first answer to its copy at a standby.
-pub(crate) fn copies_a_connection_beside_many_flows(lab: &Lab) {
-    const OTHER_FLOWS: u32 = 100_000;
-    create(lab, ADDRESS, "--mode global");
-    move_to(lab, "node01", &[ADDRESS]);
+/// Writes flows into the table of node01, and returns its maps.
+fn insert_flows(lab: &Lab, count: u32) -> Maps {
     let bpffs = PathBuf::from(format!("/proc/{}/root/sys/fs/bpf", lab.daemon_pid("node01")));
     let flow = CtValue { expires: conntrack::now_s() + 600, ..CtValue::default() };
     let key = |number| CtKey { vni: number, proto: 17, dir: CT_ENTRY_FWD, ..CtKey::default() };
     let maps = Maps::open_pinned(&Pins::new(&bpffs)).unwrap();
-    maps.set_many::<Ct>((1..=OTHER_FLOWS).map(|it| (key(it), flow))).unwrap();
+    maps.set_many::<Ct>((1..=count).map(|number| (key(number), flow))).unwrap();
+    maps
+}
+
+/// Measures the time from a connection's first answer to its copy at a standby.
+pub(crate) fn copies_a_connection_beside_many_flows(lab: &Lab) {
+    const OTHER_FLOWS: u32 = 100_000;
+    // Only the programs report their inserts. A table that this case has filled grows when the daemon starts.
+    insert_flows(lab, OTHER_FLOWS / 2);
+    lab.lab_ok(&["stop", "node01", "daemon"]);
+    lab.lab_ok(&["start", "node01", "daemon"]);
+    create(lab, ADDRESS, "--mode global");
+    move_to(lab, "node01", &[ADDRESS]);
+    let maps = insert_flows(lab, OTHER_FLOWS);
 
     let standby = File::open(format!("/run/netns/{}-node02", lab.name())).unwrap();
     let open = move || {
