@@ -50,12 +50,14 @@ enum IdText {
 
 impl IdText {
     fn as_str(&self) -> &str {
+        std::str::from_utf8(self.as_bytes()).expect("it was made of text")
+    }
+
+    #[inline]
+    fn as_bytes(&self) -> &[u8] {
         match self {
-            Self::Short(bytes, length) => {
-                let text = bytes.get(..usize::from(*length)).unwrap_or_default();
-                std::str::from_utf8(text).expect("it was made of text")
-            }
-            Self::Long(text) => text,
+            Self::Short(bytes, length) => bytes.get(..usize::from(*length)).unwrap_or_default(),
+            Self::Long(text) => text.as_bytes(),
         }
     }
 }
@@ -81,6 +83,7 @@ impl Serialize for IdText {
 
 impl Hash for IdText {
     /// Hashes two numbers, in half the time of a hash byte by byte.
+    #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self {
             Self::Short(bytes, _) => numbers(bytes).hash(state),
@@ -90,6 +93,7 @@ impl Hash for IdText {
 }
 
 impl Ord for IdText {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (self, other) {
             // A text that continues a shorter text differs in the padding, or is longer.
@@ -102,12 +106,14 @@ impl Ord for IdText {
 }
 
 /// Returns two numbers with the same order as the bytes; the numbers share two bytes in the middle.
+#[inline]
 fn numbers(bytes: &[u8; SHORT_MAX]) -> (u128, u128) {
     let number = |half: Option<&[u8; 16]>| half.map_or(0, |half| u128::from_be_bytes(*half));
     (number(bytes.first_chunk()), number(bytes.last_chunk()))
 }
 
 impl PartialOrd for IdText {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -133,6 +139,12 @@ macro_rules! ids {
 
             pub fn as_str(&self) -> &str {
                 self.0.as_str()
+            }
+
+            /// Returns the text without the check for UTF-8 that `as_str` makes.
+            #[inline]
+            pub fn as_bytes(&self) -> &[u8] {
+                self.0.as_bytes()
             }
         }
 
