@@ -9,7 +9,9 @@ use crate::many::{API_SOCKET, ENGINE_SOCKET};
 use crate::peers::DockerSwarm;
 use crate::report::{Row, Unit};
 
-const ROUNDS: usize = 6;
+/// A deployment is short, and its time varies much.
+const DEPLOY_ROUNDS: usize = 12;
+const UPDATE_ROUNDS: usize = 6;
 const SERVICES: usize = 30;
 /// Both swarms are asked with the same pause.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -27,27 +29,29 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
     let docker = DockerSwarm::form(&HOSTS);
     let ours = Swarm { lab, socket: API_SOCKET };
     let peer = Swarm { lab: &docker.lab, socket: ENGINE_SOCKET };
-    let in_turns = |name: &str, condition: &str, sample: &dyn Fn(&Swarm<'_>) -> Duration| {
-        let mut row = Row::new(
-            format!("{name} / Docker Swarm"),
-            Unit::Milliseconds,
-            Samples::new(),
-            Samples::new(),
-        );
-        row.conditions.push(condition.to_owned());
-        for _ in 0..ROUNDS {
-            row.ours.push(sample(&ours).as_secs_f64() * 1e3);
-            row.peer.push(sample(&peer).as_secs_f64() * 1e3);
-        }
-        row
-    };
+    let in_turns =
+        |name: &str, condition: &str, rounds: usize, sample: &dyn Fn(&Swarm<'_>) -> Duration| {
+            let mut row = Row::new(
+                format!("{name} / Docker Swarm"),
+                Unit::Milliseconds,
+                Samples::new(),
+                Samples::new(),
+            );
+            row.conditions.push(condition.to_owned());
+            for _ in 0..rounds {
+                row.ours.push(sample(&ours).as_secs_f64() * 1e3);
+                row.peer.push(sample(&peer).as_secs_f64() * 1e3);
+            }
+            row
+        };
     vec![
         in_turns(
             "stack of 30 services",
             "one task each, on the stack's overlay network",
+            DEPLOY_ROUNDS,
             &|swarm| swarm.deploy(),
         ),
-        in_turns("rolling update of 10 replicas", CREATE, &|swarm| swarm.update()),
+        in_turns("rolling update of 10 replicas", CREATE, UPDATE_ROUNDS, &|swarm| swarm.update()),
     ]
 }
 

@@ -23,7 +23,7 @@ use crate::figures::Samples;
 use crate::namespace::{self, Namespace, applied, shared};
 use crate::report::{Row, Unit};
 
-const ROUNDS: usize = 5;
+const ROUNDS: usize = 25;
 /// Single changes of one round.
 const CHANGES: u64 = 20;
 const SERVICES: u32 = 10_000;
