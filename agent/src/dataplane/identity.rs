@@ -15,7 +15,7 @@ pub fn hash(bytes: impl AsRef<[u8]>) -> u64 {
 
 #[expect(clippy::cast_possible_truncation, reason = "a part of a hash")]
 pub fn task_tag(task: &TaskId) -> u32 {
-    (hash(task.as_str()) as u32).max(1)
+    (hash(task.as_bytes()) as u32).max(1)
 }
 
 /// True if a backend on this network judges the identity of its callers.

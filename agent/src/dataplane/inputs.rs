@@ -1,6 +1,6 @@
 //! Pure: inputs of one pass of the data plane, with the questions that its planners ask.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use swarmnet_ebpf::abi;
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_model::network::encryption::EncryptionScope;
 use swarmnet_model::view::{
-    AssignedTask, Backend, NetworkItem, Peer, ServiceItem, assigned, backends, data_path_port,
-    encryption_scope, network, networks, node_addr, peer, peers, service, services, tasks,
+    AssignedTask, NetworkItem, Peer, ServiceItem, assigned, data_path_port, encryption_scope,
+    network, networks, node_addr, peer, peers, service, services, tasks,
 };
 use swarmnet_model::{NetworkId, NodeId, NodeView, Protocol, ServiceId, TaskId};
 
@@ -53,16 +53,17 @@ impl Inputs {
         peers(&self.view)
     }
 
+    pub fn other_nodes(&self) -> BTreeSet<NodeId> {
+        let others = self.peers().filter(|peer| peer.node_id != self.node_id);
+        others.map(|peer| peer.node_id.clone()).collect()
+    }
+
     pub fn networks(&self) -> impl Iterator<Item = &NetworkItem> {
         networks(&self.view)
     }
 
     pub fn services(&self) -> impl Iterator<Item = &ServiceItem> {
         services(&self.view)
-    }
-
-    pub fn backends(&self) -> impl Iterator<Item = &Backend> {
-        backends(&self.view)
     }
 
     pub fn tasks(&self) -> impl Iterator<Item = &AssignedTask> {

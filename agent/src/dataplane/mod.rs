@@ -21,7 +21,6 @@ pub mod inputs;
 mod inspect;
 pub mod kernel;
 pub mod loader;
-pub mod lookup;
 pub mod mtu;
 pub mod node_rules;
 pub mod numbers;

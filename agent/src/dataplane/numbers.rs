@@ -31,7 +31,9 @@ pub enum ServiceKey {
 impl From<ServiceKey> for String {
     fn from(key: ServiceKey) -> Self {
         match key {
-            ServiceKey::Vip(service, network) => format!("vip {service} {network}"),
+            ServiceKey::Vip(service, network) => {
+                ["vip", service.as_str(), network.as_str()].join(" ")
+            }
             ServiceKey::Mesh(service) => format!("mesh {service}"),
             ServiceKey::Host(task) => format!("host {task}"),
         }
@@ -81,11 +83,11 @@ impl TryFrom<String> for BackendKey {
 
 /// Nodes, services and backends that need a number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NumberedKeys {
+pub struct NumberedKeys<B = Vec<BackendKey>> {
     pub nodes: BTreeSet<NodeId>,
     pub services: BTreeSet<ServiceKey>,
-    /// Sorted, without duplicates.
-    pub backends: Vec<BackendKey>,
+    /// A sorted list, or an iterator in any order.
+    pub backends: B,
 }
 
 /// Numbers that were given on this node since it booted.
@@ -116,12 +118,36 @@ pub enum NumberChange {
     ForgetBackend(BackendKey),
 }
 
+/// Changes that are written and applied together. New services and backends can be very many, so they
+/// have lists of their own, in the order in which their numbers were given.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NumberChanges {
+    pub entries: Vec<NumberChange>,
+    pub services: Vec<(ServiceKey, u32)>,
+    pub backends: Vec<(BackendKey, u32)>,
+}
+
+impl NumberChanges {
+    pub fn count(&self) -> usize {
+        self.entries.len() + self.services.len() + self.backends.len()
+    }
+}
+
 /// Changes that give a number to all keys without one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MissingNumbers {
-    pub entries: Vec<NumberChange>,
+    pub changes: NumberChanges,
     /// Count of nodes and services for which no number is left.
     pub without_room: usize,
+}
+
+impl<B: Iterator<Item = BackendKey>> NumberedKeys<B> {
+    pub fn sorted(self) -> NumberedKeys {
+        let mut backends: Vec<_> = self.backends.collect();
+        backends.sort_unstable();
+        backends.dedup();
+        NumberedKeys { nodes: self.nodes, services: self.services, backends }
+    }
 }
 
 impl NumberedKeys {
@@ -142,61 +168,66 @@ impl NumberedKeys {
 
 impl MissingNumbers {
     /// Gives a free index to each wanted key that has none.
-    fn add<K: Clone + Ord>(
+    fn give<K: Clone + Ord>(
         &mut self,
         wanted: &BTreeSet<K>,
         given: &BTreeMap<K, u32>,
         mut free: impl Iterator<Item = u32>,
-        change: fn(K, u32) -> NumberChange,
-    ) {
+    ) -> Vec<(K, u32)> {
+        let mut added = Vec::new();
         for key in wanted.iter().filter(|key| !given.contains_key(*key)) {
             match free.next() {
-                Some(index) => self.entries.push(change(key.clone(), index)),
+                Some(index) => added.push((key.clone(), index)),
                 None => self.without_room += 1,
             }
         }
+        added
     }
 }
 
 impl Numbers {
     /// Returns new numbers for the keys that have none. If the numbers are used up, a key stays
-    /// without one.
-    pub fn missing(&self, wanted: &NumberedKeys) -> MissingNumbers {
+    /// without one. A backend that is wanted twice keeps its second id.
+    pub fn missing(
+        &self,
+        wanted: NumberedKeys<impl IntoIterator<Item = BackendKey>>,
+    ) -> MissingNumbers {
         let mut missing = MissingNumbers::default();
         // Files of earlier versions do not name the last node.
         let last_node = if self.last_node == 0 { self.highest_node() } else { self.last_node };
         let nodes = free_indexes(&self.nodes, last_node, NODES_MAX);
-        missing.add(&wanted.nodes, &self.nodes, nodes, NumberChange::Node);
+        for (node, index) in missing.give(&wanted.nodes, &self.nodes, nodes) {
+            missing.changes.entries.push(NumberChange::Node(node, index));
+        }
         let services = free_indexes(&self.services, self.last_service, SERVICES_MAX);
-        missing.add(&wanted.services, &self.services, services, NumberChange::Service);
-        missing.entries.reserve(wanted.backends.len().saturating_sub(self.backends.len()));
+        missing.changes.services = missing.give(&wanted.services, &self.services, services);
+        let backends = &mut missing.changes.backends;
+        let wanted = wanted.backends.into_iter();
+        let (_, wanted_max) = wanted.size_hint();
+        backends.reserve(wanted_max.unwrap_or_default().saturating_sub(self.backends.len()));
         let mut last = self.last_backend;
-        for backend in &wanted.backends {
-            if !self.backends.contains_key(backend) && last < swarmnet_ebpf::abi::SLOT_SEED - 1 {
+        for backend in wanted {
+            if !self.backends.contains_key(&backend) && last < swarmnet_ebpf::abi::SLOT_SEED - 1 {
                 last += 1;
-                missing.entries.push(NumberChange::Backend(backend.clone(), last));
+                backends.push((backend, last));
             }
         }
         missing
     }
 
     /// Applies changes, in order.
-    pub fn take_all(&mut self, entries: &[NumberChange]) {
-        let forgets = |entry: &NumberChange| matches!(entry, NumberChange::ForgetBackend(_));
-        if entries.len() < self.backends.len() || entries.iter().any(forgets) {
-            return entries.iter().for_each(|entry| self.take(entry));
+    pub fn take_all(&mut self, changes: NumberChanges) {
+        for entry in &changes.entries {
+            self.take(entry);
         }
-        // Collecting a map from a list is much faster than inserting each entry.
-        let mut backends = Vec::with_capacity(entries.len());
-        for entry in entries {
-            if let NumberChange::Backend(key, id) = entry {
-                self.last_backend = self.last_backend.max(*id);
-                backends.push((key.clone(), *id));
-            } else {
-                self.take(entry);
-            }
+        if let Some((_, index)) = changes.services.last() {
+            self.last_service = *index;
         }
-        self.backends.append(&mut backends.into_iter().collect());
+        if let Some((_, id)) = changes.backends.last() {
+            self.last_backend = self.last_backend.max(*id);
+        }
+        insert_all(&mut self.services, changes.services);
+        insert_all(&mut self.backends, changes.backends);
     }
 
     /// Applies a change.
@@ -288,6 +319,15 @@ fn free_indexes<K>(given: &BTreeMap<K, u32>, last: u32, max: u32) -> impl Iterat
     fresh.chain(again).filter(move |index| !used.contains(index))
 }
 
+fn insert_all<K: Ord>(map: &mut BTreeMap<K, u32>, entries: Vec<(K, u32)>) {
+    if entries.len() <= map.len() {
+        map.extend(entries);
+    } else {
+        // Collecting a map from a list is much faster than inserting each entry.
+        map.append(&mut entries.into_iter().collect());
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -304,7 +344,7 @@ mod tests {
     }
 
     fn assign(numbers: &mut Numbers, wanted: &NumberedKeys) {
-        numbers.missing(wanted).entries.iter().for_each(|entry| numbers.take(entry));
+        numbers.take_all(numbers.missing(wanted.clone()).changes);
     }
 
     fn forget(numbers: &mut Numbers, wanted: &NumberedKeys, services: &[u32], backends: &[u32]) {
@@ -372,16 +412,22 @@ mod tests {
             .map(|index| (ServiceKey::Mesh(ServiceId::from_text(index.to_string())), index))
             .collect();
         let numbers = Numbers { services, ..numbers };
-        let missing = numbers.missing(&wanted(&["a", "b", "c"], &[]));
-        assert_eq!((missing.entries.len(), missing.without_room), (1, 2));
+        let missing = numbers.missing(wanted(&["a", "b", "c"], &[]));
+        assert_eq!((missing.changes.count(), missing.without_room), (1, 2));
     }
 
     #[test]
     fn changes_that_are_made_twice_end_in_the_same_numbers() {
         let mut numbers = Numbers::default();
-        let mut entries = numbers.missing(&wanted(&["s", "t"], &["a", "b"])).entries;
+        let changes = numbers.missing(wanted(&["s", "t"], &["a", "b"])).changes;
         let mut at_once = Numbers::default();
-        at_once.take_all(&entries);
+        at_once.take_all(changes.clone());
+        let mut entries = changes.entries;
+        entries.extend(
+            changes.services.into_iter().map(|(key, index)| NumberChange::Service(key, index)),
+        );
+        entries
+            .extend(changes.backends.into_iter().map(|(key, id)| NumberChange::Backend(key, id)));
         entries.iter().for_each(|entry| numbers.take(entry));
         assert_eq!(at_once, numbers);
         entries.push(NumberChange::ForgetService(ServiceKey::Mesh(ServiceId::from_text("s"))));

@@ -19,7 +19,9 @@ use swarmnet_ebpf::map::{Backends, Svc};
 
 use crate::dataplane::balancer;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::numbers::{NODES_MAX, NumberChange, NumberedKeys, Numbers, SERVICES_MAX};
+use crate::dataplane::numbers::{
+    BackendKey, NODES_MAX, NumberChange, NumberChanges, NumberedKeys, Numbers, SERVICES_MAX,
+};
 use crate::replace_file::replace_unsynced;
 
 /// Numbers of nodes, services and backends in the BPF maps.
@@ -98,7 +100,11 @@ impl NumbersFile {
     ///
     /// # Errors
     /// The disk or the maps could not be read or written; in this case no new number is in use.
-    pub fn assign(&mut self, kernel: &Kernel, wanted: &NumberedKeys) -> Result<(), ApplyError> {
+    pub fn assign(
+        &mut self,
+        kernel: &Kernel,
+        wanted: NumberedKeys<impl Iterator<Item = BackendKey>>,
+    ) -> Result<(), ApplyError> {
         if !self.checked {
             let services = kernel.maps.entries::<Svc>()?.into_iter();
             let services = services.filter(|(_, service)| service.flags & SVC_USED != 0);
@@ -109,7 +115,7 @@ impl NumbersFile {
         }
         let missing = self.numbers.missing(wanted);
         self.warn(missing.without_room);
-        self.append(&missing.entries).map_err(ApplyError::Journal)
+        self.append(missing.changes).map_err(ApplyError::Journal)
     }
 
     fn warn(&mut self, without_room: usize) {
@@ -131,7 +137,8 @@ impl NumbersFile {
     /// The disk could not be written.
     pub fn forget(&mut self, gone: &NumberedKeys) -> Result<(), ApplyError> {
         let entries = self.numbers.forgotten(gone);
-        self.append(&entries).map_err(ApplyError::Journal)
+        self.append(NumberChanges { entries, ..NumberChanges::default() })
+            .map_err(ApplyError::Journal)
     }
 
     /// Forgets the numbers that are neither wanted nor in the maps, as read for this round.
@@ -158,8 +165,8 @@ impl NumbersFile {
         }
     }
 
-    fn append(&mut self, entries: &[NumberChange]) -> io::Result<()> {
-        if entries.is_empty() {
+    fn append(&mut self, changes: NumberChanges) -> io::Result<()> {
+        if changes.count() == 0 {
             return Ok(());
         }
         let known = self.numbers.services.len() + self.numbers.backends.len();
@@ -168,30 +175,32 @@ impl NumbersFile {
                 // `None` until the write has succeeded: after a failure, the end of the log is
                 // unknown.
                 self.lines = None;
-                self.write_log(entries)?;
-                self.lines = Some(lines + entries.len());
-                self.take(entries);
+                self.write_log(&changes)?;
+                self.lines = Some(lines + changes.count());
+                self.take(changes);
                 Ok(())
             }
             None => {
                 let before = Arc::clone(&self.numbers);
-                self.take(entries);
+                self.take(changes);
                 self.compact().inspect_err(|_| self.numbers = before)
             }
         }
     }
 
-    fn take(&mut self, entries: &[NumberChange]) {
-        Arc::make_mut(&mut self.numbers).take_all(entries);
+    fn take(&mut self, changes: NumberChanges) {
+        Arc::make_mut(&mut self.numbers).take_all(changes);
     }
 
-    fn write_log(&self, entries: &[NumberChange]) -> io::Result<()> {
+    fn write_log(&self, changes: &NumberChanges) -> io::Result<()> {
         let file = OpenOptions::new().append(true).create(true).open(self.directory.join(LOG))?;
         let mut log = BufWriter::with_capacity(BUFFER_BYTES, file);
-        for entry in entries {
-            serde_json::to_writer(&mut log, entry)?;
-            log.write_all(b"\n")?;
+        let services =
+            changes.services.iter().map(|(key, index)| NumberChange::Service(key.clone(), *index));
+        for entry in changes.entries.iter().cloned().chain(services) {
+            write_line(&mut log, &entry)?;
         }
+        write_backends(&mut log, &changes.backends)?;
         log.flush()
     }
 
@@ -210,9 +219,35 @@ impl NumbersFile {
     }
 }
 
+/// Writes the lines of [`NumberChange::Backend`], faster than its serializer.
+fn write_backends(log: &mut impl io::Write, backends: &[(BackendKey, u32)]) -> io::Result<()> {
+    let mut digits = itoa::Buffer::new();
+    for (key, id) in backends {
+        let task = key.task.as_bytes();
+        let needs_escapes = task.iter().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\'));
+        if needs_escapes {
+            write_line(log, &NumberChange::Backend(key.clone(), *id))?;
+            continue;
+        }
+        log.write_all(br#"{"Backend":[""#)?;
+        log.write_all(task)?;
+        log.write_all(b" ")?;
+        log.write_all(digits.format(key.vni).as_bytes())?;
+        log.write_all(b"\",")?;
+        log.write_all(digits.format(*id).as_bytes())?;
+        log.write_all(b"]}\n")?;
+    }
+    Ok(())
+}
+
+fn write_line(log: &mut impl io::Write, entry: &NumberChange) -> io::Result<()> {
+    serde_json::to_writer(&mut *log, entry)?;
+    log.write_all(b"\n")
+}
+
 #[cfg(test)]
 mod tests {
-    use swarmnet_model::ServiceId;
+    use swarmnet_model::{ServiceId, TaskId};
 
     use super::*;
 
@@ -224,8 +259,8 @@ mod tests {
     }
 
     fn give(file: &mut NumbersFile, services: &[&str]) {
-        let entries = file.read().missing(&wanted(services)).entries;
-        file.append(&entries).unwrap();
+        let changes = file.read().missing(wanted(services)).changes;
+        file.append(changes).unwrap();
     }
 
     #[test]
@@ -262,5 +297,31 @@ mod tests {
         }
         assert!(file.lines.unwrap() <= LINES_MAX + 1);
         assert_eq!(*NumbersFile::open(directory.path(), "boot").unwrap().read(), *file.read());
+    }
+
+    #[test]
+    fn lines_of_backends_are_those_that_every_version_reads() {
+        for (task, number) in [("a1", 0), ("a\"\\\n", u32::MAX)] {
+            let key = BackendKey { task: TaskId::from_text(task), vni: number };
+            let mut line = Vec::new();
+            write_backends(&mut line, &[(key.clone(), 7)]).unwrap();
+            let expected = serde_json::to_string(&NumberChange::Backend(key, 7)).unwrap() + "\n";
+            assert_eq!(String::from_utf8(line).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn a_task_with_mesh_and_host_ports_has_the_same_id_after_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut file = NumbersFile::open(directory.path(), "boot").unwrap();
+        let key = |task| BackendKey { task: TaskId::from_text(task), vni: 0 };
+        // The first list builds the map of ids, and the second one extends it.
+        for tasks in [vec!["a", "b", "c", "a"], vec!["a", "d", "d"]] {
+            let backends: Vec<_> = tasks.into_iter().map(key).collect();
+            let changes = file.read().missing(NumberedKeys { backends, ..wanted(&[]) }).changes;
+            file.append(changes).unwrap();
+            assert_eq!(read(directory.path()).unwrap(), *file.read());
+        }
+        assert_eq!(file.read().backends.len(), 4);
     }
 }

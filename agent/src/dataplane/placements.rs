@@ -3,9 +3,12 @@
 //! A view with a hundred thousand backends is much larger than the CPU's caches. So a round reads it
 //! once, and all planners of the large maps work on these lists.
 
+use std::collections::BTreeSet;
+use std::hint::black_box;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use swarmnet_ebpf::abi::{Identity, VNI_HOST};
 use swarmnet_model::view::{Backend, BackendState, NetworkItem};
@@ -13,8 +16,12 @@ use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
 use crate::dataplane::identity::{NameHashes, Names, has_policy, task_tag};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::lookup::{Positions, Table};
 use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
+use crate::lookup::{Positions, Table, distribute};
+use crate::read_ahead::visit_backends;
+
+/// Number of task ids that a thread hashes at a time.
+const TAGS_PER_CHUNK: usize = 1_024;
 
 #[derive(Debug)]
 pub struct Placements {
@@ -22,12 +29,15 @@ pub struct Placements {
     services: Vec<ServiceId>,
     services_in_view: usize,
     nodes: Vec<NodeId>,
+    vnis: Table<NetworkId, u32>,
     /// Sorted by task.
     backends: Vec<PlacedBackend>,
     /// In the order of their backends.
     addresses: Vec<BackendAddress>,
-    /// Tag of each backend.
-    task_tags: OnceLock<Vec<u32>>,
+    /// Tags of the backends, in chunks that are hashed at their first use.
+    task_tags: Vec<OnceLock<Vec<u32>>>,
+    /// Chunk that `hash_tasks` takes next.
+    next_chunk: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -43,7 +53,8 @@ pub struct PlacedBackend {
 /// Address of a backend on an overlay network, or in the routing mesh.
 #[derive(Debug)]
 pub struct BackendAddress {
-    backend: u32,
+    /// Position of the backend.
+    pub backend: u32,
     /// `VNI_HOST` for the routing mesh.
     pub vni: u32,
     /// `None` in the routing mesh, if the view has no address that this node can reach.
@@ -59,16 +70,21 @@ impl Placements {
     /// their connections continue until the tasks end.
     pub fn of(inputs: &Inputs, numbers: &Numbers) -> Self {
         let mut reader = ViewReader::new(inputs, numbers);
-        for backend in inputs.backends() {
-            reader.add_backend(backend);
-        }
+        visit_backends(&inputs.view, |backends| reader.add_backends(backends));
+        let chunks = reader.backends.len().div_ceil(TAGS_PER_CHUNK);
         Self {
             services: reader.service_positions.into_keys(),
             services_in_view: reader.services.len(),
             nodes: reader.node_positions.into_keys(),
+            vnis: reader
+                .networks
+                .into_iter()
+                .map(|(id, network)| (id, network.vni.get()))
+                .collect(),
             backends: reader.backends,
             addresses: reader.addresses,
-            task_tags: OnceLock::new(),
+            task_tags: vec![OnceLock::new(); chunks],
+            next_chunk: AtomicUsize::new(0),
         }
     }
 
@@ -80,15 +96,53 @@ impl Placements {
         &self.nodes[backend.node as usize]
     }
 
-    /// Hashes the ids of all tasks at the first call.
-    pub fn task_tags(&self) -> &[u32] {
-        self.task_tags
-            .get_or_init(|| self.backends.iter().map(|backend| task_tag(&backend.task)).collect())
+    pub fn vni_of(&self, network: &NetworkId) -> Option<u32> {
+        self.vnis.get(network).copied()
+    }
+
+    /// Returns a function that finds the entry in map `nodes` for an address of a backend.
+    pub fn node_indexes(
+        &self,
+        inputs: &Inputs,
+    ) -> impl Fn(&PlacedBackend, &BackendAddress) -> Option<u32> {
+        let indexes: Vec<_> = self
+            .nodes
+            .iter()
+            .map(|node| [inputs.node_index(node, false), inputs.node_index(node, true)])
+            .collect();
+        move |backend, address| indexes[backend.node as usize][usize::from(address.is_encrypted)]
+    }
+
+    pub fn services_in_view(&self) -> usize {
+        self.services_in_view
+    }
+
+    pub fn backend(&self, position: u32) -> &PlacedBackend {
+        &self.backends[position as usize]
+    }
+
+    /// Hashes the ids of the tasks in advance. Threads that call this share the work.
+    pub fn hash_tasks(&self) {
+        loop {
+            let chunk = self.next_chunk.fetch_add(1, Ordering::Relaxed);
+            if chunk >= self.task_tags.len() {
+                return;
+            }
+            self.task_tags(chunk);
+        }
+    }
+
+    fn task_tags(&self, chunk: usize) -> &[u32] {
+        self.task_tags[chunk].get_or_init(|| {
+            let backends = self.backends[chunk * TAGS_PER_CHUNK..].iter().take(TAGS_PER_CHUNK);
+            backends.map(|backend| task_tag(&backend.task)).collect()
+        })
     }
 
     pub fn identity(&self, address: &BackendAddress) -> Identity {
         let position = address.backend as usize;
-        self.backends[position].names.identity(self.task_tags()[position], address.vni)
+        let tag = self.task_tags(position / TAGS_PER_CHUNK)[position % TAGS_PER_CHUNK];
+        self.backends[position].names.identity(tag, address.vni)
     }
 
     /// Returns the position of a backend's service among the services of the view.
@@ -110,29 +164,19 @@ impl Placements {
 
     /// Returns the sorted tasks of each service that has any.
     pub fn tasks_by_service(&self) -> Table<ServiceId, Vec<TaskId>> {
-        let mut counts = vec![0; self.services.len()];
-        for service in self.backends.iter().filter_map(|backend| backend.service) {
-            counts[service as usize] += 1;
-        }
-        let mut tasks: Vec<_> = counts.into_iter().map(Vec::with_capacity).collect();
-        for backend in &self.backends {
-            if let Some(service) = backend.service {
-                tasks[service as usize].push(backend.task.clone());
-            }
-        }
+        let tasks = self
+            .backends
+            .iter()
+            .filter_map(|backend| Some((backend.service?, backend.task.clone())));
+        let tasks = distribute(self.services.len(), tasks);
         self.services.iter().cloned().zip(tasks).filter(|(_, tasks)| !tasks.is_empty()).collect()
     }
 
-    /// Returns the nodes, services and backends that need a number.
-    pub fn wanted(&self, inputs: &Inputs) -> NumberedKeys {
-        let others = inputs.peers().filter(|peer| peer.node_id != inputs.node_id);
-        let nodes = others.map(|peer| peer.node_id.clone()).collect();
-        NumberedKeys { nodes, ..self.wanted_without_nodes(inputs) }
-    }
-
-    /// Returns the services and backends that need a number, in a time that does not grow with the
-    /// number of nodes.
-    pub fn wanted_without_nodes(&self, inputs: &Inputs) -> NumberedKeys {
+    /// Returns the services and backends that need a number.
+    pub fn wanted(
+        &self,
+        inputs: &Inputs,
+    ) -> NumberedKeys<impl Iterator<Item = BackendKey> + use<'_>> {
         let mut services = Vec::with_capacity(self.services.len());
         for service in inputs.services() {
             for vip in &service.vips {
@@ -142,20 +186,18 @@ impl Placements {
                 services.push(ServiceKey::Mesh(service.id.clone()));
             }
         }
-        let mut backends = Vec::with_capacity(self.addresses.len());
-        for (backend, address) in self.balanced_addresses() {
-            backends.push(BackendKey { task: backend.task.clone(), vni: address.vni });
-        }
+        let mut host_backends = Vec::new();
         for task in inputs.host_tasks() {
             services.push(ServiceKey::Host(task.task.id.clone()));
-            backends.push(BackendKey { task: task.task.id.clone(), vni: VNI_HOST });
+            host_backends.push(BackendKey { task: task.task.id.clone(), vni: VNI_HOST });
         }
-        backends.sort_unstable();
-        backends.dedup();
+        let backends = self
+            .balanced_addresses()
+            .map(|(backend, address)| BackendKey { task: backend.task.clone(), vni: address.vni });
         NumberedKeys {
+            nodes: BTreeSet::new(),
             services: services.into_iter().collect(),
-            backends,
-            ..NumberedKeys::default()
+            backends: backends.chain(host_backends),
         }
     }
 }
@@ -175,6 +217,7 @@ struct ViewReader<'a> {
     addresses: Vec<BackendAddress>,
 }
 
+#[derive(Clone)]
 struct ServiceSummary<'a> {
     served_vnis: Range<usize>,
     /// Stack and hashes of the service's previous backend. The next one usually has the same.
@@ -213,8 +256,20 @@ impl<'a> ViewReader<'a> {
         }
     }
 
-    fn add_backend(&mut self, backend: &'a Backend) {
-        let service = backend.service_id.as_ref().map(|id| self.service_positions.find_or_add(id));
+    /// Finds the services in short loops first; see [`crate::read_ahead`].
+    fn add_backends(&mut self, backends: &[&'a Backend]) {
+        let ids = backends.iter().map(|backend| backend.service_id.as_ref());
+        let services: Vec<_> =
+            ids.map(|id| Some(self.service_positions.find_or_add(id?))).collect();
+        for position in services.iter().flatten() {
+            black_box(self.services.get(*position as usize).cloned());
+        }
+        for (backend, service) in backends.iter().zip(services) {
+            self.add_backend(backend, service);
+        }
+    }
+
+    fn add_backend(&mut self, backend: &'a Backend, service: Option<u32>) {
         let placed = PlacedBackend {
             task: backend.task_id.clone(),
             service,

@@ -9,13 +9,15 @@ use std::sync::{Arc, OnceLock};
 
 use swarmnet_model::difference::differences;
 use swarmnet_model::network::dual_stack::DualStack;
-use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, networks, service};
+use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, networks, service, services};
 use swarmnet_model::{NetworkId, NodeView};
 
 use super::name::{Name, before};
 use super::name_targets::NameEntry;
 use super::owners::{GroupKey, Owner};
 use super::records::Records;
+use crate::lookup::{Positions, Table, distribute};
+use crate::read_ahead::visit_backends;
 
 /// Most changed owners for an update; beyond, a new index costs less.
 const CHANGED_MAX: usize = 1_000;
@@ -35,28 +37,62 @@ pub struct Network {
     groups: OrdMap<GroupKey, Arc<Group>>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Eq)]
 struct Group {
-    /// Sorted, without duplicates.
-    owners: Box<[ItemKey]>,
+    /// Sorted keys, which all groups of a new index share.
+    keys: Arc<Vec<ItemKey>>,
+    /// Positions of the owners in `keys`: ascending, without duplicates.
+    positions: Vec<u32>,
     records: OnceLock<Box<Records>>,
 }
 
 impl Group {
-    fn of<'a>(owners: impl Iterator<Item = &'a ItemKey>) -> Arc<Self> {
-        Arc::new(Self { owners: owners.cloned().collect(), records: OnceLock::new() })
+    fn of(owners: Vec<ItemKey>) -> Arc<Self> {
+        let positions = (0..).take(owners.len()).collect();
+        Arc::new(Self { keys: Arc::new(owners), positions, records: OnceLock::new() })
+    }
+
+    fn owners(&self) -> impl Iterator<Item = &ItemKey> {
+        self.positions.iter().map(|position| &self.keys[*position as usize])
+    }
+}
+
+impl PartialEq for Group {
+    fn eq(&self, other: &Self) -> bool {
+        self.owners().eq(other.owners()) && self.records == other.records
+    }
+}
+
+/// Groups of a network, while its index is built.
+#[derive(Default)]
+struct Members {
+    groups: Positions<GroupKey>,
+    /// Position of a group, and of one of its owners.
+    pairs: Vec<(u32, u32)>,
+}
+
+impl Members {
+    fn add(&mut self, groups: &[GroupKey], owner: u32) {
+        for group in groups {
+            self.pairs.push((self.groups.find_or_add(group), owner));
+        }
+    }
+
+    fn into_groups(self) -> impl Iterator<Item = (GroupKey, Vec<u32>)> {
+        let groups = self.groups.into_keys();
+        let owners = distribute(groups.len(), self.pairs.iter().copied());
+        groups.into_iter().zip(owners)
     }
 }
 
 impl Network {
-    /// Builds the index from the groups of each owner, in the order of the owners.
-    fn new(item: &NetworkItem, mut members: Vec<(GroupKey, &ItemKey)>) -> Self {
-        members.sort_by_key(|(group, _)| *group);
-        members.dedup_by_key(|(group, owner)| (*group, std::ptr::from_ref(*owner)));
+    /// Builds the index from the positions of each group's owners in `keys`.
+    fn new(item: &NetworkItem, keys: &Arc<Vec<ItemKey>>, members: Members) -> Self {
         let mut groups = OrdMap::new();
-        for members in members.chunk_by(|(left, _), (right, _)| left == right) {
-            let (group, _) = members[0];
-            groups.insert(group, Group::of(members.iter().map(|(_, owner)| *owner)));
+        for (key, mut positions) in members.into_groups() {
+            positions.dedup();
+            let group = Group { keys: Arc::clone(keys), positions, records: OnceLock::new() };
+            groups.insert(key, Arc::new(group));
         }
         Self { item: Arc::new(item.clone()), name: Name::from_text(&item.name), groups }
     }
@@ -89,30 +125,43 @@ impl Network {
     fn records(&self, view: &NodeView, key: GroupKey) -> Option<&Records> {
         let group = self.groups.get(&key)?;
         Some(group.records.get_or_init(|| {
-            let owners = group.owners.iter().filter_map(|owner| Owner::find(view, owner));
+            let owners = group.owners().filter_map(|owner| Owner::find(view, owner));
             Box::new(Records::build(view, &self.item, key, owners))
         }))
     }
 
-    fn owners(&self, key: GroupKey) -> &[ItemKey] {
-        self.groups.get(&key).map_or(&[], |group| &group.owners)
+    fn owners(&self, key: GroupKey) -> impl Iterator<Item = &ItemKey> {
+        self.groups.get(&key).into_iter().flat_map(|group| group.owners())
     }
 }
 
 impl Names {
     /// Builds the index of all networks of a view.
     pub fn build(view: &NodeView) -> Self {
-        let mut members: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (key, item) in view {
-            if let Some(owner) = Owner::of(item) {
-                owner.visit_groups(|network, group| {
-                    members.entry(network).or_default().push((group, key))
-                });
-            }
+        let mut keys = Vec::with_capacity(view.len());
+        let mut members: Table<_, _> =
+            networks(view).map(|network| (&network.id, Members::default())).collect();
+        let mut add = |key: ItemKey, owner: Owner<'_>| {
+            let position = u32::try_from(keys.len()).expect("a view fits into memory");
+            owner.visit_groups(|network, groups| {
+                if let Some(members) = members.get_mut(network) {
+                    members.add(groups, position);
+                }
+            });
+            keys.push(key);
+        };
+        for service in services(view) {
+            add(ItemKey::Service(service.id.clone()), Owner::Service(service));
         }
+        visit_backends(view, |backends| {
+            for backend in backends {
+                add(ItemKey::Backend(backend.task_id.clone()), Owner::Backend(backend));
+            }
+        });
+        let keys = Arc::new(keys);
         let networks = networks(view).map(|network| {
             let members = members.remove(&network.id).unwrap_or_default();
-            (network.id.clone(), Arc::new(Network::new(network, members)))
+            (network.id.clone(), Arc::new(Network::new(network, &keys, members)))
         });
         Self { networks: networks.collect() }
     }
@@ -124,13 +173,17 @@ impl Names {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for key in &changed {
             if let Some(owner) = Owner::find(before, key) {
-                owner.visit_groups(|network, group| {
-                    groups.entry((network, group)).or_default();
+                owner.visit_groups(|network, former| {
+                    for group in former {
+                        groups.entry((network, *group)).or_default();
+                    }
                 });
             }
             if let Some(owner) = Owner::find(after, key) {
-                owner.visit_groups(|network, group| {
-                    groups.entry((network, group)).or_default().push(*key)
+                owner.visit_groups(|network, present| {
+                    for group in present {
+                        groups.entry((network, *group)).or_default().push(*key);
+                    }
                 });
             }
         }
@@ -138,13 +191,13 @@ impl Names {
         for ((id, group), mut owners) in groups {
             let Some(network) = names.networks.get_mut(id).map(Arc::make_mut) else { continue };
             let former = self.networks[id].owners(group);
-            owners.extend(former.iter().filter(|owner| !changed.contains(owner)));
+            owners.extend(former.filter(|owner| !changed.contains(owner)));
             owners.sort();
             owners.dedup();
             if owners.is_empty() {
                 network.groups.remove(&group);
             } else {
-                network.groups.insert(group, Group::of(owners.into_iter()));
+                network.groups.insert(group, Group::of(owners.into_iter().cloned().collect()));
             }
         }
         Some(names)

@@ -16,38 +16,51 @@ use super::name::labels;
 const ADDRESSES_PER_GROUP: u32 = 64;
 
 /// Hash that related names share. A collision only makes a group larger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct GroupKey(u64);
 
 impl GroupKey {
     pub(super) fn of_text(name: &str) -> Self {
-        Self::of_labels(name.as_bytes().split(|byte| *byte == b'.'))
+        Self::of_label(group_label(split(name)))
     }
 
     pub(super) fn of_query(name: &[u8]) -> Self {
-        Self::of_labels(labels(name))
+        Self::of_label(group_label(labels(name)))
     }
 
     pub(super) fn of_address(address: Ipv4Addr) -> Self {
         Self((address.to_bits() / ADDRESSES_PER_GROUP).into())
     }
 
-    /// Hashes the first label after the prefixes `_port._proto.` and `tasks.`.
-    fn of_labels<'a>(labels: impl Iterator<Item = &'a [u8]>) -> Self {
-        let mut first = None;
-        for label in labels {
-            if label.starts_with(b"_") {
-                first = None;
-            } else if first.is_none() && !label.eq_ignore_ascii_case(b"tasks") {
-                first = Some(label);
-            }
-        }
+    /// Hashes a label without regard to case.
+    fn of_label(label: &[u8]) -> Self {
         let mut hasher = FixedState::default().build_hasher();
-        for byte in first.unwrap_or_default() {
-            hasher.write_u8(byte.to_ascii_lowercase());
+        for bytes in label.chunks(size_of::<u64>()) {
+            let mut word = 0;
+            for byte in bytes {
+                word = word << u8::BITS | u64::from(byte.to_ascii_lowercase());
+            }
+            hasher.write_u64(word);
         }
         Self(hasher.finish())
     }
+}
+
+fn split(name: &str) -> impl Iterator<Item = &[u8]> {
+    name.as_bytes().split(|byte| *byte == b'.')
+}
+
+/// Returns the first label after the prefixes `_port._proto.` and `tasks.`.
+fn group_label<'a>(labels: impl Iterator<Item = &'a [u8]>) -> &'a [u8] {
+    let mut first = None;
+    for label in labels {
+        if label.first() == Some(&b'_') {
+            first = None;
+        } else if first.is_none() && !label.eq_ignore_ascii_case(b"tasks") {
+            first = Some(label);
+        }
+    }
+    first.unwrap_or_default()
 }
 
 /// Item of a view that has DNS names.
@@ -70,33 +83,38 @@ impl<'a> Owner<'a> {
         Self::of(view.get(key)?)
     }
 
-    /// Calls `visit` at least once for each group with a name of this owner.
-    pub(super) fn visit_groups(self, mut visit: impl FnMut(&'a NetworkId, GroupKey)) {
+    /// Passes each group with a name of this owner to `visit`, at least once.
+    pub(super) fn visit_groups(self, mut visit: impl FnMut(&'a NetworkId, &[GroupKey])) {
         match self {
             Self::Service(service) => {
                 for vip in &service.vips {
-                    visit(&vip.network_id, GroupKey::of_text(&service.name));
-                    visit(&vip.network_id, GroupKey::of_address(vip.address.ip()));
+                    visit(&vip.network_id, &[GroupKey::of_text(&service.name)]);
+                    visit(&vip.network_id, &[GroupKey::of_address(vip.address.ip())]);
                 }
                 for network in &service.networks {
                     for name in network.aliases.iter().chain([&service.name]) {
-                        visit(&network.network_id, GroupKey::of_text(name));
+                        visit(&network.network_id, &[GroupKey::of_text(name)]);
                     }
                 }
             }
             Self::Backend(backend) => {
-                let of_task = GroupKey::of_text(&backend.task_name);
-                // The groups differ only for a service with the name `tasks`.
-                let of_service = backend.task_name.split('.').next().map(GroupKey::of_text);
+                let label = group_label(split(&backend.task_name));
+                let of_task = GroupKey::of_label(label);
+                // The service's name is the first label. It is skipped if it is `tasks`.
+                let is_first = label.as_ptr() == backend.task_name.as_ptr();
+                let of_service = if is_first {
+                    None
+                } else {
+                    backend.task_name.split('.').next().map(GroupKey::of_text)
+                };
                 for attachment in &backend.attachments {
                     let network = &attachment.network_id;
-                    visit(network, of_task);
-                    visit(network, GroupKey::of_address(attachment.address.ip()));
-                    if let Some(group) = of_service.filter(|group| *group != of_task) {
-                        visit(network, group);
+                    visit(network, &[of_task, GroupKey::of_address(attachment.address.ip())]);
+                    if let Some(group) = of_service {
+                        visit(network, &[group]);
                     }
                     for name in attachment.aliases.iter().chain(&backend.hostname) {
-                        visit(network, GroupKey::of_text(name));
+                        visit(network, &[GroupKey::of_text(name)]);
                     }
                 }
             }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 pub use self::specs::*;
-use crate::abi::{IntoBytes as _, Plain, SlotRange, SvcStat};
+use crate::abi::{IntoBytes as _, Plain, Service, SlotRange, SvcStat};
 
 /// Failed access to a map.
 #[derive(Debug, Error)]
@@ -272,6 +272,15 @@ impl Maps {
     pub fn slots(&self, base: u32, count: u32) -> Result<Vec<u32>, MapError> {
         let bytes = self.0.read_range(MapId::Slots, base, count)?;
         Ok(bytes.chunks_exact(4).filter_map(u32::from_bytes).collect())
+    }
+
+    /// Returns the first `count` elements of map `svc`, used or not.
+    ///
+    /// # Errors
+    /// `OutOfRange` beyond the map's size.
+    pub fn services(&self, count: u32) -> Result<Vec<Service>, MapError> {
+        let bytes = self.0.read_range(MapId::Svc, 0, count)?;
+        bytes.chunks(size_of::<Service>()).map(value::<Svc>).collect()
     }
 
     /// Returns the counters of a service, summed over all CPUs.

@@ -1,5 +1,6 @@
 //! Applies planned changes to services, slots and backends, in an order that packets cannot notice.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -69,21 +70,20 @@ impl ServiceWriter {
     /// Writes new slots into a free range first; then the store of one word switches the service
     /// over.
     fn set(&mut self, maps: &Maps, index: u32, entry: &ServiceEntry) -> Result<(), ApplyError> {
-        let before = maps.get::<Svc>(&index)?.unwrap_or_default();
-        if before.flags & SVC_USED == 0 || (before.vni, before.vip) != (entry.vni, entry.vip) {
-            let (vni, vip) = (entry.vni, entry.vip);
-            let fresh = Service { vni, vip, flags: SVC_USED, ..Service::default() };
-            self.rest_all(&before);
-            maps.set::<Svc>(&index, &fresh)?;
+        let mut current = maps.get::<Svc>(&index)?.unwrap_or_default();
+        if current.flags & SVC_USED == 0 || (current.vni, current.vip) != (entry.vni, entry.vip) {
+            self.rest_all(&current);
+            current =
+                Service { vni: entry.vni, vip: entry.vip, flags: SVC_USED, ..Service::default() };
+            maps.set::<Svc>(&index, &current)?;
         }
-        let current = maps.get::<Svc>(&index)?.unwrap_or_default();
         let tables: [(u64, &[u32], Store); 3] = [
             (current.sel, &entry.vip_slots, Maps::store_sel),
             (current.mg, &entry.mesh_slots, Maps::store_mg),
             (current.mgl, &entry.local_slots, Maps::store_mgl),
         ];
         for (word, ids, store) in tables {
-            if self.read(maps, word)? != ids {
+            if self.read(maps, word)?.iter().ne(ids) {
                 let range = self.fill(maps, ids)?;
                 store(maps, index, range)?;
                 self.rest(word);
@@ -158,15 +158,15 @@ impl ServiceWriter {
 /// Takes a free range for a service. If the space is short, the service gets fewer slots, but at
 /// least one per backend.
 fn place(slots: &mut Slots, ids: &[u32]) -> Option<(u32, Vec<u32>)> {
-    let one_each = ids.iter().collect::<BTreeSet<_>>().len();
+    let one_each = LazyCell::new(|| ids.iter().collect::<BTreeSet<_>>().len());
     let mut part = ids.to_vec();
     loop {
         let count = u16::try_from(part.len()).ok()?.into();
         let left = slots.free().saturating_sub(u32::next_power_of_two(count));
-        let is_small = part.len() <= one_each;
-        match (is_small || left >= RESERVE).then(|| slots.give(count)).flatten() {
+        let is_small = || part.len() <= *one_each;
+        match (left >= RESERVE || is_small()).then(|| slots.give(count)).flatten() {
             Some(base) => return Some((base, part)),
-            None if is_small => return None,
+            None if is_small() => return None,
             None => part = thin(ids, part.len() / 2),
         }
     }

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 use swarmnet_ebpf::abi::{self, Backend, Be32};
+use swarmnet_model::TaskId;
 use swarmnet_model::locality::Locality;
 use swarmnet_model::view::{self, BackendState};
-use swarmnet_model::{NodeId, TaskId};
 
-use super::active::{ActiveBackend, ActiveBackends};
+use super::active::{ActiveBackend, ActiveBackends, Candidate};
 use super::{ServiceEntry, State, maglev, rendezvous};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::lookup::Cursor;
 use crate::dataplane::numbers::{BackendKey, ServiceKey};
 use crate::dataplane::placements::{BackendAddress, PlacedBackend, Placements};
 use crate::dataplane::sorted_map::SortedMap;
 use crate::endpoint_journal::Endpoint;
+use crate::lookup::Cursor;
 use crate::netlink::link::Link;
 
 /// Returns services with their active backends; draining backends are entries without a slot.
@@ -24,32 +24,26 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
     let mut active = Vec::with_capacity(placements.address_count());
     let mut down = Vec::new();
     let mut numbers = Cursor::new(&inputs.numbers.backends);
+    let node_index = placements.node_indexes(inputs);
     for (backend, address) in placements.balanced_addresses() {
         let key = BackendKey { task: backend.task.clone(), vni: address.vni };
-        let node = placements.node_of(backend);
         let Some(id) = numbers.find(&key).copied() else { continue };
-        let Some(value) = entry(inputs, backend, node, address) else { continue };
+        let Some(index) = node_index(backend, address) else { continue };
+        let Some(value) = entry(inputs, backend, index, address) else { continue };
         entries.push((id, value));
+        let Some(service) = placements.position_in_view(backend) else { continue };
         let candidates = match backend.state {
             BackendState::Active => &mut active,
             BackendState::Down => &mut down,
             BackendState::Placed | BackendState::Draining => continue,
         };
-        if let Some(service) = placements.position_in_view(backend) {
-            candidates.push(ActiveBackend {
-                service,
-                vni: address.vni,
-                task: &backend.task,
-                node,
-                id,
-            });
-        }
+        candidates.push(Candidate { service, vni: address.vni, backend: address.backend, id });
     }
     state.backends = SortedMap::new(entries, u64::from);
     keep_last_backends(&active, &mut down, &mut state);
     active.extend(down);
-    let active = ActiveBackends::new(active);
-    add_vips(inputs, &active, &mut state);
+    let active = ActiveBackends::new(placements, &active);
+    add_vips(inputs, placements, &active, &mut state);
     add_mesh(inputs, &active, &mut state);
     add_host_ports(inputs, &mut state);
     state
@@ -57,16 +51,13 @@ pub fn desired(inputs: &Inputs, placements: &Placements) -> State {
 
 /// Makes the backends on lost nodes active for services that have no others: such a node may have lost only the
 /// managers. The rest leaves `down`.
-fn keep_last_backends(
-    active: &[ActiveBackend<'_>],
-    down: &mut Vec<ActiveBackend<'_>>,
-    state: &mut State,
-) {
-    let mut unserved = BTreeSet::from_iter(down.iter().map(|it| (it.service, it.vni)));
+fn keep_last_backends(active: &[Candidate], down: &mut Vec<Candidate>, state: &mut State) {
+    let mut unserved =
+        BTreeSet::from_iter(down.iter().map(|backend| (backend.service, backend.vni)));
     for backend in active {
         unserved.remove(&(backend.service, backend.vni));
     }
-    down.retain(|it| unserved.contains(&(it.service, it.vni)));
+    down.retain(|backend| unserved.contains(&(backend.service, backend.vni)));
     for backend in down {
         if let Some(entry) = state.backends.get(&backend.id).copied() {
             state.backends.insert(backend.id, Backend { state: abi::BE_ACTIVE, ..entry });
@@ -78,12 +69,12 @@ fn keep_last_backends(
 fn entry(
     inputs: &Inputs,
     backend: &PlacedBackend,
-    node: &NodeId,
+    node_index: u32,
     address: &BackendAddress,
 ) -> Option<Backend> {
     let vni = address.vni;
     let is_mesh = vni == abi::VNI_HOST;
-    let location = match inputs.node_index(node, address.is_encrypted)? {
+    let location = match node_index {
         0 if is_mesh => place(inputs.gateway_of(&backend.task)?),
         0 => place(local(inputs, &backend.task, vni)?),
         node => Backend {
@@ -97,20 +88,27 @@ fn entry(
     Some(Backend { vni, kind, state: map_state(backend.state), ..location })
 }
 
-fn add_vips(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
+fn add_vips(
+    inputs: &Inputs,
+    placements: &Placements,
+    active: &ActiveBackends<'_>,
+    state: &mut State,
+) {
     let mut numbers = Cursor::new(&inputs.numbers.services);
     for (place, service) in (0..).zip(inputs.services()) {
         for vip in &service.vips {
             let key = ServiceKey::Vip(service.id.clone(), vip.network_id.clone());
-            let found = inputs.network(&vip.network_id).zip(numbers.find(&key));
-            let Some((network, index)) = found else { continue };
-            let vni = network.vni.get();
-            let active = active.of(place, vni);
+            let found = placements.vni_of(&vip.network_id).zip(numbers.find(&key));
+            let Some((vni, index)) = found else { continue };
+            let near = service
+                .vip_prefer
+                .as_ref()
+                .map(|prefer| near(inputs, &active.of(place, vni), Some(prefer)));
             let entry = ServiceEntry {
                 vni,
                 vip: Be32::new(vip.address.ip()),
-                vip_slots: ids(active),
-                local_slots: ids(&near(inputs, active, service.vip_prefer.as_ref())),
+                vip_slots: active.ids(place, vni),
+                local_slots: ids(&near.unwrap_or_default()),
                 ..ServiceEntry::default()
             };
             state.services.insert(*index, entry);
@@ -123,7 +121,7 @@ fn add_mesh(inputs: &Inputs, active: &ActiveBackends<'_>, state: &mut State) {
     for (place, service) in services.filter(|(_, service)| !service.ports.is_empty()) {
         let key = ServiceKey::Mesh(service.id.clone());
         let Some(index) = inputs.numbers.services.get(&key) else { continue };
-        let active = active.of(place, abi::VNI_HOST);
+        let active = &active.of(place, abi::VNI_HOST);
         let near = near(inputs, active, service.publish.prefer.as_ref());
         // The nodes of a zone must agree on the backend of a client.
         let is_zone = matches!(service.publish.prefer, Some(Locality::Zone(_)));
@@ -191,10 +189,8 @@ fn add_host_ports(inputs: &Inputs, state: &mut State) {
         if stops {
             continue;
         }
-        let vni = abi::VNI_HOST;
         let node = &inputs.node_id;
-        let mesh_slots =
-            mesh_slots(inputs, &[ActiveBackend { service: 0, vni, task: id, node, id: backend }]);
+        let mesh_slots = mesh_slots(inputs, &[ActiveBackend { task: id, node, id: backend }]);
         state.services.insert(*index, ServiceEntry { mesh_slots, ..ServiceEntry::default() });
     }
 }
@@ -296,11 +292,9 @@ mod tests {
             has_cgroup2: true,
         };
         let placements = Placements::of(&inputs, numbers);
-        numbers
-            .missing(&placements.wanted(&inputs))
-            .entries
-            .iter()
-            .for_each(|entry| numbers.take(entry));
+        let mut wanted = placements.wanted(&inputs).sorted();
+        wanted.nodes = inputs.other_nodes();
+        numbers.take_all(numbers.missing(wanted).changes);
         inputs.numbers = Arc::new(numbers.clone());
         let state = desired(&inputs, &placements);
         let services = state.services.values().map(|s| {

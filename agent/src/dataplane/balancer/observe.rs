@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use swarmnet_ebpf::abi::{SVC_USED, SlotRange};
+use swarmnet_ebpf::abi::{SVC_USED, Service, SlotRange};
 use swarmnet_ebpf::map::{Backends, MapError, Maps, Svc};
 use swarmnet_ebpf::program::SOCKET_PROGRAM;
 
@@ -30,7 +30,8 @@ pub fn observe(kernel: &Kernel, numbers: &Numbers, extent: &ReadExtent) -> Resul
     };
     let mut state = State { sockets, ..State::default() };
     for index in &keys.services {
-        state.services.extend(service(maps, *index)?.map(|entry| (*index, entry)));
+        let service = maps.get::<Svc>(index)?.unwrap_or_default();
+        state.services.extend(with_slots(maps, &service)?.map(|entry| (*index, entry)));
     }
     for id in &keys.backends {
         if let Some(backend) = maps.get::<Backends>(id)? {
@@ -46,15 +47,14 @@ pub fn observe(kernel: &Kernel, numbers: &Numbers, extent: &ReadExtent) -> Resul
 /// A map could not be read.
 pub fn services(maps: &Maps, last: u32) -> Result<BTreeMap<u32, ServiceEntry>, MapError> {
     let mut found = BTreeMap::new();
-    for index in 0..=last {
-        found.extend(service(maps, index)?.map(|entry| (index, entry)));
+    for (index, service) in (0..).zip(maps.services(last.saturating_add(1))?) {
+        found.extend(with_slots(maps, &service)?.map(|entry| (index, entry)));
     }
     Ok(found)
 }
 
-/// Reads a service. Array elements always exist; without the flag `SVC_USED`, an element is free.
-fn service(maps: &Maps, index: u32) -> Result<Option<ServiceEntry>, MapError> {
-    let service = maps.get::<Svc>(&index)?.unwrap_or_default();
+/// Reads the slots of a service; `None` for a free element of the array.
+fn with_slots(maps: &Maps, service: &Service) -> Result<Option<ServiceEntry>, MapError> {
     if service.flags & SVC_USED == 0 {
         return Ok(None);
     }
@@ -73,12 +73,14 @@ fn service(maps: &Maps, index: u32) -> Result<Option<ServiceEntry>, MapError> {
 /// A map could not be read.
 pub fn ranges(maps: &Maps) -> Result<Vec<Range>, MapError> {
     let mut found = Vec::new();
-    for index in 0..maps.capacity::<Svc>() {
-        let service = maps.get::<Svc>(&index)?.unwrap_or_default();
-        let words = [service.sel, service.mg, service.mgl].map(SlotRange::unpack);
-        found.extend(words.iter().map(|range| (range.base, u32::from(range.count))));
+    for service in maps.services(maps.capacity::<Svc>())? {
+        for word in [service.sel, service.mg, service.mgl] {
+            let range = SlotRange::unpack(word);
+            if range.count > 0 {
+                found.push((range.base, u32::from(range.count)));
+            }
+        }
     }
-    found.retain(|range| range.1 > 0);
     Ok(found)
 }
 

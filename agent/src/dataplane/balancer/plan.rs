@@ -55,16 +55,23 @@ impl fmt::Display for Action {
     }
 }
 
-/// Returns the changes that turn `observed` into `desired`. Backends are written before the
-/// services that name them, and removed after these services.
-pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item = Action> {
-    let set = desired
-        .backends
-        .changed_from(&observed.backends)
-        .map(|(id, backend)| Action::Backend(Edit::Set(id, backend)));
-    let services = Edit::between(&desired.services, &observed.services)
-        .filter(|edit| !is_served(edit, observed))
-        .map(Action::Service);
+/// Changes of the balancer. Backends are written before the services that name them, and removed after
+/// these services.
+#[derive(Debug)]
+pub struct Plan {
+    /// New and changed backends.
+    pub backends: Vec<(u32, Backend)>,
+    pub actions: Vec<Action>,
+}
+
+/// Returns the changes that turn `observed` into `desired`.
+pub fn plan(desired: State, observed: &State) -> Plan {
+    let unwanted = observed.services.keys().filter(|index| !desired.services.contains_key(index));
+    let unwanted: Vec<_> = unwanted.copied().map(Edit::Remove).collect();
+    let changed =
+        desired.services.into_iter().filter(|(index, entry)| !is_served(*index, entry, observed));
+    let services =
+        changed.map(|(index, entry)| Edit::Set(index, entry)).chain(unwanted).map(Action::Service);
     let gone =
         observed.backends.keys_missing_in(&desired.backends).map(Edit::Remove).map(Action::Backend);
     let sockets = match (desired.sockets, observed.sockets) {
@@ -72,17 +79,21 @@ pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item =
         (false, true) => Some(Action::DetachSockets),
         (true, true) | (false, false) => None,
     };
-    set.chain(services).chain(gone).chain(sockets)
+    let actions = services.chain(gone).chain(sockets).collect();
+    Plan { backends: desired.backends.into_changed_from(&observed.backends), actions }
+}
+
+/// Returns the plan with one action for each change.
+#[cfg(test)]
+pub(crate) fn steps(desired: &State, observed: &State) -> Vec<Action> {
+    let Plan { backends, actions } = plan(desired.clone(), observed);
+    let set = backends.into_iter().map(|(id, backend)| Action::Backend(Edit::Set(id, backend)));
+    set.chain(actions).collect()
 }
 
 /// True if the service has all slots that fit: it stays the same until its backends change.
-fn is_served(edit: &Edit<u32, ServiceEntry>, observed: &State) -> bool {
-    match edit {
-        Edit::Set(index, entry) => {
-            observed.services.get(index).is_some_and(|held| thin::is_served(entry, held))
-        }
-        Edit::Remove(_) => false,
-    }
+fn is_served(index: u32, entry: &ServiceEntry, observed: &State) -> bool {
+    observed.services.get(&index).is_some_and(|held| held == entry || thin::is_served(entry, held))
 }
 
 #[cfg(test)]
@@ -115,10 +126,6 @@ mod tests {
         }
     }
 
-    fn plan(desired: &State, observed: &State) -> Vec<Action> {
-        super::plan(desired, observed).collect()
-    }
-
     #[test]
     fn both_laws_hold_and_no_step_leaves_a_slot_without_its_backend() {
         let states = [
@@ -129,10 +136,10 @@ mod tests {
             state(&[3], 9),
         ];
         for desired in &states {
-            assert!(plan(desired, desired).is_empty());
+            assert!(steps(desired, desired).is_empty());
             for observed in &states {
                 let mut state = observed.clone();
-                for action in plan(desired, observed) {
+                for action in steps(desired, observed) {
                     fold(&mut state, &action);
                     let mut slots = state.services.values().flat_map(|s| &s.vip_slots);
                     assert!(slots.all(|id| state.backends.contains_key(id)), "{action}");
@@ -145,7 +152,7 @@ mod tests {
     #[test]
     fn a_draining_backend_leaves_the_slots_and_stays_known() {
         let text: Vec<_> =
-            plan(&state(&[1, 2], 1), &state(&[1, 2], 0)).iter().map(ToString::to_string).collect();
+            steps(&state(&[1, 2], 1), &state(&[1, 2], 0)).iter().map(ToString::to_string).collect();
         expect![[r#"
             backend set 1 0.0.0.0 vni=0 here draining
             service set 1 vni=0 vip=0.0.0.0 vip_slots=1 mesh_slots=0"#]]

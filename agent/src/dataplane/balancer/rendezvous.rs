@@ -35,7 +35,7 @@ mod tests {
     #[test]
     fn seeds_are_the_same_for_every_version_and_never_equal() {
         let (task, node) = (&TaskId::from_text("abc"), &NodeId::from_text("n"));
-        let backend = |id| ActiveBackend { service: 0, vni: 0, task, node, id };
+        let backend = |id| ActiveBackend { task, node, id };
         assert_eq!(slots(&[backend(7), backend(8)]).unwrap(), [0xff16_78ba, 7, 0xff16_78bb, 8]);
         assert_eq!(slots(&Vec::from_iter((0..=SLOT_PAIRS_MAX).map(backend))), None);
     }

@@ -11,10 +11,10 @@ use swarmnet_model::view::NetworkItem;
 
 use super::{Device, State};
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::lookup::Cursor;
 use crate::dataplane::numbers::ServiceKey;
 use crate::dataplane::placements::Placements;
 use crate::dataplane::sorted_map::SortedMap;
+use crate::lookup::Cursor;
 use crate::netlink::link::{Framing, Link};
 
 /// Entries of map `eps`; for one address, the most specific source comes last.
@@ -109,24 +109,24 @@ pub fn addresses(inputs: &Inputs, placements: &Placements) -> State {
     }
     for network in inputs.networks() {
         let gateway = Ep { kind: abi::EP_GATEWAY, ..ep() };
-        all.push(place(network, network.subnet.gateway, gateway));
+        all.push(place(network.vni.get(), network.subnet.gateway, gateway));
     }
-    add_vips(inputs, &mut all);
+    add_vips(inputs, placements, &mut all);
     add_placements(inputs, placements, &mut all);
     add_local(inputs, &mut all);
     let eps = SortedMap::new(all, |key| sort_key(key.vni, key.addr.addr()));
     State { eps, ..State::default() }
 }
 
-fn add_vips(inputs: &Inputs, addresses: &mut Addresses) {
+fn add_vips(inputs: &Inputs, placements: &Placements, addresses: &mut Addresses) {
     let mut numbers = Cursor::new(&inputs.numbers.services);
     for service in inputs.services() {
         for vip in &service.vips {
             let key = ServiceKey::Vip(service.id.clone(), vip.network_id.clone());
-            let found = inputs.network(&vip.network_id).zip(numbers.find(&key));
-            if let Some((network, svc)) = found {
+            let found = placements.vni_of(&vip.network_id).zip(numbers.find(&key));
+            if let Some((vni, svc)) = found {
                 let value = Ep { kind: abi::EP_VIP, svc: *svc, ..ep() };
-                addresses.push(place(network, vip.address.ip(), value));
+                addresses.push(place(vni, vip.address.ip(), value));
             }
         }
     }
@@ -135,9 +135,9 @@ fn add_vips(inputs: &Inputs, addresses: &mut Addresses) {
 /// Adds the addresses of tasks on other nodes. Tasks of this node are not taken from the view:
 /// their addresses exist once they are joined.
 fn add_placements(inputs: &Inputs, placements: &Placements, addresses: &mut Addresses) {
+    let node_index = placements.node_indexes(inputs);
     for (backend, address) in placements.overlay_addresses() {
-        if let Some(node @ 1..) =
-            inputs.node_index(placements.node_of(backend), address.is_encrypted)
+        if let Some(node @ 1..) = node_index(backend, address)
             && let Some(addr) = address.ip.map(Be32::new)
         {
             let value = Ep {
@@ -158,8 +158,8 @@ fn add_placements(inputs: &Inputs, placements: &Placements, addresses: &mut Addr
 pub fn is_contested(inputs: &Inputs, placements: &Placements) -> bool {
     let mut claims = Vec::with_capacity(inputs.view.len());
     for vip in inputs.services().flat_map(|service| &service.vips) {
-        if let Some(network) = inputs.network(&vip.network_id) {
-            claims.push(sort_key(network.vni.get(), vip.address.ip()));
+        if let Some(vni) = placements.vni_of(&vip.network_id) {
+            claims.push(sort_key(vni, vip.address.ip()));
         }
     }
     for (_, address) in placements.overlay_addresses() {
@@ -191,9 +191,9 @@ fn add_local(inputs: &Inputs, addresses: &mut Addresses) {
     }
 }
 
-fn place(network: &NetworkItem, addr: Ipv4Addr, value: Ep) -> (EpKey, Ep) {
+fn place(vni: u32, addr: Ipv4Addr, value: Ep) -> (EpKey, Ep) {
     let addr = Be32::new(addr);
-    (EpKey { vni: network.vni.get(), addr }, Ep { addr, ..value })
+    (EpKey { vni, addr }, Ep { addr, ..value })
 }
 
 fn ep() -> Ep {

@@ -46,15 +46,31 @@ impl fmt::Display for Action {
     }
 }
 
+/// Changes of the overlays. Endpoints are written after the nodes and networks that they name.
+#[derive(Debug)]
+pub struct Plan {
+    pub actions: Vec<Action>,
+    /// New and changed endpoints.
+    pub endpoints: Vec<(EpKey, Ep)>,
+}
+
 /// Returns the changes that turn `observed` into `desired`.
-pub fn plan<'a>(desired: &'a State, observed: &'a State) -> impl Iterator<Item = Action> {
+pub fn plan(desired: State, observed: &State) -> Plan {
     let device = desired.device.filter(|_| desired.device != observed.device).map(Action::Device);
     let nodes = Edit::between(&desired.nodes, &observed.nodes).map(Action::Node);
     let peers = Edit::between(&desired.peers, &observed.peers).map(Action::Peer);
     let vnis = Edit::between(&desired.vnis, &observed.vnis).map(Action::Vni);
-    let set = desired.eps.changed_from(&observed.eps).map(|(key, ep)| Action::Endpoint(key, ep));
     let gone = observed.eps.keys_missing_in(&desired.eps).map(Action::RemoveEndpoint);
-    device.into_iter().chain(nodes).chain(peers).chain(vnis).chain(set).chain(gone)
+    let actions = device.into_iter().chain(nodes).chain(peers).chain(vnis).chain(gone).collect();
+    Plan { actions, endpoints: desired.eps.into_changed_from(&observed.eps) }
+}
+
+/// Returns the plan with one action for each change.
+#[cfg(test)]
+pub(crate) fn steps(desired: &State, observed: &State) -> Vec<Action> {
+    let Plan { mut actions, endpoints } = plan(desired.clone(), observed);
+    actions.extend(endpoints.into_iter().map(|(key, endpoint)| Action::Endpoint(key, endpoint)));
+    actions
 }
 
 #[cfg(test)]
@@ -108,20 +124,16 @@ mod tests {
         states
     }
 
-    fn plan(desired: &State, observed: &State) -> Vec<Action> {
-        super::plan(desired, observed).collect()
-    }
-
     #[test]
     fn both_laws_hold_for_every_pair() {
         for desired in states() {
-            assert!(plan(&desired, &desired).is_empty());
+            assert!(steps(&desired, &desired).is_empty());
             for observed in states() {
                 let mut state = observed.clone();
-                for action in plan(&desired, &observed) {
+                for action in steps(&desired, &observed) {
                     fold(&mut state, &action);
                 }
-                assert!(plan(&desired, &state).is_empty(), "a second pass writes nothing");
+                assert!(steps(&desired, &state).is_empty(), "a second pass writes nothing");
                 assert_eq!(state, desired);
             }
         }
@@ -133,7 +145,7 @@ mod tests {
             State { eps: BTreeMap::from([(key(5), remote(1))]).into(), ..State::default() };
         let ep = Ep { kind: EP_LOCAL, ifindex: 7, addr: key(5).addr, ..Ep::default() };
         let desired = State { eps: BTreeMap::from([(key(5), ep)]).into(), ..State::default() };
-        let text: Vec<_> = plan(&desired, &observed).iter().map(ToString::to_string).collect();
+        let text: Vec<_> = steps(&desired, &observed).iter().map(ToString::to_string).collect();
         expect!["endpoint set vni=4097 10.0.1.5 of a task here"].assert_eq(&text.join("\n"));
     }
 }

@@ -67,7 +67,7 @@ impl Outcome {
     pub(super) fn result(&self, plans: &Plans) -> RoundResult {
         let refused = self.refused_steps + usize::from(self.tunnel_refusal.is_some());
         match plans.unsettled(refused) {
-            Some(action) => RoundResult::Unfinished(Box::new(action.clone())),
+            Some(action) => RoundResult::Unfinished(action.to_string()),
             None => RoundResult::Settled,
         }
     }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use swarmnet_ebpf::abi::{Node, POLICY_AUDIT};
 use swarmnet_model::view::uses_policy;
+use swarmnet_model::{ServiceId, TaskId};
 
 use crate::dataplane::balancer::apply::ServiceWriter;
 use crate::dataplane::edit::Edit;
@@ -12,6 +13,7 @@ use crate::dataplane::ingress::placeholder::Placeholders;
 use crate::dataplane::ingress::plan::Action as Ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
+use crate::dataplane::numbers::NumberedKeys;
 use crate::dataplane::placements::Placements;
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
 use crate::dataplane::reconcile::batch::Batch;
@@ -20,6 +22,7 @@ use crate::dataplane::reconcile::scope::{PartialInputs, Scope};
 use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::{balancer, encryption, ingress, overlay, policy, sandbox};
 use crate::endpoint_journal::JournalFile;
+use crate::lookup::Table;
 
 /// Change of one subsystem.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,6 +141,10 @@ pub struct Plans {
     pub nodes: BTreeMap<u32, Node>,
     /// True if an address is claimed twice: only a plan for the whole maps can then decide.
     pub contested: bool,
+    /// Sorted tasks of each service, if the round covers the whole maps.
+    pub members: Table<ServiceId, Vec<TaskId>>,
+    /// Services and backends of the round's part that needed a number in the previous view.
+    pub numbered_before: NumberedKeys,
     /// Overlay addresses that lose their holders.
     vacated: Causes,
 }
@@ -194,7 +201,7 @@ impl Plans {
     fn entries(
         input: RoundInput<'_>,
         kernel: &Kernel,
-        mut actions: Vec<Action>,
+        actions: Vec<Action>,
     ) -> Result<Self, ApplyError> {
         let inputs = input.scope.covered(input.inputs);
         let placements = input.placements;
@@ -205,57 +212,65 @@ impl Plans {
         } else {
             overlay::desired::addresses
         };
+        let count = placements.address_count();
         let is_full = input.scope.part().is_none();
-        let (services, (mut addresses, has_double_claim)) = join(
-            placements.address_count(),
+        let (services, (addresses, contested)) = join(
+            count,
             || balancer::desired::desired(inputs, placements),
             || {
-                (
-                    desired(inputs, placements),
-                    is_full && overlay::desired::is_contested(inputs, placements),
-                )
+                let contested = is_full && overlay::desired::is_contested(inputs, placements);
+                (desired(inputs, placements), contested)
             },
         );
+        let Some(PartialInputs { old, .. }) = input.scope.part() else {
+            let (members, compared) = join(
+                count,
+                || placements.tasks_by_service(),
+                || {
+                    let observed = Observed::read(input, kernel, &ReadExtent::Everything)?;
+                    Ok(Self::compare(input, actions, addresses, services, observed))
+                },
+            );
+            return compared.map(|plans| Self { contested, members, ..plans });
+        };
+
+        let old_placements = Placements::of(old, &old.numbers);
+        let numbered_before = old_placements.wanted(old).sorted();
+        let old_addresses = overlay::desired::addresses(old, &old_placements);
         let mut before = MapKeys::default();
-        let extent = match input.scope.part() {
-            None => ReadExtent::Everything,
-            Some(PartialInputs { old, .. }) => {
-                let old_placements = Placements::of(old, &old.numbers);
-                let old_addresses = overlay::desired::addresses(old, &old_placements);
-                before.add(&old_addresses, &balancer::desired::desired(old, &old_placements));
-                let mut keys = before.clone();
-                keys.add(&addresses, &services);
-                ReadExtent::Keys(keys)
-            }
-        };
-        let numbers = &inputs.numbers;
-        let overlays = if input.scope.includes_host() {
-            overlay::observe::observe(kernel, numbers.highest_node(), &extent)?
-        } else {
-            overlay::observe::addresses(kernel, &extent)?
-        };
-        let balancer = balancer::observe::observe(kernel, numbers, &extent)?;
-        let contested = match extent {
-            ReadExtent::Everything => has_double_claim,
-            // A service or task outside the part has claimed the address.
-            ReadExtent::Keys(_) => overlays.eps.keys().any(|key| !before.eps.contains(key)),
-        };
+        before.add(&old_addresses, &balancer::desired::desired(old, &old_placements));
+        let mut keys = before.clone();
+        keys.add(&addresses, &services);
+        let observed = Observed::read(input, kernel, &ReadExtent::Keys(keys))?;
+        // A service or task outside the part has claimed the address.
+        let contested = observed.overlays.eps.keys().any(|key| !before.eps.contains(key));
+        let plans = Self::compare(input, actions, addresses, services, observed);
+        Ok(Self { contested, numbered_before, ..plans })
+    }
+
+    /// Appends the plans of overlay and balancer, with one batch for their endpoints and backends
+    /// between them.
+    fn compare(
+        input: RoundInput<'_>,
+        mut actions: Vec<Action>,
+        mut addresses: overlay::State,
+        services: balancer::State,
+        observed: Observed,
+    ) -> Self {
+        let Observed { overlays, balancer } = observed;
         if !input.is_current {
             addresses.keep_holders_of(&overlays);
         }
-        let batch = Batch {
-            endpoints: Vec::with_capacity(
-                addresses.eps.entries().len().saturating_sub(overlays.eps.entries().len()),
-            ),
-            backends: Vec::with_capacity(
-                services.backends.entries().len().saturating_sub(balancer.backends.entries().len()),
-            ),
-        };
-        let overlay_plan = overlay::plan::plan(&addresses, &overlays);
-        let balancer_plan = balancer::plan::plan(&services, &balancer);
-        append_batched(&mut actions, batch, overlay_plan, balancer_plan);
         let vacated = Causes::of_addresses(&addresses.eps, &overlays.eps);
-        Ok(Self { actions, balancer, nodes: overlays.nodes, contested, vacated })
+        let overlay_plan = overlay::plan::plan(addresses, &overlays);
+        let balancer_plan = balancer::plan::plan(services, &balancer);
+        actions.extend(overlay_plan.actions.into_iter().map(Action::Overlay));
+        let batch = Batch { endpoints: overlay_plan.endpoints, backends: balancer_plan.backends };
+        if batch.count() > 0 {
+            actions.push(Action::Batch(batch));
+        }
+        actions.extend(balancer_plan.actions.into_iter().map(Action::Balancer));
+        Self { actions, balancer, nodes: overlays.nodes, vacated, ..Self::default() }
     }
 
     /// Returns the changes that may end connections.
@@ -282,6 +297,14 @@ impl Plans {
 
     pub fn len(&self) -> usize {
         self.actions.len()
+    }
+
+    /// Returns the number of changes, with each entry of a batch as one.
+    pub fn change_count(&self) -> usize {
+        self.actions
+            .iter()
+            .map(|action| if let Action::Batch(batch) = action { batch.count() } else { 1 })
+            .sum()
     }
 
     /// Returns a change that must still be made. A port that another program has, a device that
@@ -314,30 +337,25 @@ impl Plans {
     }
 }
 
-/// Appends both plans. Their endpoints and backends go into `batch`, which comes between them.
-fn append_batched(
-    actions: &mut Vec<Action>,
-    mut batch: Batch,
-    overlay_plan: impl Iterator<Item = overlay::plan::Action>,
-    balancer_plan: impl Iterator<Item = balancer::plan::Action>,
-) {
-    for action in overlay_plan {
-        if let overlay::plan::Action::Endpoint(key, endpoint) = action {
-            batch.endpoints.push((key, endpoint));
+/// Entries of the kernel's maps that a round compares.
+struct Observed {
+    overlays: overlay::State,
+    balancer: balancer::State,
+}
+
+impl Observed {
+    fn read(
+        input: RoundInput<'_>,
+        kernel: &Kernel,
+        extent: &ReadExtent,
+    ) -> Result<Self, ApplyError> {
+        let numbers = &input.inputs.numbers;
+        let overlays = if input.scope.includes_host() {
+            overlay::observe::observe(kernel, numbers.highest_node(), extent)?
         } else {
-            actions.push(Action::Overlay(action));
-        }
-    }
-    let position = actions.len();
-    for action in balancer_plan {
-        if let balancer::plan::Action::Backend(Edit::Set(id, backend)) = action {
-            batch.backends.push((id, backend));
-        } else {
-            actions.push(Action::Balancer(action));
-        }
-    }
-    if batch.count() > 0 {
-        actions.insert(position, Action::Batch(batch));
+            overlay::observe::addresses(kernel, extent)?
+        };
+        Ok(Self { overlays, balancer: balancer::observe::observe(kernel, numbers, extent)? })
     }
 }
 
@@ -373,13 +391,7 @@ mod tests {
     #[test]
     fn changes_that_a_full_table_refuses_do_not_keep_the_node_from_being_settled() {
         let remove = |vni| Action::Overlay(overlay::plan::Action::Vni(Edit::Remove(vni)));
-        let plans = Plans {
-            actions: vec![remove(16), remove(17)],
-            balancer: balancer::State::default(),
-            nodes: BTreeMap::new(),
-            contested: false,
-            vacated: Causes::default(),
-        };
+        let plans = Plans { actions: vec![remove(16), remove(17)], ..Plans::default() };
         assert_eq!(plans.unsettled(0), Some(&remove(16)));
         assert!(plans.unsettled(1).is_some(), "one was applied, and is to be read back");
         assert_eq!(plans.unsettled(2), None);

@@ -4,7 +4,6 @@ use swarmnet_ebpf::map::MapError;
 
 use crate::dataplane::kernel::ApplyError;
 use crate::dataplane::loader::LoadError;
-use crate::dataplane::reconcile::plans::Action;
 use crate::error::chain;
 
 /// Result of a round: whether the kernel is as desired.
@@ -13,7 +12,7 @@ pub enum RoundResult {
     /// The kernel is as desired: no change was left.
     Settled,
     /// The next round has to check this change, and may have to make more.
-    Unfinished(Box<Action>),
+    Unfinished(String),
     /// An address is claimed twice, so the next round has to plan for the whole maps.
     Contested,
     Failed(RoundError),

@@ -13,7 +13,6 @@ use swarmnet_ebpf::map::{MapId, Maps};
 use crate::dataplane::ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
-use crate::dataplane::numbers::NumberedKeys;
 use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::outcome::{Blocker, Outcome};
 use crate::dataplane::reconcile::parallel::join;
@@ -59,9 +58,11 @@ impl Reconciler {
     }
 
     async fn plan_and_apply(&mut self, mut round: Round) -> Result<RoundResult, RoundError> {
-        let placements = Placements::of(round.scope.covered(&round.inputs), &self.numbers.read());
+        let items = round.scope.covered(&round.inputs).view.len();
         // The numbers are the keys of the maps, so the planners need them.
-        let wanted = self.assign_numbers(&round, &placements).map_err(RoundError::Numbers)?;
+        let ((), placements) =
+            join(items, || make_room(&round.kernel.maps, items), || self.assign_numbers(&round));
+        let placements = placements.map_err(RoundError::Numbers)?;
         round.inputs.numbers = self.numbers.read();
         round.scope.set_numbers(&round.inputs.numbers);
 
@@ -94,8 +95,7 @@ impl Reconciler {
             self.memory.seen = None;
         }
         if round.is_current {
-            self.remember(round, &placements, &wanted, &plans, &result)
-                .map_err(RoundError::Numbers)?;
+            self.remember(round, &placements, plans, &result).map_err(RoundError::Numbers)?;
         }
         // After `remember`, which assumes that the maps hold the whole view.
         if outcome.outdates_maps() {
@@ -104,28 +104,18 @@ impl Reconciler {
         Ok(result)
     }
 
-    /// Assigns the missing numbers, and returns all keys that need one.
-    fn assign_numbers(
-        &mut self,
-        round: &Round,
-        placements: &Placements,
-    ) -> Result<NumberedKeys, ApplyError> {
-        let addresses = placements.address_count();
-        // Later steps would do this work if needed. It needs no numbers, so a second CPU can do it now.
-        let prepare = || {
-            join(
-                addresses,
-                || make_room(&round.kernel.maps, placements),
-                || placements.task_tags(),
-            );
-        };
+    /// Reads the backends of the round, and assigns the missing numbers.
+    fn assign_numbers(&mut self, round: &Round) -> Result<Placements, ApplyError> {
+        let placements = Placements::of(round.scope.covered(&round.inputs), &self.numbers.read());
         let assign = || {
-            let wanted = round.scope.wanted(&round.inputs, placements);
-            self.numbers.assign(&round.kernel, &wanted)?;
-            Ok(wanted)
+            let wanted = round.scope.wanted(&round.inputs, &placements);
+            let result = self.numbers.assign(&round.kernel, wanted);
+            placements.hash_tasks();
+            result
         };
-        let ((), wanted) = join(addresses, prepare, assign);
-        wanted
+        // Hashing needs no numbers, so a second CPU can start it now.
+        let ((), result) = join(placements.address_count(), || placements.hash_tasks(), assign);
+        result.map(|()| placements)
     }
 
     fn begin_full_round(&mut self, began: Instant, plans: &Plans) {
@@ -166,7 +156,7 @@ impl Reconciler {
             }
         }
         if is_long {
-            tracing::info!(changes = plans.len(), "applied");
+            tracing::info!(changes = plans.change_count(), "applied");
         }
         outcome
     }
@@ -176,8 +166,7 @@ impl Reconciler {
         &mut self,
         round: Round,
         placements: &Placements,
-        wanted: &NumberedKeys,
-        plans: &Plans,
+        plans: Plans,
         result: &RoundResult,
     ) -> Result<(), ApplyError> {
         let Round { mut inputs, mut scope, .. } = round;
@@ -187,10 +176,11 @@ impl Reconciler {
         match scope {
             Scope::Full => {
                 if result.is_settled() {
-                    self.numbers.forget_unwanted(wanted, &plans.nodes, &plans.balancer)?;
+                    let wanted = scope.wanted(&inputs, placements).sorted();
+                    self.numbers.forget_unwanted(&wanted, &plans.nodes, &plans.balancer)?;
                 }
                 self.memory.settled =
-                    (!plans.contested).then(|| SettledView::new(inputs, placements));
+                    (!plans.contested).then(|| SettledView::new(inputs, plans.members));
                 Ok(())
             }
             Scope::HostAndChange(part) | Scope::ChangeOnly(part) => {
@@ -198,19 +188,17 @@ impl Reconciler {
                     settled.advance(inputs, &part.change);
                 }
                 // The map of nodes is compared only as a whole.
-                let old = &part.inputs.old;
-                let old_placements = Placements::of(old, &self.numbers.read());
-                let gone = old_placements.wanted_without_nodes(old).without(wanted);
-                self.numbers.forget(&gone)
+                let wanted = placements.wanted(&part.inputs.new).sorted();
+                self.numbers.forget(&plans.numbered_before.without(&wanted))
             }
         }
     }
 }
 
-/// Lets the large maps grow ahead of many backends, because each growth waits for the kernel.
-fn make_room(maps: &Maps, placements: &Placements) {
-    const MANY_BACKENDS: usize = 8_192;
-    if placements.balanced_addresses().count() >= MANY_BACKENDS {
+/// Lets the large maps grow ahead of a large view, because each growth waits for the kernel.
+fn make_room(maps: &Maps, items: usize) {
+    const MANY_ITEMS: usize = 16_384;
+    if items >= MANY_ITEMS {
         for map in [MapId::Eps, MapId::Backends, MapId::Slots] {
             maps.reserve(map);
         }

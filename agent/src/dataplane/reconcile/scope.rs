@@ -17,12 +17,12 @@ use swarmnet_model::view::{ServiceItem, backends, services, tasks, uses_policy, 
 use swarmnet_model::{Item, ItemKey, NetworkId, NodeId, NodeView, ServiceId, TaskId};
 
 use crate::dataplane::inputs::Inputs;
-use crate::dataplane::lookup::Table;
-use crate::dataplane::numbers::{NumberedKeys, Numbers};
+use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers};
 use crate::dataplane::placements::Placements;
 use crate::dataplane::read_extent::MapKeys;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::Endpoint;
+use crate::lookup::Table;
 
 /// Highest number of changed items in a part: beyond it, planning for the whole maps costs less.
 const CHANGED_MAX: usize = 10_000;
@@ -87,13 +87,17 @@ impl Scope {
     }
 
     /// Returns the objects that need a number in this round.
-    pub fn wanted(&self, inputs: &Inputs, placements: &Placements) -> NumberedKeys {
+    pub fn wanted(
+        &self,
+        inputs: &Inputs,
+        placements: &Placements,
+    ) -> NumberedKeys<impl Iterator<Item = BackendKey>> {
+        let mut wanted = placements.wanted(self.covered(inputs));
         // A change of the nodes always makes a round read the host.
         if self.includes_host() {
-            placements.wanted(self.covered(inputs))
-        } else {
-            placements.wanted_without_nodes(self.covered(inputs))
+            wanted.nodes = inputs.other_nodes();
         }
+        wanted
     }
 
     pub fn set_numbers(&mut self, numbers: &Arc<Numbers>) {
@@ -162,8 +166,7 @@ impl MapKeys {
 
 impl SettledView {
     /// Returns the state after a round that has brought the whole maps to `inputs`.
-    pub fn new(inputs: Inputs, placements: &Placements) -> Self {
-        let members = placements.tasks_by_service();
+    pub fn new(inputs: Inputs, members: Table<ServiceId, Vec<TaskId>>) -> Self {
         Self { common: common_items(&inputs.view), inputs, members }
     }
 
@@ -174,6 +177,9 @@ impl SettledView {
         }
         self.inputs = inputs;
         for (task, [old, new]) in &change.backends {
+            if old == new {
+                continue;
+            }
             if let Some(old) = old
                 && let Some(members) = self.members.get_mut(old)
                 && let Ok(position) = members.binary_search(task)

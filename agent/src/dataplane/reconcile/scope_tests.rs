@@ -8,7 +8,9 @@ use swarmnet_model::{Attachment, Protocol, PublishMode, PublishedPort, Vip, test
 
 use super::*;
 use crate::dataplane::edit::Edit;
+use crate::dataplane::identity::task_tag;
 use crate::dataplane::numbers::Numbers;
+use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::{EndpointJournal, NetworkKind, device_names};
 use crate::netlink::link::{Framing, Link, LinkKind};
@@ -230,7 +232,7 @@ fn placements(inputs: &Inputs) -> Placements {
 
 fn settled_view(inputs: Inputs) -> SettledView {
     let placements = placements(&inputs);
-    SettledView::new(inputs, &placements)
+    SettledView::new(inputs, placements.tasks_by_service())
 }
 
 /// Returns the entries that the kernel would show under these keys.
@@ -244,7 +246,7 @@ fn restricted((overlay, balancer): &Maps, keys: &MapKeys) -> Maps {
 }
 
 fn apply((overlay, balancer): &mut Maps, wanted: &Maps, there: &Maps) {
-    for action in overlay::plan::plan(&wanted.0, &there.0) {
+    for action in overlay::plan::steps(&wanted.0, &there.0) {
         match action {
             overlay::plan::Action::Device(device) => overlay.device = Some(device),
             overlay::plan::Action::Peer(edit) => edit.fold(&mut overlay.peers),
@@ -258,7 +260,7 @@ fn apply((overlay, balancer): &mut Maps, wanted: &Maps, there: &Maps) {
             }
         }
     }
-    for action in balancer::plan::plan(&wanted.1, &there.1) {
+    for action in balancer::plan::steps(&wanted.1, &there.1) {
         match action {
             balancer::plan::Action::Backend(Edit::Set(id, backend)) => {
                 balancer.backends.insert(id, backend)
@@ -286,8 +288,8 @@ proptest! {
         let inputs: Vec<_> = worlds.iter().map(World::inputs).collect();
         let mut numbers = Numbers::default();
         for inputs in &inputs {
-            let wanted = placements(inputs).wanted(inputs);
-            numbers.missing(&wanted).entries.iter().for_each(|entry| numbers.take(entry));
+            let wanted = Scope::Full.wanted(inputs, &placements(inputs)).sorted();
+            numbers.take_all(numbers.missing(wanted).changes);
         }
         let numbers = Arc::new(numbers);
         let mut settled = settled_view(inputs[0].clone());
@@ -388,7 +390,7 @@ fn a_task_wins_over_a_vip_and_a_gateway_that_name_its_address() {
     }
     inputs.view = Arc::new(view);
     let mut numbers = Numbers::default();
-    numbers.take_all(&numbers.missing(&placements(&inputs).wanted(&inputs)).entries);
+    numbers.take_all(numbers.missing(Scope::Full.wanted(&inputs, &placements(&inputs))).changes);
     let eps =
         overlay::desired::addresses(&numbered(&inputs, &Arc::new(numbers)), &placements(&inputs))
             .eps;
@@ -432,4 +434,25 @@ fn a_round_skips_the_host_only_for_changes_of_backends() {
     let own_address_changed = scopes(|world| world.peers = 6);
     assert!(matches!(own_address_changed, (None, Scope::Full)));
     assert!(matches!(Scope::with_host(None, &a_world().inputs()), Scope::Full));
+}
+
+#[test]
+fn each_of_many_backends_has_the_tag_of_its_own_task() {
+    const BACKENDS: usize = 5_000;
+    let world = a_world();
+    let mut inputs = world.inputs();
+    for number in 0..BACKENDS {
+        let task_id = TaskId::from_text(format!("many{number}"));
+        let item =
+            Backend { task_id: task_id.clone(), ..backend(0, world.tasks[0].as_ref().unwrap()) };
+        Arc::make_mut(&mut inputs.view).insert(ItemKey::Backend(task_id), Item::Backend(item));
+    }
+    let hashed = placements(&inputs);
+    join(BACKENDS, || hashed.hash_tasks(), || hashed.hash_tasks());
+    for placements in [hashed, placements(&inputs)] {
+        assert!(placements.overlay_addresses().count() >= BACKENDS);
+        for (backend, address) in placements.overlay_addresses() {
+            assert_eq!(placements.identity(address).task, task_tag(&backend.task));
+        }
+    }
 }

@@ -11,10 +11,10 @@ const STEPS_MAX: usize = 4;
 /// Hash map for one look-up per backend, which is faster than in an ordered map. The order of its
 /// entries is never used.
 #[expect(clippy::disallowed_types, reason = "no order of a hash reaches a plan")]
-pub type Table<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
+pub(crate) type Table<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
 /// List of distinct keys, in the order in which they were added.
-pub struct Positions<K> {
+pub(crate) struct Positions<K> {
     keys: Vec<K>,
     positions: Table<K, u32>,
 }
@@ -26,7 +26,7 @@ impl<K> Default for Positions<K> {
 }
 
 impl<K: Clone + Eq + Hash> Positions<K> {
-    pub fn find_or_add(&mut self, key: &K) -> u32 {
+    pub(crate) fn find_or_add(&mut self, key: &K) -> u32 {
         if let Some(position) = self.positions.get(key) {
             return *position;
         }
@@ -36,34 +36,50 @@ impl<K: Clone + Eq + Hash> Positions<K> {
         position
     }
 
-    pub fn into_keys(self) -> Vec<K> {
+    pub(crate) fn into_keys(self) -> Vec<K> {
         self.keys
     }
 }
 
+/// Returns `count` lists. Each value is appended to the list at its position.
+pub(crate) fn distribute<T>(
+    count: usize,
+    values: impl Iterator<Item = (u32, T)> + Clone,
+) -> Vec<Vec<T>> {
+    let mut lengths = vec![0; count];
+    for (position, _) in values.clone() {
+        lengths[position as usize] += 1;
+    }
+    let mut lists: Vec<_> = lengths.into_iter().map(Vec::with_capacity).collect();
+    for (position, value) in values {
+        lists[position as usize].push(value);
+    }
+    lists
+}
+
 /// Cursor over an ordered map: fast if keys are looked up in the map's order, and correct in any
 /// order.
-pub struct Cursor<'a, K, V> {
+pub(crate) struct Cursor<'a, K, V> {
     map: &'a BTreeMap<K, V>,
     next: Peekable<Range<'a, K, V>>,
 }
 
 impl<'a, K: Ord, V> Cursor<'a, K, V> {
-    pub fn new(map: &'a BTreeMap<K, V>) -> Self {
+    pub(crate) fn new(map: &'a BTreeMap<K, V>) -> Self {
         Self { map, next: map.range(..).peekable() }
     }
 
-    pub fn find(&mut self, key: &K) -> Option<&'a V> {
+    pub(crate) fn find(&mut self, key: &K) -> Option<&'a V> {
         for _ in 0..STEPS_MAX {
-            let Some((at, value)) = self.next.peek() else { break };
+            let Some((at, _)) = self.next.peek() else { break };
             match (*at).cmp(key) {
                 std::cmp::Ordering::Less => drop(self.next.next()),
-                std::cmp::Ordering::Equal => return Some(value),
+                std::cmp::Ordering::Equal => return self.next.next().map(|(_, value)| value),
                 std::cmp::Ordering::Greater => break,
             }
         }
         self.next = self.map.range(key..).peekable();
-        self.next.peek().filter(|(at, _)| *at == key).map(|(_, value)| *value)
+        self.next.next_if(|(at, _)| *at == key).map(|(_, value)| value)
     }
 }
 
