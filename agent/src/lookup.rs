@@ -30,7 +30,7 @@ impl<K: Clone + Eq + Hash> Positions<K> {
         if let Some(position) = self.positions.get(key) {
             return *position;
         }
-        let position = u32::try_from(self.keys.len()).expect("a view fits into memory");
+        let position = next_position(&self.keys);
         self.positions.insert(key.clone(), position);
         self.keys.push(key.clone());
         position
@@ -39,6 +39,11 @@ impl<K: Clone + Eq + Hash> Positions<K> {
     pub(crate) fn into_keys(self) -> Vec<K> {
         self.keys
     }
+}
+
+/// Returns the position that the next element of a list gets.
+pub(crate) fn next_position<T>(list: &[T]) -> u32 {
+    u32::try_from(list.len()).expect("a view fits into memory")
 }
 
 /// Returns `count` lists. Each value is appended to the list at its position.

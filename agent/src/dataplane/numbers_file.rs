@@ -224,7 +224,9 @@ fn write_backends(log: &mut impl io::Write, backends: &[(BackendKey, u32)]) -> i
     let mut digits = itoa::Buffer::new();
     for (key, id) in backends {
         let task = key.task.as_bytes();
-        let needs_escapes = task.iter().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\'));
+        // Without an early exit, the compiler checks many bytes at once.
+        let needs_escapes =
+            task.iter().fold(false, |found, byte| found | (*byte < b'0') | (*byte == b'\\'));
         if needs_escapes {
             write_line(log, &NumberChange::Backend(key.clone(), *id))?;
             continue;

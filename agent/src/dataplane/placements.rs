@@ -17,7 +17,7 @@ use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 use crate::dataplane::identity::{NameHashes, Names, has_policy, task_tag};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
-use crate::lookup::{Positions, Table, distribute};
+use crate::lookup::{Positions, Table, distribute, next_position};
 use crate::read_ahead::visit_backends;
 
 /// Number of task ids that a thread hashes at a time.
@@ -29,6 +29,7 @@ pub struct Placements {
     services: Vec<ServiceId>,
     services_in_view: usize,
     nodes: Vec<NodeId>,
+    names: Vec<NameHashes>,
     vnis: Table<NetworkId, u32>,
     /// Sorted by task.
     backends: Vec<PlacedBackend>,
@@ -46,7 +47,8 @@ pub struct PlacedBackend {
     /// Position of the service; `None` for a standalone container.
     service: Option<u32>,
     pub state: BackendState,
-    names: NameHashes,
+    /// Position of the hashes of the names.
+    names: u32,
     node: u32,
 }
 
@@ -81,6 +83,7 @@ impl Placements {
                 .into_iter()
                 .map(|(id, network)| (id, network.vni.get()))
                 .collect(),
+            names: reader.names,
             backends: reader.backends,
             addresses: reader.addresses,
             task_tags: vec![OnceLock::new(); chunks],
@@ -142,7 +145,7 @@ impl Placements {
     pub fn identity(&self, address: &BackendAddress) -> Identity {
         let position = address.backend as usize;
         let tag = self.task_tags(position / TAGS_PER_CHUNK)[position % TAGS_PER_CHUNK];
-        self.backends[position].names.identity(tag, address.vni)
+        self.names[self.backends[position].names as usize].identity(tag, address.vni)
     }
 
     /// Returns the position of a backend's service among the services of the view.
@@ -210,7 +213,9 @@ struct ViewReader<'a> {
     service_positions: Positions<ServiceId>,
     node_positions: Positions<NodeId>,
     /// Services of the view, by position.
-    services: Vec<ServiceSummary<'a>>,
+    services: Vec<ServiceSummary>,
+    stack_positions: Positions<&'a str>,
+    names: Vec<NameHashes>,
     /// Networks with a VIP, and `VNI_HOST` for published ports, of one service after the other.
     served_vnis: Vec<u32>,
     backends: Vec<PlacedBackend>,
@@ -218,10 +223,11 @@ struct ViewReader<'a> {
 }
 
 #[derive(Clone)]
-struct ServiceSummary<'a> {
-    served_vnis: Range<usize>,
-    /// Stack and hashes of the service's previous backend. The next one usually has the same.
-    names: Option<(Option<&'a str>, NameHashes)>,
+struct ServiceSummary {
+    served_vnis: Range<u32>,
+    /// Positions of the stack and the names of the service's previous backend. The next one usually has
+    /// the same.
+    names: Option<(Option<u32>, u32)>,
 }
 
 impl<'a> ViewReader<'a> {
@@ -232,14 +238,17 @@ impl<'a> ViewReader<'a> {
         let mut services = Vec::new();
         let mut served_vnis = Vec::new();
         for service in inputs.services() {
-            let start = served_vnis.len();
+            let start = next_position(&served_vnis);
             let with_vip = service.vips.iter().filter_map(|vip| networks.get(&vip.network_id));
             served_vnis.extend(with_vip.map(|network| network.vni.get()));
             if !service.ports.is_empty() {
                 served_vnis.push(VNI_HOST);
             }
             service_positions.find_or_add(&service.id);
-            services.push(ServiceSummary { served_vnis: start..served_vnis.len(), names: None });
+            services.push(ServiceSummary {
+                served_vnis: start..next_position(&served_vnis),
+                names: None,
+            });
         }
         let backends_max = inputs.view.len() - services.len();
         Self {
@@ -249,6 +258,8 @@ impl<'a> ViewReader<'a> {
             networks,
             service_positions,
             node_positions: Positions::default(),
+            stack_positions: Positions::default(),
+            names: Vec::with_capacity(services.len()),
             services,
             served_vnis,
             backends: Vec::with_capacity(backends_max),
@@ -277,7 +288,7 @@ impl<'a> ViewReader<'a> {
             names: self.name_hashes(backend, service),
             node: self.node_positions.find_or_add(&backend.node_id),
         };
-        let position = u32::try_from(self.backends.len()).expect("a view fits into memory");
+        let position = next_position(&self.backends);
         let has_gateway = backend.gateway.or(backend.encrypted_gateway).is_some()
             || backend.node_id == self.inputs.node_id;
         if has_gateway && self.is_balanced(&placed, VNI_HOST) {
@@ -313,15 +324,18 @@ impl<'a> ViewReader<'a> {
             return false;
         }
         match self.services.get(position as usize) {
-            Some(service) => self.served_vnis[service.served_vnis.clone()].contains(&vni),
+            Some(service) => {
+                service.served_vnis.clone().any(|served| self.served_vnis[served as usize] == vni)
+            }
             None => {
                 self.numbers.backends.contains_key(&BackendKey { task: backend.task.clone(), vni })
             }
         }
     }
 
-    fn name_hashes(&mut self, backend: &'a Backend, service: Option<u32>) -> NameHashes {
-        let stack = backend.stack.as_deref();
+    /// Returns the position of the hashes of a backend's names.
+    fn name_hashes(&mut self, backend: &'a Backend, service: Option<u32>) -> u32 {
+        let stack = backend.stack.as_deref().map(|stack| self.stack_positions.find_or_add(&stack));
         let summary = service.and_then(|position| self.services.get_mut(position as usize));
         if let Some(summary) = &summary
             && let Some((previous_stack, hashes)) = summary.names
@@ -329,7 +343,8 @@ impl<'a> ViewReader<'a> {
         {
             return hashes;
         }
-        let hashes = Names::of_backend(backend).hashes();
+        let hashes = next_position(&self.names);
+        self.names.push(Names::of_backend(backend).hashes());
         if let Some(summary) = summary {
             summary.names = Some((stack, hashes));
         }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::lookup::next_position;
+
 #[derive(Clone, Debug, Default)]
 pub struct SortedMap<K, V> {
     /// In any order, each key once.
@@ -52,7 +54,7 @@ impl<K: Copy + Ord, V: Copy + PartialEq> SortedMap<K, V> {
         match self.search(&key) {
             Ok(position) => self.entries[position] = (key, value),
             Err(place) => {
-                let position = u32::try_from(self.entries.len()).expect("a map fits into memory");
+                let position = next_position(&self.entries);
                 self.index.insert(place, (key, position));
                 self.entries.push((key, value));
             }

@@ -16,7 +16,7 @@ use super::name::{Name, before};
 use super::name_targets::NameEntry;
 use super::owners::{GroupKey, Owner};
 use super::records::Records;
-use crate::lookup::{Positions, Table, distribute};
+use crate::lookup::{Positions, Table, distribute, next_position};
 use crate::read_ahead::visit_backends;
 
 /// Most changed owners for an update; beyond, a new index costs less.
@@ -142,7 +142,7 @@ impl Names {
         let mut members: Table<_, _> =
             networks(view).map(|network| (&network.id, Members::default())).collect();
         let mut add = |key: ItemKey, owner: Owner<'_>| {
-            let position = u32::try_from(keys.len()).expect("a view fits into memory");
+            let position = next_position(&keys);
             owner.visit_groups(|network, groups| {
                 if let Some(members) = members.get_mut(network) {
                     members.add(groups, position);

@@ -131,6 +131,9 @@ impl ServiceWriter {
 
     /// Frees the ranges whose rest is over: BPF programs no longer read them.
     fn end_rest(&mut self) {
+        if self.resting.is_empty() {
+            return;
+        }
         let is_tight = self.slots.as_ref().is_some_and(|slots| slots.free() < SLOTS / 2);
         let rest = if is_tight { REST_MIN } else { REST };
         while let Some((range, _)) =

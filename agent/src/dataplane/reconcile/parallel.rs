@@ -23,3 +23,12 @@ pub(super) fn join<A: Send, B>(
         (first(), second())
     })
 }
+
+/// Frees a value with so many entries: on another thread if they are many, because freed memory is
+/// overwritten.
+pub(super) fn release(entries: usize, value: impl Send + 'static) {
+    if entries >= ENTRIES_MIN {
+        // If no thread can be started, the value is freed here.
+        _ = thread::Builder::new().spawn(move || drop(value));
+    }
+}

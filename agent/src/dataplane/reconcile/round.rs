@@ -15,7 +15,7 @@ use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::outcome::{Blocker, Outcome};
-use crate::dataplane::reconcile::parallel::join;
+use crate::dataplane::reconcile::parallel::{join, release};
 use crate::dataplane::reconcile::plans::{Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::{RoundError, RoundResult};
@@ -95,12 +95,13 @@ impl Reconciler {
             self.memory.seen = None;
         }
         if round.is_current {
-            self.remember(round, &placements, plans, &result).map_err(RoundError::Numbers)?;
+            self.remember(round, &placements, &mut plans, &result).map_err(RoundError::Numbers)?;
         }
         // After `remember`, which assumes that the maps hold the whole view.
         if outcome.outdates_maps() {
             self.memory.settled = None;
         }
+        release(placements.address_count(), (placements, plans));
         Ok(result)
     }
 
@@ -166,7 +167,7 @@ impl Reconciler {
         &mut self,
         round: Round,
         placements: &Placements,
-        plans: Plans,
+        plans: &mut Plans,
         result: &RoundResult,
     ) -> Result<(), ApplyError> {
         let Round { mut inputs, mut scope, .. } = round;
@@ -179,8 +180,8 @@ impl Reconciler {
                     let wanted = scope.wanted(&inputs, placements).sorted();
                     self.numbers.forget_unwanted(&wanted, &plans.nodes, &plans.balancer)?;
                 }
-                self.memory.settled =
-                    (!plans.contested).then(|| SettledView::new(inputs, plans.members));
+                self.memory.settled = (!plans.contested)
+                    .then(|| SettledView::new(inputs, std::mem::take(&mut plans.members)));
                 Ok(())
             }
             Scope::HostAndChange(part) | Scope::ChangeOnly(part) => {
