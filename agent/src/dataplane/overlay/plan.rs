@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use swarmnet_ebpf::abi::{Be32, Ep, EpKey, Node, Peer, VniValue};
+use swarmnet_ebpf::abi::{Be32, EP_LOCAL, Ep, EpKey, Node, Peer, VniValue};
 
 use super::{Device, State};
 use crate::dataplane::brief::Brief;
@@ -62,7 +62,15 @@ pub fn plan(desired: State, observed: &State) -> Plan {
     let vnis = Edit::between(&desired.vnis, &observed.vnis).map(Action::Vni);
     let gone = observed.eps.keys_missing_in(&desired.eps).map(Action::RemoveEndpoint);
     let actions = device.into_iter().chain(nodes).chain(peers).chain(vnis).chain(gone).collect();
-    Plan { actions, endpoints: desired.eps.into_changed_from(&observed.eps) }
+    Plan { actions, endpoints: local_first(desired.eps.into_changed_from(&observed.eps)) }
+}
+
+/// Moves this node's tasks to the front, so that they get their entries even if the map fills up.
+fn local_first(mut endpoints: Vec<(EpKey, Ep)>) -> Vec<(EpKey, Ep)> {
+    let local: Vec<_> =
+        endpoints.extract_if(.., |(_, endpoint)| endpoint.kind == EP_LOCAL).collect();
+    endpoints.splice(..0, local);
+    endpoints
 }
 
 /// Returns the plan with one action for each change.
@@ -79,7 +87,7 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use expect_test::expect;
-    use swarmnet_ebpf::abi::{EP_LOCAL, EP_REMOTE};
+    use swarmnet_ebpf::abi::EP_REMOTE;
 
     use super::*;
 
@@ -147,5 +155,14 @@ mod tests {
         let desired = State { eps: BTreeMap::from([(key(5), ep)]).into(), ..State::default() };
         let text: Vec<_> = steps(&desired, &observed).iter().map(ToString::to_string).collect();
         expect!["endpoint set vni=4097 10.0.1.5 of a task here"].assert_eq(&text.join("\n"));
+    }
+
+    #[test]
+    fn tasks_of_this_node_are_written_before_other_endpoints() {
+        let local = Ep { kind: EP_LOCAL, ..Ep::default() };
+        let endpoints = [(key(5), remote(1)), (key(6), remote(2)), (key(7), local)];
+        let desired = State { eps: BTreeMap::from(endpoints).into(), ..State::default() };
+        let written = plan(desired, &State::default()).endpoints;
+        assert_eq!(written, [endpoints[2], endpoints[0], endpoints[1]]);
     }
 }
