@@ -58,10 +58,13 @@ impl Reconciler {
     }
 
     async fn plan_and_apply(&mut self, mut round: Round) -> Result<RoundResult, RoundError> {
-        let items = round.scope.covered(&round.inputs).view.len();
+        let covered = round.scope.covered(&round.inputs);
         // The numbers are the keys of the maps, so the planners need them.
-        let ((), placements) =
-            join(items, || make_room(&round.kernel.maps, items), || self.assign_numbers(&round));
+        let ((), placements) = join(
+            covered.view.len(),
+            || make_room(&round.kernel.maps, covered),
+            || self.read_and_number_backends(&round),
+        );
         let placements = placements.map_err(RoundError::Numbers)?;
         round.inputs.numbers = self.numbers.read();
         round.scope.set_numbers(&round.inputs.numbers);
@@ -106,7 +109,7 @@ impl Reconciler {
     }
 
     /// Reads the backends of the round, and assigns the missing numbers.
-    fn assign_numbers(&mut self, round: &Round) -> Result<Placements, ApplyError> {
+    fn read_and_number_backends(&mut self, round: &Round) -> Result<Placements, ApplyError> {
         let placements = Placements::of(round.scope.covered(&round.inputs), &self.numbers.read());
         let assign = || {
             let wanted = round.scope.wanted(&round.inputs, &placements);
@@ -197,11 +200,14 @@ impl Reconciler {
 }
 
 /// Lets the large maps grow ahead of a large view, because each growth waits for the kernel.
-fn make_room(maps: &Maps, items: usize) {
+fn make_room(maps: &Maps, inputs: &Inputs) {
     const MANY_ITEMS: usize = 16_384;
-    if items >= MANY_ITEMS {
-        for map in [MapId::Eps, MapId::Backends, MapId::Slots] {
-            maps.reserve(map);
-        }
+    if inputs.view.len() < MANY_ITEMS {
+        return;
+    }
+    maps.reserve(MapId::Eps);
+    if inputs.services().any(|service| !service.vips.is_empty() || !service.ports.is_empty()) {
+        maps.reserve(MapId::Backends);
+        maps.reserve(MapId::Slots);
     }
 }
