@@ -100,13 +100,10 @@ impl<'a> Owner<'a> {
             Self::Backend(backend) => {
                 let label = group_label(split(&backend.task_name));
                 let of_task = GroupKey::of_label(label);
-                // The service's name is the first label. It is skipped if it is `tasks`.
-                let is_first = label.as_ptr() == backend.task_name.as_ptr();
-                let of_service = if is_first {
-                    None
-                } else {
-                    backend.task_name.split('.').next().map(GroupKey::of_text)
-                };
+                // The service's name is the first label. It has another group if it is `tasks`.
+                let service_name = backend.task_name.split('.').next();
+                let of_service =
+                    service_name.filter(|name| name.as_bytes() != label).map(GroupKey::of_text);
                 for attachment in &backend.attachments {
                     let network = &attachment.network_id;
                     visit(network, &[of_task, GroupKey::of_address(attachment.address.ip())]);
