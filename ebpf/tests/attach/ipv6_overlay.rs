@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::os::fd::OwnedFd;
+use std::time::Instant;
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use swarmnet_ebpf::abi::*;
@@ -89,7 +90,12 @@ fn tcp_to_an_ipv6_vip_is_balanced_at_the_socket() {
         assert_eq!(lab.tcp("t1", VIP, BYTES), Ok(("fd01::3".to_owned(), VIP.to_owned())));
     }
     assert!(conntrack::dump(&maps).unwrap().is_empty());
-    assert!(maps.entries::<SockRev>().unwrap().is_empty(), "a closed socket leaves no entry");
+    // A child process of another test keeps the socket open until it calls `exec`.
+    let closed = Instant::now();
+    while !maps.entries::<SockRev>().unwrap().is_empty() {
+        assert!(closed.elapsed() < DEADLINE, "a closed socket leaves no entry");
+        std::thread::yield_now();
+    }
     assert_eq!(lab.udp("t1", VIP, 100), Ok(("fd01::3".to_owned(), 100)));
     assert_eq!(lab.tcp("t1", "[fd01::4]:80", 1).unwrap().1, "[fd01::4]:80");
     assert!(lab.tcp("t1", "[fd02::2]:80", 1).is_err(), "another prefix has no VIP");
