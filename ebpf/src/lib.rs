@@ -23,6 +23,7 @@ mod attach;
 mod clsact;
 pub mod conntrack;
 pub mod drops;
+pub mod features;
 mod fixed;
 pub mod flow_stats;
 pub mod hook;

@@ -27,8 +27,8 @@ use crate::kernel::reports::ReportReader;
 use crate::map::{Ct, MapError, MapId, Maps, PolicyOpen};
 use crate::pin::{PinError, Pins};
 use crate::refusal::Refusal;
-use crate::shares;
 use crate::sizes::TableSize;
+use crate::{features, shares, sys};
 
 /// The compiled object.
 pub static OBJECT: &[u8] = aya::include_bytes_aligned!(concat!(env!("OUT_DIR"), "/swarmnet.bpf.o"));
@@ -101,6 +101,10 @@ pub enum DataplaneError {
         /// Error of the kernel.
         source: Box<ProgramError>,
     },
+    /// The loaded programs have no names, so their attachments could not be found again. aya omits
+    /// the names if the kernel cannot load a tracepoint program.
+    #[error("the eBPF programs load without their names: boot a kernel with CONFIG_BPF_EVENTS")]
+    Unnamed,
     /// The object lacks a program.
     #[error("the object has no program {program}")]
     NoProgram {
@@ -184,7 +188,7 @@ impl Dataplane {
     ///
     /// # Errors
     /// `Pins` if `bpffs` is not a bpffs or contains a foreign map; `Load`, `Refused` or `Program`
-    /// if the kernel refuses the object.
+    /// if the kernel refuses the object; `Unnamed` if it lacks `CONFIG_BPF_EVENTS`.
     pub fn load(options: &Options) -> Result<Self, DataplaneError> {
         Self::load_from(OBJECT, options)
     }
@@ -203,6 +207,9 @@ impl Dataplane {
         let run_mode = if options.test { RUN_TEST } else { RUN_REAL };
         let mut ebpf = load_object(object, &pins, run_mode, &size)?;
         let programs = load_programs(object, &mut ebpf, |_| true)?;
+        if programs.values().any(is_unnamed) {
+            return Err(DataplaneError::Unnamed);
+        }
         let tables = Arc::new(KernelMaps::own(&pins, |map| {
             let limit = lru_size.filter(|_| map == MapId::Ct).unwrap_or_else(|| size(map));
             if options.preallocate {
@@ -302,9 +309,7 @@ fn load_object(
     // If the test fails, loading the object reports the error.
     let has_ipsec = is_helper_supported(ProgramType::SchedClassifier, helper).unwrap_or(true);
     let has_ipsec = u32::from(has_ipsec);
-    let sets_errors =
-        is_helper_supported(ProgramType::CgroupSockAddr, BpfHelper::BPF_FUNC_set_retval);
-    let sets_errors = u32::from(sets_errors.unwrap_or(false));
+    let sets_errors = u32::from(features::can_set_socket_errors());
     let short_key = u32::from(std::env::var_os(SHORT_TUNNEL_KEY).is_some());
     let mut loader = EbpfLoader::new();
     loader
@@ -330,6 +335,10 @@ fn load_programs(
         programs.insert(name.to_owned(), fd);
     }
     Ok(programs)
+}
+
+fn is_unnamed(program: &OwnedFd) -> bool {
+    sys::prog_fd_info(program.as_fd()).is_ok_and(|info| info.name().is_empty())
 }
 
 fn load_error(program: &str, object: &[u8], error: ProgramError) -> DataplaneError {

@@ -14,7 +14,8 @@ use crate::abi::{IntoBytes as _, Plain, TestIn, TestOut};
 use crate::hook::Hook;
 use crate::map::MapType;
 use crate::program::Dataplane;
-use crate::sys::{self, TestMode};
+use crate::sys;
+use crate::sys::test_run::{TestMode, test_run};
 
 /// Input of a run: the frame, with device and tunnel key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -61,7 +62,7 @@ pub struct TestRunner<'a> {
 impl Dataplane {
     /// Prepares a hook's program for runs. With `checksum_complete`, frames come with the checksum
     /// of the whole packet, as from some NICs, and the run fails if the program leaves it wrong
-    /// (Linux 6.15).
+    /// (see [`crate::features::can_verify_packet_checksums`]).
     ///
     /// # Errors
     /// The object lacks the program, or was loaded without [`crate::program::Options::test`].
@@ -154,7 +155,7 @@ impl TestRunner<'_> {
         sys::map_update(self.test_out.as_fd(), key, TestOut::default().as_bytes())?;
         let mode =
             TestMode { gso_size: arrival.gso_size, checksum_complete: self.checksum_complete };
-        let run = sys::test_run(self.program, &arrival.frame, mode)?;
+        let run = test_run(self.program, &arrival.frame, mode)?;
         let mut out = vec![0; size_of::<TestOut>()];
         sys::map_lookup(self.test_out.as_fd(), key, &mut out)?;
         let out = TestOut::from_bytes(&out).unwrap_or_default();

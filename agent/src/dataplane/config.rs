@@ -1,6 +1,6 @@
 //! Configuration of the data plane and of its reconcile loop.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ipnetwork::Ipv4Network;
@@ -58,4 +58,16 @@ impl DataPlaneConfig {
             node_rules: Arc::new(self.node_rules.clone()),
         }
     }
+}
+
+/// Returns the root of cgroup2: the configured path, else the usual mount point, also that of
+/// hybrid systems.
+pub(super) fn find_cgroup2(configured: Option<&Path>) -> Option<PathBuf> {
+    let usual = [Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/unified")];
+    let mut candidates: Vec<&Path> = configured.into_iter().collect();
+    if configured.is_none() {
+        candidates.extend(usual);
+    }
+    let is_cgroup2 = |path: &&Path| path.join("cgroup.controllers").exists();
+    candidates.into_iter().find(is_cgroup2).map(Path::to_path_buf)
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use swarmnet_ebpf::program::{AttachMode, Dataplane, DataplaneError, Options};
-use swarmnet_ebpf::sizes;
+use swarmnet_ebpf::{features, sizes};
 
 use super::bans::BanFile;
 use crate::error::chain;
@@ -19,6 +19,21 @@ pub enum Attach {
     Tcx,
     /// clsact even where tcx exists.
     Clsact,
+}
+
+impl Attach {
+    /// False for tcx on a kernel without it. Needs root.
+    pub fn is_supported(self) -> bool {
+        self != Self::Tcx || features::has_tcx()
+    }
+
+    pub(super) fn mode(self) -> AttachMode {
+        match self {
+            Self::Auto => AttachMode::Auto,
+            Self::Tcx => AttachMode::Tcx,
+            Self::Clsact => AttachMode::Clsact,
+        }
+    }
 }
 
 /// Loader of the data plane's programs. Loading may happen several times, because leaving a swarm
@@ -47,11 +62,7 @@ impl Loader {
     /// # Errors
     /// The kernel refused, or there is no bpffs.
     pub async fn load(&self) -> Result<Arc<Dataplane>, LoadError> {
-        let mode = match self.attach {
-            Attach::Auto => AttachMode::Auto,
-            Attach::Tcx => AttachMode::Tcx,
-            Attach::Clsact => AttachMode::Clsact,
-        };
+        let mode = self.attach.mode();
         let mut sizes = sizes::for_memory(sizes::memory_bytes());
         sizes.extend(self.max_connections.into_iter().flat_map(sizes::for_connections));
         let preallocate = self.max_connections.is_some();

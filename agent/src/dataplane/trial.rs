@@ -9,22 +9,25 @@ use std::time::Duration;
 use swarmnet_ebpf::abi::{Be32, ConfValue, Node, PROBE_WHOLE, Peer, Probe, VMAC};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Conf, MapError, Maps, Nodes, Peers, Probes};
-use swarmnet_ebpf::program::{Dataplane, DataplaneError, Options};
+use swarmnet_ebpf::program::{Dataplane, DataplaneError, Options, SOCKET_PROGRAM};
 use swarmnet_ebpf::{drops, netns, sizes};
 use swarmnet_model::defaults::DATA_PATH_PORT;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep};
 
+use super::config::find_cgroup2;
+use super::loader::Attach;
 use crate::netlink::link::VethEnd;
 use crate::netlink::nft::{self, FirewallError};
 use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{Netlink, NetlinkError};
 use crate::probe::frame::datagram;
 
-/// Directory for the pins of the trial, apart from those of a running daemon.
+/// Directory for the pins of the trial, apart from those of a running daemon; also its cgroup.
 const DIRECTORY: &str = "swarmnet-check";
 const ETHERNET_MTU: u32 = 1500;
 const VXLAN: &str = "check";
+const VETH: &str = "near";
 /// Address of the node that the trial plays, and source address of the tunnel to this node.
 const PEER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
 const SOURCE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
@@ -45,6 +48,10 @@ pub enum TrialError {
     Firewall(#[from] FirewallError),
     #[error("the eBPF programs load, but no VXLAN packet passes them (drops: {0})")]
     Packets(String),
+    #[error("the kernel accepts the attachment of program {0}, but does not list it")]
+    NotListed(&'static str),
+    #[error("creating a temporary cgroup")]
+    Cgroup(#[source] io::Error),
 }
 
 impl TrialError {
@@ -62,18 +69,21 @@ pub enum TunnelSource {
     Route,
 }
 
-/// Loads every program, and sends packets through a VXLAN device in a new network namespace; all is
-/// removed again. Blocks.
+/// Loads every program, reads attachments back, and sends packets through a VXLAN device in a new
+/// network namespace; all is removed again. Blocks.
 ///
 /// # Errors
 /// Part of the trial that the kernel refused.
-pub fn try_kernel(bpffs: &Path) -> Result<TunnelSource, TrialError> {
+pub fn try_kernel(bpffs: &Path, attach: Attach) -> Result<TunnelSource, TrialError> {
     let directory = bpffs.join(DIRECTORY);
     let sizes = sizes::for_memory(sizes::memory_bytes());
-    let options = Options { bpffs: directory.clone(), sizes, ..Options::default() };
+    let options =
+        Options { bpffs: directory.clone(), mode: attach.mode(), sizes, ..Options::default() };
     let result = in_new_namespace(async || {
         let plane = Dataplane::load(&options)?;
         make_tunnel(&plane).await?;
+        try_device_programs(&plane).await?;
+        try_socket_programs(&plane)?;
         send_packets(&plane.maps()).await
     });
     // The directory is missing if no pin could be made.
@@ -117,7 +127,7 @@ async fn make_tunnel(plane: &Dataplane) -> Result<(), TrialError> {
     let netlink = Netlink::open()?;
     netlink.add_vxlan(VXLAN, DATA_PATH_PORT).await?;
     let end = |name: &str| VethEnd { name: name.to_owned(), mac: VMAC, index: None };
-    netlink.add_veth(&end("near"), &end("far"), ETHERNET_MTU).await?;
+    netlink.add_veth(&end(VETH), &end("far"), ETHERNET_MTU).await?;
     let vx_if = netlink.link(VXLAN).await?.index;
     netlink.set_up(netlink.link("lo").await?.index).await?;
     netlink.set_up(vx_if).await?;
@@ -129,6 +139,38 @@ async fn make_tunnel(plane: &Dataplane) -> Result<(), TrialError> {
         &Node { addr: Be32::new(PEER), src: Be32::new(SOURCE), ..Node::default() },
     )?;
     Ok(maps.set::<Peers>(&Be32::new(PEER), &Peer { node: 1, ipv6: 0 })?)
+}
+
+/// Attaches a program to each side of a device.
+async fn try_device_programs(plane: &Dataplane) -> Result<(), TrialError> {
+    let ifindex = Netlink::open()?.link(VETH).await?.index;
+    for hook in [Hook::Task, Hook::UplinkEgress] {
+        plane.attach(hook, VETH, ifindex)?;
+        read_back(plane, hook.program(), ifindex)?;
+    }
+    Ok(())
+}
+
+/// Attaches the socket programs to an empty cgroup, where they affect no process.
+fn try_socket_programs(plane: &Dataplane) -> Result<(), TrialError> {
+    // Without cgroup2, the daemon works without these programs.
+    let Some(root) = find_cgroup2(None) else { return Ok(()) };
+    let cgroup = root.join(DIRECTORY);
+    std::fs::create_dir_all(&cgroup).map_err(TrialError::Cgroup)?;
+    let attached = plane.attach_cgroup(&cgroup).map_err(TrialError::from);
+    let result = attached.and_then(|()| read_back(plane, SOCKET_PROGRAM, 0));
+    // The next trial reuses a cgroup that is left behind.
+    let _ = std::fs::remove_dir(&cgroup);
+    result
+}
+
+/// Looks for an attachment as each round of the daemon does. The index of a cgroup program is 0.
+fn read_back(plane: &Dataplane, program: &'static str, ifindex: u32) -> Result<(), TrialError> {
+    let is_listed = plane
+        .attached()?
+        .iter()
+        .any(|attachment| attachment.program == program && attachment.ifindex == ifindex);
+    if is_listed { Ok(()) } else { Err(TrialError::NotListed(program)) }
 }
 
 /// Sends frames of the connectivity test. The programs answer through the VXLAN device, and receive

@@ -41,7 +41,7 @@ const OUTSIDE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
 pub(super) async fn observe(config: &Config) -> MachineFacts {
     let kernel = match preflight::check(&config.bpffs) {
-        Ok(()) => try_kernel(&config.bpffs).map_err(anyhow::Error::from),
+        Ok(()) => try_kernel(&config.bpffs, config.attach_mode.into()).map_err(anyhow::Error::from),
         Err(error) => Err(error),
     };
     // The second name does not exist before the first start of a daemon or `swarmnet docker-socket`.

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use anyhow::bail;
 use nix::sys::statfs::{FsType, statfs};
-use nix::sys::utsname::uname;
 use nix::unistd::geteuid;
+use swarmnet_agent::dataplane::loader::Attach;
 
 use crate::cli::AttachMode;
 
@@ -62,33 +62,18 @@ pub(crate) fn check(bpffs: &Path) -> anyhow::Result<()> {
 /// # Errors
 /// A text with the available modes.
 pub(crate) fn check_attach_mode(mode: AttachMode) -> anyhow::Result<()> {
-    if mode != AttachMode::Tcx {
-        return Ok(());
+    if !Attach::from(mode).is_supported() {
+        bail!(
+            "--attach-mode tcx: this kernel has no tcx, which came with Linux 6.6. Use auto (which \
+             selects clsact here) or clsact."
+        );
     }
-    let release = uname()?.release().to_string_lossy().into_owned();
-    if has_tcx(&release) {
-        return Ok(());
-    }
-    bail!(
-        "--attach-mode tcx needs Linux 6.6, this is {release}: use auto (which selects clsact here) \
-         or clsact."
-    )
-}
-
-fn has_tcx(release: &str) -> bool {
-    let mut numbers = release.split(['.', '-']).map_while(|part| part.parse::<u32>().ok());
-    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) >= (6, 6)
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn tcx_begins_with_linux_6_6() {
-        assert!(has_tcx("6.6.0") && has_tcx("6.18.2-cloud-amd64") && has_tcx("7.0"));
-        assert!(!has_tcx("6.1.0-28-amd64") && !has_tcx(""));
-    }
 
     #[test]
     fn a_directory_that_is_no_bpffs_is_refused_with_the_mount_command() {

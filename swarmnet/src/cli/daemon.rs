@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use swarmnet_agent::dataplane::loader::Attach;
 
 use super::common::path;
 
@@ -35,6 +36,16 @@ pub(crate) enum AttachMode {
     Tcx,
     /// clsact, even if tcx is supported
     Clsact,
+}
+
+impl From<AttachMode> for Attach {
+    fn from(mode: AttachMode) -> Self {
+        match mode {
+            AttachMode::Auto => Self::Auto,
+            AttachMode::Tcx => Self::Tcx,
+            AttachMode::Clsact => Self::Clsact,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

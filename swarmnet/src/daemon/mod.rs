@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use sd_notify::NotifyState;
-use swarmnet_agent::dataplane::{Attach, DataPlane, DataPlaneConfig};
+use swarmnet_agent::dataplane::{DataPlane, DataPlaneConfig};
 use swarmnet_agent::dns;
 use swarmnet_docker_client::Api;
 use swarmnet_engine_api::{EngineConfig, serve, serve_metrics};
@@ -31,7 +31,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::AttachMode;
 use crate::clock::SystemClock;
 use crate::config::Config;
 use crate::daemon::agents::EngineAgents;
@@ -145,11 +144,7 @@ pub(crate) async fn start_plane(
     let plane = DataPlaneConfig {
         bpffs: config.bpffs.clone(),
         cgroup2: None,
-        attach: match config.attach_mode {
-            AttachMode::Auto => Attach::Auto,
-            AttachMode::Tcx => Attach::Tcx,
-            AttachMode::Clsact => Attach::Clsact,
-        },
+        attach: config.attach_mode.into(),
         state_dir: config.state_dir.clone(),
         plugin_listener,
         resolver,

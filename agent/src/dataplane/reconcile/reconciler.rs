@@ -8,7 +8,7 @@ use swarmnet_ebpf::map::Maps;
 use tokio::sync::watch;
 
 use crate::dataplane::balancer::apply::ServiceWriter;
-use crate::dataplane::config::KernelConfig;
+use crate::dataplane::config::{KernelConfig, find_cgroup2};
 use crate::dataplane::error::DataPlaneError;
 use crate::dataplane::ingress::host_routes6::HostRoutes6;
 use crate::dataplane::inputs::Inputs;
@@ -175,16 +175,4 @@ fn forget_lost_endpoints(journal: &JournalFile, host: &Snapshot) -> std::io::Res
         endpoint.sandbox.is_none() || host.links.contains_key(&device_names(id, endpoint).0)
     };
     journal.update(|journal| journal.endpoints.retain(|id, endpoint| there(id, endpoint)))
-}
-
-/// Returns the root of cgroup2: the configured path, else the usual mount point, also that of
-/// hybrid systems.
-fn find_cgroup2(configured: Option<&Path>) -> Option<PathBuf> {
-    let usual = [Path::new("/sys/fs/cgroup"), Path::new("/sys/fs/cgroup/unified")];
-    let mut candidates: Vec<&Path> = configured.into_iter().collect();
-    if configured.is_none() {
-        candidates.extend(usual);
-    }
-    let is_cgroup2 = |path: &&Path| path.join("cgroup.controllers").exists();
-    candidates.into_iter().find(is_cgroup2).map(Path::to_path_buf)
 }

@@ -1,7 +1,8 @@
-//! System calls of bpf(2) that aya does not offer: map batches, links that outlive the process,
-//! test runs.
+//! System calls of bpf(2) that aya does not offer: map batches, links that outlive the process.
 
 #![expect(unsafe_code, reason = "bpf(2) takes raw pointers")]
+
+pub(crate) mod test_run;
 
 use std::ffi::CString;
 use std::io;
@@ -18,9 +19,6 @@ const MAP_DELETE: u32 = 3;
 const MAP_GET_NEXT_KEY: u32 = 4;
 const OBJ_PIN: u32 = 6;
 const OBJ_GET: u32 = 7;
-const PROG_TEST_RUN: u32 = 10;
-/// `BPF_F_TEST_SKB_CHECKSUM_COMPLETE`, Linux 6.15.
-const TEST_RUN_CHECKSUM_COMPLETE: u32 = 4;
 const PROG_GET_FD_BY_ID: u32 = 13;
 const MAP_GET_FD_BY_ID: u32 = 14;
 const OBJ_GET_INFO: u32 = 15;
@@ -120,27 +118,6 @@ struct LinkUpdateAttr {
     old_prog_fd: u32,
 }
 
-#[repr(C)]
-#[derive(Default)]
-struct TestAttr {
-    prog_fd: u32,
-    retval: u32,
-    size_in: u32,
-    size_out: u32,
-    data_in: u64,
-    data_out: u64,
-    repeat: u32,
-    duration: u32,
-    ctx_size_in: u32,
-    ctx_size_out: u32,
-    ctx_in: u64,
-    ctx_out: u64,
-    flags: u32,
-    cpu: u32,
-    batch_size: u32,
-    pad: u32,
-}
-
 /// Kernel's description of a map.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -212,7 +189,7 @@ fn raw(fd: BorrowedFd<'_>) -> u32 {
 }
 
 fn bpf<T>(cmd: u32, attr: &mut T) -> io::Result<i32> {
-    // SAFETY: every attr type above is repr(C), has no padding, is a prefix of union bpf_attr
+    // SAFETY: every attr type here and in `test_run` is repr(C), has no padding, is a prefix of union bpf_attr
     // for its command, and its pointers are valid for the length the kernel reads or writes.
     let rc = unsafe { libc::syscall(libc::SYS_bpf, cmd, std::ptr::from_mut(attr), size_of::<T>()) };
     i32::try_from(rc).ok().filter(|rc| *rc >= 0).ok_or_else(io::Error::last_os_error)
@@ -424,48 +401,4 @@ pub(crate) fn link_update(link: BorrowedFd<'_>, prog: BorrowedFd<'_>) -> io::Res
         &mut LinkUpdateAttr { link_fd: raw(link), prog_fd: raw(prog), ..Default::default() },
     )?;
     Ok(())
-}
-
-/// Outcome of [`test_run`].
-#[derive(Debug)]
-pub(crate) struct TestRun {
-    pub(crate) retval: u32,
-    pub(crate) data: Vec<u8>,
-}
-
-/// Size of `__sk_buff`, and offset of its field `gso_size`.
-const SKB_SIZE: usize = 192;
-const SKB_GSO_SIZE: usize = 176;
-
-/// Options of a test run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct TestMode {
-    /// Segment length, if the frame consists of several segments; 0 for a single packet.
-    pub(crate) gso_size: u32,
-    /// True if the frame comes with the checksum of the whole packet, as from a NIC that computes
-    /// it. If the program leaves this checksum wrong, the run fails with `EBADMSG`.
-    pub(crate) checksum_complete: bool,
-}
-
-/// Runs a program over a frame.
-pub(crate) fn test_run(prog: BorrowedFd<'_>, frame: &[u8], mode: TestMode) -> io::Result<TestRun> {
-    let mut data = vec![0_u8; frame.len() + 256];
-    let mut skb = [0_u8; SKB_SIZE];
-    skb[SKB_GSO_SIZE..SKB_GSO_SIZE + 4].copy_from_slice(&mode.gso_size.to_ne_bytes());
-    let size = |len: usize| u32::try_from(len).map_err(io::Error::other);
-    let mut attr = TestAttr {
-        prog_fd: raw(prog),
-        size_in: size(frame.len())?,
-        size_out: size(data.len())?,
-        data_in: addr(frame),
-        data_out: addr_mut(&mut data),
-        ctx_in: addr(&skb),
-        ctx_size_in: size(SKB_SIZE)?,
-        repeat: 1,
-        flags: if mode.checksum_complete { TEST_RUN_CHECKSUM_COMPLETE } else { 0 },
-        ..Default::default()
-    };
-    bpf(PROG_TEST_RUN, &mut attr)?;
-    data.truncate(attr.size_out as usize);
-    Ok(TestRun { retval: attr.retval, data })
 }
