@@ -66,10 +66,20 @@ may_have() {
     grep -q "^CONFIG_$1=[ym]" <<<"$config"
 }
 
+# Of the features that swarmnet needs, this is the newest that a script can ask for. Every Debian has Perl.
+may_have_namespace_cookies() {
+    command -v perl >/dev/null || return 0
+    # Perl's buffer has another length than a cookie, so a kernel with the option answers EINVAL.
+    perl -MSocket -e 'use constant SO_NETNS_COOKIE => 71;
+        socket(my $socket, AF_UNIX, SOCK_DGRAM, 0);
+        getsockopt($socket, SOL_SOCKET, SO_NETNS_COOKIE);
+        exit $!{ENOPROTOOPT}'
+}
+
 check_kernel() {
     local option kind cgroups
-    is_at_least "$(uname -r)" 5.15 || lacks "Linux $(uname -r) is older than 5.15" "boot a newer kernel"
-    for option in BPF_SYSCALL CGROUP_BPF VETH VXLAN BRIDGE NF_TABLES OVERLAY_FS; do
+    may_have_namespace_cookies || lacks "the kernel has no SO_NETNS_COOKIE" "boot one with the features of Linux 5.15"
+    for option in BPF_SYSCALL BPF_EVENTS CGROUP_BPF VETH VXLAN BRIDGE NF_TABLES OVERLAY_FS; do
         may_have "$option" || lacks "the kernel is built without CONFIG_$option" "boot the kernel of a distribution"
     done
     for kind in veth bridge "vxlan external"; do

@@ -95,7 +95,8 @@ slowest() {
     } | sort -rn | awk 'NR <= 10 && $1 > 0'
 }
 
-# Fails if a stage or a test has failed, or if no test has run.
+# Fails if a stage or a test has failed, or if no test has run. A test reports a check that this kernel cannot
+# run with the line `left out: CHECK: REASON`.
 summary() {
     local name result failed=0
     printf '\nThe slowest tests:\n'
@@ -110,14 +111,16 @@ summary() {
     done <"$TEST_REPORT/stages.tsv"
     printf '\nThe report: %s\n' "$TEST_REPORT"
     sort -u "$TEST_REPORT/repeated.txt" | sed 's/^/failed before the run was resumed: /'
-    awk -v failed=$failed -v seconds=$SECONDS '
+    awk -v failed=$failed -v seconds=$SECONDS -v strict="${STRICT:-}" '
         /^test result:/ { passed += $4; wrong += $6; ignored += $8 }
         /^test .* ignored, .*; run by make/ { next }
-        /^test .* \.\.\. (ignored|FAILED)/ || /^(reason of |left out: )/ { print }
+        /^test .* \.\.\. (ignored|FAILED)/ || /^reason of / { print }
+        /^left out: / && !noted[$0]++ { print; incomplete = strict != "" }
         /^note: (Docker|Debian|the docker CLI|lints)/ && !noted[$0]++ { print }
         END { if (!failed && !passed) print "no test has run: is the name right?"
+              if (incomplete) print "FAILED: with STRICT=1, nothing may be left out"
               printf "\n%d passed, %d failed, %d ignored (%d s)\n", passed, wrong, ignored, seconds
-              exit failed || wrong || !passed }' "$TEST_REPORT"/*.log
+              exit failed || incomplete || wrong || !passed }' "$TEST_REPORT"/*.log
 }
 
 end_report() {

@@ -1,5 +1,7 @@
 //! Jobs: tasks that run to their end, once in every place and execution.
 
+use swarmnet_ebpf::process::Process;
+
 use crate::lab::{HOSTS, Lab, assert_contains, wait_for};
 
 /// `NAME|MODE|REPLICAS` of the only service.
@@ -95,6 +97,7 @@ pub(crate) fn keep_their_exit_code_while_the_engine_restarts(lab: &Lab) {
     let task = || lab.docker("service ps --no-trunc --format {{.CurrentState}}|{{.Error}} job");
     wait_for("the job runs", || task().starts_with("Running"));
     let pid = lab.pid_of("node01", "job");
+    let process = Process::open(pid.cast_signed()).unwrap();
 
     lab.lab_ok(&["stop", "node01", "engine"]);
     std::fs::write(format!("/proc/{pid}/root/done"), "").unwrap();
@@ -104,9 +107,7 @@ pub(crate) fn keep_their_exit_code_while_the_engine_restarts(lab: &Lab) {
     lab.lab_ok(&["start", "node01", "engine"]);
     wait_for("the end of the task", || !task().starts_with("Running"));
 
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
-    let version: Vec<u32> = release.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
-    let kernel_knows = version >= vec![6, 15];
+    let kernel_knows = process.exit_code().is_some();
     let task = task();
     assert!(
         task.starts_with("Complete") || !kernel_knows && task.contains("was stopped"),

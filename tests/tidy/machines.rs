@@ -45,6 +45,35 @@ fn a_stage_that_is_left_out_is_listed_and_fails_only_a_strict_run() {
 }
 
 #[test]
+fn a_check_that_a_test_leaves_out_is_listed_and_fails_only_a_strict_run() {
+    for strict in ["", "1"] {
+        let (ok, text) = run(&format!(
+            r#". "$0/tests/stages.sh"; STRICT={strict}; begin_report trial
+               stage unit printf 'left out: links: no tcx\ntest result: ok. 1 passed; 0 failed; 0 ignored\n'
+               end_report"#
+        ));
+        let (_, summary) = text.split_once("The report: ").unwrap();
+        assert!(ok == strict.is_empty() && summary.contains("left out: links: no tcx"), "{text}");
+    }
+}
+
+#[test]
+fn the_check_of_the_machine_judges_the_kernel_by_its_features() {
+    let check = |programs: &str| {
+        let script = format!(
+            r#"id() {{ echo 0; }}; unshare() {{ :; }}; {programs}; "$0/tests/check-machine.sh" lab"#
+        );
+        run(&script).1
+    };
+    let old_number = check(r#"uname() { [ "$1" = -s ] && echo Linux || echo 5.14.0-570.el9; }"#);
+    assert!(!old_number.contains("5.14"), "{old_number}");
+    let no_events = check("zcat() { echo CONFIG_BPF_SYSCALL=y; }");
+    assert!(no_events.contains("without CONFIG_BPF_EVENTS"), "{no_events}");
+    let no_cookies = check("perl() { return 1; }");
+    assert!(no_cookies.contains("SO_NETNS_COOKIE"), "{no_cookies}");
+}
+
+#[test]
 fn lints_of_another_clippy_fail_only_a_strict_run() {
     let passes = |version: &str, strict: &str| {
         let script = format!(

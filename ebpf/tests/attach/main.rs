@@ -11,6 +11,8 @@ mod growth;
 mod ipv6;
 mod ipv6_overlay;
 mod lab;
+#[path = "../common/left_out.rs"]
+mod left_out;
 mod offload;
 mod pitfalls;
 mod resolver;
@@ -25,13 +27,24 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use lab::{Lab, OVERLAY};
+use left_out::leave_out;
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::program::{AttachKind, AttachMode, Dataplane, Options};
-use swarmnet_ebpf::{conntrack, drops, netns};
+use swarmnet_ebpf::{conntrack, features, netns};
 
 const BULK: usize = 3_000_000;
+
+/// Returns the ways of attaching that this kernel has. The automatic mode chooses the first.
+fn attach_modes() -> Vec<(AttachMode, AttachKind)> {
+    let clsact = (AttachMode::Clsact, AttachKind::Clsact);
+    if features::has_tcx() {
+        vec![(AttachMode::Tcx, AttachKind::Tcx), clsact]
+    } else {
+        vec![clsact]
+    }
+}
 
 fn overlay_works(lab: &Lab) {
     // path `local`, on one node
@@ -95,6 +108,12 @@ fn all_walks(tag: &str, mode: AttachMode) {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn all_walks_work_on_tcx() {
+    if !features::has_tcx() {
+        return leave_out(
+            "tcx links, and the change between tcx and clsact",
+            "this kernel has no tcx",
+        );
+    }
     all_walks("x", AttachMode::Tcx);
 }
 
@@ -125,7 +144,8 @@ fn a_restart_keeps_flows_and_the_other_mode_takes_over_without_doubles() {
     for task in &lab::TASKS {
         lab.server(task.name);
     }
-    assert_eq!(vias(&lab), expected(AttachKind::Tcx));
+    let (_, automatic) = attach_modes()[0];
+    assert_eq!(vias(&lab), expected(automatic));
     lab.serve_by(&[3]);
     lab.tcp("c", "10.20.20.100:30000", 10).unwrap();
     let flows = conntrack::dump(&lab.hosts[0].maps()).unwrap();
@@ -135,12 +155,10 @@ fn a_restart_keeps_flows_and_the_other_mode_takes_over_without_doubles() {
     assert!(lab.ping("t1", "10.0.1.4"));
     // after a restart: same maps, same attachments
     lab.hosts[0].load(AttachMode::Auto);
-    assert_eq!(vias(&lab), expected(AttachKind::Tcx));
+    assert_eq!(vias(&lab), expected(automatic));
     let after = conntrack::dump(&lab.hosts[0].maps()).unwrap();
     assert!(flows.keys().all(|key| after.contains_key(key)));
-    for (mode, via) in
-        [(AttachMode::Clsact, AttachKind::Clsact), (AttachMode::Tcx, AttachKind::Tcx)]
-    {
+    for (mode, via) in attach_modes().into_iter().rev() {
         lab.hosts[0].load(mode);
         for _ in 0..2 {
             attach_all(&lab);
@@ -170,8 +188,8 @@ fn attach_all(lab: &Lab) {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn detaching_removes_the_program_and_tolerates_a_deleted_device() {
-    for (tag, mode) in [("dx", AttachMode::Tcx), ("dc", AttachMode::Clsact)] {
-        let lab = Lab::new(tag, mode);
+    for (mode, _) in attach_modes() {
+        let lab = Lab::new(&format!("d{mode:?}"), mode);
         let host = &lab.hosts[0];
         lab::output(&format!("ip -n {} link del swo-t2", host.name));
         let left = vias(&lab).iter().filter(|(program, _)| program == "sn_from_task").count();
@@ -280,26 +298,24 @@ fn a_pinned_map_of_another_size_is_kept_and_a_foreign_one_is_refused() {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn another_tools_filter_still_sees_what_is_not_ours() {
-    let lab = Lab::new("o", AttachMode::Tcx);
-    let host = &lab.hosts[0];
-    let index = host.ifindex("wan0");
-    // Program of another tool: a clsact filter behind our tcx program, with maps of its own.
-    let seen = host.run(move |_| {
-        let bpffs = Path::new("/sys/fs/bpf/other").to_owned();
-        let mode = AttachMode::Clsact;
-        let options = Options { bpffs, mode, ..Options::default() };
-        let other = Dataplane::load(&options).unwrap();
-        other.attach(Hook::Uplink, "wan0", index).unwrap();
-        let maps = other.maps();
-        maps.set::<LocalAddrs>(&Be32::new(Ipv4Addr::new(10, 20, 20, 100)), &index).unwrap();
-        let key = PortKey { port: Be16::new(31000), proto: 6, ..PortKey::default() };
-        maps.set::<Ports>(&key, &Port::default()).unwrap();
-        maps
-    });
-    assert!(lab.tcp("c", "10.20.20.100:31000", 1).is_err());
-    let counts = drops::counts(&seen).unwrap();
-    assert_eq!(counts.len(), 1);
-    assert_eq!(counts[0].reason.number, DROP_PORT_NO_BACKEND);
+    /// Classic BPF: passes ARP, and drops all other frames.
+    const ONLY_ARP: &str = "4,40 0 0 12,21 0 1 2054,6 0 0 0,6 0 0 2";
+    let program = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&program, ONLY_ARP).unwrap();
+    for (mode, _) in attach_modes() {
+        let lab = Lab::new(&format!("o{mode:?}"), mode);
+        lab.server("t1");
+        lab.serve_by(&[1]);
+        assert!(lab.ping("c", "10.20.20.100"), "{mode:?}");
+        let host = &lab.hosts[0].name;
+        lab::must(&format!("tc -n {host} qdisc replace dev wan0 clsact"));
+        lab::must(&format!(
+            "tc -n {host} filter add dev wan0 ingress pref 100 bpf direct-action bytecode-file {}",
+            program.path().display()
+        ));
+        assert!(!lab.ping("c", "10.20.20.100"), "{mode:?}: the filter sees packets for the host");
+        lab.tcp("c", "10.20.20.100:30000", 1).expect("published ports come before the filter");
+    }
 }
 
 #[test]

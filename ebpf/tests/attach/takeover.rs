@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::map::{Ct, MapId};
-use swarmnet_ebpf::program::{AttachKind, AttachMode, Dataplane, Options};
+use swarmnet_ebpf::program::{AttachMode, Dataplane, Options};
 
 use crate::lab::{Lab, NODES, TASKS, fill_node, inside};
 use crate::traffic::DEADLINE;
@@ -91,12 +91,10 @@ fn take_over(lab: &Lab) -> (bool, usize) {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn an_upgrade_with_other_layouts_leaves_one_set_of_programs_and_cuts_no_connection() {
-    for (tag, mode, via, other) in [
-        ("ux", AttachMode::Tcx, AttachKind::Tcx, Other::Tables),
-        ("uc", AttachMode::Clsact, AttachKind::Clsact, Other::Tables),
-        ("uf", AttachMode::Tcx, AttachKind::Tcx, Other::Flows),
-    ] {
-        let lab = Lab::new(tag, mode);
+    let modes = crate::attach_modes();
+    let other_tables = modes.iter().map(|mode| (*mode, Other::Tables));
+    for ((mode, via), other) in other_tables.chain([(modes[0], Other::Flows)]) {
+        let lab = Lab::new(&format!("u{mode:?}{other:?}"), mode);
         TASKS.iter().for_each(|task| lab.server(task.name));
         lab.serve_by(&[3]);
         let over_the_overlay = Kept::open(&lab, "t1", "10.0.1.5:80");

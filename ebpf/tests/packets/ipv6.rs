@@ -10,7 +10,7 @@ use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame::{self, checksum};
 use crate::outer;
-use crate::step::{has_checksum_complete, is_linux, reasons};
+use crate::step::{has_checksum_complete, reasons};
 use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
 const CLIENT6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
@@ -371,13 +371,14 @@ fn ipv6_of_another_node_is_delivered_from_the_uplink_if_the_kernel_can() {
     let sound = packet(["fd01::5", "fd01::3"], "tcp 1 > 2 A len=100");
     let foreign = packet(["fd01::5", "fd01::ff"], "udp 1 > 2");
     let dropped = |reason| Err(format!("drop {reason}"));
+    let can_decapsulate = swarmnet_ebpf::features::can_decapsulate_ipv6().unwrap();
     for (place, sent, expected) in [
         ("vxlan 1 4096", &sound, Ok([&[0x86, 0xdd], &sound[..]].concat())),
         ("vxlan 2 4096", &sound, dropped("VTEP_SRC")),
         ("vxlan 1 4096", &foreign, dropped("VTEP_DST")),
         ("vxlan 1 1", &sound, dropped("IPV6_OFF")),
     ] {
-        let expected = if is_linux(6, 3) { expected } else { Err("pass".to_owned()) };
+        let expected = if can_decapsulate { expected } else { Err("pass".to_owned()) };
         assert_eq!(run(&world, place, sent).map(|frame| frame[12..].to_vec()), expected, "{place}");
     }
     let with = |at: usize, byte| [&sound[..at], &[byte], &sound[at + 1..]].concat();

@@ -17,6 +17,8 @@ mod frame;
 mod guards;
 mod internet;
 mod ipv6;
+#[path = "../common/left_out.rs"]
+mod left_out;
 mod local_bridge;
 mod malformed;
 mod mesh;

@@ -8,16 +8,18 @@
 //! reason (a refusal). `gso=N` at the end of a frame makes it a train of N byte segments.
 //!
 //! Every step also verifies all checksums of the frame that leaves, that nothing but the flow was
-//! rewritten, and (Linux 6.15) that the sum a NIC computed over the whole packet still holds.
+//! rewritten, and (if the kernel can) that the sum a NIC computed over the whole packet still holds.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::drops;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::testing::{TestFrame, TestRunner};
+use swarmnet_ebpf::{drops, features};
 
+use crate::left_out::leave_out;
 use crate::world::*;
 use crate::{frame, outer};
 
@@ -195,14 +197,14 @@ pub(crate) fn reasons(bits: u64) -> Vec<&'static str> {
     counted.map(|reason| reason.name).collect()
 }
 
-/// Whether the kernel can check the sum of the whole packet after each run (6.15).
+/// Whether the kernel can check the sum of the whole packet after each run.
 pub(crate) fn has_checksum_complete() -> bool {
-    is_linux(6, 15)
-}
-
-/// True from this version of the kernel on.
-pub(crate) fn is_linux(major: u32, minor: u32) -> bool {
-    let release = nix::sys::utsname::uname().unwrap().release().to_string_lossy().into_owned();
-    let mut parts = release.split('.').map(|part| part.parse::<u32>().unwrap_or(0));
-    (parts.next(), parts.next()) >= (Some(major), Some(minor))
+    static IS_SUPPORTED: LazyLock<bool> = LazyLock::new(|| {
+        let is_supported = features::can_verify_packet_checksums().unwrap();
+        if !is_supported {
+            leave_out("checksums of whole packets", "this kernel cannot verify them in a test run");
+        }
+        is_supported
+    });
+    *IS_SUPPORTED
 }
