@@ -9,7 +9,7 @@ export CARGO ?= cargo
 INSTALL := tests/lab/install-packages.sh
 # Namespaces, BPF and the engines need root; a user who is not is asked by sudo.
 KEPT := KEEP,WAIT,LABS,LAB_SUFFIX,PREVIOUS,REPEAT,SEED,SEEDS_PERCENT,TEST_REPORT,UPDATE_EXPECT,SWARMNET_LAB_NICS,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ENGINE_VERSION
-KEPT := $(KEPT),RUST_TEST_THREADS,SWARMNET_TEST_OBJECT,SWARMNET_MODEL_FRAMES,DEBIAN_MIRROR,DEBIAN_KEYRING
+KEPT := $(KEPT),SWARMNET_LAB_ATTACH_MODE,RUST_TEST_THREADS,SWARMNET_TEST_OBJECT,SWARMNET_MODEL_FRAMES,DEBIAN_MIRROR,DEBIAN_KEYRING
 export SUDO := $(if $(filter 0,$(shell id -u)),,sudo --preserve-env=$(KEPT))
 # Tests that need root are started by sudo as well; cargo itself is not.
 HOST := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_' || true)
@@ -67,7 +67,7 @@ test-full: ## all unit tests, and all cluster cases on the newest engine (AREA=r
 
 test-matrix: ## the same tests with other kernels, compilers, engines and releases (AREA=kernels; RESUME=1 continues)
 	@tests/check-machine.sh build test lab history
-	@$(INSTALL) build lab test kernels
+	@$(INSTALL) build lab test kernels emulated-lab
 	@tests/run.sh matrix $(AREA)
 
 in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)
@@ -92,7 +92,7 @@ kernels: build ## the eBPF tests on the kernels of Debian 12, 13 and sid, and on
 	@tests/kernels/test.sh
 
 test-mesh: test-deps ## the same steps with VIPs and ingress ports on Docker Swarm and on swarmnet, in an emulated machine
-	@$(INSTALL) bench
+	@$(INSTALL) emulated-lab
 	@PROFILE=release tests/run.sh mesh
 
 package: ## the Debian package, in target/debian (PROFILE=release builds it faster, and larger; ARCH=arm64)
@@ -119,7 +119,7 @@ test-setup: ## swarmnet setup and install.sh on three hosts with systemd and ssh
 	@$(SUDO) vagrant/test.sh containers setup
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
-	@$(INSTALL) bench kernels
+	@$(INSTALL) bench kernels emulated-lab
 	@tests/build-previous.sh release
 	$(CARGO) build --profile dist --package swarmnet
 	SWARMNET_LAB_SWARMNET=$(CURDIR)/target/dist/swarmnet $(CARGO) bench --workspace --all-features --bench figures -- $(TABLES)

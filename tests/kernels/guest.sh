@@ -11,7 +11,7 @@ run() { # test program, parts of names
     grep -q '^test result: ok' /tmp/log
     # A name that fits no test any more must not pass for a good run.
     for name; do
-        grep -q "^test .*$name.* ok" /tmp/log || { echo "no test is named $name"; exit 1; }
+        grep "^test .*$name" /tmp/log | grep -qv " ignored" || { echo "no test is named $name"; exit 1; }
     done
 }
 
@@ -58,7 +58,11 @@ attach() {
     run "$SWARMNET_TEST_ATTACH" encap::the_kernel ipv6::tasks_see_one ipv6_overlay::tcp_ ipv6_overlay::ipv6_ \
         silence:: "$@"
 }
-clsact() { attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram; }
+clsact() {
+    attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram a_restart_keeps_flows \
+        detaching_removes another_tools_filter an_upgrade_with_other_layouts
+    "$SWARMNET_TEST_DAEMON" daemon --attach-mode tcx 2>&1 | grep "this kernel has no tcx"
+}
 tcx() { attach all_walks_work_on_tcx detaching_removes; }
 
 # Uplinks on top of a card.

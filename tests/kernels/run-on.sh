@@ -1,13 +1,15 @@
 #!/usr/bin/env bash
-# Runs a program as root on the kernel of a Debian release, in an emulated machine.
-# usage: tests/kernels/run-on.sh SUITE PROGRAM [ARGUMENT…]
+# Runs a program as root on another kernel, in an emulated machine.
+# usage: tests/kernels/run-on.sh SUITE|IMAGE PROGRAM [ARGUMENT…]
+#        IMAGE: path of a kernel image, such as ./bzImage; MODULES=DIR/lib/modules/VERSION adds its modules
 #        SUITE: bookworm (Linux 6.1), trixie (6.12), sid (the newest); no-btf (6.1 without BTF, which Raspberry Pi
 #        OS lacks as well: Debian's User Mode Linux, a process of this machine)
 #        SECONDS_MAX=20 tests/kernels/run-on.sh bookworm target/release/swarmnet daemon
 #        ARCH=arm64 tests/kernels/run-on.sh trixie target/aarch64-unknown-linux-gnu/release/swarmnet --version
-# The machine has the program, the libraries it needs, sh, busybox, ip, ethtool, nft, and the commands or
+# The machine has the program, the libraries it needs, sh, busybox, ip, tc, ethtool, nft, and the commands or
 # files that WITH names; no disk and no way out.
 # HOST_FILES=1 gives it 4 GiB and this machine's root file system and project, for a lab; writes stay in its memory.
+# CPUS=8 gives an amd64 machine more processors, which take turns on one thread.
 # ICOUNT=1 lets its clock advance by one nanosecond for each instruction.
 # Prints what the program prints, and if it fails what the kernel said; ends with the program's status.
 set -euo pipefail
@@ -20,38 +22,64 @@ own=$(dpkg --print-architecture)
 export ARCH=${ARCH:-$own}
 kernels=${CARGO_TARGET_DIR:-$here/../../target}/kernels
 mkdir -p "$kernels"
+work=$(mktemp -d)
+trap 'jobs -p | xargs -r kill 2>/dev/null || true; rm -rf "$work"' EXIT
+image=
+if [[ $suite = */* || -f $suite ]]; then
+    image=$suite
+    suite=trixie # for the tools
+fi
 kernel=$(realpath "$kernels")/$suite
 [ "$ARCH" = "$own" ] || kernel+=-$ARCH
 tools=$kernel-tools # only for another processor than this machine's
+
+refuse() { echo "$1" >&2; exit 2; }
 
 fetch() { "$here/../lab/fetch-packages.sh" "$@" >&2; }
 
 pack() { (cd "$1" && find . -mindepth 1 | cpio --quiet -o -H newc); }
 
-# Unpacks the kernel, and packs the modules of its network, once.
-prepare_kernel() {
+# Prints an archive of the modules that the tests and a lab need.
+pack_modules() { # folder lib/modules/VERSION
+    local version folder wanted
+    version=$(basename "$1")
+    folder=$work/modules/lib/modules/$version
+    wanted='net|lib|crypto|arch|fs/(overlayfs|fuse)|drivers/(virtio|block/loop)'
+    wanted+='|drivers/net/(bonding|dummy|ipvlan|macvlan|tap|tun|veth|vxlan|wireguard)'
+    mkdir -p "$folder"
+    (
+        cd "$1"
+        find . -type f -regextype egrep -regex "\./(kernel/($wanted)|modules\.(order|builtin)).*" |
+            cpio --quiet --pass-through --make-directories "$folder"
+    )
+    find "$folder" -name '*.xz' -exec unxz {} + -o -name '*.gz' -exec gunzip {} + \
+        -o -name '*.zst' -exec unzstd --quiet --rm {} +
+    busybox depmod -b "$work/modules" "$version"
+    pack "$work/modules"
+}
+
+# Unpacks Debian's kernel, and packs its modules, once.
+prepare_debian_kernel() {
     case $suite in
         no-btf) fetch bookworm "$kernel" user-mode-linux ;;
         *) fetch --with-dependencies "$suite" "$kernel" "linux-image-cloud-$ARCH" ;;
     esac
     [ ! "$kernel/modules.cpio" -nt "$0" ] || return 0 # this script chooses the modules
-    local modules version folder
-    modules=$(find "$kernel" -path '*/modules/*' -name modules.order -printf '%h\n')
-    version=$(basename "$modules")
-    folder=$(mktemp -d)
-    mkdir -p "$folder/lib/modules/$version"
-    (
-        cd "$modules"
-        find kernel -type f -regex 'kernel/\(net\|lib\|crypto\|arch\|fs/overlayfs\|drivers/net/\(bonding\|veth\|vxlan\|wireguard\)\).*' |
-            cpio --quiet --pass-through --make-directories "$folder/lib/modules/$version"
-        cp modules.order modules.builtin* "$folder/lib/modules/$version"
-    )
-    find "$folder" -name '*.xz' -exec unxz {} +
-    busybox depmod -b "$folder" "$version"
-    pack "$folder" >"$kernel/modules.new"
-    rm -r "$folder"
+    pack_modules "$(find "$kernel" -path '*/modules/*' -name modules.order -printf '%h\n')" >"$kernel/modules.new"
     ln -f "$(find "$kernel" -type f \( -name 'vmlinuz*' -o -name linux.uml \))" "$kernel/kernel"
     mv "$kernel/modules.new" "$kernel/modules.cpio"
+}
+
+# Nothing is kept for the next run, because the image may be built again meanwhile.
+prepare_image() {
+    [[ -f $image && -r $image ]] || refuse "$image is not a readable kernel image"
+    kernel=$work/image
+    mkdir "$kernel"
+    cp "$image" "$kernel/kernel"
+    touch "$kernel/modules.cpio"
+    [ -n "${MODULES:-}" ] || return 0
+    [ -e "$MODULES/modules.order" ] || refuse "MODULES=$MODULES has no modules.order: name lib/modules/VERSION"
+    pack_modules "$(realpath "$MODULES")" >"$kernel/modules.cpio"
 }
 
 # Packs the tools for another processor, and their libraries, once.
@@ -79,7 +107,7 @@ copy() { # folder program…
 
 # Fills the folder with the program and all that it finds in the machine.
 fill_root() { # folder
-    local root=$1 tool found wanted="sh ip ethtool nft"
+    local root=$1 tool found wanted="sh ip tc ethtool nft"
     mkdir -p "$root"/{proc,sys,dev,run,tmp,etc,root,var/lib}
     ln -s ../run "$root/var/run"
     if [ "$ARCH" = "$own" ]; then
@@ -98,10 +126,13 @@ fill_root() { # folder
     install "$here/init.sh" "$root/init"
 }
 
-# Lets the lab of the test program's build fetch its engine, because the machine cannot.
+# Fetches the CLI and the engine of a lab, because the machine cannot. The lab of any build can do that.
 prepare_lab() {
+    local lab
+    lab=$(find "$kernels/.." -maxdepth 2 -type f -name swarmnet-lab -printf '%T@ %p\n' | sort -n | tail -n 1 | cut -d' ' -f2-)
+    [ -n "$lab" ] || return 0
     "$here/../lab/fetch-tool.sh" docker
-    "${program%/deps/*}/swarmnet-lab" fetch --engine "sid${SWARMNET_LAB_ENGINE:+,$SWARMNET_LAB_ENGINE}"
+    "$lab" fetch --engine "sid${SWARMNET_LAB_ENGINE:+,$SWARMNET_LAB_ENGINE}"
 }
 
 # Starts virtiofsd, which ends with the machine, and adds its options to `qemu`.
@@ -124,7 +155,7 @@ share_files() {
 export PATH="/usr/sbin:/usr/bin:$PATH"
 exec 9>"$kernel.lock"
 flock 9
-prepare_kernel
+if [ -n "$image" ]; then prepare_image; else prepare_debian_kernel; fi
 archives=("$kernel/modules.cpio")
 if [ "$ARCH" != "$own" ]; then
     prepare_tools
@@ -133,8 +164,6 @@ fi
 exec 9>&-
 [ -z "${HOST_FILES:-}" ] || prepare_lab >/dev/null
 
-work=$(mktemp -d)
-trap 'jobs -p | xargs -r kill 2>/dev/null || true; rm -rf "$work"' EXIT
 fill_root "$work/root"
 printf '%q ' "$program" "$@" >"$work/root/etc/command"
 # The tests ask the environment for what is to be run.
@@ -153,10 +182,10 @@ case $suite-$ARCH in
             con=null con0=null,fd:3 ssl=null ssl1=null,fd:1 ssl2=null,fd:4)
         ;;
     *-amd64)
-        # One processor. Linux patches its own code by way of a breakpoint; on a second processor, QEMU 7.2
+        # One thread. Linux patches its own code by way of a breakpoint; on a second thread, QEMU 7.2
         # may still run the breakpoint after its removal, and the kernel panics.
         # Without no_timer_check, Linux panics at boot if a busy host delays the timer's first interrupts.
-        machine=(qemu-system-x86_64 -accel tcg -smp 1 -cpu max "${qemu[@]}"
+        machine=(qemu-system-x86_64 -accel tcg,thread=single -smp "${CPUS:-1}" -cpu max "${qemu[@]}"
             -append 'console=ttyS0 panic=-1 mitigations=off no_timer_check'
             -serial stdio -serial "file:$work/status")
         ;;
@@ -173,7 +202,7 @@ timeout --foreground "$SECONDS_MAX" "${machine[@]}" </dev/null 3>"$work/kernel" 
     [ $? != 124 ] || echo "the machine was ended after SECONDS_MAX=$SECONDS_MAX seconds" >>"$work/emulator"
 status=$(tr -dc 0-9 <"$work/status")
 [ "${status:-1}" = 0 ] || {
-    echo "== the kernel of $suite said, at the end:"
+    echo "== the kernel of ${image:-$suite} said, at the end:"
     cat "$work/emulator"
     tail -n 40 "$work/kernel"
 } >&2

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that a make target needs, and only those missing.
 # usage: tests/lab/install-packages.sh [GROUP…]        (as root, or as a user who may use sudo)
-#        GROUP: build, lint, lab, test, bench, fuzz, kernels, bare, machines, release, screenshot, arm64; without a group: build and lab
+#        GROUP: build, lint, lab, test, bench, fuzz, kernels, emulated-lab, bare, machines, release, screenshot, arm64; without a group: build and lab
 #
 # A package counts as present when what we need of it is: a Docker Engine from elsewhere is fine.
 # No service is started or enabled by this: the lab starts its own engines, registry and servers.
@@ -86,8 +86,11 @@ need_group() {
             need unbound unbound
             need etcd-server etcd
             need keepalived keepalived
+            ;;
+        emulated-lab)
             # Debian 12 has it in a package of QEMU.
             [ ! -e /etc/debian_version ] || grep -q '^12' /etc/debian_version || need virtiofsd /usr/libexec/virtiofsd
+            need apparmor apparmor_parser
             ;;
         kernels)
             need_emulator "$(dpkg --print-architecture)"

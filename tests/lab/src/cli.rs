@@ -173,7 +173,7 @@ pub(crate) struct Up {
     #[arg(long, default_value_t = 1, requires = "formed")]
     pub(crate) managers: usize,
     /// How the daemons attach their BPF programs (auto, tcx, clsact)
-    #[arg(long, value_name = "MODE")]
+    #[arg(long, value_name = "MODE", env = "SWARMNET_LAB_ATTACH_MODE")]
     pub(crate) attach_mode: Option<String>,
     /// The swarmnet binary, if not the one beside this program
     #[arg(long, value_name = "PATH", env = "SWARMNET_LAB_SWARMNET")]
