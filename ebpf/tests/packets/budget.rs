@@ -23,9 +23,9 @@ fn generated_answers_are_bounded_and_the_drop_is_counted_all_the_same() {
         world.maps.set::<BudgetMap>(&0, &used).unwrap();
         let syn = "t: tcp 10.0.1.3:4000 > 10.0.1.9:80 S => ";
         world.check(&format!("{syn}{refused}"));
-        let next = world.step("t: udp 10.0.1.3:4000 > 10.0.1.9:80 len=42");
+        let next = world.step("resized t: udp 10.0.1.3:4000 > 10.0.1.9:80 len=42");
         assert!(
-            world.step("t: tcp 10.0.1.3:4000 > 10.0.1.9:80 A").ends_with(" R"),
+            world.step("resized t: tcp 10.0.1.3:4000 > 10.0.1.9:80 A").ends_with(" R"),
             "open connections have no limit"
         );
         // another second or another CPU may have come between

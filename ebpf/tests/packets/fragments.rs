@@ -76,7 +76,7 @@ fn published_datagrams_keep_their_pieces_together_on_every_way() {
         "
         # the local backend, forth and back
         up: udp 10.20.20.50:4000 > 10.20.20.100:30000 frag=later id=5 => pass
-        up: udp 10.20.20.50:4000 > 10.20.20.100:30000 frag=first id=5 => peer bg: udp 10.20.20.50:4000 > 172.31.0.4:80 ttl=63
+        resized up: udp 10.20.20.50:4000 > 10.20.20.100:30000 frag=first id=5 => peer bg: udp 10.20.20.50:4000 > 172.31.0.4:80 ttl=63
         up: udp 10.20.20.50:4000 > 10.20.20.100:30000 frag=last id=5 => peer bg: later 10.20.20.50 > 172.31.0.4 ttl=63
         bg: udp 172.31.0.4:80 > 10.20.20.50:4000 frag=first id=6 => neigh up: udp 10.20.20.100:30000 > 10.20.20.50:4000 ttl=63
         bg: udp 172.31.0.4:80 > 10.20.20.50:4000 frag=last id=6 => neigh up: later 10.20.20.100 > 10.20.20.50 ttl=63

@@ -10,7 +10,7 @@ use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame::{self, checksum};
 use crate::outer;
-use crate::step::{has_checksum_complete, reasons};
+use crate::step::{has_checksum_complete, reasons, without_resized};
 use crate::world::{BG, HOST_MAC, MESH_SVC, OVERLAY, T, UP, World, ip};
 
 const CLIENT6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 7);
@@ -59,6 +59,7 @@ pub(crate) fn request(text: &str) -> Vec<u8> {
 
 /// Runs a packet; returns the packet that leaves, or `pass` or `drop` with the counted reasons.
 pub(crate) fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, String> {
+    let (place, keeps_sum) = without_resized(place);
     let (hook, input, src, dst) = world.place(place);
     let ethertype = if packet[0] >> 4 == 6 { [0x86, 0xdd] } else { [8, 0] };
     let frame = [&dst[..], &src, &ethertype, packet].concat();
@@ -66,7 +67,7 @@ pub(crate) fn run(world: &World, place: &str, packet: &[u8]) -> Result<Vec<u8>, 
         true => outer::wrap(&frame, input.remote.addr().octets(), input.vni),
         false => frame,
     };
-    let runner = world.plane.runner(hook, has_checksum_complete()).unwrap();
+    let runner = world.plane.runner(hook, has_checksum_complete() && keeps_sum).unwrap();
     let arrival = TestFrame { frame, input, gso_size: 0 };
     let outcome = runner.run(&arrival).expect("the run, and the sum of the whole packet");
     let counted = reasons(outcome.out.reasons).join("+");
@@ -332,7 +333,10 @@ fn errors_for_tasks_quote_their_packet() {
     let [task, vip] = ["fd01::3", "fd01::2"].map(|addr| addr.parse().unwrap());
     let sent = between([task, vip], 64, "udp 1 > 2");
     let error = [&[1, 4, 0, 0, 0, 0, 0, 0], &sent[..48]].concat();
-    assert_eq!(run(&world, "t", &sent).unwrap()[14..], packet6([vip, task], 255, ICMP6, &error));
+    assert_eq!(
+        run(&world, "resized t", &sent).unwrap()[14..],
+        packet6([vip, task], 255, ICMP6, &error)
+    );
 }
 
 #[test]

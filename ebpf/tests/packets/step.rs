@@ -6,6 +6,7 @@
 //! Result: `pass`, `drop REASON`, `peer t: …`, `[encrypted] node 1 vni 4096: …`, `out up: …`,
 //! `neigh up: …`, `host: …`, `dns: …`; `[REASON]` follows the place if the original counts under a
 //! reason (a refusal). `gso=N` at the end of a frame makes it a train of N byte segments.
+//! `resized` before the place marks a step in which the program changes the frame's tail, as for a refusal.
 //!
 //! Every step also verifies all checksums of the frame that leaves, that nothing but the flow was
 //! rewritten, and (if the kernel can) that the sum a NIC computed over the whole packet still holds.
@@ -28,6 +29,7 @@ impl World {
     pub(crate) fn check(&self, steps: &str) {
         for line in steps.lines().map(str::trim).filter(|l| !l.is_empty() && !l.starts_with('#')) {
             let (input, want) = line.split_once("=>").expect("a step has a =>");
+            println!("{line}");
             let got = self.step_as(input.trim(), has_checksum_complete() && !want.contains('['));
             assert_eq!(got, want.trim(), "\nstep: {line}\nflows: {:#?}", self.flows());
         }
@@ -56,8 +58,9 @@ impl World {
         self.step_as(input, has_checksum_complete())
     }
 
-    /// A frame that is replaced by a shorter one loses the NIC's sum: nothing to check there.
     fn step_as(&self, input: &str, checksum_complete: bool) -> String {
+        let (input, keeps_sum) = without_resized(input);
+        let checksum_complete = checksum_complete && keeps_sum;
         let (place, packet) = input.split_once(": ").expect("a step has a place");
         let (hook, input, src, dst) = self.place(place);
         let (packet, gso_size) = match packet.split_once(" gso=") {
@@ -195,6 +198,12 @@ impl World {
 pub(crate) fn reasons(bits: u64) -> Vec<&'static str> {
     let counted = drops::REASONS.iter().filter(|r| bits & 1 << r.number != 0);
     counted.map(|reason| reason.name).collect()
+}
+
+/// Removes the word `resized` from a step; false if it was there. `bpf_skb_change_tail` discards the
+/// NIC's sum, but test runs of Linux 6.12 and 6.18 would still compare it.
+pub(crate) fn without_resized(step: &str) -> (&str, bool) {
+    step.strip_prefix("resized ").map_or((step, true), |rest| (rest, false))
 }
 
 /// Whether the kernel can check the sum of the whole packet after each run.
