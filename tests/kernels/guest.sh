@@ -30,7 +30,7 @@ tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ 
 # More tables.
 packets() {
     tables mesh::an_ floating:: probe:: silence:: policy::connections_ policy::the_next_ ipv6::ipv6_of_ reuse::a_task_calls \
-        fragments::a_ fragments::published_ vip::later_fragments overlay::broadcast_
+        fragments::a_ fragments::published_ vip::later_fragments overlay::broadcast_ budget::generated_
 }
 # The tables without the slow ones.
 short_packets() { tables mesh::an_outside; }
@@ -78,6 +78,15 @@ short_key() (
     run "$SWARMNET_TEST_ATTACH" all_walks_work_on_clsact
     "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✓ .*, from the source address of the route"
 )
+
+# A kernel without CONFIG_BPF_EVENTS. The error comes after the verifier has accepted every program.
+without_names() {
+    "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✗ .*load without their names.*CONFIG_BPF_EVENTS"
+    timeout 120 "$SWARMNET_TEST_DAEMON" daemon 2>&1 | grep "cannot start.*CONFIG_BPF_EVENTS"
+}
+
+# Later checks find no BTF of the kernel, as on Raspberry Pi OS.
+hide_btf() { mount -t tmpfs empty /sys/kernel/btf; }
 
 # A kernel whose modules are in a package that is not installed. No check can follow.
 without_modules() {
