@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use swarmnet_tests::harness::lab::{Lab, binaries};
 
 /// Name of the last release in rows.
-pub(crate) const PREVIOUS: &str = "6fca3235";
+pub(crate) const PREVIOUS: &str = "862a0cef";
 
 /// Lab that goes down with its scope, also when a step has failed.
 pub(crate) struct OwnLab(pub(crate) Lab);

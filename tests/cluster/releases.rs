@@ -15,6 +15,8 @@ pub(crate) enum Release {
     V0_2,
     /// Feature level 12. Its published ports bypass the firewall.
     Early0_3,
+    /// Feature level 23.
+    Middle0_3,
     Last,
 }
 
@@ -24,6 +26,7 @@ impl Release {
         match self {
             Self::V0_2 => "0.2",
             Self::Early0_3 => "early-0.3",
+            Self::Middle0_3 => "middle-0.3",
             Self::Last => "last",
         }
     }

@@ -7,7 +7,7 @@ use swarmnet_engine_api::api_versions;
 use crate::version::VERSION;
 
 /// Versions of swarmnet that can be in a swarm with this version.
-const WORKS_WITH: &str = "0.1, 0.2 and 0.3";
+const WORKS_WITH: &str = "0.1, 0.2, 0.3 and 0.4";
 
 pub(super) fn run() -> anyhow::Result<()> {
     let [lowest, highest] = api_versions();
