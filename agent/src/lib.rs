@@ -54,7 +54,6 @@ pub mod metrics;
 pub mod netlink;
 pub mod plugin;
 pub mod probe;
-mod read_ahead;
 mod relay;
 pub mod replace_file;
 pub mod session;

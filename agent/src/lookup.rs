@@ -13,32 +13,13 @@ const STEPS_MAX: usize = 4;
 #[expect(clippy::disallowed_types, reason = "no order of a hash reaches a plan")]
 pub(crate) type Table<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
-/// List of distinct keys, in the order in which they were added.
-pub(crate) struct Positions<K> {
-    keys: Vec<K>,
-    positions: Table<K, u32>,
-}
+/// Set of keys in the order in which they were added.
+pub(crate) type IndexSet<K> = indexmap::IndexSet<K, foldhash::fast::RandomState>;
 
-impl<K> Default for Positions<K> {
-    fn default() -> Self {
-        Self { keys: Vec::new(), positions: Table::default() }
-    }
-}
-
-impl<K: Clone + Eq + Hash> Positions<K> {
-    pub(crate) fn find_or_add(&mut self, key: &K) -> u32 {
-        if let Some(position) = self.positions.get(key) {
-            return *position;
-        }
-        let position = next_position(&self.keys);
-        self.positions.insert(key.clone(), position);
-        self.keys.push(key.clone());
-        position
-    }
-
-    pub(crate) fn into_keys(self) -> Vec<K> {
-        self.keys
-    }
+/// Returns the position of a key, which is added if it is new.
+pub(crate) fn find_or_add<K: Eq + Hash>(keys: &mut IndexSet<K>, key: K) -> u32 {
+    let (position, _is_new) = keys.insert_full(key);
+    u32::try_from(position).expect("a view fits into memory")
 }
 
 /// Returns the position that the next element of a list gets.

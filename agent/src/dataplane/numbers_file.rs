@@ -197,10 +197,12 @@ impl NumbersFile {
         let mut log = BufWriter::with_capacity(BUFFER_BYTES, file);
         let services =
             changes.services.iter().map(|(key, index)| NumberChange::Service(key.clone(), *index));
-        for entry in changes.entries.iter().cloned().chain(services) {
-            write_line(&mut log, &entry)?;
+        let backends =
+            changes.backends.iter().map(|(key, id)| NumberChange::Backend(key.clone(), *id));
+        for entry in changes.entries.iter().cloned().chain(services).chain(backends) {
+            serde_json::to_writer(&mut log, &entry)?;
+            log.write_all(b"\n")?;
         }
-        write_backends(&mut log, &changes.backends)?;
         log.flush()
     }
 
@@ -217,34 +219,6 @@ impl NumbersFile {
         self.lines = Some(0);
         Ok(())
     }
-}
-
-/// Writes the lines of [`NumberChange::Backend`], faster than its serializer.
-fn write_backends(log: &mut impl io::Write, backends: &[(BackendKey, u32)]) -> io::Result<()> {
-    let mut digits = itoa::Buffer::new();
-    for (key, id) in backends {
-        let task = key.task.as_bytes();
-        // Without an early exit, the compiler checks many bytes at once.
-        let needs_escapes =
-            task.iter().fold(false, |found, byte| found | (*byte < b'0') | (*byte == b'\\'));
-        if needs_escapes {
-            write_line(log, &NumberChange::Backend(key.clone(), *id))?;
-            continue;
-        }
-        log.write_all(br#"{"Backend":[""#)?;
-        log.write_all(task)?;
-        log.write_all(b" ")?;
-        log.write_all(digits.format(key.vni).as_bytes())?;
-        log.write_all(b"\",")?;
-        log.write_all(digits.format(*id).as_bytes())?;
-        log.write_all(b"]}\n")?;
-    }
-    Ok(())
-}
-
-fn write_line(log: &mut impl io::Write, entry: &NumberChange) -> io::Result<()> {
-    serde_json::to_writer(&mut *log, entry)?;
-    log.write_all(b"\n")
 }
 
 #[cfg(test)]
@@ -303,13 +277,9 @@ mod tests {
 
     #[test]
     fn lines_of_backends_are_those_that_every_version_reads() {
-        for (task, number) in [("a1", 0), ("a\"\\\n", u32::MAX)] {
-            let key = BackendKey { task: TaskId::from_text(task), vni: number };
-            let mut line = Vec::new();
-            write_backends(&mut line, &[(key.clone(), 7)]).unwrap();
-            let expected = serde_json::to_string(&NumberChange::Backend(key, 7)).unwrap() + "\n";
-            assert_eq!(String::from_utf8(line).unwrap(), expected);
-        }
+        let key = BackendKey { task: TaskId::from_text("a1"), vni: 4096 };
+        let line = serde_json::to_string(&NumberChange::Backend(key, 7)).unwrap();
+        assert_eq!(line, r#"{"Backend":["a1 4096",7]}"#);
     }
 
     #[test]

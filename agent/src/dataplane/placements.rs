@@ -4,24 +4,17 @@
 //! once, and all planners of the large maps work on these lists.
 
 use std::collections::BTreeSet;
-use std::hint::black_box;
 use std::net::Ipv4Addr;
 use std::ops::Range;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use swarmnet_ebpf::abi::{Identity, VNI_HOST};
-use swarmnet_model::view::{Backend, BackendState, NetworkItem};
+use swarmnet_model::view::{Backend, BackendState, NetworkItem, backends};
 use swarmnet_model::{NetworkId, NodeId, ServiceId, TaskId};
 
 use crate::dataplane::identity::{NameHashes, Names, has_policy, task_tag};
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::numbers::{BackendKey, NumberedKeys, Numbers, ServiceKey};
-use crate::lookup::{Positions, Table, distribute, next_position};
-use crate::read_ahead::visit_backends;
-
-/// Number of task ids that a thread hashes at a time.
-const TAGS_PER_CHUNK: usize = 1_024;
+use crate::lookup::{IndexSet, Table, distribute, find_or_add, next_position};
 
 #[derive(Debug)]
 pub struct Placements {
@@ -35,15 +28,13 @@ pub struct Placements {
     backends: Vec<PlacedBackend>,
     /// In the order of their backends.
     addresses: Vec<BackendAddress>,
-    /// Tags of the backends, in chunks that are hashed at their first use.
-    task_tags: Vec<OnceLock<Vec<u32>>>,
-    /// Chunk that `hash_tasks` takes next.
-    next_chunk: AtomicUsize,
 }
 
 #[derive(Debug)]
 pub struct PlacedBackend {
     pub task: TaskId,
+    /// Hash of the task's id, by which policies know it.
+    tag: u32,
     /// Position of the service; `None` for a standalone container.
     service: Option<u32>,
     pub state: BackendState,
@@ -72,12 +63,13 @@ impl Placements {
     /// their connections continue until the tasks end.
     pub fn of(inputs: &Inputs, numbers: &Numbers) -> Self {
         let mut reader = ViewReader::new(inputs, numbers);
-        visit_backends(&inputs.view, |backends| reader.add_backends(backends));
-        let chunks = reader.backends.len().div_ceil(TAGS_PER_CHUNK);
+        for backend in backends(&inputs.view) {
+            reader.add_backend(backend);
+        }
         Self {
-            services: reader.service_positions.into_keys(),
+            services: reader.service_positions.into_iter().collect(),
             services_in_view: reader.services.len(),
-            nodes: reader.node_positions.into_keys(),
+            nodes: reader.node_positions.into_iter().collect(),
             vnis: reader
                 .networks
                 .into_iter()
@@ -86,8 +78,6 @@ impl Placements {
             names: reader.names,
             backends: reader.backends,
             addresses: reader.addresses,
-            task_tags: vec![OnceLock::new(); chunks],
-            next_chunk: AtomicUsize::new(0),
         }
     }
 
@@ -124,28 +114,9 @@ impl Placements {
         &self.backends[position as usize]
     }
 
-    /// Hashes the ids of the tasks in advance. Threads that call this share the work.
-    pub fn hash_tasks(&self) {
-        loop {
-            let chunk = self.next_chunk.fetch_add(1, Ordering::Relaxed);
-            if chunk >= self.task_tags.len() {
-                return;
-            }
-            self.task_tags(chunk);
-        }
-    }
-
-    fn task_tags(&self, chunk: usize) -> &[u32] {
-        self.task_tags[chunk].get_or_init(|| {
-            let backends = self.backends[chunk * TAGS_PER_CHUNK..].iter().take(TAGS_PER_CHUNK);
-            backends.map(|backend| task_tag(&backend.task)).collect()
-        })
-    }
-
     pub fn identity(&self, address: &BackendAddress) -> Identity {
-        let position = address.backend as usize;
-        let tag = self.task_tags(position / TAGS_PER_CHUNK)[position % TAGS_PER_CHUNK];
-        self.names[self.backends[position].names as usize].identity(tag, address.vni)
+        let backend = self.backend(address.backend);
+        self.names[backend.names as usize].identity(backend.tag, address.vni)
     }
 
     /// Returns the position of a backend's service among the services of the view.
@@ -210,11 +181,11 @@ struct ViewReader<'a> {
     numbers: &'a Numbers,
     has_tunnel_key: bool,
     networks: Table<NetworkId, &'a NetworkItem>,
-    service_positions: Positions<ServiceId>,
-    node_positions: Positions<NodeId>,
+    service_positions: IndexSet<ServiceId>,
+    node_positions: IndexSet<NodeId>,
     /// Services of the view, by position.
     services: Vec<ServiceSummary>,
-    stack_positions: Positions<&'a str>,
+    stack_positions: IndexSet<&'a str>,
     names: Vec<NameHashes>,
     /// Networks with a VIP, and `VNI_HOST` for published ports, of one service after the other.
     served_vnis: Vec<u32>,
@@ -222,7 +193,6 @@ struct ViewReader<'a> {
     addresses: Vec<BackendAddress>,
 }
 
-#[derive(Clone)]
 struct ServiceSummary {
     served_vnis: Range<u32>,
     /// Positions of the stack and the names of the service's previous backend. The next one usually has
@@ -234,7 +204,7 @@ impl<'a> ViewReader<'a> {
     fn new(inputs: &'a Inputs, numbers: &'a Numbers) -> Self {
         let networks: Table<_, _> =
             inputs.networks().map(|network| (network.id.clone(), network)).collect();
-        let mut service_positions = Positions::default();
+        let mut service_positions = IndexSet::default();
         let mut services = Vec::new();
         let mut served_vnis = Vec::new();
         for service in inputs.services() {
@@ -244,7 +214,7 @@ impl<'a> ViewReader<'a> {
             if !service.ports.is_empty() {
                 served_vnis.push(VNI_HOST);
             }
-            service_positions.find_or_add(&service.id);
+            service_positions.insert(service.id.clone());
             services.push(ServiceSummary {
                 served_vnis: start..next_position(&served_vnis),
                 names: None,
@@ -257,8 +227,8 @@ impl<'a> ViewReader<'a> {
             has_tunnel_key: inputs.has_tunnel_key(),
             networks,
             service_positions,
-            node_positions: Positions::default(),
-            stack_positions: Positions::default(),
+            node_positions: IndexSet::default(),
+            stack_positions: IndexSet::default(),
             names: Vec::with_capacity(services.len()),
             services,
             served_vnis,
@@ -267,26 +237,16 @@ impl<'a> ViewReader<'a> {
         }
     }
 
-    /// Finds the services in short loops first; see [`crate::read_ahead`].
-    fn add_backends(&mut self, backends: &[&'a Backend]) {
-        let ids = backends.iter().map(|backend| backend.service_id.as_ref());
-        let services: Vec<_> =
-            ids.map(|id| Some(self.service_positions.find_or_add(id?))).collect();
-        for position in services.iter().flatten() {
-            black_box(self.services.get(*position as usize).cloned());
-        }
-        for (backend, service) in backends.iter().zip(services) {
-            self.add_backend(backend, service);
-        }
-    }
-
-    fn add_backend(&mut self, backend: &'a Backend, service: Option<u32>) {
+    fn add_backend(&mut self, backend: &'a Backend) {
+        let service =
+            backend.service_id.clone().map(|id| find_or_add(&mut self.service_positions, id));
         let placed = PlacedBackend {
             task: backend.task_id.clone(),
+            tag: task_tag(&backend.task_id),
             service,
             state: backend.state,
             names: self.name_hashes(backend, service),
-            node: self.node_positions.find_or_add(&backend.node_id),
+            node: find_or_add(&mut self.node_positions, backend.node_id.clone()),
         };
         let position = next_position(&self.backends);
         let has_gateway = backend.gateway.or(backend.encrypted_gateway).is_some()
@@ -335,7 +295,8 @@ impl<'a> ViewReader<'a> {
 
     /// Returns the position of the hashes of a backend's names.
     fn name_hashes(&mut self, backend: &'a Backend, service: Option<u32>) -> u32 {
-        let stack = backend.stack.as_deref().map(|stack| self.stack_positions.find_or_add(&stack));
+        let stack =
+            backend.stack.as_deref().map(|stack| find_or_add(&mut self.stack_positions, stack));
         let summary = service.and_then(|position| self.services.get_mut(position as usize));
         if let Some(summary) = &summary
             && let Some((previous_stack, hashes)) = summary.names

@@ -9,15 +9,14 @@ use std::sync::{Arc, OnceLock};
 
 use swarmnet_model::difference::differences;
 use swarmnet_model::network::dual_stack::DualStack;
-use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, networks, service, services};
+use swarmnet_model::view::{ItemKey, NetworkItem, OrdMap, backends, networks, service, services};
 use swarmnet_model::{NetworkId, NodeView};
 
 use super::name::{Name, before};
 use super::name_targets::NameEntry;
 use super::owners::{GroupKey, Owner};
 use super::records::Records;
-use crate::lookup::{Positions, Table, distribute, next_position};
-use crate::read_ahead::visit_backends;
+use crate::lookup::{IndexSet, Table, distribute, find_or_add, next_position};
 
 /// Most changed owners for an update; beyond, a new index costs less.
 const CHANGED_MAX: usize = 1_000;
@@ -66,7 +65,7 @@ impl PartialEq for Group {
 /// Groups of a network, while its index is built.
 #[derive(Default)]
 struct Members {
-    groups: Positions<GroupKey>,
+    groups: IndexSet<GroupKey>,
     /// Position of a group, and of one of its owners.
     pairs: Vec<(u32, u32)>,
 }
@@ -74,14 +73,13 @@ struct Members {
 impl Members {
     fn add(&mut self, groups: &[GroupKey], owner: u32) {
         for group in groups {
-            self.pairs.push((self.groups.find_or_add(group), owner));
+            self.pairs.push((find_or_add(&mut self.groups, *group), owner));
         }
     }
 
     fn into_groups(self) -> impl Iterator<Item = (GroupKey, Vec<u32>)> {
-        let groups = self.groups.into_keys();
-        let owners = distribute(groups.len(), self.pairs.iter().copied());
-        groups.into_iter().zip(owners)
+        let owners = distribute(self.groups.len(), self.pairs.iter().copied());
+        self.groups.into_iter().zip(owners)
     }
 }
 
@@ -153,11 +151,9 @@ impl Names {
         for service in services(view) {
             add(ItemKey::Service(service.id.clone()), Owner::Service(service));
         }
-        visit_backends(view, |backends| {
-            for backend in backends {
-                add(ItemKey::Backend(backend.task_id.clone()), Owner::Backend(backend));
-            }
-        });
+        for backend in backends(view) {
+            add(ItemKey::Backend(backend.task_id.clone()), Owner::Backend(backend));
+        }
         let keys = Arc::new(keys);
         let networks = networks(view).map(|network| {
             let members = members.remove(&network.id).unwrap_or_default();

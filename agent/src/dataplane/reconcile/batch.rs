@@ -1,13 +1,11 @@
 //! New and changed entries of the two largest maps, which are written with few system calls.
 
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use swarmnet_ebpf::abi::{Backend, Ep, EpKey};
 use swarmnet_ebpf::map::{Backends, Eps, MapError, Maps, TypedMap};
 
 use crate::dataplane::edit::Edit;
-use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::{balancer, overlay};
 
 /// Most entries per system call, which limits the size of its buffers.
@@ -39,40 +37,20 @@ impl Batch {
 
     /// Writes the entries. If a map is full, the entries that fit are written.
     pub(super) fn write(&self, maps: &Maps) -> Result<(), MapError> {
-        let endpoints = Queue::<Eps>::new(&self.endpoints);
-        let backends = Queue::<Backends>::new(&self.backends);
-        // A thread that has finished its map helps with the other one.
-        let (first, second) = join(
-            self.count(),
-            || [endpoints.write(maps), backends.write(maps)],
-            || [backends.write(maps), endpoints.write(maps)],
-        );
-        let errors = first.into_iter().chain(second).flatten();
+        let mut errors = write_entries::<Eps>(maps, &self.endpoints);
+        errors.extend(write_entries::<Backends>(maps, &self.backends));
         // A full map does not fail the round, so it must not hide another error.
-        let worst = errors.min_by_key(|error| matches!(error, MapError::Full { .. }));
+        let worst = errors.into_iter().min_by_key(|error| matches!(error, MapError::Full { .. }));
         worst.map_or(Ok(()), Err)
     }
 }
 
-/// Entries of a map, from which threads take one system call's share at a time.
-struct Queue<'a, M: TypedMap> {
-    entries: &'a [(M::Key, M::Value)],
-    taken: AtomicUsize,
-}
-
-impl<'a, M: TypedMap> Queue<'a, M> {
-    fn new(entries: &'a [(M::Key, M::Value)]) -> Self {
-        Self { entries, taken: AtomicUsize::new(0) }
-    }
-
-    fn write(&self, maps: &Maps) -> Vec<MapError> {
-        let take = || {
-            self.entries.chunks(CALL_ENTRIES_MAX).nth(self.taken.fetch_add(1, Ordering::Relaxed))
-        };
-        let results =
-            std::iter::from_fn(take).map(|chunk| maps.set_many::<M>(chunk.iter().copied()));
-        results.filter_map(Result::err).collect()
-    }
+/// Writes entries to a map, and continues after an error.
+fn write_entries<M: TypedMap>(maps: &Maps, entries: &[(M::Key, M::Value)]) -> Vec<MapError> {
+    entries
+        .chunks(CALL_ENTRIES_MAX)
+        .filter_map(|chunk| maps.set_many::<M>(chunk.iter().copied()).err())
+        .collect()
 }
 
 impl fmt::Display for Batch {

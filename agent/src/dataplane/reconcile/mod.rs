@@ -20,7 +20,6 @@ mod failure_log;
 pub mod host_changes;
 mod memory;
 mod outcome;
-mod parallel;
 pub mod pass;
 mod pending;
 pub mod plans;

@@ -17,7 +17,6 @@ use crate::dataplane::numbers::NumberedKeys;
 use crate::dataplane::placements::Placements;
 use crate::dataplane::read_extent::{MapKeys, ReadExtent};
 use crate::dataplane::reconcile::batch::Batch;
-use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::reconcile::scope::{PartialInputs, Scope};
 use crate::dataplane::resets::causes::Causes;
 use crate::dataplane::{balancer, encryption, ingress, overlay, policy, sandbox};
@@ -212,26 +211,13 @@ impl Plans {
         } else {
             overlay::desired::addresses
         };
-        let count = placements.address_count();
-        let is_full = input.scope.part().is_none();
-        let (services, (addresses, contested)) = join(
-            count,
-            || balancer::desired::desired(inputs, placements),
-            || {
-                let contested = is_full && overlay::desired::is_contested(inputs, placements);
-                (desired(inputs, placements), contested)
-            },
-        );
+        let services = balancer::desired::desired(inputs, placements);
+        let addresses = desired(inputs, placements);
         let Some(PartialInputs { old, .. }) = input.scope.part() else {
-            let (members, compared) = join(
-                count,
-                || placements.tasks_by_service(),
-                || {
-                    let observed = Observed::read(input, kernel, &ReadExtent::Everything)?;
-                    Ok(Self::compare(input, actions, addresses, services, observed))
-                },
-            );
-            return compared.map(|plans| Self { contested, members, ..plans });
+            let contested = overlay::desired::is_contested(inputs, placements);
+            let observed = Observed::read(input, kernel, &ReadExtent::Everything)?;
+            let plans = Self::compare(input, actions, addresses, services, observed);
+            return Ok(Self { contested, members: placements.tasks_by_service(), ..plans });
         };
 
         let old_placements = Placements::of(old, &old.numbers);

@@ -8,14 +8,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use swarmnet_ebpf::map::{MapId, Maps};
-
 use crate::dataplane::ingress;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::{ApplyError, Kernel};
 use crate::dataplane::placements::Placements;
 use crate::dataplane::reconcile::outcome::{Blocker, Outcome};
-use crate::dataplane::reconcile::parallel::{join, release};
 use crate::dataplane::reconcile::plans::{Plans, RoundInput};
 use crate::dataplane::reconcile::reconciler::Reconciler;
 use crate::dataplane::reconcile::result::{RoundError, RoundResult};
@@ -58,14 +55,10 @@ impl Reconciler {
     }
 
     async fn plan_and_apply(&mut self, mut round: Round) -> Result<RoundResult, RoundError> {
-        let covered = round.scope.covered(&round.inputs);
+        let placements = Placements::of(round.scope.covered(&round.inputs), &self.numbers.read());
         // The numbers are the keys of the maps, so the planners need them.
-        let ((), placements) = join(
-            covered.view.len(),
-            || make_room(&round.kernel.maps, covered),
-            || self.read_and_number_backends(&round),
-        );
-        let placements = placements.map_err(RoundError::Numbers)?;
+        let wanted = round.scope.wanted(&round.inputs, &placements);
+        self.numbers.assign(&round.kernel, wanted).map_err(RoundError::Numbers)?;
         round.inputs.numbers = self.numbers.read();
         round.scope.set_numbers(&round.inputs.numbers);
 
@@ -104,22 +97,7 @@ impl Reconciler {
         if outcome.outdates_maps() {
             self.memory.settled = None;
         }
-        release(placements.address_count(), (placements, plans));
         Ok(result)
-    }
-
-    /// Reads the backends of the round, and assigns the missing numbers.
-    fn read_and_number_backends(&mut self, round: &Round) -> Result<Placements, ApplyError> {
-        let placements = Placements::of(round.scope.covered(&round.inputs), &self.numbers.read());
-        let assign = || {
-            let wanted = round.scope.wanted(&round.inputs, &placements);
-            let result = self.numbers.assign(&round.kernel, wanted);
-            placements.hash_tasks();
-            result
-        };
-        // Hashing needs no numbers, so a second CPU can start it now.
-        let ((), result) = join(placements.address_count(), || placements.hash_tasks(), assign);
-        result.map(|()| placements)
     }
 
     fn begin_full_round(&mut self, began: Instant, plans: &Plans) {
@@ -196,18 +174,5 @@ impl Reconciler {
                 self.numbers.forget(&plans.numbered_before.without(&wanted))
             }
         }
-    }
-}
-
-/// Lets the large maps grow ahead of a large view, because each growth waits for the kernel.
-fn make_room(maps: &Maps, inputs: &Inputs) {
-    const MANY_ITEMS: usize = 16_384;
-    if inputs.view.len() < MANY_ITEMS {
-        return;
-    }
-    maps.reserve(MapId::Eps);
-    if inputs.services().any(|service| !service.vips.is_empty() || !service.ports.is_empty()) {
-        maps.reserve(MapId::Backends);
-        maps.reserve(MapId::Slots);
     }
 }

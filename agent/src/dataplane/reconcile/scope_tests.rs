@@ -10,7 +10,6 @@ use super::*;
 use crate::dataplane::edit::Edit;
 use crate::dataplane::identity::task_tag;
 use crate::dataplane::numbers::Numbers;
-use crate::dataplane::reconcile::parallel::join;
 use crate::dataplane::{balancer, overlay};
 use crate::endpoint_journal::{EndpointJournal, NetworkKind, device_names};
 use crate::netlink::link::{Framing, Link, LinkKind};
@@ -447,12 +446,9 @@ fn each_of_many_backends_has_the_tag_of_its_own_task() {
             Backend { task_id: task_id.clone(), ..backend(0, world.tasks[0].as_ref().unwrap()) };
         Arc::make_mut(&mut inputs.view).insert(ItemKey::Backend(task_id), Item::Backend(item));
     }
-    let hashed = placements(&inputs);
-    join(BACKENDS, || hashed.hash_tasks(), || hashed.hash_tasks());
-    for placements in [hashed, placements(&inputs)] {
-        assert!(placements.overlay_addresses().count() >= BACKENDS);
-        for (backend, address) in placements.overlay_addresses() {
-            assert_eq!(placements.identity(address).task, task_tag(&backend.task));
-        }
+    let placements = placements(&inputs);
+    assert!(placements.overlay_addresses().count() >= BACKENDS);
+    for (backend, address) in placements.overlay_addresses() {
+        assert_eq!(placements.identity(address).task, task_tag(&backend.task));
     }
 }
