@@ -32,7 +32,6 @@ mod health;
 mod host;
 mod json;
 mod limits;
-mod local_cli;
 mod log;
 mod metrics;
 pub mod migrate;

@@ -22,7 +22,6 @@ use crate::body::Body;
 use crate::control_plane::ControlPlane;
 use crate::engine::{Engine, EngineCheck};
 use crate::limits::{ACCEPT_RETRY, CONNECTIONS_MAX, HEAD_BYTES_MAX, SHUTDOWN_GRACE};
-use crate::local_cli::ClientProcess;
 use crate::page_cache::PageCache;
 use crate::{client_stream, engine_version, reply, router};
 
@@ -109,14 +108,10 @@ async fn next(
 
 async fn connection(app: Arc<App>, stream: UnixStream, _permit: OwnedSemaphorePermit) {
     let cancel = app.cancel.clone();
-    let client = ClientProcess(stream.peer_cred().ok().and_then(|peer| peer.pid()));
     let Some(Ok(stream)) = cancel.run_until_cancelled(client_stream::open(stream)).await else {
         return;
     };
-    let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(client);
-        answer(app.clone(), request)
-    });
+    let service = service_fn(move |request| answer(app.clone(), request));
     let connection = http1::Builder::new()
         // As with dockerd, a connection may be idle for ever: clients keep a connection for the
         // next request, and a request fails if the connection is closed at that moment.

@@ -10,7 +10,6 @@ use crate::convert::node as convert;
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::typed;
-use crate::local_cli;
 use crate::query::Query;
 use crate::reference::{Named, resolve, same_host};
 use crate::reply::{self, Answer};
@@ -54,7 +53,6 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
     if warnings.is_empty() {
         return reply::empty(StatusCode::OK);
     }
-    local_cli::warn(&x.request, &warnings);
     reply::ok(&serde_json::json!({"Warnings": warnings}))
 }
 
