@@ -4,6 +4,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Instant;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use swarmnet_model::defaults::TASK_FILES;
 
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, wait_for};
@@ -113,6 +115,64 @@ pub(crate) fn reach_only_the_tasks_that_use_them(lab: &Lab) {
     assert!(remembers(worker, "swarmnet"), "the search finds what there is");
     lab.docker("secret rm canary long");
     lab.docker("config rm site");
+}
+
+/// The most detailed level, also for the libraries that see requests.
+const LOG_EVERYTHING: &str = r#"log = "trace,bollard=trace,h2=trace,openraft=trace""#;
+
+pub(crate) fn stay_out_of_the_most_detailed_log(lab: &Lab) {
+    lab.form();
+    for host in HOSTS {
+        lab.set_options(host, LOG_EVERYTHING);
+    }
+    wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
+    reach_only_the_tasks_that_use_them(lab);
+    let mut secrets = vec![CANARY.to_owned()];
+    secrets.extend(use_tokens_and_unlock_key(lab));
+    create(lab, "secret", "canary", CANARY);
+    // A pull sends the login to the engine, whether or not the registry needs it.
+    let with_login = format!(
+        r#"export DOCKER_CONFIG=$(mktemp -d)
+           printf '{{"auths": {{"https://index.docker.io/v1/": {{"auth": "%s"}}}}}}' \
+               "$(printf user:{CANARY} | base64)" >$DOCKER_CONFIG/config.json
+           docker service create --quiet --name user --mode global --with-registry-auth \
+               --secret canary --env 'PASSWORD={{{{secret "canary"}}}}' {SLEEPER}"#
+    );
+    lab.ok("master", &["sh", "-ec", &with_login]);
+    assert_contains(&inside(lab, "node01", "user", "env"), CANARY);
+
+    for host in HOSTS {
+        let log = lab.lab(&["logs", host, "daemon"]).text();
+        assert_contains(&log, "DEBUG");
+        for form in secrets.iter().flat_map(|secret| encodings(secret)) {
+            let line = log.lines().find(|line| line.contains(&form));
+            assert_eq!(line, None, "{host}: the log has {form}");
+        }
+    }
+}
+
+/// Joins a node and unlocks the manager. Returns the secret parts of the tokens and of the key.
+fn use_tokens_and_unlock_key(lab: &Lab) -> [String; 3] {
+    let [worker, manager] = ["worker", "manager"]
+        .map(|role| lab.docker(&format!("swarm join-token --rotate --quiet {role}")));
+    lab.ok("node02", &["docker", "swarm", "leave"]);
+    lab.docker("node rm --force node02");
+    lab.ok("node02", &["docker", "swarm", "join", "--token", worker.trim(), "10.20.20.100:2377"]);
+    lab.docker("swarm update --autolock=true");
+    let key = lab.docker("swarm unlock-key --quiet");
+    lab.restart_daemon("master");
+    lab.ok("master", &["sh", "-c", r#"echo "$0" | docker swarm unlock"#, key.trim()]);
+    wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
+    [worker, manager, key].map(|text| text.trim().rsplit('-').next().unwrap().to_owned())
+}
+
+/// Returns a secret as text, as a list of bytes, and in Base64 for each position in a longer text.
+fn encodings(secret: &str) -> Vec<String> {
+    let bytes = secret.as_bytes();
+    let list = format!("{bytes:?}").replace(['[', ']'], "");
+    let base64 =
+        (0..3).map(|start| STANDARD.encode(bytes[start..].as_chunks::<3>().0.as_flattened()));
+    base64.chain([secret.to_owned(), list]).collect()
 }
 
 /// Searches what the node writes and what it says.

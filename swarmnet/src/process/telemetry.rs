@@ -5,7 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use tracing::{Level, Metadata};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::filter_fn;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::cli::LogFormat;
 use crate::process::log_queue::LogQueue;
@@ -35,8 +39,19 @@ pub(crate) fn start(filter: &str, format: LogFormat) -> anyhow::Result<LogGuard>
         .with_writer(Arc::clone(&queue))
         .with_ansi(stderr().is_terminal());
     let started = match format {
-        LogFormat::Text => builder.try_init(),
-        LogFormat::Json => builder.json().try_init(),
+        LogFormat::Text => builder.finish().with(filter_fn(may_log)).try_init(),
+        LogFormat::Json => builder.json().finish().with(filter_fn(may_log)).try_init(),
     };
     started.map(|()| LogGuard(queue)).map_err(|error| anyhow::anyhow!("starting the log: {error}"))
+}
+
+/// Decides which crates may log, in addition to the user's filter. Libraries see secrets as plain
+/// bytes: bollard logs request bodies, and others log messages that they cannot decode. So a library
+/// is silent unless it is listed here.
+fn may_log(metadata: &Metadata<'_>) -> bool {
+    match metadata.target().split("::").next().unwrap_or_default() {
+        // Its more detailed levels print log entries.
+        "openraft" => *metadata.level() <= Level::INFO,
+        name => name.starts_with("swarmnet"),
+    }
 }

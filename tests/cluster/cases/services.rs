@@ -37,6 +37,7 @@ pub(super) const CASES: &[Case] = &[
     full("stacks_come_and_go_without_a_pause", Shared(stacks::come_and_go_without_a_pause)),
     full("files_are_made_and_shown_in_dockers_words", Shared(files::are_made_and_shown_in_dockers_words)),
     full("files_that_change_roll_out_without_a_lost_request", Shared(files::that_change_roll_out_without_a_lost_request)),
+    gate("secrets_stay_out_of_the_most_detailed_log", Destructive(files::stay_out_of_the_most_detailed_log)),
     gate("files_are_rotated_by_one_update", Shared(files::are_rotated_by_one_update)),
     full("labels_keep_clients_and_addresses", Shared(labels::containers::keep_clients_and_addresses)),
     full("labels_start_after_a_healthy_service", Shared(labels::starts::start_after_a_healthy_service)),
