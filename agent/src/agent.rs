@@ -132,7 +132,7 @@ impl Agent {
         let (wake_tx, wakes) = mpsc::channel(EVENT_QUEUE);
         let standalone = watch::Sender::new(0);
         let attacher = attacher(&config, views.subscribe(), learned.subscribe(), networks.clone());
-        let checkup = checkup(&config, &reporter, &views, &problem, &facts);
+        let checkup = checkup(&config, &attacher, &reporter, &views, &problem, &facts);
         let agent = Self {
             sessions: CancellationToken::new(),
             rest: CancellationToken::new(),
@@ -166,7 +166,7 @@ impl Agent {
             views: views.subscribe(),
             wakes,
             networks: Arc::clone(&attacher.engine_networks),
-            files: files(&config.files_dir, config.listeners, &attacher),
+            files: Arc::clone(&agent.checkup.files),
             cleanup: agent.start_cleanup(),
             inherited_volumes: Some(config.state_dir.join(MOVE_FOLDER).join(INHERITED_VOLUMES)),
             idle,
@@ -406,12 +406,14 @@ fn attacher(
 
 fn checkup(
     config: &AgentConfig,
+    attacher: &NetworkAttacher,
     reporter: &Arc<Reporter>,
     views: &watch::Sender<ReceivedView>,
     problem: &watch::Sender<Option<String>>,
     facts: &watch::Sender<Option<EngineFacts>>,
 ) -> Checkup {
     Checkup {
+        files: files(&config.files_dir, Arc::clone(&config.listeners), attacher),
         daemon_checks: Arc::clone(&config.daemon_checks),
         hostname: config.daemon.hostname.clone(),
         state_dir: config.state_dir.clone(),

@@ -17,24 +17,28 @@ mod api_proxy;
 mod api_socket;
 mod content;
 mod error;
+mod mask;
 mod source;
 mod tmpfs;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, OpenOptions, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 pub use api_socket::ListenerStore;
 pub(crate) use api_socket::{API_SOCKET, ApiSockets};
 use content::content;
 pub use error::FilesError;
+pub(crate) use mask::SecretMask;
 pub use source::{FileSource, ManagerFileSource};
 use swarmnet_model::template::TemplateContext;
-use swarmnet_model::{FileData, FileReference, FileTarget, SecretBytes, Task, TaskId};
+use swarmnet_model::{
+    FileData, FileObjectKind, FileReference, FileTarget, SecretBytes, Task, TaskId,
+};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -52,6 +56,8 @@ pub struct FileStore {
     /// Mounts a tmpfs at the directory.
     mount: fn(&Path) -> io::Result<()>,
     sockets: Option<ApiSockets>,
+    /// These outlive the files, until their tasks are removed.
+    masks: Mutex<BTreeMap<TaskId, Arc<SecretMask>>>,
 }
 
 /// First uid and gid of the engine's containers; 0 unless remapped (`userns-remap`).
@@ -60,7 +66,7 @@ pub(crate) type FirstIds = (u32, u32);
 impl FileStore {
     /// Creates no directory and mounts no tmpfs before the first file.
     pub fn new(directory: PathBuf, source: Arc<dyn FileSource>) -> Self {
-        Self { directory, source, mount: tmpfs::ensure, sockets: None }
+        Self { directory, source, mount: tmpfs::ensure, sockets: None, masks: Mutex::default() }
     }
 
     /// Adds API sockets, and serves those of running tasks at once.
@@ -110,6 +116,31 @@ impl FileStore {
             }
         }
         Ok(files)
+    }
+
+    /// Returns the mask for a task's secrets, and keeps it for the time after the task's end. `None`
+    /// if the task has secrets that this daemon has not seen.
+    pub(crate) fn mask(&self, task: &Task) -> Option<Arc<SecretMask>> {
+        let is_secret = |reference: &FileReference| reference.kind == FileObjectKind::Secret;
+        if !task.spec.container.files.iter().any(is_secret) {
+            return Some(Arc::default());
+        }
+        if let Some(mask) = self.masks().get(&task.id) {
+            return Some(Arc::clone(mask));
+        }
+        let mut mask = SecretMask::default();
+        for (reference, data) in self.read(task).ok()? {
+            if is_secret(&reference) {
+                mask.add(data.bytes.expose());
+            }
+        }
+        let mask = Arc::new(mask);
+        self.masks().insert(task.id.clone(), Arc::clone(&mask));
+        Some(mask)
+    }
+
+    fn masks(&self) -> MutexGuard<'_, BTreeMap<TaskId, Arc<SecretMask>>> {
+        self.masks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn make_directory(&self, path: &Path, first: FirstIds) -> io::Result<()> {
@@ -168,6 +199,7 @@ impl FileStore {
     pub(crate) fn remove(&self, task: &TaskId) {
         self.sockets.iter().for_each(|it| it.retain(|other| other != task));
         report(remove(&self.of(task)));
+        self.masks().remove(task);
     }
 
     /// Removes the files of all tasks except the given ones.

@@ -51,6 +51,7 @@ fn stage() -> Stage {
 impl Stage {
     fn files(&self, source: Arc<dyn FileSource>) -> FileStore {
         FileStore {
+            masks: Mutex::default(),
             directory: self.state.path().join("files"),
             source,
             mount: |_| Ok(()),

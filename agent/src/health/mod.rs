@@ -31,6 +31,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::engine::{Engine, EngineFacts};
+use crate::files::FileStore;
 use crate::managers::received_view::ReceivedView;
 use crate::managers::task_reports::Reporter;
 use crate::wiring::Wiring;
@@ -65,6 +66,7 @@ pub struct Checkup {
     pub state_dir: PathBuf,
     pub daemon_checks: DaemonChecks,
     pub engine: Arc<dyn Engine>,
+    pub files: Arc<FileStore>,
     pub wiring: Arc<dyn Wiring>,
     pub clock: Arc<dyn Clock>,
     pub reporter: Arc<Reporter>,
@@ -106,7 +108,8 @@ impl Checkup {
             spawn_blocking(move || closed_ports::find(&running, &calls)).await.unwrap_or_default();
         facts.failed_calls.retain(|flow| flow.id.verdict == Verdict::Denied);
         let view = Arc::clone(&self.views.borrow().view);
-        facts.outputs = task_output::read(self.engine.as_ref(), &view, &self.reporter).await;
+        facts.outputs =
+            task_output::read(self.engine.as_ref(), &self.files, &view, &self.reporter).await;
         facts.limit();
         facts
     }

@@ -13,6 +13,7 @@ use swarmnet_model::{NodeView, Task, TaskState};
 use tokio::time::timeout;
 
 use crate::engine::Engine;
+use crate::files::FileStore;
 use crate::logs::decode::{LineFormat, LogDecoder};
 use crate::managers::task_reports::Reporter;
 
@@ -24,6 +25,7 @@ const LINES: u64 = 3;
 /// Returns the output of the newest ended task and the newest starting task of each service.
 pub(super) async fn read(
     engine: &dyn Engine,
+    files: &FileStore,
     view: &NodeView,
     reporter: &Reporter,
 ) -> Vec<TaskOutput> {
@@ -39,17 +41,21 @@ pub(super) async fn read(
     let reads = newest_first
         .into_iter()
         .take(FACTS_MAX)
-        .map(|task| timeout(TIMEOUT, output_of(engine, task)));
+        .map(|task| timeout(TIMEOUT, output_of(engine, files, task)));
     join_all(reads).await.into_iter().flatten().flatten().collect()
 }
 
-async fn output_of(engine: &dyn Engine, task: &Task) -> Option<TaskOutput> {
+async fn output_of(engine: &dyn Engine, files: &FileStore, task: &Task) -> Option<TaskOutput> {
     let container = engine.container(&task.container_name()).await.ok()??;
+    let last_log_line = last_log_line(engine, &container.id, task.spec.container.tty).await;
+    // A text that cannot be masked is not reported.
+    let mask = files.mask(task);
+    let masked = |text: Option<String>| Some(mask.as_ref()?.apply(&text?));
     Some(TaskOutput {
         task: task.id.clone(),
         is_oom_killed: container.is_oom_killed,
-        health_check: container.failed_check,
-        last_log_line: last_log_line(engine, &container.id, task.spec.container.tty).await,
+        health_check: masked(container.failed_check),
+        last_log_line: masked(last_log_line),
     })
 }
 

@@ -19,6 +19,7 @@ use super::step::{self, step};
 use super::turns::CallLimit;
 use crate::engine::{ContainerFacts, ContainerState, EXIT_CODE_LOST, Engine, EngineError, Health};
 use crate::error::chain;
+use crate::files::SecretMask;
 use crate::managers::task_reports::Reporter;
 use crate::task::blocker::TIMEOUT;
 use crate::task::step_input::{Action, Goal, PreparedTask, StepInput, is_running};
@@ -189,6 +190,11 @@ impl Worker {
             let own = found.filter(|facts| facts.task_id.as_ref() == Some(&job.task_id));
             if let Some(mut facts) = own {
                 self.restore_exit_code(job, &mut facts.state);
+                // Also for a running container: the mask must exist before the task's files are removed.
+                let mask = self.mask(job);
+                if let ContainerState::Exited { error, .. } = &mut facts.state {
+                    *error = mask.apply(error);
+                }
                 job.memory.container = Some(facts.id.clone());
                 job.memory.networks = Some(facts.networks.clone());
                 if is_running(&facts) {
@@ -199,6 +205,11 @@ impl Worker {
         }
         job.memory.container = None;
         Ok(None)
+    }
+
+    /// Returns the mask for errors of the engine, which may quote a variable with a secret.
+    fn mask(&self, job: &Job) -> Arc<SecretMask> {
+        job.task.as_ref().and_then(|task| self.preparer.files.mask(task)).unwrap_or_default()
     }
 
     /// Keeps a handle of a running process, and asks the kernel for an exit code that the engine has lost.
@@ -355,12 +366,13 @@ impl Worker {
         reason: Option<TaskReason>,
         time_limit: Duration,
     ) -> ActionResult {
+        let text = self.mask(job).apply(&chain(blocker));
         let since = *job.memory.hindered_since.get_or_insert_with(Instant::now);
         if job.goal.is_end() || since.elapsed() < time_limit {
-            self.hinder(job, blocker);
+            self.hinder(job, &text);
             return ActionResult::End(NextJob::Retry);
         }
-        self.refuse(job, reason, &chain(blocker));
+        self.refuse(job, reason, &text);
         ActionResult::Inspect
     }
 
@@ -391,10 +403,9 @@ impl Worker {
     }
 
     /// Reports the reason why the task has to wait; the state stays the same.
-    fn hinder(&self, job: &Job, error: &dyn std::error::Error) {
-        let text = chain(error);
+    fn hinder(&self, job: &Job, text: &str) {
         debug!(task.id = %job.task_id, error = text, "retrying task");
-        let hindered = step::hindered(&self.status(job), self.clock.now(), &text);
+        let hindered = step::hindered(&self.status(job), self.clock.now(), text);
         if let Some(status) = hindered.filter(|_| !job.goal.is_end()) {
             warn!(task.id = %job.task_id, error = text, "task is waiting");
             self.reporter.put(&job.task_id, status);

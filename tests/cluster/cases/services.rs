@@ -70,6 +70,7 @@ pub(super) const CASES: &[Case] = &[
     gate("tasks_wait_for_a_slow_engine", Shared(labels::placement::tasks_wait_for_a_slow_engine)),
     full("compose_project_goes_live_with_https", Destructive(projects::https::goes_live)),
     full("compose_project_keeps_data_and_access", Destructive(projects::takeover::keeps_data_and_access)),
+    full("secrets_are_masked_in_reports", Shared(projects::variables::secrets_are_masked_in_reports)),
     gate("secrets_fill_variables", Shared(projects::variables::secrets_are_filled_in)),
     full("image_push_crosses_image_stores", Destructive(projects::images::cross_image_stores)),
 ];
