@@ -1,5 +1,7 @@
 //! What Portainer, CapRover, Dokploy, swarm-cronjob and pipelines need, beyond the differential test.
 
+use swarmnet_model::volume_move::CopyReference;
+
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
 
 /// Makes the files of Docker's guide "Protect the Docker daemon socket" in the present folder.
@@ -68,6 +70,34 @@ pub(crate) fn the_swarm_answers_by_tcp(lab: &Lab) {
     wait_for("a leader", || lab.ready_nodes() == HOSTS.len());
     let (status, answer) = lab.api("master", "GET /containers/far.1/archive?path=/etc/hosts", "");
     assert!(status == 404 && answer.contains("remote-containers"), "{status} {answer}");
+    only_own_volumes_are_accessible(lab);
+}
+
+fn only_own_volumes_are_accessible(lab: &Lab) {
+    for host in ["master", "node01"] {
+        lab.ok(host, &["sh", "-c", "docker run --rm -v data:/data busybox touch /data/row"]);
+    }
+    for command in [
+        "swarmnet volume export data --from node01 >/dev/null",
+        "tar -c -C /etc hosts | swarmnet volume import other node01",
+        "swarmnet volume move --from node01 data master",
+        "swarmnet volume move --from master data node02",
+        "swarmnet image push busybox",
+    ] {
+        let ran = lab.sh("master", command);
+        assert!(
+            !ran.ok() && ran.text().contains("remote-containers is false"),
+            "{command}: {}",
+            ran.text()
+        );
+    }
+    let copy = CopyReference { volume: "data".to_owned(), node: "node01".to_owned() };
+    let (status, answer) = lab.post("/swarm/volumes/prune", &serde_json::to_string(&copy).unwrap());
+    assert!(status == 403 && answer.contains("remote-containers"), "{status} {answer}");
+    assert_contains(
+        &lab.sh("master", "swarmnet volume export data --from master | tar -t").stdout,
+        "row",
+    );
 }
 
 pub(crate) fn a_swarm_at_the_loopback_address_reaches_its_ports(lab: &Lab) {

@@ -41,9 +41,7 @@ pub(crate) async fn adopt(mut x: Exchange) -> Answer {
 pub(crate) async fn push(mut x: Exchange) -> Answer {
     let request: PushRequest = x.typed_body().await?;
     let tables = x.app.tables().await?;
-    if !x.app.remote_containers {
-        return Err(ApiError::forbidden("this node's option remote-containers is false"));
-    }
+    other_node::check_remote_access(&x.app)?;
     let name = tagged(&request.image)?;
     let image = x.app.engine.image(&name).await?;
     let mut targets = BTreeMap::new();

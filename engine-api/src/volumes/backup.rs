@@ -25,6 +25,7 @@ use super::pass::STALL;
 use super::plan::only_home;
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
+use crate::other_node::check_file_access;
 use crate::reply::Answer;
 use crate::route::node::find;
 use crate::stream::{ByteStream, upgraded};
@@ -39,6 +40,7 @@ pub(crate) async fn export(mut x: Exchange) -> Answer {
     };
     check_name(&request.volume)?;
     let node = source.id.clone();
+    check_file_access(&x.app, &node)?;
     let app = Arc::clone(&x.app);
     upgraded(x, move |client| serve_export(app, request, node, TokioIo::new(client)))
 }
@@ -49,6 +51,7 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
     tables.require(Feature::VolumeMaintenance)?;
     check_name(&volume)?;
     let node = find(&tables, &node)?.id.clone();
+    check_file_access(&x.app, &node)?;
     check_no_writer(&tables, &volume, &node)?;
     let app = Arc::clone(&x.app);
     upgraded(x, move |client| serve_import(app, volume, node, TokioIo::new(client)))

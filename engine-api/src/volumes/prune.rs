@@ -9,6 +9,7 @@ use swarmnet_model::{Feature, NodeId};
 use super::error::MoveError;
 use super::operation::{Operation, Outcome};
 use crate::app::Exchange;
+use crate::other_node::check_file_access;
 use crate::reply::{self, Answer};
 use crate::route::node::find;
 
@@ -34,6 +35,7 @@ pub(crate) async fn prune(mut x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
     let node = find(&tables, &node)?;
+    check_file_access(&x.app, &node.id)?;
     let (volume, _) = classify(&tables, &name, node);
     let operation = Operation::new(&x.app);
     // Under the lock, no move can make the copy current again.

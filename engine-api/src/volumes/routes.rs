@@ -15,6 +15,7 @@ use super::operation::Operation;
 use super::plan::plan;
 use super::progress::Progress;
 use crate::app::Exchange;
+use crate::other_node::check_remote_access;
 use crate::reply::{self, Answer};
 use crate::route::node::find;
 
@@ -32,6 +33,7 @@ pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
     } else {
         Feature::VolumeMoves
     })?;
+    check_remote_access(&x.app)?;
     let plan = plan(&tables, request)?;
     let app = Arc::clone(&x.app);
     let (lines_tx, lines_rx) = mpsc::channel(LINES_QUEUED_MAX);
