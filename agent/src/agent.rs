@@ -250,6 +250,7 @@ impl Agent {
     /// `TasksRemain` if the engine did not finish in time: the remaining containers carry the
     /// node's label. `Local` if the stored state could not be removed.
     pub async fn leave(&self, within: Duration) -> Result<(), LeaveError> {
+        self.floating().report_stopping(true);
         self.floating().hand_over().await;
         self.sessions.cancel();
         // Before the first container stops, so that other nodes send no more clients here.

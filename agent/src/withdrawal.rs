@@ -50,19 +50,24 @@ impl Withdrawal {
     pub async fn before_stop(&self, part: StoppingPart) {
         let ends_tasks =
             self.node.facts.borrow().as_ref().is_some_and(|facts| !facts.has_live_restore);
-        if part == StoppingPart::Engine && !ends_tasks {
-            return;
+        let floating = self.node.wiring.floating();
+        match part {
+            StoppingPart::FloatingAddresses if !floating.list().is_empty() => {
+                floating.hand_over().await
+            }
+            StoppingPart::Engine if ends_tasks => self.withdraw_tasks(part).await,
+            StoppingPart::Host => _ = tokio::join!(self.withdraw_tasks(part), floating.hand_over()),
+            StoppingPart::FloatingAddresses | StoppingPart::Engine => {}
         }
+    }
+
+    async fn withdraw_tasks(&self, part: StoppingPart) {
         self.announced.send_modify(|announced| *announced = (*announced).max(Some(part)));
         if let Err(error) = fs::write(self.marker(), "") {
             tracing::warn!(%error, "writing the marker of a shutdown");
         }
-        let floating = self.node.wiring.floating();
-        floating.report_stopping(true);
-        match part {
-            StoppingPart::Engine => self.await_other_nodes().await,
-            StoppingPart::Host => _ = tokio::join!(self.await_other_nodes(), floating.hand_over()),
-        }
+        self.node.wiring.floating().report_stopping(true);
+        self.await_other_nodes().await;
     }
 
     async fn await_other_nodes(&self) {
@@ -95,7 +100,7 @@ impl Withdrawal {
     async fn resume_after(&self, part: Option<StoppingPart>) {
         let mut facts = self.node.facts.clone();
         match part {
-            Some(StoppingPart::Host) => return,
+            Some(StoppingPart::Host | StoppingPart::FloatingAddresses) => return,
             Some(StoppingPart::Engine) => {
                 _ = timeout(ENGINE_STOP_TIMEOUT, facts.wait_for(Option::is_none)).await
             }

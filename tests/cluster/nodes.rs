@@ -56,7 +56,32 @@ pub(crate) fn stop_without_a_lost_request(lab: &Lab) {
     assert_lost_nothing(lab, client);
 
     lab.lab_ok(&["stop", "master", "daemon"]);
-    lab.ok("node01", &["timeout", "8", "swarmnet", "port", "hand-over"]);
+    lab.ok("node01", &["timeout", "8", "swarmnet", "port", "hand-over", "--shutdown"]);
+}
+
+pub(crate) fn hand_over_only_floating_addresses_by_hand(lab: &Lab) {
+    let options = "--mode global --hostname {{.Node.Hostname}} whoami";
+    lab.create(&format!("--name plain --publish 8097:80 {options}"));
+    lab.ok("node02", &["swarmnet", "port", "hand-over"]);
+    assert!(
+        !lab.sh("master", "swarmnet status").text().contains("handed over"),
+        "there is no address"
+    );
+
+    let floating = "--label swarmnet.publish.floating=10.20.20.200";
+    lab.create(&format!("--name floating --publish 8098:80 {floating} {options}"));
+    let serving = |address: &str| {
+        let pages =
+            lab.sh("client", &format!("for _ in $(seq 40); do curl -sm 2 {address}; done")).stdout;
+        HOSTS.map(|host| pages.contains(&format!("Hostname: {host}")))
+    };
+    wait_for("answers of all tasks", || serving("10.20.20.200:8098") == [true; 3]);
+    lab.ok("node01", &["swarmnet", "port", "hand-over"]);
+    wait_for("answers of the other tasks", || serving("10.20.20.200:8098") == [true, false, true]);
+    assert_eq!(serving("master:8097"), [true; 3], "other services keep their tasks");
+    lab.create("--name new --constraint node.hostname==node01 whoami");
+    lab.restart_daemon("node01");
+    wait_for("answers of all tasks again", || serving("10.20.20.200:8098") == [true; 3]);
 }
 
 /// What `node ls` on a host says of another's manager.

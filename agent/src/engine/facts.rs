@@ -361,6 +361,7 @@ mod tests {
                         addresses: [],
                         has_hook: false,
                         is_stopping: false,
+                        has_handed_over: false,
                     },
                 ),
                 extensions: {},

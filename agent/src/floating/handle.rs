@@ -28,8 +28,6 @@ pub struct FloatingAddresses {
     pub(super) view: watch::Sender<Arc<NodeView>>,
     report: watch::Sender<Report>,
     host: watch::Sender<HostNetwork>,
-    /// True once the node has handed its addresses over.
-    is_leaving: watch::Sender<bool>,
     pub(super) is_removed: watch::Sender<bool>,
 }
 
@@ -47,7 +45,7 @@ impl FloatingAddresses {
     pub(crate) fn reset(&self) {
         self.desired.send_replace(None);
         self.view.send_replace(Arc::default());
-        self.is_leaving.send_replace(false);
+        self.host.send_modify(|host| host.has_handed_over = false);
         self.report_stopping(false);
     }
 
@@ -58,7 +56,7 @@ impl FloatingAddresses {
 
     pub(crate) fn set_host(&self, addresses: Vec<IpNetwork>, has_hook: bool) {
         self.host.send_if_modified(|known| {
-            let host = HostNetwork { addresses, has_hook, is_stopping: known.is_stopping };
+            let host = HostNetwork { addresses, has_hook, ..*known };
             std::mem::replace(known, host) != *known
         });
     }
@@ -73,8 +71,8 @@ impl FloatingAddresses {
         self.host.subscribe()
     }
 
-    pub(super) fn is_stopping(&self) -> bool {
-        *self.is_leaving.borrow()
+    pub(super) fn has_handed_over(&self) -> bool {
+        self.host.borrow().has_handed_over
     }
 
     pub(super) fn set_report(&self, report: Report) {
@@ -86,15 +84,14 @@ impl FloatingAddresses {
         }
     }
 
-    /// Hands all addresses over, and lets the managers withdraw this node's tasks, until
+    /// Hands all addresses over, and lets the managers withdraw this node's tasks behind them, until
     /// the daemon ends. An address that no other node takes stays here.
     pub async fn hand_over(&self) {
-        self.is_leaving.send_replace(true);
+        self.host.send_modify(|host| host.has_handed_over = true);
         let mut reports = self.report.subscribe();
         if reports.borrow().addresses.is_empty() {
             return;
         }
-        self.report_stopping(true);
         let have_begun = |report: &Report| {
             report
                 .addresses
@@ -136,10 +133,11 @@ impl FloatingAddresses {
     pub(crate) fn alerts(&self, host: &str) -> Vec<Alert> {
         let Some(desired) = self.desired.borrow().clone() else { return Vec::new() };
         let Report { addresses, failure } = self.report.borrow().clone();
+        let refuses_tasks = self.host.borrow().is_stopping;
         let alerts =
             addresses.iter().flat_map(|(address, report)| report.alerts(host, *address, &desired));
         alerts
-            .chain(self.is_stopping().then(|| stopping_alert(host)))
+            .chain(self.has_handed_over().then(|| stopping_alert(host, refuses_tasks)))
             .chain(failure.map(|failure| failure_alert(host, &failure)))
             .collect()
     }

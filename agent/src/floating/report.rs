@@ -74,9 +74,12 @@ pub(super) fn failure_alert(host: &str, failure: &str) -> Alert {
     )
 }
 
-pub(super) fn stopping_alert(host: &str) -> Alert {
-    let effect =
-        "it accepts no floating addresses or new tasks, and its tasks get no new connections";
+pub(super) fn stopping_alert(host: &str, refuses_tasks: bool) -> Alert {
+    let effect = if refuses_tasks {
+        "it accepts no floating addresses or new tasks, and its tasks get no new connections"
+    } else {
+        "it accepts no floating addresses, and its tasks behind them get no new connections"
+    };
     Alert::risk(
         host,
         "this node has handed over for a shutdown",

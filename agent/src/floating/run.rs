@@ -166,7 +166,7 @@ impl Elections {
             sender,
             pinger,
             copies,
-            is_stopping: handle.is_stopping(),
+            is_stopping: handle.has_handed_over(),
             is_removed: *handle.is_removed.borrow(),
             is_hook_broken: self.hook_check.is_broken(),
             now,

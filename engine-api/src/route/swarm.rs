@@ -177,7 +177,14 @@ pub(crate) async fn take_port(mut x: Exchange) -> Answer {
 
 /// Sends clients to other nodes for `swarmnet port hand-over`; a route of swarmnet's own.
 pub(crate) async fn hand_over(x: Exchange) -> Answer {
-    let part = if x.query.is_on("engine") { StoppingPart::Engine } else { StoppingPart::Host };
+    // Any value of `engine` withdraws all tasks, and says whether only the engine stops.
+    let part = if x.query.get("engine").is_empty() {
+        StoppingPart::FloatingAddresses
+    } else if x.query.is_on("engine") {
+        StoppingPart::Engine
+    } else {
+        StoppingPart::Host
+    };
     x.app.control.hand_over(part).await;
     reply::ok(&json!({}))
 }

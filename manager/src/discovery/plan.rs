@@ -212,6 +212,8 @@ fn backend_state(tables: &Tables, task: &Task) -> BackendState {
     let node = task.node_id.as_ref().and_then(|id| tables.nodes.get(id));
     let node_down = node.is_none_or(|node| node.status.is_unreachable());
     let node_stops = node.is_some_and(|node| node.is_stopping());
+    let is_handed_over = node.is_some_and(|node| node.has_handed_over())
+        && tables.service_labels(task).options().floating.is_some();
     let is_to_stop = task.desired_state.is_terminal()
         || task.status.is_unhealthy()
         || task.status.lacks_exit_code();
@@ -219,7 +221,7 @@ fn backend_state(tables: &Tables, task: &Task) -> BackendState {
         (TaskState::Running, true, _) => BackendState::Down,
         (TaskState::Running, false, true) => BackendState::Draining,
         // Unlike a draining backend, this one still serves if it is the last of its service.
-        (TaskState::Running, false, false) if node_stops => BackendState::Down,
+        (TaskState::Running, false, false) if node_stops || is_handed_over => BackendState::Down,
         (TaskState::Running, false, false) => BackendState::Active,
         _ => BackendState::Placed,
     }

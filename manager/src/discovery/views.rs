@@ -307,6 +307,7 @@ impl NodeViews {
                     node.status.state == NodeState::Down,
                     node.status.reason,
                     node.is_stopping(),
+                    node.has_handed_over(),
                     platform,
                 )
             };

@@ -20,6 +20,7 @@ const EXTENSION: &str = "Extension";
 // Names of extensions.
 const LEVEL: &str = "level";
 const HOST_NETWORK: &str = "host-network";
+const HANDED_OVER: &str = "handed-over";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
 const VOLUME_USES: &str = "volume-uses";
@@ -54,6 +55,9 @@ impl Serialize for NodeDescription {
         extensions.extend(self.level.map(|level| (LEVEL.to_owned(), level.0.to_string())));
         let host_network = self.host_network.as_ref().map(host_network_text);
         extensions.extend(host_network.map(|text| (HOST_NETWORK.to_owned(), text)));
+        if self.host_network.as_ref().is_some_and(|host| host.has_handed_over) {
+            extensions.insert(HANDED_OVER.to_owned(), true.to_string());
+        }
         put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
         put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
         let extensions =
@@ -85,6 +89,10 @@ impl<'de> Deserialize<'de> for NodeDescription {
         }
         *level = take(extensions, LEVEL, |text| text.parse().ok().map(Level));
         *host_network = take(extensions, HOST_NETWORK, parse_host_network);
+        if let Some(host) = host_network {
+            host.has_handed_over =
+                take(extensions, HANDED_OVER, |text| text.parse().ok()).unwrap_or_default();
+        }
         volumes.shared = take(extensions, SHARED_VOLUMES, parse_names).unwrap_or_default();
         volumes.empty = take(extensions, EMPTY_VOLUMES, parse_names).unwrap_or_default();
         Ok(description)
@@ -108,6 +116,7 @@ fn parse_host_network(text: &str) -> Option<HostNetwork> {
     Some(HostNetwork {
         has_hook: words.next()?.parse().ok()?,
         is_stopping: words.next()?.parse().ok()?,
+        has_handed_over: false,
         addresses: words.map(|word| word.parse().ok()).collect::<Option<_>>()?,
     })
 }

@@ -13,11 +13,14 @@ pub struct HostNetwork {
     pub has_hook: bool,
     /// True from just before the host or its engine stops, until both are back.
     pub is_stopping: bool,
+    /// True once the node has handed its floating addresses over, until its daemon restarts.
+    pub has_handed_over: bool,
 }
 
-/// Part of a node that is about to stop. The host includes its engine.
+/// Part of a node that is about to stop. The host includes the other parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StoppingPart {
+    FloatingAddresses,
     Engine,
     Host,
 }

@@ -352,6 +352,11 @@ impl Node {
         self.host_network().is_some_and(|host| host.is_stopping)
     }
 
+    /// True if the node has handed its floating addresses over.
+    pub fn has_handed_over(&self) -> bool {
+        self.host_network().is_some_and(|host| host.has_handed_over)
+    }
+
     /// False while the node reports that its Docker Engine does not answer.
     pub fn has_engine(&self) -> bool {
         self.description.as_ref().is_none_or(|described| described.engine_version.is_some())

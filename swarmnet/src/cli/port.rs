@@ -31,13 +31,16 @@ pub(crate) enum PortAction {
         daemon: DaemonSocket,
     },
 
-    /// Send clients to other nodes before this node or its engine stops
+    /// Hand the floating addresses of this node over to other nodes
     ///
-    /// The systemd units run this. Until its daemon restarts, the node accepts no floating
-    /// addresses or new tasks. Its tasks get no new connections unless their service has no others.
+    /// Until its daemon restarts, the node accepts no floating addresses. Its tasks behind them get
+    /// no new connections unless their service has no others. For maintenance, drain the node instead.
     #[command(after_help = "Example:\n  swarmnet port hand-over")]
     HandOver {
-        /// Hand over only until the Docker Engine is back; has no effect with live-restore
+        /// Also withdraw all other tasks and accept no new ones, as the systemd units do at shutdown
+        #[arg(long, conflicts_with = "engine_only")]
+        shutdown: bool,
+        /// Keep the addresses, and withdraw all tasks until the Docker Engine is back; has no effect with live-restore
         #[arg(long)]
         engine_only: bool,
         #[command(flatten)]

@@ -18,6 +18,7 @@ pub(super) const CASES: &[Case] = &[
     full("a_worker_refuses_manager_commands", Shared(form::a_worker_refuses_manager_commands)),
     full("nodes_stop_without_a_lost_request", Destructive(nodes::stop_without_a_lost_request)),
     gate("nodes_drain_without_a_lost_request", Shared(nodes::drain_without_a_lost_request)),
+    full("nodes_hand_over_only_floating_addresses_by_hand", Destructive(nodes::hand_over_only_floating_addresses_by_hand)),
     gate("nodes_change_their_role_in_place", Shared(nodes::change_their_role_in_place)),
     full("nodes_are_removed", Shared(nodes::are_removed)),
     full("nodes_that_manage_may_leave", Shared(nodes::that_manage_may_leave)).timed(),
