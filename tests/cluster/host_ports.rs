@@ -4,6 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 
 use socket2::{Domain, Socket, Type};
+use swarmnet_ebpf::features::can_set_socket_errors;
 use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::lab::binaries;
 
@@ -151,6 +152,69 @@ fn bind_on_node(
     Client::on_host(lab, "node01", address).spawn(bind).join().unwrap()
 }
 
+fn is_refused(bound: &io::Result<Socket>) -> bool {
+    let Err(error) = bound else { return false };
+    let is_default_error =
+        error.kind() == io::ErrorKind::PermissionDenied && !can_set_socket_errors();
+    assert!(error.kind() == io::ErrorKind::AddrInUse || is_default_error, "{error}");
+    true
+}
+
+/// Compares a service with a container that `docker run -p` has published at the same address.
+pub(crate) fn at_one_address_allow_the_binds_that_docker_allows(lab: &Lab) {
+    change_addresses(lab, "add");
+    let published = [("127.0.0.1", "lo"), ("10.20.20.110", "eth0"), ("[fd20::110]", "eth0")];
+    let mut differences = Vec::new();
+    for (port, (at, own_device)) in (8_100..).zip(published) {
+        let docker_port = port + 100;
+        let run =
+            format!("docker run -d -p {at}:{docker_port}:80 -p {at}:{docker_port}:80/udp whoami");
+        lab.ok("node01", &["sh", "-fc", &run]);
+        let label = format!("swarmnet.publish.address={}", at.trim_matches(['[', ']']));
+        lab.create(&format!(
+            "--name at{port} --label {label} -p {port}:80 -p {port}:80/udp whoami"
+        ));
+        let client = if own_device == "lo" { "node01" } else { "client" };
+        let url = format!("http://{at}:{port}/");
+        lab.await_page(client, &url);
+        for (kind, host, device) in socket_kinds() {
+            let beside_docker = bind_on_node(lab, kind, &format!("{host}:{docker_port}"), device);
+            let beside_service = bind_on_node(lab, kind, &format!("{host}:{port}"), device);
+            // Docker's proxy conflicts with this socket, although no client of the port could reach it.
+            let is_on_other_device = kind == Type::STREAM
+                && host == "0.0.0.0"
+                && device.is_some_and(|device| device != own_device);
+            let expected = is_refused(&beside_docker) && !is_on_other_device;
+            if is_refused(&beside_service) != expected {
+                differences
+                    .push(format!("at {at}: {kind:?} {host} {device:?}: {beside_service:?}"));
+            }
+            assert_contains(&lab.curl(client, &url), "Hostname");
+        }
+    }
+    assert!(differences.is_empty(), "{differences:#?}");
+
+    let _listeners = [("[::]:8100", None), ("0.0.0.0:8100", Some("eth0"))]
+        .map(|(address, device)| bind_on_node(lab, Type::STREAM, address, device).unwrap());
+    lab.restart_daemon("node01");
+    lab.create("--name later --constraint node.hostname==node01 -p 8110:80 whoami");
+    assert_contains(&lab.curl("node01", "http://127.0.0.1:8100/"), "Hostname");
+    assert!(is_refused(&bind_on_node(lab, Type::STREAM, "127.0.0.1:8100", None)));
+    let status = lab.sh("node01", "swarmnet status").text();
+    assert!(!status.contains("8100"), "{status}");
+}
+
+/// Returns type, address and interface of sockets that a program of node01 may bind.
+fn socket_kinds() -> Vec<(Type, &'static str, Option<&'static str>)> {
+    let mut kinds = Vec::new();
+    for kind in [Type::STREAM, Type::DGRAM] {
+        for host in ["0.0.0.0", "127.0.0.1", "10.20.20.110", "[::]", "[::1]", "[fd20::110]"] {
+            kinds.extend([None, Some("lo"), Some("eth0")].map(|device| (kind, host, device)));
+        }
+    }
+    kinds
+}
+
 pub(crate) fn are_refused_to_later_programs(lab: &Lab) {
     change_addresses(lab, "add");
     let bind_earlier = || {
@@ -167,12 +231,7 @@ pub(crate) fn are_refused_to_later_programs(lab: &Lab) {
         for host in ["0.0.0.0", address("node01"), "[::]", "[fd20::110]", "[::1]"] {
             for device in [None, Some("eth0")] {
                 let bound = bind_on_node(lab, kind, &format!("{host}:{port}"), device);
-                let error = bound.err().map(|error| error.kind());
-                assert_eq!(
-                    error,
-                    Some(io::ErrorKind::AddrInUse),
-                    "{kind:?} {host}:{port} {device:?}"
-                );
+                assert!(is_refused(&bound), "{kind:?} {host}:{port} {device:?}");
             }
         }
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Serialize;
 use swarmnet_ebpf::abi::{Be32, IFACE_UPLINK, PORT_ALLOWLIST, PORT_OF_HOST, SlotRange};
 use swarmnet_ebpf::map::{
-    AllowSrc, AllowSrc6, FloatingMap, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Svc,
+    AllowSrc, AllowSrc6, FloatingMap, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Svc,
 };
 use swarmnet_model::PublishedPort;
 use swarmnet_model::diagnostics::floating::FloatingAddress;
@@ -16,6 +16,7 @@ use swarmnet_model::view::services;
 use super::evidence::Evidence;
 use super::{DebugError, table};
 use crate::dataplane::ingress::plan::prefix;
+use crate::dataplane::ingress::served_ports;
 use crate::dataplane::ingress::{floating, ipv6};
 use crate::dataplane::numbers::ServiceKey;
 use crate::floating::report::describe;
@@ -121,7 +122,7 @@ fn ports(evidence: &Evidence) -> Result<Vec<IngressPort>, DebugError> {
         None => addr.to_string(),
     };
     let mut found = Vec::new();
-    let entries = evidence.maps.entries::<Ports>()?;
+    let entries = served_ports::entries(&evidence.maps)?;
     for (key, port) in entries.into_iter().filter(|(_, port)| port.flags & PORT_OF_HOST == 0) {
         let service = evidence.maps.get::<Svc>(&port.svc)?.unwrap_or_default();
         let (name, mode) = match keys.get(&port.svc) {

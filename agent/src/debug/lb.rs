@@ -7,12 +7,13 @@ use std::path::Path;
 use serde::Serialize;
 use swarmnet_ebpf::abi::{BE_ACTIVE, BE_DOWN, BE_DRAINING};
 use swarmnet_ebpf::conntrack;
-use swarmnet_ebpf::map::{Backends, Ports};
+use swarmnet_ebpf::map::Backends;
 
 use super::evidence::Evidence;
 use super::{DebugError, table};
 use crate::dataplane::balancer::observe::services;
 use crate::dataplane::balancer::{ServiceEntry, maglev, rendezvous};
+use crate::dataplane::ingress::served_ports;
 use crate::dataplane::numbers::ServiceKey;
 use crate::netlink::protocol::protocol_name;
 
@@ -111,7 +112,7 @@ fn frontend(evidence: &Evidence, index: u32, entry: &ServiceEntry) -> Result<Str
     if entry.vni != 0 {
         return Ok(format!("{} ({})", entry.vip, evidence.network_name(entry.vni)));
     }
-    let ports = evidence.maps.entries::<Ports>()?;
+    let ports = served_ports::entries(&evidence.maps)?;
     let texts: Vec<_> = ports
         .iter()
         .filter(|(_, port)| port.svc == index)
@@ -257,7 +258,7 @@ mod tests {
         maps.set::<Svc>(&1, &Service { mg, flags: SVC_USED, ..Service::default() }).unwrap();
         let key = PortKey { port: Be16::new(30_000), proto: 6, ..PortKey::default() };
         let port = Port { svc: 1, target_port: Be16::new(80), flags: 0 };
-        maps.set::<Ports>(&key, &port).unwrap();
+        maps.set::<swarmnet_ebpf::map::Ports>(&key, &port).unwrap();
         let mut evidence = Evidence {
             pins: swarmnet_ebpf::pin::Pins::new("/nowhere".as_ref()),
             maps,

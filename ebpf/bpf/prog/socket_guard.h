@@ -34,19 +34,19 @@ static __always_inline int forges_tunnel(struct bpf_sock_addr *ctx)
 	       is_socket_of_host(ctx);
 }
 
-/* Refuses a bind if a service has the port at `addr`, unless the port is kept for a program there. */
-static __noinline int guard_bind(struct bpf_sock_addr *ctx, __be32 addr, int is_wildcard)
+/*
+ * Refuses a bind if a service has the port at `addr`, unless the port is kept for a program there. A port
+ * that is published only at some addresses has entries for the wildcards that include one of them: the alias
+ * of ::, and for IPv4 the index of each interface.
+ */
+static __noinline int guard_bind(struct bpf_sock_addr *ctx, __be32 addr)
 {
-	struct port_key k = { .addr = addr, .port = ctx->user_port, .proto = ctx->protocol, .pad = 0 };
+	__be16 number = ctx->user_port;
 	struct port *port;
 
-	if (!k.port || !is_socket_of_host(ctx))
+	if (!number || !is_socket_of_host(ctx))
 		return SOCK_ALLOW;
-	port = table_lookup(ports, &k);
-	if (port && port->flags & PORT_OF_HOST)
-		return SOCK_ALLOW;
-	/* A port that is published at any address of the host is also published at SWN_MESH_SELF. */
-	port = published_port(is_wildcard ? bpf_htonl(SWN_MESH_SELF) : addr, k.port, k.proto);
+	port = published_port(addr, number, ctx->protocol);
 	if (!port || port->flags & PORT_FLOATING)
 		return SOCK_ALLOW;
 	if (swn_sets_errors)
@@ -57,7 +57,9 @@ static __noinline int guard_bind(struct bpf_sock_addr *ctx, __be32 addr, int is_
 /* The daemon's placeholder conflicts with every IPv4 socket that is not bound to an interface. */
 static __always_inline int guard_bind4(struct bpf_sock_addr *ctx, __be32 addr)
 {
-	return ctx->sk->bound_dev_if ? guard_bind(ctx, addr, !addr) : SOCK_ALLOW;
+	__u32 device = ctx->sk->bound_dev_if;
+
+	return device ? guard_bind(ctx, addr ?: bpf_htonl(device)) : SOCK_ALLOW;
 }
 
 SEC("cgroup/bind4")
@@ -77,7 +79,7 @@ int sn_bind6(struct bpf_sock_addr *ctx)
 	if (!network && addr.word[2] == MAPPED_PREFIX)
 		verdict = guard_bind4(ctx, addr.word[3]);
 	else
-		verdict = guard_bind(ctx, host_alias(&addr), !(network | addr.word[2] | addr.word[3]));
+		verdict = guard_bind(ctx, host_alias(&addr));
 	return verdict ? SOCK_ALLOW : SOCK_REFUSE;
 }
 

@@ -23,6 +23,7 @@ pub(super) const CASES: &[Case] = &[
     full("bans_have_lists_aliases_and_a_setting", Destructive(bans::have_lists_aliases_and_a_setting)),
     full("bans_hold_with_a_failing_disk", Destructive(bans::hold_with_a_failing_disk)),
     full("bans_come_from_fail2ban", Destructive(bans::come_from_fail2ban)).timed(),
+    full("ports_at_one_address_allow_the_binds_that_docker_allows", Destructive(host_ports::at_one_address_allow_the_binds_that_docker_allows)),
     gate("ports_of_programs_stay_with_them", Shared(host_ports::stay_with_their_programs)),
     full("ports_are_refused_to_later_programs", Destructive(host_ports::are_refused_to_later_programs)),
     full("ports_are_shared_by_address", Shared(host_ports::are_shared_by_address)),

@@ -253,7 +253,7 @@ fn add_port(
     let addresses = PortAddresses::of(inputs, id, &rules.addresses, &state.local_addrs);
     let key = |addr| PortKey { addr, port: Be16::new(id.1), proto: id.0, pad: 0 };
     let of_host = Port { flags: abi::PORT_OF_HOST, ..Port::default() };
-    let published = addresses.published.iter().map(|addr| (addr, value));
+    let published = addresses.published.iter().chain(&addresses.guarded).map(|addr| (addr, value));
     for (addr, value) in published.chain(addresses.of_host.iter().map(|addr| (addr, of_host))) {
         // Another service may have this port at a floating address that is on an interface.
         if state.ports.get(&key(*addr)).is_none_or(|it| it.flags & abi::PORT_FLOATING == 0) {

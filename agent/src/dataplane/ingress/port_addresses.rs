@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnetwork::IpNetwork;
 use swarmnet_ebpf::abi::{Be32, MESH_SELF, NEXT_HOP};
-use swarmnet_ebpf::alias::is_host_alias;
+use swarmnet_ebpf::alias::{host_alias, is_host_alias};
 
 use super::ipv6;
 use crate::dataplane::inputs::Inputs;
@@ -25,6 +25,8 @@ pub struct PortAddresses {
     pub published: Vec<Be32>,
     /// Addresses where a program of the host has the port.
     pub of_host: Vec<Be32>,
+    /// Further entries for the bind guard, if the port is published only at some addresses.
+    pub guarded: Vec<Be32>,
     /// Addresses of devices at which a placeholder can be bound.
     bound: Vec<Ipv4Addr>,
 }
@@ -60,20 +62,34 @@ impl PortAddresses {
                 .filter(|(address, _)| is_wanted(address.addr().into()))
                 .chain(at_loopback.then_some(loopback));
             let bound = served.clone().filter_map(on_device).collect();
+            let mut guarded: Vec<_> =
+                served.clone().filter_map(|(_, device)| device_key(*device)).collect();
             let mut published: Vec<_> = served.map(|(address, _)| *address).collect();
             let mut aliases = ipv6::local_addrs(&inputs.snapshot.ipv6);
             aliases.retain(|_, address| is_wanted(address.addr().into()));
+            let at_loopback6 = at_loopback && is_wanted(Ipv6Addr::LOCALHOST.into());
+            if at_loopback6 {
+                guarded.push(Be32::new(host_alias(Ipv6Addr::LOCALHOST)));
+            }
+            if at_loopback6 || !aliases.is_empty() {
+                guarded.push(Be32::new(host_alias(Ipv6Addr::UNSPECIFIED)));
+            }
             published.extend(aliases.into_keys());
             if !published.is_empty() {
                 // Processes of the host reach the mesh at this address.
                 published.push(Be32::new(MESH_SELF));
             }
-            return Self { published, of_host: of_host6, bound };
+            return Self { published, of_host: of_host6, guarded, bound };
         }
         let mut of_host: Vec<_> = owners().collect();
         let published = vec![Be32::ZERO];
         if of_host.len() == of_host6.len() {
-            return Self { published, of_host: of_host6, bound: vec![Ipv4Addr::UNSPECIFIED] };
+            return Self {
+                published,
+                of_host: of_host6,
+                bound: vec![Ipv4Addr::UNSPECIFIED],
+                ..Self::default()
+            };
         }
         if inputs.host_addr().is_some_and(owned) {
             // Tasks call their host at this address.
@@ -81,7 +97,12 @@ impl PortAddresses {
         }
         let localhost = Some(Ipv4Addr::LOCALHOST).filter(|address| !owned(*address));
         let bound = localhost.into_iter().chain(free.filter_map(on_device)).collect();
-        Self { published, of_host: of_host.into_iter().map(Be32::new).collect(), bound }
+        Self {
+            published,
+            of_host: of_host.into_iter().map(Be32::new).collect(),
+            bound,
+            ..Self::default()
+        }
     }
 
     /// True if this node serves the port at one address or more.
@@ -94,6 +115,22 @@ impl PortAddresses {
         let at = move |address: &Ipv4Addr| PortAddress { protocol, address: *address, port };
         self.bound.iter().take(HELD_MAX).map(at)
     }
+}
+
+/// Returns the key for IPv4 sockets that listen on all addresses of a device: its index, as an address
+/// of 0.0.0.0/8.
+fn device_key(ifindex: u32) -> Option<Be32> {
+    Some(Be32::new(Ipv4Addr::from_bits(ifindex))).filter(|key| is_device_key(*key))
+}
+
+fn is_device_key(key: Be32) -> bool {
+    key != Be32::ZERO && key.addr().octets()[0] == 0
+}
+
+/// True for an address in map `ports` that only `socket_guard.h` looks up. No client calls it.
+pub fn is_guard_key(key: Be32) -> bool {
+    is_device_key(key)
+        || [Ipv6Addr::UNSPECIFIED, Ipv6Addr::LOCALHOST].map(host_alias).contains(&key.addr())
 }
 
 #[cfg(test)]
@@ -144,7 +181,7 @@ mod tests {
         assert_eq!(served(&[], "192.0.2.0/24 2001:db8::/32"), " |  | ");
         assert_eq!(served(&[], "127.0.0.1"), format!("127.0.0.1 {own} |  | 127.0.0.1:443/tcp"));
         assert_eq!(served(&[[127, 0, 0, 1]], "127.0.0.1"), " |  | ");
-        let alias = swarmnet_ebpf::alias::host_alias("fd00::1".parse().unwrap());
+        let alias = host_alias("fd00::1".parse().unwrap());
         assert_eq!(served(&[], "fd00::/8"), format!("{alias} {own} |  | "));
     }
 }

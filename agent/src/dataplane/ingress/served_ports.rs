@@ -8,8 +8,17 @@ use swarmnet_ebpf::map::{LocalAddrs6, MapError, Maps, Ports};
 use swarmnet_model::view::services;
 use swarmnet_model::{NodeView, Protocol};
 
+use super::port_addresses::is_guard_key;
 use crate::floating::desired::address_key;
 use crate::netlink::nft_ports::ServedPort;
+
+/// Returns map `ports` without the entries for the bind guard.
+///
+/// # Errors
+/// The map could not be read.
+pub fn entries(maps: &Maps) -> Result<BTreeMap<PortKey, Port>, MapError> {
+    maps.select::<Ports>(|key, _| !is_guard_key(key.addr))
+}
 
 /// Returns the ports that other machines can call.
 ///
@@ -31,7 +40,7 @@ pub fn read(maps: &Maps, view: &NodeView) -> Result<BTreeSet<ServedPort>, MapErr
             is_of_host: port.flags & abi::PORT_OF_HOST != 0,
         })
     };
-    Ok(maps.entries::<Ports>()?.iter().filter_map(served).collect())
+    Ok(entries(maps)?.iter().filter_map(served).collect())
 }
 
 /// Returns the entry by which the programs serve a destination, like `published_port` in `guard.h`.
