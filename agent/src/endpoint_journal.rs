@@ -110,6 +110,9 @@ pub struct EndpointJournal {
     pub last_gateway: Option<Ipv4Addr>,
     /// Published ports that we have reserved, so that outgoing connections do not use them.
     pub reserved_ports: BTreeSet<u16>,
+    /// Sandboxes whose own firewall allows DNS to the link-local address, but not to their overlay.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub link_local_dns: BTreeSet<PathBuf>,
 }
 
 impl EndpointJournal {

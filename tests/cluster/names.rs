@@ -321,5 +321,25 @@ pub(crate) fn are_found_behind_a_kill_switch(lab: &Lab) {
     check_names();
     lab.restart_daemon("master");
     check_names();
+
+    // Other rules allow DNS only to the link-local address. Then the first rules return.
+    for change in ["-I", "-D"] {
+        for container in &containers {
+            Place::container(lab, "master", container).sh(&format!(
+                "iptables {change} OUTPUT -p udp --dport 53 -j DROP && \
+                 iptables {change} OUTPUT -p tcp --dport 53 -j DROP && \
+                 iptables {change} OUTPUT -d 169.254.77.53 -j ACCEPT && \
+                 iptables {change} INPUT -s 169.254.77.53 -j ACCEPT"
+            ));
+            let lookup =
+                format!("docker exec {container} timeout 1 nslookup -type=a server. 127.0.0.11");
+            wait_for("an answer at Docker's address", || {
+                lab.sh("master", &lookup).stdout.contains("Name:")
+            });
+        }
+        check_names();
+        lab.restart_daemon("master");
+        check_names();
+    }
     lab.docker("rm --force standalone");
 }

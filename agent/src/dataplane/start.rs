@@ -22,7 +22,7 @@ use crate::dataplane::reconcile::published::Published;
 use crate::dataplane::reconcile::reconciler::{Reconciler, ReconcilerParts};
 use crate::dataplane::resolver_namespace::Namespace;
 use crate::dataplane::sandbox::resolver::renew_route;
-use crate::dataplane::sandbox::tracking;
+use crate::dataplane::sandbox::{kill_switch, tracking};
 use crate::dns::feed::{self, NameChannels};
 use crate::dns::{self, Table};
 use crate::etc_files::TaskFiles;
@@ -170,6 +170,8 @@ impl DataPlane {
     async fn watch_host(&self, changed: &Arc<Notify>) -> watch::Receiver<Vec<Family>> {
         let Inner { stop, tasks, .. } = &*self.inner;
         tasks.spawn(reconcile::host_changes::run(Arc::clone(changed), stop.child_token()));
+        let kill_switches = kill_switch::run(Arc::clone(&self.inner.journal), Arc::clone(changed));
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(kill_switches));
         let (families, follow) = firewall::watch_foreign(Arc::clone(changed)).await;
         tasks.spawn(stop.child_token().run_until_cancelled_owned(follow));
         families

@@ -135,7 +135,7 @@ struct subnet {
 };
 
 enum netns_flag {
-	NETNS_NET_ADMIN = 1, /* the container may have a firewall of its own */
+	NETNS_NET_ADMIN = 1, /* the container may have a firewall of its own, which does not block DNS on its overlay */
 };
 
 struct netns {

@@ -80,7 +80,8 @@ fn sandbox_paths(journal: &EndpointJournal) -> impl Iterator<Item = &PathBuf> {
 fn write_addresses(plane: &Dataplane, journal: &EndpointJournal, path: &Path, cookie: u64) {
     let endpoints = journal.joined().map(|(_, endpoint)| endpoint);
     let own = endpoints.filter(|endpoint| endpoint.sandbox.as_deref() == Some(path));
-    if let Err(error) = plane.maps().set::<Netns>(&cookie, &sandbox::desired::netns(own)) {
+    let value = sandbox::desired::netns(own, journal.link_local_dns.contains(path));
+    if let Err(error) = plane.maps().set::<Netns>(&cookie, &value) {
         tracing::debug!(%error, "telling the socket programs of a sandbox");
     }
 }

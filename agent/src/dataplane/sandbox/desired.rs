@@ -29,7 +29,12 @@ pub fn desired(inputs: &Inputs) -> State {
     link_networks(&mut state.ifaces);
     state.netns = sandboxes
         .into_iter()
-        .filter_map(|(path, own)| Some((*inputs.cookies.get(path)?, netns(own))))
+        .filter_map(|(path, own)| {
+            Some((
+                *inputs.cookies.get(path)?,
+                netns(own, inputs.journal.link_local_dns.contains(path)),
+            ))
+        })
         .collect();
     state
 }
@@ -142,7 +147,10 @@ fn subnet(endpoint: &Endpoint) -> Subnet {
 
 /// Returns the subnets of a sandbox for the socket programs. If there are more than these programs
 /// look at, the entry is empty, and the packet path balances the task's calls of VIPs.
-pub fn netns<'a>(endpoints: impl IntoIterator<Item = &'a Endpoint>) -> NetnsValue {
+pub fn netns<'a>(
+    endpoints: impl IntoIterator<Item = &'a Endpoint>,
+    has_link_local_dns: bool,
+) -> NetnsValue {
     let mut value = NetnsValue::default();
     for endpoint in endpoints.into_iter().filter(|endpoint| !endpoint.is_gateway()) {
         let Some(slot) = value.subnet.get_mut(value.n as usize) else {
@@ -150,7 +158,7 @@ pub fn netns<'a>(endpoints: impl IntoIterator<Item = &'a Endpoint>) -> NetnsValu
         };
         *slot = subnet(endpoint);
         value.n += 1;
-        if endpoint.has_net_admin {
+        if endpoint.has_net_admin && !has_link_local_dns {
             value.flags = abi::NETNS_NET_ADMIN;
         }
     }
@@ -204,7 +212,7 @@ mod tests {
             let overlays =
                 (0..count).map(|_| endpoint(NetworkKind::Overlay(NetworkId::from_text("n"))));
             let all: Vec<_> = overlays.chain([endpoint(NetworkKind::Gateway)]).collect();
-            netns(&all)
+            netns(&all, false)
         };
         assert_eq!((of(0).n, of(1).n, of(8).n), (0, 1, 8));
         assert_eq!(of(9), NetnsValue::default());

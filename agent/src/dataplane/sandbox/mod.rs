@@ -12,6 +12,7 @@
 
 pub mod apply;
 pub mod desired;
+pub mod kill_switch;
 pub mod listener;
 pub mod observe;
 pub mod plan;
