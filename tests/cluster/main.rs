@@ -44,6 +44,7 @@ mod ipv6_networks;
 mod ipv6_servers;
 mod jobs;
 mod labels;
+mod leftovers;
 mod locality;
 mod logs;
 mod mesh;

@@ -9,6 +9,7 @@ mod ban_files;
 pub mod bans;
 pub mod brief;
 pub mod config;
+mod counters;
 pub mod edit;
 pub mod encryption;
 pub mod error;

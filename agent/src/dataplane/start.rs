@@ -16,6 +16,7 @@ use super::{
 use crate::dataplane::balancer::conntrack;
 use crate::dataplane::balancer::sockets::{self, SocketSweep};
 use crate::dataplane::bans::BanFile;
+use crate::dataplane::counters;
 use crate::dataplane::ingress::firewall;
 use crate::dataplane::policy::lookups::Lookups;
 use crate::dataplane::reconcile::published::Published;
@@ -187,11 +188,13 @@ impl DataPlane {
         tasks.spawn(reconcile::run(reconciler, channels, stop.child_token()));
     }
 
-    /// Starts the sweeps for expired flows, for banned clients and for sockets whose backend is gone.
+    /// Starts the sweeps for expired flows and counters, for banned clients and for sockets whose backend is gone.
     fn age_flows(&self, reconciler: &Reconciler, file: BanFile) {
         let Inner { stop, tasks, journal, .. } = &*self.inner;
         let maps = || reconciler.loaded_maps();
         tasks.spawn(conntrack::run(maps(), stop.child_token()));
+        let counters = counters::run(maps(), reconciler.published.wired.subscribe());
+        tasks.spawn(stop.child_token().run_until_cancelled_owned(counters));
         let resets = resets::run(reconciler.published.resets.clone(), maps(), Arc::clone(journal));
         tasks.spawn(stop.child_token().run_until_cancelled_owned(resets));
         let views = self.inner.views.subscribe();

@@ -207,6 +207,28 @@ impl Maps {
         fits.then_some(()).ok_or(MapError::Layout { map: M::ID.name() })
     }
 
+    /// Returns all keys, also of a per-CPU map.
+    ///
+    /// # Errors
+    /// As of [`Self::entries`].
+    pub fn keys<M: TypedMap>(&self) -> Result<Vec<M::Key>, MapError> {
+        let mut keys = Vec::new();
+        self.0.dump(M::ID, DUMP_CHUNK, &mut |elements| {
+            keys.extend(elements.keys.chunks(size_of::<M::Key>()).filter_map(M::Key::from_bytes));
+        })?;
+        Ok(keys)
+    }
+
+    /// Returns the number of elements of any map.
+    ///
+    /// # Errors
+    /// As of [`Self::entries`].
+    pub fn count(&self, map: MapId) -> Result<usize, MapError> {
+        let mut bytes = 0;
+        self.0.dump(map, DUMP_CHUNK, &mut |elements| bytes += elements.keys.len())?;
+        Ok(bytes / map.spec().key_size as usize)
+    }
+
     /// Returns one element of a per-CPU map: one value per CPU.
     ///
     /// # Errors

@@ -31,6 +31,7 @@ pub(super) const CASES: &[Case] = &[
     full("tasks_reach_their_host_by_the_gateway", Shared(egress::tasks_reach_their_host_by_the_gateway)),
     full("tasks_talk_over_an_overlay", Shared(overlay::tasks_talk_over_an_overlay)),
     full("ipsec_policies_are_asked_about_overlay_frames", Shared(overlay::ipsec_policies_are_asked)),
+    full("removed_services_leave_every_map", Destructive(crate::leftovers::leave_every_map)),
     gate("tasks_reach_a_vip", Shared(overlay::tasks_reach_a_vip)),
     full("a_vip_is_reached_from_every_node_and_by_itself", Shared(vip::is_reached_from_everywhere)),
     full("a_vip_without_backends_refuses_at_once", Shared(vip::without_backends_refuses_at_once)),

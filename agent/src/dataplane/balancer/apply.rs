@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use swarmnet_ebpf::abi::{SVC_USED, Service, SlotRange};
-use swarmnet_ebpf::map::{Backends, MapError, Maps, Svc};
+use swarmnet_ebpf::map::{Backends, MapError, Maps, Svc, SvcStats};
 
 use super::plan::Action;
 use super::slots::{Range, SLOTS, Slots};
@@ -99,6 +99,7 @@ impl ServiceWriter {
         }
         maps.set::<Svc>(&index, &Service::default())?;
         self.rest_all(&before);
+        maps.delete::<SvcStats>(&index)?;
         Ok(())
     }
 
