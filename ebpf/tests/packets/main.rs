@@ -28,6 +28,7 @@ mod netfilter;
 mod outer;
 mod overlay;
 mod policy;
+mod policy_cache;
 mod policy_model;
 mod probe;
 mod rendezvous;

@@ -67,7 +67,7 @@ impl World {
         self.maps.set::<EgressRules>(&key, &1).unwrap();
     }
 
-    fn evict_connections(&self) {
+    pub(crate) fn evict_connections(&self) {
         for index in 0..self.maps.capacity::<PolicyRecent>() {
             self.maps.set::<PolicyRecent>(&index, &Default::default()).unwrap();
         }
