@@ -42,7 +42,7 @@ pub(crate) fn leave_every_map(lab: &Lab) {
     lab.create(
         "--name web --mode global --network front --publish 8080:80 --publish mode=host,published=8081,target=80 \
          --label swarmnet.publish.allow=10.20.20.0/24 --label swarmnet.publish.deny=192.0.2.1 \
-         --label swarmnet.policy.from=caller --label swarmnet.policy.egress=192.0.2.0/24 whoami",
+         --label swarmnet.policy.allow=caller --label swarmnet.policy.egress=192.0.2.0/24 whoami",
     );
     lab.create(&format!("--name caller --network front {SLEEPER}"));
     for host in HOSTS {

@@ -126,7 +126,7 @@ pub(crate) struct DaemonArgs {
     /// Listen address for the web UI, such as `10.0.0.1:8443` [default: daemon socket only]
     #[arg(long, value_name = "ADDRESS", env = "SWARMNET_PAGE_ADDR")]
     pub(crate) page_addr: Option<String>,
-    /// Let exec, cp, logs, inspect, captures and port forwarding on this manager reach tasks on other nodes [default: true]
+    /// Let exec, cp, logs, inspect, captures, port forwarding, image push, and volume move, export, import and prune on this manager reach other nodes [default: true]
     #[arg(long, value_name = "BOOL", env = "SWARMNET_REMOTE_CONTAINERS")]
     pub(crate) remote_containers: Option<String>,
     /// Listen address for the Docker API with mutual TLS, such as `:2376` [default: none]
