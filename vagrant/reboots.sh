@@ -35,11 +35,31 @@ under_load() { # function, host
     [ "$missed" = 0 ] && [ -s "$DISKS/visits" ]
 }
 
+# Installs a unit with the name of a VPN's unit. While it is stopped, the host reaches no other node.
+add_vpn() { # host, unit
+    on "$1" tee "/etc/systemd/system/${2/@*/@}.service" >/dev/null <<'END'
+[Unit]
+After=network-online.target
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=ip link set eth1 up
+ExecStop=ip link set eth1 down
+ExecStopPost=-sh -c 'systemctl is-active swarmnet.service >/root/daemon-at-vpn-stop'
+[Install]
+WantedBy=multi-user.target
+END
+    on "$1" systemctl enable --now "$2"
+}
+
 test_reboots() {
     local target
     user master 'docker service create --quiet --name webserver --mode global --init --publish 8080:80 page'
     wait_for "all tasks answer" all_tasks_answer
+    add_vpn node01 wg-quick@wg0
+    add_vpn node02 tailscaled
     for target in "${HOSTS[@]}"; do under_load reboot_host "$target"; done
+    for target in node01 node02; do on "$target" grep -x inactive /root/daemon-at-vpn-stop; done
     for target in "${HOSTS[@]}"; do under_load restart_engine "$target"; done
     on node01 sh -c 'echo "{\"live-restore\": true}" >/etc/docker/daemon.json; systemctl restart docker'
     wait_for "all tasks answer" all_tasks_answer
