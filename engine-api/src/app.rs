@@ -19,6 +19,7 @@ use crate::calls::Calls;
 use crate::control_plane::ControlPlane;
 use crate::engine::Engine;
 use crate::error::ApiError;
+use crate::exposed_ports::ExposedPortCache;
 use crate::json::{RequestJson, Shape};
 use crate::limits::SHUTDOWN_GRACE;
 use crate::page_cache::PageCache;
@@ -50,6 +51,7 @@ pub(crate) struct App {
     pub(crate) network_creation: Mutex<()>,
     /// Traffic and events for the status page, collected while a browser shows the page.
     pub(crate) page_cache: PageCache,
+    pub(crate) exposed_ports: ExposedPortCache,
     /// Lock held during a trace: two traces at the same time would remove each other's flows.
     pub(crate) trace_lock: Mutex<()>,
     /// Places for forwarded connections and captured nodes.

@@ -27,6 +27,7 @@ mod engine;
 mod engine_version;
 mod error;
 mod event;
+mod exposed_ports;
 mod filters;
 mod health;
 mod host;

@@ -74,6 +74,7 @@ fn start(
         remote_containers: config.remote_containers,
         network_creation: Mutex::new(()),
         page_cache: PageCache::default(),
+        exposed_ports: Default::default(),
         trace_lock: Mutex::new(()),
         task_streams: Arc::new(Semaphore::new(TASK_STREAMS_PER_MANAGER_MAX)),
         tracker: tracker.clone(),

@@ -4,6 +4,7 @@ pub(crate) mod attachment;
 pub(crate) mod availability;
 pub(crate) mod container;
 pub(crate) mod endpoint;
+pub(crate) mod exposed_ports;
 pub(crate) mod file_object;
 #[cfg(test)]
 mod fuzz_tests;

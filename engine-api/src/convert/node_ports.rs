@@ -1,7 +1,6 @@
 //! Pure: host-mode ports among the ports of a task's container.
 //!
-//! The data plane serves these ports. The engine binds no port for tasks, so the engine's answers
-//! name exposed ports only.
+//! The data plane serves these ports. The engine binds no port for tasks, so its answers lack them.
 
 use std::ops::RangeInclusive;
 
@@ -26,6 +25,10 @@ pub(crate) fn add(container: &mut Value, local: &LocalNetworks) {
     } else if container["State"]["Running"] == true {
         add_bindings(member(&mut container["NetworkSettings"], "Ports"), served, ANY_ADDRESS);
         add_bindings(member(&mut container["HostConfig"], "PortBindings"), served, "");
+        let exposed = member(&mut container["Config"], "ExposedPorts");
+        for port in served {
+            exposed[target_key(port)] = json!({});
+        }
     }
 }
 
@@ -48,14 +51,14 @@ fn add_to_listed(container: &mut Value, served: &[PortSpec]) {
     }
 }
 
-/// Value of the filter `publish`, such as `80` or `8000-8080/udp`.
+/// Value of the filter `publish` or `expose`, such as `80` or `8000-8080/udp`.
 #[derive(Debug, PartialEq)]
-pub(crate) struct PublishFilter {
+pub(crate) struct PortFilter {
     ports: RangeInclusive<u64>,
     protocol: String,
 }
 
-impl PublishFilter {
+impl PortFilter {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (range, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
         let (first, last) = range.split_once('-').unwrap_or((range, range));
@@ -64,20 +67,24 @@ impl PublishFilter {
         (!ports.is_empty()).then(|| Self { ports, protocol: protocol.to_owned() })
     }
 
-    /// True if a listed container publishes one of the ports.
-    pub(crate) fn matches(&self, container: &Value) -> bool {
+    /// True if a listed container has one of the ports as its `PublicPort` or `PrivatePort`.
+    pub(crate) fn matches(&self, container: &Value, key: &str) -> bool {
         let ports = container["Ports"]
             .as_array()
             .into_iter()
             .flatten()
             .filter(|it| it["Type"] == self.protocol);
-        ports.filter_map(|it| it["PublicPort"].as_u64()).any(|port| self.ports.contains(&port))
+        ports.filter_map(|port| port[key].as_u64()).any(|port| self.ports.contains(&port))
     }
+}
+
+fn target_key(port: &PortSpec) -> String {
+    format!("{}/{}", port.target_port, port.protocol)
 }
 
 fn add_bindings(ports: &mut Value, served: &[PortSpec], address: &str) {
     for port in served {
-        let key = format!("{}/{}", port.target_port, port.protocol);
+        let key = target_key(port);
         let binding = json!({"HostIp": address, "HostPort": port.published_port.to_string()});
         match ports[&key].as_array_mut() {
             Some(bindings) => bindings.push(binding),

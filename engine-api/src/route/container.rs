@@ -6,10 +6,10 @@ use http::{HeaderValue, StatusCode};
 use serde_json::Value;
 use swarmnet_model::LocalNetworks;
 
-use crate::app::Exchange;
+use crate::app::{App, Exchange};
 use crate::convert::node_networks::{concerns, rewrite};
-use crate::convert::node_ports;
-use crate::convert::node_ports::PublishFilter;
+use crate::convert::node_ports::PortFilter;
+use crate::convert::{exposed_ports, node_ports};
 use crate::filters::Filters;
 use crate::passthrough::{ask_path, forward, relay, relay_bytes};
 use crate::query::Query;
@@ -24,14 +24,23 @@ const TASK_LABEL: &str = "com.docker.swarm.task";
 struct OwnFilters {
     without_tasks: bool,
     /// Values of `publish`: the engine does not know the host-mode ports of tasks.
-    publish: Vec<PublishFilter>,
+    publish: Vec<PortFilter>,
+    /// Values of `expose`: the engine does not know the exposed ports on swarm networks.
+    expose: Vec<PortFilter>,
     limit: Option<usize>,
 }
 
 impl OwnFilters {
     fn keeps(&self, container: &Value) -> bool {
         (!self.without_tasks || container["Labels"].get(TASK_LABEL).is_none())
-            && (self.publish.is_empty() || self.publish.iter().any(|it| it.matches(container)))
+            && self.has_wanted_port(container)
+    }
+
+    /// As in Docker, a match of either filter is enough.
+    fn has_wanted_port(&self, container: &Value) -> bool {
+        (self.publish.is_empty() && self.expose.is_empty())
+            || self.publish.iter().any(|filter| filter.matches(container, "PublicPort"))
+            || self.expose.iter().any(|filter| filter.matches(container, "PrivatePort"))
     }
 }
 
@@ -71,30 +80,61 @@ async fn translated(x: &Exchange, path: &str, local: &LocalNetworks, own: &OwnFi
     let (head, incoming) = answer.response.into_parts();
     let bytes = x.app.engine.collect(http::Response::new(incoming)).await?;
     let untouched = *own == OwnFilters::default() && !concerns(&bytes, local);
-    let changed = if untouched { None } else { translate(&bytes, local, own) };
+    let changed = if untouched { None } else { translate(&x.app, &bytes, local, own).await };
     let mut response = relay_bytes(head, changed.unwrap_or(bytes));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     Ok(response)
 }
 
 /// Translates an answer; `None` if the answer is not JSON and is passed on unchanged.
-fn translate(bytes: &Bytes, local: &LocalNetworks, own: &OwnFilters) -> Option<Bytes> {
+async fn translate(
+    app: &App,
+    bytes: &Bytes,
+    local: &LocalNetworks,
+    own: &OwnFilters,
+) -> Option<Bytes> {
     let mut value: Value = serde_json::from_slice(bytes).ok()?;
     let present = |container: &mut Value| {
         rewrite(container, local);
         node_ports::add(container, local);
     };
+    // Exposed ports come first, because they depend on the engine's names of the networks.
     match value.as_array_mut() {
         Some(containers) => {
+            add_exposed_ports(app, containers, local).await;
             containers.iter_mut().for_each(present);
             containers.retain(|container| own.keeps(container));
             containers.truncate(own.limit.unwrap_or(usize::MAX));
         }
-        None => present(&mut value),
+        None => {
+            if exposed_ports::are_missing(&value, local) {
+                exposed_ports::add_to_inspected(&mut value);
+            }
+            present(&mut value);
+        }
     }
     let mut text = serde_json::to_vec(&value).ok()?;
     text.push(b'\n');
     Some(text.into())
+}
+
+async fn add_exposed_ports(app: &App, containers: &mut [Value], local: &LocalNetworks) {
+    let ids = containers
+        .iter()
+        .filter(|container| exposed_ports::are_missing(container, local))
+        .filter_map(|container| container["Id"].as_str().map(str::to_owned))
+        .collect();
+    let exposed = app.exposed_ports.read(&app.engine, ids).await;
+    for container in containers {
+        if let Some(ports) = container["Id"].as_str().and_then(|id| exposed.get(id)) {
+            exposed_ports::add_to_listed(container, ports);
+        }
+    }
+}
+
+/// Returns the values of a filter for ports; `None` if one is invalid.
+fn port_filters(filters: &Filters, name: &str) -> Option<Vec<PortFilter>> {
+    filters.values(name).iter().map(|text| PortFilter::parse(text)).collect()
 }
 
 /// Translates the filters: swarm networks become the engine's networks, and tasks are found by
@@ -119,13 +159,14 @@ fn engine_query(query: &mut Query, local: &LocalNetworks) -> OwnFilters {
         }
         _ => {}
     }
-    if !local.host_ports.is_empty()
-        && !filters.has("expose")
-        && let Some(valid) =
-            filters.values("publish").iter().map(|it| PublishFilter::parse(it)).collect()
+    if !is_empty(local)
+        && let Some(publish) = port_filters(&filters, "publish")
+        && let Some(expose) = port_filters(&filters, "expose")
     {
-        own.publish = valid;
+        own.publish = publish;
+        own.expose = expose;
         filters.remove("publish");
+        filters.remove("expose");
     }
     own.limit =
         query.get("limit").parse().ok().filter(|limit| *limit > 0 && own != OwnFilters::default());
@@ -142,14 +183,12 @@ fn engine_query(query: &mut Query, local: &LocalNetworks) -> OwnFilters {
 
 #[cfg(test)]
 mod tests {
-    use swarmnet_model::TaskId;
-
     use super::*;
 
     #[test]
     fn an_invalid_publish_filter_is_left_for_the_engine_to_refuse() {
-        let host_ports = [(TaskId::from_text("t1"), Vec::new())].into();
-        let local = LocalNetworks { host_ports, ..LocalNetworks::default() };
+        let local =
+            LocalNetworks { gateway_engine_name: "gateway".to_owned(), ..LocalNetworks::default() };
         let is_passed_on = |port: &str| {
             let mut query = Query::default();
             query.set("filters", &format!(r#"{{"publish": ["{port}"]}}"#));

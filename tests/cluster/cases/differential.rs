@@ -10,6 +10,7 @@ use crate::runner::case::{Case, full};
 pub(super) const CASES: &[Case] = &[
     full("same_as_docker_for_service_specs", OwnLab(differential::service_specs)).on(&[V28]),
     full("same_as_docker_for_standalone_containers", OwnLab(differential::standalone_containers)).on(&[V28]),
+    full("same_as_docker_for_container_fields", OwnLab(differential::container_fields)).on(&[V28]),
     full("same_as_docker_for_lifecycles", OwnLab(differential::lifecycles)).on(&[V28]),
     full("same_as_docker_for_host_profiles", OwnLab(differential::host_profiles)).on(&[V28]),
     full("same_as_docker_for_combinations", OwnLab(differential::combinations)).on(&[V28]).timed(),

@@ -57,6 +57,22 @@ impl Facts {
         }
     }
 
+    /// Adds the paths of a document's `null`, `[]` and `{}`. In a set of ports, the key is the whole fact.
+    pub(super) fn empty_values(self, path: &str, value: &Value) -> Self {
+        match value.as_object() {
+            Some(members) if !members.is_empty() => {
+                members.iter().fold(self, |facts, (key, member)| {
+                    facts.empty_values(&format!("{path}.{key}"), member)
+                })
+            }
+            Some(_) => self.text(path, "empty"),
+            None if value.is_null() || value.as_array().is_some_and(Vec::is_empty) => {
+                self.text(path, "empty")
+            }
+            None => self,
+        }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.0.len()
     }

@@ -6,6 +6,7 @@
 //! `SEED=7 make case T=same_as_docker` tries other sequences.
 
 mod combinations;
+mod containers;
 mod facts;
 mod known;
 mod lifecycle;
@@ -36,6 +37,10 @@ pub(crate) fn service_specs(engine: Engine) {
 
 pub(crate) fn standalone_containers(engine: Engine) {
     Pair::judge(engine, "alone", standalone::run);
+}
+
+pub(crate) fn container_fields(engine: Engine) {
+    Pair::judge(engine, "fields", containers::run);
 }
 
 pub(crate) fn host_profiles(engine: Engine) {
