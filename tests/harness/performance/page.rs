@@ -42,8 +42,14 @@ fn table(section: &Section, rows: &[(&str, &Row)]) -> String {
         format!("| {label} | {} |\n", shown.join(" | ").replace("worse", "**worse**"))
     };
     let head = line("measurement", &["swarmnet", section.peer.unwrap_or_default(), "ratio"]);
-    let body = rows.iter().map(|(label, row)| line(label, &row.cells().each_ref().map(|it| &**it)));
+    let body = rows.iter().map(|(label, row)| line(label, &cells(row).each_ref().map(|it| &**it)));
     [head, line("---", &["---"; 3])].into_iter().chain(body).collect()
+}
+
+/// Returns the cells of a row. A policy only adds work, so its comparison with no policy is never called better.
+fn cells(row: &Row) -> [String; 3] {
+    let is_cost = row.name.contains("policy / no policy");
+    row.cells().map(|cell| if is_cost { cell.replace(", better", "") } else { cell })
 }
 
 /// Returns a sentence with the dates and machines of all records.
