@@ -44,6 +44,8 @@ fn run_machine(guest: &str) -> Vec<Row> {
     let mut machine = Command::new(RUN_ON);
     machine.arg("trixie").arg(std::env::current_exe().unwrap()).arg(guest);
     let settings = [("HOST_FILES", "1"), ("ICOUNT", "1"), ("SECONDS_MAX", "3600")];
+    // The published counts of instructions are for this processor.
+    machine.env("CPU_MODEL", "max");
     let mut machine = machine.envs(settings).stdout(Stdio::piped()).spawn().unwrap();
     let mut rows = BTreeMap::new();
     for line in BufReader::new(machine.stdout.take().unwrap()).lines().map(Result::unwrap) {

@@ -9,7 +9,7 @@
 # The machine has the program, the libraries it needs, sh, busybox, ip, tc, ethtool, nft, and the commands or
 # files that WITH names; no disk and no way out.
 # HOST_FILES=1 gives it 4 GiB and this machine's root file system and project, for a lab; writes stay in its memory.
-# CPUS=8 gives an amd64 machine more processors, which take turns on one thread.
+# CPUS=8 gives an amd64 machine more processors, which take turns on one thread; CPU_MODEL is QEMU's -cpu.
 # ICOUNT=1 lets its clock advance by one nanosecond for each instruction.
 # Prints what the program prints, and if it fails what the kernel said; ends with the program's status.
 set -euo pipefail
@@ -185,8 +185,10 @@ case $suite-$ARCH in
         # One thread. Linux patches its own code by way of a breakpoint; on a second thread, QEMU 7.2
         # may still run the breakpoint after its removal, and the kernel panics.
         # Without no_timer_check, Linux panics at boot if a busy host delays the timer's first interrupts.
-        machine=(qemu-system-x86_64 -accel tcg,thread=single -smp "${CPUS:-1}" -cpu max "${qemu[@]}"
-            -append 'console=ttyS0 panic=-1 mitigations=off no_timer_check'
+        # The emulation of "fast" string instructions and of five-level paging is slow.
+        # QEMU does not see virtiofsd's writes. Unless Linux clears each page first, it runs the page's earlier code.
+        machine=(qemu-system-x86_64 -accel tcg,thread=single -smp "${CPUS:-1}" -cpu "${CPU_MODEL:-max,-erms,-fsrm,-la57}" "${qemu[@]}"
+            -append 'console=ttyS0 panic=-1 mitigations=off no_timer_check init_on_alloc=1'
             -serial stdio -serial "file:$work/status")
         ;;
     *-arm64) # a Raspberry Pi 4 has this processor
