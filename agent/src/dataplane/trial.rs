@@ -23,7 +23,7 @@ use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{Netlink, NetlinkError};
 use crate::probe::frame::datagram;
 
-/// Directory for the pins of the trial, apart from those of a running daemon; also its cgroup.
+/// Directory for the pins of the trial, apart from those of a running daemon.
 const DIRECTORY: &str = "swarmnet-check";
 const ETHERNET_MTU: u32 = 1500;
 const VXLAN: &str = "check";
@@ -50,8 +50,6 @@ pub enum TrialError {
     Packets(String),
     #[error("the kernel accepts the attachment of program {0}, but does not list it")]
     NotListed(&'static str),
-    #[error("creating a temporary cgroup")]
-    Cgroup(#[source] io::Error),
 }
 
 impl TrialError {
@@ -151,16 +149,17 @@ async fn try_device_programs(plane: &Dataplane) -> Result<(), TrialError> {
     Ok(())
 }
 
-/// Attaches the socket programs to an empty cgroup, where they affect no process.
+/// Attaches the socket programs, if possible to an empty cgroup.
 fn try_socket_programs(plane: &Dataplane) -> Result<(), TrialError> {
     // Without cgroup2, the daemon works without these programs.
     let Some(root) = find_cgroup2(None) else { return Ok(()) };
-    let cgroup = root.join(DIRECTORY);
-    std::fs::create_dir_all(&cgroup).map_err(TrialError::Cgroup)?;
-    let attached = plane.attach_cgroup(&cgroup).map_err(TrialError::from);
+    // Containers may share the tree of cgroups, and no other trial has this network namespace.
+    let own = root.join(format!("{DIRECTORY}-{}", netns::current_cookie()?));
+    // The daemon needs no writable tree. On its root, these programs do nothing: their maps name no namespace.
+    let cgroup = if std::fs::create_dir(&own).is_ok() { &own } else { &root };
+    let attached = plane.attach_cgroup(cgroup).map_err(TrialError::from);
     let result = attached.and_then(|()| read_back(plane, SOCKET_PROGRAM, 0));
-    // The next trial reuses a cgroup that is left behind.
-    let _ = std::fs::remove_dir(&cgroup);
+    let _not_created = std::fs::remove_dir(&own);
     result
 }
 
