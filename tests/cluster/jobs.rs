@@ -108,6 +108,9 @@ pub(crate) fn keep_their_exit_code_while_the_engine_restarts(lab: &Lab) {
     wait_for("the end of the task", || !task().starts_with("Running"));
 
     let kernel_knows = process.exit_code().is_some();
+    if !kernel_knows {
+        println!("left out: exit code of a job without its engine: this kernel does not keep it");
+    }
     let task = task();
     assert!(
         task.starts_with("Complete") || !kernel_knows && task.contains("was stopped"),

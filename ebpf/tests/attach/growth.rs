@@ -14,6 +14,7 @@ use swarmnet_ebpf::program::{AttachMode, Dataplane, Options};
 use swarmnet_ebpf::{conntrack, sizes};
 
 use crate::lab::{Lab, TASKS, inside};
+use crate::left_out::leave_out;
 use crate::takeover::Kept;
 use crate::traffic::DEADLINE;
 use crate::{mesh_works, overlay_works, vip_works};
@@ -64,7 +65,15 @@ fn flows(lab: &Lab) -> usize {
 #[test]
 #[ignore = "needs root; run by make test"]
 fn the_maps_of_an_idle_node_are_small_with_any_memory() {
-    let bytes: u32 = Lab::new("gm", AttachMode::Auto).hosts[0].run(|_| {
+    let lab = Lab::new("gm", AttachMode::Auto);
+    let empty_map_bytes = lab.hosts[0].run(|_| fdinfo(pins().map(MapId::Bans), "memlock:"));
+    if empty_map_bytes >= MapId::Bans.spec().max_entries {
+        return leave_out(
+            "memory of idle maps",
+            "this kernel reports the size of a full map instead",
+        );
+    }
+    let bytes: u32 = lab.hosts[0].run(|_| {
         let options = Options {
             bpffs: "/sys/fs/bpf/idle".into(),
             sizes: sizes::for_memory(1_024 << 30),

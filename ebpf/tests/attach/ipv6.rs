@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::alias::{host_alias, is_client6_alias};
+use swarmnet_ebpf::features::can_set_socket_errors;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
 
@@ -178,7 +179,9 @@ fn the_host_calls_its_own_addresses_and_its_programs_keep_their_clients() {
         assert_eq!(ask(&lab, "h1", to), Ok(to.parse().unwrap()));
     }
     let latecomer = inside(&lab.ns("h1"), || TcpListener::bind(PORT).map(drop));
-    assert_eq!(latecomer.unwrap_err().kind(), ErrorKind::AddrInUse);
+    let refusal =
+        if can_set_socket_errors() { ErrorKind::AddrInUse } else { ErrorKind::PermissionDenied };
+    assert_eq!(latecomer.unwrap_err().kind(), refusal);
     // The agent writes these entries for a program that had the port first.
     for proto in [6, 17] {
         let addr = Be32::new(host_alias("fd20::100".parse().unwrap()));

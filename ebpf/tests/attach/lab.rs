@@ -190,7 +190,9 @@ impl Host {
 }
 
 fn sizes() -> std::collections::BTreeMap<MapId, u32> {
-    [(MapId::Ct, 8192), (MapId::SockRev, 1024), (MapId::Lflags, 64)].into()
+    // Each CPU keeps free entries of an LRU table for itself.
+    let cpus = u32::try_from(aya::util::online_cpus().unwrap().len()).unwrap();
+    [(MapId::Ct, 8192), (MapId::SockRev, 512 * cpus.max(2)), (MapId::Lflags, 64)].into()
 }
 
 impl Lab {

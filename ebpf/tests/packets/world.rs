@@ -20,15 +20,17 @@ pub(crate) const T2: u32 = 13;
 pub(crate) const TG: u32 = 21;
 pub(crate) const BG: u32 = 22;
 pub(crate) const UP: u32 = 2;
-pub(crate) const VX: u32 = 5;
+/// One test creates this device and the next. Tunnel modules take the first indexes of every namespace.
+pub(crate) const VX: u32 = 105;
 /// VXLAN device of the encrypted tunnel.
-pub(crate) const WX: u32 = 9;
+pub(crate) const WX: u32 = 109;
 pub(crate) const HOST: u32 = 6;
 pub(crate) const HOSTP: u32 = 7;
 /// Leads to the resolver.
 pub(crate) const RESOLVER_IF: u32 = 8;
 pub(crate) const OVERLAY: u32 = 4096;
 pub(crate) const OTHER: u32 = 4097;
+/// One test creates this device and the next. Tunnel modules take the first indexes of every namespace.
 pub(crate) const VXLAN_PORT: u16 = 4789;
 pub(crate) const VIP_SVC: u32 = 1;
 pub(crate) const MESH_SVC: u32 = 2;
@@ -69,6 +71,8 @@ fn private_bpffs(dir: &Path) {
 
 pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
     use MapId as M;
+    // Each CPU keeps free entries of an LRU table for itself.
+    let cpu_pairs = aya::util::online_cpus().unwrap().len().div_ceil(2) as u32;
     [
         (M::Eps, 64),
         (M::Slots, 4096),
@@ -77,9 +81,9 @@ pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
         (M::PolicyOpen, 256),
         (M::MeshLocal, 64),
         (M::Ct, flows),
-        (M::CtNew, flows),
-        (M::Frags, 1024),
-        (M::SockRev, 1024),
+        (M::CtNew, flows * cpu_pairs.div_ceil(4)),
+        (M::Frags, 1024 * cpu_pairs),
+        (M::SockRev, 1024 * cpu_pairs),
         (M::DnsClients, 64),
         (M::Lflags, 64),
         (M::SvcStats, 16),
