@@ -16,14 +16,16 @@ project=$PWD
 PROFILE=${PROFILE:-release}
 CARGO=${CARGO:-cargo}
 [ "$PROFILE" != dev ] || export RUSTC_WORKSPACE_WRAPPER=clippy-driver # as in the gate's build
-[ "$(id -u)" = 0 ] || SUDO=${SUDO:-sudo}
+[ "$(id -u)" = 0 ] || SUDO=${SUDO:-sudo --preserve-env=DEBIAN_MIRROR,SWARMNET_LAB_ENGINE,SWARMNET_LAB_ATTACH_MODE}
 . tests/prepare.sh
 $INSTALL test kernels emulated-lab
+# Downloads by root would block later commands of the user.
+[ -z "${SUDO:-}" ] || fetch_kernels "$kernel"
 
 # With ICOUNT, the deadlines of the tests do not depend on the speed of the emulation.
 in_machine() { # program, arguments
     as_root env HOST_FILES=1 ICOUNT="${ICOUNT-1}" SECONDS_MAX="${SECONDS_MAX:-36000}" CPUS="${CPUS:-}" \
-        MODULES="${MODULES:-}" "$project/tests/kernels/run-on.sh" "$kernel" "$@"
+        CPU_MODEL="${CPU_MODEL:-}" MODULES="${MODULES:-}" "$project/tests/kernels/run-on.sh" "$kernel" "$@"
 }
 
 # Prints the directory and the path of each test program.
