@@ -194,14 +194,25 @@ pub(crate) fn at_one_address_allow_the_binds_that_docker_allows(lab: &Lab) {
     }
     assert!(differences.is_empty(), "{differences:#?}");
 
-    let _listeners = [("[::]:8100", None), ("0.0.0.0:8100", Some("eth0"))]
-        .map(|(address, device)| bind_on_node(lab, Type::STREAM, address, device).unwrap());
-    lab.restart_daemon("node01");
-    lab.create("--name later --constraint node.hostname==node01 -p 8110:80 whoami");
-    assert_contains(&lab.curl("node01", "http://127.0.0.1:8100/"), "Hostname");
-    assert!(is_refused(&bind_on_node(lab, Type::STREAM, "127.0.0.1:8100", None)));
-    let status = lab.sh("node01", "swarmnet status").text();
-    assert!(!status.contains("8100"), "{status}");
+    keep_their_ports_beside_allowed_sockets(lab);
+}
+
+fn keep_their_ports_beside_allowed_sockets(lab: &Lab) {
+    let sockets = [("[::]:8100", None), ("0.0.0.0:8100", Some("eth0")), ("0.0.0.0:8102", None)];
+    let _listeners =
+        sockets.map(|(address, device)| bind_on_node(lab, Type::STREAM, address, device).unwrap());
+    // Each new port makes the node look at all listeners again: the first daemon, and then its successor.
+    for port in [8_110, 8_111] {
+        lab.create(&format!(
+            "--name later{port} --constraint node.hostname==node01 -p {port}:80 whoami"
+        ));
+        assert_contains(&lab.curl("node01", "http://127.0.0.1:8100/"), "Hostname");
+        assert_contains(&lab.curl("client", "http://[fd20::110]:8102/"), "Hostname");
+        assert!(is_refused(&bind_on_node(lab, Type::STREAM, "127.0.0.1:8100", None)));
+        let status = lab.sh("node01", "swarmnet status").text();
+        assert!(!status.contains("8100"), "{status}");
+        lab.restart_daemon("node01");
+    }
 }
 
 /// Returns type, address and interface of sockets that a program of node01 may bind.
@@ -212,6 +223,8 @@ fn socket_kinds() -> Vec<(Type, &'static str, Option<&'static str>)> {
             kinds.extend([None, Some("lo"), Some("eth0")].map(|device| (kind, host, device)));
         }
     }
+    // The kernel allows this address only on its own interface.
+    kinds.retain(|(_, host, device)| (*host, *device) != ("[::1]", Some("eth0")));
     kinds
 }
 

@@ -160,7 +160,7 @@ impl PortOwners {
     }
 
     fn see(&mut self, listener: &Listener, now: Instant) {
-        let Listener { protocol, address, port, inode } = *listener;
+        let Listener { protocol, address, port, inode, .. } = *listener;
         let new = || {
             let program = Program::default();
             let owner =
@@ -281,7 +281,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     fn listener((protocol, port): PortId, inode: u32) -> Listener {
-        Listener { protocol, address: Ipv4Addr::UNSPECIFIED, port, inode }
+        Listener { inode, ..Listener::unknown(protocol, port) }
     }
 
     struct Host {

@@ -27,6 +27,8 @@ const NLM_F_DUMP: u16 = 0x300;
 /// `struct inet_diag_msg`; attributes follow.
 const ANSWER: usize = 72;
 const INODE_IN_ANSWER: usize = 68;
+/// Position of `idiag_if` in the id of a socket.
+const INTERFACE_IN_ID: usize = 36;
 const INET_DIAG_INFO: u16 = 2;
 const INET_DIAG_SKV6ONLY: u16 = 11;
 /// Offset of `idiag_ext`, which has a bit for each wanted attribute.
@@ -85,12 +87,23 @@ pub struct Listener {
     pub port: u16,
     /// Inode, by which `/proc` shows the owning program; 0 for a socket of the kernel.
     pub inode: u32,
+    /// Index of the interface that the socket is bound to; 0: none.
+    pub device: u32,
+    /// True for a socket at `::` that receives both IP versions. Its `address` is 0.0.0.0.
+    pub is_dual_stack: bool,
 }
 
 impl Listener {
     /// Returns the listener on a port that is in use, for kernels that cannot list sockets.
     pub fn unknown(protocol: u8, port: u16) -> Self {
-        Self { protocol, address: Ipv4Addr::UNSPECIFIED, port, inode: 0 }
+        Self {
+            protocol,
+            address: Ipv4Addr::UNSPECIFIED,
+            port,
+            inode: 0,
+            device: 0,
+            is_dual_stack: false,
+        }
     }
 }
 
@@ -242,7 +255,9 @@ pub fn listener(body: &[u8], protocol: u8) -> Option<Listener> {
     };
     let port = u16::from_be_bytes(array(&id, 0)?);
     let inode = u32::from_ne_bytes(array(body, INODE_IN_ANSWER)?);
-    Some(Listener { protocol, address, port, inode })
+    let device = u32::from_ne_bytes(array(&id, INTERFACE_IN_ID)?);
+    let is_dual_stack = *body.first()? == AF_INET6 && address.is_unspecified();
+    Some(Listener { protocol, address, port, inode, device, is_dual_stack })
 }
 
 /// Reads the local port of a socket of either family.
@@ -323,10 +338,11 @@ mod tests {
 
     #[test]
     fn a_listener_of_ipv6_takes_ipv4_unless_it_says_otherwise() {
-        let all = Listener { protocol: TCP, address: [0; 4].into(), port: 22, inode: 4711 };
+        let all = Listener { inode: 4711, ..Listener::unknown(TCP, 22) };
         let read = |address, v6only| listener(&bound(address, v6only), TCP);
-        assert_eq!(read(Ipv6Addr::UNSPECIFIED, Some(0)), Some(all));
-        assert_eq!(read(Ipv6Addr::UNSPECIFIED, None), Some(all));
+        let dual_stack = Listener { is_dual_stack: true, ..all };
+        assert_eq!(read(Ipv6Addr::UNSPECIFIED, Some(0)), Some(dual_stack));
+        assert_eq!(read(Ipv6Addr::UNSPECIFIED, None), Some(dual_stack));
         let by_alias = |address| Some(Listener { address: host_alias(address), ..all });
         assert_eq!(read(Ipv6Addr::UNSPECIFIED, Some(1)), by_alias(Ipv6Addr::UNSPECIFIED));
         let own = Ipv4Addr::new(10, 0, 0, 1);

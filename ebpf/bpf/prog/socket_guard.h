@@ -12,6 +12,7 @@
 #define SOCK_REFUSE 0
 #define SOCK_ALLOW 1
 #define ADDRESS_IN_USE 98 /* EADDRINUSE */
+#define PLACEHOLDER_MARK 0x73776e70 /* of the daemon's own sockets; only a privileged process can set a mark */
 #define MAPPED_PREFIX bpf_htonl(0x0000ffff)
 
 /* 1 if a program can choose the error of a call (Linux 6.1); else it is EPERM. Set at load and frozen. */
@@ -59,7 +60,9 @@ static __always_inline int guard_bind4(struct bpf_sock_addr *ctx, __be32 addr)
 {
 	__u32 device = ctx->sk->bound_dev_if;
 
-	return device ? guard_bind(ctx, addr ?: bpf_htonl(device)) : SOCK_ALLOW;
+	if (!device || ctx->sk->mark == PLACEHOLDER_MARK)
+		return SOCK_ALLOW;
+	return guard_bind(ctx, addr ?: bpf_htonl(device));
 }
 
 SEC("cgroup/bind4")

@@ -95,7 +95,7 @@ mod tests {
         let listener = TcpListener::bind("0.0.0.0:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let address = Ipv4Addr::UNSPECIFIED;
-        let other = Listener { protocol: TCP, address, port, inode: 7 };
+        let other = Listener { address, inode: 7, ..Listener::unknown(TCP, port) };
         let mut placeholders = Placeholders::default();
         let refused = claim_beside(&mut placeholders, &[other], port).unwrap_err();
         assert_eq!(refused, format!("port {port}/tcp of this node is in use by another program"));

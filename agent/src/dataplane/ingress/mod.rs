@@ -21,6 +21,7 @@ pub mod observe;
 pub mod placeholder;
 pub mod plan;
 pub mod port_addresses;
+pub mod port_scope;
 pub mod served_ports;
 pub mod uplinks;
 

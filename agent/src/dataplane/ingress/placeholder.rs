@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 use nix::sys::stat::fstat;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+use swarmnet_ebpf::abi::PLACEHOLDER_MARK;
 
 use crate::netlink::diag_message::{TCP, UDP};
 use crate::netlink::nft_rules::PortAddress;
@@ -39,7 +40,9 @@ impl Placeholders {
             self.let_go(in_the_way);
         }
         if let Entry::Vacant(place) = self.held.entry(at) {
-            let socket = place.insert(bind(at)?).as_ref().filter(|_| at.protocol == TCP);
+            let bound =
+                bind(at).or_else(|error| bind_beside_other_devices(at).map(Some).ok_or(error))?;
+            let socket = place.insert(bound).as_ref().filter(|_| at.protocol == TCP);
             if let Some(Err(error)) = socket.map(show_as_listener) {
                 tracing::debug!(%error, %at, "the published port is missing among the listeners");
             }
@@ -87,6 +90,18 @@ impl Placeholders {
 fn show_as_listener(socket: &Socket) -> io::Result<()> {
     socket.bind_device(Some(super::HOST_PEER.as_bytes()))?;
     socket.listen(0)
+}
+
+/// Binds a TCP socket at one address, although a program listens on all addresses of another interface.
+fn bind_beside_other_devices(at: PortAddress) -> Option<Socket> {
+    if at.protocol != TCP || at.address.is_unspecified() {
+        return None;
+    }
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
+    socket.bind_device(Some(super::HOST_PEER.as_bytes())).ok()?;
+    socket.set_mark(PLACEHOLDER_MARK).ok()?;
+    socket.bind(&SocketAddrV4::new(at.address, at.port).into()).ok()?;
+    Some(socket)
 }
 
 /// Binds a socket; `None` for protocols without placeholders.

@@ -11,12 +11,13 @@ use swarmnet_ebpf::alias::{host_alias, is_host_alias};
 use super::ipv6;
 use crate::dataplane::inputs::Inputs;
 use crate::host_ports::port_owners::PortId;
+use crate::netlink::diag_message::TCP;
 use crate::netlink::nft_rules::PortAddress;
 
 /// Highest number of placeholder sockets per port: a port that is not served at all addresses has
 /// one per address, and some systems keep thousands of addresses.
 const HELD_MAX: usize = 64;
-const LOOPBACK_INDEX: u32 = 1;
+pub(super) const LOOPBACK_INDEX: u32 = 1;
 
 /// Addresses of one published port; zero stands for every address that is not named, and an
 /// alias for an IPv6 address.
@@ -62,8 +63,11 @@ impl PortAddresses {
                 .filter(|(address, _)| is_wanted(address.addr().into()))
                 .chain(at_loopback.then_some(loopback));
             let bound = served.clone().filter_map(on_device).collect();
-            let mut guarded: Vec<_> =
-                served.clone().filter_map(|(_, device)| device_key(*device)).collect();
+            let mut guarded = Vec::new();
+            // The placeholder of a UDP port conflicts with these sockets by itself.
+            if id.0 == TCP {
+                guarded.extend(served.clone().filter_map(|(_, device)| device_key(*device)));
+            }
             let mut published: Vec<_> = served.map(|(address, _)| *address).collect();
             let mut aliases = ipv6::local_addrs(&inputs.snapshot.ipv6);
             aliases.retain(|_, address| is_wanted(address.addr().into()));

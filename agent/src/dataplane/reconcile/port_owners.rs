@@ -1,7 +1,7 @@
 //! Updates the owners of published ports: finds the host's listening programs, and writes them down
 //! for the next daemon and for `swarmnet debug ingress`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,6 +14,7 @@ use tokio::task::spawn_blocking;
 
 use crate::dataplane::ingress::desired;
 use crate::dataplane::ingress::placeholder::Placeholders;
+use crate::dataplane::ingress::port_scope::PortScope;
 use crate::dataplane::inputs::Inputs;
 use crate::dataplane::kernel::Kernel;
 use crate::dataplane::node_rules::NodeRules;
@@ -41,6 +42,8 @@ pub(super) struct HostPorts {
     /// Inodes of the sockets with which programs took ports of the mesh between two daemons; `None`
     /// before the first pass.
     latecomers: Option<BTreeSet<u32>>,
+    /// Ports that were published only at some addresses in the last pass.
+    scopes: BTreeMap<PortId, PortScope>,
 }
 
 impl HostPorts {
@@ -53,6 +56,7 @@ impl HostPorts {
             directory: directory.to_path_buf(),
             owners,
             latecomers: None,
+            scopes: BTreeMap::new(),
         }
     }
 
@@ -84,6 +88,7 @@ impl HostPorts {
         if published.is_empty() && self.port_owners.is_empty() {
             return;
         }
+        self.scopes = PortScope::of_all(inputs);
         let listeners = self.listeners(&published, &served);
         self.follow_listeners(&published, &listeners).await;
         self.leave_owned_ports(rules);
@@ -111,7 +116,10 @@ impl HostPorts {
     }
 
     fn may_own_port(&self, listener: &Listener) -> bool {
-        let Listener { protocol, address, port, inode } = *listener;
+        let Listener { protocol, address, port, inode, .. } = *listener;
+        if self.scopes.get(&(protocol, port)).is_some_and(|scope| scope.excludes(listener)) {
+            return false;
+        }
         let is_beside_placeholder =
             self.placeholders.overlaps(PortAddress { protocol, port, address })
                 && !self.port_owners.knows(listener);
