@@ -35,10 +35,19 @@ fn two_cpus_that_compete_for_one_slot_lose_no_connection() {
     let ports = ports_of_one_slot(&world);
     let sent =
         |port, flags| arrival(&world, "b", &format!("tcp 10.0.1.4:{port} > 10.0.1.5:80 {flags}"));
-    let segments: Vec<_> =
-        ports.iter().flat_map(|port| [sent(port, "S"), sent(port, "A")]).collect();
+    // Every second connection is reset, so that the next one may overwrite it.
+    let segments: Vec<_> = ports
+        .chunks(2)
+        .flat_map(|pair| {
+            [sent(pair[0], "S"), sent(pair[0], "A"), sent(pair[1], "S"), sent(pair[1], "R")]
+        })
+        .collect();
     let receiver = world.plane.runner(Hook::Tunnel, false).unwrap();
     let is_answer_delivered = |port: u16| {
+        // Without these counters, the node cannot guess the direction of a connection that it has lost.
+        for key in world.maps.keys::<FlowStats>().unwrap() {
+            world.maps.delete::<FlowStats>(&key).unwrap();
+        }
         let answer = arrival(&world, "net 1 4096", &format!("tcp 10.0.1.5:80 > 10.0.1.4:{port} A"));
         world.run(&receiver, answer).starts_with("peer b")
     };
@@ -50,11 +59,7 @@ fn two_cpus_that_compete_for_one_slot_lose_no_connection() {
                 scope.spawn(|| send_on(&world, *cpu, &start, own));
             }
         });
-        // Without these counters, the node cannot guess the direction of a connection that it has lost.
-        for key in world.maps.keys::<FlowStats>().unwrap() {
-            world.maps.delete::<FlowStats>(&key).unwrap();
-        }
-        for port in &ports {
+        for port in ports.iter().step_by(2) {
             assert!(
                 is_answer_delivered(*port),
                 "round {round}: the connection from port {port} is lost"

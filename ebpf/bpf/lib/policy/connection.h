@@ -218,7 +218,7 @@ static __always_inline int judge(struct exchange *x)
 		return FLOW_ALLOWED;
 	x->key.task = own->identity.task;
 	slot = recent_slot(&x->key);
-	if (slot && holds_connection(slot, &x->key))
+	if (slot && holds_connection(slot, recent_state(slot), &x->key))
 		write_back(slot);
 	if (x->key.proto != IPPROTO_TCP || !x->sample.opens)
 		known = table_lookup(policy_ct, &x->key);

@@ -101,6 +101,7 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	struct policy_ct_key key = {};
 	struct recent_connection *slot;
 	struct policy_ct *known;
+	__u32 state;
 
 	if (!own || (e->from && e->to) || p->proto != IPPROTO_TCP || p->err | e->sample.bytes | e->sample.opens)
 		return 0;
@@ -108,12 +109,12 @@ CHECKED_ONCE int is_established(const struct pkt *p, const struct ends *e, const
 	key.peer_task = remote->identity.task;
 	fill_key(&key, p, e, !e->from);
 	slot = recent_slot(&key);
-	if (slot && holds_connection(slot, &key)) {
-		if (!is_still_allowed(&slot->known, own, remote) || !is_still(remote, vni, key.peer))
-			return 0;
-		note_segment(slot, p->tcp, !e->from);
-		return 1;
-	}
+	if (!slot)
+		return 0;
+	state = recent_state(slot);
+	if (holds_connection(slot, state, &key))
+		return is_still_allowed(&slot->known, own, remote) && is_still(remote, vni, key.peer) &&
+		       note_segment(slot, state, p->tcp, !e->from);
 	if (p->tcp & (TCP_FIN | TCP_RST))
 		return 0;
 	known = table_lookup(policy_ct, &key);

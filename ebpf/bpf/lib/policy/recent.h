@@ -3,6 +3,9 @@
  * recent.h: write-back cache in front of `policy_ct` and `policy_open`, for the new TCP connections of
  * endpoints with a policy. A short connection begins and ends in its slot, and touches no hash table. A
  * connection moves to the tables when another one needs the slot, or when a packet needs a full verdict.
+ *
+ * Another CPU may refill a slot at any time. So a reader takes the state first, and trusts what it reads
+ * afterwards only if the state, which counts the refills, is still the same.
  */
 #ifndef SWN_RECENT_H
 #define SWN_RECENT_H
@@ -17,6 +20,7 @@ enum recent_state {
 	RECENT_FIN_IN = 8,
 	RECENT_FIN_OUT = 16,
 	RECENT_CLOSED = RECENT_FIN_IN | RECENT_FIN_OUT,
+	RECENT_FLAGS = 0xff, /* the higher bits count the connections that the slot has had */
 };
 
 static __always_inline struct recent_connection *recent_slot(const struct policy_ct_key *key)
@@ -27,27 +31,43 @@ static __always_inline struct recent_connection *recent_slot(const struct policy
 	return bpf_map_lookup_elem(&policy_recent, &index);
 }
 
-static __always_inline int holds_connection(const struct recent_connection *slot, const struct policy_ct_key *key)
+static __always_inline __u32 recent_state(const struct recent_connection *slot)
+{
+	__u32 state;
+
+	barrier();
+	state = *(volatile const __u32 *)&slot->state;
+	barrier();
+	return state;
+}
+
+/* Returns 0 if the slot's state is no longer `from`. */
+static __always_inline int change_state(struct recent_connection *slot, __u32 from, __u32 to)
+{
+	return __sync_val_compare_and_swap(&slot->state, from, to) == from;
+}
+
+static __always_inline int holds_connection(const struct recent_connection *slot, __u32 state,
+					    const struct policy_ct_key *key)
 {
 	const struct policy_ct_key *held = &slot->key;
 
-	return slot->state & RECENT_USED &&
+	return state & RECENT_USED &&
 	       !((held->task ^ key->task) | (held->peer_task ^ key->peer_task) | (held->peer ^ key->peer) |
 		 (held->port ^ key->port) | (held->peer_port ^ key->peer_port) | (held->proto ^ key->proto) |
 		 (held->is_ipv6 ^ key->is_ipv6) | (held->lidx ^ key->lidx));
 }
 
-/* Updates the state of a cached connection for an allowed segment. */
-static __always_inline void note_segment(struct recent_connection *slot, __u32 tcp, int inbound)
+/* Updates the state of a cached connection for an allowed segment; returns 0 if it is no longer `before`. */
+static __always_inline int note_segment(struct recent_connection *slot, __u32 before, __u32 tcp, int inbound)
 {
-	__u32 state = tcp & TCP_SYN ? 0 : RECENT_ESTABLISHED;
+	__u32 state = before | (tcp & TCP_SYN ? 0 : RECENT_ESTABLISHED);
 
 	if (tcp & TCP_FIN)
 		state |= inbound ? RECENT_FIN_IN : RECENT_FIN_OUT;
 	if (tcp & TCP_RST)
 		state |= RECENT_CLOSED;
-	if (state & ~slot->state)
-		__sync_fetch_and_or(&slot->state, state);
+	return state == before ? recent_state(slot) == before : change_state(slot, before, state);
 }
 
 /* Moves the connection in a slot to the tables, in the state that `track_open` would have left. */
@@ -55,26 +75,30 @@ CHECKED_ONCE int write_back(struct recent_connection *slot)
 {
 	struct recent_connection *copy = SCRATCH(SCRATCH_LEAF, struct recent_connection);
 	struct policy_open open = {};
+	__u32 before;
 
 	if (!slot || !copy)
 		return 0;
+	/* These two change nothing, but order the reads on every kind of CPU. */
+	before = __sync_val_compare_and_swap(&slot->state, 0, 0);
 	*copy = *slot;
-	if (!(copy->state & RECENT_USED))
+	copy->state = __sync_val_compare_and_swap(&slot->state, 0, 0);
+	if (!(before & copy->state & RECENT_USED) || (before ^ copy->state) & ~RECENT_FLAGS)
 		return 0;
 	open.side = copy->known.side;
 	open.expires = copy->known.expires;
 	open.share = copy->share;
 	if (copy->state & RECENT_ESTABLISHED)
 		copy->known.expires = 0;
-	if (copy->state == (RECENT_USED | RECENT_ESTABLISHED) && charge_share(&policy_shares, open.share, 1) &&
+	if ((copy->state & RECENT_FLAGS) == (RECENT_USED | RECENT_ESTABLISHED) &&
+	    charge_share(&policy_shares, open.share, 1) &&
 	    table_update(policy_open, &copy->key, &open, BPF_NOEXIST)) {
 		charge_share(&policy_shares, open.share, -1);
 		copy->known.expires = open.expires; /* the next packet tries again */
 	}
 	table_update(policy_ct, &copy->key, &copy->known, BPF_ANY);
 	/* The slot is released last, so that packets on other CPUs always find the connection. */
-	if (holds_connection(slot, &copy->key))
-		__sync_fetch_and_and(&slot->state, ~RECENT_USED);
+	change_state(slot, copy->state, copy->state & ~RECENT_USED);
 	return 0;
 }
 
@@ -89,20 +113,20 @@ static __always_inline int cache_connection(const struct policy_ct_key *key, con
 					    __u32 share)
 {
 	struct recent_connection *slot = recent_slot(key);
-	__u32 state;
+	__u32 state, next;
 
 	if (!slot)
 		return 0;
 	if (is_occupied(slot->state))
 		write_back(slot);
-	state = *(volatile __u32 *)&slot->state;
-	if (is_occupied(state) || state & RECENT_LOCKED ||
-	    __sync_val_compare_and_swap(&slot->state, state, RECENT_LOCKED) != state)
+	state = recent_state(slot);
+	next = (state | RECENT_FLAGS) + 1;
+	if (is_occupied(state) || state & RECENT_LOCKED || !change_state(slot, state, next | RECENT_LOCKED))
 		return 0;
 	slot->key = *key;
 	slot->known = *known;
 	slot->share = share;
-	__sync_lock_test_and_set(&slot->state, RECENT_USED);
+	__sync_lock_test_and_set(&slot->state, next | RECENT_USED);
 	return 1;
 }
 
