@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -414,7 +414,7 @@ fn checkup(
     facts: &watch::Sender<Option<EngineFacts>>,
 ) -> Checkup {
     Checkup {
-        files: files(&config.files_dir, Arc::clone(&config.listeners), attacher),
+        files: files(config, attacher),
         daemon_checks: Arc::clone(&config.daemon_checks),
         hostname: config.daemon.hostname.clone(),
         state_dir: config.state_dir.clone(),
@@ -465,14 +465,10 @@ fn follower(
     )
 }
 
-fn files(
-    directory: &Path,
-    listeners: Arc<dyn ListenerStore>,
-    attacher: &NetworkAttacher,
-) -> Arc<FileStore> {
+fn files(config: &AgentConfig, attacher: &NetworkAttacher) -> Arc<FileStore> {
     let source = ManagerFileSource(Arc::clone(&attacher.managers));
-    let sockets = ApiSockets::new(listeners, Arc::clone(&attacher.managers));
-    Arc::new(FileStore::new(directory.to_owned(), Arc::new(source)).with_sockets(sockets))
+    let sockets = ApiSockets::new(Arc::clone(&config.listeners), Arc::clone(&attacher.managers));
+    Arc::new(FileStore::new(config.files_dir.clone(), Arc::new(source)).with_sockets(sockets))
 }
 
 /// Returns the stored statuses of tasks that are still assigned to this node.

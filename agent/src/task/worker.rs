@@ -33,6 +33,8 @@ const CHANGES_MAX: usize = 8;
 const LONG_CHANGE: Duration = Duration::from_secs(5);
 /// Most containers in their grace period at the same time: waiting costs little.
 const STOPS_MAX: usize = 256;
+/// Stands for an error whose secrets cannot be masked, because they are gone after a reboot.
+const WITHHELD: &str = "see `docker inspect` of the container for the error";
 
 /// State of a task between steps; after a restart of the daemon, rebuilt from the engine.
 #[derive(Clone, Debug, Default)]
@@ -192,8 +194,10 @@ impl Worker {
                 self.restore_exit_code(job, &mut facts.state);
                 // Also for a running container: the mask must exist before the task's files are removed.
                 let mask = self.mask(job);
-                if let ContainerState::Exited { error, .. } = &mut facts.state {
-                    *error = mask.apply(error);
+                if let ContainerState::Exited { error, .. } = &mut facts.state
+                    && !error.is_empty()
+                {
+                    *error = mask.map_or_else(|| WITHHELD.to_owned(), |mask| mask.apply(error));
                 }
                 job.memory.container = Some(facts.id.clone());
                 job.memory.networks = Some(facts.networks.clone());
@@ -208,8 +212,8 @@ impl Worker {
     }
 
     /// Returns the mask for errors of the engine, which may quote a variable with a secret.
-    fn mask(&self, job: &Job) -> Arc<SecretMask> {
-        job.task.as_ref().and_then(|task| self.preparer.files.mask(task)).unwrap_or_default()
+    fn mask(&self, job: &Job) -> Option<Arc<SecretMask>> {
+        self.preparer.files.mask(job.task.as_ref()?)
     }
 
     /// Keeps a handle of a running process, and asks the kernel for an exit code that the engine has lost.
@@ -366,7 +370,8 @@ impl Worker {
         reason: Option<TaskReason>,
         time_limit: Duration,
     ) -> ActionResult {
-        let text = self.mask(job).apply(&chain(blocker));
+        // There is no mask before the secrets have arrived.
+        let text = self.mask(job).unwrap_or_default().apply(&chain(blocker));
         let since = *job.memory.hindered_since.get_or_insert_with(Instant::now);
         if job.goal.is_end() || since.elapsed() < time_limit {
             self.hinder(job, &text);

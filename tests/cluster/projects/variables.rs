@@ -1,5 +1,7 @@
 //! Secrets in environment variables.
 
+use swarmnet_model::defaults::TASK_FILES;
+
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, wait_for};
 
 const MARKER: &str = "hunter2-marker";
@@ -57,6 +59,10 @@ pub(crate) fn secrets_are_masked_in_reports(lab: &Lab) {
         lab.docker("service ps --no-trunc unstarted").contains("stat /***")
     });
     assert!(!lab.lab(&["logs", "node01", "daemon"]).text().contains(MARKER));
+
+    let files = format!("find {TASK_FILES} -type f");
+    wait_for("the removal of the secrets", || lab.sh("node01", &files).stdout.is_empty());
+    assert_contains(&status(), "bad login ***");
 
     // The next daemon has never seen the secrets of the ended tasks.
     lab.restart_daemon("node01");
