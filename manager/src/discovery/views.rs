@@ -220,7 +220,10 @@ impl NodeViews {
             let Some(id) = old.or(new).map(|service| service.id.clone()) else { continue };
             let publishes =
                 |service: Option<&Arc<Service>>| service.is_some_and(|s| plan::publishes(s));
-            if publishes(old) != publishes(new) {
+            let floats = |service: Option<&Arc<Service>>| {
+                service.is_some_and(|service| service.spec.options().floating.is_some())
+            };
+            if publishes(old) != publishes(new) || floats(old) != floats(new) {
                 let tasks = self.tables.tasks.of(&id).map(|task| task.id.clone());
                 changed.items.extend(tasks.map(ItemKey::Backend));
             }
