@@ -46,7 +46,7 @@ pub(super) const TABLE: &[Row] = &[
     Row { parent: "services.*", keys: "labels", fate: Translated("container labels; `swarmnet.` labels move to the service") },
     Row { parent: "services.*", keys: "tmpfs", fate: Translated("a mount of type `tmpfs`") },
     Row { parent: "services.*", keys: "platform", fate: Translated("a constraint on the architecture") },
-    Row { parent: "services.*", keys: "expose", fate: Dropped("services on a common network reach all ports of each other") },
+    Row { parent: "services.*", keys: "expose", fate: Dropped("services on a common network reach all ports of each other, but a proxy sees only the image's `EXPOSE`; give Traefik the label `traefik.http.services.NAME.loadbalancer.server.port`") },
     Row { parent: "services.*", keys: "attach develop", fate: Dropped("it applies only to `docker compose`") },
     Row { parent: "services.*", keys: "annotations", fate: Dropped("use labels") },
     Row { parent: "services.*", keys: "pull_policy pull_refresh_after", fate: Dropped("a tag is resolved when it changes; `docker service update --image` resolves it again") },
