@@ -390,6 +390,10 @@ pub(crate) fn hide_own_mounts(container: &mut Value) {
             mounts.retain(|mount| !ours(mount["Source"].as_str(), mount[target].as_str()));
         }
     }
+    if let Some(host) = container.get_mut("HostConfig").and_then(Value::as_object_mut) {
+        // Docker omits an empty list.
+        host.retain(|key, value| key != "Mounts" || *value != json!([]));
+    }
     let Some(binds) = container.pointer_mut("/HostConfig/Binds") else { return };
     let Some(list) = binds.as_array_mut() else { return };
     list.retain(|bind| {
@@ -613,7 +617,7 @@ mod tests {
         });
         hide_own_mounts(&mut container);
         let shown = json!({
-            "HostConfig": {"Binds": null, "Mounts": []},
+            "HostConfig": {"Binds": null},
             "Mounts": [{"Source": "/a", "Destination": "/b"}],
         });
         assert_eq!(container, shown);
