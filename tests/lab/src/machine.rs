@@ -5,13 +5,14 @@
 //! programs above all, is the machine's.
 
 use std::fs;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sched::{CloneFlags, unshare};
-use nix::unistd::sethostname;
+use nix::mount::{MntFlags, MsFlags, mount, umount, umount2};
+use nix::sched::{CloneFlags, CpuSet, sched_getaffinity, sched_setaffinity, unshare};
+use nix::unistd::{Pid, sethostname};
 
 use crate::cgroup;
 use crate::hosts::{GATEWAY, hosts_file};
@@ -48,14 +49,36 @@ pub(crate) fn prepare_disk(lab: &Lab, spec: &Spec, host: &Host) -> Result<()> {
     fs::write(etc.join("resolv.conf"), resolver).context("writing resolv.conf")
 }
 
+/// Enters a private mount namespace that the present one can pin.
+///
+/// A namespace can pin only those with a higher id. Linux 6.18 takes ids from a range for each CPU, so
+/// inside a container, some CPUs give a lower one.
+fn unshare_mounts() -> Result<()> {
+    const ANY_FILE: &str = "/dev/null";
+    let outer = fs::File::open("/proc/self/ns/mnt")?;
+    let outer_path = format!("/proc/self/fd/{}", outer.as_raw_fd());
+    let allowed = sched_getaffinity(Pid::this())?;
+    for cpu in (0..CpuSet::count()).filter(|cpu| allowed.is_set(*cpu) == Ok(true)) {
+        let mut only = CpuSet::new();
+        only.set(cpu)?;
+        sched_setaffinity(Pid::this(), &only)?;
+        unshare(CloneFlags::CLONE_NEWNS)?;
+        mount(NOTHING, "/", NOTHING, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NOTHING)?;
+        // The new id is higher if the opposite pin fails.
+        if mount(Some(outer_path.as_str()), ANY_FILE, NOTHING, MsFlags::MS_BIND, NOTHING).is_err() {
+            break;
+        }
+        umount(ANY_FILE)?;
+    }
+    Ok(sched_setaffinity(Pid::this(), &allowed)?)
+}
+
 /// Makes the calling process, which must have one thread only, the first process of a host.
 pub(crate) fn enter_new(lab: &Lab, host: &str) -> Result<()> {
     cgroup::join(lab, host)?;
     namespace::enter_network(&lab.netns(host))?;
-    unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS)
-        .context("leaving the namespaces")?;
-    mount(NOTHING, "/", NOTHING, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NOTHING)
-        .context("making the host's mounts private")?;
+    unshare(CloneFlags::CLONE_NEWUTS).context("leaving the UTS namespace")?;
+    unshare_mounts().context("leaving the mount namespace")?;
     // The copies of names and pins would keep other hosts and other labs alive.
     // The folder of all labs may be a mount itself, such as a volume of a container.
     let is_of_lab = |path: &Path| path.starts_with(ROOT) && path != Path::new(ROOT);
