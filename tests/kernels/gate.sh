@@ -37,6 +37,7 @@ list_programs() { # options of cargo that choose test programs
 unit() { # parts of names
     # Timed tests need no root, and would measure the emulator.
     local options=(--ignored --color=never --skip=::slow:: --skip=::timed:: --skip=with_wireguard:: "$@")
+    options+=(--skip=release::) # needs no root either, but Debian's archive
     local programs directory program script=
     programs=$(list_programs --tests)
     while IFS=$'\t' read -r directory program; do
