@@ -135,10 +135,20 @@ fn bind_on_node(
     address: &str,
     device: Option<&'static str>,
 ) -> io::Result<Socket> {
+    bind_socket(lab, kind, address, device, true)
+}
+
+fn bind_socket(
+    lab: &Lab,
+    kind: Type,
+    address: &str,
+    device: Option<&'static str>,
+    reuses: bool,
+) -> io::Result<Socket> {
     let bind = move |address: SocketAddr| {
         let socket = Socket::new(Domain::for_address(address), kind, None)?;
-        socket.set_reuse_address(true)?;
-        socket.set_reuse_port(true)?;
+        socket.set_reuse_address(reuses)?;
+        socket.set_reuse_port(reuses)?;
         socket.bind_device(device.map(str::as_bytes))?;
         if address.is_ipv6() {
             socket.set_only_v6(true)?;
@@ -178,7 +188,14 @@ pub(crate) fn at_one_address_allow_the_binds_that_docker_allows(lab: &Lab) {
         let url = format!("http://{at}:{port}/");
         lab.await_page(client, &url);
         for (kind, host, device) in socket_kinds() {
-            let beside_docker = bind_on_node(lab, kind, &format!("{host}:{docker_port}"), device);
+            // With SO_REUSEADDR, any user could share the UDP socket of Docker's proxy. A service never shares.
+            let beside_docker = bind_socket(
+                lab,
+                kind,
+                &format!("{host}:{docker_port}"),
+                device,
+                kind == Type::STREAM,
+            );
             let beside_service = bind_on_node(lab, kind, &format!("{host}:{port}"), device);
             // Docker's proxy conflicts with this socket, although no client of the port could reach it.
             let is_on_other_device = kind == Type::STREAM
