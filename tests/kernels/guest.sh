@@ -60,7 +60,7 @@ attach() {
 }
 clsact() {
     attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram a_restart_keeps_flows \
-        detaching_removes another_tools_filter an_upgrade_with_other_layouts the_maps_of_an_idle_node
+        detaching_removes another_tools_filter an_upgrade_with_other_layouts the_maps_of_an_idle_node the_lru_table
     "$SWARMNET_TEST_DAEMON" daemon --attach-mode tcx 2>&1 | grep "this kernel has no tcx"
 }
 tcx() { attach all_walks_work_on_tcx detaching_removes; }

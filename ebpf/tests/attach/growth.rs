@@ -166,7 +166,10 @@ fn the_lru_table_of_an_earlier_release_stays_in_use() {
         let lru = load("/sys/fs/bpf/other").pins().map(MapId::CtNew);
         std::fs::rename(lru, pins().map(MapId::Ct)).unwrap();
         std::fs::remove_file(pins().outer_map(MapId::Ct)).unwrap();
-        plane.insert(load("/sys/fs/bpf")).other_sizes().to_vec()
+        let plane = plane.insert(load("/sys/fs/bpf"));
+        // As in a daemon. Loading replaces the programs of tcx links, but not those of clsact filters.
+        plane.take_over().unwrap();
+        plane.other_sizes().to_vec()
     });
     assert!(other_sizes.iter().any(|(map, _)| *map == MapId::Ct), "{other_sizes:?}");
     let _open = Kept::open(&lab, "c", "10.20.20.100:30000");
