@@ -282,7 +282,7 @@ impl Dataplane {
     }
 
     /// Removes all pins: programs are detached from tcx devices and cgroups, and maps are deleted.
-    /// Only for `swarm leave` and for the directory of a kernel trial.
+    /// Only for `swarm leave`.
     ///
     /// Clsact filters stay until their device is removed or [`Self::detach`] is called for it.
     ///

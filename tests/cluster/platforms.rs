@@ -187,3 +187,11 @@ pub(crate) fn host_gateway_is_the_engines(lab: &Lab) {
         lab.docker(&format!("run --rm --add-host host:host-gateway busybox {line}"))
     );
 }
+
+pub(crate) fn checks_of_a_host_overlap_and_leave_nothing(lab: &Lab) {
+    let checks = "swarmnet check-config & swarmnet check-config; wait";
+    let reports = lab.sh("node01", checks).stdout;
+    assert_eq!(reports.matches("loads all eBPF programs").count(), 2, "{reports}");
+    lab.sh("node01", "timeout --signal KILL 1 swarmnet check-config");
+    assert!(!lab.ok("node01", &["ls", "/sys/fs/bpf"]).contains("check"));
+}

@@ -6,6 +6,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
 use swarmnet_ebpf::abi::{Be32, ConfValue, Node, PROBE_WHOLE, Peer, Probe, VMAC};
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Conf, MapError, Maps, Nodes, Peers, Probes};
@@ -23,8 +25,7 @@ use crate::netlink::nft_rules::TableSpec;
 use crate::netlink::{Netlink, NetlinkError};
 use crate::probe::frame::datagram;
 
-/// Directory for the pins of the trial, apart from those of a running daemon.
-const DIRECTORY: &str = "swarmnet-check";
+const CGROUP_PREFIX: &str = "swarmnet-check";
 const ETHERNET_MTU: u32 = 1500;
 const VXLAN: &str = "check";
 const VETH: &str = "near";
@@ -40,6 +41,8 @@ pub enum TrialError {
     Programs(#[from] DataplaneError),
     #[error("working in a new network namespace")]
     Namespace(#[from] io::Error),
+    #[error("mounting a temporary BPF file system")]
+    Mount(#[source] nix::Error),
     #[error(transparent)]
     Device(#[from] NetlinkError),
     #[error(transparent)]
@@ -73,20 +76,27 @@ pub enum TunnelSource {
 /// # Errors
 /// Part of the trial that the kernel refused.
 pub fn try_kernel(bpffs: &Path, attach: Attach) -> Result<TunnelSource, TrialError> {
-    let directory = bpffs.join(DIRECTORY);
     let sizes = sizes::for_memory(sizes::memory_bytes());
     let options =
-        Options { bpffs: directory.clone(), mode: attach.mode(), sizes, ..Options::default() };
-    let result = in_new_namespace(async || {
+        Options { bpffs: bpffs.to_owned(), mode: attach.mode(), sizes, ..Options::default() };
+    in_new_namespace(async || {
+        mount_own_bpffs(bpffs).map_err(TrialError::Mount)?;
         let plane = Dataplane::load(&options)?;
         make_tunnel(&plane).await?;
         try_device_programs(&plane).await?;
         try_socket_programs(&plane)?;
         send_packets(&plane.maps()).await
-    });
-    // The directory is missing if no pin could be made.
-    let _ = std::fs::remove_dir_all(&directory);
-    result
+    })
+}
+
+/// Gives this thread an empty BPF file system. No daemon or other trial sees its pins, and they end with
+/// the thread, also if the process is killed.
+fn mount_own_bpffs(path: &Path) -> nix::Result<()> {
+    const NONE: Option<&str> = None;
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    // Otherwise, the next mount would appear on the host, too.
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)?;
+    mount(Some("bpf"), path, Some("bpf"), MsFlags::empty(), NONE)
 }
 
 /// Writes swarmnet's nft table in a new network namespace. Blocks.
@@ -154,7 +164,7 @@ fn try_socket_programs(plane: &Dataplane) -> Result<(), TrialError> {
     // Without cgroup2, the daemon works without these programs.
     let Some(root) = find_cgroup2(None) else { return Ok(()) };
     // Containers may share the tree of cgroups, and no other trial has this network namespace.
-    let own = root.join(format!("{DIRECTORY}-{}", netns::current_cookie()?));
+    let own = root.join(format!("{CGROUP_PREFIX}-{}", netns::current_cookie()?));
     // The daemon needs no writable tree. On its root, these programs do nothing: their maps name no namespace.
     let cgroup = if std::fs::create_dir(&own).is_ok() { &own } else { &root };
     let attached = plane.attach_cgroup(cgroup).map_err(TrialError::from);

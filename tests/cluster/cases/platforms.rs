@@ -13,5 +13,6 @@ pub(super) const CASES: &[Case] = &[
     gate("a_forced_update_runs_a_short_job_everywhere", Shared(platforms::a_forced_update_runs_a_short_job_everywhere)),
     full("check_config_names_unfit_hosts", Shared(platforms::check_config_names_unfit_hosts)),
     full("a_task_is_connected_by_hand", Shared(platforms::a_task_is_connected_by_hand)).matrix(),
+    full("checks_of_a_host_overlap_and_leave_nothing", Shared(platforms::checks_of_a_host_overlap_and_leave_nothing)),
     gate("host_gateway_is_the_engines", Shared(platforms::host_gateway_is_the_engines)),
 ];
