@@ -17,6 +17,8 @@ use crate::wiring::NETWORK_LABEL;
 
 /// Consecutive failures that make a container unhealthy, unless its health check sets another number.
 const DEFAULT_HEALTH_RETRIES: i64 = 3;
+/// The engine cuts the output of a health check after so many bytes, and appends three dots.
+const CHECK_OUTPUT_BYTES: usize = 4_096;
 
 /// Converts an HTTP status with a message to an error.
 pub(super) fn refusal(status: u16, message: &str) -> EngineError {
@@ -89,7 +91,11 @@ fn failed_check(state: &EngineState) -> Option<String> {
     let checks = state.health.as_ref()?.log.as_ref()?;
     let last = checks.iter().rfind(|check| check.exit_code != Some(KILLED))?;
     let code = last.exit_code.filter(|code| *code != 0)?;
-    let output = last.output.as_deref().unwrap_or_default();
+    let mut output = last.output.as_deref().unwrap_or_default();
+    if output.len() > CHECK_OUTPUT_BYTES {
+        // The last word may be the beginning of a secret, which no mask would recognise.
+        output = output.trim_end_matches(|character: char| !character.is_whitespace()).trim_end();
+    }
     let line = output.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("no output");
     Some(format!("{line} (exit code {code})"))
 }
@@ -181,6 +187,13 @@ mod tests {
             "NetworkSettings": {"Networks": {"net-b": {}, "net-a": {}}}
         });
         container_facts(serde_json::from_value(answer).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_word_at_which_the_engine_has_cut_a_check_is_dropped() {
+        let output = format!("{}login with hunt...", "\n".repeat(CHECK_OUTPUT_BYTES - 15));
+        let state = serde_json::json!({"Health": {"Log": [{"ExitCode": 1, "Output": output}]}});
+        assert_eq!(facts(state).failed_check.unwrap(), "login with (exit code 1)");
     }
 
     #[test]
