@@ -113,10 +113,15 @@ fn frontend(evidence: &Evidence, index: u32, entry: &ServiceEntry) -> Result<Str
         return Ok(format!("{} ({})", entry.vip, evidence.network_name(entry.vni)));
     }
     let ports = served_ports::entries(&evidence.maps)?;
+    // A port has an entry for each of its addresses.
+    let ports: BTreeMap<_, _> = ports
+        .into_iter()
+        .filter(|(_, port)| port.svc == index)
+        .map(|(key, port)| ((key.port.port(), key.proto), port.target_port))
+        .collect();
     let texts: Vec<_> = ports
         .iter()
-        .filter(|(_, port)| port.svc == index)
-        .map(|(k, port)| format!("{}->{}/{}", k.port, port.target_port, protocol_name(k.proto)))
+        .map(|((port, protocol), target)| format!("{port}->{target}/{}", protocol_name(*protocol)))
         .collect();
     Ok(if texts.is_empty() { "no port".to_owned() } else { texts.join(",") })
 }
