@@ -173,6 +173,9 @@ impl Worker {
             }
             self.admit_clients6(job, container.as_ref()).await;
             let action = self.settle(job, container.as_ref());
+            if action != Action::Rest {
+                debug!(task.id = %job.task_id, ?action, "task step");
+            }
             match self.act(job, action, container.as_ref()).await? {
                 ActionResult::Inspect => {}
                 ActionResult::End(next) => return Ok(next),
