@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use swarmnet_agent::dataplane::{Attach, DataPlane, DataPlaneConfig};
@@ -71,6 +72,9 @@ pub(crate) async fn start_data_plane(host: &Host, attach: Attach, resolver: &Soc
 impl Host {
     /// Moves the calling thread into a new host, whose files are below `parent`.
     pub(crate) fn new(parent: &Path) -> Self {
+        // A few data planes need more than the usual 1,024 descriptors.
+        let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+        setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).expect("namespaces need root");
         let nothing: Option<&str> = None;
         let private = MsFlags::MS_PRIVATE | MsFlags::MS_REC;

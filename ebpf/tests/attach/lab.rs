@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
@@ -198,6 +199,9 @@ fn sizes() -> std::collections::BTreeMap<MapId, u32> {
 impl Lab {
     pub(crate) fn new(tag: &str, mode: AttachMode) -> Self {
         static LABS: AtomicUsize = AtomicUsize::new(0);
+        // A few data planes need more than the usual 1,024 descriptors.
+        let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+        setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
         let number = LABS.fetch_add(1, Ordering::Relaxed);
         let prefix = format!("snt-{tag}-{}-{number}-", std::process::id());
         let mut lab = Self { prefix, hosts: Vec::new(), held: Arc::default() };

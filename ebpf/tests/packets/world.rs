@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use nix::mount::{MsFlags, mount, umount};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::map::*;
 use swarmnet_ebpf::program::{Dataplane, DataplaneError, Options};
@@ -93,6 +94,9 @@ pub(crate) fn small_sizes(flows: u32) -> BTreeMap<MapId, u32> {
 
 /// Loads an object with maps of its own; `test` as in `Options`.
 pub(crate) fn try_load(object: &[u8], flows: u32, test: bool) -> Result<Dataplane, DataplaneError> {
+    // A few data planes need more than the usual 1,024 descriptors.
+    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    setrlimit(Resource::RLIMIT_NOFILE, most, most).unwrap();
     let dir = tempfile::tempdir().unwrap();
     private_bpffs(dir.path());
     let options = Options {
