@@ -25,6 +25,14 @@ serve() {
     kill -KILL $!
 }
 
+# The output goes to a file, because the standby process of the plugin would keep a pipe open.
+refuses_to_start() { # error, options of the daemon
+    error=$1
+    shift
+    timeout 120 "$SWARMNET_TEST_DAEMON" daemon "$@" >/tmp/refusal 2>&1 || true
+    grep "$error" /tmp/refusal
+}
+
 # The tables about what the kernel's helpers do with a packet (sums, room, length), and the verifier's work.
 tables() { run "$SWARMNET_TEST_PACKETS" checksums:: decap:: mtu:: ipv6::errors_ budget::the_verifier "$@"; }
 # More tables.
@@ -61,7 +69,7 @@ attach() {
 clsact() {
     attach all_walks_work_on_clsact an_answer_that_is_under_way fragments::a_datagram a_restart_keeps_flows \
         detaching_removes another_tools_filter an_upgrade_with_other_layouts the_maps_of_an_idle_node the_lru_table
-    "$SWARMNET_TEST_DAEMON" daemon --attach-mode tcx 2>&1 | grep "this kernel has no tcx"
+    refuses_to_start "this kernel has no tcx" --attach-mode tcx
 }
 tcx() { attach all_walks_work_on_tcx detaching_removes; }
 
@@ -82,7 +90,7 @@ short_key() (
 # A kernel without CONFIG_BPF_EVENTS. The error comes after the verifier has accepted every program.
 without_names() {
     "$SWARMNET_TEST_DAEMON" check-config 2>&1 | grep "^✗ .*load without their names.*CONFIG_BPF_EVENTS"
-    timeout 120 "$SWARMNET_TEST_DAEMON" daemon 2>&1 | grep "cannot start.*CONFIG_BPF_EVENTS"
+    refuses_to_start "cannot start.*CONFIG_BPF_EVENTS"
 }
 
 # Later checks find no BTF of the kernel, as on Raspberry Pi OS.
