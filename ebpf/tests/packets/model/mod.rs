@@ -279,7 +279,12 @@ fn epoch(world: &World, runners: &Runners<'_>, seed: u64, tally: &mut Tally) -> 
 }
 
 /// False if one of ours takes the frame's place: shortened, it loses the sum of the whole packet.
+/// A first fragment loses it, too, if it makes room for later ones that have waited.
 fn keeps_sum(model: &Model, at: &At, arrival: &TestFrame) -> bool {
+    let packet = Packet::read(arrival.frame.get(ETHER..).unwrap_or_default());
+    if packet.is_ok_and(|packet| packet.piece == packet::Piece::First) {
+        return false;
+    }
     let fate = expected(&mut model.clone(), at, arrival).fate;
     !matches!(fate, Fate::Send(_, Sent::Reset { .. } | Sent::Unreachable { .. }))
 }
