@@ -153,8 +153,8 @@ pub(crate) fn stay_out_of_the_most_detailed_log(lab: &Lab) {
 
 /// Joins a node and unlocks the manager. Returns the secret parts of the tokens and of the key.
 fn use_tokens_and_unlock_key(lab: &Lab) -> [String; 3] {
-    let [worker, manager] = ["worker", "manager"]
-        .map(|role| lab.docker(&format!("swarm join-token --rotate --quiet {role}")));
+    let worker = lab.docker("swarm join-token --rotate --quiet worker");
+    let manager = lab.docker("swarm join-token --rotate --quiet manager");
     lab.ok("node02", &["docker", "swarm", "leave"]);
     lab.docker("node rm --force node02");
     lab.ok("node02", &["docker", "swarm", "join", "--token", worker.trim(), "10.20.20.100:2377"]);

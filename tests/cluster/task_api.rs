@@ -58,9 +58,8 @@ pub(crate) fn shows_only_allowed_fields(lab: &Lab) {
     lab.docker(
         "network create --driver overlay --opt marker=marker --ipam-opt marker=marker inner",
     );
-    let [secret, config] = ["secret", "config"].map(|it| {
-        lab.sh("master", &format!("echo marker-data | docker {it} create marker -")).stdout
-    });
+    let secret = lab.sh("master", "echo marker-data | docker secret create marker -").stdout;
+    let config = lab.sh("master", "echo marker-data | docker config create marker -").stdout;
     let (status, text) =
         lab.post("/services/create", &marked_spec(secret.trim(), config.trim()).to_string());
     assert_eq!(status, 201, "{text}");

@@ -42,7 +42,8 @@ fn table(section: &Section, rows: &[(&str, &Row)]) -> String {
         format!("| {label} | {} |\n", shown.join(" | ").replace("worse", "**worse**"))
     };
     let head = line("measurement", &["swarmnet", section.peer.unwrap_or_default(), "ratio"]);
-    let body = rows.iter().map(|(label, row)| line(label, &cells(row).each_ref().map(|it| &**it)));
+    let body =
+        rows.iter().map(|(label, row)| line(label, &cells(row).each_ref().map(String::as_str)));
     [head, line("---", &["---"; 3])].into_iter().chain(body).collect()
 }
 
