@@ -44,7 +44,6 @@ mod passthrough;
 mod path;
 mod pattern;
 mod query;
-mod reference;
 mod reply;
 mod route;
 mod router;

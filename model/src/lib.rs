@@ -33,6 +33,7 @@ pub mod object_version;
 pub mod policy;
 pub mod protocol;
 pub mod reason;
+pub mod reference;
 pub mod rules;
 pub mod secrets;
 pub mod service;

@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use serde_json::json;
+use swarmnet_model::reference::{Named, resolve, same_only};
 use swarmnet_model::{Call, CallError, FileObject, FileObjectKind, Tables};
 
 use crate::app::Exchange;
@@ -9,7 +10,6 @@ use crate::convert::file_object as convert;
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::typed;
-use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer, created_id};
 use crate::version::ApiVersion;
 

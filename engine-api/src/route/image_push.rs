@@ -14,12 +14,12 @@ use serde_json::Value;
 use swarmnet_docker_client::objects::Image;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::node::constraint::architecture;
+use swarmnet_model::reference::find_node;
 use swarmnet_model::service::image_push::{PushProgress, PushRequest, PushState, PushedImage};
 use swarmnet_model::{Node, NodeState, RelayShare};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use super::node;
 use crate::app::{App, Exchange};
 use crate::body::{self, Body, BoxError};
 use crate::error::ApiError;
@@ -46,7 +46,7 @@ pub(crate) async fn push(mut x: Exchange) -> Answer {
     let image = x.app.engine.image(&name).await?;
     let mut targets = BTreeMap::new();
     for reference in &request.nodes {
-        let node = node::find(&tables, reference)?;
+        let node = find_node(&tables, reference)?;
         targets.insert(&node.id, node.clone());
     }
     if targets.is_empty() {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_model::moment;
+use swarmnet_model::reference::{Named, resolve, same_only};
 use swarmnet_model::{
     Call, CallError, Code, Network, NetworkId, PredefinedNetwork, Tables, rules::warnings,
 };
@@ -19,7 +20,6 @@ use crate::json::{self, typed};
 use crate::network_name::{PLUGIN_DRIVER, PLUGIN_LABEL, PREDEFINED};
 use crate::passthrough::{ask_path, forward_read, relay};
 use crate::path::encode;
-use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer, created_id};
 use crate::route::swarm_networks::{
     NetworkFilters, NetworkOwner, SwarmNetworks, fits, locate, locate_local,

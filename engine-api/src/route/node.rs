@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use swarmnet_model::Availability;
+use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::{Call, CallError, Node, Role, Tables};
 
@@ -11,7 +12,6 @@ use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::typed;
 use crate::query::Query;
-use crate::reference::{Named, resolve, same_host};
 use crate::reply::{self, Answer};
 use crate::tls_info::TlsInfo;
 
@@ -36,7 +36,7 @@ pub(crate) fn filters(query: &Query) -> Result<Filters, ApiError> {
 
 pub(crate) async fn inspect(x: Exchange, id: &str) -> Answer {
     let tables = x.app.tables().await?;
-    let node = find(&tables, id)?;
+    let node = find_node(&tables, id)?;
     reply::ok(&convert::node(node, &x.app.control.raft_view().await, &tls_info(&tables, node)))
 }
 
@@ -45,7 +45,7 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
     let version = x.query.version("node")?;
     let spec = convert::spec(typed(&document.value)?)?;
     let tables = x.app.tables().await?;
-    let node = find(&tables, id)?;
+    let node = find_node(&tables, id)?;
     let drains =
         spec.availability == Availability::Drain && node.spec.availability != Availability::Drain;
     let warnings = if drains { volume_warnings::of_drain(&tables, node) } else { Vec::new() };
@@ -58,19 +58,9 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
 
 pub(crate) async fn remove(x: Exchange, id: &str) -> Answer {
     let tables = x.app.tables().await?;
-    let id = find(&tables, id)?.id.clone();
+    let id = find_node(&tables, id)?.id.clone();
     x.app.ask(Call::RemoveNode { id, force: x.query.is_on("force") }).await?;
     reply::empty(StatusCode::OK)
-}
-
-/// Returns the node that a reference means: id, short or full host name, unique id prefix.
-pub(crate) fn find<'a>(tables: &'a Tables, reference: &str) -> Result<&'a Node, CallError> {
-    let named = tables
-        .nodes
-        .values()
-        .map(|node| Named { id: node.id.as_str(), name: node.hostname(), object: &**node })
-        .collect();
-    resolve("node", reference, named, same_host)
 }
 
 fn tls_info(tables: &Tables, node: &Node) -> TlsInfo {

@@ -7,6 +7,7 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use swarmnet_docker_client::objects::Network as EngineNetwork;
 use swarmnet_model::policy::protection::losses;
+use swarmnet_model::reference::{Named, resolve, same_only};
 use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::service::short_name;
 use swarmnet_model::{
@@ -27,7 +28,6 @@ use crate::json::typed;
 use crate::network_name::PLUGIN_DRIVER;
 use crate::path::encode;
 use crate::query::Query;
-use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer, created_id};
 use crate::route::network::find_swarm_network;
 use crate::route::{port_warnings, service_warnings, volume_names};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use serde_json::{Value, json};
+use swarmnet_model::reference::{Named, resolve, same_only};
 use swarmnet_model::view::NetworkItem;
 use swarmnet_model::{CallError, Code, LocalNetworks, NetworkId, PredefinedNetwork, Tables};
 
@@ -16,7 +17,6 @@ use crate::filters::Filters;
 use crate::network_name::{PLUGIN_DRIVER, PLUGIN_LABEL};
 use crate::path::encode;
 use crate::pattern::Patterns;
-use crate::reference::{Named, resolve, same_only};
 use crate::version::ApiVersion;
 
 /// First API version in which an inspection shows the number of used addresses.

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::Value;
+use swarmnet_model::reference::find_node;
+use swarmnet_model::reference::{Named, resolve, same_only};
 use swarmnet_model::rules::up_to_date;
 use swarmnet_model::{
     AttachedContainer, CallError, DesiredState, NodeId, ServiceId, Tables, Task, TaskState,
@@ -14,9 +16,8 @@ use crate::convert::task as convert;
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::query::Query;
-use crate::reference::{Named, resolve, same_only};
 use crate::reply::{self, Answer};
-use crate::route::{node, service};
+use crate::route::service;
 
 const FILTERS: [&str; 8] =
     ["id", "name", "service", "node", "label", "desired-state", "runtime", "_up-to-date"];
@@ -92,7 +93,7 @@ impl<'a> TaskFilter<'a> {
                 .map(|reference| service::find(tables, reference).map(|found| found.id.clone()))
                 .collect::<Result<_, _>>()?,
             nodes: nodes
-                .map(|reference| node::find(tables, reference).map(|found| found.id.clone()))
+                .map(|reference| find_node(tables, reference).map(|found| found.id.clone()))
                 .collect::<Result<_, _>>()?,
         })
     }

@@ -14,6 +14,7 @@ use futures::stream::BoxStream;
 use http::HeaderMap;
 use serde_json::{Value, json};
 use swarmnet_model::diagnostics::event::{Event, EventKind};
+use swarmnet_model::reference::find_node;
 use swarmnet_model::{NodeId, Role, Tables, Timestamp};
 
 use crate::control_plane::{RaftView, SwarmEvents};
@@ -150,7 +151,7 @@ fn nodes(query: &Query, context: &Context) -> Result<Body, ApiError> {
 
 fn one_node(reference: &str, context: &Context) -> Result<Value, ApiError> {
     Ok(NODE.of(&convert::node::node(
-        node::find(&context.tables, reference)?,
+        find_node(&context.tables, reference)?,
         &context.raft,
         &TlsInfo::default(),
     )))

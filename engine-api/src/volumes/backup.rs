@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
 use swarmnet_model::limits::CALL_TIMEOUT;
+use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{
@@ -27,7 +28,6 @@ use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::other_node::check_file_access;
 use crate::reply::Answer;
-use crate::route::node::find;
 use crate::stream::{ByteStream, upgraded};
 
 pub(crate) async fn export(mut x: Exchange) -> Answer {
@@ -35,7 +35,7 @@ pub(crate) async fn export(mut x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
     let source = match &request.from {
-        Some(name) => find(&tables, name)?,
+        Some(name) => find_node(&tables, name)?,
         None => only_home(&ServiceVolumes::of(&tables), &request.volume)?,
     };
     check_name(&request.volume)?;
@@ -50,7 +50,7 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
     check_name(&volume)?;
-    let node = find(&tables, &node)?.id.clone();
+    let node = find_node(&tables, &node)?.id.clone();
     check_file_access(&x.app, &node)?;
     check_no_writer(&tables, &volume, &node)?;
     let app = Arc::clone(&x.app);
@@ -68,7 +68,7 @@ fn check_name(volume: &str) -> Result<(), ApiError> {
 }
 
 fn check_no_writer(tables: &Tables, volume: &str, node: &NodeId) -> Outcome {
-    let node = find(tables, node.as_str()).map_err(MoveError::Refused)?;
+    let node = find_node(tables, node.as_str()).map_err(MoveError::Refused)?;
     ServiceVolumes::of(tables)
         .replaced_by(volume, node)
         .map(drop)

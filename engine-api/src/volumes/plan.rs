@@ -1,5 +1,6 @@
 //! Pure: the volumes and nodes that a request for a move means.
 
+use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::local_volumes::{Affinity, affinity};
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{MoveRequest, Purpose};
@@ -7,7 +8,6 @@ use swarmnet_model::{Availability, Feature, Node, NodeId, NodeState, Tables, Vol
 
 use super::users;
 use crate::error::ApiError;
-use crate::route::node::find;
 
 pub(super) struct MovePlan {
     pub(super) from: NodeId,
@@ -22,7 +22,8 @@ pub(super) struct MovePlan {
 
 pub(super) fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, ApiError> {
     let all = ServiceVolumes::of(tables);
-    let node = |name: &Option<String>| name.as_ref().map(|name| find(tables, name)).transpose();
+    let node =
+        |name: &Option<String>| name.as_ref().map(|name| find_node(tables, name)).transpose();
     let to = node(&request.to)?.map(|node| node.id.clone());
     let from = match (node(&request.from)?, &request.volume) {
         (Some(from), _) => from,

@@ -1,5 +1,6 @@
 //! `swarmnet volume prune`: lists stale copies, and removes one after checking both nodes.
 
+use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::volume_prune::{StaleCopy, classify, stale_copies};
 use swarmnet_model::volume_move::{
     CopyReference, CopyState, PrunableCopy, VolumeCommand, VolumeFacts,
@@ -11,7 +12,6 @@ use super::operation::{Operation, Outcome};
 use crate::app::Exchange;
 use crate::other_node::check_file_access;
 use crate::reply::{self, Answer};
-use crate::route::node::find;
 
 pub(crate) async fn list_stale(x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
@@ -34,7 +34,7 @@ pub(crate) async fn prune(mut x: Exchange) -> Answer {
     let CopyReference { volume: name, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
-    let node = find(&tables, &node)?;
+    let node = find_node(&tables, &node)?;
     check_file_access(&x.app, &node.id)?;
     let (volume, _) = classify(&tables, &name, node);
     let operation = Operation::new(&x.app);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::stream::unfold;
 use serde_json::json;
+use swarmnet_model::reference::find_node;
 use swarmnet_model::volume_move::{CopyReference, MoveProgress, MoveRequest};
 use swarmnet_model::{Call, Feature, VolumeCall};
 use tokio::sync::mpsc;
@@ -17,7 +18,6 @@ use super::progress::Progress;
 use crate::app::Exchange;
 use crate::other_node::check_remote_access;
 use crate::reply::{self, Answer};
-use crate::route::node::find;
 
 /// Lines that wait for a slow client; further ones are dropped, except for the last.
 const LINES_QUEUED_MAX: usize = 256;
@@ -69,7 +69,7 @@ pub(crate) async fn choose(mut x: Exchange) -> Answer {
     let CopyReference { volume, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
-    let node = find(&tables, &node)?.id.clone();
+    let node = find_node(&tables, &node)?.id.clone();
     let operation = Operation::new(&x.app);
     let lock = operation.lock(&volume, &node).await?;
     operation.and_release(&lock, operation.call(VolumeCall::Choose { volume, node })).await?;

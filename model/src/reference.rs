@@ -1,19 +1,19 @@
 //! Pure: lookup of objects by reference: full id, exact name, unique id prefix.
 
-use swarmnet_model::{CallError, Code};
+use crate::{CallError, Code, Node, Tables};
 
 /// Object under lookup, with id and name.
-pub(crate) struct Named<'a, T> {
-    pub(crate) id: &'a str,
-    pub(crate) name: &'a str,
-    pub(crate) object: T,
+pub struct Named<'a, T> {
+    pub id: &'a str,
+    pub name: &'a str,
+    pub object: T,
 }
 
 /// Returns the object that a reference means. `alike` is a second, looser comparison of names.
 ///
 /// # Errors
 /// `<kind> X not found`, `<kind> X is ambiguous (N matches found)`.
-pub(crate) fn resolve<T>(
+pub fn resolve<T>(
     kind: &str,
     reference: &str,
     objects: Vec<Named<'_, T>>,
@@ -41,6 +41,16 @@ pub(crate) fn resolve<T>(
     }
 }
 
+/// Returns the node that a reference means: id, short or full host name, unique id prefix.
+pub fn find_node<'a>(tables: &'a Tables, reference: &str) -> Result<&'a Node, CallError> {
+    let named = tables
+        .nodes
+        .values()
+        .map(|node| Named { id: node.id.as_str(), name: node.hostname(), object: &**node })
+        .collect();
+    resolve("node", reference, named, same_host)
+}
+
 /// Comparisons of a reference with an object, in order until an object matches.
 #[derive(Clone, Copy)]
 enum Step {
@@ -55,12 +65,12 @@ impl Step {
 }
 
 /// Looser comparison for objects whose names have a single spelling: never true.
-pub(crate) fn same_only(_: &str, _: &str) -> bool {
+pub fn same_only(_: &str, _: &str) -> bool {
     false
 }
 
 /// True for the short name and the full name of the same host.
-pub(crate) fn same_host(left: &str, right: &str) -> bool {
+fn same_host(left: &str, right: &str) -> bool {
     let within = |short: &str, long: &str| {
         !short.is_empty()
             && !short.contains('.')
