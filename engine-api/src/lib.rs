@@ -66,7 +66,6 @@ pub use control_plane::{
 pub use metrics::serve_metrics;
 pub use page::gate::PageGate;
 pub use server::serve;
-pub use volumes::frames::Frame;
 
 /// Returns the lowest and the highest version of Docker's API that clients may use.
 pub fn api_versions() -> [String; 2] {

@@ -26,7 +26,6 @@ mod process;
 mod sockets;
 mod tcp;
 mod version;
-mod volumes;
 
 use std::process::ExitCode;
 

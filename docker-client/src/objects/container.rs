@@ -145,6 +145,11 @@ impl ContainerSummary {
         self.names.first().map_or("", |name| name.trim_start_matches('/'))
     }
 
+    /// Returns the id of the task; `None` for a standalone container.
+    pub fn task_id(&self) -> Option<&str> {
+        self.labels.get("com.docker.swarm.task.id").map(String::as_str)
+    }
+
     pub fn is_running(&self) -> bool {
         self.state == "running"
     }

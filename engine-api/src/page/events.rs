@@ -15,6 +15,7 @@ use serde::Serialize;
 use swarmnet_model::diagnostics::health::Severity;
 use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::{Health, Tables, Version};
+use swarmnet_volumes::coordinator::listed;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -25,7 +26,6 @@ use crate::body::BoxError;
 use crate::control_plane::RaftView;
 use crate::reply::Answer;
 use crate::route::reports::activity;
-use crate::volumes::listed;
 
 const STATE_EVERY: Duration = Duration::from_secs(1);
 /// Rounds after which an unchanged state is sent again, because the event also tells the leader and

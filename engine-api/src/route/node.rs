@@ -4,7 +4,7 @@ use http::StatusCode;
 use swarmnet_model::Availability;
 use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::volume_warnings;
-use swarmnet_model::{Call, CallError, Node, Role, Tables};
+use swarmnet_model::{Call, Node, Role, Tables};
 
 use crate::app::Exchange;
 use crate::convert::node as convert;

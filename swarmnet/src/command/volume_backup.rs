@@ -6,8 +6,8 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use swarmnet_engine_api::Frame;
 use swarmnet_model::volume_move::{CopyReference, ExportRequest, FRAME_BYTES_MAX};
+use swarmnet_volumes::coordinator::Frame;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, split};
 
 use super::api::{runtime, stream};

@@ -10,6 +10,7 @@ use serde_json::Value;
 use swarmnet_agent::debug::answer::answer;
 use swarmnet_agent::debug::load::load;
 use swarmnet_agent::health::full_disk;
+use swarmnet_agent::task::preflight;
 use swarmnet_docker_client::Api;
 use swarmnet_engine_api::{
     ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
@@ -26,12 +27,13 @@ use swarmnet_model::network::bans::{Ban, BanRequest};
 use swarmnet_model::node::host_network::StoppingPart;
 use swarmnet_model::service::image_push::PushedImage;
 use swarmnet_model::service::short_name;
-use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
+use swarmnet_model::volume_move::{TaskCheck, VolumeCommand, VolumePass};
 use swarmnet_model::{
     AttachRequest, AttachedNetworks, Call, CallError, Clock, Code, Health, LocalNetworks,
     LogOptions, LogSelector, NetworkId, NodeId, NodePort, RelayShare, Reply, Role, SecretText,
     Tables, TaskId, Timestamp,
 };
+use swarmnet_volumes::node::{Preflight, Volumes};
 use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
@@ -45,7 +47,6 @@ use crate::daemon::{events, metrics};
 use crate::migrate::inspector::Inspector;
 use crate::migrate::replicas;
 use crate::node::{LocalAgent, Request, Status, raft_view, texts};
-use crate::volumes::Volumes;
 
 /// Directories of the data plane's maps and of the node's state.
 #[derive(Clone)]
@@ -72,7 +73,8 @@ impl NodeControl {
         requests: mpsc::Sender<Request>,
         status: watch::Receiver<Status>,
     ) -> Self {
-        let (inspector, volumes) = (Inspector::new(config), Volumes::new(&config.engine));
+        let inspector = Inspector::new(config);
+        let volumes = Volumes::new(Arc::new(Api::new(&config.engine)), Arc::new(SystemClock));
         Self {
             directories,
             inspector,
@@ -166,6 +168,19 @@ fn unanswered(error: &dyn std::error::Error) -> CallError {
     CallError::api(Code::Unavailable, text.join(": "))
 }
 
+struct AgentPreflight(preflight::Preflight);
+
+#[async_trait]
+impl Preflight for AgentPreflight {
+    fn root(&self) -> anyhow::Result<(u32, u32)> {
+        Ok(self.0.root()?)
+    }
+
+    async fn check(self, check: TaskCheck) -> anyhow::Result<()> {
+        Ok(self.0.check(check).await?)
+    }
+}
+
 /// Returns the alert for a manager that should run on this node and does not: no other node knows
 /// the reason.
 fn manager_trouble(local: &LocalNode) -> Option<Alert> {
@@ -229,7 +244,7 @@ impl ControlPlane for NodeControl {
     }
 
     async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError> {
-        let preflight = self.agent()?.agent.preflight();
+        let preflight = AgentPreflight(self.agent()?.agent.preflight());
         self.volumes.carry_out(command, preflight).await.map_err(|error| unanswered(&*error))
     }
 

@@ -11,20 +11,15 @@ use swarmnet_model::volume_move::{CopyState, ListedVolume, OtherCopy, VolumeComm
 use swarmnet_model::{Node, NodeId, NodeState, Tables, TaskState};
 use tokio::time::timeout;
 
-use super::node::command;
-use crate::app::{App, Exchange};
-use crate::reply::{self, Answer};
+use super::swarm::Swarm;
 
 const NODES_ASKED_AT_ONCE: usize = 16;
 /// Time for all nodes to measure their volumes; sizes that are missing then stay unknown.
 const SIZES_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(crate) async fn list(x: Exchange) -> Answer {
-    let tables = x.app.tables().await?;
-    let mut volumes = listed(&tables);
-    if x.query.get("sizes") == "false" {
-        return reply::ok(&volumes);
-    }
+/// Returns the volumes with their sizes.
+pub async fn list(swarm: &Swarm, tables: &Tables) -> Vec<ListedVolume> {
+    let mut volumes = listed(tables);
     let mut by_node = BTreeMap::<NodeId, Vec<&mut ListedVolume>>::new();
     for volume in &mut volumes {
         if tables
@@ -36,25 +31,25 @@ pub(crate) async fn list(x: Exchange) -> Answer {
         }
     }
     let asks =
-        Vec::from_iter(by_node.into_iter().map(|(node, volumes)| measure(&x.app, node, volumes)));
+        Vec::from_iter(by_node.into_iter().map(|(node, volumes)| measure(swarm, node, volumes)));
     let _late =
         timeout(SIZES_TIMEOUT, iter(asks).buffer_unordered(NODES_ASKED_AT_ONCE).count()).await;
-    reply::ok(&volumes)
+    volumes
 }
 
-async fn measure(app: &App, node: NodeId, listed: Vec<&mut ListedVolume>) {
+async fn measure(swarm: &Swarm, node: NodeId, listed: Vec<&mut ListedVolume>) {
     let volumes = listed.iter().map(|volume| volume.name.clone()).collect();
-    let facts: BTreeMap<String, VolumeFacts> =
-        command(app, &node, VolumeCommand::Inspect { volumes, skips_files: false })
-            .await
-            .unwrap_or_default();
+    let facts: BTreeMap<String, VolumeFacts> = swarm
+        .command(&node, VolumeCommand::Inspect { volumes, skips_files: false })
+        .await
+        .unwrap_or_default();
     for volume in listed {
         volume.bytes = facts.get(&volume.name).map(|facts| facts.bytes);
     }
 }
 
 /// Returns the volumes without their sizes.
-pub(crate) fn listed(tables: &Tables) -> Vec<ListedVolume> {
+pub fn listed(tables: &Tables) -> Vec<ListedVolume> {
     let all = ServiceVolumes::of(tables);
     let records = tables.volume_records();
     let mut listed = Vec::new();

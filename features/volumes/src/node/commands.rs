@@ -11,16 +11,12 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde_json::{Value, json};
-use swarmnet_agent::engine::events::TASK_ID_LABEL;
-use swarmnet_agent::task::preflight::Preflight;
-use swarmnet_docker_client::Api;
-use swarmnet_docker_client::objects::{ContainerSummary, Volume, VolumeList};
-use swarmnet_model::Clock as _;
-use swarmnet_model::rules::local_volumes::is_valid_name;
+use swarmnet_docker_client::objects::{ContainerSummary, Volume};
 use swarmnet_model::volume_move::{
     ChangedFiles, CopyState, Extent, IncomingCopy, PassRequest, Purpose, VolumeCommand,
     VolumeFacts, VolumePass, origin, size_text,
 };
+use swarmnet_model::{Clock, Timestamp};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
@@ -29,12 +25,12 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::baseline::Baseline;
 use super::export::export;
 use super::handle::Handle;
+use super::host::{Engine, Preflight};
 use super::import::import;
 use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
 use super::send::send;
 use super::signature::Digester;
 use super::walk::{Entry, Kind, walk};
-use crate::clock::SystemClock;
 
 /// Jobs that read or write volumes at the same time, each in a thread.
 const JOBS_MAX: usize = 32;
@@ -45,8 +41,9 @@ const BASELINES_MAX: usize = 8;
 /// Baseline that its pass fills. Only a manager whose pass has succeeded asks for it.
 type SharedBaseline = Arc<Mutex<Option<Baseline>>>;
 
-pub(crate) struct Volumes {
-    engine: Api,
+pub struct Volumes {
+    engine: Arc<dyn Engine>,
+    clock: Arc<dyn Clock>,
     jobs: Arc<Semaphore>,
     /// Lock held while copies are created, renamed or removed.
     names: Mutex<()>,
@@ -55,19 +52,20 @@ pub(crate) struct Volumes {
 }
 
 impl Volumes {
-    pub(crate) fn new(engine: &Path) -> Self {
+    pub fn new(engine: Arc<dyn Engine>, clock: Arc<dyn Clock>) -> Self {
         Self {
-            engine: Api::new(engine),
+            engine,
+            clock,
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             names: Mutex::new(()),
             baselines: Mutex::default(),
         }
     }
 
-    pub(crate) async fn carry_out(
+    pub async fn carry_out(
         &self,
         command: VolumeCommand,
-        preflight: Preflight,
+        preflight: impl Preflight,
     ) -> anyhow::Result<Value> {
         Ok(match command {
             VolumeCommand::Inspect { volumes, skips_files } => {
@@ -83,13 +81,13 @@ impl Volumes {
             VolumeCommand::Discard { copy } => {
                 self.baselines.lock().await.retain(|(known, _)| *known != copy);
                 let _names = self.names.lock().await;
-                json!(self.engine.delete(&path_of(&copy.name())?).await?)
+                json!(self.engine.remove_volume(&copy.name()).await?)
             }
         })
     }
 
     /// Begins a pass, and returns the connection with it. The pass ends when that closes.
-    pub(crate) async fn begin(&self, pass: VolumePass) -> anyhow::Result<tokio::net::UnixStream> {
+    pub async fn begin(&self, pass: VolumePass) -> anyhow::Result<tokio::net::UnixStream> {
         let name = match &pass {
             VolumePass::Send(request) => request.copy.volume.clone(),
             VolumePass::Export(volume) => volume.clone(),
@@ -106,11 +104,12 @@ impl Volumes {
             }
             baselines.push((copy.clone(), baseline));
         }
-        let directory = directory(&self.engine.get(&path_of(&name)?).await?)?;
+        let directory = self.directory(&name).await?;
         let root = Handle::root(&directory)?;
         let (own, theirs) = UnixStream::pair()?;
+        let now = self.clock.now();
         self.job(move || {
-            if let Err(error) = run_pass(&pass, &root, &own, &mut filling) {
+            if let Err(error) = run_pass(&pass, &root, &own, &mut filling, now) {
                 tracing::debug!(%error, volume = name, "the manager has left a pass");
             }
         })?;
@@ -145,7 +144,7 @@ impl Volumes {
         let abandoned = CancellationToken::new();
         let _guard = abandoned.drop_guard_ref();
         for name in names {
-            let Some(volume) = self.engine.find::<Volume>(&path_of(name)?).await? else { continue };
+            let Some(volume) = self.engine.find_volume(name).await? else { continue };
             let directory = directory(&volume)?;
             let abandoned = abandoned.clone();
             let of_files = if skips_files {
@@ -168,7 +167,7 @@ impl Volumes {
         let known = self.baselines.lock().await.iter().find(|(known, _)| known == copy).cloned();
         let Some((_, baseline)) = known else { return Ok(None) };
         let baseline = baseline.lock_owned().await;
-        let root = Handle::root(&directory(&self.engine.get(&path_of(&copy.volume)?).await?)?)?;
+        let root = Handle::root(&self.directory(&copy.volume).await?)?;
         Ok(self
             .job(move || baseline.as_ref().map_or(Ok(None), |baseline| baseline.changes(&root)))?
             .await??)
@@ -180,7 +179,7 @@ impl Volumes {
         let mut users = self.engine.all_containers().await?;
         users.retain(|container| container.mounts_of(name).next().is_some());
         let is_ended_task = |container: &ContainerSummary| {
-            container.labels.contains_key(TASK_ID_LABEL)
+            container.task_id().is_some()
                 && matches!(container.state.as_str(), "exited" | "dead" | "created")
         };
         if removes_volume
@@ -189,11 +188,10 @@ impl Volumes {
             bail!("container {} uses it", user.name());
         }
         for container in users.iter().filter(|container| is_ended_task(container)) {
-            // Without force, and without the container's anonymous volumes.
-            self.engine.delete(&format!("/containers/{}", container.id)).await?;
+            self.engine.remove_container(&container.id).await?;
         }
         if removes_volume {
-            self.engine.delete(&path_of(name)?).await?;
+            self.engine.remove_volume(name).await?;
         }
         Ok(())
     }
@@ -203,13 +201,13 @@ impl Volumes {
         if copy.purpose != Purpose::Replace {
             self.check_unused(&copy.volume).await?;
         }
-        for volume in self.engine.get::<VolumeList>("/volumes").await?.volumes {
+        for volume in self.engine.volumes().await? {
             if origin(&volume.name) == Some((&copy.volume, CopyState::Incomplete)) {
-                self.engine.delete(&path_of(&volume.name)?).await?;
+                self.engine.remove_volume(&volume.name).await?;
             }
         }
         let incoming = self.create(&copy.name(), &BTreeMap::new()).await?;
-        if let Some(present) = self.engine.find(&path_of(&copy.volume)?).await? {
+        if let Some(present) = self.engine.find_volume(&copy.volume).await? {
             check_empty_for_import(copy, &directory(&present)?)?;
             let is_beside =
                 fs::symlink_metadata(directory(&present)?)?.dev() == fs::metadata(&incoming)?.dev();
@@ -238,7 +236,7 @@ impl Volumes {
     ) -> anyhow::Result<Option<String>> {
         let _names = self.names.lock().await;
         self.check_unused(&copy.volume).await?;
-        let incoming = directory(&self.engine.get(&path_of(&copy.name())?).await?)?;
+        let incoming = self.directory(&copy.name()).await?;
         let root = Handle::root(&incoming).context("the copy is gone")?;
         let home = self.create(&copy.volume, labels).await?;
         check_empty_for_import(copy, &home)?;
@@ -252,7 +250,7 @@ impl Volumes {
         // The kernel replaces only an empty directory.
         fs::rename(&incoming, &home).context("renaming the copy")?;
         self.job(move || sync(&root))?.await??;
-        self.engine.delete(&path_of(&copy.name())?).await?;
+        self.engine.remove_volume(&copy.name()).await?;
         Ok(set_aside)
     }
 
@@ -262,9 +260,13 @@ impl Volumes {
         name: &str,
         labels: &BTreeMap<String, String>,
     ) -> anyhow::Result<PathBuf> {
-        let path = path_of(name)?;
-        self.engine.post("/volumes/create", &json!({"Name": name, "Labels": labels})).await?;
-        directory(&self.engine.get(&path).await?)
+        self.engine.create_volume(name, labels).await?;
+        self.directory(name).await
+    }
+
+    async fn directory(&self, name: &str) -> anyhow::Result<PathBuf> {
+        let volume = self.engine.find_volume(name).await?;
+        directory(&volume.with_context(|| format!("get {name}: no such volume"))?)
     }
 
     async fn check_unused(&self, name: &str) -> anyhow::Result<()> {
@@ -283,12 +285,13 @@ fn run_pass(
     root: &Handle,
     stream: &UnixStream,
     baseline: &mut Option<Baseline>,
+    now: Timestamp,
 ) -> io::Result<()> {
     match pass {
         VolumePass::Send(PassRequest { copy, extent }) => {
             let digester = Digester::of(&copy.id);
             if *extent == Extent::Baseline {
-                *baseline = Baseline::begin(root, digester, SystemClock.now());
+                *baseline = Baseline::begin(root, digester, now);
             }
             send(root, digester, extent, stream, |entry, is_equal| {
                 if let Some(baseline) = baseline {
@@ -313,11 +316,6 @@ fn check_empty_for_import(copy: &IncomingCopy, directory: &Path) -> anyhow::Resu
     Ok(())
 }
 
-fn path_of(name: &str) -> anyhow::Result<String> {
-    ensure!(is_valid_name(name), "{name:?} is not a valid volume name");
-    Ok(format!("/volumes/{name}"))
-}
-
 fn directory(volume: &Volume) -> anyhow::Result<PathBuf> {
     ensure!(
         volume.is_plain_local(),
@@ -328,8 +326,7 @@ fn directory(volume: &Volume) -> anyhow::Result<PathBuf> {
 }
 
 fn is_standalone_writer(container: &ContainerSummary, volume: &str) -> bool {
-    !container.labels.contains_key(TASK_ID_LABEL)
-        && container.mounts_of(volume).any(|mount| mount.is_writable)
+    container.task_id().is_none() && container.mounts_of(volume).any(|mount| mount.is_writable)
 }
 
 fn file_facts(directory: &Path, abandoned: &CancellationToken) -> io::Result<VolumeFacts> {

@@ -12,9 +12,9 @@ use tokio::io::{
 use tokio::time::sleep;
 
 use super::error::MoveError;
-use super::node::BUFFER_BYTES;
-use crate::stream::ByteStream;
+use super::swarm::ByteStream;
 
+pub const BUFFER_BYTES: usize = 256 << 10;
 /// Time without any byte after which a pass fails. The target is silent while it waits for its disk.
 pub(super) const STALL: Duration = Duration::from_secs(300);
 

@@ -10,19 +10,33 @@ use std::time::Duration;
 
 use swarmnet_model::volume_move::{MoveProgress, Purpose, TaskCheck, VolumeCommand, size_text};
 use swarmnet_model::{NodeId, Task, VolumeCall, VolumeMove};
+use tokio::sync::mpsc;
 
 use super::arrival::Arrival;
 use super::error::MoveError;
 use super::operation::{Facts, Operation, Outcome, TASKS_TIMEOUT};
 use super::plan::{MovePlan, purpose, targets};
 use super::progress::Progress;
+use super::swarm::Swarm;
 use super::transfer::Transfer;
 use super::users;
 
-pub(super) struct Mover<'a> {
-    pub(super) operation: Operation<'a>,
-    pub(super) progress: &'a Progress,
-    pub(super) plan: &'a MovePlan,
+/// Moves volumes, and sends a line for each step. The move ends if the receiver of the lines is dropped.
+pub async fn move_volumes(swarm: Swarm, plan: MovePlan, lines: mpsc::Sender<MoveProgress>) {
+    let operation = Operation { swarm: &swarm, moves_pins: plan.request.update_constraint };
+    let progress = Progress { lines };
+    let moved = Mover { operation, progress: &progress, plan: &plan }.run().await;
+    let last = match moved {
+        Ok(()) => MoveProgress::Done,
+        Err(error) => MoveProgress::Failed(error.to_string()),
+    };
+    swarm.cancel.run_until_cancelled(progress.lines.send(last)).await;
+}
+
+struct Mover<'a> {
+    operation: Operation<'a>,
+    progress: &'a Progress,
+    plan: &'a MovePlan,
 }
 
 /// Node with the volumes after an abort.
@@ -34,7 +48,7 @@ enum Home {
 
 impl Mover<'_> {
     /// Moves the volumes one after the other; the first failure ends the run.
-    pub(super) async fn run(&self) -> Outcome {
+    async fn run(&self) -> Outcome {
         self.plan.notes.iter().for_each(|note| self.progress.say(note.clone()));
         let mut done = BTreeSet::new();
         let mut planned = Vec::new();
@@ -58,7 +72,7 @@ impl Mover<'_> {
     /// Begins the move to the first target that passes all checks.
     async fn begin(&self, volume: &str, planned: &[NodeId]) -> Outcome<(VolumeMove, Facts)> {
         let mut refusal = MoveError::NoTarget { volume: volume.to_owned() };
-        for to in targets(&*self.operation.app.tables().await?, self.plan, volume, planned) {
+        for to in targets(&*self.operation.swarm.tables().await?, self.plan, volume, planned) {
             match self.begin_to(volume, to).await {
                 Err(
                     error @ (MoveError::Refused(_)
@@ -99,7 +113,7 @@ impl Mover<'_> {
             }
             if self.plan.is_supported {
                 self.progress.say(format!("checking that {name} can start on {host}"));
-                let logins = self.operation.app.control.registry_logins(&tables, user.service);
+                let logins = self.operation.swarm.manager.registry_logins(&tables, user.service);
                 let check = TaskCheck { task, logins, root, pulls: !self.plan.request.dry_run };
                 let checked = self
                     .operation
@@ -153,7 +167,7 @@ impl Mover<'_> {
         let stopped_at = copied.as_ref().ok().copied();
         if let Err(error) = self.commit(moved, copied.map(drop)).await {
             tracing::warn!(volumes, from, to, why = error.to_string(), "volume move failed");
-            operation.app.cancel.run_until_cancelled(transfer.discard()).await;
+            operation.swarm.cancel.run_until_cancelled(transfer.discard()).await;
             return Err(error);
         }
         tracing::info!(volumes, from, to, "volumes moved");
@@ -173,7 +187,7 @@ impl Mover<'_> {
             progress.say(format!("actual downtime: {:.1} s", downtime.as_secs_f64()));
         }
         if operation.moves_pins {
-            users::changed_constraints(&before, &*operation.app.tables().await?, moved)
+            users::changed_constraints(&before, &*operation.swarm.tables().await?, moved)
                 .into_iter()
                 .for_each(|note| progress.say(note));
         }
@@ -205,12 +219,13 @@ impl Mover<'_> {
 
     /// Ends the move, and returns where the volumes are; `None` without a leader.
     async fn abort(&self, moved: &VolumeMove) -> Option<Home> {
-        let app = self.operation.app;
-        app.cancel
+        let swarm = self.operation.swarm;
+        swarm
+            .cancel
             .run_until_cancelled(self.operation.call(VolumeCall::Abort(moved.id.clone())))
             .await?
             .ok()?;
-        let tables = app.tables().await.ok()?;
+        let tables = swarm.tables().await.ok()?;
         let is_moved =
             |name: &String| tables.volume_records().successor(name, &moved.from) == Some(&moved.to);
         Some(if moved.volumes.iter().all(is_moved) { Home::Target } else { Home::Source })
@@ -219,7 +234,7 @@ impl Mover<'_> {
     async fn await_users(&self, arrival: &Arrival) -> Outcome {
         let waiting = self.operation.wait(TASKS_TIMEOUT, |tables| arrival.blocker(tables));
         let started =
-            self.operation.app.cancel.run_until_cancelled(self.progress.while_attached(waiting));
+            self.operation.swarm.cancel.run_until_cancelled(self.progress.while_attached(waiting));
         started.await.unwrap_or(Err(MoveError::DaemonStops))
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::TryFutureExt as _;
 use swarmnet_model::VolumeMove;
 use swarmnet_model::volume_move::{
     ChangedFiles, Extent, IncomingCopy, MoveProgress, PassRequest, Purpose, VolumeCommand,
@@ -14,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::error::MoveError;
 use super::operation::{Facts, Operation, Outcome};
+use super::pass;
 use super::progress::Progress;
-use super::{node, pass};
 
 const REPORT_EVERY: Duration = Duration::from_secs(3);
 /// Passes after the stop. The first copies, and the second verifies; changed hard links may need a further one.
@@ -143,13 +142,9 @@ impl Transfer<'_> {
     async fn pass(&self, copy: &IncomingCopy, extent: Extent, total: u64) -> Outcome<u64> {
         let Self { operation, moved, .. } = self;
         let request = PassRequest { copy: copy.clone(), extent };
-        let begin = |node, pass| {
-            node::begin_pass(operation.app, node, pass)
-                .map_err(move |error| operation.about(node, error))
-        };
         let (source, target) = tokio::try_join!(
-            begin(&moved.from, VolumePass::Send(request.clone())),
-            begin(&moved.to, VolumePass::Receive(request)),
+            operation.begin_pass(&moved.from, VolumePass::Send(request.clone())),
+            operation.begin_pass(&moved.to, VolumePass::Receive(request)),
         )?;
         let sent = AtomicU64::new(0);
         let hosts = [&moved.from, &moved.to].map(|node| operation.host(node));

@@ -1,22 +1,15 @@
 //! `swarmnet volume prune`: lists stale copies, and removes one after checking both nodes.
 
-use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::volume_prune::{StaleCopy, classify, stale_copies};
-use swarmnet_model::volume_move::{
-    CopyReference, CopyState, PrunableCopy, VolumeCommand, VolumeFacts,
-};
-use swarmnet_model::{Feature, NodeId};
+use swarmnet_model::volume_move::{CopyState, PrunableCopy, VolumeCommand, VolumeFacts};
+use swarmnet_model::{Node, NodeId, Tables};
 
 use super::error::MoveError;
 use super::operation::{Operation, Outcome};
-use crate::app::Exchange;
-use crate::other_node::check_file_access;
-use crate::reply::{self, Answer};
+use super::swarm::Swarm;
 
-pub(crate) async fn list_stale(x: Exchange) -> Answer {
-    let tables = x.app.tables().await?;
-    tables.require(Feature::VolumeMaintenance)?;
-    reply::ok(&Vec::from_iter(stale_copies(&tables).iter().map(listed)))
+pub fn list_stale(tables: &Tables) -> Vec<PrunableCopy> {
+    stale_copies(tables).iter().map(listed).collect()
 }
 
 fn listed(copy: &StaleCopy<'_>) -> PrunableCopy {
@@ -29,18 +22,13 @@ fn listed(copy: &StaleCopy<'_>) -> PrunableCopy {
     }
 }
 
-/// Removes one copy, and answers with its size.
-pub(crate) async fn prune(mut x: Exchange) -> Answer {
-    let CopyReference { volume: name, node } = x.typed_body().await?;
-    let tables = x.app.tables().await?;
-    tables.require(Feature::VolumeMaintenance)?;
-    let node = find_node(&tables, &node)?;
-    check_file_access(&x.app, &node.id)?;
-    let (volume, _) = classify(&tables, &name, node);
-    let operation = Operation::new(&x.app);
+/// Removes one copy, and returns its size.
+pub async fn prune(swarm: &Swarm, tables: &Tables, name: &str, node: &Node) -> Outcome<u64> {
+    let (volume, _) = classify(tables, name, node);
+    let operation = Operation::new(swarm);
     // Under the lock, no move can make the copy current again.
     let lock = operation.lock(volume, &node.id).await?;
-    reply::ok(&operation.and_release(&lock, remove(&operation, &name, &node.id)).await?)
+    operation.and_release(&lock, remove(&operation, name, &node.id)).await
 }
 
 async fn remove(operation: &Operation<'_>, name: &str, node: &NodeId) -> Outcome<u64> {
@@ -64,7 +52,7 @@ async fn current_copy(
     name: &str,
     node: &NodeId,
 ) -> Outcome<(String, NodeId, CopyState)> {
-    let tables = operation.app.tables().await?;
+    let tables = operation.swarm.tables().await?;
     match stale_copies(&tables).into_iter().find(|copy| copy.name == name && copy.node.id == *node)
     {
         Some(StaleCopy { volume, current: Some(home), state, .. }) => {

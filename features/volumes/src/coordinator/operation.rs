@@ -6,17 +6,14 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use swarmnet_model::limits::{CALL_TIMEOUT, VOLUME_MOVE_LEASE};
-use swarmnet_model::volume_move::{VolumeCommand, VolumeFacts};
+use swarmnet_model::volume_move::{VolumeCommand, VolumeFacts, VolumePass};
 use swarmnet_model::{
-    Call, CallError, MoveId, MovePhase, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
+    CallError, Code, MoveId, MovePhase, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
 };
 use tokio::time::{Instant, sleep, timeout};
 
 use super::error::{Blocker, MoveError};
-use super::node;
-use crate::app::App;
-use crate::error::ApiError;
-use crate::reply::created_id;
+use super::swarm::{ByteStream, NodeError, Swarm};
 
 const POLL: Duration = Duration::from_millis(50);
 /// A lease survives one renewal that times out.
@@ -29,26 +26,30 @@ pub(super) type Outcome<T = ()> = Result<T, MoveError>;
 pub(super) type Facts = BTreeMap<String, VolumeFacts>;
 
 pub(super) struct Operation<'a> {
-    pub(super) app: &'a App,
+    pub(super) swarm: &'a Swarm,
     /// True if the constraints that pin the users move, too.
     pub(super) moves_pins: bool,
 }
 
 impl<'a> Operation<'a> {
-    pub(super) fn new(app: &'a App) -> Self {
-        Self { app, moves_pins: false }
+    pub(super) fn new(swarm: &'a Swarm) -> Self {
+        Self { swarm, moves_pins: false }
     }
 
     pub(super) async fn call(&self, call: VolumeCall) -> Outcome<Reply> {
         let call = if self.moves_pins { VolumeCall::WithPins(Box::new(call)) } else { call };
-        let answer = timeout(CALL_TIMEOUT, self.app.control.call(Call::Volume(call))).await;
+        let answer = timeout(CALL_TIMEOUT, self.swarm.manager.call(call)).await;
         answer.unwrap_or_else(|_| Err(CallError::deadline())).map_err(MoveError::Refused)
     }
 
     /// Begins a move or a lock, and returns its record.
     pub(super) async fn begin(&self, call: VolumeCall) -> Outcome<VolumeMove> {
-        let id = MoveId::from_text(created_id(self.call(call).await?)?);
-        record(&*self.app.tables().await?, &id).cloned()
+        let Reply::Created(id) = self.call(call).await? else {
+            let message = "the managers created an object without returning its ID";
+            return Err(CallError::api(Code::Internal, message).into());
+        };
+        let id = MoveId::from_text(id);
+        record(&*self.swarm.tables().await?, &id).cloned()
     }
 
     pub(super) async fn lock(&self, volume: &str, node: &NodeId) -> Outcome<VolumeMove> {
@@ -64,7 +65,7 @@ impl<'a> Operation<'a> {
         tokio::select! {
             done = work => done,
             Err(expired) = self.renew(moved) => Err(expired),
-            () = self.app.cancel.cancelled() => Err(MoveError::DaemonStops),
+            () = self.swarm.cancel.cancelled() => Err(MoveError::DaemonStops),
         }
     }
 
@@ -75,7 +76,7 @@ impl<'a> Operation<'a> {
         work: impl Future<Output = Outcome<T>>,
     ) -> Outcome<T> {
         let done = self.under_lease(moved, work).await;
-        self.app.cancel.run_until_cancelled(self.call(VolumeCall::Abort(moved.id.clone()))).await;
+        self.swarm.cancel.run_until_cancelled(self.call(VolumeCall::Abort(moved.id.clone()))).await;
         done
     }
 
@@ -160,15 +161,23 @@ impl<'a> Operation<'a> {
         node: &NodeId,
         command: VolumeCommand,
     ) -> Outcome<T> {
-        node::command(self.app, node, command).await.map_err(|error| self.about(node, error))
+        self.swarm.command(node, command).await.map_err(|error| self.about(node, error))
     }
 
-    pub(super) fn about(&self, node: &NodeId, error: ApiError) -> MoveError {
+    pub(super) async fn begin_pass(
+        &self,
+        node: &NodeId,
+        pass: VolumePass,
+    ) -> Outcome<Box<dyn ByteStream>> {
+        self.swarm.nodes.begin_pass(node, pass).await.map_err(|error| self.about(node, error))
+    }
+
+    fn about(&self, node: &NodeId, error: NodeError) -> MoveError {
         MoveError::Node { host: self.host(node), error }
     }
 
     pub(super) fn known(&self) -> Outcome<Arc<Tables>> {
-        self.app.control.known_tables().ok_or(MoveError::Demoted)
+        self.swarm.manager.known_tables().ok_or(MoveError::Demoted)
     }
 
     pub(super) fn host(&self, id: &NodeId) -> String {

@@ -4,12 +4,14 @@ use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::local_volumes::{Affinity, affinity};
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{MoveRequest, Purpose};
-use swarmnet_model::{Availability, Feature, Node, NodeId, NodeState, Tables, VolumeMove};
+use swarmnet_model::{
+    Availability, CallError, Code, Feature, Node, NodeId, NodeState, Tables, VolumeMove,
+};
 
+use super::error::invalid_request;
 use super::users;
-use crate::error::ApiError;
 
-pub(super) struct MovePlan {
+pub struct MovePlan {
     pub(super) from: NodeId,
     pub(super) to: Option<NodeId>,
     pub(super) volumes: Vec<String>,
@@ -20,7 +22,7 @@ pub(super) struct MovePlan {
     pub(super) is_supported: bool,
 }
 
-pub(super) fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, ApiError> {
+pub fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, CallError> {
     let all = ServiceVolumes::of(tables);
     let node =
         |name: &Option<String>| name.as_ref().map(|name| find_node(tables, name)).transpose();
@@ -29,7 +31,7 @@ pub(super) fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, Ap
         (Some(from), _) => from,
         (None, Some(volume)) => only_home(&all, volume)?,
         (None, None) => {
-            return Err(ApiError::bad_request("specify a Volume, or the node to move From"));
+            return Err(invalid_request("specify a Volume, or the node to move From"));
         }
     };
     let (volumes, notes) = match &request.volume {
@@ -78,14 +80,15 @@ fn all_volumes(
     (volumes, notes)
 }
 
-pub(super) fn only_home<'t>(all: &ServiceVolumes<'t>, volume: &str) -> Result<&'t Node, ApiError> {
+pub(super) fn only_home<'t>(all: &ServiceVolumes<'t>, volume: &str) -> Result<&'t Node, CallError> {
     let homes = if all.names().any(|name| name == volume) { all.homes(volume) } else { Vec::new() };
     match homes.as_slice() {
-        [] => Err(ApiError::not_found(format!(
-            "no service has a local volume {volume}: see `swarmnet volume ls`"
-        ))),
+        [] => Err(CallError::api(
+            Code::NotFound,
+            format!("no service has a local volume {volume}: see `swarmnet volume ls`"),
+        )),
         [home] => Ok(home),
-        homes => Err(ApiError::bad_request(format!(
+        homes => Err(invalid_request(format!(
             "volume {volume} is on {}: choose one with --from",
             Vec::from_iter(homes.iter().map(|home| home.hostname())).join(", ")
         ))),

@@ -3,9 +3,7 @@
 //! The command's last frame comes from this manager, and reports success only after all steps.
 
 use std::io;
-use std::sync::Arc;
 
-use hyper_util::rt::TokioIo;
 use swarmnet_model::limits::CALL_TIMEOUT;
 use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::local_volumes::is_valid_name;
@@ -13,61 +11,45 @@ use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{
     CopyReference, ExportRequest, IncomingCopy, Purpose, VolumeCommand, VolumePass,
 };
-use swarmnet_model::{Feature, NodeId, Tables, VolumeCall, VolumeMove};
+use swarmnet_model::{CallError, Feature, NodeId, Tables, VolumeCall, VolumeMove};
 use tokio::io::{AsyncRead, AsyncWrite, copy, sink, split};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::error::MoveError;
+use super::error::{MoveError, invalid_request};
 use super::frames::Frame;
-use super::node::begin_pass;
 use super::operation::{Operation, Outcome};
 use super::pass::STALL;
 use super::plan::only_home;
-use crate::app::{App, Exchange};
-use crate::error::ApiError;
-use crate::other_node::check_file_access;
-use crate::reply::Answer;
-use crate::stream::{ByteStream, upgraded};
+use super::swarm::{ByteStream, Swarm};
 
-pub(crate) async fn export(mut x: Exchange) -> Answer {
-    let request: ExportRequest = x.typed_body().await?;
-    let tables = x.app.tables().await?;
+/// Checks a request, and returns the node to export from.
+pub fn export_source(tables: &Tables, request: &ExportRequest) -> Result<NodeId, CallError> {
     tables.require(Feature::VolumeMaintenance)?;
     let source = match &request.from {
-        Some(name) => find_node(&tables, name)?,
-        None => only_home(&ServiceVolumes::of(&tables), &request.volume)?,
+        Some(name) => find_node(tables, name)?,
+        None => only_home(&ServiceVolumes::of(tables), &request.volume)?,
     };
     check_name(&request.volume)?;
-    let node = source.id.clone();
-    check_file_access(&x.app, &node)?;
-    let app = Arc::clone(&x.app);
-    upgraded(x, move |client| serve_export(app, request, node, TokioIo::new(client)))
+    Ok(source.id.clone())
 }
 
-pub(crate) async fn import(mut x: Exchange) -> Answer {
-    let CopyReference { volume, node } = x.typed_body().await?;
-    let tables = x.app.tables().await?;
+/// Checks a request, and returns the node to import to.
+pub fn import_target(tables: &Tables, request: &CopyReference) -> Result<NodeId, CallError> {
     tables.require(Feature::VolumeMaintenance)?;
-    check_name(&volume)?;
-    let node = find_node(&tables, &node)?.id.clone();
-    check_file_access(&x.app, &node)?;
-    check_no_writer(&tables, &volume, &node)?;
-    let app = Arc::clone(&x.app);
-    upgraded(x, move |client| serve_import(app, volume, node, TokioIo::new(client)))
+    check_name(&request.volume)?;
+    Ok(find_node(tables, &request.node)?.id.clone())
 }
 
-fn check_name(volume: &str) -> Result<(), ApiError> {
+fn check_name(volume: &str) -> Result<(), CallError> {
     if is_valid_name(volume) {
         Ok(())
     } else {
-        Err(ApiError::bad_request(format!(
-            "invalid Volume {volume:?}: use letters, digits, _, . and -"
-        )))
+        Err(invalid_request(format!("invalid Volume {volume:?}: use letters, digits, _, . and -")))
     }
 }
 
-fn check_no_writer(tables: &Tables, volume: &str, node: &NodeId) -> Outcome {
+pub fn check_no_writer(tables: &Tables, volume: &str, node: &NodeId) -> Outcome {
     let node = find_node(tables, node.as_str()).map_err(MoveError::Refused)?;
     ServiceVolumes::of(tables)
         .replaced_by(volume, node)
@@ -75,8 +57,8 @@ fn check_no_writer(tables: &Tables, volume: &str, node: &NodeId) -> Outcome {
         .map_err(|reason| MoveError::InUse { reason })
 }
 
-async fn serve_export(
-    app: Arc<App>,
+pub async fn export(
+    swarm: Swarm,
     request: ExportRequest,
     node: NodeId,
     mut client: impl ByteStream,
@@ -91,7 +73,7 @@ async fn serve_export(
         Ok(())
     };
     let reading = async move {
-        let exported = export_locked(&Operation::new(&app), &request, &node, &frames).await;
+        let exported = export_locked(&Operation::new(&swarm), &request, &node, &frames).await;
         let _has_left = frames.send(last_frame(exported)).await;
     };
     tokio::join!(writing, reading).0
@@ -118,7 +100,7 @@ async fn read_archive(
         operation.stop_users(lock).await?;
     }
     let mut source =
-        open(operation, &lock.from, VolumePass::Export(request.volume.clone())).await?;
+        operation.begin_pass(&lock.from, VolumePass::Export(request.volume.clone())).await?;
     while let Some(data) = next_data(&mut source).await? {
         frames.send(Frame::Data(data)).await.map_err(|_| MoveError::ClientLeft)?;
     }
@@ -130,13 +112,13 @@ async fn read_archive(
     Ok(())
 }
 
-async fn serve_import(
-    app: Arc<App>,
+pub async fn import(
+    swarm: Swarm,
     volume: String,
     node: NodeId,
     mut client: impl ByteStream,
 ) -> io::Result<()> {
-    let imported = import_locked(&Operation::new(&app), volume, &node, &mut client).await;
+    let imported = import_locked(&Operation::new(&swarm), volume, &node, &mut client).await;
     last_frame(imported).write(&mut client).await?;
     // Closing a socket with unread data would discard the outcome.
     timeout(CALL_TIMEOUT, copy(&mut client, &mut sink())).await?.map(drop)
@@ -167,7 +149,7 @@ async fn write_archive(
     let node = &lock.to;
     operation.command::<()>(node, VolumeCommand::Prepare { copy: copy.clone(), bytes: 0 }).await?;
     let (mut from_node, to_node) =
-        split(open(operation, node, VolumePass::Import(copy.clone())).await?);
+        split(operation.begin_pass(node, VolumePass::Import(copy.clone())).await?);
     let answer = tokio::select! {
         biased;
         answer = Frame::read(&mut from_node) => answer?,
@@ -179,7 +161,7 @@ async fn write_archive(
     outcome.map_err(|reason| MoveError::Pass { reason })?;
 
     // Only a complete copy gets the volume's name. A writer may have started meanwhile.
-    check_no_writer(&*operation.app.tables().await?, &copy.volume, node)?;
+    check_no_writer(&*operation.swarm.tables().await?, &copy.volume, node)?;
     let activate = VolumeCommand::Activate { copy: copy.clone(), labels: Default::default() };
     operation.command::<Option<String>>(node, activate).await?;
     operation.await_report(lock).await?;
@@ -194,14 +176,6 @@ async fn forward(client: &mut impl ByteStream, mut node: impl AsyncWrite + Unpin
         Frame::Data(data).write(&mut node).await?;
     }
     Ok(Frame::Last(Ok(())).write(&mut node).await?)
-}
-
-async fn open(
-    operation: &Operation<'_>,
-    node: &NodeId,
-    pass: VolumePass,
-) -> Outcome<Box<dyn ByteStream>> {
-    begin_pass(operation.app, node, pass).await.map_err(|error| operation.about(node, error))
 }
 
 /// Returns `None` at the successful end of a stream.

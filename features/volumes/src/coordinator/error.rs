@@ -3,14 +3,14 @@
 use std::io;
 use std::time::Duration;
 
-use swarmnet_model::{CallError, ServiceId};
+use swarmnet_model::{CallError, Code, ServiceId};
 
-use crate::error::ApiError;
+use super::swarm::NodeError;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum MoveError {
-    #[error("{}", .0.message())]
-    Manager(ApiError),
+pub enum MoveError {
+    #[error(transparent)]
+    Manager(#[from] CallError),
     #[error("{}", .0.message)]
     Refused(CallError),
     #[error("task {task} cannot start on {cause}")]
@@ -33,8 +33,8 @@ pub(super) enum MoveError {
     NotPrunable,
     #[error("it was modified later than the current copy on {host}")]
     NewerThanCurrent { host: String },
-    #[error("{host}: {}", .error.message())]
-    Node { host: String, error: ApiError },
+    #[error("{host}: {error}")]
+    Node { host: String, error: NodeError },
     #[error("no other active node can take volume {volume}")]
     NoTarget { volume: String },
     #[error("the command was interrupted")]
@@ -74,7 +74,7 @@ pub(super) enum MoveError {
 
 /// Condition that a move waits for.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Blocker {
+pub enum Blocker {
     #[error("the tasks have not stopped")]
     UsersRun,
     #[error("{host} has not reported the volume")]
@@ -83,14 +83,7 @@ pub(super) enum Blocker {
     NotRunning { task: String, service: ServiceId },
 }
 
-impl From<MoveError> for ApiError {
-    fn from(error: MoveError) -> Self {
-        Self::bad_request(error.to_string())
-    }
-}
-
-impl From<ApiError> for MoveError {
-    fn from(error: ApiError) -> Self {
-        Self::Manager(error)
-    }
+/// Returns the error for a request that cannot be carried out as it is.
+pub(super) fn invalid_request(message: impl Into<String>) -> CallError {
+    CallError::api(Code::InvalidArgument, message)
 }

@@ -13,6 +13,7 @@ mod commands;
 mod export;
 mod frames;
 mod handle;
+mod host;
 mod import;
 mod receive;
 mod send;
@@ -21,4 +22,5 @@ mod signature;
 mod tests;
 mod walk;
 
-pub(crate) use commands::Volumes;
+pub use commands::Volumes;
+pub use host::{Engine, Preflight};

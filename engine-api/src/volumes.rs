@@ -1,0 +1,198 @@
+//! Routes of `swarmnet volume`, for the command line and between nodes. `features/volumes` does the work.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::stream::unfold;
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use swarmnet_model::reference::find_node;
+use swarmnet_model::volume_move::{
+    CopyReference, MoveProgress, MoveRequest, VolumeCommand, VolumePass,
+};
+use swarmnet_model::{
+    Call, CallError, Feature, NodeId, RelayShare, Reply, SecretText, Service, Tables, VolumeCall,
+};
+use swarmnet_volumes::coordinator::{
+    self, BUFFER_BYTES, ByteStream, Manager, MoveError, NodeError, Nodes, Swarm,
+};
+use tokio::io::copy_bidirectional_with_sizes;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
+
+use crate::app::{App, Exchange};
+use crate::error::ApiError;
+use crate::other_node::{self, check_file_access, check_remote_access};
+use crate::reply::{self, Answer};
+use crate::stream::upgraded;
+
+/// Lines that wait for a slow client; further ones are dropped, except for the last.
+const LINES_QUEUED_MAX: usize = 256;
+/// Longest time without a line.
+const SILENCE_MAX: Duration = Duration::from_secs(4);
+
+pub(crate) async fn list(x: Exchange) -> Answer {
+    let tables = x.app.tables().await?;
+    if x.query.get("sizes") == "false" {
+        return reply::ok(&coordinator::listed(&tables));
+    }
+    reply::ok(&coordinator::list(&swarm(&x.app), &tables).await)
+}
+
+/// Moves volumes, and answers with a line of JSON for each step. A client that leaves ends the move.
+pub(crate) async fn move_volumes(mut x: Exchange) -> Answer {
+    let request: MoveRequest = x.typed_body().await?;
+    let tables = x.app.tables().await?;
+    tables.require(if request.update_constraint {
+        Feature::VolumeMaintenance
+    } else {
+        Feature::VolumeMoves
+    })?;
+    check_remote_access(&x.app)?;
+    let plan = coordinator::plan(&tables, request)?;
+    let (lines_tx, lines_rx) = mpsc::channel(LINES_QUEUED_MAX);
+    x.app.tracker.spawn(coordinator::move_volumes(swarm(&x.app), plan, lines_tx));
+    let began = Instant::now();
+    reply::lines(unfold(lines_rx, move |lines| next_line(lines, began)))
+}
+
+async fn next_line(
+    mut lines: mpsc::Receiver<MoveProgress>,
+    began: Instant,
+) -> Option<(MoveProgress, mpsc::Receiver<MoveProgress>)> {
+    let line = match timeout(SILENCE_MAX, lines.recv()).await {
+        Ok(line) => line?,
+        Err(_) => {
+            MoveProgress::Step(format!("  still working, after {} s", began.elapsed().as_secs()))
+        }
+    };
+    Some((line, lines))
+}
+
+/// Makes the copy of a node the current one.
+pub(crate) async fn choose(mut x: Exchange) -> Answer {
+    let CopyReference { volume, node } = x.typed_body().await?;
+    let tables = x.app.tables().await?;
+    tables.require(Feature::VolumeMaintenance)?;
+    let node = find_node(&tables, &node)?.id.clone();
+    coordinator::choose(&swarm(&x.app), volume, node).await?;
+    reply::ok(&json!({}))
+}
+
+/// Ends the fault about a volume that was lost or left behind. The body is the volume's name.
+pub(crate) async fn accept_loss(mut x: Exchange) -> Answer {
+    let volume = x.typed_body().await?;
+    x.app.ask(Call::Volume(VolumeCall::AcceptLoss { volume })).await?;
+    reply::ok(&json!({}))
+}
+
+pub(crate) async fn export(mut x: Exchange) -> Answer {
+    let request = x.typed_body().await?;
+    let node = coordinator::export_source(&*x.app.tables().await?, &request)?;
+    check_file_access(&x.app, &node)?;
+    let swarm = swarm(&x.app);
+    upgraded(x, move |client| coordinator::export(swarm, request, node, TokioIo::new(client)))
+}
+
+pub(crate) async fn import(mut x: Exchange) -> Answer {
+    let request = x.typed_body().await?;
+    let tables = x.app.tables().await?;
+    let node = coordinator::import_target(&tables, &request)?;
+    check_file_access(&x.app, &node)?;
+    coordinator::check_no_writer(&tables, &request.volume, &node)?;
+    let swarm = swarm(&x.app);
+    upgraded(x, move |client| {
+        coordinator::import(swarm, request.volume, node, TokioIo::new(client))
+    })
+}
+
+pub(crate) async fn list_stale(x: Exchange) -> Answer {
+    let tables = x.app.tables().await?;
+    tables.require(Feature::VolumeMaintenance)?;
+    reply::ok(&coordinator::list_stale(&tables))
+}
+
+/// Removes one copy, and answers with its size.
+pub(crate) async fn prune(mut x: Exchange) -> Answer {
+    let CopyReference { volume, node } = x.typed_body().await?;
+    let tables = x.app.tables().await?;
+    tables.require(Feature::VolumeMaintenance)?;
+    let node = find_node(&tables, &node)?;
+    check_file_access(&x.app, &node.id)?;
+    reply::ok(&coordinator::prune(&swarm(&x.app), &tables, &volume, node).await?)
+}
+
+pub(crate) async fn answer_command(mut x: Exchange) -> Answer {
+    let command = x.typed_body().await?;
+    reply::ok(&x.app.control.volume_command(command).await?)
+}
+
+pub(crate) async fn answer_pass(mut x: Exchange) -> Answer {
+    let pass = x.typed_body().await?;
+    let mut own = x.app.control.volume_pass(pass).await?;
+    upgraded(x, |manager| async move {
+        let mut manager = TokioIo::new(manager);
+        copy_bidirectional_with_sizes(&mut manager, &mut own, BUFFER_BYTES, BUFFER_BYTES)
+            .await
+            .map(drop)
+    })
+}
+
+fn swarm(app: &Arc<App>) -> Swarm {
+    Swarm { manager: app.clone(), nodes: app.clone(), cancel: app.cancel.clone() }
+}
+
+#[async_trait]
+impl Manager for App {
+    async fn read(&self) -> Result<Arc<Tables>, CallError> {
+        self.control.read().await
+    }
+
+    fn known_tables(&self) -> Option<Arc<Tables>> {
+        self.control.known_tables()
+    }
+
+    async fn call(&self, call: VolumeCall) -> Result<Reply, CallError> {
+        self.control.call(Call::Volume(call)).await
+    }
+
+    fn registry_logins(&self, tables: &Tables, service: &Service) -> [Option<SecretText>; 2] {
+        self.control.registry_logins(tables, service)
+    }
+}
+
+#[async_trait]
+impl Nodes for App {
+    async fn command(&self, node: &NodeId, command: VolumeCommand) -> Result<Value, NodeError> {
+        if other_node::is_other(self, node) {
+            other_node::post(self, node, "/swarm/volumes/order", &command).await.map_err(node_error)
+        } else {
+            self.control.volume_command(command).await.map_err(node_error)
+        }
+    }
+
+    async fn begin_pass(
+        &self,
+        node: &NodeId,
+        pass: VolumePass,
+    ) -> Result<Box<dyn ByteStream>, NodeError> {
+        if other_node::is_other(self, node) {
+            let upgrade =
+                other_node::upgrade(self, node, RelayShare::Commands, "/swarm/volumes/pass", &pass);
+            Ok(Box::new(upgrade.await.map_err(node_error)?))
+        } else {
+            Ok(Box::new(self.control.volume_pass(pass).await.map_err(node_error)?))
+        }
+    }
+}
+
+fn node_error(error: impl ToString) -> NodeError {
+    NodeError(error.to_string())
+}
+
+impl From<MoveError> for ApiError {
+    fn from(error: MoveError) -> Self {
+        Self::bad_request(error.to_string())
+    }
+}
