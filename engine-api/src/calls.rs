@@ -3,14 +3,14 @@
 /// Operation that takes several requests to an older engine; a route sends them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Calls {
-    /// `route/volume.rs`
+    /// `docker_routes/volume.rs`
     PruneVolumes,
-    /// `route/stop.rs`
+    /// `docker_routes/stop.rs`
     Stop,
-    /// `route/stop.rs`
+    /// `docker_routes/stop.rs`
     Restart,
-    /// `route/stream_type.rs`
+    /// `docker_routes/stream_type.rs`
     NameStream,
-    /// `route/attach.rs`
+    /// `docker_routes/attach.rs`
     ConnectAfterCreation,
 }

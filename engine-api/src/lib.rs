@@ -1,4 +1,4 @@
-//! The Docker Engine HTTP API as every node serves it on its swarmnet socket.
+//! The Docker Engine HTTP API as every node serves it on its swarmnet socket, and swarmnet's own routes.
 //!
 //! Owns: routes, JSON shapes, API versions, statuses, the client of the node's Docker Engine. Does
 //! not own: any cluster state. The API reads and changes cluster state through [`ControlPlane`],
@@ -6,7 +6,8 @@
 //! express.
 //!
 //! ```text
-//! client ──► server ──► router ──┬─► route::<object> ──► convert::<object> ──► ControlPlane
+//! client ──► server ──► router ──┬─► docker_routes ──► convert ──► ControlPlane
+//!                                ├─► swarmnet_routes ──► ControlPlane, other nodes, features/volumes
 //!                                └─► passthrough ──► engine (bytes untouched, upgrades tunnelled)
 //! ```
 //!
@@ -15,21 +16,21 @@
 //! no swarm route.
 
 mod app;
+mod ask;
 mod body;
-mod bundle;
 mod calls;
 mod changes;
 mod client_stream;
 mod control_plane;
 mod convert;
 mod credentials;
+mod docker_routes;
 mod engine;
 mod engine_version;
 mod error;
 mod event;
 mod exposed_ports;
 mod filters;
-mod health;
 mod host;
 mod json;
 mod limits;
@@ -38,25 +39,21 @@ mod metrics;
 pub mod migrate;
 mod network_name;
 mod other_node;
-mod page;
 mod page_cache;
 mod passthrough;
 mod path;
 mod pattern;
 mod query;
 mod reply;
-mod route;
 mod router;
 mod server;
 mod service_name;
 mod stream;
+mod swarmnet_routes;
 pub mod task_api;
-mod task_streams;
 mod tls_info;
-mod trace;
 mod traffic_rates;
 mod version;
-mod volumes;
 
 pub use app::EngineConfig;
 pub use control_plane::{
@@ -64,8 +61,8 @@ pub use control_plane::{
     RestoreRequest, SwarmEvents,
 };
 pub use metrics::serve_metrics;
-pub use page::gate::PageGate;
 pub use server::serve;
+pub use swarmnet_routes::page::gate::PageGate;
 
 /// Returns the lowest and the highest version of Docker's API that clients may use.
 pub fn api_versions() -> [String; 2] {

@@ -1,4 +1,4 @@
-//! Route table of the API, with a line per route.
+//! Route table of Docker's API, with a line per route. `swarmnet_routes` has the table of swarmnet's own routes.
 
 use std::sync::Arc;
 
@@ -9,26 +9,22 @@ use swarmnet_model::service::image_name::BUILT_IMAGES;
 
 use crate::app::{App, Exchange};
 use crate::body;
-use crate::bundle;
 use crate::calls::Calls;
 use crate::changes;
+use crate::docker_routes::remote_container::AnsweringNode;
+use crate::docker_routes::{
+    attach, container, events, file_object, info, logs, network, node, remote_container, service,
+    stop, stream_type, swarm, task, volume,
+};
 use crate::error::ApiError;
 use crate::limits::QUERY_BYTES_MAX;
 use crate::metrics;
-use crate::page;
 use crate::passthrough::forward;
 use crate::path::Path;
 use crate::query::{self, Query};
 use crate::reply::{self, Answer};
-use crate::route::remote_container::AnsweringNode;
-use crate::route::{
-    attach, container, events, file_object, image_push, info, logs, network, node, policy,
-    remote_container, reports, service, stop, stream_type, swarm, task, volume,
-};
-use crate::task_streams;
-use crate::trace;
+use crate::swarmnet_routes::{self, page};
 use crate::version::{ApiVersion, negotiate};
-use crate::volumes;
 
 const DELETE: &str = "DELETE";
 const GET: &str = "GET";
@@ -107,43 +103,10 @@ async fn swarm_itself(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "init"]) => swarm::init(x).await,
         (POST, ["swarm", "join"]) => swarm::join(x).await,
         (POST, ["swarm", "leave"]) => swarm::leave(x).await,
-        (POST, ["swarm", "backup"]) => swarm::backup(x).await,
-        (POST, ["swarm", "restore"]) => swarm::restore(x).await,
-        (POST, ["swarm", "connectivity"]) => swarm::test_connectivity(x).await,
-        (POST, ["swarm", "health"]) => swarm::health(x).await,
-        (POST, ["swarm", "verify"]) => swarm::verify(x).await,
-        (POST, ["swarm", "port", "take"]) => swarm::take_port(x).await,
-        (POST, ["swarm", "port", "hand-over"]) => swarm::hand_over(x).await,
-        (POST, ["swarm", "port", "forward"]) => task_streams::forward::answer(x).await,
-        (POST, ["swarm", "capture"]) => task_streams::capture::answer(x).await,
-        (POST, ["swarm", "task-stream"]) => task_streams::node::answer(x).await,
-        (GET, ["swarm", "history"]) => reports::history(x).await,
-        (GET, ["swarm", "jobs"]) => reports::jobs(x).await,
-        (GET, ["swarm", "stats"]) => reports::stats(x).await,
-        (POST, ["swarm", "images", "push"]) => image_push::push(x).await,
-        (POST, ["swarm", "images", "adopt"]) => image_push::adopt(x).await,
-        (GET, ["swarm", "flows"]) => policy::flows(x).await,
-        (POST, ["swarm", "bans"]) => policy::bans(x).await,
-        (GET, ["swarm", "policy"]) => policy::list(x).await,
-        (POST, ["swarm", "policy", "set"]) => policy::set(x).await,
-        (POST, ["swarm", "policy", "suggest"]) => policy::suggest(x).await,
-        (POST, ["swarm", "look"]) => trace::query(x).await,
-        (POST, ["swarm", "trace"]) => trace::trace(x).await,
-        (POST, ["swarm", "bundle"]) => bundle::answer(x).await,
-        (GET, ["swarm", "volumes"]) => volumes::list(x).await,
-        (POST, ["swarm", "volumes", "move"]) => volumes::move_volumes(x).await,
-        (POST, ["swarm", "volumes", "accept"]) => volumes::accept_loss(x).await,
-        (POST, ["swarm", "volumes", "choose"]) => volumes::choose(x).await,
-        (GET, ["swarm", "volumes", "prune"]) => volumes::list_stale(x).await,
-        (POST, ["swarm", "volumes", "prune"]) => volumes::prune(x).await,
-        (POST, ["swarm", "volumes", "export"]) => volumes::export(x).await,
-        (POST, ["swarm", "volumes", "import"]) => volumes::import(x).await,
-        (POST, ["swarm", "volumes", "order"]) => volumes::answer_command(x).await,
-        (POST, ["swarm", "volumes", "pass"]) => volumes::answer_pass(x).await,
         (POST, ["swarm", "update"]) => swarm::update(x).await,
         (GET, ["swarm", "unlockkey"]) => swarm::unlock_key(x).await,
         (POST, ["swarm", "unlock"]) => swarm::unlock(x).await,
-        _ => Err(ApiError::page_not_found()),
+        _ => swarmnet_routes::answer(x, segments).await,
     }
 }
 

@@ -18,14 +18,14 @@ use swarmnet_model::reference::find_node;
 use swarmnet_model::{NodeId, Role, Tables, Timestamp};
 
 use crate::control_plane::{RaftView, SwarmEvents};
+use crate::docker_routes::swarm_networks::{self, SwarmNetworks};
+use crate::docker_routes::{events, node, service, task};
 use crate::error::ApiError;
 use crate::event::filter::EventFilter;
 use crate::filters::Filters;
 use crate::limits::TASK_FILTER_VALUES_MAX;
 use crate::path::Path;
 use crate::query::{self, Query};
-use crate::route::swarm_networks::{self, SwarmNetworks};
-use crate::route::{events, node, service, task};
 use crate::tls_info::TlsInfo;
 use crate::version::{ApiVersion, LOWEST, SHAPES_MAX, negotiate};
 use crate::{convert, reply};

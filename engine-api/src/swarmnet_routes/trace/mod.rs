@@ -4,7 +4,6 @@
 //!   from, to ─► caller, address ─► node: Walk ─► through the tunnel ─► node: Walk ─► … and the answer back
 //! ```
 
-pub(crate) mod ask;
 mod client;
 mod live;
 mod target;
@@ -22,10 +21,10 @@ use swarmnet_model::service::short_name;
 use swarmnet_model::{Node, NodeId, PredefinedNetwork, Tables, Task};
 
 use crate::app::{App, Exchange};
+use crate::ask::ask;
 use crate::body;
 use crate::error::ApiError;
 use crate::reply::{self, Answer};
-use ask::ask;
 use target::{
     Caller, HostModePort, caller, host_mode_ports, node, not_served_by, published, service, split,
 };

@@ -18,14 +18,14 @@ use crate::calls::Calls;
 use crate::convert::attachment::{
     self as convert, ConnectBody, ContainerNetworks, CreateBody, DisconnectBody, EngineEndpoint,
 };
+use crate::docker_routes::network_scope::{NetworkScope, network_scope};
+use crate::docker_routes::port_warnings;
+use crate::docker_routes::swarm_networks::SwarmNetworks;
 use crate::error::ApiError;
 use crate::json::{self, strip, typed};
 use crate::passthrough::{ask_with, forward_read, relay_bytes};
 use crate::path::encode;
 use crate::reply::Answer;
-use crate::route::network_scope::{NetworkScope, network_scope};
-use crate::route::port_warnings;
-use crate::route::swarm_networks::SwarmNetworks;
 use crate::version::ApiVersion;
 
 /// Longest wait of the API for an attachment: the agent's own limit, and the time for the agent's

@@ -9,9 +9,9 @@ use swarmnet_docker_client::objects::Network;
 
 use crate::app::App;
 use crate::control_plane::LocalState;
+use crate::docker_routes::swarm_networks::SwarmNetworks;
 use crate::network_name::{PLACEHOLDER, PLUGIN_LABEL};
 use crate::path::encode;
-use crate::route::swarm_networks::SwarmNetworks;
 
 /// Scope of the network that a reference means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,20 +1,17 @@
-//! Request handlers, one file per kind of object.
+//! Routes of Docker's API, one file per kind of object.
 
 pub(crate) mod attach;
 pub(crate) mod container;
 mod encryption;
 pub(crate) mod events;
 pub(crate) mod file_object;
-pub(crate) mod image_push;
 pub(crate) mod info;
 pub(crate) mod logs;
 pub(crate) mod network;
 mod network_scope;
 pub(crate) mod node;
-pub(crate) mod policy;
 mod port_warnings;
 pub(crate) mod remote_container;
-pub(crate) mod reports;
 pub(crate) mod service;
 mod service_warnings;
 pub(crate) mod stop;

@@ -9,12 +9,12 @@ use swarmnet_model::diagnostics::query::Question;
 use swarmnet_model::diagnostics::usage::{SwarmUsage, Usage};
 use swarmnet_model::{Service, Tables, Task, TaskState};
 
-use super::service::find_by_short_name;
 use crate::app::{App, Exchange};
+use crate::ask::ask_each;
+use crate::docker_routes::service::find_by_short_name;
 use crate::error::ApiError;
 use crate::reply;
 use crate::reply::Answer;
-use crate::trace::ask::ask_each;
 
 pub(crate) async fn history(x: Exchange) -> Answer {
     let seconds = x

@@ -13,7 +13,7 @@ use swarmnet_model::{EndpointSpec, NodePort, NodeState, PortOwner, Tables};
 use tokio::time::sleep;
 
 use crate::app::App;
-use crate::trace::ask::ask;
+use crate::ask::ask;
 
 /// Longest wait for the answers of the nodes. The slowest are those with something to report: they
 /// search all processes for the listener.

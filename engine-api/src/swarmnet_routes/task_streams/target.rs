@@ -4,7 +4,7 @@ use swarmnet_model::diagnostics::task_stream::{CapturePeer, TaskSelector};
 use swarmnet_model::service::{short_name, stack_of};
 use swarmnet_model::{CallError, Tables, Task};
 
-use crate::route::service;
+use crate::docker_routes::service;
 
 /// Reads `web` or `web.2`.
 pub(super) fn find(tables: &Tables, name: &str) -> Result<TaskSelector, CallError> {

@@ -5,9 +5,10 @@ use swarmnet_model::task::container::Mount;
 use swarmnet_model::volume_move::size_text;
 
 use crate::app::Exchange;
+use crate::docker_routes::service;
 use crate::reply;
 use crate::reply::Answer;
-use crate::route::{reports, service};
+use crate::swarmnet_routes::reports;
 
 /// Responds with pairs of a title and a text.
 pub(super) async fn properties(x: Exchange, id: &str) -> Answer {

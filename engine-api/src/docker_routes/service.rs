@@ -22,6 +22,8 @@ use crate::convert::service as convert;
 use crate::convert::service_document::{complete, gate, set_network_ids};
 use crate::convert::task_template::{NetworkBody, copy_node_networks};
 use crate::credentials::{credentials, registry_auth};
+use crate::docker_routes::network::find_swarm_network;
+use crate::docker_routes::{port_warnings, service_warnings, volume_names};
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::typed;
@@ -29,8 +31,6 @@ use crate::network_name::PLUGIN_DRIVER;
 use crate::path::encode;
 use crate::query::Query;
 use crate::reply::{self, Answer, created_id};
-use crate::route::network::find_swarm_network;
-use crate::route::{port_warnings, service_warnings, volume_names};
 use crate::service_name;
 use crate::version::ApiVersion;
 

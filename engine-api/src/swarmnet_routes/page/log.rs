@@ -12,10 +12,10 @@ use swarmnet_model::{LogLine, LogOptions, LogSelector, LogSource, Tables};
 
 use crate::app::Exchange;
 use crate::body::BoxError;
+use crate::docker_routes::{service, task};
 use crate::log::options;
 use crate::query::Query;
 use crate::reply::Answer;
-use crate::route::{service, task};
 
 /// Streams the log lines of a service or a task until the browser disconnects.
 pub(super) async fn stream(x: Exchange, kind: &str, reference: &str) -> Answer {

@@ -7,7 +7,7 @@ use swarmnet_model::NodeId;
 use swarmnet_model::diagnostics::query::{Connected, Loss, Question};
 
 use super::Tracer;
-use super::ask::ask;
+use crate::ask::ask;
 use crate::error::ApiError;
 
 /// Dropped packets of a node, by cause.

@@ -13,9 +13,9 @@ use swarmnet_model::{NodeId, NodeState, Tables};
 use tokio::time::{Instant, timeout};
 
 use crate::app::App;
+use crate::ask::ask;
 use crate::page_cache::LastTraffic;
-use crate::route::policy::{collect, open_connections};
-use crate::trace::ask::ask;
+use crate::swarmnet_routes::policy::{collect, open_connections};
 use crate::traffic_rates::{Rates, Sample, rates};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);

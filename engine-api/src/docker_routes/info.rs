@@ -9,11 +9,11 @@ use crate::app::{App, Exchange};
 use crate::body;
 use crate::control_plane::{LocalNode, LocalState};
 use crate::convert::swarm as convert;
+use crate::docker_routes::without_engine;
 use crate::error::ApiError;
 use crate::host::Host;
 use crate::network_name::PLUGIN_DRIVER;
 use crate::reply::{self, Answer};
-use crate::route::without_engine;
 use crate::version::LOWEST;
 
 /// Answers a ping, also while the engine is down: clients recognise a running daemon by the ping.

@@ -13,11 +13,11 @@ use swarmnet_model::{
 
 use crate::app::Exchange;
 use crate::convert::task as convert;
+use crate::docker_routes::service;
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::query::Query;
 use crate::reply::{self, Answer};
-use crate::route::service;
 
 const FILTERS: [&str; 8] =
     ["id", "name", "service", "node", "label", "desired-state", "runtime", "_up-to-date"];

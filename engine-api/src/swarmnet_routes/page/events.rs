@@ -25,7 +25,7 @@ use crate::app::{App, Exchange};
 use crate::body::BoxError;
 use crate::control_plane::RaftView;
 use crate::reply::Answer;
-use crate::route::reports::activity;
+use crate::swarmnet_routes::reports::activity;
 
 const STATE_EVERY: Duration = Duration::from_secs(1);
 /// Rounds after which an unchanged state is sent again, because the event also tells the leader and
@@ -137,7 +137,7 @@ fn faults(app: Arc<App>) -> BoxStream<'static, Bytes> {
         if has_sent {
             sleep(FAULTS_EVERY).await;
         }
-        let health = crate::health::health(&app).await.ok()?;
+        let health = crate::swarmnet_routes::health::health(&app).await.ok()?;
         let progress = event("progress", &health.in_progress);
         Some(([progress, event("faults", &fault_list(health))].concat().into(), (app, true)))
     })

@@ -14,6 +14,9 @@ use crate::app::{App, Exchange};
 use crate::body;
 use crate::control_plane::LocalState;
 use crate::convert::{network_spec as convert, predefined};
+use crate::docker_routes::swarm_networks::{
+    NetworkFilters, NetworkOwner, SwarmNetworks, fits, locate, locate_local,
+};
 use crate::error::ApiError;
 use crate::filters::Filters;
 use crate::json::{self, typed};
@@ -21,9 +24,6 @@ use crate::network_name::{PLUGIN_DRIVER, PLUGIN_LABEL, PREDEFINED};
 use crate::passthrough::{ask_path, forward_read, relay};
 use crate::path::encode;
 use crate::reply::{self, Answer, created_id};
-use crate::route::swarm_networks::{
-    NetworkFilters, NetworkOwner, SwarmNetworks, fits, locate, locate_local,
-};
 
 pub(crate) async fn list(x: Exchange) -> Answer {
     let filters = Filters::read(x.query.get("filters"))?;
@@ -260,7 +260,7 @@ async fn prune_swarm(app: &App, filters: &Filters) -> Result<Vec<Value>, ApiErro
 }
 
 /// Returns the stored network that a reference means.
-pub(super) fn find_swarm_network<'a>(
+pub(crate) fn find_swarm_network<'a>(
     tables: &'a Tables,
     reference: &str,
 ) -> Result<&'a Network, CallError> {

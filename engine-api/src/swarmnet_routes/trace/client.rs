@@ -6,8 +6,8 @@ use futures::StreamExt as _;
 use swarmnet_model::NodeState;
 use swarmnet_model::diagnostics::query::{ClientAnswer, Ipv6Client, Question};
 
-use super::ask::ask_each;
 use crate::app::App;
+use crate::ask::ask_each;
 use crate::error::ApiError;
 
 /// Returns the clients with this alias or IPv6 address.

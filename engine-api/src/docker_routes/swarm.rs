@@ -7,21 +7,18 @@ use http::StatusCode;
 use ipnetwork::Ipv4Network;
 use serde_json::{Value, json};
 use swarmnet_model::defaults::CONTROL_PORT;
-use swarmnet_model::diagnostics::query::Question;
-use swarmnet_model::node::host_network::StoppingPart;
 use swarmnet_model::{Call, CallError, ClusterSpec, RootCa, SecretText};
 use tokio::time::timeout;
 
 use crate::app::{App, Exchange};
-use crate::body;
 use crate::control_plane::{InitRequest, JoinRequest, LocalState};
 use crate::convert::availability::availability_or_active;
 use crate::convert::swarm as convert;
+use crate::docker_routes::info::check_engine_is_free;
 use crate::error::ApiError;
 use crate::json::{typed, wire};
-use crate::limits::{BACKUP_BYTES_MAX, MEMBERSHIP_CALL};
+use crate::limits::MEMBERSHIP_CALL;
 use crate::reply::{self, Answer};
-use crate::route::info::check_engine_is_free;
 use crate::version::ApiVersion;
 
 wire! {
@@ -52,7 +49,7 @@ wire! {
 
 wire! { Unlock { "UnlockKey" => unlock_key: String, } }
 
-const ALREADY_MEMBER: &str = "This node is already part of a swarm. Use \"docker swarm leave\" to \
+pub(crate) const ALREADY_MEMBER: &str = "This node is already part of a swarm. Use \"docker swarm leave\" to \
                               leave this swarm and join another one.";
 
 pub(crate) async fn inspect(x: Exchange) -> Answer {
@@ -138,62 +135,6 @@ pub(crate) async fn leave(x: Exchange) -> Answer {
     reply::empty(StatusCode::OK)
 }
 
-/// Returns all objects for `swarmnet backup`; a route of swarmnet's own.
-pub(crate) async fn backup(x: Exchange) -> Answer {
-    reply::ok(&*x.app.tables().await?)
-}
-
-/// Starts a swarm from the objects that `swarmnet restore` sends; a route of swarmnet's own.
-pub(crate) async fn restore(mut x: Exchange) -> Answer {
-    // Checked before the body, which may be large.
-    if x.app.control.local_node().state != LocalState::Inactive {
-        return Err(ApiError::unavailable(ALREADY_MEMBER));
-    }
-    let bytes = body::read_up_to(&mut x.request, BACKUP_BYTES_MAX).await?;
-    let request = serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::bad_request(format!("the backup cannot be read: {error}")))?;
-    check_engine_is_free(&x.app).await?;
-    reply::ok(&bounded(x.app.control.restore(request)).await?)
-}
-
-/// Returns the health of the swarm for `swarmnet status`; a route of swarmnet's own.
-pub(crate) async fn health(x: Exchange) -> Answer {
-    reply::ok(&bounded(crate::health::health(&x.app)).await?)
-}
-
-/// Returns differences on this node for `swarmnet debug verify`; a route of swarmnet's own.
-pub(crate) async fn verify(x: Exchange) -> Answer {
-    reply::ok(&bounded(x.app.control.query(Question::Differences)).await?)
-}
-
-/// Gives a port to the routing mesh for `swarmnet port take`; a route of swarmnet's own.
-pub(crate) async fn take_port(mut x: Exchange) -> Answer {
-    let bytes = body::read_json(&mut x.request).await?;
-    let port = serde_json::from_slice(&bytes)
-        .map_err(|error| ApiError::bad_request(format!("no such port: {error}")))?;
-    x.app.control.take_port(port).await?;
-    reply::ok(&json!({}))
-}
-
-/// Sends clients to other nodes for `swarmnet port hand-over`; a route of swarmnet's own.
-pub(crate) async fn hand_over(x: Exchange) -> Answer {
-    // Any value of `engine` withdraws all tasks, and says whether only the engine stops.
-    let part = if x.query.get("engine").is_empty() {
-        StoppingPart::FloatingAddresses
-    } else if x.query.is_on("engine") {
-        StoppingPart::Engine
-    } else {
-        StoppingPart::Host
-    };
-    x.app.control.hand_over(part).await;
-    reply::ok(&json!({}))
-}
-
-/// Tests the tunnels between nodes for `swarmnet connectivity test`; a route of swarmnet's own.
-pub(crate) async fn test_connectivity(x: Exchange) -> Answer {
-    reply::ok(&bounded(x.app.control.query(Question::Connectivity)).await?)
-}
-
 pub(crate) async fn update(mut x: Exchange) -> Answer {
     let document = x.document::<convert::SwarmSpec>().await?.value;
     let version = x.query.version("swarm")?;
@@ -237,7 +178,9 @@ pub(crate) async fn unlock(mut x: Exchange) -> Answer {
     reply::empty(StatusCode::OK)
 }
 
-async fn bounded<T>(call: impl Future<Output = Result<T, CallError>>) -> Result<T, ApiError> {
+pub(crate) async fn bounded<T>(
+    call: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, ApiError> {
     Ok(timeout(MEMBERSHIP_CALL, call).await.map_err(|_| CallError::deadline())??)
 }
 

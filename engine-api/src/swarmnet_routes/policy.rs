@@ -15,12 +15,12 @@ use swarmnet_model::policy::suggest::Stack;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{Call, Feature, Tables};
 
-use super::network::find_swarm_network;
 use crate::app::{App, Exchange};
+use crate::ask::ask_each;
 use crate::body;
+use crate::docker_routes::network::find_swarm_network;
 use crate::error::ApiError;
 use crate::reply::{self, Answer};
-use crate::trace::ask::ask_each;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -10,10 +10,10 @@ use swarmnet_model::LogSelector;
 use crate::app::Exchange;
 use crate::body::BoxError;
 use crate::control_plane::LogStream;
+use crate::docker_routes::{service, task};
 use crate::log::frame::LogFormat;
 use crate::log::options;
 use crate::reply::Answer;
-use crate::route::{service, task};
 use crate::version::ApiVersion;
 
 /// First API version in which clients are told that the stream is framed.

@@ -15,10 +15,10 @@ use swarmnet_model::{Node, NodeState};
 use tokio::time::{sleep, timeout};
 
 use crate::app::Exchange;
-use crate::health::health;
-use crate::page::events::present_state;
+use crate::ask::ask;
 use crate::reply::{self, Answer};
-use crate::trace::ask::ask;
+use crate::swarmnet_routes::health::health;
+use crate::swarmnet_routes::page::events::present_state;
 
 const NODES_ASKED_AT_ONCE: usize = 8;
 /// Deadline for the answer of a single node: a node in trouble must not hold up the bundle.

@@ -6,10 +6,10 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use serde_json::Value;
 
 use crate::app::Exchange;
+use crate::docker_routes::logs::{FRAMED, RAW};
 use crate::passthrough::forward;
 use crate::path::encode;
 use crate::reply::Answer;
-use crate::route::logs::{FRAMED, RAW};
 
 /// Passes on a request for logs, `attach` or `exec`, and sets the content type of the stream.
 pub(crate) async fn named(x: Exchange) -> Answer {

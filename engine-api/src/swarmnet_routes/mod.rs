@@ -1,0 +1,60 @@
+//! swarmnet's own routes: those of the `swarmnet` command below `/swarm`, and the web UI below `/ui`.
+
+mod bundle;
+mod health;
+mod image_push;
+pub(crate) mod page;
+mod policy;
+mod reports;
+mod swarm;
+mod task_streams;
+mod trace;
+mod volumes;
+
+use crate::app::Exchange;
+use crate::error::ApiError;
+use crate::reply::Answer;
+
+const GET: &str = "GET";
+const POST: &str = "POST";
+
+/// Answers the requests below `/swarm` that are not part of Docker's API.
+pub(crate) async fn answer(x: Exchange, segments: &[&str]) -> Answer {
+    let method = x.request.method().clone();
+    match (method.as_str(), segments) {
+        (POST, ["swarm", "backup"]) => swarm::backup(x).await,
+        (POST, ["swarm", "restore"]) => swarm::restore(x).await,
+        (POST, ["swarm", "connectivity"]) => swarm::test_connectivity(x).await,
+        (POST, ["swarm", "health"]) => swarm::health(x).await,
+        (POST, ["swarm", "verify"]) => swarm::verify(x).await,
+        (POST, ["swarm", "port", "take"]) => swarm::take_port(x).await,
+        (POST, ["swarm", "port", "hand-over"]) => swarm::hand_over(x).await,
+        (POST, ["swarm", "port", "forward"]) => task_streams::forward::answer(x).await,
+        (POST, ["swarm", "capture"]) => task_streams::capture::answer(x).await,
+        (POST, ["swarm", "task-stream"]) => task_streams::node::answer(x).await,
+        (GET, ["swarm", "history"]) => reports::history(x).await,
+        (GET, ["swarm", "jobs"]) => reports::jobs(x).await,
+        (GET, ["swarm", "stats"]) => reports::stats(x).await,
+        (POST, ["swarm", "images", "push"]) => image_push::push(x).await,
+        (POST, ["swarm", "images", "adopt"]) => image_push::adopt(x).await,
+        (GET, ["swarm", "flows"]) => policy::flows(x).await,
+        (POST, ["swarm", "bans"]) => policy::bans(x).await,
+        (GET, ["swarm", "policy"]) => policy::list(x).await,
+        (POST, ["swarm", "policy", "set"]) => policy::set(x).await,
+        (POST, ["swarm", "policy", "suggest"]) => policy::suggest(x).await,
+        (POST, ["swarm", "look"]) => trace::query(x).await,
+        (POST, ["swarm", "trace"]) => trace::trace(x).await,
+        (POST, ["swarm", "bundle"]) => bundle::answer(x).await,
+        (GET, ["swarm", "volumes"]) => volumes::list(x).await,
+        (POST, ["swarm", "volumes", "move"]) => volumes::move_volumes(x).await,
+        (POST, ["swarm", "volumes", "accept"]) => volumes::accept_loss(x).await,
+        (POST, ["swarm", "volumes", "choose"]) => volumes::choose(x).await,
+        (GET, ["swarm", "volumes", "prune"]) => volumes::list_stale(x).await,
+        (POST, ["swarm", "volumes", "prune"]) => volumes::prune(x).await,
+        (POST, ["swarm", "volumes", "export"]) => volumes::export(x).await,
+        (POST, ["swarm", "volumes", "import"]) => volumes::import(x).await,
+        (POST, ["swarm", "volumes", "order"]) => volumes::answer_command(x).await,
+        (POST, ["swarm", "volumes", "pass"]) => volumes::answer_pass(x).await,
+        _ => Err(ApiError::page_not_found()),
+    }
+}
