@@ -15,7 +15,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::body::RequestBody;
-use crate::calls::Calls;
 use crate::control_plane::ControlPlane;
 use crate::engine::Engine;
 use crate::error::ApiError;
@@ -115,6 +114,21 @@ pub(crate) struct Exchange {
     pub(crate) request: Request<RequestBody>,
     /// Operation that takes several requests to an older engine; the route sends them.
     pub(crate) calls: Option<Calls>,
+}
+
+/// Operation that takes several requests to an older engine; a route sends them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Calls {
+    /// `docker_routes/volume.rs`
+    PruneVolumes,
+    /// `docker_routes/stop.rs`
+    Stop,
+    /// `docker_routes/stop.rs`
+    Restart,
+    /// `docker_routes/stream_type.rs`
+    NameStream,
+    /// `docker_routes/attach.rs`
+    ConnectAfterCreation,
 }
 
 impl Exchange {

@@ -18,7 +18,6 @@
 mod app;
 mod ask;
 mod body;
-mod calls;
 mod changes;
 mod client_stream;
 mod control_plane;

@@ -7,9 +7,8 @@ use hyper::body::Incoming;
 use swarmnet_model::FileObjectKind;
 use swarmnet_model::service::image_name::BUILT_IMAGES;
 
-use crate::app::{App, Exchange};
+use crate::app::{App, Calls, Exchange};
 use crate::body;
-use crate::calls::Calls;
 use crate::changes;
 use crate::docker_routes::remote_container::AnsweringNode;
 use crate::docker_routes::{

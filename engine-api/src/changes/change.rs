@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::calls::Calls;
+use crate::app::Calls;
 use crate::error::ApiError;
 use crate::query::Query;
 use crate::version::ApiVersion;

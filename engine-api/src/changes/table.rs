@@ -7,7 +7,7 @@ use http::Method;
 
 use super::change::{ApiChange, Handling, Side};
 use super::{answer, request};
-use crate::calls::Calls;
+use crate::app::Calls;
 use crate::version::{ApiVersion, Versions};
 
 use Handling::{Answer, Body, RefuseField, RefuseParameter};

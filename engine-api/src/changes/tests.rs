@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::request;
 use super::table::{TABLE, between};
-use crate::calls::Calls;
+use crate::app::Calls;
 use crate::changes::change::{ApiChange, Handling};
 use crate::json;
 use crate::path::Path;

@@ -12,9 +12,8 @@ use swarmnet_model::view::network;
 use swarmnet_model::{AttachedEndpoint, AttachedNetworks, CallError, NetworkId, TaskId};
 use tokio::time::timeout;
 
-use crate::app::{App, Exchange};
+use crate::app::{App, Calls, Exchange};
 use crate::body;
-use crate::calls::Calls;
 use crate::convert::attachment::{
     self as convert, ConnectBody, ContainerNetworks, CreateBody, DisconnectBody, EngineEndpoint,
 };
