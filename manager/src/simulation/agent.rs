@@ -26,8 +26,6 @@ pub(super) struct Agent {
     reports: VecDeque<(TaskId, TaskStatus)>,
     last: Option<(TaskId, TaskStatus)>,
     pub(super) volumes: NodeVolumes,
-    /// Number of writes to each volume.
-    pub(super) writes: BTreeMap<String, u64>,
     /// Time from which the engine answers.
     engine_at: Timestamp,
 }
@@ -89,10 +87,6 @@ impl Agent {
             return;
         }
         for task in self.tasks.values_mut().filter(|task| !task.status.state.is_terminal()) {
-            if let Some(name) = volume_of(task).filter(|_| task.status.state >= TaskState::Starting)
-            {
-                *self.writes.entry(name).or_default() += 1;
-            }
             if let Some(state) = step(task, now) {
                 task.status = TaskStatus::new(now, state, state.as_str());
                 match volume_of(task) {

@@ -35,12 +35,10 @@ pub(super) enum Bug {
     ExcludesANodeWithoutEngine,
     /// The scheduler takes every copy of a volume for the one that was written last.
     ForgetsTheLastWriter,
-    /// A move makes its last copy as soon as it has asked the writer to stop.
-    CopiesBeforeTheWriterHasStopped,
 }
 
 impl Bug {
-    pub(super) const ALL: [Self; 15] = [
+    pub(super) const ALL: [Self; 14] = [
         Self::TakesLateReports,
         Self::PlacesATaskTwice,
         Self::ForgetsStoppingTasks,
@@ -55,7 +53,6 @@ impl Bug {
         Self::LosesAField,
         Self::ExcludesANodeWithoutEngine,
         Self::ForgetsTheLastWriter,
-        Self::CopiesBeforeTheWriterHasStopped,
     ];
 }
 

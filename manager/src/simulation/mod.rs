@@ -9,7 +9,6 @@ mod agent;
 mod bugs;
 mod laws;
 mod leader;
-mod mover;
 pub(crate) mod seeds;
 mod users;
 mod volumes;
@@ -51,8 +50,6 @@ struct RunCounts {
     entries: u64,
     faults: u64,
     seconds: u64,
-    /// Committed moves of volumes.
-    moves: u64,
 }
 
 struct Simulation {
@@ -71,7 +68,6 @@ struct Simulation {
     /// Tasks of nodes that were down.
     lost: BTreeSet<TaskId>,
     volumes: VolumeLaw,
-    mover: Option<mover::Mover>,
     /// The last entries, as text.
     last: VecDeque<String>,
     counts: RunCounts,
@@ -107,15 +103,13 @@ impl Simulation {
             bug,
             lost: BTreeSet::new(),
             volumes: VolumeLaw::default(),
-            mover: None,
             last: VecDeque::new(),
             counts: RunCounts::default(),
         }
     }
 
     fn event(&mut self) -> Result<(), String> {
-        match self.rng.random_range(0..112) {
-            100.. => self.move_volume(),
+        match self.rng.random_range(0..100) {
             0..50 => self.lead(),
             50..80 => self.agent(),
             80..88 => {
@@ -296,21 +290,16 @@ fn everything_comes_to_rest_as_it_was_asked_for_after_any_faults() {
             sum.entries += counts.entries;
             sum.faults += counts.faults;
             sum.seconds += counts.seconds;
-            sum.moves += counts.moves;
             if seeds.is_multiple_of(10_000) {
                 println!("{seeds} seeds, {} h", sum.seconds / 3600);
             }
         },
     );
-    let RunCounts { entries, faults, seconds, moves } = sum;
-    println!(
-        "{seeds} seeds: {} h, {faults} faults, {moves} moves of volumes, {entries} entries",
-        seconds / 3600
-    );
+    let RunCounts { entries, faults, seconds } = sum;
+    println!("{seeds} seeds: {} h, {faults} faults, {entries} entries", seconds / 3600);
     if let Some((seed, story)) = broken {
         panic!("SEED={seed}: {story}");
     }
-    assert!(moves > 0 || seeds < 20, "no move was committed");
 }
 
 #[test]

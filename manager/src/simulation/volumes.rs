@@ -14,8 +14,6 @@ pub(super) struct VolumeLaw {
     written: BTreeMap<String, BTreeSet<NodeId>>,
     /// Tasks whose volume had data when they were created.
     bound: BTreeSet<TaskId>,
-    /// Tasks that had ended at the source of a move; their reports may come again.
-    retired: BTreeSet<TaskId>,
 }
 
 pub(super) fn volume_of(task: &Task) -> Option<String> {
@@ -25,21 +23,6 @@ pub(super) fn volume_of(task: &Task) -> Option<String> {
 impl VolumeLaw {
     pub(super) fn written(&self) -> impl Iterator<Item = &String> {
         self.written.keys()
-    }
-
-    /// Returns the volumes that only one node has written, each with this node.
-    pub(super) fn sole_homes(&self) -> Vec<(String, NodeId)> {
-        let sole = self.written.iter().filter(|(_, nodes)| nodes.len() == 1);
-        sole.filter_map(|(name, nodes)| Some((name.clone(), nodes.first()?.clone()))).collect()
-    }
-
-    /// Notes a committed move: from now on, only the target has the right copy.
-    pub(super) fn note_move(&mut self, name: &str, [from, to]: [&NodeId; 2], tables: &Tables) {
-        let nodes = self.written.entry(name.to_owned()).or_default();
-        nodes.remove(from);
-        nodes.insert(to.clone());
-        let ended = tables.tasks.on(from).filter(|task| task.status.state.is_terminal());
-        self.retired.extend(ended.map(|task| task.id.clone()));
     }
 
     /// Checks a change that has led to `tables`.
@@ -52,7 +35,7 @@ impl VolumeLaw {
         let (Change::AssignTask { id, .. } | Change::ReportTask { id, .. }) = change else {
             return Ok(());
         };
-        let Some(task) = tables.tasks.get(id).filter(|_| !self.retired.contains(id)) else {
+        let Some(task) = tables.tasks.get(id) else {
             return Ok(());
         };
         let (Some(name), Some(node)) = (volume_of(task), &task.node_id) else { return Ok(()) };

@@ -1,0 +1,46 @@
+//! Simulated database, and its laws: a writer sees every acknowledged write, and two writers never run at once.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+pub(crate) const VOLUME: &str = "data";
+const ROWS_FILE: &str = "rows";
+
+/// What the clients of the database know.
+#[derive(Default)]
+pub(crate) struct Clients {
+    /// A line for each row.
+    pub(crate) acknowledged: String,
+    /// The rows at each time at which no writer ran.
+    pub(crate) rows_at_stops: BTreeSet<String>,
+    last_row: u64,
+}
+
+impl Clients {
+    /// Checks the laws for the volumes of all running writers, and writes a row.
+    pub(crate) fn write(&mut self, volumes: &[PathBuf]) {
+        assert!(volumes.len() <= 1, "two writers run at once: {volumes:?}");
+        let Some(volume) = volumes.first() else {
+            self.rows_at_stops.insert(self.acknowledged.clone());
+            return;
+        };
+        let stored = rows(volume);
+        assert!(
+            stored == self.acknowledged,
+            "the writer in {volume:?} sees {} rows instead of the {} acknowledged ones",
+            stored.lines().count(),
+            self.acknowledged.lines().count()
+        );
+        self.last_row += 1;
+        let row = format!("{}\n", self.last_row);
+        let file = fs::File::options().create(true).append(true).open(volume.join(ROWS_FILE));
+        file.unwrap().write_all(row.as_bytes()).unwrap();
+        self.acknowledged += &row;
+    }
+}
+
+pub(crate) fn rows(volume: &Path) -> String {
+    fs::read_to_string(volume.join(ROWS_FILE)).unwrap_or_default()
+}

@@ -1,0 +1,88 @@
+//! Interrupts a command at one of its steps: a request to the manager, to a node, or to a node's engine.
+
+use std::future::pending;
+use std::sync::Mutex;
+
+use swarmnet_model::limits::VOLUME_MOVE_LEASE;
+use tokio::sync::Notify;
+use tokio::time::{Instant, advance};
+
+use crate::clock::TICK;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The command ends before the step, without any cleanup.
+    Crash,
+    RequestLost,
+    /// The step takes effect, but seems to have failed.
+    ResponseLost,
+    /// The step is delayed until the lease has expired and the tasks have started again.
+    Stall,
+}
+
+impl Fault {
+    pub(crate) const ALL: [Self; 4] =
+        [Self::Crash, Self::RequestLost, Self::ResponseLost, Self::Stall];
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the connection was lost")]
+pub(crate) struct ConnectionLost;
+
+#[derive(Default)]
+pub(crate) struct Faults {
+    /// The next fault, with the number of steps before it.
+    planned: Mutex<Option<(Fault, usize)>>,
+    stalled_until: Mutex<Option<Instant>>,
+    pub(crate) crash: Notify,
+}
+
+impl Faults {
+    pub(crate) fn plan(&self, fault: Fault, step: usize) {
+        *self.planned.lock().unwrap() = Some((fault, step));
+    }
+
+    /// Cancels the planned fault. Returns false if it has already happened.
+    pub(crate) fn cancel(&self) -> bool {
+        self.planned.lock().unwrap().take().is_some()
+    }
+
+    /// Runs a step. Each takes a tick, so that the database writes between any two.
+    pub(crate) async fn step<T>(&self, work: impl Future<Output = T>) -> Result<T, ConnectionLost> {
+        if self.is_stalled() {
+            return Err(ConnectionLost);
+        }
+        // Virtual time does not pass by itself while a node's thread works on a pass.
+        advance(TICK).await;
+        match self.due() {
+            None => Ok(work.await),
+            Some(Fault::Crash) => {
+                self.crash.notify_one();
+                pending().await
+            }
+            Some(Fault::RequestLost) => Err(ConnectionLost),
+            Some(Fault::ResponseLost) => {
+                work.await;
+                Err(ConnectionLost)
+            }
+            Some(Fault::Stall) => {
+                *self.stalled_until.lock().unwrap() = Some(Instant::now() + 2 * VOLUME_MOVE_LEASE);
+                while self.is_stalled() {
+                    advance(TICK).await;
+                }
+                Ok(work.await)
+            }
+        }
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.stalled_until.lock().unwrap().is_some_and(|end| Instant::now() < end)
+    }
+
+    fn due(&self) -> Option<Fault> {
+        let mut planned = self.planned.lock().unwrap();
+        let (fault, steps) = (*planned)?;
+        *planned = steps.checked_sub(1).map(|steps| (fault, steps));
+        (steps == 0).then_some(fault)
+    }
+}

@@ -1,0 +1,152 @@
+//! The commands of an operator, as the command line and the routes call them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{anyhow, bail};
+use swarmnet_model::task::container::{Mount, MountKind};
+use swarmnet_model::volume_move::{
+    CopyReference, ExportRequest, FRAME_BYTES_MAX, MoveProgress, MoveRequest,
+};
+use swarmnet_model::{Call, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec};
+use swarmnet_volumes::coordinator::{self, Frame};
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::mpsc;
+
+use crate::cluster::Cluster;
+use crate::database::VOLUME;
+
+const START_TIME: Duration = Duration::from_secs(3);
+const END_OF_ARCHIVE: [u8; 1024] = [0; 1024];
+const LINES_MAX: usize = 256;
+
+/// Returns the spec of the database, which may be pinned to a host.
+pub(crate) fn stack_file(replicas: u64, host: Option<&str>) -> ServiceSpec {
+    let kind = MountKind::Volume {
+        no_copy: false,
+        labels: Default::default(),
+        driver: None,
+        subpath: None,
+    };
+    let mount = Mount {
+        kind,
+        source: VOLUME.to_owned(),
+        target: "/data".to_owned(),
+        read_only: false,
+        consistency: Default::default(),
+    };
+    let container = ContainerSpec {
+        image: "database".to_owned(),
+        mounts: vec![mount],
+        ..ContainerSpec::default()
+    };
+    let mut task = TaskSpec { container, ..TaskSpec::default() };
+    task.placement.constraints.extend(host.map(|host| format!("node.hostname=={host}")));
+    ServiceSpec {
+        name: "db".to_owned(),
+        labels: Default::default(),
+        task,
+        mode: ServiceMode::Replicated { replicas },
+        update: None,
+        rollback: None,
+        endpoint: Default::default(),
+        document: Default::default(),
+    }
+}
+
+impl Cluster {
+    /// Returns a cluster whose database runs on n1.
+    pub(crate) async fn with_database(pin: Option<&str>) -> Arc<Self> {
+        let cluster = Self::new();
+        cluster.deploy(stack_file(1, pin));
+        cluster.wait(START_TIME).await;
+        assert_eq!(cluster.writer(), Some("n1"));
+        cluster
+    }
+
+    pub(crate) fn deploy(&self, spec: ServiceSpec) {
+        let spec = Box::new(spec);
+        let call = match self.tables().services.values().find(|service| !service.pending_delete) {
+            Some(service) => Call::UpdateService {
+                id: service.id.clone(),
+                version: service.version,
+                spec: Some(spec),
+                registry_auth: Default::default(),
+            },
+            None => Call::CreateService { spec, registry_auth: None },
+        };
+        self.leader().call(call).unwrap();
+    }
+
+    pub(crate) async fn move_to(self: &Arc<Self>, host: &str) -> anyhow::Result<()> {
+        let request = MoveRequest {
+            volume: Some(VOLUME.to_owned()),
+            to: Some(host.to_owned()),
+            update_constraint: true,
+            ..MoveRequest::default()
+        };
+        self.move_volumes(request).await
+    }
+
+    pub(crate) async fn move_volumes(self: &Arc<Self>, request: MoveRequest) -> anyhow::Result<()> {
+        let plan = coordinator::plan(&self.tables(), request)?;
+        let (sender, lines) = mpsc::channel(LINES_MAX);
+        let command = coordinator::move_volumes(self.swarm(), plan, sender);
+        self.run(async { tokio::join!(command, read_progress(lines)).1 }).await
+    }
+
+    /// Runs `volume export --stop`, and returns the archive.
+    pub(crate) async fn export(self: &Arc<Self>) -> anyhow::Result<Vec<u8>> {
+        let request = ExportRequest { volume: VOLUME.to_owned(), from: None, stop: true };
+        let node = coordinator::export_source(&self.tables(), &request)?;
+        let (client, server) = duplex(FRAME_BYTES_MAX);
+        let command = coordinator::export(self.swarm(), request, node, server);
+        let mut archive = self.run(async { tokio::join!(command, receive(client)).1 }).await?;
+        archive.extend(END_OF_ARCHIVE);
+        Ok(archive)
+    }
+
+    pub(crate) async fn import(self: &Arc<Self>, host: &str, archive: &[u8]) -> anyhow::Result<()> {
+        let request = CopyReference { volume: VOLUME.to_owned(), node: host.to_owned() };
+        let node = coordinator::import_target(&self.tables(), &request)?;
+        coordinator::check_no_writer(&self.tables(), VOLUME, &node)?;
+        let (mut client, server) = duplex(FRAME_BYTES_MAX);
+        Frame::Data(archive.to_vec()).write(&mut client).await?;
+        Frame::Last(Ok(())).write(&mut client).await?;
+        let command = coordinator::import(self.swarm(), request.volume, node, server);
+        self.run(async { tokio::join!(command, receive(client)).1 }).await.map(drop)
+    }
+
+    pub(crate) async fn prune(self: &Arc<Self>) -> anyhow::Result<()> {
+        let tables = self.tables();
+        let swarm = self.swarm();
+        for copy in coordinator::list_stale(&tables) {
+            let command =
+                coordinator::prune(&swarm, &tables, &copy.name, &tables.nodes[&copy.node_id]);
+            self.run(async { Ok(command.await?) }).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn read_progress(mut lines: mpsc::Receiver<MoveProgress>) -> anyhow::Result<()> {
+    loop {
+        match lines.recv().await.expect("a move reports its end") {
+            MoveProgress::Done => return Ok(()),
+            MoveProgress::Failed(reason) => bail!(reason),
+            MoveProgress::Step(_) | MoveProgress::Planned { .. } | MoveProgress::Sent { .. } => {}
+        }
+    }
+}
+
+async fn receive(mut stream: DuplexStream) -> anyhow::Result<Vec<u8>> {
+    let mut received = Vec::new();
+    loop {
+        match Frame::read(&mut stream).await? {
+            Frame::Data(data) => received.extend(data),
+            Frame::Last(outcome) => {
+                return outcome.map(|()| received).map_err(|reason| anyhow!(reason));
+            }
+        }
+    }
+}
