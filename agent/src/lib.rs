@@ -10,7 +10,7 @@
 //!   managers ◄─reports─ session ◄─ statuses, applied generation
 //! ```
 //!
-//! A folder uses only folders on lower floors; `tests/tidy` refuses circles:
+//! A folder uses only folders on lower floors; `tests/tidy` refuses cycles between directories:
 //!
 //! ```text
 //!   agent: starts all parts     debug: answers `swarmnet debug`

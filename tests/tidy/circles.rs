@@ -1,4 +1,5 @@
-//! Finds files and folders of one crate that need each other in a circle, and the names that tie them.
+//! Finds dependency cycles between sibling directories of a crate, and the names that cause them.
+//! Single files may depend on each other, so that a type can stay next to its users.
 //!
 //! A file needs another if its code outside tests names an item that is written there; an item that
 //! a module only passes on belongs to the file that has it. Names inside macros are not seen.
@@ -15,37 +16,32 @@ const PASSED_ON_MAX: usize = 10;
 
 /// `["dataplane", "reconcile"]` for `crate::dataplane::reconcile`.
 type Module = Vec<String>;
-/// By file: the files it needs, and the names it needs them for.
+/// By file or directory: the others that it needs, and the names it needs them for.
 type Needs = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
-/// Returns a text for every circle among the files of the crate whose `lib.rs` or `main.rs` this is.
-pub(crate) fn among_files(root: &Path) -> Vec<String> {
-    circles(&needs_of_files(root))
-}
-
-/// Returns a text for every circle among the files and folders that lie side by side in a folder.
-pub(crate) fn among_neighbours(root: &Path) -> Vec<String> {
-    let files = needs_of_files(root);
+/// Describes each cycle in the crate whose `lib.rs` or `main.rs` is `root`.
+pub(crate) fn among_directories(root: &Path) -> Vec<String> {
+    let mut tree = Tree::default();
+    tree.read(root, Vec::new());
+    let files = tree.needs();
     let top = root.parent().unwrap();
     let folders: BTreeSet<&Path> = files
         .keys()
         .flat_map(|file| Path::new(file).ancestors().skip(1))
         .filter(|folder| folder.starts_with(top))
         .collect();
-    folders.into_iter().flat_map(|folder| circles(&needs_of_neighbours(&files, folder))).collect()
+    folders
+        .iter()
+        .flat_map(|folder| circles(&needs_of_neighbours(&files, &folders, folder)))
+        .collect()
 }
 
-fn needs_of_files(root: &Path) -> Needs {
-    let mut tree = Tree::default();
-    tree.read(root, Vec::new());
-    tree.needs()
-}
-
-/// Returns the needs among the files and folders that lie in `folder`; `a.rs` and `a/` are one.
-fn needs_of_neighbours(files: &Needs, folder: &Path) -> Needs {
+/// Returns the needs among the `folders` directly inside `folder`; `a.rs` counts as a part of `a/`.
+fn needs_of_neighbours(files: &Needs, folders: &BTreeSet<&Path>, folder: &Path) -> Needs {
     let neighbour = |file: &str| {
         let inside = Path::new(file).strip_prefix(folder).ok()?.components().next()?;
-        Some(folder.join(inside).with_extension("").to_string_lossy().into_owned())
+        let path = folder.join(inside).with_extension("");
+        folders.contains(path.as_path()).then(|| path.to_string_lossy().into_owned())
     };
     let mut needs = Needs::new();
     for (file, others) in files {

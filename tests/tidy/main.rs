@@ -154,14 +154,13 @@ fn pure_files_have_no_io_clock_or_async() {
     assert_none("impure lines in pure files", &offences);
 }
 
-/// The `lib.rs` or `main.rs` of each crate, with the crate's name.
-fn crate_roots() -> Vec<(String, PathBuf)> {
+/// The `lib.rs` or `main.rs` of each crate.
+fn crate_roots() -> Vec<PathBuf> {
     let mut roots = Vec::new();
     for package in metadata()["packages"].as_array().unwrap() {
         for target in package["targets"].as_array().unwrap() {
             if matches!(target["kind"][0].as_str().unwrap(), "lib" | "bin") {
-                let name = package["name"].as_str().unwrap().to_owned();
-                roots.push((name, PathBuf::from(target["src_path"].as_str().unwrap())));
+                roots.push(PathBuf::from(target["src_path"].as_str().unwrap()));
             }
         }
     }
@@ -169,33 +168,38 @@ fn crate_roots() -> Vec<(String, PathBuf)> {
 }
 
 #[test]
-fn no_files_of_a_crate_need_each_other_in_a_circle() {
-    let offences = crate_roots().iter().flat_map(|(_, root)| circles::among_files(root)).collect();
-    assert_none("circles of files", &offences);
+fn no_folders_of_a_crate_need_each_other_in_a_circle() {
+    let offences = crate_roots().iter().flat_map(|root| circles::among_directories(root)).collect();
+    assert_none("circles of folders", &offences);
 }
 
-#[test]
-fn no_folders_of_a_crate_need_each_other_in_a_circle() {
-    let offences =
-        crate_roots().iter().flat_map(|(_, root)| circles::among_neighbours(root)).collect();
-    assert_none("circles of folders", &offences);
+/// Returns the cycles of a crate in which the directory `a` uses the module `b`.
+fn circles_with_module_b(path: &str, text: &str) -> Vec<String> {
+    let directory = tempfile::tempdir().unwrap();
+    let write = |path: &str, text: &str| {
+        let file = directory.path().join(path);
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, text).unwrap();
+    };
+    write("lib.rs", "mod a;\nmod b;\npub use a::A;\n");
+    write("a/mod.rs", "use crate::b;\npub struct A;\nfn f() -> b::B { b::B }\n");
+    write(path, text);
+    circles::among_directories(&directory.path().join("lib.rs"))
 }
 
 #[test]
 fn a_circle_is_found_through_names_that_are_passed_on() {
-    let crate_of = |b: &str| {
-        let folder = tempfile::tempdir().unwrap();
-        let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
-        write("lib.rs", "mod a;\nmod b;\npub use a::A;\n");
-        write("a.rs", "use crate::b;\npub struct A;\nfn f() -> b::B { b::B }\n");
-        write("b.rs", b);
-        circles::among_files(&folder.path().join("lib.rs"))
-    };
-    let found = crate_of("pub struct B;\nfn g(_: crate::A) {}\n");
+    let found = circles_with_module_b("b/mod.rs", "pub struct B;\nfn g(_: crate::A) {}\n");
     assert_eq!(found.len(), 1);
-    assert!(found[0].contains("b.rs needs") && found[0].contains("a.rs for A"), "{}", found[0]);
+    assert!(found[0].contains("/b needs") && found[0].contains("/a for A"), "{}", found[0]);
     let in_tests = "pub struct B;\n#[cfg(test)]\nmod tests {\n    use crate::A;\n}\n";
-    assert_eq!(crate_of(in_tests), Vec::<String>::new(), "tests may look anywhere");
+    assert!(circles_with_module_b("b/mod.rs", in_tests).is_empty(), "tests may look anywhere");
+}
+
+#[test]
+fn a_circle_through_a_single_file_is_allowed() {
+    let found = circles_with_module_b("b.rs", "pub struct B;\nfn g(_: crate::A) {}\n");
+    assert_eq!(found, Vec::<String>::new());
 }
 
 #[test]
