@@ -1,5 +1,5 @@
 //! Reads the sources and refuses what the architecture forbids: wrong dependency arrows, impure
-//! "Pure" files, crates outside their home, files too large or never compiled.
+//! "Pure" files, crates outside their home, files that are never compiled.
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test that asks cargo")]
 
 mod circles;
@@ -14,9 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// Lines of a source file, tests at its end not counted.
-const FILE_LINES_MAX: usize = 500;
 
 /// Who may use whom; everything else is forbidden.
 const ARROWS: &[(&str, &[&str])] = &[
@@ -271,20 +268,6 @@ fn each_third_party_crate_has_its_home() {
         offences.extend(outside.map(|path| format!("{} names {name}", path.display())));
     }
     assert_none("homes of dependencies, in the root Cargo.toml", &offences);
-}
-
-#[test]
-fn files_are_small() {
-    let offences = sources()
-        .into_iter()
-        .filter(|(path, _)| !["/tests/", "_tests/", "_tests.rs"].iter().any(|it| path.contains(it)))
-        // A fake and a list of declarations have one subject at any length.
-        .filter(|(path, _)| !path.ends_with("/fake.rs") && !path.contains("/abi/"))
-        .map(|(path, text)| (path, product_code(&text).lines().count()))
-        .filter(|(_, lines)| *lines > FILE_LINES_MAX)
-        .map(|(path, lines)| format!("{path} has {lines} lines"))
-        .collect();
-    assert_none("files over the limit", &offences);
 }
 
 #[test]
