@@ -7,8 +7,7 @@ use std::path::PathBuf;
 use super::{assert_none, root, sources};
 
 /// Words to avoid, and Docker's or the kernel's word.
-const WORDS: [(&str, &str); 8] = [
-    ("server", "node, or host"),
+const WORDS: [(&str, &str); 7] = [
     ("visitor", "client"),
     ("network card", "interface"),
     ("way out", "egress"),
@@ -18,7 +17,6 @@ const WORDS: [(&str, &str); 8] = [
     ("mend", "fix"),
 ];
 const NOT_IN_THE_INDEX: [&str; 3] = ["README.md", "developing.md", "test-coverage.md"];
-const OTHER_SERVERS: [&str; 4] = ["name server", "dns server", "nfs server", "web server"];
 
 fn pages(folders: &[&str]) -> Vec<(PathBuf, String)> {
     let paths = folders
@@ -67,10 +65,7 @@ fn links_lead_to_files_and_headings() {
 fn the_manual_uses_dockers_words() {
     let mut offences = BTreeSet::new();
     for (path, text) in pages(&["", "docs", "docs/guides", "docs/reference", "examples"]) {
-        let text = OTHER_SERVERS
-            .iter()
-            .fold(text.to_lowercase(), |text, it| text.replace(it, ""))
-            .replace(['\n', '['], " ");
+        let text = text.to_lowercase().replace(['\n', '['], " ");
         let found = WORDS.iter().filter(|(word, _)| text.contains(&format!(" {word}")));
         offences.extend(
             found.map(|(word, better)| format!("{}: {word}; write {better}", path.display())),
