@@ -26,7 +26,20 @@ const ARROWS: &[(&str, &[&str])] = &[
         "swarmnet-agent",
         &["swarmnet-model", "swarmnet-proto", "swarmnet-ebpf", "swarmnet-docker-client"],
     ),
-    ("swarmnet-engine-api", &["swarmnet-model", "swarmnet-docker-client"]),
+    ("swarmnet-volumes", &["swarmnet-model", "swarmnet-docker-client"]),
+    ("swarmnet-compose", &["swarmnet-model", "swarmnet-docker-client"]),
+    ("swarmnet-engine-api", &["swarmnet-model", "swarmnet-docker-client", "swarmnet-volumes"]),
+    (
+        "swarmnet-migrate",
+        &[
+            "swarmnet-model",
+            "swarmnet-proto",
+            "swarmnet-manager",
+            "swarmnet-agent",
+            "swarmnet-docker-client",
+            "swarmnet-engine-api",
+        ],
+    ),
     (
         "swarmnet",
         &[
@@ -37,6 +50,9 @@ const ARROWS: &[(&str, &[&str])] = &[
             "swarmnet-ebpf",
             "swarmnet-docker-client",
             "swarmnet-engine-api",
+            "swarmnet-volumes",
+            "swarmnet-compose",
+            "swarmnet-migrate",
         ],
     ),
     ("swarmnet-fuzz", &[]),
