@@ -29,6 +29,20 @@
 //!   ──────────────────────────────────────────────────────────────────────────────
 //!   managers: addresses, view, task reports     netlink: the kernel's network     replace_file
 //! ```
+//!
+//! The parts that the drawing does not explain:
+//!
+//! - `session` also keeps the last view on disk. While no manager is reachable, a restarted daemon works from that
+//!   view.
+//! - `health` describes this node's faults in words, and `devices` finds the devices that services ask for.
+//! - `relay` connects this node's API socket to a manager that asks for it.
+//! - `files` keeps the secrets and configs of tasks in memory, and provides their read-only API sockets.
+//! - `task_streams` opens sockets inside tasks, for captures and port forwarding.
+//! - `dns` resolves names, `logs` sends log lines, and `probe` runs the connectivity test.
+//! - `firewall` reads the operator's rules as typed data, to detect them and to predict their verdict for diagnosis.
+//! - `host_ports` tracks the published ports that programs on the host use.
+//! - `etc_files` writes the `/etc` files of containers.
+//! - `endpoint_journal` records the engine's networks and endpoints.
 
 pub mod agent;
 pub mod attach;

@@ -8,6 +8,9 @@
 //! unless the layout of flows itself has changed. In this case, a flow is created again with the
 //! client's next packet. Backends are chosen by hash, so the flow keeps its backend as long as the
 //! backend serves. An answer to a client that sends no packet is lost.
+//!
+//! Such a change also loses connections to a draining task and parts of fragmented datagrams. A socket that connected
+//! to a VIP then sees the task as its peer.
 
 use std::io;
 use std::os::fd::AsFd as _;

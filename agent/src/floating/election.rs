@@ -3,6 +3,10 @@
 //! The fittest candidate takes a vacant address, and a holder hands over to a fitter one ([`Fitness`]). No majority
 //! is needed: every part of a partition that can serve gets a holder, and [`Takeover::rank`] decides afterwards.
 //! `election/transitions.rs` has the table of roles and timers.
+//!
+//! If any candidate can serve the address, clients are served within two seconds plus the duration of its hook. There
+//! are two exceptions: an isolated node runs no hook, and a minority leaves the address to a holder that answers ARP.
+//! `simulation/faults.rs` checks this guarantee.
 
 pub(super) mod actions;
 mod conditions;

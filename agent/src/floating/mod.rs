@@ -11,6 +11,10 @@
 //! ```
 //!
 //! Stays true: no timer and no socket without a floating address. Inspect: `swarmnet debug ingress`.
+//!
+//! swarmnet never adds a floating address to an interface; the programs in `ebpf/bpf/lib/floating` answer for it. A
+//! standby takes over when neither the holder's daemon nor its programs have answered for 400 ms. Connections to tasks
+//! on other nodes survive the takeover.
 
 mod address;
 mod adopt;

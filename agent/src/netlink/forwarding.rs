@@ -2,6 +2,8 @@
 //!
 //! If swarmnet is the one that switches forwarding on, a table of its own first drops all forwarded
 //! packets but those of containers. The table stays as long as the setting: until the next boot.
+//!
+//! The engine gets the first chance to switch forwarding on (`ingress/desired.rs`).
 
 use std::collections::BTreeSet;
 use std::io;

@@ -2,6 +2,12 @@
 //!
 //! A filter chain at a hook of the host's own traffic costs each small request about 1 %. So such chains exist
 //! only in the states that need them; a nat chain sees only the first packet of a connection.
+//!
+//! Together with `sn_from_gw`, the chain `forward` ensures that a task reaches other tasks only through overlays and
+//! published ports, and a local container only through its published ports.
+//!
+//! No tunnel frame is accepted from a bridge that leads to no node. `decap.h` and `from_uplink.h` enforce this, and so
+//! does the chain `input` from the moment a bridge has its first port.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

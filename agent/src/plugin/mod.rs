@@ -14,6 +14,9 @@
 //! Invariants: no call waits for another request to the engine; every call is idempotent by
 //! endpoint id, and ends within [`server::CALL_TIMEOUT`], because the engine waits without a
 //! deadline. Inspect: `<state>/agent/plugin.json`.
+//!
+//! swarmnet adds no interface to a container without the engine's knowledge. Before engine 28, the container's network
+//! namespace does not exist during these calls, and the engine would show the container without its networks.
 
 pub mod message;
 pub mod server;

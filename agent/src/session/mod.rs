@@ -8,6 +8,9 @@
 //! A failure of any of the four ends the session, as does the loss of the local address. The next
 //! session starts with a full view, so no state has to be repaired in between. Tasks and flows are
 //! not affected.
+//!
+//! Attempts to reopen a session have increasing pauses. An applied generation gets a report of its own only if it
+//! withdraws a backend.
 
 pub mod assignment;
 pub mod error;

@@ -6,6 +6,8 @@
  * asked for each packet, so new routes and path MTUs count at once, also while no daemon runs. Frames
  * that need more than a header take the VXLAN device, and all frames do while `node.uplink` is 0.
  * Frames for the encrypted tunnel never take this short cut.
+ *
+ * Next hops are not kept in a map, because a route may also depend on the flow.
  */
 #ifndef SWN_ENCAP_H
 #define SWN_ENCAP_H

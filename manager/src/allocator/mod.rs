@@ -7,6 +7,9 @@
 //!
 //! Stays true: resources in use are read from the snapshot, never remembered; no resource is
 //! allocated twice; ended tasks and services under removal hold none.
+//!
+//! An overlay address has one holder because this loop assigns all addresses. `store::apply` checks the address of a
+//! standalone container again, and skips an allocation that arrives too late.
 
 pub mod ipam;
 pub mod own_ports;

@@ -1,4 +1,7 @@
 //! Pure: checks network policy in the writes of services and networks, and changes the policy of a network.
+//!
+//! A manager that is too old for policies never leads a swarm that has any (`Cluster::uses_policy`). The enforcer
+//! removes tasks with a policy from nodes that are too old.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,17 @@
 //! Nodes without a session: since when, why, and whether their BPF programs still answer.
+//!
+//! A silent node leads to three decisions. Each waits longer than the one before, because a mistake costs more;
+//! `docs/operations.md` lists the times.
+//!
+//! - New clients go elsewhere when the node's programs answer no probe (`ebpf/bpf/lib/node_health.h`). Names and slots
+//!   change when the leader also misses its heartbeats.
+//! - Its tasks are replaced after three heartbeat periods without a session, or after the service's own delay
+//!   (`model/src/rules/failover.rs`). The replaced tasks end when the node returns.
+//! - Connections are reset when their task leaves the views, because it has ended or was told to stop while its node is
+//!   lost (`discovery/plan.rs`, `agent/src/dataplane/resets`).
+//!
+//! When the leader fails, nodes open sessions with the new leader after two seconds. Until then, a node is unknown:
+//! neither lost nor ready.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

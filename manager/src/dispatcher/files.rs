@@ -1,4 +1,6 @@
 //! Pure: selects the secrets and configs that a node gets for a task.
+//!
+//! A node gets the data only for its own live tasks. Its certificate identifies it.
 
 use swarmnet_model::{FileData, FileReference, NodeId, Tables, TaskId, TaskState};
 

@@ -1,4 +1,6 @@
 //! The dispatcher's loop on the leader, which owns all sessions.
+//!
+//! While thousands of nodes start tasks, the loop sends the tasks in larger batches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,4 +1,6 @@
 //! gRPC service for logs: receives lines from nodes.
+//!
+//! A node may send lines only for its own tasks.
 
 use std::pin::Pin;
 use std::time::Duration;

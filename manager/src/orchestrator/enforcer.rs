@@ -5,6 +5,8 @@
 //! service still has the same constraints; otherwise the service's update replaces the tasks. If a node has too few
 //! resources, the oldest tasks stay. Nodes that are away, paused or drained are not checked: the orchestrator moves the
 //! tasks of drained nodes.
+//!
+//! A task is stopped like any other before it becomes `Rejected`, and keeps its addresses and ports until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,6 +4,8 @@
 //! long as its last pass planned changes, which may not have been written. Any other change (nodes, networks, the
 //! cluster) concerns all services. So a planner that reads, besides these, only the service and its own tasks gives the
 //! same plan as a planner that always reads everything.
+//!
+//! A property test compares the two plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,6 +5,8 @@
 //! demoted. A demoted node stops its manager only after the node object says so, and that is written after Raft has
 //! confirmed the removal: until then, the manager's vote may be needed. Changes are made one at a time, and each pass
 //! starts from Raft's present membership.
+//!
+//! The certificate of a demoted node also changes only after that confirmation (`Node::next_role`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

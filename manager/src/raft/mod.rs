@@ -14,6 +14,11 @@
 //! Invariants: the log is purged only up to a snapshot that is on disk; all data on disk are sealed; a damaged or moved
 //! record stops the start and is named in the error, unless the record may be a last write that a crash has cut off; an
 //! acknowledged write is on the disks of a majority; Raft ids are never reused.
+//!
+//! While a failed leader is replaced, commands take up to a second longer. A manager with a damaged record is repaired
+//! from the snapshot of a healthy one. If a manager's disk is restored from an older image, the leader notices the
+//! missing entries and sends them again. An acknowledged write can be lost if the leader fails within those
+//! milliseconds.
 
 mod activity_file;
 mod compaction;

@@ -7,6 +7,8 @@
 //!
 //! After a phase with faults comes a phase without, in which all managers must work again. The same seed gives the same
 //! run: `SEED=7 cargo test --release -p swarmnet-manager --lib simulated_hosts::one_run`.
+//!
+//! Only connections, disk threads and random numbers are replaced.
 
 mod bugs;
 mod clients;

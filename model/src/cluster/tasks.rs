@@ -1,4 +1,6 @@
 //! Pure: all tasks, indexed by id, by service and by node.
+//!
+//! The indexes are rebuilt when a snapshot is loaded.
 
 use std::ops::Deref;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Pure: nodes of the cluster.
+//!
+//! A node whose engine does not answer keeps its platform, engine labels, resources and volumes. Both the agent and the
+//! dispatcher call `NodeDescription::with_engine_facts_of` for this.
 
 pub mod constraint;
 pub mod host_network;

@@ -3,6 +3,8 @@
 //! Managers treat both as the same kind of object. New data create a new *revision* under the same
 //! id. Services and tasks name the revision they use, so that updates and rollbacks apply to data
 //! as well as to specs.
+//!
+//! The secrets and configs of a task never change, so a new revision requires a new task.
 
 use std::collections::BTreeMap;
 

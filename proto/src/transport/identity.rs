@@ -1,4 +1,7 @@
 //! Pure: the identity of a node in its certificate.
+//!
+//! CN is the node id, OU the role and O the cluster.
+//! Each call lists the roles that may use it, and the manager's tables decide whether the caller still has its role.
 
 use std::net::SocketAddr;
 

@@ -7,6 +7,8 @@
 //! A change writes a new range of slots and then one word of the service; a packet sees the old or
 //! the new set, never a mixture. If the space is short, a service gets fewer slots. Inspect:
 //! `swarmnet debug lb`.
+//!
+//! When a task fails, the other backends take over immediately, even for connected UDP sockets.
 
 mod active;
 pub mod apply;

@@ -1,5 +1,8 @@
 //! Pure: the slots of a published service for rendezvous hashing (`backend.h`): a seed and a backend id for
 //! each task. The seed follows from the task's id, so all entry nodes send a client to the same task.
+//!
+//! Connections survive when the address that clients use moves to another node, because that node chooses the same
+//! backend. Its next pass serves the address within a second.
 
 use std::collections::BTreeSet;
 

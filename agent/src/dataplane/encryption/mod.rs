@@ -12,6 +12,13 @@
 //!
 //! Whatever is missing of these parts, packets have no route and are dropped: no route or firewall
 //! rule of the host takes part. Inspect: `swarmnet debug overlay`, `ip -n swarmnet link`.
+//!
+//! Packets of an encrypted network are also accepted only from this tunnel: a node index identifies its tunnel
+//! (`NODE_ENCRYPTED`). A deleted part does not affect unencrypted networks, and the next pass restores it within ten
+//! seconds. A new WireGuard device has a new key, which the managers distribute to the peers.
+//!
+//! A swarm without encrypted networks has no keys and no tunnel, because they would load a kernel module and occupy a
+//! port, and older managers reject the stored key.
 
 pub mod apply;
 pub mod desired;

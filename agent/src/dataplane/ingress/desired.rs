@@ -1,5 +1,7 @@
 //! Pure: published ports of the view and local gateways → desired state of ingress on the entry
 //! node and on the backend's node.
+//!
+//! The host's own packets pass one BPF program. Additional hooks are attached only in the states that need them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,6 +3,13 @@
 //! ```text
 //!   change of a rule ─► watch_foreign ─► reconcile loop ─► maps ─► TableSpec ─► keep_own ─► nft, iptables, conntrack
 //! ```
+//!
+//! Only the kernel evaluates the operator's rules for real traffic. If the rules cannot be read, the node assumes that
+//! there are some.
+//!
+//! Overlays, VIPs and published ports on the fast path survive `nft flush ruleset` and `iptables -F`. Within seconds,
+//! the agent restores its rules for clients that pass through netfilter, for masquerading, and for isolating tasks from
+//! local bridges.
 
 use std::future::pending;
 use std::sync::Arc;

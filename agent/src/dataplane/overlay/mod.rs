@@ -6,6 +6,10 @@
 //!
 //! Overlays use no table of the host's bridges, forwarding or routing. Inspect: `swarmnet debug
 //! overlay`, `ip -d link show swn-vx`.
+//!
+//! `swn-vx` collects metadata and endpoints are map entries, so iptables, IPVS and the kernel's conntrack hold no
+//! overlay state either. Conntrack may see the outer packets, from at most 256 source ports (`tunnel_hash`), but
+//! decides nothing.
 
 pub mod apply;
 pub mod desired;

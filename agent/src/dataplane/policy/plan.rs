@@ -1,4 +1,7 @@
 //! Pure: (desired, observed) → actions on network policy.
+//!
+//! An endpoint has its policy before its first packet, because the labels arrive with the task
+//! (`AssignedTask::policy`). A view that was read from disk never changes the policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

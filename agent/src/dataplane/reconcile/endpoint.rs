@@ -1,4 +1,6 @@
 //! Join and Leave: connects an endpoint to the kernel's data plane, and removes it.
+//!
+//! Joins that wait at the same time share one pass.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! During a pause, later changes wait in the netlink sockets. If a monitor fails, the loop still finds
 //! its changes at the regular passes.
+//!
+//! Changes to uplinks, addresses and IPsec policies wake the loop immediately, but at most every 300 ms. Other changes
+//! wake it after 5 seconds. Without any change, it runs once a minute.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Pass of the reconcile loop: chooses the scope of each round, and repeats rounds until the kernel is as desired.
+//!
+//! Slow calls about network devices run on their own thread. Meanwhile, the pass applies views that change only maps.
 
 use std::pin::pin;
 use std::sync::Arc;

@@ -6,7 +6,7 @@
 //! view that holds only the part, and the kernel's entries under the keys of the part.
 //!
 //! The whole maps are planned for at the start, after a failure, when much differs, and at
-//! intervals, to find changes by other programs.
+//! intervals of 10 to 60 seconds, to find changes by other programs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

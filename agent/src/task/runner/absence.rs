@@ -4,6 +4,8 @@
 //! their tasks go on. An engine that stops properly ends its containers first: their tasks are
 //! reported as failed and replaced elsewhere. If a process ends while the engine is only stalled, or has
 //! `live-restore`, its task waits for the exit code, unless it would be replaced after every exit.
+//!
+//! Swarm commands keep working meanwhile. When the engine returns, the agent finds its containers by their labels.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
