@@ -14,10 +14,9 @@ use aya::programs::tc::{
 };
 use aya::programs::{ProgramError, SchedClassifier, TcAttachType, tc};
 
-use crate::hook::Hook;
 use crate::pin::Pins;
 use crate::program::{
-    AttachKind, AttachMode, AttachedProgram, CGROUP_PROGRAMS, Dataplane, DataplaneError,
+    AttachKind, AttachMode, AttachedProgram, CGROUP_PROGRAMS, Dataplane, DataplaneError, Hook,
 };
 use crate::{clsact, sys};
 

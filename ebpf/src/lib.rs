@@ -26,7 +26,6 @@ pub mod drops;
 pub mod features;
 mod fixed;
 pub mod flow_stats;
-pub mod hook;
 pub mod inject;
 mod kernel;
 pub mod map;

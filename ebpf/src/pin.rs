@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use thiserror::Error;
 
 use crate::abi;
-use crate::hook::Hook;
 use crate::map::{MapId, MapSpec, MapType};
+use crate::program::Hook;
 use crate::sys;
 
 /// Failed access to pins.

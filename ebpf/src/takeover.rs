@@ -18,8 +18,7 @@ use std::path::Path;
 
 use crate::attach::{attach_error, existing, unpin};
 use crate::clsact;
-use crate::hook::Hook;
-use crate::program::{Dataplane, DataplaneError};
+use crate::program::{Dataplane, DataplaneError, Hook};
 use crate::sys;
 
 impl Dataplane {

@@ -11,9 +11,8 @@ use std::sync::PoisonError;
 use aya::maps::Map;
 
 use crate::abi::{IntoBytes as _, Plain, TestIn, TestOut};
-use crate::hook::Hook;
 use crate::map::MapType;
-use crate::program::Dataplane;
+use crate::program::{Dataplane, Hook};
 use crate::sys;
 use crate::sys::test_run::{TestMode, test_run};
 

@@ -7,10 +7,9 @@ use std::collections::BTreeMap;
 
 use object::{Object as _, ObjectSection as _, ObjectSymbol as _};
 use swarmnet_ebpf::abi::{enums, structs};
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{MapId, Trigger};
 use swarmnet_ebpf::pin::abi_hash;
-use swarmnet_ebpf::program::OBJECT;
+use swarmnet_ebpf::program::{Hook, OBJECT};
 
 const INT: u32 = 1;
 const PTR: u32 = 2;

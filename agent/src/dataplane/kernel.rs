@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{MapError, Maps, TypedMap};
-use swarmnet_ebpf::program::{Dataplane, DataplaneError};
+use swarmnet_ebpf::program::{Dataplane, DataplaneError, Hook};
 
 use crate::dataplane::edit::Edit;
 use crate::dataplane::resolver_namespace::Namespace;

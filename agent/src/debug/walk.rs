@@ -18,9 +18,8 @@ use swarmnet_ebpf::abi::{
 use swarmnet_ebpf::alias::node_alias;
 use swarmnet_ebpf::conntrack;
 use swarmnet_ebpf::drops::{Reason, reason_of};
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Backends, Conf, Ifaces, LocalAddrs, Nodes};
-use swarmnet_ebpf::program::Dataplane;
+use swarmnet_ebpf::program::{Dataplane, Hook};
 use swarmnet_ebpf::testing::{RunOutcome, TestFrame};
 use swarmnet_model::diagnostics::query::{End, Party, Start, Walk};
 use swarmnet_model::view::peers;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::drops;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 
 use crate::lab::{Host, Lab, inside, must};
 use crate::uplinks::{container_behind_bridge, serve_on};

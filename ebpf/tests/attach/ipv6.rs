@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::alias::{host_alias, is_client6_alias};
 use swarmnet_ebpf::features::can_set_socket_errors;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 
 use crate::lab::{Host, Lab, TASKS, inside, must, output};
 use crate::pitfalls::counted;

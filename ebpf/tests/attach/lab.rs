@@ -19,9 +19,8 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
-use swarmnet_ebpf::program::{AttachMode, Dataplane, Options};
+use swarmnet_ebpf::program::{AttachMode, Dataplane, Hook, Options};
 use swarmnet_ebpf::{drops, netns};
 
 use crate::traffic::{DEADLINE, answer, call, echo, unused_port};

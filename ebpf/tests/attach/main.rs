@@ -29,9 +29,8 @@ use std::path::Path;
 use lab::{Lab, OVERLAY};
 use left_out::leave_out;
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
-use swarmnet_ebpf::program::{AttachKind, AttachMode, Dataplane, Options};
+use swarmnet_ebpf::program::{AttachKind, AttachMode, Dataplane, Hook, Options};
 use swarmnet_ebpf::{conntrack, features, netns};
 
 const BULK: usize = 3_000_000;

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Conf, DnsClients, Netns};
 use swarmnet_ebpf::netns;
+use swarmnet_ebpf::program::Hook;
 
 use crate::lab::{Lab, TASKS, attach, must};
 

@@ -9,8 +9,8 @@ use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 
 use crate::BULK;
 use crate::lab::{Host, Lab, attach, inside, must, output};

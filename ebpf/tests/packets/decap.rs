@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame;

@@ -1,8 +1,8 @@
 //! Frames to the data port that come by a bridge of this host's own containers: no node is there.
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_ebpf::testing::TestFrame;
 
 use crate::frame;

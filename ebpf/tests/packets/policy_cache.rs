@@ -5,8 +5,8 @@ use std::sync::Barrier;
 
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_ebpf::shares;
 use swarmnet_ebpf::testing::TestFrame;
 

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_ebpf::testing::{TestFrame, TestRunner};
 use swarmnet_ebpf::{drops, features};
 

@@ -17,7 +17,6 @@
 
 pub(crate) mod absences;
 pub mod assess;
-mod connected;
 pub mod connectivity;
 mod encoded;
 mod files;

@@ -19,7 +19,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::absences::{Absences, NodeProbe};
-use super::connected::ConnectedNode;
 use super::encoded::PackedCache;
 use super::liveness::{self, SessionState};
 use super::session::{EncodedUpdate, Session};
@@ -64,6 +63,48 @@ const SLOW_SESSION_PAUSE: Duration = Duration::from_millis(100);
 /// Silence after which a closed stream no longer proves that the node has closed it. The reason:
 /// the server closes the stream of a host that has sent nothing for 20 s.
 const STREAM_SILENCE: Duration = Duration::from_secs(19);
+
+/// Queue length from which on a session counts as slow. A slow session gets no further updates;
+/// later, a single message brings all missing changes.
+const QUEUED_MAX: usize = 2;
+/// Time after which a session ends that takes no messages. Five minutes, because all nodes of a
+/// large cluster may receive a long view at once.
+const STUCK: Duration = Duration::from_secs(300);
+
+/// Node with an open session.
+struct ConnectedNode {
+    session: Session,
+    stream: mpsc::Sender<v1::SessionMessage>,
+    managers: Vec<v1::Manager>,
+    /// Role and cluster from which the last certificate command was made.
+    certificate_command: Option<(Role, Arc<Cluster>)>,
+    /// Start of the pause in which the node gets no updates, because the session is slow.
+    behind_since: Option<Instant>,
+}
+
+impl ConnectedNode {
+    fn new(session: Session, stream: mpsc::Sender<v1::SessionMessage>) -> Self {
+        Self {
+            session,
+            stream,
+            managers: Vec::new(),
+            certificate_command: None,
+            behind_since: None,
+        }
+    }
+
+    /// Notes whether `QUEUED_MAX` messages wait; true if the node must get no update now.
+    fn note_backlog(&mut self, now: Instant) -> bool {
+        let waiting = self.stream.max_capacity() - self.stream.capacity();
+        let since = self.behind_since.unwrap_or(now);
+        self.behind_since = (waiting >= QUEUED_MAX).then_some(since);
+        self.behind_since.is_some()
+    }
+
+    fn is_stuck(&self, now: Instant) -> bool {
+        self.behind_since.is_some_and(|since| now >= since + STUCK)
+    }
+}
 
 struct Dispatcher {
     /// The node of this manager.

@@ -11,7 +11,6 @@ use swarmnet_model::{
 use swarmnet_proto::view;
 use tokio::time::timeout;
 
-use super::super::connected::STUCK;
 use super::*;
 use crate::dispatcher::outgoing::stream_queue;
 use crate::store::Change;

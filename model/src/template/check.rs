@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::variables;
+use super::{TemplateError, variables};
 use crate::secrets::file_object::FileData;
 use crate::secrets::secret_bytes::SecretBytes;
 use crate::service::ServiceSpec;
 use crate::task::container::{ContainerSpec, MountKind};
 use crate::template::eval::{Facts, expand_with, variable};
-use crate::template::fault::TemplateError;
 
 /// Error for a text of a container that cannot be expanded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,11 +3,10 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use super::fault::TemplateError;
 use super::parse::{Line, Node, Operand, Pipe, parse};
+use super::{TemplateError, TemplateFault as Fault};
 use crate::limits::{CONFIG_BYTES_BOUND, TEMPLATE_OUTPUT_MAX};
 use crate::secrets::file_object::{FileData, FileObjectKind, FileReference};
-use crate::template::fault::TemplateFault as Fault;
 
 /// Limit for all results of functions together, as a multiple of the longest output: `len` of a
 /// secret makes a short text of a long text, and a template may call `len` thousands of times.

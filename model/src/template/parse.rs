@@ -2,7 +2,7 @@
 //! language without loops, definitions and variables, so that an evaluation ends after as many
 //! steps as the text has characters.
 
-use crate::template::fault::TemplateFault as Fault;
+use super::TemplateFault as Fault;
 
 /// Deepest nesting of conditions and parentheses.
 const DEPTH_MAX: usize = 32;

@@ -1,7 +1,7 @@
 //! Pure: secrets in environment variables, as in `DB_URL=postgres://app:{{secret "db"}}@db`.
 
 use super::eval::{Facts, TaskData, expand_with, variable};
-use super::fault::{TemplateError, TemplateFault};
+use super::{TemplateError, TemplateFault};
 use crate::secrets::file_object::{FileData, FileReference};
 use crate::secrets::secret_bytes::SecretBytes;
 use crate::task::container::ContainerSpec;

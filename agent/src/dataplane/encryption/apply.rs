@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::fd::AsFd as _;
 
-use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::program::Hook;
 
 use super::plan::Action;
 use super::{DEVICE, Tunnel, observe};

@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_model::network::encryption::TunnelKey;
 
 use super::{DEVICE, State, Tunnel};

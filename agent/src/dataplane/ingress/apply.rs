@@ -6,10 +6,10 @@ use std::net::Ipv4Addr;
 use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{DNAT_ADDR, MESH_SELF, VMAC};
 use swarmnet_ebpf::alias::{ALIAS_PREFIX, HOST_ALIASES};
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
 };
+use swarmnet_ebpf::program::Hook;
 
 use super::placeholder::Placeholders;
 use super::plan::Action;

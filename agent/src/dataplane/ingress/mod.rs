@@ -31,7 +31,7 @@ use std::net::Ipv4Addr;
 use swarmnet_ebpf::abi::{
     AllowKey, Be32, Be128, ConfValue, Iface, MeshKey, MeshTarget, Port, PortKey, Prefix6Key,
 };
-use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::program::Hook;
 
 use crate::dataplane::brief::Brief;
 use crate::netlink::link::Mac;

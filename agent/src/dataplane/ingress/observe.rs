@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_ebpf::abi::{ConfValue, IFACE_UPLINK, MESH_SELF, VMAC};
 use swarmnet_ebpf::alias::HOST_ALIASES;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{
     AllowSrc, AllowSrc6, Conf, Ifaces, LocalAddrs, LocalAddrs6, MeshLocal, Ports, Routes6,
 };
+use swarmnet_ebpf::program::Hook;
 
 use super::{HOST_DEVICE, HOST_MAC, HOST_PEER, Pair, State, Uplink};
 use crate::dataplane::kernel::{ApplyError, Kernel};

@@ -151,7 +151,7 @@ pub fn plan(desired: &State, observed: &State) -> Vec<Action> {
 mod tests {
     use expect_test::expect;
     use swarmnet_ebpf::abi::Be16;
-    use swarmnet_ebpf::hook::Hook;
+    use swarmnet_ebpf::program::Hook;
 
     use super::*;
 

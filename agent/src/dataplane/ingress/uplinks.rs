@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::program::Hook;
 
 use crate::netlink::link::{Framing, Link, LinkKind, is_engine_bridge};
 use crate::netlink::monitor::HostChange;

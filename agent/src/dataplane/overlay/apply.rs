@@ -1,9 +1,9 @@
 //! Applies planned changes to the overlay's device and maps.
 
 use swarmnet_ebpf::abi::Node;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Eps, Nodes, Peers, Vnis};
 use swarmnet_ebpf::offload;
+use swarmnet_ebpf::program::Hook;
 
 use super::plan::Action;
 use super::{DEVICE, Device};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use swarmnet_ebpf::abi::{NODE_ENCRYPTED, Node};
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{Eps, MapError, Nodes, Peers, Vnis};
 use swarmnet_ebpf::offload;
+use swarmnet_ebpf::program::Hook;
 
 use super::{DEVICE, Device, State};
 use crate::dataplane::kernel::Kernel;

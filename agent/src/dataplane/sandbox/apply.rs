@@ -1,8 +1,8 @@
 //! Applies planned changes to host sides and their map entries.
 
 use swarmnet_ebpf::abi::NEXT_HOP;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{DnsClients, Ifaces, Netns};
+use swarmnet_ebpf::program::Hook;
 
 use super::plan::Action;
 use super::resolver::lead_there;

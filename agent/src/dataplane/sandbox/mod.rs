@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use swarmnet_ebpf::abi::{DnsClient, Iface, NetnsValue};
-use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::program::Hook;
 
 use crate::dataplane::brief::Brief;
 use crate::dataplane::resolver_namespace::RESOLVER_PREFIX;

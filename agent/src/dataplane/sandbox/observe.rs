@@ -1,8 +1,8 @@
 //! Reads host sides and their map entries from the kernel.
 
 use swarmnet_ebpf::abi::IFACE_UPLINK;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::{DnsClients, Ifaces, MapError, Netns};
+use swarmnet_ebpf::program::Hook;
 
 use super::{GatewayRoute, HostSide, State, hook_of};
 use crate::dataplane::kernel::Kernel;

@@ -2,7 +2,7 @@
 //! the model knows; then damaged now and then.
 
 use swarmnet_ebpf::abi::*;
-use swarmnet_ebpf::hook::Hook;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_ebpf::testing::TestFrame;
 
 use super::flows::{Flows, Key, Way};

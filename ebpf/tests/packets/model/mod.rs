@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_ebpf::abi::*;
 use swarmnet_ebpf::conntrack::now_s;
-use swarmnet_ebpf::hook::Hook;
 use swarmnet_ebpf::map::*;
+use swarmnet_ebpf::program::Hook;
 use swarmnet_ebpf::testing::{RunOutcome, TestFrame, TestRunner};
 
 use crate::step::{has_checksum_complete, reasons};
