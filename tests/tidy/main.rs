@@ -8,6 +8,7 @@ mod machines;
 mod manual;
 mod packages;
 mod runs;
+mod source_paths;
 mod statements;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,11 +78,15 @@ const IMPURE: &[&str] = &[
     "tokio::net",
 ];
 
+/// The hidden directories that belong to the repository.
+const CI_DIRECTORIES: &[&str] = &[".ci", ".github"];
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().to_path_buf()
 }
 
-fn sources() -> Vec<(String, String)> {
+/// Returns the paths of all files from the root, without build output and the state of tools.
+fn files() -> Vec<String> {
     let mut found = Vec::new();
     let mut folders = vec![root()];
     while let Some(folder) = folders.pop() {
@@ -89,17 +94,31 @@ fn sources() -> Vec<(String, String)> {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             if path.is_dir() {
-                if !name.starts_with('.') && name != "target" {
+                let is_hidden = name.starts_with('.') && !CI_DIRECTORIES.contains(&name.as_str());
+                if !is_hidden && name != "target" {
                     folders.push(path);
                 }
-            } else if matches!(path.extension().and_then(|e| e.to_str()), Some("rs" | "h" | "c")) {
-                let relative = path.strip_prefix(root()).unwrap().to_string_lossy().into_owned();
-                found.push((relative, fs::read_to_string(&path).unwrap()));
+            } else {
+                found.push(path.strip_prefix(root()).unwrap().to_string_lossy().into_owned());
             }
         }
     }
     found.sort();
     found
+}
+
+fn has_extension(path: &str, extensions: &[&str]) -> bool {
+    path.rsplit_once('.').is_some_and(|(_, extension)| extensions.contains(&extension))
+}
+
+/// Returns the path and the text of each file with one of these extensions.
+fn read_files(extensions: &[&str]) -> Vec<(String, String)> {
+    let paths = files().into_iter().filter(|path| has_extension(path, extensions));
+    paths.map(|path| (path.clone(), fs::read_to_string(root().join(path)).unwrap())).collect()
+}
+
+fn sources() -> Vec<(String, String)> {
+    read_files(&["rs", "h", "c"])
 }
 
 /// The part of a file before its `mod tests`; one item for tests alone, or the name of a file with
