@@ -252,6 +252,19 @@ mod tests {
     }
 
     #[test]
+    fn a_draft_becomes_the_directory_whether_or_not_that_exists() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = root.path().join("copy");
+        for name in ["first", "second"] {
+            let draft = empty_draft(&directory).unwrap();
+            fs::write(draft.join(name), "").unwrap();
+            replace_directory(&draft, &directory).unwrap();
+            assert!(directory.join(name).exists() && !draft.exists());
+        }
+        assert!(!directory.join("first").exists());
+    }
+
+    #[test]
     fn removing_a_missing_file_succeeds() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("raft/x")).unwrap();

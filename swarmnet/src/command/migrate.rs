@@ -1,16 +1,17 @@
-//! `swarmnet move`: checks, asks, and gives the daemon its order (`migrate`).
+//! `swarmnet move`: checks, asks, and gives the daemon its order (`swarmnet-migrate`).
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use nix::unistd::geteuid;
+use swarmnet_migrate::command::{back, forward};
+use swarmnet_migrate::{MoveOptions, Settings};
 
 use super::api::ping;
 use crate::cli::DaemonArgs;
 use crate::cli::MoveArgs;
 use crate::config::Config;
-use crate::migrate::command::{back, forward};
 
 /// Time in which the daemon gives the socket of an engine that has just started its second name.
 const ENGINE_SOCKET_TIME: Duration = Duration::from_secs(5);
@@ -26,9 +27,11 @@ pub(super) fn run(args: &MoveArgs) -> anyhow::Result<()> {
         sleep(Duration::from_millis(100));
     }
     let runtime = super::api::runtime()?;
+    let settings = Settings::from(&config);
+    let options = MoveOptions { check: args.check, without: args.without.clone(), yes: args.yes };
     match (args.back, args.forget) {
-        (true, _) => runtime.block_on(back::go_back(&config, args)),
-        (_, true) => back::forget(&config, args),
-        (false, false) => runtime.block_on(forward::run(&config, args)),
+        (true, _) => runtime.block_on(back::go_back(&settings, &options)),
+        (_, true) => back::forget(&settings, &options),
+        (false, false) => runtime.block_on(forward::run(&settings, &options)),
     }
 }

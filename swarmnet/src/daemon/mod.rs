@@ -24,6 +24,7 @@ use swarmnet_agent::dataplane::{DataPlane, DataPlaneConfig};
 use swarmnet_agent::dns;
 use swarmnet_docker_client::Api;
 use swarmnet_engine_api::{EngineConfig, serve, serve_metrics};
+use swarmnet_migrate::Mover;
 use swarmnet_model::Clock as _;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -37,7 +38,7 @@ use crate::daemon::agents::EngineAgents;
 use crate::daemon::control_plane::{NodeControl, NodeDirectories};
 use crate::docker_socket::DockerSocket;
 use crate::engine;
-use crate::migrate::mover::Mover;
+use crate::migrate::NodeHandle;
 use crate::node::Node;
 use crate::process::free_memory;
 use crate::process::supervisor::{self, notify};
@@ -88,7 +89,8 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     node.resume().await;
     tasks.spawn(node.run(stop.clone()));
     tasks.spawn(until(stop.clone(), floating_history::record(status.clone())));
-    tasks.spawn(Mover::new(&config, requests.clone(), status.clone()).run(stop.clone()));
+    let handle = NodeHandle { requests: requests.clone(), status: status.clone() };
+    tasks.spawn(Mover::new((&config).into(), handle).run(stop.clone()));
     let directories =
         NodeDirectories { bpffs: config.bpffs.clone(), state_dir: config.state_dir.clone() };
     let control = Arc::new(NodeControl::new(directories, &config, requests, status));

@@ -12,9 +12,10 @@ use swarmnet_model::{NodeId, TaskState};
 use tokio::time::{Instant, sleep};
 
 use super::terminal::{print, print_notes};
-use crate::migrate::query::ask;
+use crate::query::ask;
 
-use crate::migrate::inventory::Verdict;
+use crate::host::Settings;
+use crate::inventory::Verdict;
 
 /// Time for all containers to run again, beside their grace period.
 pub(super) const START_TIME: Duration = Duration::from_secs(120);
@@ -44,10 +45,10 @@ fn unchecked(error: &anyhow::Error) -> Verdict {
 ///
 /// # Errors
 /// Something differs.
-pub(super) fn report(verdict: &Verdict, success: &str) -> anyhow::Result<()> {
-    print_notes(&verdict.notes);
-    print(&verdict.differences);
-    print(&verdict.missing);
+pub(super) fn report(config: &Settings, verdict: &Verdict, success: &str) -> anyhow::Result<()> {
+    print_notes(config, &verdict.notes);
+    print(config, &verdict.differences);
+    print(config, &verdict.missing);
     ensure!(verdict.holds(), "some checks found differences; run this command to check again");
     println!("✓ {success}");
     Ok(())

@@ -8,7 +8,6 @@ use swarmnet_docker_client::objects::Network;
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_engine_api::LocalState;
 use swarmnet_model::{NodeId, SecretText};
-use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -22,10 +21,7 @@ use super::{
     anonymous_volumes, containers, liveness, membership, pause, replicas, standalone_containers,
     survey, waiting,
 };
-use crate::config::Config;
-use crate::docker_socket::{DockerSocket, SocketHolder};
-use crate::files;
-use crate::node::{self, Answer, Request, Status};
+use crate::host::{RunningNode, Settings};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Period in which a waiting node reads Docker's managers again, and renews its sign.
@@ -36,13 +32,12 @@ const KEY_CHECK: Duration = Duration::from_secs(1);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Carries out the orders of `swarmnet move`.
-pub(crate) struct Mover {
+pub struct Mover {
     pub(super) folder: MoveFolder,
     pub(super) engine: Api,
     pub(super) swarmnet: Api,
-    pub(super) docker_socket: DockerSocket,
-    requests: mpsc::Sender<Request>,
-    pub(super) status: watch::Receiver<Status>,
+    pub(super) config: Settings,
+    pub(super) node: Box<dyn RunningNode>,
     /// Key of the staged files of a manager with autolock. After a restart, the user gives the key.
     unlock_key: Option<SecretText>,
     pub(super) inspector: Inspector,
@@ -54,20 +49,15 @@ pub(crate) struct Mover {
 }
 
 impl Mover {
-    pub(crate) fn new(
-        config: &Config,
-        requests: mpsc::Sender<Request>,
-        status: watch::Receiver<Status>,
-    ) -> Self {
+    pub fn new(config: Settings, node: impl RunningNode + 'static) -> Self {
         Self {
-            folder: MoveFolder::new(&config.state_dir),
+            folder: MoveFolder::new(&config),
             engine: Api::new(&config.engine),
             swarmnet: Api::new(&config.socket),
-            docker_socket: DockerSocket::new(config),
-            requests,
-            status,
+            node: Box::new(node),
             unlock_key: None,
-            inspector: Inspector::new(config),
+            inspector: Inspector::new(config.clone()),
+            config,
             staged_from: None,
             known_node: None,
             known_networks: None,
@@ -75,7 +65,7 @@ impl Mover {
     }
 
     /// Runs until `stop`, which may interrupt any step, as a crash may.
-    pub(crate) async fn run(mut self, stop: CancellationToken) {
+    pub async fn run(mut self, stop: CancellationToken) {
         while let Some(result) = stop.run_until_cancelled(self.turn()).await {
             if let Err(error) = result {
                 self.report(&error);
@@ -97,7 +87,7 @@ impl Mover {
         };
         let stage = match self.step(step, &command, &progress, &mut commands).await {
             Ok(Some(stage)) => stage,
-            Ok(None) => return Ok(self.folder.remove()?),
+            Ok(None) => return self.folder.remove(),
             Err(error) if matches!(step, Step::Pause | Step::Stop) && !error.is::<ApiFailure>() => {
                 return self.give_up(&error);
             }
@@ -201,8 +191,8 @@ impl Mover {
     fn give_up(&self, error: &anyhow::Error) -> anyhow::Result<()> {
         tracing::error!(error = format!("{error:#}"), "the move from Docker Swarm is undone");
         // The draft may have filled the disk.
-        files::empty_draft(&self.folder.staged())?;
-        files::empty_draft(&self.folder.copy())?;
+        self.config.files.empty_draft(&self.folder.staged())?;
+        self.config.files.empty_draft(&self.folder.copy())?;
         self.folder.note(|progress| progress.refusal = Some(format!("{error:#}")))?;
         if self.folder.command()? != Some(MoveCommand::Back) {
             self.folder.give(&MoveCommand::Follow)?;
@@ -225,7 +215,7 @@ impl Mover {
         if node.has_autolock()? && self.staged_from.as_ref() != Some(&files) {
             key = unlock_key(&self.engine.within(QUORUM_TIMEOUT)).await.unwrap_or(key);
         }
-        membership::stage(&self.folder, node, key.as_ref()).await?;
+        membership::stage(&self.config, &self.folder, node, key.as_ref()).await?;
         self.unlock_key = key;
         self.staged_from = Some(files);
         Ok(())
@@ -234,7 +224,7 @@ impl Mover {
     /// Stages the membership anew. An earlier one will do, unless Docker has another certificate authority.
     async fn restage(&mut self, node: &DockerNode) -> anyhow::Result<()> {
         let Err(error) = self.stage_member(node).await else { return Ok(()) };
-        if membership::is_current(&self.folder, node) {
+        if membership::is_current(&self.config, &self.folder, node) {
             tracing::debug!(error = format!("{error:#}"), "the move keeps its earlier certificate");
             return Ok(());
         }
@@ -269,8 +259,9 @@ impl Mover {
 
     /// Shows Docker's managers that this node is ready, until its keys differ from the staged ones.
     async fn show_readiness(&mut self, node: &DockerNode) -> anyhow::Result<()> {
-        let _alive =
-            membership::is_current(&self.folder, node).then(|| liveness::show(node)).transpose()?;
+        let _alive = membership::is_current(&self.config, &self.folder, node)
+            .then(|| liveness::show(node))
+            .transpose()?;
         waiting::show_sign(&self.engine).await?;
         self.networks().await?;
         let managers = node.managers()?;
@@ -285,7 +276,7 @@ impl Mover {
     async fn take_inventory(&self, node: &DockerNode) -> anyhow::Result<()> {
         let ingress = self.folder.progress()?.ingress;
         let inventory = self.inspector.before_move(node.addr(), ingress.as_deref()).await?;
-        Ok(self.folder.save_inventory(&inventory)?)
+        self.folder.save_inventory(&inventory)
     }
 
     async fn keep_for_way_back(&mut self, node: &DockerNode) -> anyhow::Result<Stage> {
@@ -297,7 +288,7 @@ impl Mover {
             progress.standalone_endpoints = endpoints;
             progress.ingress = ingress;
         })?;
-        OpenFolder::open(&node.folder)?.save_as(&self.folder.copy())?;
+        OpenFolder::open(&node.folder)?.save_as(self.config.files, &self.folder.copy())?;
         Ok(Stage::Leaving)
     }
 
@@ -336,8 +327,14 @@ impl Mover {
         id: &NodeId,
         absent: &[NodeId],
     ) -> anyhow::Result<()> {
-        let survey =
-            survey::survey(&self.engine, node, &self.folder.progress()?.tasks, absent).await?;
+        let survey = survey::survey(
+            &self.config,
+            &self.engine,
+            node,
+            &self.folder.progress()?.tasks,
+            absent,
+        )
+        .await?;
         if let Some(blocker) = survey.blockers.first() {
             bail!("{}", blocker.problem);
         }
@@ -347,12 +344,15 @@ impl Mover {
         self.folder.note(|progress| progress.replicas = services)?;
         let key = survey.tables.cluster.as_ref().and_then(|cluster| cluster.unlock_key.clone());
         let addresses = node.addresses()?;
-        node::stage_first_manager(
-            &self.folder.staged(),
-            (survey.tables, id),
-            addresses.of_first_manager(),
-        )
-        .await?;
+        self.config
+            .host
+            .stage_first_manager(
+                &self.folder.staged(),
+                survey.tables,
+                id,
+                addresses.of_first_manager(),
+            )
+            .await?;
         self.unlock_key = key;
         self.staged_from = None;
         Ok(())
@@ -375,7 +375,9 @@ impl Mover {
             let open = OpenFolder::open(&node.folder).ok().filter(|_| is_whole);
             self.engine.post("/swarm/leave?force=1", &json!({})).await?;
             // Docker's other managers count on every entry that this one has confirmed.
-            if let Some(Err(error)) = open.map(|open| open.save_as(&self.folder.copy())) {
+            if let Some(Err(error)) =
+                open.map(|open| open.save_as(self.config.files, &self.folder.copy()))
+            {
                 tracing::warn!(
                     error = format!("{error:#}"),
                     "the copy of Docker's log lacks its last entries"
@@ -383,7 +385,7 @@ impl Mover {
             }
         }
         // Else the deleted files could be there again after a power cut.
-        files::sync_directory(&node.folder)?;
+        self.config.files.sync_directory(&node.folder)?;
         containers::remove_remains(&self.engine, id).await?;
         anonymous_volumes::release(&self.engine).await?;
         waiting::remove_sign(&self.engine).await?;
@@ -392,13 +394,10 @@ impl Mover {
 
     async fn enter(&mut self, id: &NodeId, progress: &Progress) -> anyhow::Result<Stage> {
         // Before the first task starts, which may mount the socket.
-        if !self.docker_socket.has_choice() {
-            self.docker_socket.choose(SocketHolder::Swarmnet)?;
-        }
-        self.docker_socket.start();
+        self.config.host.take_docker_socket()?;
         self.folder.pass_on_volumes()?;
-        self.ask(|reply| Request::EnterStaged(self.folder.staged(), reply)).await?;
-        let local = self.status.borrow().local.clone();
+        self.node.enter_staged(self.folder.staged()).await?;
+        let local = self.node.status();
         ensure!(
             local.node_id.as_ref() == Some(id),
             "swarmnet has not joined the swarm: {}",
@@ -409,7 +408,7 @@ impl Mover {
                 .unlock_key
                 .take()
                 .context("this manager is locked: run docker swarm unlock")?;
-            self.ask(|reply| Request::Unlock(key, reply)).await?;
+            self.node.unlock(key).await?;
         }
         // The list of networks before the move may have lacked a new local one.
         let mut endpoints = progress.standalone_endpoints.clone();
@@ -429,14 +428,5 @@ impl Mover {
         self.staged_from = None;
         waiting::remove_sign(&self.engine).await?;
         Ok(None)
-    }
-
-    pub(super) async fn ask(
-        &self,
-        request: impl FnOnce(Answer<()>) -> Request,
-    ) -> anyhow::Result<()> {
-        let (reply, answer) = oneshot::channel();
-        self.requests.send(request(reply)).await.ok().context("the daemon is stopping")?;
-        Ok(answer.await??)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Owns: the command, the stages of a move on this node, all calls to Docker Swarm, and its file formats. Does not own
 //! what needs the inside of other crates: the conversion of objects (`engine-api/src/migrate`), and their import
-//! (`manager/src/control/migrate.rs`).
+//! (`manager/src/control/migrate.rs`). The binary provides the node's identity, files and checks (`host.rs`).
 //!
 //! `swarmnet move` checks, asks, and writes a command. The daemon carries the command out, so a move outlives the
 //! terminal and reboots. `plan.rs` has the stages.
@@ -18,26 +18,31 @@
 
 mod advice;
 mod anonymous_volumes;
-pub(crate) mod command;
+pub mod command;
 mod command_watch;
 mod containers;
 mod docker_node;
 mod empty_network;
 mod firewall;
 mod folder_copy;
-pub(crate) mod inspector;
+mod host;
+pub mod inspector;
 mod inventory;
 mod liveness;
 mod membership;
-pub(crate) mod mover;
+mod mover;
 mod pause;
 mod plan;
 mod query;
 mod record;
-pub(crate) mod replicas;
+pub mod replicas;
 mod restart;
 mod standalone_containers;
 mod survey;
 mod swarmkit;
 mod waiting;
 mod way_back;
+
+pub use host::{Addresses, Host, MoveOptions, RunningNode, Settings, StateFiles};
+pub use inventory::{Inventory, Verdict};
+pub use mover::Mover;

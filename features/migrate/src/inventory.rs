@@ -9,7 +9,7 @@ use swarmnet_model::rules::local_volumes::is_anonymous;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Inventory {
+pub struct Inventory {
     pub(super) containers: Vec<Container>,
     /// Published TCP ports that accept connections, each with its container or service.
     pub(super) ports: BTreeMap<SocketAddr, String>,
@@ -46,7 +46,7 @@ pub(super) struct Mount {
 
 /// Result of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Verdict {
+pub struct Verdict {
     pub(crate) differences: Vec<Blocker>,
     /// Containers and ports that are not back, or not yet.
     pub(crate) missing: Vec<Blocker>,
@@ -70,7 +70,7 @@ impl Verdict {
 
 impl Inventory {
     /// Returns the anonymous volumes by the name of their task. An empty one may get files at the stop.
-    pub(crate) fn anonymous_volumes(&self) -> BTreeMap<String, AnonymousVolumes> {
+    pub fn anonymous_volumes(&self) -> BTreeMap<String, AnonymousVolumes> {
         let of_task = |task: &Container| {
             let mounts = task.mounts.iter().filter(|(_, mount)| is_anonymous(&mount.source));
             let volumes: AnonymousVolumes =

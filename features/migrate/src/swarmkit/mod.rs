@@ -1,7 +1,7 @@
 //! Reader of the files in a Docker Engine's folder `swarm`, for `swarmnet move`.
 //!
 //! Owns: the formats of Docker's Raft log, snapshots, key file and task database. Does not own: reading from disk
-//! (`swarmnet/src/migrate`), and all that Docker's API tells (`engine-api/src/migrate`).
+//! (`features/migrate/src`), and all that Docker's API tells (`engine-api/src/migrate`).
 //!
 //! ```text
 //!   key file ─► keys ─► snapshot + log entries (raft_log) ─► DockerStore (store)

@@ -1,7 +1,7 @@
 //! The dialogue of `swarmnet move`: checks, questions and progress.
 
-pub(crate) mod back;
-pub(crate) mod forward;
+pub mod back;
+pub mod forward;
 mod nodes;
 mod terminal;
 mod verify;

@@ -22,24 +22,17 @@ use super::nodes::{UnreadyNodes, unready};
 use super::terminal::{count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
-use crate::check_config::{self, CheckMark};
-use crate::cli::MoveArgs;
-use crate::cli::confirm::confirm;
-use crate::config::Config;
-use crate::config::firewall_mode;
-use crate::docker_socket::{DockerSocket, SocketHolder};
-use crate::engine;
-use crate::engine::setup::EngineSetup;
-use crate::migrate::docker_node::DockerNode;
-use crate::migrate::firewall::{BRIDGE, NodeFirewall, docker_ports};
-use crate::migrate::inspector::Inspector;
-use crate::migrate::liveness::LiveDaemons;
-use crate::migrate::membership;
-use crate::migrate::plan::{MoveCommand, Stage};
-use crate::migrate::query::ask;
-use crate::migrate::record::{MoveFolder, Progress};
-use crate::migrate::survey::{self, Survey};
-use crate::migrate::waiting::has_manager_moved;
+use crate::docker_node::DockerNode;
+use crate::firewall::{BRIDGE, NodeFirewall, docker_ports};
+use crate::host::{MoveOptions, Settings};
+use crate::inspector::Inspector;
+use crate::liveness::LiveDaemons;
+use crate::membership;
+use crate::plan::{MoveCommand, Stage};
+use crate::query::ask;
+use crate::record::{MoveFolder, Progress};
+use crate::survey::{self, Survey};
+use crate::waiting::has_manager_moved;
 
 /// Longest time until Docker's managers know that a node is ready: engines report every 20 seconds.
 const SIGN_TIME: Duration = Duration::from_secs(25);
@@ -48,8 +41,8 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// Usual time from the end of a node's containers to their start.
 const SWITCH_TIME: Duration = Duration::from_secs(10);
 
-pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
-    let folder = MoveFolder::new(&config.state_dir);
+pub async fn run(config: &Settings, args: &MoveOptions) -> anyhow::Result<()> {
+    let folder = MoveFolder::new(config);
     let engine = Api::new(&config.engine);
     ensure!(
         folder.command()? != Some(MoveCommand::Back),
@@ -70,26 +63,26 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
     let is_late = has_manager_moved(&node, ANSWER_TIME).await?;
     ensure!(is_late || node.state != "locked", "this manager is locked: run docker swarm unlock");
     let blockers = local_blockers(config, &engine, &node).await?;
-    let inventory = Inspector::new(config).containers().await?;
-    print_notes(&inventory.socket_notes());
-    for alert in EngineSetup::observe(&engine, &config.socket).await?.alerts("") {
+    let inventory = Inspector::new(config.clone()).containers().await?;
+    print_notes(config, &inventory.socket_notes());
+    for alert in config.host.engine_alerts().await? {
         if alert.severity == Severity::Risk {
-            print_notes(&[format!(
-                "{}: {}. After the move, {}",
-                alert.what, alert.effect, alert.remedy
-            )]);
+            print_notes(
+                config,
+                &[format!("{}: {}. After the move, {}", alert.what, alert.effect, alert.remedy)],
+            );
         }
     }
     for (task, volumes) in inventory.anonymous_volumes() {
         let note = |(path, name)| {
             format!("the next task of {task} takes over the anonymous volume {name} at {path}")
         };
-        print_notes(&volumes.iter().map(note).collect::<Vec<_>>());
+        print_notes(config, &volumes.iter().map(note).collect::<Vec<_>>());
     }
     if node.is_manager && !is_late {
         return on_manager(config, args, &node, blockers).await;
     }
-    refuse(&blockers)?;
+    refuse(config, &blockers)?;
     if args.check {
         println!("✓ This node can move. Run the check on a manager, too: it knows the services.");
     } else if is_late {
@@ -102,12 +95,12 @@ pub(crate) async fn run(config: &Config, args: &MoveArgs) -> anyhow::Result<()> 
 }
 
 /// Moves a node whose swarm has moved. Docker Swarm can no longer tell the unlock key.
-async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
-    let folder = MoveFolder::new(&config.state_dir);
+async fn follow_late(config: &Settings, node: &DockerNode) -> anyhow::Result<()> {
+    let folder = MoveFolder::new(config);
     let swarmnet = Api::new(&config.socket);
     let key = node.has_autolock()?.then(read_unlock_key).transpose()?;
     if key.is_some() {
-        membership::stage(&folder, node, key.as_ref()).await?;
+        membership::stage(config, &folder, node, key.as_ref()).await?;
     }
     folder.give(&MoveCommand::Follow)?;
     if let Some(key) = key {
@@ -124,8 +117,8 @@ async fn follow_late(config: &Config, node: &DockerNode) -> anyhow::Result<()> {
 }
 
 /// Waits for the end of the move, and checks its promises: on the leading manager those of all nodes.
-async fn finish(config: &Config, services: &[Service], outage: Duration) -> anyhow::Result<()> {
-    let folder = MoveFolder::new(&config.state_dir);
+async fn finish(config: &Settings, services: &[Service], outage: Duration) -> anyhow::Result<()> {
+    let folder = MoveFolder::new(config);
     let swarmnet = Api::new(&config.socket);
     let Some(progress) = watch::until_moved(&folder).await? else {
         bail!("the move was cancelled")
@@ -140,6 +133,7 @@ async fn finish(config: &Config, services: &[Service], outage: Duration) -> anyh
             verify::settle(limit, async || ask(&swarmnet, None, &Question::MoveVerdict).await)
                 .await;
         return verify::report(
+            config,
             &verdict,
             "The containers, mounts and ports of this node are as before.",
         );
@@ -149,22 +143,18 @@ async fn finish(config: &Config, services: &[Service], outage: Duration) -> anyh
     let verdict = verify::settle(limit, async || before.compare(&swarmnet).await).await;
     let scope = if absent.is_empty() { "" } else { " on the nodes that have moved" };
     verify::report(
+        config,
         &verdict,
         &format!("The swarm has moved, and its services run{scope}, with their mounts and ports."),
     )
 }
 
 async fn local_blockers(
-    config: &Config,
+    config: &Settings,
     engine: &Api,
     node: &DockerNode,
 ) -> anyhow::Result<Vec<Blocker>> {
-    let in_swarm = engine::in_swarm(&config.engine);
-    let faults = check_config::run(config, false).await.into_iter();
-    let faults = faults
-        .filter(|finding| finding.mark == CheckMark::Bad && !in_swarm.starts_with(&finding.what));
-    let mut blockers: Vec<_> =
-        faults.map(|finding| Blocker::new(finding.what, finding.remedy)).collect();
+    let mut blockers = config.host.unmet_requirements().await;
     let networks = engine.networks().await?;
     if let Some(network) =
         networks.iter().find(|network| network.options.contains_key(ENCRYPTED_OPTION))
@@ -177,11 +167,10 @@ async fn local_blockers(
             .push(Blocker::new(problem, "install the kernel's modules, then: modprobe wireguard"));
     }
     let firewall = observe_firewall(config, engine).await?;
-    print_notes(&firewall.notes());
+    print_notes(config, &firewall.notes());
     blockers.extend(firewall.blockers());
     node.grace_periods()?;
-    let socket = DockerSocket::new(config);
-    if socket.has_choice() && socket.chosen()? == SocketHolder::Engine {
+    if config.host.engine_keeps_docker_socket()? {
         println!(
             "! As configured, the engine keeps {}: commands and containers that use it will not reach the swarm. \
              After the move: swarmnet docker-socket take",
@@ -191,14 +180,14 @@ async fn local_blockers(
     Ok(blockers)
 }
 
-async fn observe_firewall(config: &Config, engine: &Api) -> anyhow::Result<NodeFirewall> {
+async fn observe_firewall(config: &Settings, engine: &Api) -> anyhow::Result<NodeFirewall> {
     let host = HostFirewall::observe().await?;
     let bridge: Network = engine.find(&format!("/networks/{BRIDGE}")).await?.unwrap_or_default();
     let mut tasks = engine.running_containers().await?;
     tasks.retain(|container| container.labels.contains_key(TASK_ID_LABEL));
     Ok(NodeFirewall {
         ports: docker_ports(&host.rules, &bridge, &tasks),
-        mode: firewall_mode::of(config),
+        mode: config.host.firewall_mode(),
         subnet: bridge.ipam.config.first().and_then(|pool| pool.subnet.parse().ok()),
         pool: gateway_pool::choose(None, config.gateway_pool, &host.snapshot.routes.networks)
             .into(),
@@ -216,22 +205,22 @@ async fn become_ready(folder: &MoveFolder) -> anyhow::Result<()> {
 }
 
 async fn on_manager(
-    config: &Config,
-    args: &MoveArgs,
+    config: &Settings,
+    args: &MoveOptions,
     node: &DockerNode,
     local: Vec<Blocker>,
 ) -> anyhow::Result<()> {
-    let folder = MoveFolder::new(&config.state_dir);
+    let folder = MoveFolder::new(config);
     let engine = Api::new(&config.engine);
     let others = unready_nodes(&engine, node, args).await?;
     let tasks = survey::tasks(&engine).await?;
     let Survey { tables, blockers, notes } =
-        survey::survey(&engine, node, &tasks, &others.absent).await?;
+        survey::survey(config, &engine, node, &tasks, &others.absent).await?;
     if blockers.is_empty() {
         println!("Your Docker swarm: {}", contents(&tables));
     }
-    print_notes(&notes);
-    refuse(&[local, blockers, others.mistakes].concat())?;
+    print_notes(config, &notes);
+    refuse(config, &[local, blockers, others.mistakes].concat())?;
     if args.check {
         others
             .missing
@@ -247,7 +236,7 @@ async fn on_manager(
         println!("  Now run \"swarmnet move\" on your other nodes, the managers last.");
         return Ok(());
     }
-    refuse(&others.missing)?;
+    refuse(config, &others.missing)?;
     if !others.absent.is_empty() {
         let absent = count(others.absent.len(), "node");
         println!(
@@ -259,10 +248,10 @@ async fn on_manager(
     println!(
         "Each container stops and starts once. Your services will be down for up to about {seconds} seconds."
     );
-    confirm("Move now?", args.yes)?;
+    config.host.confirm("Move now?", args.yes)?;
     // The question may have been open for long.
     let still = await_nodes(&engine, node, args).await?;
-    refuse(&[still.missing, still.mistakes].concat())?;
+    refuse(config, &[still.missing, still.mistakes].concat())?;
     let services = engine.services().await?;
     folder.give(&MoveCommand::Lead { absent: still.absent })?;
     finish(config, &services, outage).await
@@ -288,7 +277,7 @@ fn outage(tables: &Tables, own: &NodeId) -> Duration {
 async fn unready_nodes(
     engine: &Api,
     node: &DockerNode,
-    args: &MoveArgs,
+    args: &MoveOptions,
 ) -> anyhow::Result<UnreadyNodes> {
     let alive = LiveDaemons::observe(node).await?;
     Ok(unready(&engine.nodes().await?, &node.id, &args.without, |id| alive.contains(id)))
@@ -297,7 +286,7 @@ async fn unready_nodes(
 async fn await_nodes(
     engine: &Api,
     node: &DockerNode,
-    args: &MoveArgs,
+    args: &MoveOptions,
 ) -> anyhow::Result<UnreadyNodes> {
     let deadline = Instant::now() + SIGN_TIME;
     let mut has_told = false;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
+use anyhow::{Context, anyhow};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use swarmnet_agent::health::{MOVE_FOLDER, OLD_SWARM_COPY};
 use swarmnet_agent::task::inherited_volumes::INHERITED_VOLUMES;
@@ -15,7 +16,7 @@ use super::inventory::Inventory;
 use super::plan::{MoveCommand, Stage};
 use super::replicas::Replicas;
 use super::standalone_containers::StandaloneEndpoint;
-use crate::files::{self, PRIVATE, StateError};
+use crate::host::{Settings, StateFiles};
 
 const INVENTORY: &str = "inventory.json";
 /// File beside the folder, which is gone when the user checks the way back.
@@ -54,21 +55,24 @@ pub(crate) struct Progress {
 }
 
 /// Directory with the files of a move.
-#[derive(Clone, Debug)]
-pub(crate) struct MoveFolder(PathBuf);
+#[derive(Clone)]
+pub(crate) struct MoveFolder {
+    path: PathBuf,
+    pub(super) files: &'static dyn StateFiles,
+}
 
 impl MoveFolder {
-    pub(crate) fn new(state_dir: &Path) -> Self {
-        Self(state_dir.join(MOVE_FOLDER))
+    pub(crate) fn new(config: &Settings) -> Self {
+        Self { path: config.state_dir.join(MOVE_FOLDER), files: config.files }
     }
 
     pub(crate) fn path(&self) -> &Path {
-        &self.0
+        &self.path
     }
 
     /// Returns the path of the copy of Docker's folder.
     pub(super) fn copy(&self) -> PathBuf {
-        self.0.join(OLD_SWARM_COPY)
+        self.path.join(OLD_SWARM_COPY)
     }
 
     /// Returns Docker's certificate in the copy.
@@ -78,81 +82,90 @@ impl MoveFolder {
     }
 
     pub(super) fn staged(&self) -> PathBuf {
-        self.0.join("staged")
+        self.path.join("staged")
     }
 
     pub(super) fn command_file(&self) -> PathBuf {
-        self.0.join("order.json")
+        self.path.join("order.json")
     }
 
-    pub(crate) fn command(&self) -> Result<Option<MoveCommand>, StateError> {
-        files::read_json(&self.command_file())
+    pub(crate) fn command(&self) -> anyhow::Result<Option<MoveCommand>> {
+        self.read(&self.command_file())
     }
 
-    pub(crate) fn give(&self, command: &MoveCommand) -> Result<(), StateError> {
-        files::ensure_directory(&self.0)?;
-        write(&self.command_file(), command)
+    pub(crate) fn give(&self, command: &MoveCommand) -> anyhow::Result<()> {
+        self.files.ensure_directory(&self.path)?;
+        self.write(&self.command_file(), command)
     }
 
-    pub(crate) fn progress(&self) -> Result<Progress, StateError> {
-        Ok(files::read_json(&self.0.join("progress.json"))?.unwrap_or_default())
+    pub(crate) fn progress(&self) -> anyhow::Result<Progress> {
+        Ok(self.read(&self.path.join("progress.json"))?.unwrap_or_default())
     }
 
     /// Changes the progress; writes only a difference.
-    pub(super) fn note(&self, change: impl FnOnce(&mut Progress)) -> Result<(), StateError> {
+    pub(super) fn note(&self, change: impl FnOnce(&mut Progress)) -> anyhow::Result<()> {
         let before = self.progress()?;
         let mut progress = before.clone();
         change(&mut progress);
-        if progress == before { Ok(()) } else { write(&self.0.join("progress.json"), &progress) }
+        if progress == before {
+            Ok(())
+        } else {
+            self.write(&self.path.join("progress.json"), &progress)
+        }
     }
 
     /// Returns the inventory from before the move.
-    pub(crate) fn inventory(&self) -> Result<Option<Inventory>, StateError> {
-        files::read_json(&self.0.join(INVENTORY))
+    pub(crate) fn inventory(&self) -> anyhow::Result<Option<Inventory>> {
+        self.read(&self.path.join(INVENTORY))
     }
 
-    pub(super) fn save_inventory(&self, inventory: &Inventory) -> Result<(), StateError> {
-        write(&self.0.join(INVENTORY), inventory)
+    pub(super) fn save_inventory(&self, inventory: &Inventory) -> anyhow::Result<()> {
+        self.write(&self.path.join(INVENTORY), inventory)
     }
 
-    pub(crate) fn inventory_of_way_back(&self) -> Result<Option<Inventory>, StateError> {
-        files::read_json(&self.0.with_file_name(INVENTORY_OF_WAY_BACK))
+    pub(crate) fn inventory_of_way_back(&self) -> anyhow::Result<Option<Inventory>> {
+        self.read(&self.path.with_file_name(INVENTORY_OF_WAY_BACK))
     }
 
     /// Writes the inventory; `None` removes it.
     pub(crate) fn save_inventory_of_way_back(
         &self,
         inventory: Option<&Inventory>,
-    ) -> Result<(), StateError> {
-        let path = self.0.with_file_name(INVENTORY_OF_WAY_BACK);
-        inventory.map_or_else(|| files::remove(&path), |inventory| write(&path, inventory))
+    ) -> anyhow::Result<()> {
+        let path = self.path.with_file_name(INVENTORY_OF_WAY_BACK);
+        inventory.map_or_else(|| self.files.remove(&path), |inventory| self.write(&path, inventory))
     }
 
     pub(super) fn is_verified(&self) -> bool {
-        self.0.join(VERIFIED).exists()
+        self.path.join(VERIFIED).exists()
     }
 
-    pub(super) fn set_verified(&self) -> Result<(), StateError> {
-        if self.is_verified() { Ok(()) } else { write(&self.0.join(VERIFIED), &true) }
+    pub(super) fn set_verified(&self) -> anyhow::Result<()> {
+        if self.is_verified() { Ok(()) } else { self.write(&self.path.join(VERIFIED), &true) }
     }
 
     /// Tells the agent which anonymous volumes its first tasks take over.
-    pub(super) fn pass_on_volumes(&self) -> Result<(), StateError> {
+    pub(super) fn pass_on_volumes(&self) -> anyhow::Result<()> {
         let (folder, tasks) = (
-            self.0.join(INHERITED_VOLUMES),
+            self.path.join(INHERITED_VOLUMES),
             self.inventory()?.unwrap_or_default().anonymous_volumes(),
         );
-        files::ensure_directory(&folder)?;
-        tasks.iter().try_for_each(|(task, volumes)| write(&folder.join(task), volumes))
+        self.files.ensure_directory(&folder)?;
+        tasks.iter().try_for_each(|(task, volumes)| self.write(&folder.join(task), volumes))
     }
 
     /// Removes all files. The command goes first: a crash must not leave a command without its progress.
-    pub(crate) fn remove(&self) -> Result<(), StateError> {
-        files::remove(&self.command_file())?;
-        files::remove(&self.0)
+    pub(crate) fn remove(&self) -> anyhow::Result<()> {
+        self.files.remove(&self.command_file())?;
+        self.files.remove(&self.path)
     }
-}
 
-fn write(path: &Path, content: &impl Serialize) -> Result<(), StateError> {
-    files::write(path, PRIVATE, &serde_json::to_string(content).expect("all keys are texts"))
+    fn read<T: DeserializeOwned>(&self, path: &Path) -> anyhow::Result<Option<T>> {
+        let content = self.files.read(path)?.map(|text| serde_json::from_str(&text));
+        content.transpose().map_err(|error| anyhow!("{} is damaged: {error}", path.display()))
+    }
+
+    fn write(&self, path: &Path, content: &impl Serialize) -> anyhow::Result<()> {
+        self.files.write(path, &serde_json::to_string(content).expect("all keys are texts"))
+    }
 }

@@ -4,7 +4,7 @@ use swarmnet_docker_client::objects::Node;
 use swarmnet_model::NodeId;
 use swarmnet_model::migrate::Blocker;
 
-use crate::migrate::waiting::is_ready;
+use crate::waiting::is_ready;
 
 /// Servers that are not ready.
 #[derive(Debug, Default)]

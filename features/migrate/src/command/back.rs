@@ -6,46 +6,40 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use swarmnet_docker_client::Api;
-use swarmnet_model::Clock;
 use swarmnet_model::migrate::Blocker;
 
 use super::terminal::{print, print_notes};
 use super::{verify, watch};
-use crate::cli::MoveArgs;
-use crate::cli::confirm::confirm;
-use crate::clock::SystemClock;
-use crate::config::Config;
-use crate::engine;
-use crate::migrate::docker_node::DockerNode;
-use crate::migrate::inspector::Inspector;
-use crate::migrate::inventory::Verdict;
-use crate::migrate::plan::{MoveCommand, Stage};
-use crate::migrate::record::MoveFolder;
-use crate::migrate::replicas::Replicas;
-use crate::node::has_ended;
+use crate::docker_node::DockerNode;
+use crate::host::{MoveOptions, Settings};
+use crate::inspector::Inspector;
+use crate::inventory::Verdict;
+use crate::plan::{MoveCommand, Stage};
+use crate::record::MoveFolder;
+use crate::replicas::Replicas;
 
 /// Time for the first check. Tasks start only when the user has brought the other nodes back.
 const FIRST_CHECK: Duration = Duration::from_secs(20);
 const AS_BEFORE: &str =
     "This node is in Docker Swarm again, with its containers, mounts and ports.";
 
-pub(crate) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
-    let (folder, engine) = (MoveFolder::new(&config.state_dir), Api::new(&config.engine));
+pub async fn go_back(config: &Settings, args: &MoveOptions) -> anyhow::Result<()> {
+    let (folder, engine) = (MoveFolder::new(config), Api::new(&config.engine));
     if folder.inventory_of_way_back()?.is_some()
         && DockerNode::observe(&engine).await?.is_in_swarm()
     {
-        verify::report(&check(config, verify::START_TIME).await?, AS_BEFORE)?;
-        return Ok(folder.save_inventory_of_way_back(None)?);
+        verify::report(config, &check(config, verify::START_TIME).await?, AS_BEFORE)?;
+        return folder.save_inventory_of_way_back(None);
     }
     ensure!(folder.path().exists(), "this node has no move to undo, and no copy of a Docker swarm");
     if (Stage::Leaving..=Stage::Moved).contains(&folder.progress()?.stage) {
-        check_way_back(&folder, &DockerNode::observe(&engine).await?)?;
+        check_way_back(config, &folder, &DockerNode::observe(&engine).await?)?;
         println!(
             "This node returns to the Docker swarm as it was at the move. Later changes of services, networks, \
              secrets and configs are lost; volumes stay. The Docker Engine restarts, with all its containers."
         );
         print_plan(config).await?;
-        confirm("Go back?", args.yes)?;
+        config.host.confirm("Go back?", args.yes)?;
     }
     folder.give(&MoveCommand::Back)?;
     let progress =
@@ -66,20 +60,20 @@ pub(crate) async fn go_back(config: &Config, args: &MoveArgs) -> anyhow::Result<
     }
     let verdict = if is_back { Some(check(config, FIRST_CHECK).await?) } else { None };
     if let Some(verdict) = verdict.as_ref().filter(|it| it.missing.is_empty()) {
-        return verify::report(verdict, AS_BEFORE);
+        return verify::report(config, verdict, AS_BEFORE);
     }
     println!(
         "! Not checked yet. When all nodes are back, run \"swarmnet move --back\" here again."
     );
     let differences = verdict.unwrap_or_default().differences;
-    print(&differences);
+    print(config, &differences);
     ensure!(differences.is_empty(), "some checks found differences");
     Ok(())
 }
 
-async fn print_plan(config: &Config) -> anyhow::Result<()> {
+async fn print_plan(config: &Settings) -> anyhow::Result<()> {
     let (inspector, progress) =
-        (Inspector::new(config), MoveFolder::new(&config.state_dir).progress()?);
+        (Inspector::new(config.clone()), MoveFolder::new(config).progress()?);
     let (services, inventory) =
         (inspector.replicas_for_way_back(&progress).await, inspector.before_way_back().await?);
     let again = |name| {
@@ -87,13 +81,13 @@ async fn print_plan(config: &Config) -> anyhow::Result<()> {
     };
     let notes =
         services.iter().filter_map(Replicas::note).chain(inventory.bound_to_swarmnet().map(again));
-    print_notes(&notes.collect::<Vec<_>>());
+    print_notes(config, &notes.collect::<Vec<_>>());
     Ok(())
 }
 
 /// Compares this node with its inventory once the daemon has done its part; a manager also counts the replicas.
-async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
-    let (folder, inspector) = (MoveFolder::new(&config.state_dir), Inspector::new(config));
+async fn check(config: &Settings, limit: Duration) -> anyhow::Result<Verdict> {
+    let (folder, inspector) = (MoveFolder::new(config), Inspector::new(config.clone()));
     let before = folder.inventory_of_way_back()?.context("the record of this node is gone")?;
     let read_state = async || {
         let (progress, mut verdict) =
@@ -114,15 +108,15 @@ async fn check(config: &Config, limit: Duration) -> anyhow::Result<Verdict> {
     Ok(verify::settle(limit, read_state).await)
 }
 
-fn check_way_back(folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {
+fn check_way_back(config: &Settings, folder: &MoveFolder, node: &DockerNode) -> anyhow::Result<()> {
     ensure!(
-        !node.has_live_restore && engine::settings().live_restore != Some(true),
+        !node.has_live_restore && !config.host.is_live_restore_configured(),
         "Docker Swarm does not start with live-restore: set \"live-restore\": false in \
          /etc/docker/daemon.json, then: systemctl reload docker"
     );
     let certificate = folder.copied_certificate()?;
     ensure!(
-        !has_ended(&certificate, SystemClock.now()),
+        !config.host.has_expired(&certificate, config.clock.now()),
         "this node's certificate for Docker Swarm has expired"
     );
     Ok(())
@@ -140,12 +134,14 @@ fn restart_engine() -> anyhow::Result<bool> {
     Ok(true)
 }
 
-pub(crate) fn forget(config: &Config, args: &MoveArgs) -> anyhow::Result<()> {
-    let folder = MoveFolder::new(&config.state_dir);
+pub fn forget(config: &Settings, args: &MoveOptions) -> anyhow::Result<()> {
+    let folder = MoveFolder::new(config);
     let has_moved =
         folder.progress()?.stage == Stage::Moved && folder.command()? != Some(MoveCommand::Back);
     ensure!(has_moved, "this node has no copy of a swarm that has moved");
-    confirm("Delete the copy of the old swarm? This node then cannot go back.", args.yes)?;
+    config
+        .host
+        .confirm("Delete the copy of the old swarm? This node then cannot go back.", args.yes)?;
     folder.remove()?;
     println!("✓ The copy is deleted.");
     Ok(())

@@ -7,14 +7,14 @@ use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use swarmnet_model::SecretText;
 use swarmnet_model::migrate::Blocker;
 
-use crate::cli::output::plain;
+use crate::host::Settings;
 
 /// Prints the blockers with their remedies.
 ///
 /// # Errors
 /// There are blockers.
-pub(super) fn refuse(blockers: &[Blocker]) -> anyhow::Result<()> {
-    print(blockers);
+pub(super) fn refuse(config: &Settings, blockers: &[Blocker]) -> anyhow::Result<()> {
+    print(config, blockers);
     ensure!(blockers.is_empty(), "the swarm cannot move yet; Docker Swarm runs as before");
     Ok(())
 }
@@ -24,14 +24,14 @@ pub(super) fn count(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-pub(super) fn print(blockers: &[Blocker]) {
+pub(super) fn print(config: &Settings, blockers: &[Blocker]) {
     for Blocker { problem, remedy } in blockers {
-        println!("✗ {}\n    to do: {}", plain(problem), plain(remedy));
+        println!("✗ {}\n    to do: {}", config.host.plain(problem), config.host.plain(remedy));
     }
 }
 
-pub(super) fn print_notes(notes: &[String]) {
-    notes.iter().for_each(|note| println!("! {}", plain(note)));
+pub(super) fn print_notes(config: &Settings, notes: &[String]) {
+    notes.iter().for_each(|note| println!("! {}", config.host.plain(note)));
 }
 
 /// Reads the unlock key from standard input; a terminal does not show it.

@@ -15,12 +15,11 @@ use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_manager::ca::given_root;
 use swarmnet_manager::encryption::autolock::UnlockKey;
 use swarmnet_model::migrate::DockerStore;
-use swarmnet_model::{Clock, Cluster, JoinTokens, NodeId, RootCa, SecretText};
+use swarmnet_model::{Cluster, JoinTokens, NodeId, RootCa, SecretText};
 use swarmnet_proto::transport::{NodeIdentity, PeerIdentity};
 
 use super::folder_copy::{CERTIFICATE, KEY, LOGS, ROOT, SETTINGS, SNAPSHOTS, files_in};
-use crate::clock::SystemClock;
-use crate::node::{UserAddresses, manager_identity};
+use crate::host::{Addresses, Settings};
 
 /// Most bytes of Docker's log files, which are read into memory. Docker keeps a few files of 64 MB.
 const LOG_BYTES_MAX: u64 = 4 << 30;
@@ -62,8 +61,8 @@ pub(super) struct DockerAddresses {
 }
 
 impl DockerAddresses {
-    pub(super) fn of_member(&self) -> UserAddresses<'_> {
-        UserAddresses {
+    pub(super) fn of_member(&self) -> Addresses<'_> {
+        Addresses {
             listen: &self.settings.listen_addr,
             advertise: &self.settings.advertise_addr,
             data_path: &self.settings.data_path_addr,
@@ -71,10 +70,10 @@ impl DockerAddresses {
     }
 
     /// Returns addresses with an advertise address: the first manager has no manager that would see it.
-    pub(super) fn of_first_manager(&self) -> UserAddresses<'_> {
+    pub(super) fn of_first_manager(&self) -> Addresses<'_> {
         let given = self.of_member();
         let advertise = if given.advertise.is_empty() { &self.chosen } else { given.advertise };
-        UserAddresses { advertise, ..given }
+        Addresses { advertise, ..given }
     }
 }
 
@@ -146,13 +145,17 @@ impl DockerNode {
     }
 
     /// Returns a new certificate and key for a manager with autolock, signed with the root key in its log.
-    pub(super) fn new_identity(&self, unlock_key: &SecretText) -> anyhow::Result<NodeIdentity> {
+    pub(super) fn new_identity(
+        &self,
+        config: &Settings,
+        unlock_key: &SecretText,
+    ) -> anyhow::Result<NodeIdentity> {
         let own = self.certified()?;
-        let now = SystemClock.now();
+        let now = config.clock.now();
         let key_pem = self.store(Some(unlock_key))?.root_key;
         let root = given_root(&RootCa { certificate_pem: self.read_text(ROOT)?, key_pem }, now)?;
         let tokens = JoinTokens { worker: SecretText::default(), manager: SecretText::default() };
-        manager_identity(&Cluster::new(own.cluster_id, root, tokens), &own.node_id, now)
+        config.host.manager_identity(&Cluster::new(own.cluster_id, root, tokens), &own.node_id, now)
     }
 
     /// Reads a manager's Raft log. The log comes first, because Docker deletes log files after a new snapshot.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use tokio::time::{Instant, sleep};
 
-use crate::migrate::plan::{MoveCommand, Stage};
-use crate::migrate::record::{MoveFolder, Progress};
+use crate::plan::{MoveCommand, Stage};
+use crate::record::{MoveFolder, Progress};
 
 /// Time limit for a step that stops no container.
 pub(super) const STEP_TIME: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-use crate::files::{self, PRIVATE};
+use crate::host::StateFiles;
 
 pub(super) const ROOT: &str = "certificates/swarm-root-ca.crt";
 pub(super) const CERTIFICATE: &str = "certificates/swarm-node.crt";
@@ -20,6 +20,8 @@ pub(super) const SNAPSHOTS: (&str, &str) = ("raft/snap-v3-encrypted", "snap");
 
 /// Size of the pieces of a copy. Pieces of zeros are skipped: log files are 64 MB, mostly empty.
 const PIECE_BYTES: usize = 1 << 20;
+/// Mode of the copies, which include keys.
+const PRIVATE: u32 = 0o600;
 
 /// Open files of Docker's folder, by relative path. They stay readable when the engine deletes them.
 /// The task database is left out: the engine makes a new one.
@@ -38,20 +40,20 @@ impl OpenFolder {
     }
 
     /// Replaces the directory `copy` whole by the present content of the files.
-    pub(super) fn save_as(&self, copy: &Path) -> anyhow::Result<()> {
-        let draft = files::empty_draft(copy)?;
-        self.write_into(&draft)?;
-        Ok(files::replace_directory(&draft, copy)?)
+    pub(super) fn save_as(&self, files: &dyn StateFiles, copy: &Path) -> anyhow::Result<()> {
+        let draft = files.empty_draft(copy)?;
+        self.write_into(files, &draft)?;
+        files.replace_directory(&draft, copy)
     }
 
     /// Writes the files into a directory, one after the other, each to the disk.
-    pub(super) fn write_into(&self, folder: &Path) -> anyhow::Result<()> {
+    pub(super) fn write_into(&self, files: &dyn StateFiles, folder: &Path) -> anyhow::Result<()> {
         for (name, source) in &self.0 {
             let path = folder.join(name);
             let draft = path.with_extension("draft");
-            files::ensure_directory(path.parent().unwrap_or(folder))?;
+            files.ensure_directory(path.parent().unwrap_or(folder))?;
             copy_sparse(source, &draft).with_context(|| format!("writing {}", draft.display()))?;
-            files::rename(&draft, &path)?;
+            files.rename(&draft, &path)?;
         }
         Ok(())
     }
@@ -92,7 +94,54 @@ fn copy_sparse(source: &File, target: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use futures::stream::BoxStream;
+
     use super::*;
+
+    /// Files without protection from crashes or other users.
+    struct PlainFiles;
+
+    impl StateFiles for PlainFiles {
+        fn read(&self, path: &Path) -> anyhow::Result<Option<String>> {
+            Ok(fs::read_to_string(path).ok())
+        }
+
+        fn write(&self, path: &Path, text: &str) -> anyhow::Result<()> {
+            Ok(fs::write(path, text)?)
+        }
+
+        fn rename(&self, from: &Path, to: &Path) -> anyhow::Result<()> {
+            Ok(fs::rename(from, to)?)
+        }
+
+        fn remove(&self, path: &Path) -> anyhow::Result<()> {
+            if path.exists() {
+                fs::remove_dir_all(path)?;
+            }
+            Ok(())
+        }
+
+        fn ensure_directory(&self, path: &Path) -> anyhow::Result<()> {
+            Ok(fs::create_dir_all(path)?)
+        }
+
+        fn sync_directory(&self, _: &Path) -> anyhow::Result<()> {
+            Ok(())
+        }
+
+        fn empty_draft(&self, directory: &Path) -> anyhow::Result<PathBuf> {
+            Ok(directory.with_extension("draft"))
+        }
+
+        fn replace_directory(&self, draft: &Path, directory: &Path) -> anyhow::Result<()> {
+            self.remove(directory)?;
+            self.rename(draft, directory)
+        }
+
+        fn watch(&self, _: &Path) -> io::Result<BoxStream<'static, io::Result<()>>> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+    }
 
     #[test]
     fn a_copy_has_the_last_writes_to_files_that_are_deleted_since() {
@@ -104,12 +153,12 @@ mod tests {
             fs::write(folder.join(name), name).unwrap();
         }
         let open = OpenFolder::open(&folder).unwrap();
-        open.save_as(&copy).unwrap();
+        open.save_as(&PlainFiles, &copy).unwrap();
         let written =
             [vec![1; 9], vec![0; 2 * PIECE_BYTES], vec![2], vec![0; PIECE_BYTES]].concat();
         fs::write(folder.join(log), &written).unwrap();
         fs::remove_dir_all(&folder).unwrap();
-        open.save_as(&copy).unwrap();
+        open.save_as(&PlainFiles, &copy).unwrap();
         assert!(fs::read(copy.join(log)).unwrap() == written);
         assert_eq!(fs::read_to_string(copy.join(KEY)).unwrap(), KEY);
         assert!(OpenFolder::open(&folder).is_err(), "an emptied folder never replaces the copy");

@@ -73,7 +73,7 @@ impl Restart<'_> {
             self.await_tasks(|tasks| tasks.iter().all(is_placed)).await?;
         }
         // A repeated step must not restart the tasks that Docker has placed by then.
-        Ok(self.folder.note(|progress| progress.tasks.clear())?)
+        self.folder.note(|progress| progress.tasks.clear())
     }
 
     /// True if a replica with data on another node waits for a node, for example after an update.

@@ -17,7 +17,7 @@ const SYSTEM_PATHS: [&str; 7] =
 
 /// Replicas of a replicated service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Replicas {
+pub struct Replicas {
     pub(super) service: String,
     /// Replicas whose node is known, by number.
     pub(super) slots: Vec<Slot>,
@@ -62,7 +62,7 @@ fn has_data(mount: &Mount) -> bool {
 }
 
 /// Returns the replicas of all replicated services.
-pub(crate) fn of(tables: &Tables) -> Vec<Replicas> {
+pub fn of(tables: &Tables) -> Vec<Replicas> {
     let describe = |(service, nodes): (&Service, BTreeMap<u64, &Node>)| {
         let data = || service.spec.task.container.mounts.iter().filter(|mount| has_data(mount));
         let slot = |(number, node): (u64, &Node)| Slot {

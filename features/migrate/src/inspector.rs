@@ -19,13 +19,13 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::migrate::query::ask;
+use crate::query::ask;
 
 use super::inventory::{Container, Inventory, Mount, Verdict};
 use super::plan::Stage;
 use super::record::{MoveFolder, Progress};
 use super::replicas::{Replicas, is_data_path, is_on_node};
-use crate::config::Config;
+use crate::host::Settings;
 
 const TASK_LABEL: &str = "com.docker.swarm.task.name";
 const CONNECT_TIME: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 type Ports = BTreeMap<SocketAddr, String>;
 
 #[derive(Clone)]
-pub(crate) struct Inspector {
+pub struct Inspector {
     folder: MoveFolder,
     engine: Api,
     /// Daemon's socket, which shows the networks of containers by their names in the swarm.
@@ -46,9 +46,10 @@ pub(crate) struct Inspector {
 }
 
 impl Inspector {
-    pub(crate) fn new(config: &Config) -> Self {
+    pub fn new(config: impl Into<Settings>) -> Self {
+        let config = &config.into();
         Self {
-            folder: MoveFolder::new(&config.state_dir),
+            folder: MoveFolder::new(config),
             engine: Api::new(&config.engine),
             swarmnet: Api::new(&config.socket),
             docker_socket: config.docker_socket.clone(),
@@ -57,7 +58,7 @@ impl Inspector {
     }
 
     /// Returns the running containers, without a test of their ports.
-    pub(crate) async fn containers(&self) -> Result<Inventory, ApiFailure> {
+    pub async fn containers(&self) -> Result<Inventory, ApiFailure> {
         self.read(&self.engine, Ipv4Addr::LOCALHOST.into(), ContainerSummary::is_running).await
     }
 
@@ -123,7 +124,7 @@ impl Inspector {
     }
 
     /// Compares the node with its inventory from before the move, until both have been equal once.
-    pub(crate) async fn after_move(&self) -> anyhow::Result<Verdict> {
+    pub async fn after_move(&self) -> anyhow::Result<Verdict> {
         anyhow::ensure!(self.folder.progress()?.stage == Stage::Moved, "its move has not finished");
         let before = self
             .folder

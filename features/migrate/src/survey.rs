@@ -12,12 +12,11 @@ use swarmnet_manager::ca::given_root;
 use swarmnet_manager::control;
 use swarmnet_manager::ids::OsIds;
 use swarmnet_model::migrate::{Blocker, ImportedTask};
-use swarmnet_model::{Clock, NodeId, Tables};
+use swarmnet_model::{NodeId, Tables};
 
 use super::docker_node::{DockerNode, unlock_key};
 use super::{advice, pause, replicas};
-use crate::clock::SystemClock;
-use crate::version::VERSION;
+use crate::host::Settings;
 
 /// Pause before the second reading of a swarm with blockers: API and files differ for a moment
 /// after a change.
@@ -41,12 +40,13 @@ pub(crate) async fn tasks(engine: &Api) -> Result<Vec<ImportedTask>, ApiFailure>
 /// # Errors
 /// Docker's API or files cannot be read.
 pub(crate) async fn survey(
+    config: &Settings,
     engine: &Api,
     node: &DockerNode,
     tasks: &[ImportedTask],
     absent: &[NodeId],
 ) -> anyhow::Result<Survey> {
-    let read_state = async || convert(answers(engine).await?, node, tasks, absent);
+    let read_state = async || convert(config, answers(engine).await?, node, tasks, absent);
     match read_state().await {
         Ok(survey) if survey.blockers.is_empty() => return Ok(survey),
         Ok(_) | Err(_) => tokio::time::sleep(RECHECK_DELAY).await,
@@ -69,18 +69,19 @@ async fn answers(engine: &Api) -> Result<DockerAnswers, ApiFailure> {
 }
 
 fn convert(
+    config: &Settings,
     mut answers: DockerAnswers,
     node: &DockerNode,
     tasks: &[ImportedTask],
     absent: &[NodeId],
 ) -> anyhow::Result<Survey> {
     let store = node.store(answers.unlock_key.as_ref())?;
-    let now = SystemClock.now();
+    let now = config.clock.now();
     let mut blockers = Vec::from_iter(other_leader(&answers.nodes, &node.id));
     answers.nodes = answers.nodes.iter().map(pause::unpaused).collect();
     let mut notes: Vec<_> =
         answers.services.iter().flat_map(|service| advice::notes(service, tasks)).collect();
-    let (swarm, refused) = match migrate::swarm(&answers, &store, absent, VERSION) {
+    let (swarm, refused) = match migrate::swarm(&answers, &store, absent, config.version) {
         Ok(converted) => converted,
         Err(blocker) => {
             return Ok(Survey { tables: Tables::default(), blockers: vec![blocker], notes });

@@ -6,7 +6,7 @@ use anyhow::ensure;
 use serde_json::json;
 use swarmnet_docker_client::ApiFailure;
 use swarmnet_engine_api::LocalState;
-use swarmnet_model::{Clock, NodeId};
+use swarmnet_model::NodeId;
 use tokio::time::Instant;
 
 use super::docker_node::DockerNode;
@@ -16,8 +16,6 @@ use super::plan::Stage;
 use super::record::Progress;
 use super::restart::Restart;
 use super::{anonymous_volumes, pause, standalone_containers};
-use crate::clock::SystemClock;
-use crate::node::Request;
 
 /// Longest time for which Docker's nodes stay paused while some are not back.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -32,17 +30,17 @@ impl Mover {
         if node.is_in_swarm() {
             ensure!(node.certified()?.node_id == *id, "the Docker Engine is in another swarm");
         }
-        let local = self.status.borrow().local.clone();
+        let local = self.node.status();
         if local.state != LocalState::Inactive {
             if self.folder.inventory_of_way_back()?.is_none() {
                 self.record_present(id).await?;
             }
             anonymous_volumes::protect(&self.engine).await?;
-            self.ask(|reply| Request::Leave { force: true, reply }).await?;
+            self.node.force_leave().await?;
         }
-        self.docker_socket.undo_take()?;
+        self.config.host.return_docker_socket()?;
         if !node.is_in_swarm() {
-            copy.write_into(&node.folder)?;
+            copy.write_into(self.config.files, &node.folder)?;
         }
         Ok(Stage::Returning)
     }
@@ -70,7 +68,7 @@ impl Mover {
                     (endpoints, replicas, Vec::new())
             })?;
         }
-        Ok(self.folder.save_inventory_of_way_back(Some(&inventory))?)
+        self.folder.save_inventory_of_way_back(Some(&inventory))
     }
 
     pub(super) async fn resume(
@@ -82,9 +80,9 @@ impl Mover {
         let has_left = progress.stage == Stage::Returning;
         ensure!(node.is_in_swarm() || !has_left, "the Docker Engine has to restart");
         ensure!(!node.is_in_swarm() || node.state == "active", ApiFailure::not_active(&node.state));
-        let since = progress.resumed_at.unwrap_or_else(|| SystemClock.now());
+        let since = progress.resumed_at.unwrap_or_else(|| self.config.clock.now());
         self.folder.note(|progress| progress.resumed_at = Some(since))?;
-        let waited = SystemClock.now().since(since);
+        let waited = self.config.clock.now().since(since);
         let mut released = Ok(());
         if node.is_in_swarm() && progress.has_paused {
             let restart = Restart { engine: &self.engine, folder: &self.folder, own: id };
@@ -139,6 +137,6 @@ impl Mover {
                 .map(|name| format!("the container {name} must be recreated")),
         );
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        Ok(self.folder.note(|progress| progress.has_restored_standalone = true)?)
+        self.folder.note(|progress| progress.has_restored_standalone = true)
     }
 }
