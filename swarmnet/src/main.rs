@@ -2,7 +2,7 @@
 //!
 //! Owns: the command line, the daemon's life cycle, the node's identity and roles. Does not own:
 //! decisions of a manager (`swarmnet-manager`), work of an agent (`swarmnet-agent`), the HTTP API
-//! (`swarmnet-engine-api`).
+//! (`swarmnet-engine-api`), and the features in `features/`.
 //!
 //! ```text
 //!   cli ─► command ─► daemon ─┬─ sockets, data plane (always)
@@ -14,7 +14,6 @@ mod check_config;
 mod cli;
 mod clock;
 mod command;
-mod compose;
 mod config;
 mod daemon;
 mod docker_socket;

@@ -33,7 +33,7 @@ pub(crate) use checks::{
     CheckConfigArgs, ConnectivityAction, ConnectivityArgs, StatsArgs, StatusArgs,
 };
 pub(crate) use common::{DaemonQuery, DaemonSocket, ListFormat, ListQuery, Output};
-pub(crate) use compose::{ComposeAction, DeployArgs, ProjectArgs};
+pub(crate) use compose::{ComposeAction, ProjectArgs};
 pub(crate) use daemon::{
     AttachMode, DaemonArgs, Encapsulation, Firewall, LogFormat, PluginStandbyArgs,
 };

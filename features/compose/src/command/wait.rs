@@ -1,7 +1,6 @@
 //! Waits until the services of a stack run, and reports the cause if they do not.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -14,10 +13,8 @@ use swarmnet_model::moment::duration_text;
 use swarmnet_model::service::STACK_LABEL;
 
 use super::observe::labelled;
-use crate::cli::output::{plain, stdout};
-use crate::command::api::ask;
-use crate::command::status::alert_text;
-use crate::compose::document::text;
+use crate::convert::document::text;
+use crate::host::Host;
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// Time for which a service may have a problem: many programs fail until their database is ready.
@@ -26,7 +23,7 @@ const PROBLEM_TIME: Duration = Duration::from_secs(30);
 const GOOD_CHECKS: u32 = 2;
 
 pub(super) fn until_running(
-    socket: &Path,
+    host: &impl Host,
     stack: &str,
     names: &BTreeSet<String>,
     timeout: Duration,
@@ -38,19 +35,19 @@ pub(super) fn until_running(
     let mut without_problem_at = began;
     let mut good_checks = 0;
     loop {
-        let mut health: Health = ask(socket, "POST /swarm/health", &[])?;
+        let mut health: Health = host.ask("POST /swarm/health")?;
         health.alerts.retain(|alert| is_own(&alert.service));
         health.in_progress.retain(|operation| is_own(&operation.service));
         let progress = health.in_progress.iter().map(|operation| &operation.what);
         for line in progress.chain(health.alerts.iter().map(|alert| &alert.what)) {
             if printed.insert(line.clone()) {
-                writeln!(stdout(), "… {}", plain(line))?;
+                host.print(&format!("… {}", host.plain(line)))?;
             }
         }
         let findings: String =
-            health.alerts.iter().map(|alert| format!("\n{}", alert_text(alert))).collect();
+            health.alerts.iter().map(|alert| format!("\n{}", host.alert_text(alert))).collect();
         let mut has_problem = !health.is_good() || health.nodes.is_empty();
-        for service in labelled(socket, "services", STACK_LABEL, stack)? {
+        for service in labelled(host, "services", STACK_LABEL, stack)? {
             let name = text(&service["Spec"]["Name"]);
             let state = text(&service["UpdateStatus"]["State"]);
             if names.contains(&name)
@@ -58,7 +55,7 @@ pub(super) fn until_running(
             {
                 bail!(
                     "the update of service {name} has failed ({state}){}{findings}",
-                    last_failure(socket, &name, began.elapsed())?
+                    last_failure(host, &name, began.elapsed())?
                 );
             }
             let is_starting = health
@@ -72,7 +69,7 @@ pub(super) fn until_running(
         good_checks =
             if has_problem || !health.in_progress.is_empty() { 0 } else { good_checks + 1 };
         if good_checks == GOOD_CHECKS {
-            return Ok(writeln!(stdout(), "✓ stack {stack} is running{findings}")?);
+            return Ok(host.print(&format!("✓ stack {stack} is running{findings}"))?);
         }
         if !has_problem {
             without_problem_at = Instant::now();
@@ -105,10 +102,10 @@ fn lacks_tasks(service: &Value) -> bool {
 }
 
 /// After an automatic rollback, only the history has the cause.
-fn last_failure(socket: &Path, service: &str, period: Duration) -> anyhow::Result<String> {
+fn last_failure(host: &impl Host, service: &str, period: Duration) -> anyhow::Result<String> {
     let request = format!("GET /swarm/history?seconds={}", (period + PROBLEM_TIME).as_secs());
-    let history: Vec<HistoryEntry> = ask(socket, &request, &[])?;
+    let history: Vec<HistoryEntry> = host.ask(&request)?;
     let failure =
         history.iter().rfind(|entry| entry.kind == EntryKind::Failure && entry.subject == service);
-    Ok(failure.map(|entry| format!(": {}", plain(&entry.what))).unwrap_or_default())
+    Ok(failure.map(|entry| format!(": {}", host.plain(&entry.what))).unwrap_or_default())
 }

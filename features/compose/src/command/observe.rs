@@ -1,7 +1,6 @@
 //! Reads what exists of a project: containers and volumes of Docker Compose, and deployed services.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use serde_json::{Value, json};
 use swarmnet_docker_client::transport::escaped;
@@ -9,11 +8,10 @@ use swarmnet_model::service::STACK_LABEL;
 use swarmnet_model::volume_move::ListedVolume;
 
 use super::docker;
-use crate::cli::ProjectArgs;
-use crate::command::api::ask;
-use crate::compose::document::{items, text};
-use crate::compose::facts::Facts;
-use crate::compose::is_pin;
+use crate::convert::document::{items, text};
+use crate::convert::facts::Facts;
+use crate::convert::is_pin;
+use crate::host::{Host, ProjectOptions};
 
 pub(super) const PROJECT_LABEL: &str = "com.docker.compose.project";
 const SERVICE_LABEL: &str = "com.docker.compose.service";
@@ -28,27 +26,30 @@ pub(super) struct Observed {
 
 /// Lists the objects at an API path whose label has this value.
 pub(super) fn labelled(
-    socket: &Path,
+    host: &impl Host,
     path: &str,
     label: &str,
     value: &str,
 ) -> anyhow::Result<Vec<Value>> {
     let filters = escaped(&json!({"label": [format!("{label}={value}")]}).to_string());
-    ask(socket, &format!("GET /{path}?all=true&status=true&filters={filters}"), &[])
+    host.ask(&format!("GET /{path}?all=true&status=true&filters={filters}"))
 }
 
-pub(super) fn host(args: &ProjectArgs) -> anyhow::Result<Facts> {
+pub(super) fn host(args: &ProjectOptions) -> anyhow::Result<Facts> {
     let hostname = nix::unistd::gethostname()?.to_string_lossy().into_owned();
     Ok(Facts { hostname, directory: docker::directory(args)?, ..Facts::default() })
 }
 
-pub(super) fn swarm(args: &ProjectArgs, project: &Value) -> anyhow::Result<Observed> {
-    let socket = &args.daemon.socket;
+pub(super) fn swarm(
+    host: &impl Host,
+    args: &ProjectOptions,
+    project: &Value,
+) -> anyhow::Result<Observed> {
     let name = text(&project["name"]);
-    let services = labelled(socket, "services", STACK_LABEL, &name)?;
-    let mut facts = host(args)?;
+    let services = labelled(host, "services", STACK_LABEL, &name)?;
+    let mut facts = self::host(args)?;
     let mut running_containers = Vec::new();
-    for container in labelled(socket, "containers/json", PROJECT_LABEL, &name)? {
+    for container in labelled(host, "containers/json", PROJECT_LABEL, &name)? {
         let Some(one_off) = container["Labels"].get(ONE_OFF_LABEL) else { continue };
         if !["exited", "created", "dead"].contains(&text(&container["State"]).as_str()) {
             running_containers.push(text(&container["Names"][0]).replace('/', ""));
@@ -81,11 +82,11 @@ pub(super) fn swarm(args: &ProjectArgs, project: &Value) -> anyhow::Result<Obser
         );
     }
     if project.get("volumes").is_some() {
-        let local: Value = ask(socket, "GET /volumes", &[])?;
+        let local: Value = host.ask("GET /volumes")?;
         for volume in items(&local["Volumes"]) {
             facts.volume_homes.insert(text(&volume["Name"]), facts.hostname.clone());
         }
-        let listed: Vec<ListedVolume> = ask(socket, "GET /swarm/volumes?sizes=false", &[])?;
+        let listed: Vec<ListedVolume> = host.ask("GET /swarm/volumes?sizes=false")?;
         facts.volume_homes.extend(listed.into_iter().map(|volume| (volume.name, volume.node)));
     }
     Ok(Observed { facts, running_containers })

@@ -146,5 +146,5 @@ fn the_reference_has_every_compose_key() {
         };
         page += &format!("| {parent} | `{}` | {result} |\n", row.keys.replace(' ', "`, `"));
     }
-    expect_file!["../../../docs/reference/compose.md"].assert_eq(&page);
+    expect_file!["../../../../docs/reference/compose.md"].assert_eq(&page);
 }

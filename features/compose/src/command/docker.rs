@@ -11,22 +11,21 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use serde_json::{Value, json};
 use swarmnet_model::service::image_name::BUILT_IMAGES;
 
-use crate::cli::output::plain;
-use crate::cli::{DeployArgs, ProjectArgs};
-use crate::compose::document::{literal, yaml};
+use crate::convert::document::{literal, yaml};
+use crate::host::{DeployOptions, Host, ProjectOptions};
 
 const INSTALL_HINT: &str = "Docker Compose v2 is missing. Install the package docker-compose-plugin from Docker's repository, \
     docker-compose on Debian 13, or docker-compose-v2 on Ubuntu";
 
 #[expect(clippy::disallowed_methods, reason = "Compose reads the project, and the CLI deploys it")]
-pub(super) fn cli(args: &ProjectArgs) -> Command {
+pub(super) fn cli(args: &ProjectOptions) -> Command {
     let mut command = Command::new("docker");
     command.env_remove("DOCKER_CONTEXT").env_remove("DOCKER_TLS_VERIFY");
-    command.env("DOCKER_HOST", format!("unix://{}", args.daemon.socket.display()));
+    command.env("DOCKER_HOST", format!("unix://{}", args.socket.display()));
     command
 }
 
-fn compose_with_variables(args: &ProjectArgs) -> Command {
+fn compose_with_variables(args: &ProjectOptions) -> Command {
     let mut command = cli(args);
     command.arg("compose");
     for file in &args.env_files {
@@ -35,7 +34,7 @@ fn compose_with_variables(args: &ProjectArgs) -> Command {
     command
 }
 
-pub(super) fn compose(args: &ProjectArgs) -> Command {
+pub(super) fn compose(args: &ProjectOptions) -> Command {
     let mut command = compose_with_variables(args);
     for file in &args.files {
         command.arg("--file").arg(file);
@@ -45,7 +44,7 @@ pub(super) fn compose(args: &ProjectArgs) -> Command {
     command
 }
 
-pub(super) fn directory(args: &ProjectArgs) -> io::Result<PathBuf> {
+pub(super) fn directory(args: &ProjectOptions) -> io::Result<PathBuf> {
     let mut file = std::path::absolute(
         args.files.first().map_or(Path::new("compose.yaml"), PathBuf::as_path),
     )?;
@@ -53,14 +52,14 @@ pub(super) fn directory(args: &ProjectArgs) -> io::Result<PathBuf> {
     file.canonicalize()
 }
 
-pub(super) fn read_project(args: &ProjectArgs) -> anyhow::Result<Value> {
+pub(super) fn read_project(args: &ProjectOptions) -> anyhow::Result<Value> {
     let version = cli(args).args(["compose", "version"]).output();
     ensure!(version.is_ok_and(|output| output.status.success()), INSTALL_HINT);
     config(compose(args).stdin(Stdio::inherit()))
 }
 
 /// Returns a variable as Compose sees it, from the environment or from `.env`.
-pub(super) fn variable(args: &ProjectArgs, name: &str) -> anyhow::Result<String> {
+pub(super) fn variable(args: &ProjectOptions, name: &str) -> anyhow::Result<String> {
     let project =
         json!({"name": "probe", "services": {"probe": {"image": "none", "environment": [name]}}});
     let mut command = compose_with_variables(args);
@@ -84,7 +83,12 @@ pub(super) fn memory_file(content: &str) -> io::Result<File> {
     Ok(file)
 }
 
-pub(super) fn deploy_stack(args: &DeployArgs, name: &str, stack: &Value) -> anyhow::Result<()> {
+pub(super) fn deploy_stack(
+    host: &impl Host,
+    args: &DeployOptions,
+    name: &str,
+    stack: &Value,
+) -> anyhow::Result<()> {
     let mut command = cli(&args.project);
     command.args(["stack", "deploy", "--resolve-image=changed", "--compose-file=-", name]);
     command.args(args.with_registry_auth.then_some("--with-registry-auth"));
@@ -95,7 +99,7 @@ pub(super) fn deploy_stack(args: &DeployArgs, name: &str, stack: &Value) -> anyh
     for line in errors.lines().filter(|line| !line.contains("--detach=false")) {
         is_about_built_image |= line.starts_with(&format!("image {BUILT_IMAGES}/"));
         if !is_about_built_image || !output.status.success() {
-            eprintln!("{}", plain(line));
+            eprintln!("{}", host.plain(line));
         }
         is_about_built_image &= !line.is_empty();
     }

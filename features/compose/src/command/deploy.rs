@@ -8,7 +8,6 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use swarmnet_docker_client::Api;
 use swarmnet_docker_client::objects::Image;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::diagnostics::activity::ListedJob;
@@ -18,12 +17,9 @@ use swarmnet_model::service::image_push::{PushRequest, PushState, PushedImage};
 
 use super::observe::{PROJECT_LABEL, labelled};
 use super::{docker, wait};
-use crate::cli::output::stdout;
-use crate::cli::{DeployArgs, ProjectArgs};
-use crate::command::api::{ask, ask_json, runtime};
-use crate::command::image::push;
-use crate::compose::document::{self, entry, members, members_mut, take, text};
-use crate::compose::{Conversion, InlineFile, Source, external, is_job};
+use crate::convert::document::{self, entry, members, members_mut, take, text};
+use crate::convert::{Conversion, InlineFile, Source, external, is_job};
+use crate::host::{DeployOptions, Host, ProjectOptions};
 
 /// Label of a job, with a digest of the stack with which it was deployed.
 const DIGEST_LABEL: &str = "compose.swarmnet.digest";
@@ -31,23 +27,26 @@ const DIGEST_LABEL: &str = "compose.swarmnet.digest";
 const INITIAL_LABEL: &str = "compose.swarmnet.initial";
 const DIGEST_BYTES: usize = 8;
 
-pub(super) fn run(args: &DeployArgs, mut conversion: Conversion) -> anyhow::Result<()> {
-    let socket = &args.project.daemon.socket;
+pub(super) fn run(
+    host: &impl Host,
+    args: &DeployOptions,
+    mut conversion: Conversion,
+) -> anyhow::Result<()> {
     let services = members(&conversion.stack["services"])
         .map(|(key, _)| format!("{}_{key}", conversion.name))
         .collect();
-    distribute_images(args, &mut conversion)?;
+    distribute_images(host, args, &mut conversion)?;
     // Before the inline files, whose paths differ in each run.
-    skip_finished_jobs(socket, &mut conversion)?;
+    skip_finished_jobs(host, &mut conversion)?;
     let _open_files = supply_inline_files(&args.project, &mut conversion)?;
-    keep_changed_files(socket, &mut conversion)?;
+    keep_changed_files(host, &mut conversion)?;
     for directory in conversion.directories.iter().filter(|path| !Path::new(path).exists()) {
         fs::create_dir_all(directory)
             .with_context(|| format!("creating the bind source {directory}"))?;
     }
-    remove_local_networks(socket, &conversion)?;
-    docker::deploy_stack(args, &conversion.name, &conversion.stack)?;
-    wait::until_running(socket, &conversion.name, &services, args.timeout)
+    remove_local_networks(host, &conversion)?;
+    docker::deploy_stack(host, args, &conversion.name, &conversion.stack)?;
+    wait::until_running(host, &conversion.name, &services, args.timeout)
 }
 
 fn digest(text: &str) -> String {
@@ -56,10 +55,12 @@ fn digest(text: &str) -> String {
 
 /// Builds the images, and copies them under a tag that follows from their content. So only services with a changed
 /// image are updated, and a rollback finds the previous image.
-fn distribute_images(args: &DeployArgs, conversion: &mut Conversion) -> anyhow::Result<()> {
-    let socket = &args.project.daemon.socket;
-    let inspect =
-        |image: &str| ask::<Image>(socket, &format!("GET /images/{}/json", escaped(image)), &[]);
+fn distribute_images(
+    host: &impl Host,
+    args: &DeployOptions,
+    conversion: &mut Conversion,
+) -> anyhow::Result<()> {
+    let inspect = |image: &str| host.ask::<Image>(&format!("GET /images/{}/json", escaped(image)));
     let outdated =
         conversion.builds.iter().filter(|(_, image)| args.build || inspect(image).is_err());
     let outdated: Vec<_> = outdated.map(|(service, _)| service).collect();
@@ -79,13 +80,9 @@ fn distribute_images(args: &DeployArgs, conversion: &mut Conversion) -> anyhow::
             docker::cli(&args.project).args(["tag", &inspected.id, &image]).status()?.success(),
             "tagging {built} failed"
         );
-        ask_json::<()>(
-            socket,
-            "POST /swarm/images/adopt",
-            &PushedImage { image: image.clone(), was_absent: true },
-        )?;
-        writeln!(stdout(), "Copying {image}")?;
-        let states = push(socket, &PushRequest { image: image.clone(), nodes: Vec::new() })?;
+        host.adopt_image(&PushedImage { image: image.clone(), was_absent: true })?;
+        host.print(&format!("Copying {image}"))?;
+        let states = host.push_image(&PushRequest { image: image.clone(), nodes: Vec::new() })?;
         let has_other_platform =
             states.iter().any(|state| matches!(state, PushState::OtherPlatform { .. }));
         // Other services may use the image without building it.
@@ -106,10 +103,10 @@ fn distribute_images(args: &DeployArgs, conversion: &mut Conversion) -> anyhow::
 }
 
 /// Leaves out the jobs that have succeeded with the same stack, because every update runs a job again.
-fn skip_finished_jobs(socket: &Path, conversion: &mut Conversion) -> anyhow::Result<()> {
+fn skip_finished_jobs(host: &impl Host, conversion: &mut Conversion) -> anyhow::Result<()> {
     let digest = digest(&conversion.stack.to_string());
-    let unchanged = labelled(socket, "services", DIGEST_LABEL, &digest)?;
-    let jobs: Vec<ListedJob> = ask(socket, "GET /swarm/jobs", &[])?;
+    let unchanged = labelled(host, "services", DIGEST_LABEL, &digest)?;
+    let jobs: Vec<ListedJob> = host.ask("GET /swarm/jobs")?;
     let keys: Vec<_> = members(&conversion.stack["services"])
         .filter(|(_, service)| is_job(service))
         .map(|(key, _)| key.clone())
@@ -129,7 +126,7 @@ fn skip_finished_jobs(socket: &Path, conversion: &mut Conversion) -> anyhow::Res
 
 /// Returns the files, which must stay open until the CLI has read them.
 fn supply_inline_files(
-    args: &ProjectArgs,
+    args: &ProjectOptions,
     conversion: &mut Conversion,
 ) -> anyhow::Result<Vec<File>> {
     let mut files = Vec::new();
@@ -149,9 +146,9 @@ fn supply_inline_files(
 }
 
 /// Keeps the present data of secrets and configs that a job maintains, such as a certificate.
-fn keep_changed_files(socket: &Path, conversion: &mut Conversion) -> anyhow::Result<()> {
+fn keep_changed_files(host: &impl Host, conversion: &mut Conversion) -> anyhow::Result<()> {
     for section in ["secrets", "configs"] {
-        let existing = labelled(socket, section, STACK_LABEL, &conversion.name)?;
+        let existing = labelled(host, section, STACK_LABEL, &conversion.name)?;
         for (_, definition) in members_mut(&mut conversion.stack, section) {
             let exists = existing.iter().any(|object| object["Spec"]["Name"] == definition["name"]);
             if exists && text(&definition["labels"][INITIAL_LABEL]) == "true" {
@@ -163,18 +160,16 @@ fn keep_changed_files(socket: &Path, conversion: &mut Conversion) -> anyhow::Res
 }
 
 /// Removes the bridge networks of `docker compose up` whose names the stack needs.
-fn remove_local_networks(socket: &Path, conversion: &Conversion) -> anyhow::Result<()> {
-    for network in labelled(socket, "networks", PROJECT_LABEL, &conversion.name)? {
+fn remove_local_networks(host: &impl Host, conversion: &Conversion) -> anyhow::Result<()> {
+    for network in labelled(host, "networks", PROJECT_LABEL, &conversion.name)? {
         let mut definitions =
             members(&conversion.stack["networks"]).map(|(_, definition)| definition);
         let is_replaced = definitions.any(|definition| {
             definition["name"] == network["Name"] && definition["external"] != true
         });
         if is_replaced && network["Scope"] == "local" {
-            writeln!(stdout(), "Removing the local network {}", text(&network["Name"]))?;
-            runtime()?.block_on(
-                Api::new(socket).delete(&format!("/networks/{}", text(&network["Id"]))),
-            )?;
+            host.print(&format!("Removing the local network {}", text(&network["Name"])))?;
+            host.remove_network(&text(&network["Id"]))?;
         }
     }
     Ok(())

@@ -1,0 +1,21 @@
+//! `swarmnet compose`: runs a Compose project as a stack.
+//!
+//! Owns: the conversion to a stack file (`convert`, pure), and the steps of a deploy (`command`). Does not own: the
+//! command line and the connection to the daemon, which the binary provides (`host.rs`), or the parsing of Compose
+//! files, which is left to Docker Compose.
+//!
+//! ```text
+//!   docker compose config ─► observe ─► convert ─► build, push ─► docker stack deploy ─► wait
+//! ```
+//!
+//! Invariants: each key is kept, translated, dropped with a note, or refused (`convert/keys.rs`); a refused project
+//! changes nothing; a port that was bound to one address opens on no other; inline secrets are passed on in memory.
+//! The same project and facts give the same stack, including the order of its keys: jobs carry a digest of that
+//! text, and run again when it changes.
+
+mod command;
+mod convert;
+mod host;
+
+pub use command::{deploy, print_stack};
+pub use host::{DeployOptions, Host, ProjectOptions};
