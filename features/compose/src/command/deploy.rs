@@ -8,17 +8,20 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use swarmnet_docker_client::objects::Image;
+use swarmnet_docker_client::objects::{FileObject, Image, Network};
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::diagnostics::activity::ListedJob;
 use swarmnet_model::service::STACK_LABEL;
 use swarmnet_model::service::image_name::{BUILT_IMAGES, canonical};
 use swarmnet_model::service::image_push::{PushRequest, PushState, PushedImage};
 
+use super::deployed::DeployedService;
 use super::observe::{PROJECT_LABEL, labelled};
 use super::{docker, wait};
-use crate::convert::document::{self, entry, members, members_mut, take, text};
-use crate::convert::{Conversion, InlineFile, Source, external, is_job};
+use crate::convert::document::{self, entry, members_mut, take, text};
+use crate::convert::lenient::read;
+use crate::convert::schema::{FileDefinition, Project, Service};
+use crate::convert::{Conversion, InlineFile, Source, external};
 use crate::host::{DeployOptions, Host, ProjectOptions};
 
 /// Label of a job, with a digest of the stack with which it was deployed.
@@ -32,9 +35,9 @@ pub(super) fn run(
     args: &DeployOptions,
     mut conversion: Conversion,
 ) -> anyhow::Result<()> {
-    let services = members(&conversion.stack["services"])
-        .map(|(key, _)| format!("{}_{key}", conversion.name))
-        .collect();
+    let stack: Project = read(&conversion.stack);
+    let services =
+        stack.services.iter().map(|(key, _)| format!("{}_{key}", conversion.name)).collect();
     distribute_images(host, args, &mut conversion)?;
     // Before the inline files, whose paths differ in each run.
     skip_finished_jobs(host, &mut conversion)?;
@@ -86,9 +89,11 @@ fn distribute_images(
         let has_other_platform =
             states.iter().any(|state| matches!(state, PushState::OtherPlatform { .. }));
         // Other services may use the image without building it.
-        for (_, user) in members_mut(&mut conversion.stack, "services")
-            .filter(|(_, user)| canonical(&text(&user["image"])) == canonical(built))
-        {
+        for (_, user) in members_mut(&mut conversion.stack, "services") {
+            let used = read::<Service>(user).image.unwrap_or_default();
+            if canonical(&used) != canonical(built) {
+                continue;
+            }
             *entry(user, &["image"]) = json!(image);
             if has_other_platform {
                 document::push(
@@ -105,20 +110,17 @@ fn distribute_images(
 /// Leaves out the jobs that have succeeded with the same stack, because every update runs a job again.
 fn skip_finished_jobs(host: &impl Host, conversion: &mut Conversion) -> anyhow::Result<()> {
     let digest = digest(&conversion.stack.to_string());
-    let unchanged = labelled(host, "services", DIGEST_LABEL, &digest)?;
+    let unchanged: Vec<DeployedService> = labelled(host, "services", DIGEST_LABEL, &digest)?;
     let jobs: Vec<ListedJob> = host.ask("GET /swarm/jobs")?;
-    let keys: Vec<_> = members(&conversion.stack["services"])
-        .filter(|(_, service)| is_job(service))
-        .map(|(key, _)| key.clone())
-        .collect();
+    let stack: Project = read(&conversion.stack);
     let services = entry(&mut conversion.stack, &["services"]);
-    for key in keys {
+    for (key, _) in stack.services.iter().filter(|(_, service)| service.is_job()) {
         let name = format!("{}_{key}", conversion.name);
         let has_failed = jobs.iter().any(|job| job.name == name && job.has_failed());
-        if !has_failed && unchanged.iter().any(|service| service["Spec"]["Name"] == name) {
-            take(services, &key);
+        if !has_failed && unchanged.iter().any(|service| service.spec.name == name) {
+            take(services, key);
         } else {
-            *entry(services, &[&key, "deploy", "labels", DIGEST_LABEL]) = json!(digest);
+            *entry(services, &[key, "deploy", "labels", DIGEST_LABEL]) = json!(digest);
         }
     }
     Ok(())
@@ -148,10 +150,11 @@ fn supply_inline_files(
 /// Keeps the present data of secrets and configs that a job maintains, such as a certificate.
 fn keep_changed_files(host: &impl Host, conversion: &mut Conversion) -> anyhow::Result<()> {
     for section in ["secrets", "configs"] {
-        let existing = labelled(host, section, STACK_LABEL, &conversion.name)?;
+        let existing: Vec<FileObject> = labelled(host, section, STACK_LABEL, &conversion.name)?;
         for (_, definition) in members_mut(&mut conversion.stack, section) {
-            let exists = existing.iter().any(|object| object["Spec"]["Name"] == definition["name"]);
-            if exists && text(&definition["labels"][INITIAL_LABEL]) == "true" {
+            let FileDefinition { name, labels, .. } = read(definition);
+            let exists = existing.iter().any(|object| name == object.spec.name);
+            if exists && labels.get(INITIAL_LABEL).is_some_and(|value| text(value) == "true") {
                 *definition = external(definition);
             }
         }
@@ -161,15 +164,15 @@ fn keep_changed_files(host: &impl Host, conversion: &mut Conversion) -> anyhow::
 
 /// Removes the bridge networks of `docker compose up` whose names the stack needs.
 fn remove_local_networks(host: &impl Host, conversion: &Conversion) -> anyhow::Result<()> {
-    for network in labelled(host, "networks", PROJECT_LABEL, &conversion.name)? {
-        let mut definitions =
-            members(&conversion.stack["networks"]).map(|(_, definition)| definition);
-        let is_replaced = definitions.any(|definition| {
-            definition["name"] == network["Name"] && definition["external"] != true
-        });
-        if is_replaced && network["Scope"] == "local" {
-            host.print(&format!("Removing the local network {}", text(&network["Name"])))?;
-            host.remove_network(&text(&network["Id"]))?;
+    let stack: Project = read(&conversion.stack);
+    for network in labelled::<Network>(host, "networks", PROJECT_LABEL, &conversion.name)? {
+        let is_replaced = stack
+            .networks
+            .iter()
+            .any(|(_, definition)| *definition.name == network.name && !definition.external);
+        if is_replaced && network.scope == "local" {
+            host.print(&format!("Removing the local network {}", network.name))?;
+            host.remove_network(&network.id)?;
         }
     }
     Ok(())

@@ -11,7 +11,9 @@ use nix::sys::memfd::{MFdFlags, memfd_create};
 use serde_json::{Value, json};
 use swarmnet_model::service::image_name::BUILT_IMAGES;
 
-use crate::convert::document::{literal, yaml};
+use crate::convert::document::yaml;
+use crate::convert::lenient::{Text, read};
+use crate::convert::schema::Project;
 use crate::host::{DeployOptions, Host, ProjectOptions};
 
 const INSTALL_HINT: &str = "Docker Compose v2 is missing. Install the package docker-compose-plugin from Docker's repository, \
@@ -65,7 +67,9 @@ pub(super) fn variable(args: &ProjectOptions, name: &str) -> anyhow::Result<Stri
     let mut command = compose_with_variables(args);
     command.arg("--project-directory").arg(directory(args)?).args(["--file", "-"]);
     let resolved = config(command.stdin(memory_file(&project.to_string())?))?;
-    let value = literal(&resolved["services"]["probe"]["environment"][name]);
+    let Project { services, .. } = read(&resolved);
+    let value = services.get("probe").and_then(|probe| probe.environment.get(name));
+    let value = Text::from(value.cloned().unwrap_or_default()).literal();
     ensure!(!value.is_empty(), "the variable {name} is empty or not set");
     Ok(value)
 }

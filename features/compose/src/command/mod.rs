@@ -1,6 +1,7 @@
 //! `swarmnet compose`: reads the project and the swarm, converts, and deploys.
 
 mod deploy;
+mod deployed;
 mod docker;
 mod observe;
 mod wait;
@@ -11,6 +12,8 @@ use anyhow::{Context as _, ensure};
 use swarmnet_model::name::short_list;
 
 use crate::convert::document::{text, yaml};
+use crate::convert::lenient::read;
+use crate::convert::schema::FileDefinition;
 use crate::convert::{Conversion, convert};
 use crate::host::{DeployOptions, Host, ProjectOptions};
 
@@ -63,7 +66,7 @@ pub fn print_stack(
         let command = format!(
             "docker {} create {} -",
             file.section.trim_end_matches('s'),
-            text(&file.definition["name"])
+            text(&read::<FileDefinition>(&file.definition).name)
         );
         print_note(
             host,

@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use swarmnet_docker_client::objects::{ContainerSummary, VolumeList};
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::service::STACK_LABEL;
 use swarmnet_model::volume_move::ListedVolume;
 
+use super::deployed::DeployedService;
 use super::docker;
-use crate::convert::document::{items, text};
 use crate::convert::facts::Facts;
 use crate::convert::is_pin;
+use crate::convert::lenient::read;
+use crate::convert::schema::Outline;
 use crate::host::{Host, ProjectOptions};
 
 pub(super) const PROJECT_LABEL: &str = "com.docker.compose.project";
@@ -25,12 +29,12 @@ pub(super) struct Observed {
 }
 
 /// Lists the objects at an API path whose label has this value.
-pub(super) fn labelled(
+pub(super) fn labelled<T: DeserializeOwned>(
     host: &impl Host,
     path: &str,
     label: &str,
     value: &str,
-) -> anyhow::Result<Vec<Value>> {
+) -> anyhow::Result<Vec<T>> {
     let filters = escaped(&json!({"label": [format!("{label}={value}")]}).to_string());
     host.ask(&format!("GET /{path}?all=true&status=true&filters={filters}"))
 }
@@ -45,46 +49,46 @@ pub(super) fn swarm(
     args: &ProjectOptions,
     project: &Value,
 ) -> anyhow::Result<Observed> {
-    let name = text(&project["name"]);
-    let services = labelled(host, "services", STACK_LABEL, &name)?;
+    let Outline { name, volumes } = read(project);
+    let services: Vec<DeployedService> = labelled(host, "services", STACK_LABEL, &name)?;
     let mut facts = self::host(args)?;
     let mut running_containers = Vec::new();
-    for container in labelled(host, "containers/json", PROJECT_LABEL, &name)? {
-        let Some(one_off) = container["Labels"].get(ONE_OFF_LABEL) else { continue };
-        if !["exited", "created", "dead"].contains(&text(&container["State"]).as_str()) {
-            running_containers.push(text(&container["Names"][0]).replace('/', ""));
+    for container in labelled::<ContainerSummary>(host, "containers/json", PROJECT_LABEL, &name)? {
+        let Some(one_off) = container.labels.get(ONE_OFF_LABEL) else { continue };
+        if !["exited", "created", "dead"].contains(&container.state.as_str()) {
+            running_containers.push(container.name().replace('/', ""));
         }
         if one_off == "False" {
+            let mounts = container
+                .mounts
+                .iter()
+                .filter_map(|mount| Some((&mount.destination, mount.name.as_ref()?)));
             facts.anonymous_volumes.insert(
-                text(&container["Labels"][SERVICE_LABEL]),
-                anonymous_volumes(&container["Mounts"], "Name", "Destination"),
+                container.labels.get(SERVICE_LABEL).cloned().unwrap_or_default(),
+                anonymous_volumes(mounts),
             );
         }
     }
     // What is deployed takes precedence over what Compose has left.
     for service in &services {
-        let Some(key) =
-            text(&service["Spec"]["Name"]).strip_prefix(&format!("{name}_")).map(str::to_owned)
+        let Some(key) = service.spec.name.strip_prefix(&format!("{name}_")).map(str::to_owned)
         else {
             continue;
         };
-        let template = &service["Spec"]["TaskTemplate"];
-        if let Some(pin) = items(&template["Placement"]["Constraints"])
-            .iter()
-            .map(text)
-            .find(|constraint| is_pin(constraint))
+        let template = &service.spec.task_template;
+        if let Some(pin) =
+            template.placement.constraints.iter().find(|constraint| is_pin(constraint))
         {
             facts.pins.insert(key.clone(), pin.replace(' ', ""));
         }
-        facts.anonymous_volumes.insert(
-            key,
-            anonymous_volumes(&template["ContainerSpec"]["Mounts"], "Source", "Target"),
-        );
+        let mounts =
+            template.container_spec.mounts.iter().map(|mount| (&mount.target, &mount.source));
+        facts.anonymous_volumes.insert(key, anonymous_volumes(mounts));
     }
-    if project.get("volumes").is_some() {
-        let local: Value = host.ask("GET /volumes")?;
-        for volume in items(&local["Volumes"]) {
-            facts.volume_homes.insert(text(&volume["Name"]), facts.hostname.clone());
+    if volumes.is_some() {
+        let local: VolumeList = host.ask("GET /volumes")?;
+        for volume in local.volumes {
+            facts.volume_homes.insert(volume.name, facts.hostname.clone());
         }
         let listed: Vec<ListedVolume> = host.ask("GET /swarm/volumes?sizes=false")?;
         facts.volume_homes.extend(listed.into_iter().map(|volume| (volume.name, volume.node)));
@@ -92,12 +96,13 @@ pub(super) fn swarm(
     Ok(Observed { facts, running_containers })
 }
 
-fn anonymous_volumes(mounts: &Value, name_key: &str, target_key: &str) -> BTreeMap<String, String> {
+/// Selects the anonymous volumes from pairs of target path and source.
+fn anonymous_volumes<'m>(
+    mounts: impl Iterator<Item = (&'m String, &'m String)>,
+) -> BTreeMap<String, String> {
     let is_anonymous = |name: &str| {
         name.len() == ANONYMOUS_NAME_LENGTH && name.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
-    let all = items(mounts).iter().map(|mount| {
-        (text(&mount[target_key]).trim_end_matches('/').to_owned(), text(&mount[name_key]))
-    });
+    let all = mounts.map(|(target, name)| (target.trim_end_matches('/').to_owned(), name.clone()));
     all.filter(|(_, name)| is_anonymous(name)).collect()
 }

@@ -5,15 +5,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use serde_json::Value;
 use swarmnet_model::Health;
 use swarmnet_model::diagnostics::activity::{EntryKind, HistoryEntry};
-use swarmnet_model::labels::SCHEDULE;
 use swarmnet_model::moment::duration_text;
 use swarmnet_model::service::STACK_LABEL;
 
+use super::deployed::DeployedService;
 use super::observe::labelled;
-use crate::convert::document::text;
 use crate::host::Host;
 
 const PAUSE: Duration = Duration::from_secs(1);
@@ -47,24 +45,22 @@ pub(super) fn until_running(
         let findings: String =
             health.alerts.iter().map(|alert| format!("\n{}", host.alert_text(alert))).collect();
         let mut has_problem = !health.is_good() || health.nodes.is_empty();
-        for service in labelled(host, "services", STACK_LABEL, stack)? {
-            let name = text(&service["Spec"]["Name"]);
-            let state = text(&service["UpdateStatus"]["State"]);
-            if names.contains(&name)
+        for service in labelled::<DeployedService>(host, "services", STACK_LABEL, stack)? {
+            let name = &service.spec.name;
+            let state = &service.update_status.state;
+            if names.contains(name)
                 && ["paused", "rollback_paused", "rollback_completed"].contains(&state.as_str())
             {
                 bail!(
                     "the update of service {name} has failed ({state}){}{findings}",
-                    last_failure(host, &name, began.elapsed())?
+                    last_failure(host, name, began.elapsed())?
                 );
             }
-            let is_starting = health
-                .in_progress
-                .iter()
-                .any(|operation| operation.service.as_ref() == Some(&name));
+            let is_starting =
+                health.in_progress.iter().any(|operation| operation.service.as_ref() == Some(name));
             has_problem |= !is_starting
-                && lacks_tasks(&service)
-                && health.alerts.iter().any(|alert| alert.service.as_ref() == Some(&name));
+                && service.lacks_tasks()
+                && health.alerts.iter().any(|alert| alert.service.as_ref() == Some(name));
         }
         good_checks =
             if has_problem || !health.in_progress.is_empty() { 0 } else { good_checks + 1 };
@@ -84,20 +80,6 @@ pub(super) fn until_running(
             duration_text(timeout)
         );
         sleep(PAUSE);
-    }
-}
-
-fn lacks_tasks(service: &Value) -> bool {
-    let count = |key: &str| service["ServiceStatus"][key].as_u64().unwrap_or_default();
-    if service["Spec"]["Labels"].get(SCHEDULE.name).is_some() {
-        return false;
-    }
-    match service["Spec"]["Mode"].get("ReplicatedJob") {
-        Some(job) => {
-            count("CompletedTasks")
-                < job["TotalCompletions"].as_u64().unwrap_or(count("DesiredTasks"))
-        }
-        None => count("RunningTasks") < count("DesiredTasks"),
     }
 }
 

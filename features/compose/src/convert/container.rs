@@ -3,21 +3,23 @@
 use serde_json::{Value, json};
 use swarmnet_model::labels;
 
-use super::document::{
-    add_to_label, entry, items_mut, members, members_mut, set_default, take, text,
-};
+use super::document::{add_to_label, entry, items_mut, members_mut, remove, set_default, text};
+use super::lenient::read;
 use super::report::Report;
+use super::schema::{FileReference, Service};
 
 /// Beginnings of the placeholders that a node fills in.
 const PLACEHOLDERS: [&str; 4] = ["secret ", ".Service.", ".Node.", ".Task."];
 
 pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
-    for (name, value) in members(&take(service, "environment").unwrap_or_default()) {
+    let given: Service = read(service);
+    remove(service, &["environment", "labels"]);
+    for (name, value) in &given.environment {
         if !value.is_null() {
             *entry(service, &["environment", name]) = json!(escape_braces(&text(value)));
         }
     }
-    for (name, value) in members(&take(service, "labels").unwrap_or_default()) {
+    for (name, value) in &given.labels {
         if name.starts_with(labels::PREFIX) {
             add_to_label(service, name, &text(value));
         } else {
@@ -25,10 +27,10 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
         }
     }
     // For the engine, only an empty word clears the entry point of the image.
-    if service["entrypoint"] == json!([]) {
+    if given.entrypoint.is_some_and(|words| words.is_empty()) {
         *entry(service, &["entrypoint"]) = json!([""]);
     }
-    if service["command"] == json!([]) {
+    if given.command.is_some_and(|words| words.is_empty()) {
         report.note(
             &format!("{path}.command"),
             "an empty command does not replace the command of the image",
@@ -44,16 +46,16 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
     }
     for section in ["secrets", "configs"] {
         for file in items_mut(service, section) {
-            if let Some(mode) =
-                file["mode"].as_str().and_then(|mode| u32::from_str_radix(mode, 8).ok())
-            {
+            let FileReference { mode, .. } = read(file);
+            if let Some(mode) = mode.and_then(|mode| u32::from_str_radix(&mode, 8).ok()) {
                 *entry(file, &["mode"]) = json!(mode);
             }
         }
     }
     // The function `secret` finds a secret by its relative target.
     for secret in items_mut(service, "secrets") {
-        if let Some(name) = text(&secret["target"]).strip_prefix("/run/secrets/") {
+        let FileReference { target, .. } = read(secret);
+        if let Some(name) = target.strip_prefix("/run/secrets/") {
             *entry(secret, &["target"]) = json!(name);
         }
     }

@@ -10,16 +10,11 @@ pub(crate) fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// Returns a text without the escapes that protect `$` from interpolation.
-pub(crate) fn literal(value: &Value) -> String {
-    text(value).replace("$$", "$")
-}
-
-pub(crate) fn items(value: &Value) -> &[Value] {
+pub(super) fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-pub(crate) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(super) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
@@ -39,6 +34,18 @@ pub(crate) fn members_mut<'v>(
 
 pub(crate) fn take(parent: &mut Value, key: &str) -> Option<Value> {
     parent.as_object_mut()?.shift_remove(key)
+}
+
+pub(super) fn remove(parent: &mut Value, keys: &[&str]) {
+    for key in keys {
+        take(parent, key);
+    }
+}
+
+pub(super) fn remove_empty_objects(parent: &mut Value, keys: &[&str]) {
+    if let Some(object) = parent.as_object_mut() {
+        object.retain(|key, member| !keys.contains(&key.as_str()) || *member != json!({}));
+    }
 }
 
 /// Returns the value at a path, and creates the objects on the way.

@@ -4,6 +4,7 @@ mod container;
 pub(crate) mod document;
 pub(crate) mod facts;
 mod keys;
+pub(crate) mod lenient;
 mod lifecycle;
 mod mounts;
 mod networks;
@@ -11,6 +12,7 @@ mod placement;
 mod ports;
 mod report;
 mod resources;
+pub(crate) mod schema;
 #[cfg(test)]
 mod tests;
 
@@ -19,11 +21,12 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use swarmnet_model::name::check_dns_name;
 
-use self::document::{literal, members, members_mut, set_default, take, text};
+use self::document::{members_mut, remove, set_default};
 use self::facts::Facts;
-pub(crate) use self::lifecycle::is_job;
+use self::lenient::read;
 pub(crate) use self::placement::is_pin;
 use self::report::Report;
+use self::schema::{FileDefinition, Project, Service};
 
 #[derive(Default)]
 pub(crate) struct Conversion {
@@ -55,8 +58,10 @@ pub(crate) enum Source {
 pub(crate) fn convert(mut stack: Value, facts: &Facts) -> Conversion {
     let mut report = Report::default();
     keys::filter(&mut stack, &mut report);
-    let name = text(&take(&mut stack, "name").unwrap_or_default());
-    if name.is_empty() || members(&stack["services"]).next().is_none() {
+    let project: Project = read(&stack);
+    remove(&mut stack, &["name"]);
+    let name = project.name.to_string();
+    if name.is_empty() || project.services.is_empty() {
         report.refuse("services", "the project needs a name and at least one service");
     }
     lifecycle::translate_dependencies(&mut stack);
@@ -69,9 +74,12 @@ pub(crate) fn convert(mut stack: Value, facts: &Facts) -> Conversion {
         if let Err(error) = check_dns_name(&format!("{name}_{key}")) {
             report.refuse(&path, &error.message);
         }
-        if take(service, "build").is_some() {
-            set_default(service, &["image"], format!("{name}-{key}"));
-            builds.insert(key.clone(), text(&service["image"]));
+        let Service { build, image, .. } = read(service);
+        if build.is_some() {
+            let image = image.map_or_else(|| format!("{name}-{key}"), |image| image.to_string());
+            remove(service, &["build"]);
+            set_default(service, &["image"], image.as_str());
+            builds.insert(key.clone(), image);
         }
         container::translate(service, &path, &mut report);
         resources::translate(service, &path, &mut report);
@@ -89,9 +97,10 @@ fn take_inline_files(stack: &mut Value) -> Vec<InlineFile> {
     let mut files = Vec::new();
     for section in ["secrets", "configs"] {
         for (key, object) in members_mut(stack, section) {
-            let content = take(object, "content").map(|content| Source::Content(literal(&content)));
-            let variable =
-                take(object, "environment").map(|variable| Source::Variable(text(&variable)));
+            let FileDefinition { content, environment, .. } = read(object);
+            remove(object, &["content", "environment"]);
+            let content = content.map(|content| Source::Content(content.literal()));
+            let variable = environment.map(|variable| Source::Variable(variable.to_string()));
             if let Some(source) = variable.or(content) {
                 files.push(InlineFile {
                     section,
@@ -108,5 +117,6 @@ fn take_inline_files(stack: &mut Value) -> Vec<InlineFile> {
 
 /// Returns the definition that refers to an existing secret or config.
 pub(crate) fn external(definition: &Value) -> Value {
-    json!({"name": definition["name"], "external": true})
+    let FileDefinition { name, .. } = read(definition);
+    json!({"name": name, "external": true})
 }

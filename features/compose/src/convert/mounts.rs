@@ -4,10 +4,12 @@ use serde_json::{Value, json};
 use swarmnet_model::labels;
 
 use super::document::{
-    entry, items, items_mut, literal, members_mut, push, set_default, take, text,
+    entry, items_mut, members_mut, push, remove, remove_empty_objects, set_default,
 };
 use super::facts::Facts;
+use super::lenient::read;
 use super::report::Report;
+use super::schema::{Mount, Service};
 
 /// Gives anonymous volumes a name. Compose passes them on to the next container, but a new task would start empty.
 pub(super) fn name_anonymous_volumes(
@@ -18,18 +20,21 @@ pub(super) fn name_anonymous_volumes(
 ) {
     let mut volumes = Vec::new();
     for (name, service) in members_mut(stack, "services") {
+        let given: Service = read(service);
         let existing = facts.anonymous_volumes.get(name).cloned().unwrap_or_default();
         // The image may declare further volumes.
         for target in existing.keys() {
-            if items(&service["volumes"]).iter().all(|mount| target_of(mount) != *target) {
+            if given.volumes.iter().all(|mount| mount.target_path() != target) {
                 push(service, &["volumes"], json!({"type": "volume", "target": target}));
             }
         }
-        let per_task = if has_replicas(service) { "-{{.Task.Slot}}" } else { "" };
-        for mount in items_mut(service, "volumes")
-            .filter(|mount| mount["type"] == "volume" && mount["source"].is_null())
-        {
-            let target = target_of(mount);
+        let per_task = if given.has_replicas() { "-{{.Task.Slot}}" } else { "" };
+        for mount in items_mut(service, "volumes") {
+            let declared: Mount = read(mount);
+            if declared.kind != "volume" || declared.source.is_some() {
+                continue;
+            }
+            let target = declared.target_path();
             let key = format!(
                 "{name}.anonymous{}",
                 target.replace(
@@ -39,7 +44,7 @@ pub(super) fn name_anonymous_volumes(
                 )
             );
             let volume = existing
-                .get(&target)
+                .get(target)
                 .filter(|_| per_task.is_empty())
                 .cloned()
                 .unwrap_or_else(|| format!("{project}_{key}{per_task}"));
@@ -56,17 +61,11 @@ pub(super) fn name_anonymous_volumes(
     }
 }
 
-fn target_of(mount: &Value) -> String {
-    text(&mount["target"]).trim_end_matches('/').to_owned()
-}
-
-pub(super) fn has_replicas(service: &Value) -> bool {
-    service["deploy"]["replicas"].as_u64().or(service["scale"].as_u64()) > Some(1)
-}
-
 /// Translates the mounts of a service, and returns the bind sources that Compose would create.
 pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) -> Vec<String> {
-    for tmpfs in items(&take(service, "tmpfs").unwrap_or_default()).iter().map(text) {
+    let given: Service = read(service);
+    remove(service, &["tmpfs"]);
+    for tmpfs in given.tmpfs {
         let (target, options) = tmpfs.split_once(':').unwrap_or((&tmpfs, "rw"));
         let mut mount = json!({"type": "tmpfs", "target": target});
         for option in options.split(',') {
@@ -84,25 +83,23 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) ->
     }
     let mut directories = Vec::new();
     for mount in items_mut(service, "volumes") {
-        if !["bind", "volume", "tmpfs"].contains(&text(&mount["type"]).as_str()) {
+        let declared: Mount = read(mount);
+        if !["bind", "volume", "tmpfs"].contains(&declared.kind.as_str()) {
             report.refuse(&format!("{path}.volumes.type"), "use bind, volume or tmpfs");
         }
-        if let Some(size) = mount.pointer_mut("/tmpfs/size") {
-            match labels::container::size(&text(size)) {
-                Ok(bytes) => *size = json!(bytes),
+        if let Some(size) = &declared.tmpfs.size {
+            match labels::container::size(size) {
+                Ok(bytes) => *entry(mount, &["tmpfs", "size"]) = json!(bytes),
                 Err(error) => report.refuse(&format!("{path}.tmpfs"), &error),
             }
         }
-        if let Some(bind) = mount.get_mut("bind")
-            && take(bind, "create_host_path") != Some(json!(false))
-        {
-            directories.push(literal(&mount["source"]));
-        }
-        for options in ["bind", "volume", "tmpfs"] {
-            if mount[options] == json!({}) {
-                take(mount, options);
+        if let Some(bind) = &declared.bind {
+            remove(entry(mount, &["bind"]), &["create_host_path"]);
+            if bind.create_host_path != Some(false) {
+                directories.push(declared.host_path());
             }
         }
+        remove_empty_objects(mount, &["bind", "volume", "tmpfs"]);
     }
     directories
 }

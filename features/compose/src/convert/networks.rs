@@ -3,35 +3,38 @@
 use serde_json::{Value, json};
 use swarmnet_model::labels;
 
-use super::document::{entry, items, members, members_mut, push, set_default, take, text};
+use super::document::{entry, members_mut, push, remove, remove_empty_objects, set_default, text};
+use super::lenient::read;
 use super::report::Report;
+use super::schema::{Network, Project, Service};
 
 pub(super) fn translate(stack: &mut Value, report: &mut Report) {
     for (name, network) in members_mut(stack, "networks") {
         translate_network(network, &format!("networks.{name}"), report);
     }
-    let names: Vec<_> = members(&stack["services"]).map(|(name, _)| name.clone()).collect();
+    let Project { services, .. } = read(stack);
     let mut aliases = Vec::new();
     let mut modes = Vec::new();
     for (name, service) in members_mut(stack, "services") {
-        let own =
-            take(service, "container_name").into_iter().chain(service.get("hostname").cloned());
-        aliases.extend(own.map(|alias| (name.clone(), text(&alias))));
-        for link in items(&take(service, "links").unwrap_or_default()) {
-            if let Some((target, alias)) = text(link).split_once(':') {
+        let given: Service = read(service);
+        remove(service, &["container_name", "links", "network_mode"]);
+        let own = given.container_name.iter().chain(&given.hostname);
+        aliases.extend(own.map(|alias| (name.clone(), alias.to_string())));
+        for link in &given.links {
+            if let Some((target, alias)) = link.split_once(':') {
                 aliases.push((target.to_owned(), alias.to_owned()));
             }
         }
-        let fixed = members_mut(service, "networks").filter_map(|(network, options)| {
-            Some((format!("{}{network}", labels::ADDRESS.name), take(options, "ipv4_address")?))
-        });
-        for (label, address) in Vec::from_iter(fixed) {
+        for (network, attachment) in given.networks.iter() {
+            let Some(address) = attachment.ipv4_address.clone() else { continue };
+            remove(entry(service, &["networks", network]), &["ipv4_address"]);
+            let label = format!("{}{network}", labels::ADDRESS.name);
             set_default(service, &["deploy", "labels", &label], address);
         }
-        modes.extend(take(service, "network_mode").map(|mode| (name.clone(), text(&mode))));
+        modes.extend(given.network_mode.map(|mode| (name.clone(), mode.to_string())));
     }
     for (name, alias) in aliases {
-        if alias == name || alias.contains("{{") || !names.contains(&name) {
+        if alias == name || alias.contains("{{") || !services.contains(&name) {
             continue;
         }
         if modes.iter().any(|(service, _)| *service == name) {
@@ -49,7 +52,9 @@ pub(super) fn translate(stack: &mut Value, report: &mut Report) {
                 *entry(stack, &["services", &name, "networks"]) = json!({&mode: null});
                 let definition = json!({"name": mode, "external": true});
                 set_default(stack, &["networks", &mode], definition.clone());
-                if stack["networks"][&mode] != definition { report.refuse(&path, &format!("rename the project's own network {mode}")); }
+                if *entry(stack, &["networks", &mode]) != definition {
+                    report.refuse(&path, &format!("rename the project's own network {mode}"));
+                }
             }
             "none" => report.refuse(&path, "use a separate network with `internal: true`"),
             _ => report.refuse(&path, "tasks cannot share a network namespace: put both services on one network, and call the other one by its name"),
@@ -58,15 +63,13 @@ pub(super) fn translate(stack: &mut Value, report: &mut Report) {
 }
 
 fn translate_network(network: &mut Value, path: &str, report: &mut Report) {
-    if network["ipam"] == json!({}) {
-        take(network, "ipam");
-    }
-    if !["", "bridge", "overlay"]
-        .contains(&text(&take(network, "driver").unwrap_or_default()).as_str())
-    {
+    let Network { driver, driver_opts, .. } = read(network);
+    remove(network, &["driver", "driver_opts"]);
+    remove_empty_objects(network, &["ipam"]);
+    if !["", "bridge", "overlay"].contains(&driver.as_str()) {
         report.refuse(&format!("{path}.driver"), "create the network with `docker network create --scope swarm`, and declare it `external`");
     }
-    for (option, value) in members(&take(network, "driver_opts").unwrap_or_default()) {
+    for (option, value) in &driver_opts {
         let path = format!("{path}.driver_opts.{option}");
         match (option.strip_prefix("com.docker.network.bridge."), text(value).as_str()) {
             (None, _) => set_default(network, &["driver_opts", option], value.clone()),

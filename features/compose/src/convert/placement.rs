@@ -6,10 +6,11 @@ use std::path::Path;
 use serde_json::{Value, json};
 use swarmnet_model::name::short_list;
 
-use super::document::{items, literal, members, push, text};
+use super::document::push;
 use super::facts::Facts;
-use super::mounts::has_replicas;
+use super::lenient::read;
 use super::report::Report;
+use super::schema::{Mount, Project, Service, Volume};
 
 /// Bind sources that mean the same on every node.
 const SYSTEM_PATHS: [&str; 4] =
@@ -30,15 +31,17 @@ pub(crate) fn is_pin(constraint: &str) -> bool {
 }
 
 pub(super) fn pin(stack: &mut Value, facts: &Facts, report: &mut Report) {
-    for group in groups(stack) {
-        let services: Vec<_> = group.services.iter().map(|name| &stack["services"][name]).collect();
+    let project: Project = read(stack);
+    for group in groups(&project) {
+        let services: Vec<_> =
+            group.services.iter().filter_map(|name| project.services.get(name)).collect();
         let host_reason = services
             .iter()
             .find_map(|service| needs_this_node(service, facts))
-            .or_else(|| host_device(stack, &group))
+            .or_else(|| host_device(&project, &group))
             .or_else(|| inherited_volume(&group, facts));
         let is_shared =
-            !group.volumes.is_empty() && (services.len() > 1 || has_replicas(services[0]));
+            !group.volumes.is_empty() && (services.len() > 1 || services[0].has_replicas());
         let volume_reason = is_shared
             .then(|| format!("several tasks share the volume {}", short_list(&group.volumes)));
         let Some(reason) = host_reason.clone().or(volume_reason) else { continue };
@@ -51,8 +54,8 @@ pub(super) fn pin(stack: &mut Value, facts: &Facts, report: &mut Report) {
             }
         };
         report.note(&path, &format!("pinned with {pin}, because {reason}"));
-        for name in &group.services {
-            if !constraints(&stack["services"][name]).any(|own| own == pin) {
+        for (name, service) in group.services.iter().zip(services) {
+            if !constraints(service).any(|own| own == pin) {
                 push(stack, &["services", name, "deploy", "placement", "constraints"], json!(pin));
             }
         }
@@ -61,7 +64,7 @@ pub(super) fn pin(stack: &mut Value, facts: &Facts, report: &mut Report) {
 
 fn choose(
     group: &Group,
-    services: &[&Value],
+    services: &[&Service],
     facts: &Facts,
     needs_this_node: bool,
 ) -> Result<String, String> {
@@ -87,46 +90,41 @@ fn choose(
     Ok(pins.pop_first().unwrap_or_else(|| on_host(&facts.hostname)))
 }
 
-fn constraints(service: &Value) -> impl Iterator<Item = String> {
-    items(&service["deploy"]["placement"]["constraints"])
-        .iter()
-        .map(|constraint| text(constraint).replace(' ', ""))
+fn constraints(service: &Service) -> impl Iterator<Item = String> {
+    service.deploy.placement.constraints.iter().map(|constraint| constraint.replace(' ', ""))
 }
 
-fn is_global(service: &Value) -> bool {
-    text(&service["deploy"]["mode"]).starts_with("global")
-}
-
-fn needs_this_node(service: &Value, facts: &Facts) -> Option<String> {
+fn needs_this_node(service: &Service, facts: &Facts) -> Option<String> {
     // Whoever has written a placement knows that there are several nodes.
-    let is_placed = is_global(service)
+    let is_placed = service.is_global()
         || constraints(service).any(|constraint| !constraint.starts_with("node.platform."));
-    let binds = items(&service["volumes"]).iter().filter(|mount| mount["type"] == "bind");
+    let binds = service.volumes.iter().filter(|mount| mount.kind == "bind");
     let is_local = |source: &String| {
         !SYSTEM_PATHS.contains(&source.as_str())
             && (!is_placed || Path::new(source).starts_with(&facts.directory))
     };
-    if let Some(source) = binds.map(|mount| literal(&mount["source"])).find(is_local) {
+    if let Some(source) = binds.map(Mount::host_path).find(is_local) {
         return Some(format!("of the bind mount {source}"));
     }
     if is_placed {
         return None;
     }
-    if service["networks"].get("host").is_some() {
+    if service.is_on_host_network() {
         return Some("of network_mode: host".to_owned());
     }
-    let has_routes = members(&service["labels"]).any(|(label, _)| label.starts_with("traefik."));
+    let has_routes = service.labels.keys().any(|label| label.starts_with("traefik."));
     has_routes.then(|| "Traefik reads container labels only on its own node".to_owned())
 }
 
-fn groups(stack: &Value) -> Vec<Group> {
+fn groups(project: &Project) -> Vec<Group> {
+    let undeclared = Volume::default();
     let mut groups: Vec<Group> = Vec::new();
-    for (name, service) in members(&stack["services"]) {
-        let mounts = items(&service["volumes"])
-            .iter()
-            .filter(|mount| mount["type"] == "volume" && !is_global(service));
+    for (name, service) in project.services.iter() {
+        let mounts =
+            service.volumes.iter().filter(|mount| mount.kind == "volume" && !service.is_global());
         let own: BTreeSet<_> = mounts
-            .filter_map(|mount| local_name(&stack["volumes"][text(&mount["source"])]))
+            .map(|mount| mount.source.as_ref().and_then(|key| project.volumes.get(key)))
+            .filter_map(|volume| local_name(volume.unwrap_or(&undeclared)))
             .collect();
         let mut joined = Group { services: [name.clone()].into(), volumes: own.clone() };
         for other in groups.extract_if(.., |other| !other.volumes.is_disjoint(&own)) {
@@ -139,25 +137,24 @@ fn groups(stack: &Value) -> Vec<Group> {
 }
 
 /// Returns the name of a volume whose data is on a single node.
-fn local_name(volume: &Value) -> Option<String> {
-    let name = text(&volume["name"]);
-    let is_local = ["", "local"].contains(&text(&volume["driver"]).as_str()) && !is_remote(volume);
+fn local_name(volume: &Volume) -> Option<String> {
+    let name = volume.name.to_string();
+    let is_local = ["", "local"].contains(&volume.driver.as_str()) && !is_remote(volume);
     (is_local && !name.contains("{{")).then_some(name)
 }
 
-fn is_remote(volume: &Value) -> bool {
-    let device = text(&volume["driver_opts"]["device"]);
+fn is_remote(volume: &Volume) -> bool {
+    let device = &volume.driver_opts.device;
     device.contains(':') || device.starts_with("//")
 }
 
 /// Returns the reason for a volume that stands for a directory or a disk of this node.
-fn host_device(stack: &Value, group: &Group) -> Option<String> {
-    let mut volumes = members(&stack["volumes"]).map(|(_, volume)| volume);
+fn host_device(project: &Project, group: &Group) -> Option<String> {
+    let mut volumes = project.volumes.iter().map(|(_, volume)| volume);
     let volume = volumes.find(|volume| {
-        text(&volume["driver_opts"]["device"]).starts_with('/')
-            && group.volumes.contains(&text(&volume["name"]))
+        volume.driver_opts.device.starts_with('/') && group.volumes.contains(volume.name.as_str())
     })?;
-    Some(format!("a volume mounts {}", text(&volume["driver_opts"]["device"])))
+    Some(format!("a volume mounts {}", volume.driver_opts.device))
 }
 
 /// Returns the reason for an anonymous volume from `docker compose up`, which the scheduler does not track.

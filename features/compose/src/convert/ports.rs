@@ -5,31 +5,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use swarmnet_model::labels;
 
-use super::document::{add_to_label, entry, items, push, take, text};
+use super::document::{add_to_label, entry, items, push, remove, take};
+use super::lenient::read;
 use super::report::Report;
+use super::schema::{Port, Service};
 
 pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
     let path = format!("{path}.ports");
+    let given: Service = read(service);
     let Some(ports) = take(service, "ports") else { return };
-    if service["networks"].get("host").is_some() {
+    if given.is_on_host_network() {
         return report.note(&path, "dropped: the service uses the network of its node");
     }
     let mut addresses_by_port: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for mut port in items(&ports).iter().cloned() {
-        let address = text(&take(&mut port, "host_ip").unwrap_or_default());
-        let published = text(&take(&mut port, "published").unwrap_or_default());
+        let Port { host_ip, published, target, protocol, .. } = read(&port);
+        remove(&mut port, &["host_ip", "published"]);
+        let address = host_ip.to_string();
         let first = published.split('-').next().unwrap_or_default();
         let title = match first.parse::<u16>() {
             Ok(number @ 1..) => {
                 *entry(&mut port, &["published"]) = json!(number);
-                format!("{number}/{}", text(&port["protocol"]))
+                format!("{number}/{protocol}")
             }
             Err(_) if !published.is_empty() => {
                 return report.refuse(&path, &format!("{published} is not a port number"));
             }
-            Ok(0) | Err(_) => format!("a free port for {}", port["target"]),
+            Ok(0) | Err(_) => format!("a free port for {target}"),
         };
-        if first != published {
+        if published != first {
             report.note(
                 &path,
                 &format!("all replicas share the first port of the range {published}"),
@@ -45,7 +49,7 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
     }
     let titles = Vec::from_iter(addresses_by_port.keys().cloned()).join(", ");
     if addresses.is_empty() {
-        let is_in_host_mode = items(&ports).iter().all(|port| port["mode"] == "host");
+        let is_in_host_mode = given.ports.iter().all(|port| port.mode == "host");
         let nodes = if is_in_host_mode { "the nodes of its tasks" } else { "every node" };
         return report.note(&path, &format!("will be open on {nodes}: {titles}"));
     }

@@ -6,26 +6,34 @@ use serde_json::{Value, json};
 use swarmnet_model::labels;
 use swarmnet_model::labels::ServiceLabels;
 
-use super::document::{add_to_label, items, push, set_default, take, text};
+use super::document::{add_to_label, push, remove, set_default, text};
+use super::lenient::read;
 use super::report::Report;
+use super::schema::{Device, DeviceRequest, Service};
 
 /// The kernel's default for `cpu_period`, in microseconds.
 const CPU_PERIOD: f64 = 100_000.0;
 
 pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
-    translate_limits(service);
-    for (key, label) in
-        [("privileged", labels::PRIVILEGED.name), ("shm_size", labels::SHM_SIZE.name)]
+    let given: Service = read(service);
+    remove(
+        service,
+        &["privileged", "shm_size", "security_opt", "devices", "gpus", "runtime", "platform"],
+    );
+    translate_limits(service, &given);
+    for (value, label) in
+        [(&given.privileged, labels::PRIVILEGED.name), (&given.shm_size, labels::SHM_SIZE.name)]
     {
-        if let Some(value) = take(service, key) {
-            set_default(service, &["deploy", "labels", label], text(&value));
+        if let Some(value) = value {
+            set_default(service, &["deploy", "labels", label], value.as_str());
         }
     }
-    for (key, label) in
-        [("security_opt", labels::SECURITY_OPT.name), ("devices", labels::DEVICES.name)]
-    {
-        for item in items(&take(service, key).unwrap_or_default()) {
-            let value = if item.is_object() { device_text(item) } else { text(item) };
+    for (key, items, label) in [
+        ("security_opt", &given.security_opt, labels::SECURITY_OPT.name),
+        ("devices", &given.devices, labels::DEVICES.name),
+    ] {
+        for item in items {
+            let value = if item.is_object() { device_text(read(item)) } else { text(item) };
             let parsed = ServiceLabels::from(BTreeMap::from([(label.to_owned(), value.clone())]));
             if let Err(error) = parsed.check(label) {
                 report.refuse(&format!("{path}.{key}"), &error.to_string());
@@ -33,19 +41,20 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
             add_to_label(service, label, &value);
         }
     }
-    let reserved = service
-        .pointer_mut("/deploy/resources/reservations")
-        .and_then(|reservations| take(reservations, "devices"));
+    if let Some(reservations) = service.pointer_mut("/deploy/resources/reservations") {
+        remove(reservations, &["devices"]);
+    }
+    let reserved = &given.deploy.resources.reservations.devices;
     for (key, requests) in
-        [("gpus", take(service, "gpus")), ("deploy.resources.reservations.devices", reserved)]
+        [("gpus", &given.gpus), ("deploy.resources.reservations.devices", reserved)]
     {
-        for request in requests.iter().flat_map(items) {
+        for request in requests {
             if let Err(reason) = request_devices(service, request) {
                 report.refuse(&format!("{path}.{key}"), reason);
             }
         }
     }
-    match text(&take(service, "runtime").unwrap_or_default()).as_str() {
+    match given.runtime.as_str() {
         "" | "runc" => {}
         "nvidia" => set_default(service, &["deploy", "labels", labels::GPUS.name], "all"),
         _ => report.refuse(
@@ -53,9 +62,7 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
             "tasks use the engine's default runtime: set `default-runtime` in daemon.json",
         ),
     }
-    if let Some(architecture) =
-        text(&take(service, "platform").unwrap_or_default()).split('/').nth(1)
-    {
+    if let Some(architecture) = given.platform.split('/').nth(1) {
         push(
             service,
             &["deploy", "placement", "constraints"],
@@ -64,20 +71,21 @@ pub(super) fn translate(service: &mut Value, path: &str, report: &mut Report) {
     }
 }
 
-fn translate_limits(service: &mut Value) {
-    let period =
-        take(service, "cpu_period").and_then(|period| period.as_f64()).unwrap_or(CPU_PERIOD);
-    if let Some(quota) = take(service, "cpu_quota").and_then(|quota| quota.as_f64()) {
-        set_default(service, &["cpus"], format!("{:.3}", quota / period));
-    }
-    for (key, kind, name) in [
-        ("cpus", "limits", "cpus"),
-        ("mem_limit", "limits", "memory"),
-        ("pids_limit", "limits", "pids"),
-        ("mem_reservation", "reservations", "memory"),
+fn translate_limits(service: &mut Value, given: &Service) {
+    remove(
+        service,
+        &["cpu_period", "cpu_quota", "cpus", "mem_limit", "pids_limit", "mem_reservation"],
+    );
+    let period = given.cpu_period.unwrap_or(CPU_PERIOD);
+    let cpus_by_quota = given.cpu_quota.map(|quota| json!(format!("{:.3}", quota / period)));
+    for (value, kind, name) in [
+        (given.cpus.clone().or(cpus_by_quota), "limits", "cpus"),
+        (given.mem_limit.clone(), "limits", "memory"),
+        (given.pids_limit.clone(), "limits", "pids"),
+        (given.mem_reservation.clone(), "reservations", "memory"),
     ] {
         // A negative value means no limit.
-        if let Some(value) = take(service, key).filter(|value| !text(value).starts_with('-')) {
+        if let Some(value) = value.filter(|value| !text(value).starts_with('-')) {
             set_default(service, &["deploy", "resources", kind, name], value);
         }
     }
@@ -88,20 +96,20 @@ fn translate_limits(service: &mut Value) {
     }
 }
 
-fn device_text(device: &Value) -> String {
-    let source = text(&device["source"]);
+fn device_text(device: Device) -> String {
+    let source = device.source.to_string();
     // A CDI name has no target.
     if !source.starts_with('/') {
         return source;
     }
     let parts: Vec<_> =
-        ["source", "target", "permissions"].iter().filter_map(|key| device[key].as_str()).collect();
+        [Some(source), device.target, device.permissions].into_iter().flatten().collect();
     parts.join(":")
 }
 
-fn request_devices(service: &mut Value, request: &Value) -> Result<(), &'static str> {
-    let ids = Vec::from_iter(items(&request["device_ids"]).iter().map(text)).join(",");
-    match text(&request["driver"]).as_str() {
+fn request_devices(service: &mut Value, request: &DeviceRequest) -> Result<(), &'static str> {
+    let ids = Vec::from_iter(request.device_ids.iter().map(|id| id.as_str())).join(",");
+    match request.driver.as_str() {
         "cdi" => {
             add_to_label(service, labels::DEVICES.name, &ids);
             return Ok(());
@@ -109,14 +117,18 @@ fn request_devices(service: &mut Value, request: &Value) -> Result<(), &'static 
         "" | "nvidia" => {}
         _ => return Err("only the drivers nvidia and cdi are supported: use `devices`"),
     }
-    if service["deploy"]["labels"].get(labels::GPUS.name).is_some() {
+    // Read again, because an earlier request may have added the label.
+    if read::<Service>(service).deploy.labels.contains_key(labels::GPUS.name) {
         return Err("combine the requests for GPUs into one");
     }
-    let count =
-        request["count"].as_u64().map_or_else(|| "all".to_owned(), |count| count.to_string());
+    let count = request.count.map_or_else(|| "all".to_owned(), |count| count.to_string());
     let mut value = if ids.is_empty() { count } else { format!("device={ids}") };
-    let capabilities: Vec<_> =
-        items(&request["capabilities"]).iter().map(text).filter(|name| name != "gpu").collect();
+    let capabilities: Vec<_> = request
+        .capabilities
+        .iter()
+        .map(|name| name.as_str())
+        .filter(|name| *name != "gpu")
+        .collect();
     if !capabilities.is_empty() {
         value += &format!(",capabilities={}", capabilities.join(","));
     }

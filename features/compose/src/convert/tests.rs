@@ -72,6 +72,32 @@ fn keys_become_labels_jobs_and_resources() {
 }
 
 #[test]
+fn old_and_new_notations_give_the_same_stack() {
+    let old = json!({
+        "command": null,
+        "cpus": "0.5",
+        "shm_size": 1024,
+        "devices": ["/dev/a:/dev/b:r"],
+        "ports": [{"published": 81, "target": 80}],
+        "secrets": [{"source": "key", "mode": 0o440}],
+        "volumes": [{"type": "bind", "source": "/srv", "bind": {"create_host_path": true}}],
+    });
+    let new = json!({
+        "cpus": 0.5,
+        "shm_size": "1024",
+        "devices": [{"source": "/dev/a", "target": "/dev/b", "permissions": "r"}],
+        "ports": [{"published": "81", "target": 80}],
+        "secrets": [{"source": "key", "mode": "0440"}],
+        "volumes": [{"type": "bind", "source": "/srv", "bind": {}}],
+    });
+    let old = converted(json!({"web": old}), &here());
+    let new = converted(json!({"web": new}), &here());
+    assert!(old.report.refusals.is_empty());
+    assert_eq!(old.stack.to_string(), new.stack.to_string());
+    assert_eq!(old.directories, new.directories);
+}
+
+#[test]
 fn each_refusal_has_the_path_of_its_key() {
     let private_and_public =
         json!([{"host_ip": "127.0.0.1", "published": "81"}, {"published": "80"}]);
