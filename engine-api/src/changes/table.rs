@@ -2,6 +2,8 @@
 //!
 //! Source: the version history of the Engine API, 1.25 to 1.55, and the checks of versions in the
 //! engines' own sources. Changes that only add fields to answers are left out.
+//!
+//! Each row has an example.
 
 use http::Method;
 

@@ -1,6 +1,8 @@
 //! The read-only API for tasks with the label `swarmnet.api`: a closed table of GET routes.
 //!
 //! Invariants: nothing here has a way to the engine or to a write, and every object passes [`fields`].
+//!
+//! `swarmnet/src/node/task_api.rs` checks that the task may use this API.
 
 mod fields;
 

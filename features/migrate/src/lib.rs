@@ -15,6 +15,9 @@
 //! Invariants: before the engine leaves Docker Swarm, the new membership and a copy of Docker's folder are on disk;
 //! a node runs tasks of only one swarm; every step can be repeated after a crash; a node records its
 //! containers (`inventory.rs`) and protects their anonymous volumes before it stops any.
+//!
+//! Containers are restarted on purpose. To keep them running, the engine would have to restart and give each container
+//! a second interface. Names, VIPs and ports would be unavailable for longer, and engine 28.5 refused the interfaces.
 
 mod advice;
 mod anonymous_volumes;

@@ -1,5 +1,7 @@
 //! Pure: records on each node the local volumes that it has written last, because tasks and services are
 //! deleted. A record ends with its volume or node.
+//!
+//! The node is recorded before the task is deleted. `simulation/volumes.rs` checks that a sole writer returns to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

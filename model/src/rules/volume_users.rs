@@ -1,6 +1,9 @@
 //! Pure: finds the current copy of a local volume, from the listed tasks and the nodes' records.
 //!
 //! Tasks of global services do not count: they have a volume on each node.
+//!
+//! Only `VolumeUsers::current` decides which copy is current, so that no advice to the user deletes the newest data.
+//! `manager/src/orchestrator/tests/maintenance.rs` checks this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

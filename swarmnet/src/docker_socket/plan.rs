@@ -1,4 +1,7 @@
 //! Pure: plans the steps that make both names lead to the right sockets.
+//!
+//! The address that swarmnet uses for the engine never leads to swarmnet itself. The tests check this for every state
+//! of the names.
 
 use std::fmt;
 

@@ -7,6 +7,10 @@
 //! ```
 //! The next daemon ends the standby before reading the plugin's journal. Answers of the standby:
 //! `swarmnet_agent::dataplane::standby`.
+//!
+//! While the daemon is down, systemd keeps the plugin, API and DNS sockets open. If the daemon cannot start, for
+//! example because of a mistyped option, the engine gets its socket back so that `docker` commands keep working. The
+//! next successful start takes over both the engine's socket and the plugin socket again.
 
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
 use std::io::{self, Read as _, Write as _};

@@ -4,6 +4,9 @@
 //!   begin ─► check the target ─► transfer ─► commit ─► the users start ─► their old containers are removed
 //!                                                            └─ none of them can ─► move back, without a copy
 //! ```
+//!
+//! A move changes the home of a volume in one write, after a pass has found no difference while no task was using the
+//! volume. A copy gets the volume's name only when it is complete.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -74,6 +74,7 @@ async fn a_move_that_is_reverted_keeps_every_row() {
             );
         } else if cluster.writer().is_none() {
             cluster.move_to("n1").await.unwrap();
+            cluster.settle().await;
         }
         assert_eq!(cluster.writer(), Some("n1"));
     })
