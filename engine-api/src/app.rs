@@ -21,10 +21,10 @@ use crate::error::ApiError;
 use crate::exposed_ports::ExposedPortCache;
 use crate::json::{RequestJson, Shape};
 use crate::limits::SHUTDOWN_GRACE;
-use crate::page_cache::PageCache;
 use crate::path::Path;
 use crate::query::Query;
 use crate::reply::Answer;
+use crate::swarmnet_routes::page::cache::PageCache;
 use crate::version::{self, ApiVersion, Versions};
 use crate::{body, json};
 

@@ -38,7 +38,6 @@ mod metrics;
 pub mod migrate;
 mod network_name;
 mod other_node;
-mod page_cache;
 mod passthrough;
 mod path;
 mod pattern;
@@ -51,7 +50,6 @@ mod stream;
 mod swarmnet_routes;
 pub mod task_api;
 mod tls_info;
-mod traffic_rates;
 mod version;
 
 pub use app::EngineConfig;

@@ -22,7 +22,7 @@ use crate::body::Body;
 use crate::control_plane::ControlPlane;
 use crate::engine::{Engine, EngineCheck};
 use crate::limits::{ACCEPT_RETRY, CONNECTIONS_MAX, HEAD_BYTES_MAX, SHUTDOWN_GRACE};
-use crate::page_cache::PageCache;
+use crate::swarmnet_routes::page::cache::PageCache;
 use crate::{client_stream, engine_version, reply, router};
 
 /// Serves the Docker Engine API on the listener until cancelled; returns when every connection has

@@ -6,16 +6,32 @@ use std::time::Duration;
 use swarmnet_model::{Call, CallError, IdSource, Reply, SentCall, Tables, Timestamp};
 use tokio::time::timeout;
 
-use super::decision::CallDecision;
 use super::{cluster, file_object, network, node, policy, service, volume};
 use crate::ids::OsIds;
 use crate::raft::RaftGroup;
-use crate::store::{CarriedOut, ProposeError, Refused, Store};
+use crate::store::{CarriedOut, Change, ProposeError, Refused, Store};
 
 /// Attempts before a call fails that loses each race against concurrent writes.
 const ATTEMPTS: u32 = 3;
 /// Longest wait for the end of a demotion before the node is removed; less than `CALL_TIMEOUT`.
 const DEMOTION_WAIT: Duration = Duration::from_secs(10);
+
+/// Changes that a call writes, and the reply to the caller after the write.
+#[derive(Debug, PartialEq)]
+pub(super) struct CallDecision {
+    pub(super) changes: Vec<Change>,
+    pub(super) reply: Reply,
+}
+
+impl CallDecision {
+    pub(super) fn done(change: Change) -> Self {
+        Self { changes: vec![change], reply: Reply::Done }
+    }
+
+    pub(super) fn created(change: Change, id: impl ToString) -> Self {
+        Self { changes: vec![change], reply: Reply::Created(id.to_string()) }
+    }
+}
 
 /// Carries out a call once, even if it is sent repeatedly; succeeds only on the leader.
 ///
@@ -131,7 +147,7 @@ pub(crate) fn changes_of(
     call: &Call,
     now: Timestamp,
     ids: &mut dyn IdSource,
-) -> Result<Vec<crate::store::Change>, CallError> {
+) -> Result<Vec<Change>, CallError> {
     decide(tables, call, now, ids).map(|decision| decision.changes)
 }
 
@@ -144,7 +160,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::store::{Change, Proposer, Transaction, apply};
+    use crate::store::{Proposer, Transaction, apply};
     use crate::world::{START, StillClock, World, spec};
 
     fn create(name: &str) -> SentCall {

@@ -9,7 +9,7 @@ use swarmnet_model::{
 };
 
 use crate::ca::{self, JoinToken};
-use crate::control::decision::CallDecision;
+use crate::control::call::CallDecision;
 use crate::encryption::autolock::UnlockKey;
 use crate::store::Change;
 

@@ -7,7 +7,7 @@ use swarmnet_model::{
     Tables, Timestamp, Version,
 };
 
-use crate::control::decision::CallDecision;
+use crate::control::call::CallDecision;
 use crate::store::Change;
 
 /// Creates a secret or config.

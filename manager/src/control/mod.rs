@@ -3,7 +3,6 @@
 mod attached;
 mod call;
 mod cluster;
-mod decision;
 mod file_object;
 mod file_references;
 mod floating;

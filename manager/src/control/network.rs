@@ -13,7 +13,7 @@ use swarmnet_model::{
 
 use super::{subnet, subnet6};
 use crate::allocator::vni;
-use crate::control::decision::CallDecision;
+use crate::control::call::CallDecision;
 use crate::store::Change;
 
 /// Driver option that sets the VXLAN identifier.

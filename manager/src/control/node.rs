@@ -4,7 +4,7 @@ use swarmnet_model::{
     Call, CallError, Code, Node, NodeId, NodeSpec, NodeState, Role, Tables, Version, compat,
 };
 
-use crate::control::decision::CallDecision;
+use crate::control::call::CallDecision;
 use crate::raft::{RaftView, Reachability};
 use crate::store::Change;
 use crate::volumes::volume_memory::note_removal;

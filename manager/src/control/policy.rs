@@ -11,7 +11,7 @@ use swarmnet_model::{
     Attachment, CallError, Cluster, Code, Feature, NetworkId, NodeId, Tables, Task, TaskState,
 };
 
-use super::decision::CallDecision;
+use super::call::CallDecision;
 use crate::store::Change;
 
 const ONLY_OVERLAYS: &str =

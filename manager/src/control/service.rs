@@ -13,7 +13,7 @@ use super::labels;
 use super::validate::check_spec;
 use crate::allocator::ports::Sharing;
 use crate::allocator::{own_ports, ports};
-use crate::control::decision::CallDecision;
+use crate::control::call::CallDecision;
 use crate::discovery::registry_logins::with_origin;
 use crate::store::Change;
 

@@ -13,7 +13,7 @@ use swarmnet_model::{
     Tables, Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
 };
 
-use super::decision::CallDecision;
+use super::call::CallDecision;
 use super::volume_pins;
 use crate::orchestrator::new_task;
 use crate::scheduler::{Scheduler, is_move_idle};

@@ -6,6 +6,7 @@
 //!   log lines ─► log ─┘
 //! ```
 
+pub(crate) mod cache;
 pub(crate) mod events;
 mod files;
 pub(crate) mod gate;
@@ -13,6 +14,7 @@ mod log;
 mod service;
 mod state;
 mod traffic;
+mod traffic_rates;
 mod wrong_passwords;
 
 use http::header::{HeaderValue, LOCATION};

@@ -12,11 +12,11 @@ use swarmnet_model::diagnostics::query::{Question, Traffic};
 use swarmnet_model::{NodeId, NodeState, Tables};
 use tokio::time::{Instant, timeout};
 
+use super::cache::LastTraffic;
+use super::traffic_rates::{Rates, Sample, rates};
 use crate::app::App;
 use crate::ask::ask;
-use crate::page_cache::LastTraffic;
 use crate::swarmnet_routes::policy::{collect, open_connections};
-use crate::traffic_rates::{Rates, Sample, rates};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Limit of questions to nodes: each question is a connection, and the leader has more work to do.

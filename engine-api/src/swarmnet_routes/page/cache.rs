@@ -9,7 +9,7 @@ use swarmnet_model::diagnostics::open_connections::OpenConnections;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::traffic_rates::{Rates, Sample};
+use super::traffic_rates::{Rates, Sample};
 
 #[derive(Default)]
 pub(crate) struct PageCache {
