@@ -51,8 +51,16 @@ pub(crate) fn take_constraints_along(lab: &Lab) {
     assert_contains(&plan, "would restart db.1 on node02");
     assert_eq!(sh(lab, "node02", "docker volume ls --quiet"), "");
 
-    let drain = lab.sh("master", "docker node update --availability drain node01").text();
-    let command = drain.lines().find_map(|line| line.split_once("To move both: ")).expect(&drain).1;
+    // The docker CLI does not print the warnings of this request.
+    let version = lab.docker("node inspect --format {{.Version.Index}} node01");
+    let url = format!("http://docker/nodes/node01/update?version={}", version.trim());
+    let spec = r#"{"Role": "worker", "Availability": "drain"}"#;
+    let drain = lab.ok(
+        "master",
+        &["curl", "--silent", "--unix-socket", "/run/swarmnet/docker.sock", "--json", spec, &url],
+    );
+    let command =
+        drain.split('"').find_map(|text| text.split_once("To move both: ")).expect(&drain).1;
     assert_contains(&sh(lab, "master", &command.replace("NODE", "node02")), "actual downtime");
     await_on(lab, "db", "node02");
     assert_contains(&lab.docker("service inspect --pretty db"), "node.hostname==node02");
