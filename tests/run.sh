@@ -211,7 +211,7 @@ unit() { # folder of a crate or an empty word, parts of names
     local crate=$1
     shift
     if [ -z "$crate" ]; then
-        stage "unit tests" cargo_test --lib --bins --test api -- ${1:+--include-ignored} "$@"
+        stage "unit tests" cargo_test --lib --bins --test api --test commands -- ${1:+--include-ignored} "$@"
     else
         [ -f "$crate/Cargo.toml" ] || refuse "P=$crate: name the folder of a crate, such as manager"
         stage "unit tests" "$CARGO" test --profile "$PROFILE" --manifest-path "$crate/Cargo.toml" --all-features \

@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use swarmnet_model::{CallError, Code};
+use swarmnet_volumes::coordinator::MoveError;
 
 /// Error that refuses a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -67,6 +68,12 @@ impl ApiError {
 impl From<CallError> for ApiError {
     fn from(error: CallError) -> Self {
         Self::new(status_of(error.code), error.to_string())
+    }
+}
+
+impl From<MoveError> for ApiError {
+    fn from(error: MoveError) -> Self {
+        Self::bad_request(error.to_string())
     }
 }
 

@@ -15,14 +15,13 @@ use swarmnet_model::{
     Call, CallError, Feature, NodeId, RelayShare, Reply, SecretText, Service, Tables, VolumeCall,
 };
 use swarmnet_volumes::coordinator::{
-    self, BUFFER_BYTES, ByteStream, Manager, MoveError, NodeError, Nodes, Swarm,
+    self, BUFFER_BYTES, ByteStream, Manager, NodeError, Nodes, Swarm,
 };
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::app::{App, Exchange};
-use crate::error::ApiError;
 use crate::other_node::{self, check_file_access, check_remote_access};
 use crate::reply::{self, Answer};
 use crate::stream::upgraded;
@@ -189,10 +188,4 @@ impl Nodes for App {
 
 fn node_error(error: impl ToString) -> NodeError {
     NodeError(error.to_string())
-}
-
-impl From<MoveError> for ApiError {
-    fn from(error: MoveError) -> Self {
-        Self::bad_request(error.to_string())
-    }
 }
