@@ -99,7 +99,11 @@ impl Cluster {
     }
 
     pub(crate) fn swarm(self: &Arc<Self>) -> Swarm {
-        Swarm { manager: self.clone(), nodes: self.clone(), cancel: Default::default() }
+        Swarm {
+            manager: self.clone(),
+            nodes: self.clone(),
+            cancel: self.faults.daemon_stop.lock().unwrap().clone(),
+        }
     }
 
     /// Returns the host on which the database runs.

@@ -1,4 +1,4 @@
-//! Interrupts a command at one of its steps: a request to the manager, to a node, or to a node's engine.
+//! Interrupts a command at one of its steps: a request to the manager, to a node, or a change in a node's engine.
 
 use std::future::pending;
 use std::sync::Mutex;
@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use tokio::sync::Notify;
 use tokio::time::{Instant, advance};
+use tokio_util::sync::CancellationToken;
 
 use crate::clock::TICK;
 
@@ -18,11 +19,20 @@ pub(crate) enum Fault {
     ResponseLost,
     /// The step is delayed until the lease has expired and the tasks have started again.
     Stall,
+    DaemonStops,
+    /// The user presses Ctrl-C.
+    ClientLeaves,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 4] =
-        [Self::Crash, Self::RequestLost, Self::ResponseLost, Self::Stall];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::Crash,
+        Self::RequestLost,
+        Self::ResponseLost,
+        Self::Stall,
+        Self::DaemonStops,
+        Self::ClientLeaves,
+    ];
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -35,6 +45,8 @@ pub(crate) struct Faults {
     planned: Mutex<Option<(Fault, usize)>>,
     stalled_until: Mutex<Option<Instant>>,
     pub(crate) crash: Notify,
+    pub(crate) client_left: Notify,
+    pub(crate) daemon_stop: Mutex<CancellationToken>,
 }
 
 impl Faults {
@@ -59,6 +71,14 @@ impl Faults {
             Some(Fault::Crash) => {
                 self.crash.notify_one();
                 pending().await
+            }
+            Some(Fault::DaemonStops) => {
+                std::mem::take(&mut *self.daemon_stop.lock().unwrap()).cancel();
+                Ok(work.await)
+            }
+            Some(Fault::ClientLeaves) => {
+                self.client_left.notify_waiters();
+                Ok(work.await)
             }
             Some(Fault::RequestLost) => Err(ConnectionLost),
             Some(Fault::ResponseLost) => {

@@ -1,4 +1,4 @@
-//! Interrupts each command at every step, in every way. Afterwards the database runs with all its rows, a
+//! Interrupts each command at every step, with each kind of fault. Afterwards the database runs with all its rows, a
 //! reported success is true, and the command can be repeated.
 
 use std::sync::Arc;
@@ -28,6 +28,8 @@ impl Interruption {
         let outcome = command.await;
         self.has_happened = !cluster.faults.cancel();
         println!("  {:?}", outcome.as_ref().map(drop).map_err(ToString::to_string));
+        let is_doomed = cluster.hosts.values().any(|host| host.state().rejects_tasks);
+        assert!(outcome.is_ok() || self.has_happened || is_doomed, "failed without a fault");
         cluster.settle().await;
         assert_eq!(cluster.tables().volume_records().moves, [], "a lock remains");
         outcome
@@ -50,6 +52,8 @@ async fn at_every_step(pin: Option<&str>, scenario: impl AsyncFn(Arc<Cluster>, &
 async fn a_move_onto_an_outdated_copy_keeps_every_row() {
     at_every_step(Some("n1"), async |cluster, interruption| {
         cluster.move_to("n2").await.unwrap();
+        let target = &cluster.hosts["n1"];
+        let outdated = rows(&target.mountpoint(VOLUME));
         let outcome = interruption.of(&cluster, cluster.move_to("n1")).await;
         if outcome.as_ref().is_err_and(|error| error.to_string().contains("stays on n2")) {
             assert_eq!(cluster.writer(), Some("n2"));
@@ -58,6 +62,10 @@ async fn a_move_onto_an_outdated_copy_keeps_every_row() {
             cluster.move_to("n1").await.unwrap();
         }
         assert_eq!(cluster.writer(), Some("n1"));
+        let copies = target.volume_names();
+        assert!(copies.iter().any(|name| rows(&target.mountpoint(name)) == outdated));
+        assert!(copies.iter().all(|name| !name.contains("incoming")), "{copies:?}");
+        assert!(rows(&cluster.hosts["n2"].mountpoint(VOLUME)).starts_with(&outdated));
     })
     .await;
 }
@@ -73,6 +81,8 @@ async fn a_move_that_is_reverted_keeps_every_row() {
                 "{error}"
             );
         } else if cluster.writer().is_none() {
+            // The move was committed, and its reversal was interrupted. The operator has to move back.
+            assert!(!error.to_string().starts_with("data stays on n1"), "{error}");
             cluster.move_to("n1").await.unwrap();
             cluster.settle().await;
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::{Context as _, anyhow, bail};
 use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::volume_move::{
     CopyReference, ExportRequest, FRAME_BYTES_MAX, MoveProgress, MoveRequest,
@@ -92,7 +92,7 @@ impl Cluster {
         let plan = coordinator::plan(&self.tables(), request)?;
         let (sender, lines) = mpsc::channel(LINES_MAX);
         let command = coordinator::move_volumes(self.swarm(), plan, sender);
-        self.run(async { tokio::join!(command, read_progress(lines)).1 }).await
+        self.serve(command, read_progress(lines)).await
     }
 
     /// Runs `volume export --stop`, and returns the archive.
@@ -101,7 +101,7 @@ impl Cluster {
         let node = coordinator::export_source(&self.tables(), &request)?;
         let (client, server) = duplex(FRAME_BYTES_MAX);
         let command = coordinator::export(self.swarm(), request, node, server);
-        let mut archive = self.run(async { tokio::join!(command, receive(client)).1 }).await?;
+        let mut archive = self.serve(command, receive(client)).await?;
         archive.extend(END_OF_ARCHIVE);
         Ok(archive)
     }
@@ -114,7 +114,23 @@ impl Cluster {
         Frame::Data(archive.to_vec()).write(&mut client).await?;
         Frame::Last(Ok(())).write(&mut client).await?;
         let command = coordinator::import(self.swarm(), request.volume, node, server);
-        self.run(async { tokio::join!(command, receive(client)).1 }).await.map(drop)
+        self.serve(command, receive(client)).await.map(drop)
+    }
+
+    /// Runs a command in the daemon beside its client, and returns the outcome that the client sees.
+    async fn serve<T>(
+        &self,
+        command: impl Future,
+        client: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        let client = async {
+            tokio::select! {
+                biased;
+                () = self.faults.client_left.notified() => bail!("interrupted"),
+                outcome = client => outcome,
+            }
+        };
+        self.run(async { tokio::join!(command, client).1 }).await
     }
 
     pub(crate) async fn prune(self: &Arc<Self>) -> anyhow::Result<()> {
@@ -131,7 +147,7 @@ impl Cluster {
 
 async fn read_progress(mut lines: mpsc::Receiver<MoveProgress>) -> anyhow::Result<()> {
     loop {
-        match lines.recv().await.expect("a move reports its end") {
+        match lines.recv().await.context("the daemon has stopped")? {
             MoveProgress::Done => return Ok(()),
             MoveProgress::Failed(reason) => bail!(reason),
             MoveProgress::Step(_) | MoveProgress::Planned { .. } | MoveProgress::Sent { .. } => {}
