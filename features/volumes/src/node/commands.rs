@@ -22,11 +22,10 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::backup::{export, import};
 use super::baseline::Baseline;
-use super::export::export;
 use super::handle::Handle;
 use super::host::{Engine, Preflight};
-use super::import::import;
 use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
 use super::send::send;
 use super::signature::Digester;

@@ -2,16 +2,13 @@
 //!
 //! The blocks that end an archive are left to the command, which writes them only after a complete export.
 
-use std::io::{self, BufWriter, Read as _, Write};
-use std::os::unix::net::UnixStream;
+use std::io::{self, Read as _, Write};
 use std::path::Path;
 
 use nix::libc::{S_IFBLK, S_IFCHR, S_IFIFO, major, minor};
-use swarmnet_model::volume_move::FRAME_BYTES_MAX;
 use tar::{Builder, EntryType, Header};
 
 use super::archive::TAR_BLOCK_BYTES;
-use super::frames::FrameWriter;
 use super::handle::{Attributes, Handle};
 use super::walk::{Entry, Kind, ROOT, walk};
 
@@ -19,12 +16,6 @@ use super::walk::{Entry, Kind, ROOT, walk};
 pub(super) const XATTR_PREFIX: &str = "SCHILY.xattr.";
 /// Start of a pax comment that repeats these attributes as JSON: the library cannot read a value with a newline.
 pub(super) const XATTR_COMMENT: &str = "swarmnet.xattrs=";
-
-pub(super) fn export(root: &Handle, stream: &UnixStream) -> io::Result<()> {
-    let mut output = BufWriter::with_capacity(FRAME_BYTES_MAX, FrameWriter(stream));
-    let written = write_archive(root, &mut output);
-    output.into_inner()?.finish(written)
-}
 
 pub(super) fn write_archive(root: &Handle, output: &mut impl Write) -> io::Result<()> {
     walk(root, |entry| write_entry(entry, output))

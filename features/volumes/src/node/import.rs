@@ -3,33 +3,23 @@
 
 use std::cell::Cell;
 use std::ffi::OsStr;
-use std::io::{self, BufReader, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::net::UnixStream;
 use std::path::{Component, Path, PathBuf};
 
 use nix::libc::{S_IFCHR, S_IFIFO};
-use swarmnet_model::volume_move::FRAME_BYTES_MAX;
 use tar::{Archive, Entry, EntryType};
 
 use super::archive::{Budgeted, Change, ENTRY_BYTES_MAX, TAR_BLOCK_BYTES};
 use super::export::{XATTR_COMMENT, XATTR_PREFIX};
-use super::frames::{FrameReader, FrameWriter};
 use super::handle::{Attributes, Handle, PERMISSION_BITS, Time, about, is_local_attribute};
-use super::receive::{apply, resolve, sync};
+use super::receive::{apply, resolve};
 use super::walk::{BLOCK_BYTES, Kind, ROOT, ZEROS};
 
 const UNREADABLE_RECORD: &str =
     "has an attribute that cannot be read: create the archive without --acls and --xattrs";
 /// Mode of a directory that the archive only implies.
 const DIRECTORY_MODE: u32 = 0o755;
-
-pub(super) fn import(root: &Handle, stream: &UnixStream) -> io::Result<()> {
-    let input = FrameReader::new(BufReader::with_capacity(FRAME_BYTES_MAX, stream));
-    FrameWriter(stream).finish(extract(root, input).and_then(|()| sync(root)))?;
-    // Closing a socket with unread data would discard the outcome.
-    io::copy(&mut &*stream, &mut io::sink()).map(drop)
-}
 
 pub(super) fn extract(root: &Handle, mut input: impl Read) -> io::Result<()> {
     let budget = Cell::new(ENTRY_BYTES_MAX);

@@ -6,6 +6,7 @@
 //! ```
 
 mod archive;
+mod backup;
 #[cfg(test)]
 mod backup_tests;
 mod baseline;
