@@ -9,10 +9,10 @@ use std::process::Command;
 use super::archive::TAR_BLOCK_BYTES;
 use super::export::write_archive;
 use super::handle::Handle;
-use super::import::extract;
+use super::import::{ImportOptions, extract};
 use super::tests::{directories, tree};
 
-fn fill(root: &Path) {
+pub(super) fn fill(root: &Path) {
     let long = root.join("n".repeat(200));
     fs::create_dir(&long).unwrap();
     fs::write(root.join("table"), [vec![0; 100_000], vec![7; 70_001]].concat()).unwrap();
@@ -23,19 +23,19 @@ fn fill(root: &Path) {
     xattr::set(root.join("table"), "user.note", b"text").unwrap();
 }
 
-fn exported(root: &Path) -> Vec<u8> {
+pub(super) fn exported(root: &Path) -> Vec<u8> {
     let mut archive = Vec::new();
-    write_archive(&Handle::root(root).unwrap(), &mut archive).unwrap();
+    write_archive(&Handle::root(root).unwrap(), &mut archive, (0, 0)).unwrap();
     archive.extend([0; 2 * TAR_BLOCK_BYTES]);
     archive
 }
 
-fn import(root: &Path, archive: &[u8]) -> io::Result<()> {
-    extract(&Handle::root(root).unwrap(), archive)
+pub(super) fn import(root: &Path, archive: &[u8]) -> io::Result<Vec<String>> {
+    extract(&Handle::root(root).unwrap(), archive, ImportOptions::default())
 }
 
 #[expect(clippy::disallowed_methods, reason = "GNU tar is the oracle")]
-fn tar(directory: &Path, arguments: &[&str]) -> Vec<u8> {
+pub(super) fn tar(directory: &Path, arguments: &[&str]) -> Vec<u8> {
     let output = Command::new("tar").current_dir(directory).args(arguments).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
     output.stdout

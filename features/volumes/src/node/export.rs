@@ -2,33 +2,68 @@
 //!
 //! The blocks that end an archive are left to the command, which writes them only after a complete export.
 
-use std::io::{self, Read as _, Write};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use nix::libc::{S_IFBLK, S_IFCHR, S_IFIFO, major, minor};
 use tar::{Builder, EntryType, Header};
 
 use super::archive::TAR_BLOCK_BYTES;
-use super::handle::{Attributes, Handle};
+use super::handle::Handle;
+use super::pax;
+use super::sparse::DataMap;
 use super::walk::{Entry, Kind, ROOT, walk};
 
-/// Start of the pax records with extended attributes, including ACLs.
-pub(super) const XATTR_PREFIX: &str = "SCHILY.xattr.";
-/// Start of a pax comment that repeats these attributes as JSON: the library cannot read a value with a newline.
-pub(super) const XATTR_COMMENT: &str = "swarmnet.xattrs=";
+/// Name of the first entry, by which an import recognizes an export: tar programs write `./`.
+pub(super) const ROOT_NAME: &[u8] = b".";
+const LONG_NAME_ENTRY: &[u8] = b"././@LongLink";
 
-pub(super) fn write_archive(root: &Handle, output: &mut impl Write) -> io::Result<()> {
-    walk(root, |entry| write_entry(entry, output))
+/// `root_ids` are the host ids of root in the containers of this node's engine.
+pub(super) fn write_archive(
+    root: &Handle,
+    output: &mut impl Write,
+    root_ids: (u32, u32),
+) -> io::Result<()> {
+    let mut root_ids = (root_ids != (0, 0)).then_some(root_ids);
+    walk(root, |entry| write_entry(entry, root_ids.take(), output))
 }
 
-fn write_entry(entry: &Entry<'_>, output: &mut impl Write) -> io::Result<()> {
+fn write_entry(
+    entry: &Entry<'_>,
+    root_ids: Option<(u32, u32)>,
+    output: &mut impl Write,
+) -> io::Result<()> {
     let Some(kind) = entry_type(&entry.kind) else { return Ok(()) };
-    output.write_all(&headers(entry, kind)?)?;
+    let (extensions, mut header) = headers(entry, kind, root_ids)?;
+    output.write_all(&extensions)?;
     if entry.kind == Kind::File {
+        return write_file(entry.handle, header, output);
+    }
+    header.set_cksum();
+    output.write_all(header.as_bytes())
+}
+
+fn write_file(handle: &Handle, mut header: Header, output: &mut impl Write) -> io::Result<()> {
+    let mut file = handle.content(false)?;
+    let map = DataMap::of_file(&file, handle.metadata.len())?;
+    let mut map_blocks = Vec::new();
+    if map.data_bytes() < map.end()
+        && let Some(fields) = header.as_gnu_mut()
+    {
+        map_blocks = map.write_gnu(fields);
+        header.set_entry_type(EntryType::GNUSparse);
+    }
+    header.set_size(map.data_bytes());
+    header.set_cksum();
+    output.write_all(header.as_bytes())?;
+    output.write_all(&map_blocks)?;
+    for region in map.0 {
         // The header has the size. A file that a writer shortens meanwhile is filled up with zeros, as tar does.
-        let size = entry.handle.metadata.len();
-        let content = entry.handle.content(false)?.take(size).chain(io::repeat(0));
-        io::copy(&mut content.take(size.next_multiple_of(TAR_BLOCK_BYTES as u64)), output)?;
+        let length = region.end - region.start;
+        file.seek(SeekFrom::Start(region.start))?;
+        let content = (&file).take(length).chain(io::repeat(0));
+        io::copy(&mut content.take(length.next_multiple_of(TAR_BLOCK_BYTES as u64)), output)?;
     }
     Ok(())
 }
@@ -47,10 +82,15 @@ fn entry_type(kind: &Kind) -> Option<EntryType> {
     })
 }
 
-fn headers(entry: &Entry<'_>, kind: EntryType) -> io::Result<Vec<u8>> {
+/// Returns the blocks before the header, and the header without its checksum.
+fn headers(
+    entry: &Entry<'_>,
+    kind: EntryType,
+    root_ids: Option<(u32, u32)>,
+) -> io::Result<(Vec<u8>, Header)> {
     let attributes = entry.handle.attributes()?;
     let mut builder = Builder::new(Vec::new());
-    let records = pax_records(&attributes)?;
+    let records = pax::records(&attributes, root_ids)?;
     builder.append_pax_extensions(
         records.iter().map(|(key, value)| (key.as_str(), value.as_slice())),
     )?;
@@ -61,44 +101,45 @@ fn headers(entry: &Entry<'_>, kind: EntryType) -> io::Result<Vec<u8>> {
     header.set_uid(attributes.owner.0.into());
     header.set_gid(attributes.owner.1.into());
     header.set_mtime(attributes.modified.0.try_into().unwrap_or_default());
-    header.set_size(if kind.is_file() { entry.handle.metadata.len() } else { 0 });
-    let path = archive_path(entry.path);
-    match &entry.kind {
-        // The library would normalize a target that fits into the header.
-        Kind::Symlink(target)
-            if header.set_link_name_literal(target.as_encoded_bytes()).is_ok() =>
-        {
-            builder.append_data(&mut header, path, io::empty())?
-        }
-        Kind::Symlink(target) => builder.append_link(&mut header, path, target)?,
-        Kind::HardLink(first) => {
-            builder.append_link(&mut header, path, archive_path(first.as_ref()))?
-        }
+    header.set_size(0);
+    let link = match &entry.kind {
+        Kind::Symlink(target) => target.as_bytes(),
+        Kind::HardLink(first) => archive_name(first.as_ref()),
         Kind::Special { device, .. } => {
             header.set_device_major(major(*device))?;
             header.set_device_minor(minor(*device))?;
-            builder.append_data(&mut header, path, io::empty())?;
+            &[]
         }
-        Kind::Directory | Kind::File => builder.append_data(&mut header, path, io::empty())?,
-    }
-    Ok(std::mem::take(builder.get_mut()))
+        Kind::Directory | Kind::File => &[],
+    };
+    let fields = header.as_old_mut();
+    set_name(&mut builder, EntryType::GNULongLink, &mut fields.linkname, link)?;
+    set_name(&mut builder, EntryType::GNULongName, &mut fields.name, archive_name(entry.path))?;
+    Ok((std::mem::take(builder.get_mut()), header))
 }
 
-fn pax_records(attributes: &Attributes) -> io::Result<Vec<(String, Vec<u8>)>> {
-    let (seconds, nanoseconds) = attributes.modified;
-    let mut records =
-        vec![("mtime".to_owned(), format!("{seconds}.{nanoseconds:09}").into_bytes())];
-    if !attributes.extended.is_empty() {
-        let comment = format!("{XATTR_COMMENT}{}", serde_json::to_string(&attributes.extended)?);
-        records.push(("comment".to_owned(), comment.into_bytes()));
+/// Stores a name byte for byte, which the library does not. A long name gets an entry of its own.
+fn set_name(
+    builder: &mut Builder<Vec<u8>>,
+    kind: EntryType,
+    field: &mut [u8],
+    name: &[u8],
+) -> io::Result<()> {
+    let length = name.len().min(field.len());
+    field[..length].copy_from_slice(&name[..length]);
+    if length == name.len() {
+        return Ok(());
     }
-    for (name, value) in &attributes.extended {
-        records.push((format!("{XATTR_PREFIX}{}", name.display()), value.clone()));
-    }
-    Ok(records)
+    let data = [name, b"\0"].concat();
+    let mut header = Header::new_gnu();
+    header.as_old_mut().name[..LONG_NAME_ENTRY.len()].copy_from_slice(LONG_NAME_ENTRY);
+    header.set_entry_type(kind);
+    header.set_size(data.len() as u64);
+    header.set_cksum();
+    builder.append(&header, data.as_slice())
 }
 
-fn archive_path(path: &Path) -> &Path {
-    let inside = path.strip_prefix(ROOT).unwrap_or(path);
-    if inside.as_os_str().is_empty() { Path::new(".") } else { inside }
+fn archive_name(path: &Path) -> &[u8] {
+    let inside = path.strip_prefix(ROOT).unwrap_or(path).as_os_str();
+    if inside.is_empty() { ROOT_NAME } else { inside.as_bytes() }
 }

@@ -5,20 +5,28 @@
 //!                ─── archive ───►                      Then the copy gets the volume's name, by one rename.
 //! ```
 
+mod acl;
 mod archive;
 mod backup;
 #[cfg(test)]
 mod backup_tests;
 mod baseline;
 mod commands;
+mod compression;
 mod export;
 mod frames;
 mod handle;
 mod host;
 mod import;
+mod notes;
+mod owners;
+mod pax;
 mod receive;
 mod send;
 mod signature;
+mod sparse;
+mod tar_header;
+mod tar_reader;
 #[cfg(test)]
 mod tests;
 mod walk;

@@ -20,7 +20,7 @@ pub(super) const ROOT: &str = "_data";
 pub(super) const BLOCK_BYTES: usize = 32 << 10;
 pub(super) static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
 /// Levels of directories; each holds a file descriptor and a stack frame.
-const DEPTH_MAX: usize = 256;
+pub(super) const DEPTH_MAX: usize = 256;
 /// Bytes of the names in open directories, and of the paths of files whose further hard links are still to come.
 const NAMES_BYTES_MAX: usize = 512 << 20;
 const BYTES_PER_NAME: usize = 64;
