@@ -13,6 +13,8 @@ mod backup_tests;
 mod baseline;
 mod commands;
 mod compression;
+#[cfg(test)]
+mod dialect_tests;
 mod export;
 mod frames;
 mod handle;
@@ -22,6 +24,8 @@ mod notes;
 mod owners;
 mod pax;
 mod receive;
+#[cfg(test)]
+mod round_trip_tests;
 mod send;
 mod signature;
 mod sparse;
