@@ -46,3 +46,4 @@ mod world;
 
 pub use dispatcher::absences::NodeProbe;
 pub use manager::{Manager, ManagerConfig, ManagerError};
+pub use volumes::volume_memory::records_after_restore;

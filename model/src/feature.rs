@@ -89,6 +89,7 @@ features! {
     VolumeMaintenance: 25, "0.3", AllNodes, false, "export, import and prune of volumes, and checked moves";
     SecurityOptions:  26, "0.3", TaskNode, false, "labels for security options";
     SecretVariables:  27, "0.3", TaskNode, false, "secrets in environment variables";
+    VolumeRestores:   28, "0.4", AllNodes, false, "imports with --replace or --strip-components";
 }
 
 #[cfg(test)]

@@ -18,6 +18,10 @@ pub const SIGNATURE_LINE_BYTES_MAX: u64 = 1 << 20;
 /// An export or import travels in frames, each after its length in four bytes. The last frame has this bit in its
 /// length, and contains a [`StreamOutcome`] as JSON. A stream without it is broken.
 pub const LAST_FRAME: u32 = 1 << 31;
+/// Bit of a frame with a line for the user. Only a receiver that has asked for such frames gets them.
+pub const NOTE_FRAME: u32 = 1 << 30;
+/// Two empty blocks, which follow only a complete export. An import refuses an archive without them.
+pub const END_OF_ARCHIVE: [u8; 1_024] = [0; 1_024];
 pub const FRAME_BYTES_MAX: usize = 256 << 10;
 
 pub type StreamOutcome = Result<(), String>;
@@ -109,7 +113,19 @@ pub enum VolumePass {
     Receive(PassRequest),
     /// Writes a tar archive of the named volume, without the blocks that end it.
     Export(String),
-    Import(IncomingCopy),
+    /// Like `Export`, but first writes the whole archive to the node's disk. Meanwhile it sends only empty frames.
+    Spool(String),
+    Import(ImportPass),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportPass {
+    #[serde(flatten)]
+    pub copy: IncomingCopy,
+    #[serde(default)]
+    pub strip_components: u32,
+    #[serde(default)]
+    pub wants_notes: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,6 +179,20 @@ pub struct VolumeFacts {
     pub fingerprint: u64,
     /// User and group id of root in the node's containers.
     pub root: (u32, u32),
+    /// Running containers of tasks that mount the volume, whatever the managers know about them.
+    pub containers: Vec<TaskContainer>,
+    /// Space that the volume's disk can spare; 0 from a version that cannot spool.
+    pub spare_bytes: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TaskContainer {
+    pub name: String,
+    pub task_id: String,
+    pub is_writer: bool,
+    /// Paths in the container at which a volume with a generated name has files.
+    pub anonymous_data: Vec<String>,
 }
 
 /// Body of `POST /swarm/volumes/move`. Nodes have their host names or ids.
@@ -181,6 +211,8 @@ pub struct MoveRequest {
     pub update_constraint: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub discard_anonymous_volumes: bool,
 }
 
 /// Body of `POST /swarm/volumes/export`.
@@ -190,9 +222,25 @@ pub struct ExportRequest {
     pub volume: String,
     pub from: Option<String>,
     pub stop: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub discard_anonymous_volumes: bool,
 }
 
-/// Body of `POST /swarm/volumes/import`, `choose` and `prune`.
+/// Body of `POST /swarm/volumes/import`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+pub struct ImportRequest {
+    pub volume: String,
+    pub node: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replace: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strip_components: Option<u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub discard_anonymous_volumes: bool,
+}
+
+/// Body of `POST /swarm/volumes/choose` and `prune`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct CopyReference {

@@ -436,6 +436,7 @@ fn writers(view: &NodeView) -> Vec<v1::VolumeWriter> {
             volume,
             task_id: task.id.to_string(),
             created_at: task.logical_time().0,
+            is_live: task.is_live(),
         };
         local_volumes::written_by(task).filter(|name| name.len() <= 255).map(writer)
     });

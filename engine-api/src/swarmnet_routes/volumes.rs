@@ -90,8 +90,11 @@ pub(crate) async fn export(mut x: Exchange) -> Answer {
     let request = x.typed_body().await?;
     let node = coordinator::export_source(&*x.app.tables().await?, &request)?;
     check_file_access(&x.app, &node)?;
+    let wants_notes = x.query.is_on("notes");
     let swarm = swarm(&x.app);
-    upgraded(x, move |client| coordinator::export(swarm, request, node, TokioIo::new(client)))
+    upgraded(x, move |client| {
+        coordinator::export(swarm, request, node, TokioIo::new(client), wants_notes)
+    })
 }
 
 pub(crate) async fn import(mut x: Exchange) -> Answer {
@@ -99,10 +102,11 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
     let tables = x.app.tables().await?;
     let node = coordinator::import_target(&tables, &request)?;
     check_file_access(&x.app, &node)?;
-    coordinator::check_no_writer(&tables, &request.volume, &node)?;
+    let plan = coordinator::plan_import(&tables, &request, &node)?;
+    let wants_notes = x.query.is_on("notes");
     let swarm = swarm(&x.app);
     upgraded(x, move |client| {
-        coordinator::import(swarm, request.volume, node, TokioIo::new(client))
+        coordinator::import(swarm, request, plan, TokioIo::new(client), wants_notes)
     })
 }
 

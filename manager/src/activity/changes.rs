@@ -24,7 +24,7 @@ impl Record {
         if after.version <= self.version {
             return false;
         }
-        let mut entries = moved_volumes(before, after);
+        let mut entries = super::volumes::entries(before, after, self.version);
         for MapDifference { old, new, .. } in differences(&before.nodes, &after.nodes) {
             if new.map_or(before.version >= self.version, |node| node.version > self.version) {
                 entries.extend(of_node(old.map(AsRef::as_ref), new.map(AsRef::as_ref), now));
@@ -155,27 +155,6 @@ fn of_service(old: Option<&Service>, new: Option<&Service>, now: Timestamp) -> V
             }
         };
         entries.push(entry(new.updated_at, &text));
-    }
-    entries
-}
-
-fn moved_volumes(before: &Tables, after: &Tables) -> Vec<HistoryEntry> {
-    let old = &before.volume_records().outdated;
-    let new = &after.volume_records().outdated;
-    if old == new {
-        return Vec::new();
-    }
-    let known: BTreeSet<_> = old.iter().map(|copy| (&copy.volume, copy.since)).collect();
-    let host = |id| after.nodes.get(id).map_or("a removed node", |node| node.hostname());
-    let mut entries = Vec::new();
-    for copy in new.iter().filter(|copy| !known.contains(&(&copy.volume, copy.since))) {
-        let what = format!(
-            "volume {} moved from {} to {}",
-            copy.volume,
-            host(&copy.node),
-            host(&copy.successor)
-        );
-        entries.push(HistoryEntry::new(copy.since, EntryKind::Volume, &copy.volume, &what));
     }
     entries
 }

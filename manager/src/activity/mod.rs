@@ -3,6 +3,7 @@
 //! The record is no part of the Raft log: it adds no writes there, and older managers need not know it.
 
 mod changes;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;

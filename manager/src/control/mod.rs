@@ -17,6 +17,7 @@ mod subnet;
 mod subnet6;
 mod validate;
 mod volume;
+pub(crate) mod volume_consent;
 mod volume_pins;
 
 pub use attached::attached;

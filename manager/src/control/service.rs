@@ -9,8 +9,8 @@ use swarmnet_model::{
 };
 
 use super::file_references::check_existence;
-use super::labels;
 use super::validate::check_spec;
+use super::{labels, volume_consent};
 use crate::allocator::ports::Sharing;
 use crate::allocator::{own_ports, ports};
 use crate::control::call::CallDecision;
@@ -48,7 +48,10 @@ pub(super) fn create(
         // Empty: the write itself fills in the newest revisions.
         revisions: FileRevisions::default(),
     };
-    Ok(CallDecision::created(Change::CreateService(Box::new(service)), id))
+    let consent = volume_consent::of_constraints(tables, &service);
+    let mut decision = CallDecision::created(Change::CreateService(Box::new(service)), id);
+    decision.changes.extend(consent);
+    Ok(decision)
 }
 
 /// Updates the spec of a service. The same write clears the update status, so that no client takes
@@ -93,7 +96,10 @@ pub(super) fn update(
     service.registry.current = credentials;
     let is_forced = spec.task.force_update > present.spec.task.force_update;
     renew_job(&mut service, &present.spec, is_forced, now);
-    Ok(write(service))
+    let consent = volume_consent::of_constraints(tables, &service);
+    let mut decision = write(service);
+    decision.changes.extend(consent);
+    Ok(decision)
 }
 
 /// Swaps the present spec with the previous spec.

@@ -6,19 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::limits::{VOLUME_MOVES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::local_volumes::{self, Affinity};
-use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser};
+use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser, unfinished_writers};
 use swarmnet_model::rules::volume_warnings::constraint_removal;
 use swarmnet_model::{
-    CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState, Reply, Service,
-    Tables, Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
+    Availability, CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState,
+    Reply, Service, Tables, Task, Timestamp, VolumeCall, VolumeMove, VolumeRecords,
 };
 
 use super::call::CallDecision;
-use super::volume_pins;
+use super::{volume_consent, volume_pins};
 use crate::orchestrator::new_task;
 use crate::scheduler::{Scheduler, is_move_idle};
 use crate::store::Change;
-use crate::volumes::volume_memory::record_home;
+use crate::volumes::volume_memory::{orphan, record_home};
 
 pub(super) fn decide(
     tables: &Tables,
@@ -38,28 +38,26 @@ pub(super) fn decide(
         VolumeCall::Lock { volume, node } => {
             let volumes = [volume.clone()].into();
             check_free(tables, &volumes)?;
-            let id = MoveId::generate(ids);
-            reply = Reply::Created(id.to_string());
-            records.moves.push(VolumeMove {
-                id,
-                volumes,
-                from: node.clone(),
-                to: node.clone(),
-                phase: MovePhase::Copying,
-                renewed_at: now,
-            });
+            let lock = begin(volumes, [node, node], now, ids);
+            reply = Reply::Created(lock.id.to_string());
+            records.moves.push(lock);
         }
         VolumeCall::Choose { volume, node } => {
-            changes = choose(tables, &mut records, volume, node, now)?
+            // The caller holds the lock for this node.
+            if records.move_of(volume).is_some_and(|lock| !lock.is_lock() || lock.to != *node) {
+                return Err(locked(volume));
+            }
+            changes = choose(tables, &mut records, volume, node, "accepted", now)?;
         }
+        VolumeCall::Import { lock, node } => {
+            for volume in find(&mut records, lock)?.volumes.clone() {
+                changes.extend(choose(tables, &mut records, &volume, node, "imported", now)?);
+            }
+        }
+        VolumeCall::Report { volume, text } => records.note_event(now, volume, text.clone()),
         VolumeCall::Begin { volume, from, to } => {
-            let volumes = volumes_to_move(tables, volume, from, to)?;
-            let id = MoveId::generate(ids);
-            let from = from.clone();
-            let to = to.clone();
-            reply = Reply::Created(id.to_string());
-            let begun =
-                VolumeMove { id, volumes, from, to, phase: MovePhase::Copying, renewed_at: now };
+            let begun = begin(volumes_to_move(tables, volume, from, to)?, [from, to], now, ids);
+            reply = Reply::Created(begun.id.to_string());
             check(tables, &begun, moves_pins)?;
             records.moves.push(begun);
         }
@@ -80,14 +78,32 @@ pub(super) fn decide(
         VolumeCall::Commit(id) => changes = commit(tables, &mut records, id, moves_pins, now)?,
         VolumeCall::Abort(id) => records.moves.retain(|record| record.id != *id),
         VolumeCall::AcceptLoss { volume } => {
-            if !records.is_in_doubt(volume) {
-                return Err(CallError::not_found("lost volume", volume));
-            }
-            records.accept(volume);
+            volume_consent::accept_loss(tables, &mut records, volume)?;
+            records.note_event(now, volume, format!("loss of volume {volume} accepted"));
         }
     }
     changes.extend(Change::put_volume_records(tables, records));
     Ok(CallDecision { changes, reply })
+}
+
+fn begin(
+    volumes: BTreeSet<String>,
+    [from, to]: [&NodeId; 2],
+    now: Timestamp,
+    ids: &mut dyn IdSource,
+) -> VolumeMove {
+    VolumeMove {
+        id: MoveId::generate(ids),
+        volumes,
+        from: from.clone(),
+        to: to.clone(),
+        phase: MovePhase::Copying,
+        renewed_at: now,
+    }
+}
+
+fn locked(volume: &str) -> CallError {
+    refused(format!("another `swarmnet volume` command is working on volume {volume}"))
 }
 
 fn refused(message: String) -> CallError {
@@ -149,11 +165,7 @@ fn check_free(tables: &Tables, volumes: &BTreeSet<String>) -> Result<(), CallErr
     let records = tables.volume_records();
     for name in volumes {
         match records.move_of(name) {
-            Some(record) if record.is_lock() => {
-                return Err(refused(format!(
-                    "another `swarmnet volume` command is working on volume {name}"
-                )));
-            }
+            Some(record) if record.is_lock() => return Err(locked(name)),
             Some(_) => return Err(refused(format!("volume {name} is already being moved"))),
             None => {}
         }
@@ -168,14 +180,24 @@ fn check_free(tables: &Tables, volumes: &BTreeSet<String>) -> Result<(), CallErr
 
 /// Checks that the users of a locked volume would return to it after a stop.
 fn check_stoppable(tables: &Tables, lock: &VolumeMove) -> Result<(), CallError> {
-    let users = ServiceVolumes::of(tables).users_of_move(lock);
-    match users.iter().find(|user| reason_to_stay(tables, user).is_some()) {
-        Some(user) => Err(refused(format!(
-            "service {} is not bound to its volume: stop it yourself",
-            user.service.spec.name
-        ))),
-        None => Ok(()),
+    let node = ready_node(tables, &lock.from)?;
+    let host = node.hostname();
+    for user in ServiceVolumes::of(tables).users_of_move(lock) {
+        let spec = &user.service.spec;
+        let problem = if !user.task.is_live() || user.task.node_id.is_none() {
+            continue;
+        } else if reason_to_stay(tables, &user).is_some() {
+            "is not bound to its volume".to_owned()
+        } else if node.spec.availability != Availability::Active {
+            format!("could not start again, because {host} is not active")
+        } else if !spec.task.placement.selector().may_match(node) {
+            format!("could not start again, because its constraints exclude {host}")
+        } else {
+            continue;
+        };
+        return Err(refused(format!("service {} {problem}: stop it yourself", spec.name)));
     }
+    Ok(())
 }
 
 /// Checks that all users of the volumes can follow them, and find nobody else there.
@@ -199,6 +221,10 @@ fn check(tables: &Tables, moved: &VolumeMove, moves_pins: bool) -> Result<(), Ca
             .any(|copy| copy.volume == *name && copy.node == target.id)
         {
             Some(format!("{host} may have the better copy: see `swarmnet status`"))
+        } else if tables.volume_records().held.contains_key(name) {
+            Some(format!(
+                "its current copy is unknown. Choose one with `swarmnet volume accept {name} NODE`"
+            ))
         } else if target.has_shared_volume(name) {
             Some(format!("{host} has a volume of this name on shared storage"))
         } else if let Some(user) = all.users_on(name, target).find(is_other_user)
@@ -272,6 +298,9 @@ fn reason_to_stay(tables: &Tables, user: &VolumeUser<'_>) -> Option<String> {
 
 /// Records the source for volumes without a last writer: after an abort, the target may have a copy, too.
 fn keep_source_home(tables: &Tables, moved: &VolumeMove, now: Timestamp) -> Vec<Change> {
+    if moved.is_lock() {
+        return Vec::new();
+    }
     let is_unrecorded =
         |name: &&String| tables.nodes.values().all(|node| !node.volume_uses.contains_key(*name));
     record_home(
@@ -300,7 +329,17 @@ fn commit(
     }
     let at = tables.logical_time(now);
     records.moves.retain(|record| record.id != *id);
-    moved.volumes.iter().for_each(|name| records.outdate(name, [&moved.from, &moved.to], at));
+    let source = ready_node(tables, &moved.from)?.hostname();
+    for name in &moved.volumes {
+        records.outdate(name, [&moved.from, &moved.to], at);
+        records.consents.retain(|consent| consent.volume != *name);
+        records.note_former_home(name, source);
+        records.note_event(
+            now,
+            name,
+            format!("volume {name} moved from {source} to {}", target.hostname()),
+        );
+    }
     records.left.retain(|copy| copy.node != moved.from || !moved.volumes.contains(&copy.volume));
     let mut changes = record_home(tables, &moved.volumes, &moved.to, at);
     if moves_pins {
@@ -314,28 +353,42 @@ fn commit(
     Ok(changes)
 }
 
+/// Makes the copy of a node the current one. `action` describes this in the history.
 fn choose(
     tables: &Tables,
     records: &mut VolumeRecords,
     volume: &str,
     node: &NodeId,
+    action: &str,
     now: Timestamp,
 ) -> Result<Vec<Change>, CallError> {
     let chosen = ready_node(tables, node)?;
     if !chosen.has_volume(volume) {
         return Err(refused(format!("{} has no volume {volume}", chosen.hostname())));
     }
-    // The caller holds the lock for this node.
-    if records.move_of(volume).is_some_and(|record| !record.is_lock() || record.to != *node) {
-        return Err(refused(format!(
-            "another `swarmnet volume` command is working on volume {volume}"
-        )));
-    }
     let at = tables.logical_time(now);
+    let mut changes = record_home(tables, &[volume.to_owned()].into(), node, at);
     records.outdated.retain(|copy| copy.volume != volume || copy.node != *node);
-    for other in ServiceVolumes::of(tables).replaced_by(volume, chosen).map_err(refused)? {
+    for other in ServiceVolumes::of(tables).replaced_by(volume, chosen) {
+        for task in unfinished_writers(tables, volume, &other.id) {
+            if !tables.is_lost(task) {
+                return Err(refused(format!(
+                    "task {} writes volume {volume} on {}. Stop it first, and wait for its end: docker service scale {}=0",
+                    task.name(),
+                    other.hostname(),
+                    task.service_name
+                )));
+            }
+            changes.push(orphan(
+                task,
+                "another node has the current copy of this task's volume",
+                now,
+            ));
+        }
         records.outdate(volume, [&other.id, node], at);
     }
     records.accept(volume);
-    Ok(record_home(tables, &[volume.to_owned()].into(), node, at))
+    records.consents.retain(|consent| consent.volume != volume);
+    records.note_event(now, volume, format!("volume {volume} {action} on {}", chosen.hostname()));
+    Ok(changes)
 }

@@ -28,7 +28,7 @@ pub mod liveness;
 mod outgoing;
 mod report_pacing;
 mod reported_status;
-pub(crate) mod restored;
+pub mod restored;
 pub mod run;
 pub mod service;
 pub mod session;

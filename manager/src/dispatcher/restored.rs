@@ -3,20 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use swarmnet_model::cluster::volumes::Hold;
 use swarmnet_model::limits::VOLUME_RECORDS_MAX;
 use swarmnet_model::rules::local_volumes::{self, is_sole_writer};
-use swarmnet_model::task::container::Mount;
 use swarmnet_model::volume_move::origin;
 use swarmnet_model::{
-    Node, NodeId, NodeReason, Role, Tables, Task, TaskId, TaskState, TaskStatus, Timestamp,
-    VolumeRecords,
+    Node, NodeId, NodeReason, Role, Tables, Task, TaskId, TaskState, Timestamp, VolumeRecords,
 };
 use swarmnet_proto::v1::VolumeWriter;
 
 use crate::store::Change;
-use crate::volumes::volume_memory::record_home;
+use crate::volumes::volume_memory::{is_sole_volume, orphan, record_home};
 
 const REPLACED: &str = "another node has had this task's volume since the backup";
+const UNCONFIRMED: &str = "this task's volume may have moved since the backup";
 /// Limit for the times that a node reports, about a century: new tasks need room for later logical times.
 const CLOCK_ERROR_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
@@ -34,17 +34,80 @@ pub(super) fn role(tables: &Tables, id: &NodeId, certified: Role) -> Option<Chan
 
 /// Gives a node the volumes that it has written since the backup. The sole writers of the backup end, and their
 /// slots follow.
-pub(crate) fn volumes(
+pub fn volumes(
     tables: &Tables,
     id: &NodeId,
     writers: &[VolumeWriter],
     now: Timestamp,
 ) -> Vec<Change> {
-    let Some(node) =
-        tables.nodes.get(id).filter(|it| it.status.reason == Some(NodeReason::Restored))
-    else {
-        return Vec::new();
+    let Some(node) = tables.nodes.get(id) else { return Vec::new() };
+    let mut records = tables.volume_records().clone();
+    // A node that was down at the time of the restore confirms its volumes later.
+    records
+        .held
+        .retain(|name, _| !(node.volume_uses.contains_key(name) && is_confirmed(name, writers)));
+    if node.status.reason != Some(NodeReason::Restored) {
+        return Vec::from_iter(Change::put_volume_records(tables, records));
+    }
+    let newer = newer_writes(tables, node, writers, now);
+    for name in node.volumes().filter(|name| !newer.contains_key(*name)) {
+        doubt_copy(tables, &mut records, node, name);
+    }
+    let mut changes = Vec::new();
+    for name in newer.keys() {
+        // A node that has reported earlier may have seemed to replace this copy.
+        records.outdated.retain(|copy| copy.volume != *name || copy.node != *id);
+        records.held.remove(name);
+        if !is_confirmed(name, writers) && is_sole_volume(tables, name) {
+            records
+                .held
+                .insert(name.clone(), Hold::Restored { hostname: node.hostname().to_owned() });
+        }
+    }
+    // The backup may have a task that is about to start there.
+    for task in tables.tasks.on(id).filter(|task| task.status.state < TaskState::Running) {
+        if local_volumes::bound_to(tables, task).iter().any(|name| records.held.contains_key(name))
+        {
+            changes.push(orphan(task, UNCONFIRMED, now));
+        }
+    }
+    let Some(at) = newer.values().max().copied() else {
+        changes.extend(Change::put_volume_records(tables, records));
+        return changes;
     };
+    // The new writer may have got its data by a move, or have started on an empty volume.
+    for other in tables.nodes.values().filter(|other| other.id != *id) {
+        for name in newer
+            .keys()
+            .filter(|name| other.volume_uses.contains_key(*name) && is_sole_volume(tables, name))
+        {
+            records.doubt(name, &other.id);
+            records.outdate(name, [&other.id, id], at);
+        }
+    }
+    for task in tables.tasks.values() {
+        let Some(old) = task.node_id.as_ref().or(task.last_node()).filter(|old| *old != id) else {
+            continue;
+        };
+        let names =
+            Vec::from_iter(sole_volumes(tables, task).filter(|name| newer.contains_key(name)));
+        names.iter().for_each(|name| records.outdate(name, [old, id], at));
+        if !names.is_empty() && task.node_id.is_some() && !task.status.state.is_terminal() {
+            changes.push(orphan(task, REPLACED, now));
+        }
+    }
+    changes.extend(record_home(tables, &BTreeSet::from_iter(newer.into_keys()), id, at));
+    changes.extend(Change::put_volume_records(tables, records));
+    changes
+}
+
+/// Returns the volumes that tasks from after the backup have written on a node, with the time of the newest.
+fn newer_writes(
+    tables: &Tables,
+    node: &Node,
+    writers: &[VolumeWriter],
+    now: Timestamp,
+) -> BTreeMap<String, Timestamp> {
     let mut newer = BTreeMap::new();
     for writer in writers.iter().take(VOLUME_RECORDS_MAX) {
         let name = &writer.volume;
@@ -60,38 +123,13 @@ pub(crate) fn volumes(
             newer.entry(name.clone()).and_modify(|known| *known = at.max(*known)).or_insert(at);
         }
     }
-    let mut records = tables.volume_records().clone();
-    for name in node.volumes().filter(|name| !newer.contains_key(*name)) {
-        doubt_copy(tables, &mut records, node, name);
-    }
-    let Some(at) = newer.values().max().copied() else {
-        return Vec::from_iter(Change::put_volume_records(tables, records));
-    };
-    // The new writer may have got its data by a move, or have started on an empty volume.
-    for other in tables.nodes.values().filter(|other| other.id != *id) {
-        for name in newer
-            .keys()
-            .filter(|name| other.volume_uses.contains_key(*name) && is_sole_volume(tables, name))
-        {
-            records.doubt(name, &other.id);
-        }
-    }
-    let mut changes = Vec::new();
-    for task in tables.tasks.values() {
-        let Some(old) = task.node_id.as_ref().or(task.last_node()).filter(|old| *old != id) else {
-            continue;
-        };
-        let names =
-            Vec::from_iter(sole_volumes(tables, task).filter(|name| newer.contains_key(name)));
-        names.iter().for_each(|name| records.outdate(name, [old, id], at));
-        if !names.is_empty() && task.node_id.is_some() && !task.status.state.is_terminal() {
-            let status = Box::new(TaskStatus::new(now, TaskState::Orphaned, REPLACED));
-            changes.push(Change::EndTask { id: task.id.clone(), status });
-        }
-    }
-    changes.extend(record_home(tables, &BTreeSet::from_iter(newer.into_keys()), id, at));
-    changes.extend(Change::put_volume_records(tables, records));
-    changes
+    newer
+}
+
+/// A copy is certainly current only if the lost managers have kept a writer on it until the end. Otherwise the
+/// data may have moved to a node that does not report, or that the backup does not know.
+fn is_confirmed(name: &str, writers: &[VolumeWriter]) -> bool {
+    writers.iter().any(|writer| writer.volume == name && writer.is_live)
 }
 
 /// Notes a copy that may have moved to the node since the backup, while no task ran that could prove this.
@@ -114,26 +152,8 @@ fn doubt_copy(tables: &Tables, records: &mut VolumeRecords, node: &Node, name: &
         && !is_used()
         && (records.successor(name, &node.id).is_none() || may_be_renewed())
     {
-        records.outdated.retain(|copy| copy.volume != name || copy.node != node.id);
         records.doubt(name, &node.id);
     }
-}
-
-/// False if replicas have separate volumes of this name.
-fn is_sole_volume(tables: &Tables, name: &str) -> bool {
-    !tables.services.values().any(|service| {
-        let is_shared = |mount: &Mount| {
-            !mount.read_only && !local_volumes::is_exclusive(mount, service.spec.mode)
-        };
-        let mut shared = local_volumes::mounts(&service.spec.task.container)
-            .filter(|mount| is_shared(mount))
-            .peekable();
-        // Only tasks tell which name a template stands for.
-        let mut of_tasks = tables.tasks.of(&service.id).flat_map(local_volumes::of_task);
-        shared.peek().is_some()
-            && (shared.any(|mount| mount.source == name)
-                || of_tasks.any(|(own, mount)| own == name && is_shared(mount)))
-    })
 }
 
 fn sole_volumes<'t>(tables: &'t Tables, task: &'t Task) -> impl Iterator<Item = String> {

@@ -6,6 +6,7 @@ use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::volume_consent::{hold, required_copies};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
 
@@ -68,20 +69,82 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
             "compare the copies, and specify the node with the right one: swarmnet volume accept {first} NODE"
         );
     }
-    let current = volumes.iter().find_map(|volume| copies.users.copy_of(volume, task));
+    if let Some((volume, _)) = hold(copies.tables, task) {
+        return remedy_for_hold(copies, volume);
+    }
+    let required = required_copies(copies.tables, &copies.users, task);
+    if let Some(remedy) = remedy_for_split(&required) {
+        return remedy;
+    }
+    let current = required.first().map(|(_, home)| *home);
+    let current =
+        current.or_else(|| volumes.iter().find_map(|volume| copies.users.copy_of(volume, task)));
     let any =
         || copies.tables.nodes.values().find(|node| node.has_volume(first)).map(AsRef::as_ref);
     match current.or_else(any) {
         Some(home) if home.status.state == NodeState::Ready => {
             let volume = volumes.iter().find(|volume| home.has_volume(volume)).unwrap_or(first);
             let host = home.hostname();
+            let command = format!("swarmnet volume move --from {host} {volume} NODE");
+            if required.is_empty() || task.spec.placement.selector().may_match(home) {
+                return format!("let {host} take the task, or move the data: {command}");
+            }
             format!(
-                "let {host} take the task, or move the data: swarmnet volume move --from {host} {volume} NODE"
+                "let the constraints admit {host}, or move the data: {command}. To start without the data: swarmnet volume accept {volume}"
             )
         }
-        Some(home) => format!("bring {} back. {}", home.hostname(), without_node(home)),
+        Some(home) => remedy_for_lost_node(first, home),
         None => "bring the node with the volume back".to_owned(),
     }
+}
+
+fn remedy_for_lost_node(volume: &str, home: &Node) -> String {
+    format!(
+        "bring {} back, or restore a backup: swarmnet volume import {volume} NODE. {}",
+        home.hostname(),
+        without_node(home)
+    )
+}
+
+fn remedy_for_hold(copies: &Copies<'_>, volume: &str) -> String {
+    let nodes = copies.by_name.get(volume).into_iter().flatten();
+    let nodes = nodes.filter(|node| node.status.state != NodeState::Down);
+    let hosts: BTreeSet<_> =
+        nodes.filter(|node| node.has_data_in(volume)).map(|node| node.hostname()).collect();
+    if hosts.is_empty() {
+        if let Some(home) =
+            copies.users.current(volume, None).filter(|home| home.status.state == NodeState::Down)
+        {
+            return remedy_for_lost_node(volume, home);
+        }
+        return format!(
+            "restore a backup: swarmnet volume import {volume} NODE. To start with an empty volume: swarmnet volume accept {volume}"
+        );
+    }
+    format!(
+        "check the data on {}, and choose a copy: swarmnet volume accept {volume} NODE. Or restore a backup: swarmnet volume import --replace {volume} NODE",
+        short_list(hosts)
+    )
+}
+
+/// Returns the remedy for a task whose volumes are on different nodes.
+fn remedy_for_split(copies: &[(String, &Node)]) -> Option<String> {
+    let is_ready = |node: &Node| node.status.state == NodeState::Ready;
+    let (_, target) = copies.iter().find(|(_, node)| is_ready(node))?;
+    let (volume, source) = copies.iter().find(|(_, node)| node.id != target.id)?;
+    let to = target.hostname();
+    Some(if is_ready(source) {
+        format!(
+            "bring its volumes together: swarmnet volume move --from {} {volume} {to}",
+            source.hostname()
+        )
+    } else {
+        format!(
+            "bring {} back, or restore this volume, too: swarmnet volume import {volume} {to}. {}",
+            source.hostname(),
+            without_node(source)
+        )
+    })
 }
 
 /// Returns the advice to remove a node, which names the volumes that go with it.
@@ -161,7 +224,8 @@ impl<'t> Copies<'t> {
 
     /// Returns an alert for a task that has started without the data of a removed node.
     fn loss(&self, task: &Task, name: &str) -> Option<Alert> {
-        let gone = &self.tables.volume_records().loss_of(name)?.hostname;
+        let records = self.tables.volume_records();
+        let gone = &records.loss_of(name).filter(|_| !records.held.contains_key(name))?.hostname;
         let host = self.tables.node_of(task)?.hostname();
         let what = format!(
             "task {} has started on {host} without the data of volume {name}, which was on the removed node {gone}",

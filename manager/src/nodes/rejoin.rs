@@ -14,7 +14,7 @@ use swarmnet_model::{IdSource, Node, NodeReason, NodeState, Tables, Timestamp};
 
 use crate::plan::Plan;
 use crate::store::Change;
-use crate::volumes::volume_memory::note_removal;
+use crate::volumes::volume_memory::{has_kept, note_removal};
 
 /// Time within which the managers notice that a host is lost: three heartbeat periods, or longer with thousands of
 /// nodes. The host may have joined again before.
@@ -46,7 +46,8 @@ pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
 /// Gives the new node the records of the volumes that its host has written last.
 fn pass_on_volumes(old: &Node, new: &Node, now: Timestamp) -> Option<Change> {
     let mut node = new.clone();
-    node.volume_uses.extend(old.volume_uses.keys().map(|name| (name.clone(), now)));
+    let kept = old.volume_uses.keys().filter(|name| has_kept(old, new, name));
+    node.volume_uses.extend(kept.map(|name| (name.clone(), now)));
     (node != *new).then(|| Change::update_node(node))
 }
 

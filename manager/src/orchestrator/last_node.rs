@@ -32,8 +32,11 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], chang
             let spreads = may_spread
                 && task.spec.force_update != before.spec.force_update
                 && replicas[id] > 1;
-            let leaves =
-                spreads || is_newly_excluded(node, &before.spec.placement, &task.spec.placement);
+            // A sole writer keeps its node, and the scheduler looks for the consent to leave it.
+            let is_bound = !local_volumes::bound_to(tables, task).is_empty();
+            let leaves = spreads
+                || !is_bound
+                    && is_newly_excluded(node, &before.spec.placement, &task.spec.placement);
             task.slot_facts.last_node = (!leaves).then(|| node.id.clone());
         }
     }

@@ -23,6 +23,7 @@ use super::start_error::StartError;
 use super::types::{Entry, LogId, Member, Membership, SnapshotMeta, Vote};
 use crate::encryption::autolock::Autolock;
 use crate::store::{Change, Transaction, apply};
+use crate::volumes::volume_memory::records_after_restore;
 
 /// Encoded bytes of entries per read.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -84,8 +85,9 @@ pub async fn restore(
             ),
         },
     ));
+    let volumes = records_after_restore(&tables);
     changes.push(Change::CreateNode(Box::new(node)));
-    let next = Cluster { next_raft_id: raft_id + 1, ..Cluster::clone(&cluster) };
+    let next = Cluster { next_raft_id: raft_id + 1, volumes, ..Cluster::clone(&cluster) };
     changes.push(Change::PutCluster { cluster: Box::new(next), expected: Some(cluster.version) });
     let index = tables.version.0 + 1;
     let (tables, accepted) = apply(&tables, index, &Transaction::new(now, changes));

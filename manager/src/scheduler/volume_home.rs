@@ -1,14 +1,15 @@
 //! Pure: finds the nodes with the volumes of a task, so that no task starts on an empty or outdated copy.
 //!
-//! A writer goes to the last node of its slot. Without one, it goes to the node that has written the
-//! volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only nodes
-//! within the constraints count: by these, users move a service on purpose. An outdated copy never
-//! counts: it leads its slot to the present one, also if the constraints name the outdated copy's node.
+//! A sole writer goes to its data, as `volume_consent.rs` defines. For all other tasks, and for a sole writer
+//! without known data, a search decides: a writer goes to the last node of its slot, else to the node that has
+//! written the volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only
+//! nodes within the constraints count. An outdated copy never counts.
 
 use std::collections::BTreeSet;
 
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::volume_consent::{expected_copies, required_copies};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, Tables, Task, TaskReason};
 
@@ -27,6 +28,8 @@ enum HomeKind {
     Required,
     /// The nodes have different copies, and the user must choose.
     Ambiguous,
+    /// Each node has only some of the volumes.
+    Split,
 }
 
 /// Volume of a task.
@@ -42,26 +45,33 @@ struct Search<'s> {
     tables: &'s Tables,
     users: &'s VolumeUsers,
     task: &'s Task,
+    last_node: Option<&'s NodeId>,
     claims: Vec<&'s Claim>,
 }
 
 impl VolumeHome {
     /// Returns the homes to try in turn. Unless the last one is binding, any node may follow.
     pub(super) fn of(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
+        if let Some(home) = Self::of_sole_writer(tables, users, task) {
+            return vec![home];
+        }
         let claims = claims(tables, task);
+        // At this point, a sole writer with data has the consent to leave it.
+        let leaves = !expected_copies(tables, users, task).is_empty();
+        let last_node = task.slot_facts.last_node.as_ref().filter(|_| !leaves);
         // The volumes that a task writes decide before those that it reads.
         for affinity in [Affinity::Required, Affinity::Preferred] {
             for is_written in [true, false] {
                 let chosen = claims
                     .iter()
                     .filter(|claim| (claim.affinity, claim.is_written) == (affinity, is_written));
-                let search = Search { tables, users, task, claims: chosen.collect() };
+                let search = Search { tables, users, task, last_node, claims: chosen.collect() };
                 let mut homes = match is_written {
                     _ if search.claims.is_empty() => continue,
                     true => Vec::from_iter(search.for_writer()),
                     false => search.for_reader(),
                 };
-                if homes.is_empty() {
+                if homes.is_empty() && !leaves {
                     homes.extend(search.successor_of_outdated());
                 }
                 let Some(last) = homes.last_mut() else { continue };
@@ -73,6 +83,14 @@ impl VolumeHome {
             }
         }
         Vec::new()
+    }
+
+    fn of_sole_writer(tables: &Tables, users: &VolumeUsers, task: &Task) -> Option<Self> {
+        let copies = required_copies(tables, users, task);
+        let nodes: BTreeSet<_> = copies.iter().map(|(_, node)| node.id.clone()).collect();
+        let kind = if nodes.len() > 1 { HomeKind::Split } else { HomeKind::Required };
+        let volumes = copies.into_iter().map(|(name, _)| name).collect();
+        (task.node_id.is_none() && !nodes.is_empty()).then_some(Self { nodes, volumes, kind })
     }
 
     /// Returns the node of another task that is about to create an exclusive volume of this task.
@@ -105,7 +123,7 @@ impl VolumeHome {
     }
 
     pub(super) fn admits(&self, node: &Node) -> bool {
-        self.kind != HomeKind::Ambiguous && self.nodes.contains(&node.id)
+        self.kind <= HomeKind::Required && self.nodes.contains(&node.id)
     }
 
     pub(super) fn reason(&self) -> TaskReason {
@@ -124,12 +142,17 @@ impl VolumeHome {
         let own = refusals.filter(|(node, _)| self.nodes.contains(&node.id));
         let mut own: Vec<_> = own.map(|(node, why)| (node.hostname(), why.to_string())).collect();
         own.sort();
-        let places = match self.kind == HomeKind::Ambiguous {
-            true => format!(
+        let places = match self.kind {
+            HomeKind::Split => {
+                format!("{}: no node has them all", short_list(own.iter().map(|(host, _)| *host)))
+            }
+            HomeKind::Ambiguous => format!(
                 "{}: the newest copy is unknown",
                 short_list(own.iter().map(|(host, _)| *host))
             ),
-            false => short_list(own.iter().map(|(host, why)| format!("{host}: {why}"))),
+            HomeKind::Preferred | HomeKind::Required => {
+                short_list(own.iter().map(|(host, why)| format!("{host}: {why}")))
+            }
         };
         format!("no suitable node (local volume {} is on {places})", short_list(&self.volumes))
     }
@@ -162,7 +185,7 @@ impl Search<'_> {
     }
 
     fn last_node(&self) -> Option<VolumeHome> {
-        let last = self.task.slot_facts.last_node.as_ref()?;
+        let last = self.last_node?;
         let current =
             self.claims.iter().filter_map(|claim| self.users.current(&claim.name, Some(last)));
         // A volume that has moved takes the task along.

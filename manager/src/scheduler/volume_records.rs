@@ -2,10 +2,15 @@
 //!
 //! The scheduler itself declares a move `Stopped`: its plans are written in order, so no earlier assignment can follow.
 
-use swarmnet_model::cluster::volumes::{LeftCopy, LostVolume, OutdatedCopy, SuspendedMark};
+use std::collections::BTreeSet;
+
+use swarmnet_model::cluster::volumes::{
+    Consent, Hold, LeftCopy, LostVolume, OutdatedCopy, SuspendedMark,
+};
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::volume_consent::{self, expected_copies};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{
     MovePhase, Node, NodeId, NodeReason, Tables, Task, Timestamp, VolumeMove, VolumeRecords,
@@ -18,8 +23,18 @@ use crate::volumes::volume_memory::record_home;
 /// Returns why a pending task gets no node for now; `is_restoring` as by [`awaits_restored_nodes`].
 pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<String> {
     if let Some(moved) = local_volumes::holding_move(tables, task) {
-        let work = if moved.is_lock() { "exported" } else { "moved" };
+        let work = if moved.is_lock() { "exported or imported" } else { "moved" };
         return Some(format!("local volume {} is being {work}", short_list(&moved.volumes)));
+    }
+    if let Some((name, hold)) = volume_consent::hold(tables, task) {
+        return Some(match hold {
+            Hold::NodeReplaced { hostname } => {
+                format!("local volume {name} was on {hostname}, which has joined again without it")
+            }
+            Hold::Restored { hostname } => format!(
+                "local volume {name} was on {hostname}, but may have moved since the restored backup"
+            ),
+        });
     }
     let spec = &tables.services.get(&task.service_id).filter(|_| is_restoring)?.spec;
     let mut volumes = local_volumes::of_task(task);
@@ -57,6 +72,8 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
             moved.phase = MovePhase::Stopped;
         }
     }
+    update_former_homes(tables, &mut records);
+    records.consents.retain(|consent| is_still_given(tables, consent));
     records.outdated.retain(|copy| is_still_outdated(tables, users, copy));
     records.left.retain(|copy| is_still_left(tables, users, copy));
     let mut changes = Vec::new();
@@ -80,6 +97,32 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
     plan.changes.splice(..0, changes);
 }
 
+/// Remembers the hosts of outdated copies for as long as the volume exists anywhere.
+fn update_former_homes(tables: &Tables, records: &mut VolumeRecords) {
+    let before = tables.volume_records();
+    let known: BTreeSet<_> =
+        before.former_homes.iter().map(|home| (&home.volume, home.hostname.as_str())).collect();
+    for copy in &before.outdated {
+        if let Some(node) = tables.nodes.get(&copy.node)
+            && !known.contains(&(&copy.volume, node.hostname()))
+        {
+            records.note_former_home(&copy.volume, node.hostname());
+        }
+    }
+    records.former_homes.retain(|home| {
+        before.is_in_doubt(&home.volume)
+            || tables.nodes.values().any(|node| node.may_have_volume(&home.volume))
+    });
+}
+
+fn is_still_given(tables: &Tables, consent: &Consent) -> bool {
+    let service = tables.services.get(&consent.service);
+    let node = tables.nodes.get(&consent.node);
+    service
+        .zip(node)
+        .is_some_and(|(service, node)| !service.spec.task.placement.selector().may_match(node))
+}
+
 /// False once the copy or its successor is gone, or the user has sent a writer to the copy.
 fn is_still_outdated(tables: &Tables, users: &VolumeUsers, copy: &OutdatedCopy) -> bool {
     tables.nodes.get(&copy.node).is_some_and(|node| node.may_have_volume(&copy.volume))
@@ -92,7 +135,9 @@ fn rejoined<'t>(tables: &'t Tables, users: &VolumeUsers, lost: &LostVolume) -> O
     let LostVolume { volume, hostname } = lost;
     let is_elsewhere =
         users.last_use(volume).is_some_and(|last| tables.nodes.contains_key(last.node));
-    if is_elsewhere || users.created_on(volume).is_some() {
+    // On a host that has joined without the volume, new files may be half of a copy.
+    let is_held = tables.volume_records().held.contains_key(volume);
+    if is_elsewhere || is_held || users.created_on(volume).is_some() {
         return None;
     }
     host_with_data(tables, hostname, volume)
@@ -140,42 +185,18 @@ fn note_left_copies(
     node: &NodeId,
     records: &mut VolumeRecords,
 ) {
-    let Some(service) = tables.services.get(&task.service_id) else { return };
-    for (name, mount) in local_volumes::of_task(task) {
-        let is_bound = local_volumes::is_sole_writer(mount, service.spec.mode)
-            && local_volumes::affinity(mount, &service.spec, tables) == Affinity::Required;
-        if !is_bound {
+    for (name, home) in expected_copies(tables, users, task) {
+        let consent = records.consent(&name, &home.id, &task.service_id);
+        if home.id == *node || consent.is_some_and(|consent| consent.is_loss_accepted) {
             continue;
         }
-        let is_other = |home: &&Node| home.id != *node;
         if records.left.iter().any(|copy| copy.volume == name && copy.is_from_restore) {
             // The doubt must outlast a task that goes to the doubted copy.
-            if let Some(home) = users.current(&name, None).filter(is_other) {
-                records.doubt(&name, &home.id);
-            }
-        } else if !records.is_in_doubt(&name)
-            && let Some(home) = expected_copy(users, &name, task).filter(is_other)
-        {
+            records.doubt(&name, &home.id);
+        } else if !records.is_in_doubt(&name) {
             records.leave(&name, &home.id);
         }
     }
-}
-
-/// Returns the node with the data that a task's slot has had so far.
-fn expected_copy<'u>(users: &'u VolumeUsers, name: &str, task: &Task) -> Option<&'u Node> {
-    let of_slot = users.writers_of(name).filter(|other| {
-        other.service_id == task.service_id && other.slot == task.slot && other.has_run()
-    });
-    let last_node =
-        task.last_node().or_else(|| of_slot.max_by_key(|other| other.logical_time())?.last_node());
-    if let Some(own) = last_node.and_then(|node| users.current(name, Some(node))) {
-        return Some(own);
-    }
-    // Services that constraints keep apart may use one name on purpose.
-    let home = users.current(name, None)?;
-    let mut there = users.writers_of(name).filter(|other| other.node_id.as_ref() == Some(&home.id));
-    (!there.any(|other| other.service_id != task.service_id && other.job_iteration.is_none()))
-        .then_some(home)
 }
 
 /// False once the writer has returned to the copy, or the copy has been brought over.

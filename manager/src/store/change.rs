@@ -227,7 +227,7 @@ impl Change {
     }
 
     /// Writes other records about volumes, unless the cluster object changes first; `None` without a difference.
-    pub(crate) fn put_volume_records(tables: &Tables, volumes: VolumeRecords) -> Option<Self> {
+    pub fn put_volume_records(tables: &Tables, volumes: VolumeRecords) -> Option<Self> {
         let present = tables.cluster.as_deref().filter(|it| it.volumes != volumes)?;
         let cluster = Box::new(Cluster { volumes, ..present.clone() });
         Some(Self::PutCluster { cluster, expected: Some(present.version) })

@@ -5,10 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use swarmnet_model::cluster::volumes::{LeftCopy, LostVolume, SuspendedMark};
+use swarmnet_model::cluster::volumes::{Hold, LeftCopy, LostVolume, SuspendedMark};
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::volume_users::VolumeUsers;
-use swarmnet_model::{Node, NodeId, Tables, Task, Timestamp, VolumeRecords, rules::local_volumes};
+use swarmnet_model::task::container::Mount;
+use swarmnet_model::{
+    Node, NodeId, Tables, Task, TaskState, TaskStatus, Timestamp, VolumeRecords,
+    rules::local_volumes,
+};
 
 use crate::store::Change;
 
@@ -104,6 +108,12 @@ pub(crate) fn record_home(
     changes
 }
 
+/// Ends a task whose copy is no longer current, so that it does not continue when its node reports.
+pub(crate) fn orphan(task: &Task, reason: &str, now: Timestamp) -> Change {
+    let status = Box::new(TaskStatus::new(now, TaskState::Orphaned, reason));
+    Change::EndTask { id: task.id.clone(), status }
+}
+
 /// Updates the records before a node is removed; `heir` is the new node of the same host, if it has joined already.
 pub(crate) fn note_removal(
     tables: &Tables,
@@ -111,7 +121,18 @@ pub(crate) fn note_removal(
     node: &Node,
     heir: Option<&Node>,
 ) {
-    let heir_with = |volume: &str| heir.filter(|heir| heir.may_have_volume(volume));
+    let heir_with = |volume: &str| heir.filter(|heir| has_kept(node, heir, volume));
+    for volume in node.volume_uses.keys() {
+        if heir.is_none() {
+            // The operator has removed the node, and so gives up its data.
+            records.held.remove(volume);
+        } else if heir_with(volume).is_none() {
+            records.held.insert(
+                volume.clone(),
+                Hold::NodeReplaced { hostname: node.hostname().to_owned() },
+            );
+        }
+    }
     let left: Vec<_> = records.left.extract_if(.., |copy| copy.node == node.id).collect();
     for copy in &left {
         if let Some(heir) = heir_with(&copy.volume) {
@@ -130,6 +151,14 @@ pub(crate) fn note_removal(
     }
     records.lost.drain(..records.lost.len().saturating_sub(VOLUME_RECORDS_MAX));
 
+    // Without a mark, even for one pass of the scheduler, a waiting task would start on the outdated copy.
+    for copy in &mut records.outdated {
+        let Some(heir) = heir_with(&copy.volume) else { continue };
+        for id in [&mut copy.node, &mut copy.successor].into_iter().filter(|id| **id == node.id) {
+            id.clone_from(&heir.id);
+        }
+    }
+    records.outdated.retain(|copy| copy.node != copy.successor);
     let hostname = |id| tables.nodes.get(id).map(|node| node.hostname().to_owned());
     let marks: Vec<_> = records
         .outdated
@@ -147,6 +176,45 @@ pub(crate) fn note_removal(
         }
     }
     records.suspended.drain(..records.suspended.len().saturating_sub(VOLUME_RECORDS_MAX));
+}
+
+/// False if the new node of a host lacks a volume, or has only created it again without the files.
+pub(crate) fn has_kept(node: &Node, heir: &Node, volume: &str) -> bool {
+    let is_emptied =
+        node.has_data_in(volume) && heir.has_volume(volume) && !heir.has_data_in(volume);
+    heir.may_have_volume(volume) && !is_emptied
+}
+
+/// Returns the records of a restored swarm, in which each volume waits until its node confirms it.
+pub fn records_after_restore(tables: &Tables) -> VolumeRecords {
+    let mut records = tables.volume_records().clone();
+    // A consent was about the data as it was before the backup.
+    records.consents.clear();
+    for node in tables.nodes.values() {
+        for volume in node.volume_uses.keys().filter(|volume| is_sole_volume(tables, volume)) {
+            records
+                .held
+                .insert(volume.clone(), Hold::Restored { hostname: node.hostname().to_owned() });
+        }
+    }
+    records
+}
+
+/// False if replicas have separate volumes of this name.
+pub(crate) fn is_sole_volume(tables: &Tables, name: &str) -> bool {
+    !tables.services.values().any(|service| {
+        let is_shared = |mount: &Mount| {
+            !mount.read_only && !local_volumes::is_exclusive(mount, service.spec.mode)
+        };
+        let mut shared = local_volumes::mounts(&service.spec.task.container)
+            .filter(|mount| is_shared(mount))
+            .peekable();
+        // Only tasks tell which name a template stands for.
+        let mut of_tasks = tables.tasks.of(&service.id).flat_map(local_volumes::of_task);
+        shared.peek().is_some()
+            && (shared.any(|mount| mount.source == name)
+                || of_tasks.any(|(own, mount)| own == name && is_shared(mount)))
+    })
 }
 
 fn has_room(node: &Node, name: &str) -> bool {

@@ -163,7 +163,9 @@ impl World {
         service.update_status = None;
         service.execute_again(self.now);
         put_words(&mut service, words);
-        vec![Change::UpdateService { service: Box::new(service), expected }]
+        let consent = crate::control::volume_consent::of_constraints(&self.tables, &service);
+        let update = Change::UpdateService { service: Box::new(service), expected };
+        [update].into_iter().chain(consent).collect()
     }
 
     pub(crate) fn set_node(&mut self, id: &str, state: NodeState) {
@@ -332,6 +334,7 @@ fn service_word(service: &mut Service, key: &str, value: &str) -> bool {
         "image" => value.clone_into(&mut spec.task.container.image),
         "net" => spec.task.networks = value.split(',').map(attach).collect(),
         "publish" => spec.endpoint.ports.push(port(value)),
+        "unconstrained" => spec.task.placement.constraints.clear(),
         "dnsrr" => spec.endpoint.mode = EndpointMode::Dnsrr,
         "config" => files::refer(service, value),
         "removed" => service.pending_delete = true,

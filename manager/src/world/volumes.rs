@@ -44,6 +44,8 @@ impl World {
                 vec![Change::DescribeNode { id, description: Box::new(description) }]
             }
             ["restore"] => {
+                let records = crate::records_after_restore(&self.tables);
+                self.write(Vec::from_iter(Change::put_volume_records(&self.tables, records)));
                 Vec::from_iter(self.tables.nodes.values().map(|node| Change::SetNodeStatus {
                     id: node.id.clone(),
                     status: NodeStatus::with_reason(
@@ -58,6 +60,7 @@ impl World {
                     volume: volume.into(),
                     task_id: "unknown".into(),
                     created_at: self.now.0,
+                    is_live: true,
                 };
                 restored::volumes(&self.tables, &NodeId::from_text(id), &[writer], self.now)
             }

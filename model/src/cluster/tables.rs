@@ -129,6 +129,10 @@ impl Tables {
             lost: Vec::new(),
             left: Vec::new(),
             suspended: Vec::new(),
+            consents: Vec::new(),
+            held: std::collections::BTreeMap::new(),
+            former_homes: Vec::new(),
+            events: Vec::new(),
         };
         self.cluster.as_ref().map_or(&NONE, |cluster| &cluster.volumes)
     }

@@ -5,13 +5,16 @@
 //!               └──────────────────┴──────────────────────┴─ Abort, or no renewal ─► nothing has changed
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
-use crate::id::{MoveId, NodeId};
+use crate::id::{MoveId, NodeId, ServiceId};
 use crate::limits::VOLUME_RECORDS_MAX;
+
+/// Events that stay in the store, for a manager that applies many entries at once.
+const EVENTS_MAX: usize = 32;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -25,6 +28,52 @@ pub struct VolumeRecords {
     /// The oldest first.
     #[serde(skip)]
     pub suspended: Vec<SuspendedMark>,
+    #[serde(skip)]
+    pub consents: Vec<Consent>,
+    /// Volumes whose sole writers wait for a decision of the operator. An entry replaces or accompanies one of
+    /// `Node::volume_uses`, which bounds their number.
+    #[serde(skip)]
+    pub held: BTreeMap<String, Hold>,
+    /// The oldest first.
+    #[serde(skip)]
+    pub former_homes: Vec<FormerHome>,
+    /// The oldest first. Each manager copies them into its history.
+    #[serde(skip)]
+    pub events: Vec<VolumeEvent>,
+}
+
+/// Decision of the operator that a service may start without the copy on a node. It lasts while the service's
+/// constraints exclude that node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Consent {
+    pub volume: String,
+    pub node: NodeId,
+    pub service: ServiceId,
+    /// True after `volume accept`. After a new constraint, the status reports the start as a fault.
+    pub is_loss_accepted: bool,
+}
+
+/// Reason why the swarm does not know a current copy, although the operator has not given up the data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hold {
+    /// The host has joined as a new node, without the volume.
+    NodeReplaced { hostname: String },
+    /// After a restore, the node has no task with the volume, which may therefore have moved since the backup.
+    Restored { hostname: String },
+}
+
+/// Host from which a volume has moved. Unlike [`OutdatedCopy`], this record outlasts the copy and the node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerHome {
+    pub volume: String,
+    pub hostname: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeEvent {
+    pub time: Timestamp,
+    pub volume: String,
+    pub text: String,
 }
 
 /// Copy that may have the newest data, although the sole writer has been sent to another node.
@@ -114,7 +163,17 @@ pub enum VolumeCall {
         volume: String,
         node: NodeId,
     },
-    /// Ends the fault about a volume that is lost or left behind.
+    /// Like `Choose` for the volume of a lock, but only if the lock has not expired.
+    Import {
+        lock: MoveId,
+        node: NodeId,
+    },
+    /// Adds an event to the history.
+    Report {
+        volume: String,
+        text: String,
+    },
+    /// Ends the fault about a volume that is lost or left behind, or the wait for it.
     AcceptLoss {
         volume: String,
     },
@@ -154,13 +213,40 @@ impl VolumeRecords {
 
     /// True while the user has to decide whether the current copy has the right data.
     pub fn is_in_doubt(&self, volume: &str) -> bool {
-        self.loss_of(volume).is_some() || self.left.iter().any(|copy| copy.volume == volume)
+        self.held.contains_key(volume)
+            || self.loss_of(volume).is_some()
+            || self.left.iter().any(|copy| copy.volume == volume)
     }
 
     /// Ends the doubt about a volume.
     pub fn accept(&mut self, volume: &str) {
+        self.held.remove(volume);
         self.lost.retain(|lost| lost.volume != volume);
         self.left.retain(|copy| copy.volume != volume);
+    }
+
+    pub fn consent(&self, volume: &str, node: &NodeId, service: &ServiceId) -> Option<&Consent> {
+        self.consents.iter().find(|consent| {
+            consent.volume == volume && consent.node == *node && consent.service == *service
+        })
+    }
+
+    pub fn note_consent(&mut self, consent: Consent) {
+        push_bounded(&mut self.consents, consent, VOLUME_RECORDS_MAX);
+    }
+
+    pub fn note_former_home(&mut self, volume: &str, hostname: &str) {
+        let home = FormerHome { volume: volume.to_owned(), hostname: hostname.to_owned() };
+        // There is room for the pruned copies beside all outdated ones.
+        push_bounded(&mut self.former_homes, home, 2 * VOLUME_RECORDS_MAX);
+    }
+
+    pub fn note_event(&mut self, time: Timestamp, volume: &str, text: String) {
+        push_bounded(
+            &mut self.events,
+            VolumeEvent { time, volume: volume.to_owned(), text },
+            EVENTS_MAX,
+        );
     }
 
     pub fn find(&self, id: &MoveId) -> Option<&VolumeMove> {
@@ -193,5 +279,13 @@ impl VolumeRecords {
 
     pub fn loss_of(&self, volume: &str) -> Option<&LostVolume> {
         self.lost.iter().find(|lost| lost.volume == volume)
+    }
+}
+
+/// Adds a record unless it is known, and removes the oldest beyond the limit.
+fn push_bounded<T: PartialEq>(records: &mut Vec<T>, record: T, limit: usize) {
+    if !records.contains(&record) {
+        records.push(record);
+        records.drain(..records.len().saturating_sub(limit));
     }
 }

@@ -12,6 +12,10 @@ const VOLUMES: &str = "volumes";
 /// Later records have their own extensions, because earlier versions refuse unknown fields in the first.
 const LEFT_VOLUMES: &str = "left-volumes";
 const SUSPENDED_MARKS: &str = "suspended-volume-marks";
+const CONSENTS: &str = "volume-consents";
+const HELD_VOLUMES: &str = "held-volumes";
+const FORMER_HOMES: &str = "former-volume-homes";
+const VOLUME_EVENTS: &str = "volume-events";
 
 impl Serialize for Cluster {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -19,6 +23,10 @@ impl Serialize for Cluster {
         put_json(&mut stored.extensions, VOLUMES, &self.volumes)?;
         put_json(&mut stored.extensions, LEFT_VOLUMES, &self.volumes.left)?;
         put_json(&mut stored.extensions, SUSPENDED_MARKS, &self.volumes.suspended)?;
+        put_json(&mut stored.extensions, CONSENTS, &self.volumes.consents)?;
+        put_json(&mut stored.extensions, HELD_VOLUMES, &self.volumes.held)?;
+        put_json(&mut stored.extensions, FORMER_HOMES, &self.volumes.former_homes)?;
+        put_json(&mut stored.extensions, VOLUME_EVENTS, &self.volumes.events)?;
         put_extensions(&mut stored.spec.labels, &stored.extensions);
         Self::serialize(&stored, serializer)
     }
@@ -31,6 +39,10 @@ impl<'de> Deserialize<'de> for Cluster {
         cluster.volumes = take_json(&mut cluster.extensions, VOLUMES);
         cluster.volumes.left = take_json(&mut cluster.extensions, LEFT_VOLUMES);
         cluster.volumes.suspended = take_json(&mut cluster.extensions, SUSPENDED_MARKS);
+        cluster.volumes.consents = take_json(&mut cluster.extensions, CONSENTS);
+        cluster.volumes.held = take_json(&mut cluster.extensions, HELD_VOLUMES);
+        cluster.volumes.former_homes = take_json(&mut cluster.extensions, FORMER_HOMES);
+        cluster.volumes.events = take_json(&mut cluster.extensions, VOLUME_EVENTS);
         Ok(cluster)
     }
 }
@@ -48,4 +60,36 @@ fn put_json<T: Serialize + Default + PartialEq, E: ser::Error>(
 
 fn take_json<T: DeserializeOwned + Default>(extensions: &mut Extensions, name: &str) -> T {
     take(extensions, name, |text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ClusterId, JoinTokens, RootCa, SecretText};
+
+    #[test]
+    fn the_stored_decisions_about_volumes_are_read_and_written_unchanged() {
+        let root_ca = RootCa { certificate_pem: String::new(), key_pem: SecretText::default() };
+        let tokens = JoinTokens { worker: SecretText::default(), manager: SecretText::default() };
+        let mut cluster = Cluster::new(ClusterId::from_text("cluster"), root_ca, tokens);
+        for (name, text) in [
+            ("volumes", r#"{"moves":[],"outdated":[],"lost":[]}"#),
+            (
+                "volume-consents",
+                r#"[{"volume":"a","node":"n","service":"s","is_loss_accepted":true}]"#,
+            ),
+            (
+                "held-volumes",
+                r#"{"a":{"Restored":{"hostname":"h"}},"b":{"NodeReplaced":{"hostname":"h"}}}"#,
+            ),
+            ("former-volume-homes", r#"[{"volume":"a","hostname":"h"}]"#),
+            ("volume-events", r#"[{"time":1,"volume":"a","text":"t"}]"#),
+        ] {
+            cluster.extensions.insert(name.to_owned(), text.to_owned());
+        }
+        let stored = serde_json::to_string(&cluster).unwrap();
+        let read: Cluster = serde_json::from_str(&stored).unwrap();
+        assert_eq!(read.extensions, Extensions::default());
+        assert_eq!(serde_json::to_string(&read).unwrap(), stored);
+    }
 }

@@ -115,6 +115,18 @@ pub fn is_sole_writer(mount: &Mount, mode: ServiceMode) -> bool {
     !mount.read_only && is_exclusive(mount, mode)
 }
 
+/// True for a sole writer that waits for its volume. It starts without its data only with the operator's consent.
+pub fn is_bound(mount: &Mount, spec: &ServiceSpec, tables: &Tables) -> bool {
+    is_sole_writer(mount, spec.mode) && affinity(mount, spec, tables) == Affinity::Required
+}
+
+/// Returns the volumes to which a task is bound.
+pub fn bound_to(tables: &Tables, task: &Task) -> Vec<String> {
+    let Some(service) = tables.services.get(&task.service_id) else { return Vec::new() };
+    let bound = of_task(task).filter(|(_, mount)| is_bound(mount, &service.spec, tables));
+    bound.map(|(name, _)| name).collect()
+}
+
 /// Returns the affinity of one of the [`mounts`]. Without a label, only a sole writer waits.
 pub fn affinity(mount: &Mount, spec: &ServiceSpec, tables: &Tables) -> Affinity {
     match spec.options().sticky_volumes.or(tables.swarm_options().sticky_volumes) {

@@ -11,6 +11,7 @@ pub mod service_volumes;
 pub mod task_counts;
 pub mod up_to_date;
 pub mod update_rules;
+pub mod volume_consent;
 pub mod volume_prune;
 pub mod volume_users;
 pub mod volume_warnings;

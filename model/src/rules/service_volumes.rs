@@ -87,10 +87,7 @@ impl<'t> ServiceVolumes<'t> {
     }
 
     /// Returns the nodes whose copies become outdated if the user declares the copy of `chosen` current.
-    ///
-    /// # Errors
-    /// A task still writes one of these copies.
-    pub fn replaced_by(&self, name: &str, chosen: &Node) -> Result<Vec<&'t Node>, String> {
+    pub fn replaced_by(&self, name: &str, chosen: &Node) -> Vec<&'t Node> {
         // A writer that has left the data behind has no data of its own.
         let has_own_users = self.users_on(name, chosen).next().is_some()
             && !self.tables.volume_records().is_in_doubt(name);
@@ -105,22 +102,11 @@ impl<'t> ServiceVolumes<'t> {
         {
             let writers: Vec<_> =
                 self.users_on(name, node).filter(|user| !user.mount.read_only).collect();
-            if writers.iter().any(is_separate) {
-                continue;
+            if !writers.iter().any(is_separate) {
+                replaced.push(node.as_ref());
             }
-            if let Some(user) =
-                writers.iter().find(|user| user.task.is_live() && user.task.node_id.is_some())
-            {
-                return Err(format!(
-                    "task {} writes volume {name} on {}. Stop it first: docker service scale {}=0",
-                    user.task.name(),
-                    node.hostname(),
-                    user.service.spec.name
-                ));
-            }
-            replaced.push(node.as_ref());
         }
-        Ok(replaced)
+        replaced
     }
 
     /// True if the source has an unused copy with data, which is to replace the current copy on the target.
@@ -139,7 +125,11 @@ impl<'t> ServiceVolumes<'t> {
         let mut group = BTreeSet::new();
         let mut open = vec![name.to_owned()];
         while let Some(name) = open.pop() {
-            if node.has_volume(&name) && !group.contains(&name) {
+            let is_outdated = self.tables.volume_records().successor(&name, &node.id).is_some();
+            if node.has_volume(&name)
+                && (group.is_empty() || !is_outdated)
+                && !group.contains(&name)
+            {
                 open.extend(
                     self.users_on(&name, node)
                         .flat_map(|user| local_volumes::written_by(user.task)),
@@ -149,6 +139,14 @@ impl<'t> ServiceVolumes<'t> {
         }
         group
     }
+}
+
+/// Returns the tasks that write a node's copy, are about to, or are still stopping.
+pub fn unfinished_writers<'t>(tables: &'t Tables, name: &str, node: &'t NodeId) -> Vec<&'t Task> {
+    let unfinished = tables.tasks.on(node).filter(|task| !task.status.state.is_terminal());
+    unfinished
+        .filter(|task| local_volumes::written_by(task).any(|written| written == name))
+        .collect()
 }
 
 /// Returns the task that stands for each slot with volumes.

@@ -1,7 +1,7 @@
 //! Pure: warnings about a drain that stops tasks, and about an update that leaves data behind.
 
 use super::local_volumes::{self, Affinity};
-use super::service_volumes::ServiceVolumes;
+use super::volume_consent::{excluded_copies, is_consent};
 use crate::{Availability, Node, Service, ServiceMode, ServiceSpec, Tables, Task};
 
 /// Returns a warning for each task of the node that will not start on another node.
@@ -61,37 +61,25 @@ pub fn constraint_removal<'c>(
 
 /// Returns a warning for each volume of a sole writer whose node the next spec excludes.
 pub fn of_update(tables: &Tables, service: &Service, next: &ServiceSpec) -> Vec<String> {
+    let before = &service.spec.task.placement;
     let mut warnings = Vec::new();
-    let is_bound = |mount: &&_| {
-        local_volumes::is_sole_writer(mount, next.mode)
-            && local_volumes::affinity(mount, next, tables) == Affinity::Required
-    };
-    let mounts: Vec<_> = local_volumes::mounts(&next.task.container).filter(is_bound).collect();
-    if mounts.is_empty() || next.task.placement == service.spec.task.placement {
+    if next.task.placement == *before {
         return warnings;
     }
-    let before = service.spec.task.placement.selector();
-    let after = next.task.placement.selector();
-    let volumes = ServiceVolumes::of(tables);
-    for name in volumes.names() {
-        let of_slot = volumes
-            .users(name)
-            .iter()
-            .any(|user| user.service.id == service.id && mounts.contains(&user.mount));
-        if !of_slot && mounts.iter().all(|mount| mount.source != name) {
+    for (name, home) in excluded_copies(tables, next) {
+        if !before.selector().may_match(home) {
             continue;
         }
-        for home in volumes
-            .homes(name)
-            .into_iter()
-            .filter(|home| before.may_match(home) && !after.may_match(home))
-        {
-            let host = home.hostname();
-            warnings.push(format!(
-                "the new constraints exclude {host}, so the service will not find the data of volume {name}. \
-                 To bring it over: swarmnet volume move --from {host} {name} NODE"
-            ));
-        }
+        let host = home.hostname();
+        let effect = if is_consent(tables, &name, home, Some(before), &next.task.placement) {
+            "the service will not find"
+        } else {
+            "new tasks will wait for"
+        };
+        warnings.push(format!(
+            "the new constraints exclude {host}, so {effect} the data of volume {name}. \
+             To bring it over: swarmnet volume move --from {host} {name} NODE"
+        ));
     }
     warnings
 }

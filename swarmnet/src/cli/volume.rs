@@ -23,7 +23,7 @@ pub(crate) enum VolumeAction {
         after_help = "Example:\n  swarmnet volume move shop_data node03\n  swarmnet volume move --from node01 node03"
     )]
     Move(VolumeMoveArgs),
-    /// Accept a volume's current data, so that `swarmnet status` stops reporting a loss
+    /// Accept a volume's current data, so that its tasks stop waiting and `swarmnet status` stops reporting a loss
     #[command(
         after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_data node02"
     )]
@@ -55,22 +55,36 @@ pub(crate) enum VolumeAction {
     Export {
         /// Name of the volume
         volume: String,
-        /// Stop the tasks that use the volume during the export
+        /// Stop the tasks that use the volume while it is read, and wait until they run again
         #[arg(long)]
         stop: bool,
         /// Node to export from [default: the one with the current copy]
         #[arg(long, value_name = "NODE")]
         from: Option<String>,
         #[command(flatten)]
+        anonymous: AnonymousVolumes,
+        #[command(flatten)]
         daemon: DaemonSocket,
     },
-    /// Restore a tar archive from standard input into an empty volume, which becomes the current copy
-    #[command(after_help = "Example:\n  swarmnet volume import shop_data node02 <shop_data.tar")]
+    /// Restore a tar archive from standard input as the current copy of a volume
+    ///
+    /// The archive may be compressed with gzip or zstd. Without --replace, the volume must be empty or absent on the node.
+    #[command(
+        after_help = "Example:\n  swarmnet volume import shop_data node02 <shop_data.tar\n  swarmnet volume import --replace shop_data node01 <shop_data.tar.gz"
+    )]
     Import {
         /// Name of the volume
         volume: String,
         /// Node to import to
         node: String,
+        /// Stop the writers after the archive has been checked, set the old data aside, and start them again
+        #[arg(long)]
+        replace: bool,
+        /// Remove this many leading components from each name, as tar does
+        #[arg(long, value_name = "NUMBER")]
+        strip_components: Option<u32>,
+        #[command(flatten)]
+        anonymous: AnonymousVolumes,
         #[command(flatten)]
         daemon: DaemonSocket,
     },
@@ -92,9 +106,18 @@ pub(crate) struct VolumeMoveArgs {
     /// Check the move and print its plan, without pulling or copying anything
     #[arg(long)]
     pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) anonymous: AnonymousVolumes,
     /// Do not ask to confirm an automatically selected target
     #[arg(short, long)]
     pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct AnonymousVolumes {
+    /// Stop tasks even if they have files in anonymous volumes, which the new tasks will not get
+    #[arg(long = "discard-anonymous-volumes")]
+    pub(crate) discard: bool,
 }

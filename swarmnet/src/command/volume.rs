@@ -10,8 +10,8 @@ use serde::de::IgnoredAny;
 use swarmnet_agent::debug::table;
 use swarmnet_model::NodeId;
 use swarmnet_model::volume_move::{
-    CopyReference, CopyState, ExportRequest, ListedVolume, MoveProgress, MoveRequest, OtherCopy,
-    size_text,
+    CopyReference, CopyState, ExportRequest, ImportRequest, ListedVolume, MoveProgress,
+    MoveRequest, OtherCopy, size_text,
 };
 
 use super::api::{ask, ask_json, follow};
@@ -37,15 +37,24 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
         VolumeAction::Prune { volume, yes, daemon } => {
             volume_prune::run(&daemon.socket, volume.as_deref(), *yes)?
         }
-        VolumeAction::Export { volume, stop, from, daemon } => {
-            let request = ExportRequest { volume: volume.clone(), from: from.clone(), stop: *stop };
+        VolumeAction::Export { volume, stop, from, anonymous, daemon } => {
+            let request = ExportRequest {
+                volume: volume.clone(),
+                from: from.clone(),
+                stop: *stop,
+                discard_anonymous_volumes: anonymous.discard,
+            };
             volume_backup::export(&daemon.socket, &request)?;
         }
-        VolumeAction::Import { volume, node, daemon } => {
-            volume_backup::import(
-                &daemon.socket,
-                &CopyReference { volume: volume.clone(), node: node.clone() },
-            )?;
+        VolumeAction::Import { volume, node, replace, strip_components, anonymous, daemon } => {
+            let request = ImportRequest {
+                volume: volume.clone(),
+                node: node.clone(),
+                replace: *replace,
+                strip_components: *strip_components,
+                discard_anonymous_volumes: anonymous.discard,
+            };
+            volume_backup::import(&daemon.socket, &request)?;
             writeln!(stdout(), "The current copy of volume {volume} is on {node}.")?;
         }
         VolumeAction::Accept { volume, node: Some(node), daemon } => {
@@ -73,6 +82,7 @@ fn move_volumes(args: &VolumeMoveArgs) -> anyhow::Result<()> {
         targets: BTreeMap::new(),
         update_constraint: args.update_constraint,
         dry_run: args.dry_run,
+        discard_anonymous_volumes: args.anonymous.discard,
     };
     if request.to.is_none() && !args.dry_run && !args.yes && stdin().is_terminal() {
         request.targets =

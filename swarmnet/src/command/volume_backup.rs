@@ -6,14 +6,11 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use swarmnet_model::volume_move::{CopyReference, ExportRequest, FRAME_BYTES_MAX};
+use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX, ImportRequest};
 use swarmnet_volumes::coordinator::Frame;
-use tokio::io::{AsyncReadExt as _, AsyncWrite, split};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, split};
 
 use super::api::{runtime, stream};
-
-/// Two empty blocks. An import refuses an archive without them.
-const END_OF_ARCHIVE: [u8; 1_024] = [0; 1_024];
 
 pub(super) fn export(socket: &Path, request: &ExportRequest) -> anyhow::Result<()> {
     ensure!(
@@ -30,7 +27,7 @@ async fn write_archive(socket: &Path, request: &ExportRequest) -> anyhow::Result
     let mut write = |data: &[u8]| {
         output.write_all(data).map_err(|error| anyhow!("the archive is incomplete: {error}"))
     };
-    let mut daemon = stream(socket, "POST /swarm/volumes/export", request).await?;
+    let mut daemon = stream(socket, "POST /swarm/volumes/export?notes=1", request).await?;
     if !request.stop {
         eprintln!(
             "WARNING: the copy may be inconsistent if a task writes to the volume meanwhile; --stop prevents that"
@@ -43,38 +40,48 @@ async fn write_archive(socket: &Path, request: &ExportRequest) -> anyhow::Result
         {
             Frame::Data(data) => write(&data)?,
             Frame::Last(Ok(())) => return write(&END_OF_ARCHIVE),
-            Frame::Last(Err(reason)) => bail!("the archive is incomplete: {reason}"),
+            Frame::Last(Err(reason)) => bail!(reason),
+            Frame::Note(text) => eprintln!("{text}"),
         }
     }
 }
 
-pub(super) fn import(socket: &Path, copy: &CopyReference) -> anyhow::Result<()> {
+pub(super) fn import(socket: &Path, request: &ImportRequest) -> anyhow::Result<()> {
     ensure!(
         !io::stdin().is_terminal(),
         "the archive must come from standard input: redirect a file or use a pipe"
     );
     let runtime = runtime()?;
-    let imported = runtime.block_on(read_archive(socket, copy));
+    let imported = runtime.block_on(read_archive(socket, request));
     // A read of standard input cannot be cancelled.
     runtime.shutdown_background();
     imported
 }
 
-async fn read_archive(socket: &Path, copy: &CopyReference) -> anyhow::Result<()> {
-    let (mut from_daemon, to_daemon) =
-        split(stream(socket, "POST /swarm/volumes/import", copy).await?);
+async fn read_archive(socket: &Path, request: &ImportRequest) -> anyhow::Result<()> {
+    let (from_daemon, to_daemon) =
+        split(stream(socket, "POST /swarm/volumes/import?notes=1", request).await?);
     let answer = tokio::select! {
         biased;
-        answer = Frame::read(&mut from_daemon) => answer,
+        answer = print_notes(from_daemon) => answer,
         Err(error) = send_input(to_daemon) => Err(error),
     };
     match answer {
         Ok(Frame::Last(outcome)) => {
             outcome.map_err(|reason| anyhow!("the import failed: {reason}"))
         }
-        Ok(Frame::Data(_)) | Err(_) => {
+        Ok(Frame::Data(_) | Frame::Note(_)) | Err(_) => {
             bail!("the daemon closed the connection; `swarmnet volume ls` shows the current copy")
         }
+    }
+}
+
+/// Returns the first frame that is not a note.
+async fn print_notes(mut daemon: impl AsyncRead + Unpin) -> io::Result<Frame> {
+    loop {
+        let frame = Frame::read(&mut daemon).await?;
+        let Frame::Note(text) = frame else { return Ok(frame) };
+        eprintln!("{text}");
     }
 }
 

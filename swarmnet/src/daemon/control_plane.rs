@@ -249,8 +249,8 @@ impl ControlPlane for NodeControl {
     }
 
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError> {
-        self.agent()?;
-        self.volumes.begin(pass).await.map_err(|it| unanswered(&*it))
+        let preflight = AgentPreflight(self.agent()?.agent.preflight());
+        self.volumes.begin(pass, preflight).await.map_err(|it| unanswered(&*it))
     }
 
     async fn metrics(&self) -> String {

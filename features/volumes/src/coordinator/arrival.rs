@@ -31,6 +31,18 @@ impl Arrival {
         )
     }
 
+    /// Expects the users that a lock stops. A task that already waits for something else is not among them.
+    pub(super) fn after_lock(tables: &Tables, lock: &VolumeMove, target: &NodeId) -> Self {
+        let placed = users::of(tables, lock).into_iter().filter(|user| {
+            user.task.is_live() && user.task.node_id.is_some() && !user.service.spec.mode.is_job()
+        });
+        Self::at(
+            tables,
+            target,
+            placed.map(|user| (user.service.id.clone(), user.task.slot)).collect(),
+        )
+    }
+
     /// Expects the same users on another node.
     pub(super) fn redirected(&self, tables: &Tables, target: &NodeId) -> Self {
         Self::at(tables, target, self.slots.clone())

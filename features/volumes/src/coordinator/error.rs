@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use swarmnet_model::name::shell_word;
 use swarmnet_model::{CallError, Code, ServiceId};
 
 use super::swarm::NodeError;
@@ -27,8 +28,35 @@ pub enum MoveError {
     NotMovedBack(Box<Self>),
     #[error("the stream was interrupted ({0})")]
     Stream(#[from] io::Error),
-    #[error("{reason}")]
-    InUse { reason: String },
+    #[error(
+        "task {task} writes volume {volume} on {host}. Add --replace, or stop it first: docker service scale {service}=0"
+    )]
+    InUse { task: String, service: String, volume: String, host: String },
+    #[error(
+        "the constraints of service {service} exclude {host}. Import on another node, or scale the service to 0 and then change them"
+    )]
+    Excluded { service: String, host: String },
+    #[error(
+        "container {container} on {host} has files in an anonymous volume at {path}, which a restart would lose. \
+         Save them, and mount a named volume there: docker cp {container}:{} - >saved.tar. \
+         To proceed without them, add --discard-anonymous-volumes", shell_word(.path)
+    )]
+    AnonymousData { container: String, host: String, path: String },
+    #[error("{host} is not active, so the stopped tasks could not start there")]
+    NotActive { host: String },
+    #[error(
+        "service {service} also writes volume {volume} on {host}: import there, or move both volumes first"
+    )]
+    OtherVolume { service: String, volume: String, host: String },
+    #[error(
+        "{cause}. The volume on {host} may already have the archive's data: repeat the import with --replace"
+    )]
+    MayBeImported { host: String, cause: Box<Self> },
+    #[error("the archive is incomplete: {0}")]
+    Incomplete(Box<Self>),
+    /// The data is in place, but its users do not run again.
+    #[error("{done}, but {cause}")]
+    NotRestarted { done: &'static str, cause: Box<Self> },
     #[error("it is not an outdated copy of a volume whose current copy is known")]
     NotPrunable,
     #[error("it was modified later than the current copy on {host}")]
@@ -77,6 +105,8 @@ pub enum MoveError {
 pub enum Blocker {
     #[error("the tasks have not stopped")]
     UsersRun,
+    #[error("container {container} on {host} is still running")]
+    ContainerRuns { container: String, host: String },
     #[error("{host} has not reported the volume")]
     Unreported { host: String },
     #[error("task {task} is not running: see `docker service ps --no-trunc {service}`")]

@@ -26,7 +26,11 @@ use super::users;
 
 /// Moves volumes, and sends a line for each step. The move ends if the receiver of the lines is dropped.
 pub async fn move_volumes(swarm: Swarm, plan: MovePlan, lines: mpsc::Sender<MoveProgress>) {
-    let operation = Operation { swarm: &swarm, moves_pins: plan.request.update_constraint };
+    let operation = Operation {
+        swarm: &swarm,
+        moves_pins: plan.request.update_constraint,
+        discards_anonymous: plan.request.discard_anonymous_volumes,
+    };
     let progress = Progress { lines };
     let moved = Mover { operation, progress: &progress, plan: &plan }.run().await;
     let last = match moved {
@@ -105,6 +109,7 @@ impl Mover<'_> {
     /// Lets the target prove that it can start each user, and returns the facts of the volumes.
     async fn check(&self, moved: &VolumeMove) -> Outcome<Facts> {
         let facts = self.operation.inspect_source(moved, false).await?;
+        self.operation.check_users(moved).await?;
         let root = facts.values().next().ok_or(MoveError::VolumeRemoved)?.root;
         let tables = self.operation.known()?;
         let host = self.operation.host(&moved.to);

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use swarmnet_model::limits::{CALL_TIMEOUT, VOLUME_MOVE_LEASE};
 use swarmnet_model::volume_move::{VolumeCommand, VolumeFacts, VolumePass};
 use swarmnet_model::{
-    CallError, Code, MoveId, MovePhase, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
+    CallError, Code, Feature, MoveId, NodeId, NodeState, Reply, Tables, VolumeCall, VolumeMove,
 };
 use tokio::time::{Instant, sleep, timeout};
 
@@ -29,11 +29,17 @@ pub(super) struct Operation<'a> {
     pub(super) swarm: &'a Swarm,
     /// True if the constraints that pin the users move, too.
     pub(super) moves_pins: bool,
+    /// True if tasks may be stopped although they have files in anonymous volumes.
+    pub(super) discards_anonymous: bool,
 }
 
 impl<'a> Operation<'a> {
     pub(super) fn new(swarm: &'a Swarm) -> Self {
-        Self { swarm, moves_pins: false }
+        Self { swarm, moves_pins: false, discards_anonymous: false }
+    }
+
+    pub(super) fn discarding_anonymous(self, discards_anonymous: bool) -> Self {
+        Self { discards_anonymous, ..self }
     }
 
     pub(super) async fn call(&self, call: VolumeCall) -> Outcome<Reply> {
@@ -80,11 +86,6 @@ impl<'a> Operation<'a> {
         done
     }
 
-    pub(super) async fn stop_users(&self, moved: &VolumeMove) -> Outcome {
-        self.call(VolumeCall::Stop(moved.id.clone())).await?;
-        self.wait(TASKS_TIMEOUT, |tables| running_users(tables, moved)).await
-    }
-
     /// Waits until the target has reported the volumes. Only then does the scheduler send their users there.
     pub(super) async fn await_report(&self, moved: &VolumeMove) -> Outcome {
         let host = self.host(&moved.to);
@@ -103,18 +104,19 @@ impl<'a> Operation<'a> {
         if facts.keys().eq(&volumes) { Ok(facts) } else { Err(MoveError::VolumeRemoved) }
     }
 
-    /// Returns the facts of the volumes at the source, unless a container that is no task can write them.
-    pub(super) async fn inspect_source(
-        &self,
-        moved: &VolumeMove,
-        skips_files: bool,
-    ) -> Outcome<Facts> {
-        let facts =
-            self.inspect(&moved.from, moved.volumes.iter().cloned().collect(), skips_files).await?;
-        match facts.values().flat_map(|volume| &volume.standalone_writers).next() {
-            Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone() }),
-            None => Ok(facts),
+    /// Adds an event to the history. A failure does not undo what has happened, and so is only logged.
+    pub(super) async fn report(&self, volume: &str, text: String) {
+        if self.has_current_managers()
+            && let Err(error) =
+                self.call(VolumeCall::Report { volume: volume.to_owned(), text }).await
+        {
+            tracing::warn!(%error, volume, "failed to add an event to the history");
         }
+    }
+
+    /// False while a manager does not know the calls `Report` and `Import`.
+    pub(super) fn has_current_managers(&self) -> bool {
+        self.known().is_ok_and(|tables| tables.managers_support(Feature::VolumeRestores))
     }
 
     /// Sends a command whose failure leaves only something that `swarmnet volume prune` removes.
@@ -144,7 +146,7 @@ impl<'a> Operation<'a> {
     pub(super) async fn wait(
         &self,
         time_limit: Duration,
-        blocker: impl Fn(&Tables) -> Outcome<Option<Blocker>>,
+        mut blocker: impl FnMut(&Tables) -> Outcome<Option<Blocker>>,
     ) -> Outcome {
         let deadline = Instant::now() + time_limit;
         while let Some(blocker) = blocker(&*self.known()?)? {
@@ -187,13 +189,8 @@ impl<'a> Operation<'a> {
     }
 }
 
-fn record<'t>(tables: &'t Tables, id: &MoveId) -> Outcome<&'t VolumeMove> {
+pub(super) fn record<'t>(tables: &'t Tables, id: &MoveId) -> Outcome<&'t VolumeMove> {
     tables.volume_records().find(id).ok_or(MoveError::Expired)
-}
-
-fn running_users(tables: &Tables, moved: &VolumeMove) -> Outcome<Option<Blocker>> {
-    let phase = record(tables, &moved.id)?.phase;
-    Ok((phase != MovePhase::Stopped).then_some(Blocker::UsersRun))
 }
 
 fn unreported(tables: &Tables, moved: &VolumeMove, host: &str) -> Option<Blocker> {

@@ -43,6 +43,7 @@ async fn remove(operation: &Operation<'_>, name: &str, node: &NodeId) -> Outcome
     current_copy(operation, name, node).await?;
     let release = VolumeCommand::Release { volume: name.to_owned(), removes_volume: true };
     operation.command::<()>(node, release).await?;
+    operation.report(&volume, format!("copy {name} pruned on {}", operation.host(node))).await;
     Ok(stale.bytes)
 }
 

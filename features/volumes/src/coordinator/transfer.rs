@@ -63,7 +63,9 @@ impl Transfer<'_> {
 
         progress.say("stopping the tasks".to_owned());
         let stopped_at = Instant::now();
-        operation.stop_users(moved).await?;
+        for warning in operation.stop_users(moved).await? {
+            progress.say(warning);
+        }
         progress.say("copying the last changes, and verifying".to_owned());
         for copy in self.copies() {
             self.settle(&copy).await?;

@@ -1,14 +1,29 @@
 //! Pure: the users of a move, and the data of theirs that does not move.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use swarmnet_model::rules::local_volumes::{self, host_path};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser};
 use swarmnet_model::task::container::MountKind;
-use swarmnet_model::{Node, Tables, Task, VolumeMove};
+use swarmnet_model::volume_move::TaskContainer;
+use swarmnet_model::{Node, Tables, Task, TaskId, VolumeMove};
 
 pub(super) fn of<'t>(tables: &'t Tables, moved: &VolumeMove) -> Vec<VolumeUser<'t>> {
     ServiceVolumes::of(tables).users_of_move(moved)
+}
+
+/// Returns the paths whose files the next task will not get. After a takeover from Compose, a spec mounts
+/// anonymous volumes by their generated names, and these stay.
+pub(super) fn transient_data(tables: &Tables, container: &TaskContainer) -> Vec<String> {
+    let task = tables.tasks.get(&TaskId::from_text(&container.task_id));
+    let mounts = task.map_or(&[][..], |task| &task.spec.container.mounts);
+    let is_named = |path: &str| {
+        mounts
+            .iter()
+            .any(|mount| !mount.source.is_empty() && Path::new(&mount.target) == Path::new(path))
+    };
+    container.anonymous_data.iter().filter(|path| !is_named(path)).cloned().collect()
 }
 
 /// Returns a line for each mount whose data is on the node, except for the `known` volumes.

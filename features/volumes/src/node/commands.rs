@@ -13,7 +13,7 @@ use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde_json::{Value, json};
 use swarmnet_docker_client::objects::{ContainerSummary, Volume};
 use swarmnet_model::volume_move::{
-    ChangedFiles, CopyState, Extent, IncomingCopy, PassRequest, Purpose, VolumeCommand,
+    ChangedFiles, CopyState, Extent, ImportPass, IncomingCopy, PassRequest, Purpose, VolumeCommand,
     VolumeFacts, VolumePass, origin, size_text,
 };
 use swarmnet_model::{Clock, Timestamp};
@@ -22,8 +22,9 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::backup::{export, import};
+use super::backup::{export, export_spooled, import};
 use super::baseline::Baseline;
+use super::containers::add_users;
 use super::handle::Handle;
 use super::host::{Engine, Preflight};
 use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
@@ -86,11 +87,16 @@ impl Volumes {
     }
 
     /// Begins a pass, and returns the connection with it. The pass ends when that closes.
-    pub async fn begin(&self, pass: VolumePass) -> anyhow::Result<tokio::net::UnixStream> {
+    pub async fn begin(
+        &self,
+        pass: VolumePass,
+        preflight: impl Preflight,
+    ) -> anyhow::Result<tokio::net::UnixStream> {
         let name = match &pass {
             VolumePass::Send(request) => request.copy.volume.clone(),
-            VolumePass::Export(volume) => volume.clone(),
-            VolumePass::Receive(PassRequest { copy, .. }) | VolumePass::Import(copy) => copy.name(),
+            VolumePass::Export(volume) | VolumePass::Spool(volume) => volume.clone(),
+            VolumePass::Receive(PassRequest { copy, .. })
+            | VolumePass::Import(ImportPass { copy, .. }) => copy.name(),
         };
         let baseline = SharedBaseline::default();
         // The pass holds the lock to its end, so that nobody reads half a baseline.
@@ -106,9 +112,10 @@ impl Volumes {
         let directory = self.directory(&name).await?;
         let root = Handle::root(&directory)?;
         let (own, theirs) = UnixStream::pair()?;
+        let root_ids = preflight.root()?;
         let now = self.clock.now();
         self.job(move || {
-            if let Err(error) = run_pass(&pass, &root, &own, &mut filling, now) {
+            if let Err(error) = run_pass(&pass, &root, root_ids, &own, &mut filling, now) {
                 tracing::debug!(%error, volume = name, "the manager has left a pass");
             }
         })?;
@@ -138,7 +145,7 @@ impl Volumes {
         skips_files: bool,
         root: (u32, u32),
     ) -> anyhow::Result<BTreeMap<String, VolumeFacts>> {
-        let running = self.engine.running_containers().await?;
+        let running = Arc::new(self.engine.running_containers().await?);
         let mut facts = BTreeMap::new();
         let abandoned = CancellationToken::new();
         let _guard = abandoned.drop_guard_ref();
@@ -146,17 +153,20 @@ impl Volumes {
             let Some(volume) = self.engine.find_volume(name).await? else { continue };
             let directory = directory(&volume)?;
             let abandoned = abandoned.clone();
-            let of_files = if skips_files {
-                Ok(VolumeFacts::default())
-            } else {
-                self.job(move || file_facts(&directory, &abandoned))?.await?
-            };
-            let of_files = of_files.with_context(|| format!("reading volume {name}"))?;
-            let writers = running.iter().filter(|container| is_standalone_writer(container, name));
-            let standalone_writers = writers.map(|container| container.name().to_owned()).collect();
+            let running = Arc::clone(&running);
+            let reading = self.job(move || {
+                let mut facts = if skips_files {
+                    VolumeFacts::default()
+                } else {
+                    file_facts(&directory, &abandoned)?
+                };
+                add_users(&mut facts, &volume.name, &running);
+                let spare_bytes = free_bytes(&directory)?.saturating_sub(RESERVE_BYTES);
+                io::Result::Ok(VolumeFacts { labels: volume.labels, root, spare_bytes, ..facts })
+            })?;
             facts.insert(
                 name.clone(),
-                VolumeFacts { labels: volume.labels, standalone_writers, root, ..of_files },
+                reading.await?.with_context(|| format!("reading volume {name}"))?,
             );
         }
         Ok(facts)
@@ -241,13 +251,17 @@ impl Volumes {
         check_empty_for_import(copy, &home)?;
         let mut set_aside = None;
         if fs::read_dir(&home)?.next().is_some() {
-            let empty =
+            let aside =
                 self.create(set_aside.insert(copy.name_set_aside()), &BTreeMap::new()).await?;
-            renameat2(AT_FDCWD, &home, AT_FDCWD, &empty, RenameFlags::RENAME_EXCHANGE)
-                .context("setting the older copy aside")?;
+            // The engine may have taken so long that the lease has expired, and a task has started.
+            self.check_unused(&copy.volume).await?;
+            // In this order, the volume has either its old or its new data after a crash.
+            exchange(&incoming, &aside).context("renaming the copy")?;
+            exchange(&aside, &home).context("setting the older copy aside")?;
+        } else {
+            // The kernel replaces only an empty directory.
+            fs::rename(&incoming, &home).context("renaming the copy")?;
         }
-        // The kernel replaces only an empty directory.
-        fs::rename(&incoming, &home).context("renaming the copy")?;
         self.job(move || sync(&root))?.await??;
         self.engine.remove_volume(&copy.name()).await?;
         Ok(set_aside)
@@ -279,9 +293,14 @@ impl Volumes {
     }
 }
 
+fn exchange(first: &Path, second: &Path) -> nix::Result<()> {
+    renameat2(AT_FDCWD, first, AT_FDCWD, second, RenameFlags::RENAME_EXCHANGE)
+}
+
 fn run_pass(
     pass: &VolumePass,
     root: &Handle,
+    root_ids: (u32, u32),
     stream: &UnixStream,
     baseline: &mut Option<Baseline>,
     now: Timestamp,
@@ -301,15 +320,16 @@ fn run_pass(
         VolumePass::Receive(PassRequest { copy, extent }) => {
             receive(root, Digester::of(&copy.id), extent, stream)
         }
-        VolumePass::Export(_) => export(root, stream),
-        VolumePass::Import(_) => import(root, stream),
+        VolumePass::Export(_) => export(root, root_ids, stream),
+        VolumePass::Spool(_) => export_spooled(root, root_ids, stream),
+        VolumePass::Import(pass) => import(root, root_ids, pass, stream),
     }
 }
 
 fn check_empty_for_import(copy: &IncomingCopy, directory: &Path) -> anyhow::Result<()> {
     ensure!(
         copy.purpose != Purpose::Import || fs::read_dir(directory)?.next().is_none(),
-        "volume {} is not empty there: import it on another node, or under another name",
+        "volume {} is not empty there: add --replace to set its data aside",
         copy.volume
     );
     Ok(())
@@ -322,10 +342,6 @@ fn directory(volume: &Volume) -> anyhow::Result<PathBuf> {
         volume.name
     );
     Ok(PathBuf::from(&volume.mountpoint))
-}
-
-fn is_standalone_writer(container: &ContainerSummary, volume: &str) -> bool {
-    container.task_id().is_none() && container.mounts_of(volume).any(|mount| mount.is_writable)
 }
 
 fn file_facts(directory: &Path, abandoned: &CancellationToken) -> io::Result<VolumeFacts> {

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 
-use swarmnet_model::volume_move::{FRAME_BYTES_MAX, LAST_FRAME, StreamOutcome};
+use swarmnet_model::volume_move::{FRAME_BYTES_MAX, LAST_FRAME, NOTE_FRAME, StreamOutcome};
 
 /// Writes each piece as a frame.
 pub(super) struct FrameWriter<W>(pub(super) W);
@@ -11,6 +11,15 @@ impl<W: Write> FrameWriter<W> {
     pub(super) fn finish(mut self, result: io::Result<()>) -> io::Result<()> {
         let outcome: StreamOutcome = result.map_err(|error| error.to_string());
         self.frame(LAST_FRAME, &serde_json::to_vec(&outcome)?)
+    }
+
+    pub(super) fn note(&mut self, text: &str) -> io::Result<()> {
+        self.frame(NOTE_FRAME, text.as_bytes())
+    }
+
+    /// Sends an empty frame, which shows that the work continues, and fails if the manager has left.
+    pub(super) fn keep_alive(&mut self) -> io::Result<()> {
+        self.frame(0, &[])
     }
 
     fn frame(&mut self, flag: u32, data: &[u8]) -> io::Result<()> {

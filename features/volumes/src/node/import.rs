@@ -220,6 +220,10 @@ impl Import<'_> {
     }
 
     fn layout_note(&self, is_export: bool) -> io::Result<Option<String>> {
+        // `docker run -v MISTYPED:/data … tar -c /data` writes such an archive.
+        if !is_export && is_one_empty_directory(self.root.path())? {
+            return Err(io::Error::other("the archive has only an empty directory"));
+        }
         let mut entries = fs::read_dir(self.root.path())?.flatten().peekable();
         if entries.peek().is_none() {
             return Ok(Some("the archive has no files, so the volume is empty".to_owned()));
@@ -229,12 +233,24 @@ impl Import<'_> {
         Ok(match (entries.next(), entries.next()) {
             (Some(top), None) if !is_export && top.file_type()?.is_dir() => Some(format!(
                 "all files are in the directory {}: if they belong at the top of the volume, import again \
-                 with --strip-components {}",
+                 with --replace --strip-components {}",
                 printable(top.file_name().as_bytes()),
                 self.top_components
             )),
             _ => None,
         })
+    }
+}
+
+/// True if a directory is empty, or only leads to an empty one.
+fn is_one_empty_directory(mut directory: PathBuf) -> io::Result<bool> {
+    loop {
+        let entries: Vec<_> = fs::read_dir(&directory)?.take(2).collect::<io::Result<_>>()?;
+        match entries.as_slice() {
+            [] => return Ok(true),
+            [only] if only.file_type()?.is_dir() => directory = only.path(),
+            _ => return Ok(false),
+        }
     }
 }
 

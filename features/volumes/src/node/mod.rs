@@ -13,6 +13,7 @@ mod backup_tests;
 mod baseline;
 mod commands;
 mod compression;
+mod containers;
 #[cfg(test)]
 mod dialect_tests;
 mod export;

@@ -37,6 +37,8 @@ const FREE_BYTES_MIN: u64 = 256 << 20;
 
 pub(crate) struct Cluster {
     pub(crate) hosts: BTreeMap<&'static str, Arc<Host>>,
+    /// Lines that commands have printed on standard error.
+    pub(crate) notes: Mutex<Vec<String>>,
     pub(crate) faults: Arc<Faults>,
     pub(crate) clock: Arc<VirtualClock>,
     volumes: BTreeMap<&'static str, Volumes>,
@@ -67,6 +69,7 @@ impl Cluster {
             volumes,
             leader,
             known: Mutex::default(),
+            notes: Mutex::default(),
             clients: Mutex::default(),
             _directory: directory,
         };
@@ -217,7 +220,7 @@ impl Nodes for Cluster {
         let host = self.reach(node)?;
         // The transfer counts as a step of its own, whose failure breaks the stream.
         let limit = self.faults.step(async { u64::MAX }).await.unwrap_or(BROKEN_STREAM_BYTES);
-        let stream = self.faults.step(self.volumes[host.name].begin(pass));
+        let stream = self.faults.step(self.volumes[host.name].begin(pass, host));
         let (reader, writer) = stream.await.map_err(node_error)?.map_err(node_error)?.into_split();
         Ok(Box::new(join(reader.take(limit), writer)))
     }

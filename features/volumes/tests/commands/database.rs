@@ -1,4 +1,5 @@
-//! Simulated database, and its laws: a writer sees every acknowledged write, and two writers never run at once.
+//! Simulated database, and its laws: a writer sees every acknowledged write unless the operator has consented
+//! to a loss, and two writers never run at once.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,6 +16,10 @@ pub(crate) struct Clients {
     pub(crate) acknowledged: String,
     /// The rows at each time at which no writer ran.
     pub(crate) rows_at_stops: BTreeSet<String>,
+    /// Rows of the archives that the operator has imported since the last change of the data.
+    pub(crate) imported: Vec<String>,
+    /// True from the operator's consent until a writer has started without the data.
+    pub(crate) may_lose_rows: bool,
     last_row: u64,
 }
 
@@ -27,6 +32,11 @@ impl Clients {
             return;
         };
         let stored = rows(volume);
+        if stored != self.acknowledged && (self.may_lose_rows || self.imported.contains(&stored)) {
+            self.acknowledged.clone_from(&stored);
+            self.imported.clear();
+            self.may_lose_rows = false;
+        }
         assert!(
             stored == self.acknowledged,
             "the writer in {volume:?} sees {} rows instead of the {} acknowledged ones",
@@ -43,4 +53,10 @@ impl Clients {
 
 pub(crate) fn rows(volume: &Path) -> String {
     fs::read_to_string(volume.join(ROWS_FILE)).unwrap_or_default()
+}
+
+pub(crate) fn rows_in_archive(archive: &[u8]) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    tar::Archive::new(archive).unpack(directory.path()).unwrap();
+    rows(directory.path())
 }

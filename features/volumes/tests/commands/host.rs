@@ -35,6 +35,8 @@ pub(crate) struct HostState {
     /// Ticks for which a container keeps writing after its stop signal.
     pub(crate) stop_ticks: u32,
     pub(crate) rejects_tasks: bool,
+    /// Volume that the image declares.
+    pub(crate) anonymous: Option<MountPoint>,
 }
 
 struct Container {
@@ -80,8 +82,17 @@ impl Host {
 
     /// Takes one step with each task, and returns the reports for the leader.
     pub(crate) fn work(&self, tables: &Tables, node: &Node, now: Timestamp) -> Vec<Change> {
+        // The agent stops and removes the containers of tasks that it is no longer told about.
+        self.state().containers.retain(|id, _| {
+            tables.tasks.get(id).is_some_and(|task| task.status.state != TaskState::Orphaned)
+        });
         let mut reports = Vec::new();
-        for task in tables.tasks.on(&node.id).filter(|task| !task.status.state.is_terminal()) {
+        let unfinished =
+            || tables.tasks.on(&node.id).filter(|task| !task.status.state.is_terminal());
+        // The agent prepares no task while a removed one still has the volume on this node.
+        let has_removed_writer =
+            unfinished().any(|task| task.desired_state == DesiredState::Remove);
+        for task in unfinished().filter(|task| !(has_removed_writer && task.is_live())) {
             let state = self.advance(task);
             if state > task.status.state {
                 let status = Box::new(TaskStatus::new(now, state, state.as_str()));
@@ -94,6 +105,15 @@ impl Host {
         }
         reports.splice(..0, self.describe(node));
         reports
+    }
+
+    /// Removes all containers, as `docker swarm leave` does.
+    pub(crate) fn leave(&self) {
+        self.state().containers.clear();
+    }
+
+    pub(crate) fn erase_disk(&self) {
+        self.volume_names().iter().for_each(|name| self.delete_volume(name).unwrap());
     }
 
     fn advance(&self, task: &Task) -> TaskState {
@@ -183,7 +203,7 @@ pub(crate) fn mount(volume: &str, destination: &str) -> MountPoint {
     }
 }
 
-fn summary(id: &TaskId, container: &Container) -> ContainerSummary {
+fn summary(id: &TaskId, container: &Container, anonymous: Option<MountPoint>) -> ContainerSummary {
     let state = if container.is_running() {
         "running"
     } else if container.state == TaskState::Ready {
@@ -196,7 +216,7 @@ fn summary(id: &TaskId, container: &Container) -> ContainerSummary {
         names: vec![format!("/db.1.{id}")],
         state: state.to_owned(),
         labels: [("com.docker.swarm.task.id".to_owned(), id.to_string())].into(),
-        mounts: vec![mount(VOLUME, "/data")],
+        mounts: [mount(VOLUME, "/data")].into_iter().chain(anonymous).collect(),
         ..ContainerSummary::default()
     }
 }
@@ -220,7 +240,12 @@ impl Engine for Host {
     }
 
     async fn all_containers(&self) -> anyhow::Result<Vec<ContainerSummary>> {
-        Ok(self.state().containers.iter().map(|(id, container)| summary(id, container)).collect())
+        let state = self.state();
+        Ok(state
+            .containers
+            .iter()
+            .map(|(id, container)| summary(id, container, state.anonymous.clone()))
+            .collect())
     }
 
     async fn running_containers(&self) -> anyhow::Result<Vec<ContainerSummary>> {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::cluster::Cluster;
-use crate::database::{VOLUME, rows};
+use crate::database::{VOLUME, rows, rows_in_archive};
 use crate::faults::Fault;
 use crate::operator::stack_file;
 
@@ -101,9 +101,7 @@ async fn an_export_is_complete_or_fails_and_the_database_runs_again() {
             Ok(archive) => archive,
             Err(_) => cluster.export().await.unwrap(),
         };
-        let directory = tempfile::tempdir().unwrap();
-        tar::Archive::new(archive.as_slice()).unpack(directory.path()).unwrap();
-        let saved = rows(directory.path());
+        let saved = rows_in_archive(&archive);
         assert!(saved.starts_with(&before));
         assert!(
             cluster.clients().rows_at_stops.contains(&saved),
@@ -143,6 +141,31 @@ async fn a_prune_removes_only_the_outdated_copy() {
         }
         assert_eq!(cluster.hosts["n1"].volume_names(), [""; 0]);
         assert_eq!(cluster.writer(), Some("n2"));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_in_place_leaves_the_old_or_the_new_data() {
+    at_every_step(Some("n1"), async |cluster, interruption| {
+        let archive = cluster.export().await.unwrap();
+        let before = cluster.clients().acknowledged.clone();
+        let outcome = interruption.of(&cluster, cluster.replace("n1", &archive)).await;
+        assert_eq!(cluster.writer(), Some("n1"));
+        let is_restored = !cluster.clients().acknowledged.starts_with(&before);
+        assert!(is_restored || outcome.is_err());
+        if let Err(error) = outcome
+            && is_restored
+            && !matches!(interruption.fault, Fault::Crash | Fault::ClientLeaves)
+        {
+            assert!(error.to_string().contains("may already have the archive's data"), "{error}");
+        }
+        let host = &cluster.hosts["n1"];
+        assert!(
+            host.volume_names()
+                .iter()
+                .any(|name| rows(&host.mountpoint(name)).starts_with(&before))
+        );
     })
     .await;
 }

@@ -40,6 +40,11 @@ impl Leader {
         Self { store: Store::in_memory(tables, clock), planners: planners(), ids }
     }
 
+    pub(crate) fn replace_tables(&mut self, tables: Tables, clock: Arc<dyn Clock>) {
+        self.store = Store::in_memory(tables, clock);
+        self.planners = planners();
+    }
+
     pub(crate) fn tables(&self) -> Arc<Tables> {
         self.store.snapshot()
     }

@@ -4,6 +4,7 @@
 //! writes a row at every tick. `database.rs` has the laws, which all tests check at every tick.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod backups;
 mod clock;
 mod cluster;
 mod database;
@@ -12,3 +13,4 @@ mod host;
 mod interruptions;
 mod leader;
 mod operator;
+mod outages;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail};
 use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::volume_move::{
-    CopyReference, ExportRequest, FRAME_BYTES_MAX, MoveProgress, MoveRequest,
+    END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX, ImportRequest, MoveProgress, MoveRequest,
 };
 use swarmnet_model::{Call, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec};
 use swarmnet_volumes::coordinator::{self, Frame};
@@ -14,10 +14,9 @@ use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 
 use crate::cluster::Cluster;
-use crate::database::VOLUME;
+use crate::database::{VOLUME, rows_in_archive};
 
 const START_TIME: Duration = Duration::from_secs(3);
-const END_OF_ARCHIVE: [u8; 1024] = [0; 1024];
 const LINES_MAX: usize = 256;
 
 /// Returns the spec of the database, which may be pinned to a host.
@@ -52,6 +51,10 @@ pub(crate) fn stack_file(replicas: u64, host: Option<&str>) -> ServiceSpec {
         endpoint: Default::default(),
         document: Default::default(),
     }
+}
+
+pub(crate) fn stopping_export() -> ExportRequest {
+    ExportRequest { volume: VOLUME.to_owned(), stop: true, ..ExportRequest::default() }
 }
 
 impl Cluster {
@@ -97,24 +100,54 @@ impl Cluster {
 
     /// Runs `volume export --stop`, and returns the archive.
     pub(crate) async fn export(self: &Arc<Self>) -> anyhow::Result<Vec<u8>> {
-        let request = ExportRequest { volume: VOLUME.to_owned(), from: None, stop: true };
+        self.export_with(stopping_export()).await
+    }
+
+    pub(crate) async fn export_with(
+        self: &Arc<Self>,
+        request: ExportRequest,
+    ) -> anyhow::Result<Vec<u8>> {
         let node = coordinator::export_source(&self.tables(), &request)?;
         let (client, server) = duplex(FRAME_BYTES_MAX);
-        let command = coordinator::export(self.swarm(), request, node, server);
-        let mut archive = self.serve(command, receive(client)).await?;
+        let command = coordinator::export(self.swarm(), request, node, server, true);
+        let mut archive = self.serve(command, receive(self, client)).await?;
         archive.extend(END_OF_ARCHIVE);
         Ok(archive)
     }
 
     pub(crate) async fn import(self: &Arc<Self>, host: &str, archive: &[u8]) -> anyhow::Result<()> {
-        let request = CopyReference { volume: VOLUME.to_owned(), node: host.to_owned() };
+        self.clients().imported.push(rows_in_archive(archive));
+        self.send_archive(host, archive, false).await
+    }
+
+    pub(crate) async fn replace(
+        self: &Arc<Self>,
+        host: &str,
+        archive: &[u8],
+    ) -> anyhow::Result<()> {
+        self.clients().imported.push(rows_in_archive(archive));
+        self.send_archive(host, archive, true).await
+    }
+
+    pub(crate) async fn send_archive(
+        self: &Arc<Self>,
+        host: &str,
+        archive: &[u8],
+        replace: bool,
+    ) -> anyhow::Result<()> {
+        let request = ImportRequest {
+            volume: VOLUME.to_owned(),
+            node: host.to_owned(),
+            replace,
+            ..ImportRequest::default()
+        };
         let node = coordinator::import_target(&self.tables(), &request)?;
-        coordinator::check_no_writer(&self.tables(), VOLUME, &node)?;
+        let plan = coordinator::plan_import(&self.tables(), &request, &node)?;
         let (mut client, server) = duplex(FRAME_BYTES_MAX);
         Frame::Data(archive.to_vec()).write(&mut client).await?;
         Frame::Last(Ok(())).write(&mut client).await?;
-        let command = coordinator::import(self.swarm(), request.volume, node, server);
-        self.serve(command, receive(client)).await.map(drop)
+        let command = coordinator::import(self.swarm(), request, plan, server, true);
+        self.serve(command, receive(self, client)).await.map(drop)
     }
 
     /// Runs a command in the daemon beside its client, and returns the outcome that the client sees.
@@ -131,6 +164,12 @@ impl Cluster {
             }
         };
         self.run(async { tokio::join!(command, client).1 }).await
+    }
+
+    pub(crate) async fn accept(self: &Arc<Self>, host: &str) -> anyhow::Result<()> {
+        let swarm = self.swarm();
+        let command = coordinator::choose(&swarm, VOLUME.to_owned(), self.node_of(host));
+        self.run(async { Ok(command.await?) }).await
     }
 
     pub(crate) async fn prune(self: &Arc<Self>) -> anyhow::Result<()> {
@@ -155,11 +194,15 @@ async fn read_progress(mut lines: mpsc::Receiver<MoveProgress>) -> anyhow::Resul
     }
 }
 
-async fn receive(mut stream: DuplexStream) -> anyhow::Result<Vec<u8>> {
+pub(crate) async fn receive(
+    cluster: &Cluster,
+    mut stream: DuplexStream,
+) -> anyhow::Result<Vec<u8>> {
     let mut received = Vec::new();
     loop {
         match Frame::read(&mut stream).await? {
             Frame::Data(data) => received.extend(data),
+            Frame::Note(text) => cluster.notes.lock().unwrap().push(text),
             Frame::Last(outcome) => {
                 return outcome.map(|()| received).map_err(|reason| anyhow!(reason));
             }

@@ -254,6 +254,7 @@ impl Maintenance {
                 volume: VOLUME.to_owned(),
                 task_id: task.id.to_string(),
                 created_at: task.created_at.0,
+                is_live: running.iter().any(|other| other.id == task.id),
             });
             self.world.write(restored::volumes(
                 &self.world.tables,
@@ -314,10 +315,17 @@ impl Maintenance {
             }
             ["accept", _] => {
                 assert!(self.call(&Call::Volume(VolumeCall::AcceptLoss { volume })));
+                // The consent covers the rows that the old task writes until it has stopped.
+                for _ in 0..STOPPING_ROUNDS {
+                    round(&mut self.world);
+                    self.world.wait(1);
+                }
                 self.expected.clear();
                 // The swarm of an earlier backup knows nothing of this decision.
                 self.backup = None;
             }
+            // This user has no backups.
+            ["import", ..] => return,
             _ => self.fail(&format!("unknown remedy: {command}")),
         }
         self.log.push(format!("follow {command}"));

@@ -1,0 +1,174 @@
+//! `swarmnet volume export`.
+//!
+//! ```text
+//!   lock ─► check ─► stop ─► spool on the node ─► unlock ─► send the spooled archive ─► the tasks run
+//!                       └─ without room: send ───────┘
+//! ```
+
+use std::io;
+
+use swarmnet_model::reference::find_node;
+use swarmnet_model::rules::service_volumes::ServiceVolumes;
+use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, VolumePass, size_text};
+use swarmnet_model::{CallError, Feature, NodeId, Tables, VolumeCall, VolumeMove};
+
+use super::arrival::Arrival;
+use super::backup::{Client, await_restart, check_name, next_data};
+use super::error::MoveError;
+use super::operation::{Operation, Outcome};
+use super::plan::only_home;
+use super::swarm::{ByteStream, Swarm};
+use super::users::transient_data;
+
+const UNSPOOLED: &str = "so the tasks stay stopped until the whole archive has been read";
+
+/// Checks a request, and returns the node to export from.
+pub fn export_source(tables: &Tables, request: &ExportRequest) -> Result<NodeId, CallError> {
+    tables.require(Feature::VolumeMaintenance)?;
+    let source = match &request.from {
+        Some(name) => find_node(tables, name)?,
+        None => only_home(&ServiceVolumes::of(tables), &request.volume)?,
+    };
+    check_name(&request.volume)?;
+    Ok(source.id.clone())
+}
+
+pub async fn export(
+    swarm: Swarm,
+    request: ExportRequest,
+    node: NodeId,
+    stream: impl ByteStream,
+    wants_notes: bool,
+) -> io::Result<()> {
+    let (client, writing) = Client::new(stream, wants_notes);
+    let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
+    let export = Export { operation, request, node, client };
+    let working = async move {
+        let outcome = export.run().await;
+        export.client.finish(outcome).await;
+    };
+    tokio::join!(writing, working).0
+}
+
+struct Export<'s> {
+    operation: Operation<'s>,
+    request: ExportRequest,
+    node: NodeId,
+    client: Client,
+}
+
+/// Archive that is complete on the node's disk.
+struct Spooled {
+    beginning: Vec<u8>,
+    rest: Box<dyn ByteStream>,
+}
+
+impl Export<'_> {
+    async fn run(&self) -> Outcome {
+        let Self { operation, request, node, client } = self;
+        let arrival =
+            self.send_archive().await.map_err(|cause| MoveError::Incomplete(Box::new(cause)))?;
+        let event = format!("volume {} exported from {}", request.volume, operation.host(node));
+        operation.report(&request.volume, event).await;
+        let Some(arrival) = arrival else { return Ok(()) };
+        let restarted = await_restart(operation, &arrival, "the archive is complete").await;
+        if restarted.is_err() {
+            // The command ends the archive only after a success, and this may be the last good backup.
+            client.send(END_OF_ARCHIVE.to_vec()).await?;
+        }
+        restarted
+    }
+
+    /// Returns the tasks that were stopped.
+    async fn send_archive(&self) -> Outcome<Option<Arrival>> {
+        let Self { operation, request, node, client } = self;
+        let lock = operation.lock(&request.volume, node).await?;
+        if !request.stop {
+            return operation.and_release(&lock, self.read_running()).await.map(|()| None);
+        }
+        let (arrival, spooled) = operation.and_release(&lock, self.read_stopped(&lock)).await?;
+        if let Some(Spooled { beginning, rest }) = spooled {
+            client.send(beginning).await?;
+            self.forward(rest).await?;
+        }
+        Ok(Some(arrival))
+    }
+
+    async fn read_running(&self) -> Outcome {
+        let stream = self.begin(VolumePass::Export).await?;
+        let facts =
+            self.operation.inspect(&self.node, vec![self.request.volume.clone()], true).await?;
+        for container in facts.values().flat_map(|volume| &volume.containers) {
+            let paths = transient_data(&*self.operation.known()?, container);
+            for path in paths {
+                let warning = format!(
+                    "WARNING: the archive lacks the files that container {} has in an anonymous volume at {path}",
+                    container.name
+                );
+                self.client.note(warning).await;
+            }
+        }
+        self.forward(stream).await
+    }
+
+    async fn read_stopped(&self, lock: &VolumeMove) -> Outcome<(Arrival, Option<Spooled>)> {
+        let Self { operation, node, client, .. } = self;
+        let has_room = self.has_room(lock).await?;
+        let arrival = Arrival::after_lock(&*operation.known()?, lock, node);
+        for warning in operation.stop_users(lock).await? {
+            client.note(warning).await;
+        }
+        let spooled = if has_room { self.spool().await? } else { None };
+        if spooled.is_none() {
+            self.forward(self.begin(VolumePass::Export).await?).await?;
+        }
+        // This fails if the lease has had a gap, in which the writers may have run.
+        operation.call(VolumeCall::Renew(lock.id.clone())).await?;
+        operation.inspect_source(lock, true).await?;
+        Ok((arrival, spooled))
+    }
+
+    /// Warns if the node cannot spool the archive.
+    async fn has_room(&self, lock: &VolumeMove) -> Outcome<bool> {
+        let facts = self.operation.inspect_source(lock, false).await?;
+        let Some(volume) = facts.values().find(|volume| volume.bytes >= volume.spare_bytes) else {
+            return Ok(true);
+        };
+        let host = self.operation.host(&self.node);
+        let size = size_text(volume.bytes);
+        self.client
+            .note(format!("WARNING: {host} cannot store a temporary copy of {size}, {UNSPOOLED}"))
+            .await;
+        Ok(false)
+    }
+
+    /// Returns `None` if the disk has no room after all, for example because it compresses the volume's files.
+    async fn spool(&self) -> Outcome<Option<Spooled>> {
+        let mut rest = self.begin(VolumePass::Spool).await?;
+        loop {
+            match next_data(&mut rest).await {
+                // Passing the empty frame on shows whether the command is still there.
+                Ok(Some(data)) if data.is_empty() => self.client.send(data).await?,
+                Ok(data) => return Ok(data.map(|beginning| Spooled { beginning, rest })),
+                Err(MoveError::Pass { reason }) => {
+                    self.client
+                        .note(format!("WARNING: the temporary copy failed ({reason}), {UNSPOOLED}"))
+                        .await;
+                    return Ok(None);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn begin(&self, pass: fn(String) -> VolumePass) -> Outcome<Box<dyn ByteStream>> {
+        self.operation.begin_pass(&self.node, pass(self.request.volume.clone())).await
+    }
+
+    async fn forward(&self, mut source: Box<dyn ByteStream>) -> Outcome {
+        while let Some(data) = next_data(&mut source).await? {
+            self.client.send(data).await?;
+        }
+        Ok(())
+    }
+}

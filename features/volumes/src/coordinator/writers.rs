@@ -1,0 +1,135 @@
+//! The check and the stop that move, export and import share. The nodes' containers decide, not the specs: only
+//! they show the volumes that an image declares, standalone containers, and a writer that is still stopping.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use swarmnet_model::volume_move::VolumeCommand;
+use swarmnet_model::{Feature, MovePhase, NodeId, Task, VolumeCall, VolumeMove};
+use tokio::time::{Instant, sleep};
+
+use super::error::{Blocker, MoveError};
+use super::operation::{Facts, Operation, Outcome, TASKS_TIMEOUT, record};
+use super::users;
+
+const CONTAINER_POLL: Duration = Duration::from_millis(500);
+/// Exit code of a container that has received SIGKILL.
+const KILLED: i64 = 137;
+
+impl Operation<'_> {
+    /// Checks that the users of the volumes can be stopped without a loss.
+    pub(super) async fn check_users(&self, moved: &VolumeMove) -> Outcome {
+        for node in nodes(moved) {
+            let facts = self.inspect_users(node, &moved.volumes).await?;
+            for container in facts.into_values().flat_map(|volume| volume.containers) {
+                if let Some(path) = users::transient_data(&*self.known()?, &container).pop()
+                    && !self.discards_anonymous
+                {
+                    return Err(MoveError::AnonymousData {
+                        container: container.name,
+                        host: self.host(node),
+                        path,
+                    });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the users of the volumes, and returns a warning for each one that had to be killed.
+    pub(super) async fn stop_users(&self, moved: &VolumeMove) -> Outcome<BTreeSet<String>> {
+        // A copy may have taken hours since the first check.
+        self.check_users(moved).await?;
+        let before = self.known()?;
+        let mut stopping = users::of(&before, moved);
+        stopping.retain(|user| !user.task.status.state.is_terminal());
+        self.call(VolumeCall::Stop(moved.id.clone())).await?;
+        let mut warnings = BTreeSet::from_iter(
+            self.old_version_warning(&moved.from, "for files in anonymous volumes"),
+        );
+        self.wait(TASKS_TIMEOUT, |tables| {
+            // An ended task may be deleted before the others have stopped.
+            let tasks = stopping.iter().filter_map(|user| tables.tasks.get(&user.task.id));
+            warnings.extend(tasks.filter_map(|task| kill_warning(task)));
+            Ok((record(tables, &moved.id)?.phase != MovePhase::Stopped)
+                .then_some(Blocker::UsersRun))
+        })
+        .await?;
+        for node in nodes(moved) {
+            self.await_no_writer(node, &moved.volumes).await?;
+        }
+        Ok(warnings)
+    }
+
+    /// During an upgrade, the commands keep working, but a node may lack a check.
+    pub(super) fn old_version_warning(&self, node: &NodeId, check: &str) -> Option<String> {
+        let is_current = self.known().ok()?.nodes.get(node)?.supports(Feature::VolumeRestores);
+        (!is_current).then(|| {
+            format!("WARNING: the older swarmnet on {} does not check {check}", self.host(node))
+        })
+    }
+
+    /// Waits until no container writes the volumes. The managers may no longer know a task that is still stopping.
+    pub(super) async fn await_no_writer(
+        &self,
+        node: &NodeId,
+        volumes: &BTreeSet<String>,
+    ) -> Outcome {
+        let deadline = Instant::now() + TASKS_TIMEOUT;
+        loop {
+            let facts = self.inspect_users(node, volumes).await?;
+            let mut containers = facts.into_values().flat_map(|volume| volume.containers);
+            let Some(writer) = containers.find(|container| container.is_writer) else {
+                return Ok(());
+            };
+            if Instant::now() > deadline {
+                let blocker =
+                    Blocker::ContainerRuns { container: writer.name, host: self.host(node) };
+                return Err(MoveError::TimedOut { after: TASKS_TIMEOUT, blocker });
+            }
+            sleep(CONTAINER_POLL).await;
+        }
+    }
+
+    /// Returns the facts of all volumes at the source, unless a standalone container can write them.
+    pub(super) async fn inspect_source(
+        &self,
+        moved: &VolumeMove,
+        skips_files: bool,
+    ) -> Outcome<Facts> {
+        let volumes = moved.volumes.iter().cloned().collect();
+        without_standalone_writer(self.inspect(&moved.from, volumes, skips_files).await?)
+    }
+
+    /// Returns the facts of those volumes that a node has, unless a standalone container can write them.
+    pub(super) async fn inspect_users(
+        &self,
+        node: &NodeId,
+        volumes: &BTreeSet<String>,
+    ) -> Outcome<Facts> {
+        let command = VolumeCommand::Inspect {
+            volumes: volumes.iter().cloned().collect(),
+            skips_files: true,
+        };
+        without_standalone_writer(self.command(node, command).await?)
+    }
+}
+
+fn nodes(moved: &VolumeMove) -> BTreeSet<&NodeId> {
+    [&moved.from, &moved.to].into()
+}
+
+fn without_standalone_writer(facts: Facts) -> Outcome<Facts> {
+    match facts.values().flat_map(|volume| &volume.standalone_writers).next() {
+        Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone() }),
+        None => Ok(facts),
+    }
+}
+
+fn kill_warning(task: &Task) -> Option<String> {
+    let signal = task.spec.container.stop_signal.as_deref().unwrap_or_default().to_uppercase();
+    let is_intended = matches!(signal.trim_start_matches("SIG"), "KILL" | "9");
+    (task.status.container.as_ref()?.exit_code == KILLED && !is_intended).then(|| {
+        format!("WARNING: task {} was killed, because it did not stop within its grace period. Its files are as after a crash", task.name())
+    })
+}

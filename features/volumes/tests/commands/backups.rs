@@ -1,0 +1,125 @@
+//! What export and import promise beyond the laws.
+
+use std::fs;
+
+use swarmnet_docker_client::objects::MountPoint;
+use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX};
+use swarmnet_volumes::coordinator;
+use tokio::io::duplex;
+use tokio::time::advance;
+
+use crate::clock::TICK;
+use crate::cluster::Cluster;
+use crate::database::{VOLUME, rows_in_archive};
+use crate::host::mount;
+use crate::operator::{receive, stack_file, stopping_export};
+
+#[tokio::test(start_paused = true)]
+async fn no_command_stops_a_task_with_files_in_an_anonymous_volume() {
+    let cluster = Cluster::with_database(None).await;
+    let directory = tempfile::tempdir().unwrap();
+    let source = directory.path().to_str().unwrap().to_owned();
+    cluster.hosts["n1"].state().anonymous =
+        Some(MountPoint { source, ..mount(&"a".repeat(64), "/data/db") });
+    fs::create_dir(directory.path().join("mount-point")).unwrap();
+    let archive = cluster.export().await.unwrap();
+
+    fs::write(directory.path().join("table"), "rows").unwrap();
+    cluster.clients().rows_at_stops.clear();
+    for outcome in [
+        cluster.export().await.map(drop),
+        cluster.move_to("n2").await,
+        cluster.replace("n1", &archive).await,
+    ] {
+        let error = outcome.unwrap_err().to_string();
+        assert!(error.contains("has files in an anonymous volume at /data/db"), "{error}");
+    }
+    cluster.export_with(ExportRequest { stop: false, ..stopping_export() }).await.unwrap();
+    assert!(cluster.notes.lock().unwrap().concat().contains("the archive lacks the files"));
+    cluster.settle().await;
+    assert!(cluster.clients().rows_at_stops.is_empty());
+    cluster
+        .export_with(ExportRequest { discard_anonymous_volumes: true, ..stopping_export() })
+        .await
+        .unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_archive_or_target_stops_nothing() {
+    let cluster = Cluster::with_database(Some("n1")).await;
+    let archive = cluster.export().await.unwrap();
+    cluster.clients().rows_at_stops.clear();
+    let mut mistyped = tar::Builder::new(Vec::new());
+    mistyped.append_dir("var/data", tempfile::tempdir().unwrap()).unwrap();
+    for bad in [
+        &END_OF_ARCHIVE,
+        mistyped.into_inner().unwrap().as_slice(),
+        &archive[..archive.len() - END_OF_ARCHIVE.len()],
+    ] {
+        cluster.send_archive("n1", bad, true).await.unwrap_err();
+    }
+    let error = cluster.replace("n2", &archive).await.unwrap_err().to_string();
+    assert!(error.starts_with("the constraints of service db exclude n2"), "{error}");
+    cluster.settle().await;
+    assert!(cluster.clients().rows_at_stops.is_empty());
+    assert_eq!(cluster.hosts["n1"].volume_names(), [VOLUME]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_export_does_not_stop_a_task_that_could_not_start_again() {
+    let cluster = Cluster::with_database(Some("n1")).await;
+    cluster.move_to("n2").await.unwrap();
+    cluster.deploy(stack_file(1, Some("n1")));
+    cluster.settle().await;
+    let error = cluster.export().await.unwrap_err().to_string();
+    assert!(error.contains("its constraints exclude n2"), "{error}");
+    cluster.settle().await;
+    assert_eq!(cluster.writer(), Some("n2"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_takes_the_writer_along_and_names_the_outdated_copy() {
+    for is_lost in [false, true] {
+        let cluster = Cluster::with_database(None).await;
+        let archive = cluster.export().await.unwrap();
+        if is_lost {
+            cluster.lose("n1");
+            cluster.settle().await;
+        }
+        cluster.replace("n2", &archive).await.unwrap();
+        assert_eq!(*cluster.notes.lock().unwrap(), ["the copy of data on n1 is now outdated"]);
+        cluster.settle().await;
+        assert_eq!(cluster.writer(), Some("n2"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_writer_runs_again_while_the_consumer_of_an_export_pauses() {
+    /// More than all buffers between the node and the consumer hold.
+    const FILE_BYTES: usize = 4 << 20;
+    const PAUSE_TICKS: usize = 40;
+    let cluster = Cluster::with_database(None).await;
+    fs::write(cluster.hosts["n1"].mountpoint(VOLUME).join("large"), vec![1; FILE_BYTES]).unwrap();
+    let (mut client, server) = duplex(FRAME_BYTES_MAX);
+    let command = coordinator::export(
+        cluster.swarm(),
+        stopping_export(),
+        cluster.node_of("n1"),
+        server,
+        true,
+    );
+    let consumer = async {
+        let coordinator::Frame::Data(mut archive) = coordinator::Frame::read(&mut client).await?
+        else {
+            panic!("the export has failed")
+        };
+        for _ in 0..PAUSE_TICKS {
+            advance(TICK).await;
+        }
+        assert_eq!(cluster.writer(), Some("n1"));
+        archive.extend(receive(&cluster, client).await?);
+        Ok(archive)
+    };
+    let archive = cluster.run(async { tokio::join!(command, consumer).1 }).await.unwrap();
+    assert!(cluster.clients().rows_at_stops.contains(&rows_in_archive(&archive)));
+}
