@@ -14,3 +14,4 @@ mod interruptions;
 mod leader;
 mod operator;
 mod outages;
+mod simulation;
