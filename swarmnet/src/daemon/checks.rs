@@ -1,4 +1,5 @@
-//! Alerts of `swarmnet status` about the options of the daemon and of its engine, the firewall, bans and full tables.
+//! Alerts of `swarmnet status` about the options of the daemon and of its engine, hidden volumes, the firewall, bans
+//! and full tables.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use swarmnet_model::diagnostics::health::Alert;
 use tokio::sync::watch;
 
 use crate::config::Config;
+use crate::engine::hidden_volumes;
 use crate::engine::setup::EngineSetup;
 
 /// Shorter than the agent's wait for all checks, at whose end only the engine can be the slow one.
@@ -47,8 +49,9 @@ async fn alerts(
         .map(|what| Alert::fault(&host, what, "TCP clients cannot reach the swarm", remedy));
     // The agent names an engine that does not answer.
     let engine = Api::new(&config.engine);
-    let (setup, tables, firewall) = tokio::join!(
+    let (setup, hidden, tables, firewall) = tokio::join!(
         EngineSetup::observe(&engine, &config.socket),
+        hidden_volumes::alerts(&engine, &host),
         in_time(tables(Arc::clone(&config), bans, host.clone())),
         in_time(firewall(Arc::clone(&config), host.clone()))
     );
@@ -67,6 +70,7 @@ async fn alerts(
     setup
         .iter()
         .flat_map(|it| it.alerts(&host))
+        .chain(hidden.unwrap_or_default())
         .chain(closed)
         .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, &host)))
         .chain(firewall)

@@ -3,6 +3,7 @@
 //! Tasks belong to `agent`, pass-through to `engine-api`, and the calls of moves and other checks to
 //! `docker-client`.
 
+pub(crate) mod hidden_volumes;
 pub(crate) mod setup;
 
 use std::path::{Path, PathBuf};
