@@ -45,7 +45,10 @@ pub(crate) fn add(storage: &Path, tools: &Path, whoami: &Path) -> Result<()> {
     let _left_by_a_failure = fs::remove_dir_all(cache.join("layers"));
     let layer = layer::pack(&cache, "mysql", |root| stage(root, &packages, whoami))?;
     for (name, tag) in [("mysql", "5.7"), ("mariadb", "10.11")] {
-        registry::store(storage, &Image { name, tag, layers: vec![&layer], settings: settings() })?;
+        registry::store(
+            storage,
+            &Image { name, tag, layers: vec![&layer], settings: settings(name) },
+        )?;
     }
     fs::remove_dir_all(cache.join("layers")).context("removing the unpacked layer")?;
     let client = CLIENT.replace("ROOT", &packages.display().to_string());
@@ -74,12 +77,16 @@ fn stage(root: &Path, packages: &Path, whoami: &Path) -> Result<()> {
     write_program(&root.join(ENTRY_POINT), include_str!("mysql.sh"))
 }
 
-fn settings() -> Value {
+fn settings(name: &str) -> Value {
+    let ports = match name {
+        "mysql" => json!({"3306/tcp": {}, "33060/tcp": {}}),
+        _ => json!({"3306/tcp": {}}),
+    };
     json!({
         "Entrypoint": ["docker-entrypoint.sh"],
         "Cmd": ["mysqld"],
         "Env": [PATH],
-        "ExposedPorts": {"3306/tcp": {}},
+        "ExposedPorts": ports,
         "Volumes": {"/var/lib/mysql": {}},
     })
 }

@@ -64,10 +64,18 @@ impl Program {
                 "Entrypoint": ["docker-entrypoint.sh"],
                 "Cmd": ["postgres"],
                 "Env": [PATH.replace('=', "=/usr/lib/postgresql/15/bin:"), "PGDATA=/var/lib/postgresql/data"],
+                "ExposedPorts": {"5432/tcp": {}},
                 "StopSignal": "SIGINT",
+                "Volumes": {"/var/lib/postgresql/data": {}},
             }),
             Self::Etcd => json!({"Cmd": ["etcd"], "Env": [PATH]}),
-            Self::Redis => json!({"Cmd": ["redis-server"], "Env": [PATH], "WorkingDir": "/data"}),
+            Self::Redis => json!({
+                "Cmd": ["redis-server"],
+                "Env": [PATH],
+                "ExposedPorts": {"6379/tcp": {}},
+                "Volumes": {"/data": {}},
+                "WorkingDir": "/data",
+            }),
             Self::Prometheus => {
                 json!({"Entrypoint": ["prometheus"], "Env": [PATH], "User": "65534"})
             }
