@@ -45,12 +45,22 @@ pub(crate) fn follow_in(lab: &Lab, page: &str, folder: &Path, variables: &str) {
     for (name, text) in files(&read(page)) {
         std::fs::write(folder.join(name), text).unwrap();
     }
-    type_commands(lab, page, folder, variables);
+    type_commands(lab, page, &read(page), folder, variables);
+}
+
+/// Types the commands below one second-level heading of a page.
+pub(crate) fn follow_section(lab: &Lab, page: &str, heading: &str, folder: &Path) {
+    let text = read(page);
+    let (before, rest) = text.split_once(&format!("## {heading}\n")).expect(heading);
+    // Blank lines preserve the line numbers for error messages.
+    let padding = "\n".repeat(before.lines().count() + 1);
+    let section = padding + rest.split("\n## ").next().unwrap();
+    type_commands(lab, page, &section, folder, "");
 }
 
 /// Types the commands of a page in the page's own folder.
 pub(crate) fn follow_in_place(lab: &Lab, page: &str) {
-    type_commands(lab, page, Path::new(ROOT).join(page).parent().unwrap(), "");
+    type_commands(lab, page, &read(page), Path::new(ROOT).join(page).parent().unwrap(), "");
 }
 
 pub(crate) fn read(page: &str) -> String {
@@ -67,12 +77,11 @@ fn restarted_part(command: &str) -> Option<&'static str> {
     }
 }
 
-fn type_commands(lab: &Lab, page: &str, folder: &Path, variables: &str) {
-    let text = read(page);
+fn type_commands(lab: &Lab, page: &str, text: &str, folder: &Path, variables: &str) {
     // The oldest engine is asked by Debian's command line, the others by the newest installed one.
     let path = if lab.engine() == Engine::V20 { "/usr/bin:$PATH" } else { "$PATH" };
     let mut token = String::new();
-    for step in steps(&text) {
+    for step in steps(text) {
         println!("  {}$ {}", step.host, step.command);
         if let Some(words) = step.command.strip_prefix("./swarmnet-lab ") {
             lab.lab_ok(&Vec::from_iter(words.split(' ')));

@@ -52,6 +52,7 @@ pub(crate) fn restore_and_reboot_a_database(lab: &Lab) {
     lab.create(&format!("--name other --mode global --constraint node.hostname==node02 {SLEEPER}"));
     console::follow(lab, "docs/guides/database.md");
     lab.docker("service rm other");
+    lab.ok("master", &["swarmnet", "volume", "move", "shop_data", "node02"]);
     console::follow(lab, "docs/guides/maintenance.md");
 }
 

@@ -2,7 +2,7 @@
 
 use crate::runner::case::Body::Destructive;
 use crate::runner::case::{Case, full, gate};
-use crate::volumes::{databases, maintenance, moves, remedies};
+use crate::volumes::{backups, databases, maintenance, moves, recovery, remedies};
 
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
@@ -22,4 +22,6 @@ pub(super) const CASES: &[Case] = &[
     full("remedies_work_on_a_full_disk", Destructive(remedies::work_on_a_full_disk)),
     full("volume_moves_ask_report_and_copy_mapped_files", Destructive(maintenance::ask_report_and_copy_mapped_files)),
     full("volume_backups_need_constant_memory", Destructive(maintenance::backups_need_constant_memory)),
+    full("volume_backups_restore_in_place_and_warn", Destructive(backups::restore_in_place_and_warn)),
+    full("databases_recover_from_a_lost_node_and_swarm", Destructive(recovery::follow_the_guide)),
 ];

@@ -1,7 +1,9 @@
 //! Data in local volumes, through the operations of a year.
 
+pub(crate) mod backups;
 pub(crate) mod databases;
 pub(crate) mod maintenance;
 pub(crate) mod moves;
+pub(crate) mod recovery;
 pub(crate) mod remedies;
 mod tasks;
