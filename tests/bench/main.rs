@@ -94,6 +94,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("status", Measure::Lab(status::measure)),
     ("image", Measure::Lab(image::measure)),
     ("volume-files", Measure::Lab(volume::measure_small_files)),
+    ("volume-export", Measure::Lab(volume::measure_export)),
     ("host", Measure::Alone(host::measure)),
     ("open", Measure::Alone(open::measure)),
     ("emulated", Measure::Counted(emulated::measure)),

@@ -1,8 +1,8 @@
 //! A volume of 2 GB moves between two workers: its first copy against `tar` over plain TCP, the writer's downtime against
-//! a plain restart, and the daemons' memory.
+//! a plain restart, and the daemons' memory. Also the downtime during an export to a slow consumer.
 
-use std::io::{BufRead as _, BufReader};
-use std::time::Instant;
+use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::time::{Duration, Instant};
 
 use swarmnet_tests::harness::lab::{HOSTS, Lab, wait_for};
 
@@ -12,6 +12,10 @@ use crate::report::{Row, Unit};
 const ROUNDS: usize = 4;
 const FILES: u32 = 20;
 const FILE_BYTES: u32 = 100 << 20;
+const EXPORT_BYTES: u64 = 1_000_000_000;
+const CONSUMER_BYTES_PER_SECOND: u64 = 5_000_000;
+/// An export may stop the writer for this many times the duration of a local `tar`, plus its restart.
+const TAR_ALLOWANCE: f64 = 2.0;
 /// The writer notes the time at its start and at its end. Before it ends, it renews a page of 8 KiB in each 800 KiB.
 const WRITER: &str = "now() { cut -d' ' -f1 /proc/uptime >>/data/times; }; now; \
     trap 'for file in /data/table*; do for page in $(seq 0 100 12700); do \
@@ -125,6 +129,59 @@ pub(crate) fn measure(lab: &Lab) -> Vec<Row> {
             "highest of three daemons, over all rounds",
         ),
     ]
+}
+
+pub(crate) fn measure_export(lab: &Lab) -> Vec<Row> {
+    let [host, _] = create(lab, IDLE_WRITER);
+    let folder = sh(lab, host, &format!("echo {FOLDER}"));
+    let folder = folder.trim();
+    sh(lab, host, &format!("head -c {EXPORT_BYTES} /dev/urandom >{folder}/table && sync"));
+    let mut down = Samples::new();
+    let mut allowed = Samples::new();
+    for _ in 0..ROUNDS {
+        let tar_ms = local_tar_ms(lab, host, folder);
+        lab.docker("service update --quiet --force --update-monitor 1s db");
+        allowed.push(TAR_ALLOWANCE * tar_ms + downtime_ms(lab));
+        export_slowly(lab, host, folder);
+        down.push(downtime_ms(lab));
+    }
+    lab.remove_all_services();
+    remove_copy(lab, host);
+    vec![Row {
+        name: "downtime of an export / twice a local tar and a restart".to_owned(),
+        unit: Unit::Milliseconds,
+        ours: down,
+        peer: allowed,
+        conditions: vec!["1 GB, read at 5 MB/s until the writer runs again; tar writes to the volume's disk, without sync".to_owned()],
+    }]
+}
+
+fn local_tar_ms(lab: &Lab, host: &str, folder: &str) -> f64 {
+    let began = Instant::now();
+    sh(lab, host, &format!("tar -cf {folder}.tar -C {folder} ."));
+    let elapsed = began.elapsed();
+    sh(lab, host, &format!("rm {folder}.tar && sync"));
+    elapsed.as_secs_f64() * 1e3
+}
+
+/// Exports the volume to a consumer that is slow until the writer runs again.
+fn export_slowly(lab: &Lab, host: &str, folder: &str) {
+    // The writer's starts and ends alternate in this file.
+    let starts = || sh(lab, host, &format!("cat {folder}/times")).lines().step_by(2).count();
+    let earlier_starts = starts();
+    let mut command = lab.spawn("master", &["swarmnet", "volume", "export", "--stop", "db"]);
+    let mut archive = command.stdout.take().unwrap();
+    let mut received = 0;
+    let mut next_read = Instant::now();
+    while starts() == earlier_starts && command.try_wait().unwrap().is_none() {
+        let mut portion = (&mut archive).take(CONSUMER_BYTES_PER_SECOND);
+        received += io::copy(&mut portion, &mut io::sink()).unwrap();
+        next_read += Duration::from_secs(1);
+        std::thread::sleep(next_read.saturating_duration_since(Instant::now()));
+    }
+    received += io::copy(&mut archive, &mut io::sink()).unwrap();
+    let output = command.wait_with_output().unwrap();
+    assert!(output.status.success() && received > EXPORT_BYTES, "{received} bytes: {output:?}");
 }
 
 fn tar_seconds(lab: &Lab, [source, target]: [&str; 2]) -> f64 {
