@@ -222,11 +222,18 @@ impl<'a> Year<'a> {
             ),
         );
         self.check("a move");
+        let on_manager =
+            sh(lab, "master", r#"swarmnet volume ls | awk '$2 == "master" { print $1 }'"#);
         sh(
             lab,
             "master",
             &format!("docker swarm leave --force && echo {key} | swarmnet restore {file}"),
         );
+        // The restoring host cannot tell whether its own volumes have moved since the backup.
+        for volume in on_manager.lines() {
+            let accept = format!("swarmnet volume accept {volume} master");
+            wait_for("the manager's new node", || lab.sh("master", &accept).ok());
+        }
         wait_for("the task runs on its newest copy", || {
             running(lab, "shop_db").contains(&format!("shop_db.1 {node}"))
         });
