@@ -56,3 +56,31 @@ impl DeployedService {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_service_needs_running_tasks_and_a_job_completed_ones() {
+        let job = json!({"ReplicatedJob": {"TotalCompletions": 2}});
+        for (spec, running, completed, lacks_tasks) in [
+            (json!({}), 0, 0, true),
+            (json!({}), 1, 0, false),
+            (json!({"Mode": job}), 1, 1, true),
+            (json!({"Mode": job}), 0, 2, false),
+            (json!({"Mode": job, "Labels": {SCHEDULE.name: "@daily"}}), 0, 0, false),
+        ] {
+            let counts =
+                json!({"DesiredTasks": 1, "RunningTasks": running, "CompletedTasks": completed});
+            let listed = json!({"Spec": spec, "ServiceStatus": counts});
+            assert_eq!(
+                DeployedService::deserialize(&listed).unwrap().lacks_tasks(),
+                lacks_tasks,
+                "{listed}"
+            );
+        }
+    }
+}

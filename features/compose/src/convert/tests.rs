@@ -95,6 +95,7 @@ fn old_and_new_notations_give_the_same_stack() {
     assert!(old.report.refusals.is_empty());
     assert_eq!(old.stack.to_string(), new.stack.to_string());
     assert_eq!(old.directories, new.directories);
+    assert_eq!(json!(old.directories), json!(["/srv"]));
 }
 
 #[test]
