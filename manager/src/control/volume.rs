@@ -50,9 +50,7 @@ pub(super) fn decide(
             changes = choose(tables, &mut records, volume, node, "accepted", now)?;
         }
         VolumeCall::Import { lock, node } => {
-            for volume in find(&mut records, lock)?.volumes.clone() {
-                changes.extend(choose(tables, &mut records, &volume, node, "imported", now)?);
-            }
+            changes = import(tables, &mut records, lock, node, now)?;
         }
         VolumeCall::Report { volume, text } => records.note_event(now, volume, text.clone()),
         VolumeCall::Begin { volume, from, to } => {
@@ -333,7 +331,7 @@ fn commit(
     for name in &moved.volumes {
         records.outdate(name, [&moved.from, &moved.to], at);
         records.consents.retain(|consent| consent.volume != *name);
-        records.note_former_home(name, source);
+        records.note_former_home(name, source, false);
         records.note_event(
             now,
             name,
@@ -349,6 +347,25 @@ fn commit(
                 service: Box::new(service),
             });
         }
+    }
+    Ok(changes)
+}
+
+fn import(
+    tables: &Tables,
+    records: &mut VolumeRecords,
+    lock: &MoveId,
+    node: &NodeId,
+    now: Timestamp,
+) -> Result<Vec<Change>, CallError> {
+    let mut changes = Vec::new();
+    for volume in find(records, lock)?.volumes.clone() {
+        for home in ServiceVolumes::of(tables).replaced_by(&volume, ready_node(tables, node)?) {
+            if records.successor(&volume, &home.id).is_none() {
+                records.note_former_home(&volume, home.hostname(), true);
+            }
+        }
+        changes.extend(choose(tables, records, &volume, node, "imported", now)?);
     }
     Ok(changes)
 }

@@ -106,7 +106,7 @@ fn update_former_homes(tables: &Tables, records: &mut VolumeRecords) {
         if let Some(node) = tables.nodes.get(&copy.node)
             && !known.contains(&(&copy.volume, node.hostname()))
         {
-            records.note_former_home(&copy.volume, node.hostname());
+            records.note_former_home(&copy.volume, node.hostname(), false);
         }
     }
     records.former_homes.retain(|home| {

@@ -67,6 +67,8 @@ pub enum Hold {
 pub struct FormerHome {
     pub volume: String,
     pub hostname: String,
+    /// True after an import elsewhere: only this host has the writes since the backup, so no prune removes them.
+    pub has_unique_data: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -235,8 +237,13 @@ impl VolumeRecords {
         push_bounded(&mut self.consents, consent, VOLUME_RECORDS_MAX);
     }
 
-    pub fn note_former_home(&mut self, volume: &str, hostname: &str) {
-        let home = FormerHome { volume: volume.to_owned(), hostname: hostname.to_owned() };
+    pub fn note_former_home(&mut self, volume: &str, hostname: &str, has_unique_data: bool) {
+        self.former_homes.retain(|home| home.volume != volume || home.hostname != hostname);
+        let home = FormerHome {
+            volume: volume.to_owned(),
+            hostname: hostname.to_owned(),
+            has_unique_data,
+        };
         // There is room for the pruned copies beside all outdated ones.
         push_bounded(&mut self.former_homes, home, 2 * VOLUME_RECORDS_MAX);
     }

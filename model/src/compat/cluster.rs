@@ -82,7 +82,7 @@ mod tests {
                 "held-volumes",
                 r#"{"a":{"Restored":{"hostname":"h"}},"b":{"NodeReplaced":{"hostname":"h"}}}"#,
             ),
-            ("former-volume-homes", r#"[{"volume":"a","hostname":"h"}]"#),
+            ("former-volume-homes", r#"[{"volume":"a","hostname":"h","has_unique_data":true}]"#),
             ("volume-events", r#"[{"time":1,"volume":"a","text":"t"}]"#),
         ] {
             cluster.extensions.insert(name.to_owned(), text.to_owned());

@@ -35,8 +35,15 @@ pub fn stale_copies(tables: &Tables) -> Vec<StaleCopy<'_>> {
             let successor = records.successor(name, &node.id);
             let mut homes = volumes.homes(volume).into_iter();
             let current = homes.find(|home| successor.is_none_or(|id| *id == home.id));
+            let is_unique = state == CopyState::Outdated
+                && records.former_homes.iter().any(|home| {
+                    home.has_unique_data
+                        && home.volume == volume
+                        && home.hostname == node.hostname()
+                });
             let current = current.filter(|home| {
-                !records.is_in_doubt(volume)
+                !is_unique
+                    && !records.is_in_doubt(volume)
                     && (home.has_data_in(volume) || !node.has_data_in(name))
             });
             stale.push(StaleCopy { name, volume, node, current, state });

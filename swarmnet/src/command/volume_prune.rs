@@ -20,7 +20,8 @@ pub(super) fn run(socket: &Path, volume: Option<&str>, yes: bool) -> anyhow::Res
             )?,
             None => writeln!(
                 stdout(),
-                "{name} on {node} is kept: the current copy is missing, empty or in doubt"
+                "{name} on {node} is kept: the current copy is missing, empty or in doubt, or comes from a backup. \
+                 If you do not need it, run `docker volume rm {name}` there"
             )?,
         }
     }

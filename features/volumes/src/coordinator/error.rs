@@ -33,7 +33,7 @@ pub enum MoveError {
     )]
     InUse { task: String, service: String, volume: String, host: String },
     #[error(
-        "the constraints of service {service} exclude {host}. Import on another node, or scale the service to 0 and then change them"
+        "the constraints of service {service} exclude {host}. Import on a node that they admit, or scale the service to 0, change them, and import again"
     )]
     Excluded { service: String, host: String },
     #[error(

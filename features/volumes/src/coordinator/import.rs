@@ -19,7 +19,7 @@ use super::arrival::Arrival;
 use super::backup::{Client, await_restart, next_data};
 use super::error::{Blocker, MoveError};
 use super::frames::Frame;
-use super::import_plan::{ImportPlan, plan_import};
+use super::import_plan::{ImportPlan, plan_import, reason_to_stay_unused};
 use super::operation::{Operation, Outcome, TASKS_TIMEOUT};
 use super::swarm::{ByteStream, Swarm};
 
@@ -174,6 +174,9 @@ impl Import<'_> {
             VolumeCall::Choose { volume: volume.clone(), node }
         };
         operation.call(commit).await?;
+        if let Some(reason) = reason_to_stay_unused(&*operation.known()?, volume, &plan.target) {
+            client.note(reason).await;
+        }
         for other in &plan.outdated {
             client
                 .note(format!("the copy of {volume} on {} is now outdated", operation.host(other)))

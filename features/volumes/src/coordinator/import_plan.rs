@@ -130,3 +130,23 @@ fn check_followers(
     }
     Ok(())
 }
+
+/// Returns the reason why no task will start on the imported copy for now.
+pub(super) fn reason_to_stay_unused(
+    tables: &Tables,
+    volume: &str,
+    target: &NodeId,
+) -> Option<String> {
+    let node = tables.nodes.get(target)?;
+    let mut mounts = tables
+        .services
+        .values()
+        .flat_map(|service| local_volumes::mounts(&service.spec.task.container));
+    if !mounts.any(|mount| mount.source == volume)
+        && ServiceVolumes::of(tables).users(volume).is_empty()
+    {
+        return Some(format!("no service uses volume {volume} at present"));
+    }
+    (node.spec.availability != Availability::Active)
+        .then(|| format!("{} is not active, so no task starts there yet", node.hostname()))
+}

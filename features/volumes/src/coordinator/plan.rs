@@ -85,7 +85,9 @@ pub(super) fn only_home<'t>(all: &ServiceVolumes<'t>, volume: &str) -> Result<&'
     match homes.as_slice() {
         [] => Err(CallError::api(
             Code::NotFound,
-            format!("no service has a local volume {volume}: see `swarmnet volume ls`"),
+            format!(
+                "no service has a local volume {volume}: see `swarmnet volume ls`, or name its node with --from"
+            ),
         )),
         [home] => Ok(home),
         homes => Err(invalid_request(format!(

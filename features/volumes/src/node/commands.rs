@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, chown};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -218,6 +218,10 @@ impl Volumes {
         let incoming = self.create(&copy.name(), &BTreeMap::new()).await?;
         if let Some(present) = self.engine.find_volume(&copy.volume).await? {
             check_empty_for_import(copy, &directory(&present)?)?;
+            // As with tar, owner and mode stay unless an archive has an entry for the top directory.
+            let top = fs::metadata(directory(&present)?)?;
+            chown(&incoming, Some(top.uid()), Some(top.gid()))?;
+            fs::set_permissions(&incoming, top.permissions())?;
             let is_beside =
                 fs::symlink_metadata(directory(&present)?)?.dev() == fs::metadata(&incoming)?.dev();
             ensure!(

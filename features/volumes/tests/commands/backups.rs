@@ -1,6 +1,7 @@
 //! What export and import promise beyond the laws.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 use swarmnet_docker_client::objects::MountPoint;
 use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX};
@@ -122,4 +123,25 @@ async fn the_writer_runs_again_while_the_consumer_of_an_export_pauses() {
     };
     let archive = cluster.run(async { tokio::join!(command, consumer).1 }).await.unwrap();
     assert!(cluster.clients().rows_at_stops.contains(&rows_in_archive(&archive)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_prune_keeps_the_rows_that_an_imported_backup_lacks() {
+    let cluster = Cluster::with_database(None).await;
+    let archive = cluster.export().await.unwrap();
+    cluster.replace("n2", &archive).await.unwrap();
+    cluster.settle().await;
+    cluster.prune().await.unwrap_err();
+    assert_eq!(cluster.hosts["n1"].volume_names(), [VOLUME]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_without_the_top_directory_keeps_its_mode() {
+    let cluster = Cluster::with_database(None).await;
+    let volume = cluster.hosts["n1"].mountpoint(VOLUME);
+    fs::set_permissions(&volume, fs::Permissions::from_mode(0o700)).unwrap();
+    let mut archive = tar::Builder::new(Vec::new());
+    archive.append_path_with_name(volume.join("rows"), "rows").unwrap();
+    cluster.replace("n1", &archive.into_inner().unwrap()).await.unwrap();
+    assert_eq!(volume.metadata().unwrap().permissions().mode() & 0o777, 0o700);
 }
