@@ -212,6 +212,7 @@ impl<'t> Copies<'t> {
                     true => alerts.extend(
                         self.loss(task, &name)
                             .or_else(|| self.left_copy(task, &name))
+                            .or_else(|| self.outdated_copy(task, &name))
                             .or_else(|| self.other_copies(task, &name)),
                     ),
                     false => of_replicas.extend([name]),
@@ -270,12 +271,28 @@ impl<'t> Copies<'t> {
         Some(Alert::fault("swarm", what, "its clients see an empty or outdated volume", &remedy))
     }
 
+    /// Returns an alert for a reader that has kept running while another copy became the current one.
+    fn outdated_copy(&self, task: &Task, name: &str) -> Option<Alert> {
+        let own = self.tables.node_of(task).filter(|_| task.is_live())?;
+        self.tables.volume_records().successor(name, &own.id)?;
+        let what = format!(
+            "task {} reads the outdated copy of volume {name} on {}",
+            task.name(),
+            own.hostname()
+        );
+        let remedy = format!("docker service update --force {}", task.service_name);
+        Some(Alert::risk("swarm", what, "it does not see the current data", &remedy))
+    }
+
     fn other_copies(&self, task: &Task, name: &str) -> Option<Alert> {
         let own = self.users.copy_of(name, task)?;
         let selector = task.spec.placement.selector();
         // Services that constraints keep apart may use one name on purpose.
         let counts = |node: &&&Node| match self.mounted.contains(&(name.to_owned(), &node.id)) {
-            true => selector.may_match(node),
+            true => {
+                selector.may_match(node)
+                    && self.tables.volume_records().successor(name, &node.id).is_none()
+            }
             false => {
                 node.has_data_in(name)
                     && self.tables.volume_records().successor(name, &node.id) != Some(&own.id)

@@ -24,6 +24,9 @@ impl World {
             ["commit"] => Call::Volume(VolumeCall::Commit(id)),
             ["abort"] => Call::Volume(VolumeCall::Abort(id)),
             ["accept", volume] => Call::Volume(VolumeCall::AcceptLoss { volume: volume.into() }),
+            ["accept", volume, id] => {
+                Call::Volume(VolumeCall::Choose { volume: volume.into(), node: node(id) })
+            }
             ["lose", id] => Call::RemoveNode { id: node(id), force: true },
             _ => return self.volume_fact(words),
         };
