@@ -82,11 +82,16 @@ pub(crate) fn name_their_blockers(lab: &Lab) {
     assert_refused(lab, "master", "db node01", "it is already on node01");
     lab.docker("service update --detach --constraint-add node.role==worker db");
     assert_refused(lab, "master", "db master", "task db.1 cannot run on master");
-    for (host, words) in [
-        ("node01", "the standalone container other can write"),
-        ("node02", "container other uses its own volume db"),
+    for (host, mode, words) in [
+        ("node01", "rw", "the standalone container other can write the volume on node01"),
+        ("node02", "rw", "the standalone container other can write the volume on node02"),
+        ("node02", "ro", "container other uses its own volume db"),
     ] {
-        sh(lab, host, &format!("docker run -d --name other --network none -v db:/data {SLEEPER}"));
+        sh(
+            lab,
+            host,
+            &format!("docker run -d --name other --network none -v db:/data:{mode} {SLEEPER}"),
+        );
         assert_refused(lab, "master", "db node02", words);
         sh(lab, host, "docker rm -f other");
     }

@@ -77,8 +77,8 @@ pub enum MoveError {
     NodeDown { host: String },
     #[error("a volume has been removed")]
     VolumeRemoved,
-    #[error("the standalone container {container} can write there: stop it first")]
-    StandaloneWriter { container: String },
+    #[error("the standalone container {container} can write the volume on {host}: stop it first")]
+    StandaloneWriter { container: String, host: String },
     #[error("{from} or {to} aborted the copy ({error}): see `swarmnet status`, and try again")]
     BrokenOff { from: String, to: String, error: io::Error },
     #[error("the copy has stalled for {} s: check the disks of {from} and {to}", .after.as_secs())]

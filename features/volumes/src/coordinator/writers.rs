@@ -98,7 +98,10 @@ impl Operation<'_> {
         skips_files: bool,
     ) -> Outcome<Facts> {
         let volumes = moved.volumes.iter().cloned().collect();
-        without_standalone_writer(self.inspect(&moved.from, volumes, skips_files).await?)
+        without_standalone_writer(
+            self.inspect(&moved.from, volumes, skips_files).await?,
+            self.host(&moved.from),
+        )
     }
 
     /// Returns the facts of those volumes that a node has, unless a standalone container can write them.
@@ -111,7 +114,7 @@ impl Operation<'_> {
             volumes: volumes.iter().cloned().collect(),
             skips_files: true,
         };
-        without_standalone_writer(self.command(node, command).await?)
+        without_standalone_writer(self.command(node, command).await?, self.host(node))
     }
 }
 
@@ -119,9 +122,9 @@ fn nodes(moved: &VolumeMove) -> BTreeSet<&NodeId> {
     [&moved.from, &moved.to].into()
 }
 
-fn without_standalone_writer(facts: Facts) -> Outcome<Facts> {
+fn without_standalone_writer(facts: Facts, host: String) -> Outcome<Facts> {
     match facts.values().flat_map(|volume| &volume.standalone_writers).next() {
-        Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone() }),
+        Some(writer) => Err(MoveError::StandaloneWriter { container: writer.clone(), host }),
         None => Ok(facts),
     }
 }
