@@ -48,6 +48,18 @@ fn restore_in_place(lab: &Lab, archive: &str) {
     assert_eq!(running(lab, "db"), ["db.1 node01"]);
     await_row(lab, "db");
     assert_eq!(replaced_row(lab), "damaged");
+
+    // The manual's way to undo the import.
+    let name = sh(lab, "node01", "docker volume ls --quiet --filter name=db.swarmnet-replaced-");
+    output(
+        lab,
+        &format!(
+            "swarmnet volume export --from node01 {name} | swarmnet volume import --replace db node01"
+        ),
+    );
+    assert_eq!(sh(lab, "master", "docker exec db.1 cat /data/row"), "damaged");
+    sh(lab, "node01", "docker volume rm $(docker volume ls -qf name=db.swarmnet-replaced-)");
+    output(lab, &format!("{import} --replace"));
 }
 
 fn replaced_row(lab: &Lab) -> String {
