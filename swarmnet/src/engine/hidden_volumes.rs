@@ -9,6 +9,7 @@ use serde::Deserialize;
 use swarmnet_docker_client::objects::{ContainerSummary, MountPoint, MountSpec, nullable};
 use swarmnet_docker_client::{Api, ApiFailure};
 use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::name::shell_word;
 use swarmnet_model::rules::local_volumes::is_anonymous;
 use swarmnet_model::service::SERVICE_NAME_LABEL;
 
@@ -58,9 +59,9 @@ fn container_alerts(
         );
         let effect = "the next task starts without these files, and exports and moves omit them";
         let remedy = format!(
-            "first save the data, with a dump or on {host} while nothing writes: docker cp {}:{path} - >saved.tar. \
+            "first save the data, with a dump or on {host} while nothing writes: docker cp {} - >saved.tar. \
              Then mount a named volume at {path}, and restore the data",
-            container.name()
+            shell_word(&format!("{}:{path}", container.name()))
         );
         Some(Alert { service: Some(service.clone()), ..Alert::risk(host, what, effect, &remedy) })
     };
@@ -110,6 +111,13 @@ mod tests {
             mounts: mounts.iter().copied().chain([(Some(ANONYMOUS), HIDDEN)]).map(mount).collect(),
             ..ContainerSummary::default()
         }
+    }
+
+    #[test]
+    fn a_path_from_an_image_stays_one_word_in_the_command() {
+        let container = task(&[(Some("rows"), "/d"), (Some(ANONYMOUS), "/d/x;echo hi")]);
+        let remedy = &container_alerts(&container, &[], "node01")[0].remedy;
+        assert!(remedy.contains("docker cp 'db.1.abc:/d/x;echo hi' - "), "{remedy}");
     }
 
     #[test]

@@ -38,8 +38,8 @@ pub enum MoveError {
     Excluded { service: String, host: String },
     #[error(
         "container {container} on {host} has files in an anonymous volume at {path}, which a restart would lose. \
-         Save them, and mount a named volume there: docker cp {container}:{} - >saved.tar. \
-         To proceed without them, add --discard-anonymous-volumes", shell_word(.path)
+         Save them, and mount a named volume there: docker cp {}:{} - >saved.tar. \
+         To proceed without them, add --discard-anonymous-volumes", shell_word(.container), shell_word(.path)
     )]
     AnonymousData { container: String, host: String, path: String },
     #[error("{host} is not active, so the stopped tasks could not start there")]
