@@ -58,6 +58,13 @@ pub(super) fn admit(
         return Ok(decision);
     }
     tables.require(Feature::NetworkPolicy)?;
+    // A second change of the cluster would conflict with one that the call has already.
+    for change in &mut decision.changes {
+        if let Change::PutCluster { cluster, .. } = change {
+            cluster.uses_policy = true;
+            return Ok(decision);
+        }
+    }
     if let Some(present) = tables.cluster.as_deref().filter(|cluster| !cluster.uses_policy) {
         let cluster = Box::new(Cluster { uses_policy: true, ..present.clone() });
         decision.changes.push(Change::PutCluster { cluster, expected: Some(present.version) });
@@ -171,6 +178,19 @@ mod tests {
             .extend(container_label.map(|it| (it.to_owned(), "a".to_owned())));
         let admitted = admit(tables, CallDecision::done(Change::CreateService(Box::new(new))));
         admitted.map(|it| it.changes.len()).map_err(|error| error.message)
+    }
+
+    #[test]
+    fn the_first_policy_and_a_consent_are_stored_together() {
+        let mut world = World::given(
+            "node n1 volume=data wrote=data\nnode n2\nnetwork apps 10.0.1.0/24\nservice db net=apps volume=data",
+        );
+        let changes =
+            world.updated("db", &["swarmnet.policy.egress=none", "constraint=node.hostname==n2"]);
+        let decision = CallDecision { changes, reply: swarmnet_model::Reply::Done };
+        world.write(admit(&world.tables, decision).unwrap().changes);
+        assert!(world.tables.cluster.as_ref().unwrap().uses_policy);
+        assert_eq!(world.tables.volume_records().consents.len(), 1);
     }
 
     #[test]
