@@ -73,8 +73,8 @@ pub(super) fn extract(
         has_entries: false,
         top_components: 0,
     };
-    if options.root_ids != (0, 0) {
-        // The archive may have no entry for this directory.
+    // The archive may have no entry for this directory, whose owner must exist in the containers.
+    if fs::metadata(root.path())?.uid() < options.root_ids.0 {
         chown(root.path(), Some(options.root_ids.0), Some(options.root_ids.1))?;
     }
     let mut next = Some(first);

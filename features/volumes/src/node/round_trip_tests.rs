@@ -80,10 +80,8 @@ fn owner(path: &Path) -> (u32, u32) {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn owners_follow_the_root_of_the_engine() {
-    if !geteuid().is_root() {
-        return;
-    }
     let acl = |(uid, gid)| {
         from_text(&format!("user::rw,user:{uid}:r,group::,group:{gid}:r,mask::r,other::")).0
     };
@@ -108,10 +106,8 @@ fn owners_follow_the_root_of_the_engine() {
 }
 
 #[test]
+#[ignore = "needs root; run by make test"]
 fn owners_without_a_record_are_shifted_kept_or_refused() {
-    if !geteuid().is_root() {
-        return;
-    }
     for (uid, expected) in [("70", Some(100_070)), ("100070", Some(100_070)), ("165536", None)] {
         let [target] = directories();
         let archive = built(&[("uid", uid)], &[("implied/file", EntryType::Regular)]);
@@ -119,4 +115,15 @@ fn owners_without_a_record_are_shifted_kept_or_refused() {
             .map(|_| ["", "implied", "implied/file"].map(|name| owner(&target.path().join(name))));
         assert_eq!(owners.ok(), expected.map(|uid| [REMAPPED, REMAPPED, (uid, REMAPPED.1)]));
     }
+}
+
+#[test]
+#[ignore = "needs root; run by make test"]
+fn a_remapped_volume_keeps_its_owner_unless_the_archive_has_one() {
+    let [target] = directories();
+    let user = (REMAPPED.0 + 70, REMAPPED.1 + 70);
+    chown(target.path(), Some(user.0), Some(user.1)).unwrap();
+    let archive = built(&[("uid", "70")], &[("implied/file", EntryType::Regular)]);
+    import_with(target.path(), &archive, 0, REMAPPED).unwrap();
+    assert_eq!(owner(target.path()), user);
 }
