@@ -42,7 +42,7 @@ pub enum MoveError {
          To proceed without them, add --discard-anonymous-volumes", shell_word(.container), shell_word(.path)
     )]
     AnonymousData { container: String, host: String, path: String },
-    #[error("{host} is not active, so the stopped tasks could not start there")]
+    #[error("{host} is not active, so the stopped tasks could not start there. Choose another node, or run: docker node update --availability active {}", shell_word(.host))]
     NotActive { host: String },
     #[error(
         "service {service} also writes volume {volume} on {host}: import there, or move both volumes first"

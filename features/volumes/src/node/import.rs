@@ -222,7 +222,9 @@ impl Import<'_> {
     fn layout_note(&self, is_export: bool) -> io::Result<Option<String>> {
         // `docker run -v MISTYPED:/data … tar -c /data` writes such an archive.
         if !is_export && is_one_empty_directory(self.root.path())? {
-            return Err(io::Error::other("the archive has only an empty directory"));
+            return Err(io::Error::other(
+                "the archive has only an empty directory: check the command that created it",
+            ));
         }
         let mut entries = fs::read_dir(self.root.path())?.flatten().peekable();
         if entries.peek().is_none() {
