@@ -9,7 +9,8 @@
 //! ```
 //!
 //! Invariants: a command may be interrupted at any step. Only a complete copy gets the name of a volume, and
-//! only a record of the leader changes which copy the tasks get. Only a prune deletes data.
+//! only a record of the leader sends the tasks to another node's copy. An import sets aside the data that it
+//! replaces. Only a prune deletes data.
 
 pub mod coordinator;
 pub mod node;

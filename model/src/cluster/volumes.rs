@@ -30,8 +30,8 @@ pub struct VolumeRecords {
     pub suspended: Vec<SuspendedMark>,
     #[serde(skip)]
     pub consents: Vec<Consent>,
-    /// Volumes whose sole writers wait for a decision of the operator. An entry replaces or accompanies one of
-    /// `Node::volume_uses`, which bounds their number.
+    /// Volumes whose sole writers wait for a decision of the operator. Only a restore and the replacement of a node
+    /// add entries, at most one for each volume that the nodes have used.
     #[serde(skip)]
     pub held: BTreeMap<String, Hold>,
     /// The oldest first.

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //!   a new constraint, volume accept     a Consent to leave the node
+//!   a rollback of that constraint       the LeftCopy of the first decision, to which the writer returns
 //!   docker node rm                      a LostVolume without a Hold
 //!   docker volume rm                    the node's description, which no longer has the volume
 //!   swarmnet.volumes.sticky=false       the spec
@@ -60,17 +61,19 @@ fn belongs_to_another_service(tables: &Tables, name: &str, home: &Node, task: &T
     let source =
         local_volumes::of_task(task).find(|(own, _)| own == name).map(|(_, mount)| &mount.source);
     let own = task.spec.placement.selector();
-    let writes_there = |service: &Service| {
-        let other = service.spec.task.placement.selector();
+    let is_other_writer = |service: &Service| {
         let mut mounts = local_volumes::mounts(&service.spec.task.container);
         service.id != task.service_id
             && !service.pending_delete
             && !service.spec.mode.is_job()
             && mounts.any(|mount| !mount.read_only && Some(&mount.source) == source)
-            && other.may_match(home)
+    };
+    let is_kept_apart = |service: &Service| {
+        let other = service.spec.task.placement.selector();
+        other.may_match(home)
             && !tables.nodes.values().any(|node| own.may_match(node) && other.may_match(node))
     };
-    tables.services.values().any(|service| writes_there(service))
+    tables.services.values().any(|service| is_other_writer(service) && is_kept_apart(service))
         && !admits_former_home(tables, name, &task.spec.placement)
 }
 

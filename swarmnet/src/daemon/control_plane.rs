@@ -250,7 +250,7 @@ impl ControlPlane for NodeControl {
 
     async fn volume_pass(&self, pass: VolumePass) -> Result<UnixStream, CallError> {
         let preflight = AgentPreflight(self.agent()?.agent.preflight());
-        self.volumes.begin(pass, preflight).await.map_err(|it| unanswered(&*it))
+        self.volumes.begin(pass, preflight).await.map_err(|error| unanswered(&*error))
     }
 
     async fn metrics(&self) -> String {

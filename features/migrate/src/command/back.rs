@@ -24,7 +24,8 @@ const AS_BEFORE: &str =
     "This node is in Docker Swarm again, with its containers, mounts and ports.";
 
 pub async fn go_back(config: &Settings, args: &MoveOptions) -> anyhow::Result<()> {
-    let (folder, engine) = (MoveFolder::new(config), Api::new(&config.engine));
+    let folder = MoveFolder::new(config);
+    let engine = Api::new(&config.engine);
     if folder.inventory_of_way_back()?.is_some()
         && DockerNode::observe(&engine).await?.is_in_swarm()
     {
@@ -87,7 +88,8 @@ async fn print_plan(config: &Settings) -> anyhow::Result<()> {
 
 /// Compares this node with its inventory once the daemon has done its part; a manager also counts the replicas.
 async fn check(config: &Settings, limit: Duration) -> anyhow::Result<Verdict> {
-    let (folder, inspector) = (MoveFolder::new(config), Inspector::new(config.clone()));
+    let folder = MoveFolder::new(config);
+    let inspector = Inspector::new(config.clone());
     let before = folder.inventory_of_way_back()?.context("the record of this node is gone")?;
     let read_state = async || {
         let (progress, mut verdict) =
