@@ -9,8 +9,7 @@ use std::net::IpAddr;
 use swarmnet_ebpf::abi::{DNAT_ADDR, gateway6};
 use swarmnet_model::Protocol;
 
-use super::nft_table::{Chain, Family, PortSet, set_of};
-use super::protocol::port_texts;
+use super::nft_table::{Chain, Family, PortSet, port_values, set_of};
 
 const PROTOCOLS: [Protocol; 3] = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
 
@@ -130,7 +129,7 @@ impl PortRules<'_> {
         for protocol in PROTOCOLS {
             rules.extend(self.at_addresses(protocol, true).map(|it| format!("{it} return")));
             let everywhere = self.at_ports(protocol, |it| it.address.is_none());
-            let everywhere = everywhere.map(|it| format!("{it} fib daddr type local"));
+            let everywhere = everywhere.iter().map(|ports| format!("{ports} fib daddr type local"));
             let served = self.at_addresses(protocol, false).into_iter().chain(everywhere);
             rules.extend(served.map(|it| format!("{condition} {it} {verdict}")));
         }
@@ -200,10 +199,10 @@ impl PortRules<'_> {
         (!set.is_empty()).then(|| format!("{ip} daddr . {protocol} dport {}", set_of(set)))
     }
 
-    /// Returns the match for some port numbers.
-    fn at_ports(self, protocol: Protocol, is_meant: fn(&ServedPort) -> bool) -> Option<String> {
+    /// Returns the matches for some port numbers, each of which needs a rule.
+    fn at_ports(self, protocol: Protocol, is_meant: fn(&ServedPort) -> bool) -> Vec<String> {
         let ports: BTreeSet<u16> =
             self.of(protocol).filter(|it| is_meant(it)).map(|it| it.port).collect();
-        (!ports.is_empty()).then(|| format!("{protocol} dport {}", set_of(port_texts(&ports))))
+        port_values(&ports).iter().map(|value| format!("{protocol} dport {value}")).collect()
     }
 }

@@ -17,7 +17,7 @@ use ipnetwork::Ipv4Network;
 use swarmnet_ebpf::abi::{GATEWAYS6, GATEWAYS6_PREFIX, NEXT_HOP};
 
 use super::nft_ports::{PortRules, ServedPort, dnat_address};
-use super::nft_table::{Chain, Family, Table, set_of};
+use super::nft_table::{Chain, Family, Table, port_values, set_of};
 use super::protocol::{port_texts, protocol_name};
 
 /// Name of our table; rules in other tables are never touched.
@@ -146,8 +146,9 @@ impl TableSpec {
     /// Returns the rule by which the host's own connections leave a nat chain.
     fn return_of_others(&self) -> String {
         let ports = self.published.iter().flat_map(|it| [it.port, it.translated]);
-        let ports = port_texts(&ports.chain([self.vxlan_port]).collect());
-        let values = if ports.len() > COMPARISONS_MAX { vec![set_of(ports)] } else { ports };
+        let ports = ports.chain([self.vxlan_port]).collect();
+        let ranges = port_texts(&ports);
+        let values = if ranges.len() > COMPARISONS_MAX { port_values(&ports) } else { ranges };
         format!("th dport != {} return", values.join(" th dport != "))
     }
 
@@ -298,7 +299,7 @@ mod tests {
             add table ip swarmnet
             delete table ip swarmnet
             table ip swarmnet {
-              set tcp_ports { type inet_service; flags interval; }
+              set tcp_ports { type inet_service; }
               chain postrouting {
                 type nat hook postrouting priority srcnat + 10; policy accept;
                 ip saddr 172.31.240.0/20 oifname != "swg*" masquerade comment "swarmnet dc1619a03e3d51b1"
@@ -423,7 +424,7 @@ mod tests {
         );
         let listing = serde_json::json!({"nftables": [
             {"metainfo": {}}, {"table": {"name": "swarmnet"}},
-            {"set": {"name": "tcp_ports", "elem": [22, {"range": [80, 82]}]}},
+            {"set": {"name": "tcp_ports", "elem": [22, 80, 81, 82]}},
             {"rule": {"chain": "output", "comment": "swarmnet 1"}}, {"rule": {"chain": "x"}},
         ]});
         let want = [("output", "swarmnet 1"), ("x", "")];

@@ -2,6 +2,9 @@
 //!
 //! Each rule carries a comment made of its own text, so a listing is compared by comments: nft
 //! prints rules in another form than the written text.
+//!
+//! No set contains a range. Linux 6.18 fills such a set only after it has activated the new rules, so packets
+//! would meet an empty set whenever the table is replaced.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display, Write as _};
@@ -10,7 +13,12 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use super::diag_message::{AF_INET, AF_INET6};
-use super::protocol::port_texts;
+use super::protocol::port_ranges;
+
+/// Length from which a range of ports is compared by its ends, which keeps the listing of the rules short.
+const LONG_RANGE_PORTS: usize = 256;
+/// One rule may compare all long ranges, and the kernel limits the length of a rule.
+const LONG_RANGES_MAX: usize = 16;
 
 /// Name and elements of a set of ports.
 pub(super) type PortSet = (String, BTreeSet<u16>);
@@ -130,20 +138,27 @@ fn items(array: &Value) -> impl Iterator<Item = &Value> {
 
 fn listed_ports(set: &Value) -> BTreeSet<u16> {
     let port = |value: &Value| u16::try_from(value.as_u64()?).ok();
-    let range = |element: &Value| {
-        let (first, last) = element.get("range").map_or((element, element), |it| (&it[0], &it[1]));
-        Some(port(first)?..=port(last)?)
-    };
-    items(&set["elem"]).filter_map(range).flatten().collect()
+    items(&set["elem"]).filter_map(port).collect()
 }
 
 fn declaration((name, ports): &PortSet) -> String {
-    let elements =
-        (!ports.is_empty()).then(|| format!(" elements = {};", set_of(port_texts(ports))));
-    format!(
-        "  set {name} {{ type inet_service; flags interval;{} }}\n",
-        elements.unwrap_or_default()
-    )
+    let elements = (!ports.is_empty()).then(|| format!(" elements = {};", set_of(ports)));
+    format!("  set {name} {{ type inet_service;{} }}\n", elements.unwrap_or_default())
+}
+
+/// Returns the values that together match some ports: each long range, and one set for the rest.
+pub(super) fn port_values(ports: &BTreeSet<u16>) -> Vec<String> {
+    let mut values = Vec::new();
+    let mut rest = Vec::new();
+    for (first, last) in port_ranges(ports) {
+        if (first..=last).len() >= LONG_RANGE_PORTS && values.len() < LONG_RANGES_MAX {
+            values.push(format!("{first}-{last}"));
+        } else {
+            rest.extend(first..=last);
+        }
+    }
+    values.extend((!rest.is_empty()).then(|| set_of(rest)));
+    values
 }
 
 /// Returns an anonymous set or map.
@@ -158,4 +173,54 @@ fn comment(rule: &str) -> String {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
     format!("swarmnet {hash:016x}")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::UdpSocket;
+    use std::process::Command;
+
+    use nix::sched::{CloneFlags, unshare};
+
+    use super::*;
+
+    #[test]
+    fn only_long_ranges_stay_ranges() {
+        let ports = [80, 8080, 8081].into_iter().chain(10_000..=20_000).collect();
+        assert_eq!(port_values(&ports), ["10000-20000", "{ 80, 8080, 8081 }"]);
+    }
+
+    #[test]
+    #[ignore = "needs root; run by make test"]
+    #[expect(clippy::disallowed_methods, reason = "the test runs nft in its own namespace")]
+    fn sets_match_while_the_table_is_replaced() {
+        let ports = BTreeSet::from([80, 8080, 8081]);
+        let rules = vec![
+            "udp dport != @ports drop".to_owned(),
+            format!("udp dport != {} drop", port_values(&ports)[0]),
+        ];
+        let table = Table {
+            family: Family::Ipv4,
+            name: "replaced",
+            sets: vec![("ports".to_owned(), ports)],
+            chains: vec![Chain { name: "sent", hook: "type filter hook output priority 0", rules }],
+        };
+        let count_drops = move || {
+            unshare(CloneFlags::CLONE_NEWNET).unwrap();
+            assert!(
+                Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success()
+            );
+            let socket = UdpSocket::bind("127.0.0.1:8080").unwrap();
+            let repeat = r#"for _ in $(seq 100); do echo "$0" | nft -f - || exit; done"#;
+            let mut writer =
+                Command::new("sh").args(["-c", repeat, &table.script()]).spawn().unwrap();
+            let mut drops = 0;
+            while writer.try_wait().unwrap().is_none() {
+                drops += usize::from(socket.send_to(b"x", "127.0.0.1:8080").is_err());
+            }
+            assert!(writer.wait().unwrap().success());
+            drops
+        };
+        assert_eq!(std::thread::spawn(count_drops).join().unwrap(), 0);
+    }
 }
