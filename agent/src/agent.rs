@@ -42,6 +42,7 @@ use crate::session::stored::{LocalError, LocalState, keep_written};
 use crate::session::{SessionParts, Sessions};
 use crate::task::engine_networks::EngineNetworks;
 use crate::task::image_cleanup::{ImageCleanup, ImageCleanupConfig};
+use crate::task::image_fetch::ImageFetcher;
 use crate::task::inherited_volumes::INHERITED_VOLUMES;
 use crate::task::leases::Leases;
 use crate::task::preflight::Preflight;
@@ -168,6 +169,7 @@ impl Agent {
             networks: Arc::clone(&attacher.engine_networks),
             files: Arc::clone(&agent.checkup.files),
             cleanup: agent.start_cleanup(),
+            fetcher: Some(ImageFetcher::new(&attacher.managers)),
             inherited_volumes: Some(config.state_dir.join(MOVE_FOLDER).join(INHERITED_VOLUMES)),
             idle,
         });

@@ -22,7 +22,7 @@ use crate::passthrough::forward;
 use crate::path::Path;
 use crate::query::{self, Query};
 use crate::reply::{self, Answer};
-use crate::swarmnet_routes::{self, page};
+use crate::swarmnet_routes::{self, images, page};
 use crate::version::{ApiVersion, negotiate};
 
 const DELETE: &str = "DELETE";
@@ -188,6 +188,12 @@ async fn node_itself(x: Exchange, segments: &[&str]) -> Answer {
         (GET, ["metrics"]) => Ok(metrics::page(x.app.control.metrics().await)),
         (GET, ["distribution", BUILT_IMAGES, ..]) => {
             Err(ApiError::not_found("the image is not in a registry"))
+        }
+        (GET, ["distribution", name @ .., "json"])
+            if images::is_pushed(&x.app, &name.join("/")).await =>
+        {
+            // The client would put the registry's digest into the spec.
+            Err(ApiError::not_found("the tag means a pushed image, until `swarmnet image release`"))
         }
         (GET, ["version"]) => info::version(x).await,
         (GET, ["info"]) => info::info(x).await,

@@ -90,6 +90,7 @@ features! {
     SecurityOptions:  26, "0.3", TaskNode, false, "labels for security options";
     SecretVariables:  27, "0.3", TaskNode, false, "secrets in environment variables";
     VolumeRestores:   28, "0.4", AllNodes, false, "imports with --replace or --strip-components";
+    ImageRecords:     29, "0.4", AllNodes, false, "records of pushed images and of the images for a rollback";
 }
 
 #[cfg(test)]

@@ -160,3 +160,6 @@ pub const VOLUME_MOVE_LEASE: Duration = Duration::from_secs(15);
 pub const VOLUME_MOVES_MAX: usize = 8;
 /// Outdated copies, and lost volumes, that the cluster object records: each write of it has them all.
 pub const VOLUME_RECORDS_MAX: usize = 1_024;
+
+/// Pushed images that a node fetches at the same time.
+pub const IMAGE_FETCHES_PER_NODE_MAX: usize = 3;

@@ -18,7 +18,7 @@ use bollard::query_parameters::{
 use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::stream::{BoxStream, StreamExt};
 use serde_json::{Value, json};
-use swarmnet_docker_client::objects::{Created, Network};
+use swarmnet_docker_client::objects::{Created, Image, Network};
 use swarmnet_docker_client::transport::{escaped, request};
 use swarmnet_docker_client::{Api, Cause, Document};
 use swarmnet_model::{
@@ -263,18 +263,9 @@ impl Engine for DockerEngine {
         Ok(self.inspected(reference).await?.and_then(container_facts))
     }
 
-    async fn image_digests(&self, image: &str) -> Result<Vec<String>, EngineError> {
-        let call = |docker: Docker| async move { docker.inspect_image(image).await };
-        Ok(self.call(READ_DEADLINE, call).await?.repo_digests.unwrap_or_default())
-    }
-
-    async fn has_image(&self, image: &str) -> Result<bool, EngineError> {
-        let call = |docker: Docker| async move { docker.inspect_image(image).await };
-        match self.call(READ_DEADLINE, call).await {
-            Ok(_) => Ok(true),
-            Err(EngineError::Missing { .. }) => Ok(false),
-            Err(error) => Err(error),
-        }
+    async fn image(&self, reference: &str) -> Result<Option<Image>, EngineError> {
+        let path = format!("/images/{}/json", escaped(reference));
+        self.api(READ_DEADLINE).find(&path).await.map_err(|failure| self.noted(failure.into()))
     }
 
     async fn pull_image(

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use swarmnet_docker_client::objects::Image;
 use swarmnet_model::{LogOptions, NodeId, NodeNetworkAttachment, SecretText, TaskId};
 use tokio::sync::{Barrier, broadcast};
 use tokio::time::{Instant, sleep};
@@ -364,13 +365,9 @@ impl Engine for FakeEngine {
         }))
     }
 
-    async fn image_digests(&self, _image: &str) -> Result<Vec<String>, EngineError> {
-        // Like locally built images, those of the fake have no digests.
-        Ok(Vec::new())
-    }
-
-    async fn has_image(&self, image: &str) -> Result<bool, EngineError> {
-        Ok(self.read()?.images.contains(image))
+    async fn image(&self, reference: &str) -> Result<Option<Image>, EngineError> {
+        let image = || Image { id: reference.to_owned(), ..Image::default() };
+        Ok(self.read()?.images.contains(reference).then(image))
     }
 
     async fn pull_image(

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use ipnetwork::Ipv4Network;
 use serde::Deserialize;
+use swarmnet_docker_client::objects::Image;
 use swarmnet_docker_client::objects::nullable;
 use swarmnet_model::{LogOptions, NodeId, NodeNetworkAttachment, SecretText, TaskId};
 
@@ -157,11 +158,8 @@ pub trait Engine: Send + Sync + 'static {
     /// Returns the container with this id or name, or `None`.
     async fn container(&self, reference: &str) -> Result<Option<ContainerFacts>, EngineError>;
 
-    /// Returns the references of an image by digest, such as `app@sha256:…`.
-    async fn image_digests(&self, image: &str) -> Result<Vec<String>, EngineError>;
-
-    /// True if the engine has the image.
-    async fn has_image(&self, image: &str) -> Result<bool, EngineError>;
+    /// Returns the image with this reference or id, or `None`.
+    async fn image(&self, reference: &str) -> Result<Option<Image>, EngineError>;
 
     /// Pulls an image. With `answer_within`, gives up if no registry answers in that time; a
     /// started transfer is never interrupted.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use swarmnet_model::TaskReason;
 
+use super::task_images::ImageError;
 use crate::engine::EngineError;
 use crate::engine::container::ContainerError;
 use crate::files::FilesError;
@@ -30,9 +31,9 @@ pub(crate) enum Blocker {
     Files(#[from] FilesError),
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The image is absent, and its pull has failed.
+    /// The image is absent, and cannot be obtained.
     #[error(transparent)]
-    Image(EngineError),
+    Image(#[from] ImageError),
     /// Another network, not the agent's, has the name.
     #[error("network with name {name} already exists")]
     ForeignNetwork { name: String },
@@ -55,7 +56,8 @@ impl Blocker {
             Self::Unfinished | Self::VolumeNotFilled => return MAKING_TIMEOUT,
             Self::Wiring(error) => error.is_temporary(),
             Self::Files(error) => error.is_temporary(),
-            Self::Engine(error) | Self::Image(error) => error.is_temporary(),
+            Self::Engine(error) => error.is_temporary(),
+            Self::Image(error) => error.is_temporary(),
             // Rejected at once: the name may be free on another node.
             Self::Container(_) | Self::ForeignNetwork { .. } => false,
         };

@@ -55,6 +55,7 @@ pub(super) fn node(engine: &Arc<FakeEngine>) -> Node {
     let gone = Arc::clone(&ended);
     let runner = Runner::new(RunnerParts {
         cleanup: None,
+        fetcher: None,
         inherited_volumes: None,
         engine: engine.clone(),
         wiring: wiring.clone(),

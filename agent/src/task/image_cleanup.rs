@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarmnet_model::limits::CALL_TIMEOUT;
+use swarmnet_model::rules::service_images::pushed_contents;
 use swarmnet_model::service::image_name::canonical;
 use swarmnet_model::view::tasks;
 use swarmnet_model::{Clock, Timestamp};
@@ -284,5 +285,12 @@ impl ImageCleanup {
 }
 
 fn images_of_tasks(received: &ReceivedView) -> BTreeSet<String> {
-    tasks(&received.view).map(|assigned| canonical(&assigned.task.spec.container.image)).collect()
+    let mut images = BTreeSet::new();
+    for assigned in tasks(&received.view) {
+        images.insert(canonical(&assigned.task.spec.container.image));
+        images.extend(
+            pushed_contents(&assigned.task.slot_facts.images).map(|pushed| pushed.kept_name()),
+        );
+    }
+    images
 }

@@ -7,8 +7,7 @@ use std::time::Duration;
 use futures::future::OptionFuture;
 use swarmnet_model::SecretText;
 
-use swarmnet_model::service::image_name::{digest_for, is_immutable, namespace, registry};
-use swarmnet_model::task::container::ContainerSpec;
+use swarmnet_model::service::image_name::{is_immutable, namespace, registry};
 use swarmnet_model::view::AssignedTask;
 use tokio::time::Instant;
 use tracing::debug;
@@ -51,7 +50,7 @@ impl Logins {
 
     /// Returns the credentials that a task may use for one of its images. Another registry must receive no
     /// password, and the managers have allowed the newest one only for the owner of the container's image.
-    fn for_image(&self, image: &str, container_image: &str) -> Self {
+    pub(super) fn for_image(&self, image: &str, container_image: &str) -> Self {
         if registry(image) != registry(container_image) {
             return Self::default();
         }
@@ -76,32 +75,6 @@ impl ImagePuller {
         Self { engine, cleanup, pulls, shared: SharedPulls::new(), silent: Mutex::default() }
     }
 
-    /// Pulls the container's image, and the images that it mounts. Returns the warnings for the user.
-    ///
-    /// # Errors
-    /// As [`Self::ensure`].
-    pub(super) async fn ensure_all(
-        &self,
-        container: &ContainerSpec,
-        logins: &Logins,
-    ) -> Result<Vec<String>, EngineError> {
-        let mut warnings = Vec::new();
-        for image in container.images() {
-            let logins = logins.for_image(image, &container.image);
-            warnings.extend(self.ensure(image, &logins).await?);
-        }
-        Ok(warnings)
-    }
-
-    /// Returns the digest that a tag has on this node. A task starts without it, too.
-    pub(super) async fn digest_of_tag(&self, image: &str) -> Option<String> {
-        if is_immutable(image) {
-            return None;
-        }
-        let references = self.engine.image_digests(image).await.ok()?;
-        references.iter().find_map(|reference| digest_for(image, reference)).map(str::to_owned)
-    }
-
     /// Pulls an image if absent, or if the name has no digest and may mean a newer image.
     ///
     /// Returns a warning for the user if an older image may be in use.
@@ -115,7 +88,7 @@ impl ImagePuller {
 
     async fn pull(&self, image: &str, logins: &Logins) -> PullResult {
         let _own = OptionFuture::from(self.cleanup.as_ref().map(|it| it.begin_pull(image))).await;
-        if self.engine.has_image(image).await? {
+        if self.engine.image(image).await?.is_some() {
             let doubt =
                 if is_immutable(image) { None } else { self.refresh(image, logins).await? };
             return Ok(doubt.map(|reason| format!("image {image} may be outdated: {reason}")));

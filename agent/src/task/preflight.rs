@@ -11,7 +11,8 @@ use swarmnet_model::template::{TemplateContext, expand};
 use swarmnet_model::volume_move::TaskCheck;
 
 use super::image_cleanup::ImageCleanup;
-use super::images::{ImagePuller, Logins};
+use super::images::Logins;
+use super::task_images::{ImageError, TaskImages};
 use crate::engine::{Engine, EngineError, EngineFacts};
 
 #[derive(Debug, thiserror::Error)]
@@ -29,6 +30,8 @@ pub enum PreflightError {
         "image {image} cannot be pulled there ({error}): push it to a registry, or load it on that node"
     )]
     Image { image: String, error: EngineError },
+    #[error(transparent)]
+    Content(ImageError),
 }
 
 pub struct Preflight {
@@ -68,10 +71,12 @@ impl Preflight {
         }
         // The pull comes last, because it takes longest.
         if check.pulls {
-            let images = ImagePuller::new(self.engine, self.cleanup);
-            let pulled = images.ensure_all(container, &Logins::new(check.logins)).await;
-            pulled
-                .map_err(|error| PreflightError::Image { image: container.image.clone(), error })?;
+            let images = TaskImages::new(self.engine, self.cleanup, None);
+            let resolved = images.resolve(&context, &Logins::new(check.logins)).await;
+            if let Err(ImageError::Engine(error)) = resolved {
+                return Err(PreflightError::Image { image: container.image.clone(), error });
+            }
+            resolved.map_err(PreflightError::Content)?;
         }
         Ok(())
     }

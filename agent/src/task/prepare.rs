@@ -14,9 +14,10 @@ use tokio::sync::watch;
 use super::blocker::Blocker;
 use super::creation::ContainerCreator;
 use super::engine_networks::EngineNetworks;
-use super::images::{ImagePuller, Logins};
+use super::images::Logins;
 use super::inherited_volumes::Inheritance;
 use super::predefined::predefined;
+use super::task_images::TaskImages;
 use crate::engine::container::{ContainerRequest, container_request};
 use crate::engine::facts::EngineFacts;
 use crate::engine::{ContainerFacts, ContainerState, Engine, EngineError, volumes};
@@ -42,7 +43,7 @@ pub(super) struct Preparer {
     wiring: Arc<dyn Wiring>,
     node: NodeFacts,
     facts: watch::Receiver<Option<EngineFacts>>,
-    images: ImagePuller,
+    images: TaskImages,
     creator: ContainerCreator,
     pub(super) networks: Arc<EngineNetworks>,
     pub(super) files: Arc<FileStore>,
@@ -50,7 +51,7 @@ pub(super) struct Preparer {
 
 impl Preparer {
     pub(super) fn new(
-        (engine, images): (Arc<dyn Engine>, ImagePuller),
+        (engine, images): (Arc<dyn Engine>, TaskImages),
         wiring: Arc<dyn Wiring>,
         node: NodeFacts,
         facts: watch::Receiver<Option<EngineFacts>>,
@@ -84,16 +85,11 @@ impl Preparer {
             predefined => TaskNetworks { predefined, ..TaskNetworks::default() },
         };
         let mut warnings = Vec::new();
-        let pinned = match container {
-            None => self.with_rollback_image(task, logins, &mut warnings).await?,
-            Some(_) => None,
-        };
-        let task = pinned.as_ref().unwrap_or(task);
         let mut prepared = PreparedTask { gateway: networks.gateway, image_digest: None };
         let inheritance =
             self.node.inherited_volumes.as_ref().and_then(|folder| Inheritance::find(folder, task));
         let context = self.context(inheritance.as_ref().map_or(task, |it| &it.task), &facts);
-        let mut request = container_request(&context, &networks, &self.files.of(&task.id))?;
+        let request = container_request(&context, &networks, &self.files.of(&task.id))?;
         match container {
             Some(known) if known.state != ContainerState::Created => {}
             Some(known) => {
@@ -104,22 +100,27 @@ impl Preparer {
             }
             None => {
                 // Runs in parallel, so that an error is reported before the end of a long pull.
-                let ((), outdated, ()) = tokio::try_join!(
+                let ((), images, ()) = tokio::try_join!(
                     self.networks.ensure(&networks),
-                    self.images.ensure_all(&task.spec.container, logins).map_err(Blocker::Image),
+                    self.images.resolve(&context, logins).err_into(),
                     self.files.deliver(&context, facts.root).err_into()
                 )?;
-                warnings.extend(outdated);
+                let mut resolved = context.task.clone();
+                images.rename(&mut resolved.spec.container);
+                let mut request = container_request(
+                    &self.context(&resolved, &facts),
+                    &networks,
+                    &self.files.of(&task.id),
+                )?;
                 if has_secret_variables(&task.spec.container) {
                     request.fill_secrets(&self.files.read(task)?, &context)?;
                 }
-                prepared.image_digest = match pinned {
-                    Some(_) => task.slot_facts.rollback_digest.clone(),
-                    None => self.images.digest_of_tag(&task.spec.container.image).await,
-                };
                 // The file must exist first: the engine refuses to mount a missing file.
                 write_hosts(task, &networks, &request, "")?;
                 let id = self.creator.create(&task.id, &request).await?;
+                self.images.confirm(&images).await?;
+                prepared.image_digest = images.digest;
+                warnings.extend(images.warnings);
                 inheritance.iter().for_each(Inheritance::accept);
                 write_hosts(task, &networks, &request, &id)?;
                 self.connect(&id, &[], &request).await?;
@@ -127,29 +128,6 @@ impl Preparer {
             }
         }
         Ok((prepared, warnings))
-    }
-
-    /// Returns the task with the image from before a rolled back update; `None` if it runs the image of its spec.
-    async fn with_rollback_image(
-        &self,
-        task: &Task,
-        logins: &Logins,
-        warnings: &mut Vec<String>,
-    ) -> Result<Option<Task>, Blocker> {
-        let Some(digest) = &task.slot_facts.rollback_digest else { return Ok(None) };
-        let image = format!("{}@{digest}", task.spec.container.image);
-        match self.images.ensure(&image, logins).await {
-            Ok(_) => {
-                let mut pinned = task.clone();
-                pinned.spec.container.image = image;
-                Ok(Some(pinned))
-            }
-            Err(error) if error.is_temporary() => Err(Blocker::Image(error)),
-            Err(error) => {
-                warnings.push(format!("the rollback runs the newest image, not {image}: {error}"));
-                Ok(None)
-            }
-        }
     }
 
     /// Returns facts about the engine. Files cannot be prepared without the user id of root in the

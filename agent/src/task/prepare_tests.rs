@@ -281,7 +281,7 @@ async fn mounted_images_are_pulled_and_no_login_goes_to_another_registry() {
     }
     node.tell([assigned], true);
     node.reaches(1, TaskState::Running).await;
-    assert!(node.engine.has_image("other.example/fonts").await.unwrap());
+    assert!(node.engine.image("other.example/fonts").await.unwrap().is_some());
     let log = node.engine.take_log();
     assert!(log.contains("pull team/assets with login"), "{log}");
     assert!(!log.contains("pull other.example/fonts with"), "{log}");

@@ -20,9 +20,10 @@ use tracing::{debug, info, warn};
 use super::engine_networks::EngineNetworks;
 use super::entry::TaskEntry;
 use super::image_cleanup::ImageCleanup;
-use super::images::ImagePuller;
+use super::image_fetch::ImageFetcher;
 pub use super::listening::lives;
 use super::prepare::{NodeFacts, Preparer};
+use super::task_images::TaskImages;
 use super::unused_networks::NeededNetworks;
 use super::worker::{FinishedJob, NextJob, Worker};
 use crate::backoff::seed;
@@ -60,6 +61,8 @@ pub struct RunnerParts {
     pub files: Arc<FileStore>,
     /// `None` if pulled images stay.
     pub cleanup: Option<Arc<ImageCleanup>>,
+    /// `None` without managers.
+    pub fetcher: Option<ImageFetcher>,
     /// Folder with the anonymous volumes of tasks from Docker Swarm.
     pub inherited_volumes: Option<PathBuf>,
     /// True while the node has neither tasks nor networks.
@@ -107,8 +110,9 @@ impl Runner {
             hostname: parts.hostname,
             inherited_volumes: parts.inherited_volumes,
         };
+        let images = TaskImages::new(Arc::clone(&parts.engine), parts.cleanup, parts.fetcher);
         let preparer = Preparer::new(
-            (Arc::clone(&parts.engine), ImagePuller::new(Arc::clone(&parts.engine), parts.cleanup)),
+            (Arc::clone(&parts.engine), images),
             Arc::clone(&parts.wiring),
             node,
             parts.facts.subscribe(),

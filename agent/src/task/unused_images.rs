@@ -56,7 +56,7 @@ pub(super) fn is_due(age: Duration, max_age: Duration, disk: Option<u64>) -> boo
 pub(super) struct Removal {
     /// Reference or id, for the engine.
     pub(super) target: String,
-    /// References by which a spec may name the image.
+    /// References by which a service may need the image.
     pub(super) names: Vec<String>,
 }
 
@@ -83,6 +83,7 @@ pub(super) fn removal(
     meant: Option<&str>,
 ) -> Option<Removal> {
     let EngineImage { id, has_tags, digests: mut names } = image?;
+    names.push(id.clone());
     // With containerd's image store, the removal of a digest takes the image's tags along.
     if meant == Some(&id) && !(has_tags && is_pinned(&pulled.reference)) {
         names.push(pulled.reference.clone());

@@ -122,6 +122,7 @@ impl Node {
         let idle_rx = idle.subscribe();
         let runner = Runner::new(RunnerParts {
             cleanup: None,
+            fetcher: None,
             inherited_volumes: None,
             engine: Arc::clone(&engine),
             wiring: wiring.clone(),

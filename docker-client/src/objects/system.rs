@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::common::nullable;
 
@@ -71,8 +72,9 @@ pub struct Image {
 }
 
 impl Image {
-    /// Returns a text that is equal for images that behave alike. Their ids differ between the two image stores.
-    pub fn fingerprint(&self) -> String {
+    /// Returns a digest that is equal for images that behave alike. Their ids differ between the two image stores.
+    /// Managers store it, so its computation must not change.
+    pub fn content_id(&self) -> String {
         const SETTINGS: [&str; 11] = [
             "Cmd",
             "Entrypoint",
@@ -91,7 +93,7 @@ impl Image {
             SETTINGS.map(|name| self.config.get(name).filter(|value| !unset.contains(value)));
         let mut content = json!([self.architecture, self.root_fs["Layers"], settings]);
         content.sort_all_objects();
-        content.to_string()
+        Sha256::digest(content.to_string()).iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }
 

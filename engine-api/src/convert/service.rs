@@ -102,6 +102,7 @@ pub(crate) fn service(service: &Service, with_defaults: bool) -> Value {
         spec,
         previous_spec: _,
         is_spec_repeated: _,
+        images: _,
         endpoint: given,
         update_status: _,
         job,

@@ -10,6 +10,7 @@ use swarmnet_model::{CallError, Document, Health, Tables};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use super::images::copies;
 use crate::app::App;
 use crate::convert::network_spec::NetworkBody;
 use crate::convert::service::ServiceBody;
@@ -26,6 +27,7 @@ pub(crate) async fn health(app: &App) -> Result<Health, CallError> {
     {
         // A hanging engine has an alert of its own.
         let _late = timeout(ENGINE_TIMEOUT, recommend_pushes(app, &mut health.alerts)).await;
+        health.alerts.extend(copies::alerts(app, &tables).await);
         health.alerts.extend(
             spawn_blocking(move || fields_without_effect(&tables)).await.unwrap_or_default(),
         );

@@ -2,7 +2,7 @@
 
 mod bundle;
 mod health;
-mod image_push;
+pub(crate) mod images;
 pub(crate) mod page;
 mod policy;
 mod reports;
@@ -35,8 +35,13 @@ pub(crate) async fn answer(x: Exchange, segments: &[&str]) -> Answer {
         (GET, ["swarm", "history"]) => reports::history(x).await,
         (GET, ["swarm", "jobs"]) => reports::jobs(x).await,
         (GET, ["swarm", "stats"]) => reports::stats(x).await,
-        (POST, ["swarm", "images", "push"]) => image_push::push(x).await,
-        (POST, ["swarm", "images", "adopt"]) => image_push::adopt(x).await,
+        (GET, ["swarm", "images"]) => images::copies::list(x).await,
+        (POST, ["swarm", "images", "push"]) => images::push::push(x).await,
+        (POST, ["swarm", "images", "release"]) => images::release(x).await,
+        (POST, ["swarm", "images", "fetch"]) => images::fetch::answer(x).await,
+        (POST, ["swarm", "images", "adopt"]) => images::node::answer_adopt(x).await,
+        (POST, ["swarm", "images", "find"]) => images::node::answer_find(x).await,
+        (POST, ["swarm", "images", "keep"]) => images::node::answer_keep(x).await,
         (GET, ["swarm", "flows"]) => policy::flows(x).await,
         (POST, ["swarm", "bans"]) => policy::bans(x).await,
         (GET, ["swarm", "policy"]) => policy::list(x).await,

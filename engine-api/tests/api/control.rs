@@ -173,6 +173,7 @@ impl FakeControl {
             spec,
             previous_spec: None,
             is_spec_repeated: false,
+            images: Default::default(),
             update_status: None,
             job: None,
             pending_delete: false,
@@ -323,9 +324,10 @@ impl ControlPlane for FakeControl {
                 tables.node_networks.insert(id.clone(), Arc::new(network));
                 Ok(Reply::Created(id.to_string()))
             }
-            Call::SetNetworkPolicy { .. } | Call::Volume(_) => {
-                Err(CallError::invalid("cluster cases test this call"))
-            }
+            Call::SetNetworkPolicy { .. }
+            | Call::Volume(_)
+            | Call::RecordPush(_)
+            | Call::ReleaseTag { .. } => Err(CallError::invalid("cluster cases test this call")),
             Call::RemoveNetwork { id } => {
                 tables.node_networks.remove(&id);
                 tables.networks.remove(&id);
@@ -482,6 +484,7 @@ fn cluster() -> Cluster {
         next_raft_id: 2,
         uses_policy: false,
         volumes: Default::default(),
+        pushed_tags: Default::default(),
         extensions: Default::default(),
     }
 }

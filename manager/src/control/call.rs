@@ -6,7 +6,7 @@ use std::time::Duration;
 use swarmnet_model::{Call, CallError, IdSource, Reply, SentCall, Tables, Timestamp};
 use tokio::time::timeout;
 
-use super::{cluster, file_object, network, node, policy, service, volume};
+use super::{cluster, file_object, network, node, policy, pushed_tags, service, volume};
 use crate::ids::OsIds;
 use crate::raft::RaftGroup;
 use crate::store::{CarriedOut, Change, ProposeError, Refused, Store};
@@ -135,6 +135,8 @@ pub(super) fn decide(
         Call::RemoveFileObject { id } => file_object::remove(tables, id),
         Call::UpdateNode { id, version, spec } => node::update(tables, id, *version, spec),
         Call::RemoveNode { id, force } => node::remove(tables, id, *force),
+        Call::RecordPush(pushed) => pushed_tags::record(tables, pushed, now),
+        Call::ReleaseTag { image } => pushed_tags::release(tables, image),
         Call::Volume(call) => volume::decide(tables, call, now, ids),
     };
     policy::admit(tables, decision?)

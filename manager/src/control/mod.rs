@@ -12,6 +12,7 @@ mod migrate;
 mod network;
 mod node;
 mod policy;
+mod pushed_tags;
 mod service;
 mod subnet;
 mod subnet6;

@@ -2,6 +2,9 @@
 
 use swarmnet_model::labels::PUBLISH_ADDRESS;
 use swarmnet_model::limits::PORTS_OF_EVERY_VERSION;
+use swarmnet_model::rules::service_images;
+use swarmnet_model::rules::up_to_date::is_same_but_placement;
+use swarmnet_model::task::image_content::ImageContent;
 use swarmnet_model::{
     CallError, Code, Feature, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess,
     RegistryAuth, RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables,
@@ -40,6 +43,7 @@ pub(super) fn create(
         spec: spec.clone(),
         previous_spec: None,
         is_spec_repeated: false,
+        images: Default::default(),
         endpoint: None,
         update_status: None,
         job: spec.mode.is_job().then_some(JobStatus { iteration: 0, last_execution: now }),
@@ -81,7 +85,11 @@ pub(super) fn update(
     let credentials = credentials(present, registry_auth, &spec.task.container.image, now)?;
     let is_changed = *spec != present.spec;
     if is_changed || !has_newest_data(tables, present) {
+        service_images::record(tables, &mut service);
         service.keep_for_rollback();
+        if !is_same_but_placement(&spec.task, &present.spec.task) {
+            service.images.current = ImageContent::default();
+        }
         // Scaling a service that was rolled back must not bring the bad data back.
         if !is_changed || spec.task != present.spec.task {
             // Empty: the write itself fills in the newest revisions.
@@ -116,6 +124,7 @@ pub(super) fn roll_back(
         // Clients see a previous spec, so the rollback succeeds, and changes nothing.
         service.keep_for_rollback();
     }
+    service_images::roll_back(tables, &mut service);
     let Some(previous) = service.previous_spec.take() else {
         let message = format!("service {id} does not have a previous spec");
         return Err(CallError::manager(Code::FailedPrecondition, message));

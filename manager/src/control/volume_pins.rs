@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use swarmnet_model::rules::local_volumes;
+use swarmnet_model::rules::service_images;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::{
     Constraint, Document, Node, Service, ServiceId, ServiceMode, ServiceSpec, Tables, VolumeMove,
@@ -58,6 +59,7 @@ pub(super) fn repinned(tables: &Tables, moved: &VolumeMove) -> BTreeMap<ServiceI
                 && with_moved_pins(tables, service, previous, [target, source]) == service.spec
         });
         let mut service = Service::clone(service);
+        service_images::record(tables, &mut service);
         service.keep_for_rollback();
         service.spec = original.cloned().unwrap_or(spec);
         service.is_spec_repeated = false;

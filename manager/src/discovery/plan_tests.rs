@@ -110,6 +110,7 @@ impl World {
             },
             previous_spec: None,
             is_spec_repeated: false,
+            images: Default::default(),
             endpoint: Some(ServiceEndpoint {
                 slot_addresses: Default::default(),
                 spec: EndpointSpec::default(),

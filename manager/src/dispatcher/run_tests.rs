@@ -77,6 +77,7 @@ fn service() -> Service {
         },
         previous_spec: None,
         is_spec_repeated: false,
+        images: Default::default(),
         endpoint: Some(ServiceEndpoint { ports: vec![port], ..ServiceEndpoint::default() }),
         update_status: None,
         job: None,

@@ -48,7 +48,8 @@ pub(super) fn of(evidence: &Evidence<'_>, task: &Task) -> Cause {
 
 pub(super) fn missing_image(task: &Task) -> Option<String> {
     let is_missing = task.status.reason == Some(TaskReason::ImageUnavailable);
-    is_missing.then(|| task.spec.container.image.clone())
+    // Neither a pull nor a push of the tag brings back a particular content.
+    (is_missing && task.slot_facts.images.is_empty()).then(|| task.spec.container.image.clone())
 }
 
 fn error_text(task: &Task, now: Timestamp) -> String {
@@ -75,6 +76,11 @@ fn remedy(evidence: &Evidence<'_>, task: &Task) -> String {
         let image = shell_word(&image);
         return format!(
             "check the name, and try on {host}: docker pull {image}. A private registry needs: docker service update --with-registry-auth {name}"
+        );
+    }
+    if status.reason == Some(TaskReason::ImageUnavailable) {
+        return format!(
+            "bring back a node or a registry that has this image. Or push the image that you want, and run: docker service update --force {name}"
         );
     }
     if matches!(status.reason, Some(TaskReason::WaitsForService | TaskReason::AwaitedJobFailed)) {

@@ -23,7 +23,6 @@ pub mod reaper;
 mod rebalance;
 mod replicated;
 mod restart;
-mod rollback_image;
 mod scheduled;
 mod slot;
 mod surplus;
@@ -72,7 +71,6 @@ impl Orchestrator {
             let (ids, placeable) = (&mut *ids, None);
             let so_far = std::mem::take(plan);
             let mut pass = ServicePass {
-                rollback_digest: None,
                 tables,
                 now,
                 leads_since,

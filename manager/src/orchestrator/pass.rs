@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use swarmnet_model::rules::failover::lost_at;
+use swarmnet_model::rules::service_images;
+use swarmnet_model::task::slot_record::SlotFacts;
 use swarmnet_model::{
     Availability, DesiredState, IdSource, NodeState, Service, ServiceMode, Tables, Task, TaskId,
     TaskReason, TaskState, TaskStatus, Timestamp, compat,
 };
 
-use super::rollback_image;
 use super::slot::{self, Slot, SlotKey};
 use super::update_settings::UpdatePolicy;
 use crate::plan::{Plan, timer_start};
@@ -28,8 +29,6 @@ pub(super) struct ServicePass<'a> {
     pub(super) update_policy: UpdatePolicy,
     /// Tasks that the scheduler would place now; computed on first use.
     pub(super) placeable: Option<BTreeSet<TaskId>>,
-    /// Digest for the new tasks of the service.
-    pub(super) rollback_digest: Option<String>,
     pub(super) ids: &'a mut dyn IdSource,
     pub(super) plan: Plan,
 }
@@ -40,7 +39,6 @@ impl<'a> ServicePass<'a> {
             self.set_all_desired(tasks, DesiredState::Remove);
             return;
         }
-        self.rollback_digest = rollback_image::digest(service, tasks);
         let unended = tasks.iter().filter(|task| !task.status.state.is_terminal());
         if let Some(due) =
             unended.filter_map(|task| lost_at(self.tables, task)).filter(|at| *at > self.now).min()
@@ -116,8 +114,7 @@ impl<'a> ServicePass<'a> {
             SlotKey::Node(node) => (0, Some(node.clone())),
         };
         let new = new_task(self.tables, service, TaskId::generate(self.ids), self.now);
-        let mut task = Task { slot, node_id, desired_state: desired, ..new };
-        task.slot_facts.rollback_digest.clone_from(&self.rollback_digest);
+        let task = Task { slot, node_id, desired_state: desired, ..new };
         self.plan.changes.push(Change::CreateTask(Box::new(task)));
     }
 
@@ -185,6 +182,8 @@ fn explain_loss(task: &Task) -> Option<Change> {
 /// Returns a task with the service's present spec, without slot and node.
 pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Timestamp) -> Task {
     let cluster = tables.cluster.as_ref();
+    let images = service_images::of_next_task(tables, service);
+    let rollback_digest = images.reported.first().map(|image| image.digest.clone());
     Task {
         id,
         version: tables.version,
@@ -208,7 +207,7 @@ pub(crate) fn new_task(tables: &Tables, service: &Service, id: TaskId, now: Time
         history: Vec::new(),
         mesh: None,
         revisions: service.revisions.current.clone(),
-        slot_facts: Default::default(),
+        slot_facts: SlotFacts { images, rollback_digest, ..SlotFacts::default() },
         extensions: Default::default(),
     }
 }

@@ -9,9 +9,10 @@ use std::collections::BTreeMap;
 use swarmnet_model::defaults::{ORPHAN_AFTER, TASK_HISTORY_LIMIT};
 use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::rules::fixed_address;
+use swarmnet_model::rules::service_images;
 use swarmnet_model::{
-    DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskState, TaskStatus,
-    Timestamp, UpdateState,
+    DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskId, TaskState,
+    TaskStatus, Timestamp, UpdateState,
 };
 
 use crate::plan::Plan;
@@ -64,9 +65,11 @@ impl Reaper {
 }
 
 /// Returns true if the reaper's plan may depend on the difference between two versions of a task: node, desired state,
-/// whether the task was placed, and whether it has ended.
+/// whether the task was placed, whether it has reported its image, and whether it has ended.
 fn matters(old: &Task, new: &Task) -> bool {
-    let seen = |task: &Task| (is_unplaced(task), task.status.state.is_terminal());
+    let seen = |task: &Task| {
+        (is_unplaced(task), task.status.image_digest.is_some(), task.status.state.is_terminal())
+    };
     (seen(old), old.desired_state, &old.node_id) != (seen(new), new.desired_state, &new.node_id)
 }
 
@@ -86,13 +89,24 @@ fn service(tables: &Tables, now: Timestamp, id: &ServiceId, tasks: &[&Task], pla
         }
     }
     let empty = history.is_empty();
+    let evidence = image_evidence(tables, id, tasks);
     for tasks in history.into_values() {
-        trim(tables, tasks, plan);
+        trim(tables, tasks, evidence, plan);
     }
     let gone = tables.services.get(id).is_some_and(|service| service.pending_delete);
     if gone && empty {
         plan.changes.push(Change::RemoveService { id: id.clone() });
     }
+}
+
+/// Returns the task that must stay to show the service's image, while no live task shows it.
+fn image_evidence<'t>(tables: &Tables, id: &ServiceId, tasks: &[&'t Task]) -> Option<&'t TaskId> {
+    let spec = &tables.services.get(id)?.spec.task;
+    let evidence = tasks.iter().filter(|task| service_images::is_evidence(task, spec));
+    if evidence.clone().any(|task| task.is_live()) {
+        return None;
+    }
+    evidence.max_by_key(|task| task.order()).map(|task| &task.id)
 }
 
 /// Returns true if the task should be deleted when it has ended.
@@ -145,7 +159,7 @@ fn slot_of<'a>(tables: &Tables, task: &'a Task) -> SlotOf<'a> {
 }
 
 /// Deletes the oldest ended tasks of a slot beyond the limit.
-fn trim(tables: &Tables, tasks: Vec<&Task>, plan: &mut Plan) {
+fn trim(tables: &Tables, tasks: Vec<&Task>, evidence: Option<&TaskId>, plan: &mut Plan) {
     let Some(limit) = tasks.first().and_then(|task| limit(tables, task)) else { return };
     let live = tasks.iter().filter(|task| task.is_live()).count();
     let limit = limit.saturating_sub(live).max(decisive(tables, &tasks));
@@ -156,7 +170,7 @@ fn trim(tables: &Tables, tasks: Vec<&Task>, plan: &mut Plan) {
     let mut ended: Vec<_> = tasks.into_iter().filter(done).collect();
     ended.sort_by_key(|task| task.order());
     let surplus = ended.len().saturating_sub(limit);
-    for task in &ended[..surplus] {
+    for task in ended[..surplus].iter().filter(|task| Some(&task.id) != evidence) {
         plan.changes.push(Change::RemoveTask { id: task.id.clone() });
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use swarmnet_model::name::short_list;
 use swarmnet_model::policy::protection::losses;
+use swarmnet_model::rules::service_images;
 use swarmnet_model::service::stack_of;
 use swarmnet_model::{
     DesiredState, FailureAction, Service, Task, TaskState, Timestamp, UpdateState, UpdateStatus,
@@ -170,6 +171,7 @@ impl<'a> ServicePass<'a> {
 
     fn roll_back(&mut self, service: &Service, message: String) {
         let mut back = service.clone();
+        service_images::roll_back(self.tables, &mut back);
         let Some(previous) = back.previous_spec.take() else { return };
         // Docker forgets the failed spec. It stays if `swarmnet status` has to name what the rollback removes.
         back.previous_spec =

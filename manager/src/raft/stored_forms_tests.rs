@@ -34,6 +34,7 @@ fn facts_of_a_slot_are_labels() {
     record.add_failure(&node, Timestamp(2));
     task.service_labels.clear();
     task.slot_facts = SlotFacts {
+        images: Default::default(),
         rollback_digest: None,
         record: Some(record),
         last_node: Some(node),

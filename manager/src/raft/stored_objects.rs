@@ -263,6 +263,7 @@ pub(super) fn service() -> Service {
         spec: spec(ServiceMode::ReplicatedJob { max_concurrent: 1, total_completions: 2 }),
         previous_spec: Some(spec(ServiceMode::Replicated { replicas: 2 })),
         is_spec_repeated: false,
+        images: Default::default(),
         endpoint: Some(service_endpoint()),
         update_status: Some(update_status()),
         job: Some(JobStatus { iteration: 2, last_execution: NOW }),
@@ -491,6 +492,7 @@ pub(super) fn cluster() -> Cluster {
         next_raft_id: 5,
         uses_policy: false,
         volumes: Default::default(),
+        pushed_tags: Default::default(),
         extensions: Default::default(),
     }
 }

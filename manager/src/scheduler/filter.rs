@@ -6,6 +6,7 @@ use std::fmt;
 use swarmnet_model::name::short_list;
 use swarmnet_model::node::placement::runs_on;
 use swarmnet_model::rules::service_labels::{has_container_options, is_same_container};
+use swarmnet_model::service::image_name::is_immutable;
 use swarmnet_model::task::container::MountKind;
 use swarmnet_model::template::has_secret_variables;
 use swarmnet_model::{
@@ -120,6 +121,7 @@ impl<'t> TaskNeeds<'t> {
         self.task.service_id == other.service_id
             && self.task.node_id.is_some() == other.node_id.is_some()
             && a.placement == b.placement
+            && self.task.slot_facts.images == other.slot_facts.images
             && a.resources == b.resources
             && a.networks == b.networks
             && self.task.log_driver() == other.log_driver()
@@ -171,7 +173,10 @@ impl<'t> TaskNeeds<'t> {
         if !self.constraints.iter().all(|constraint| constraint.matches(node)) {
             return Err(NodeRefusal::Constraints);
         }
-        if !runs_on(node, &self.task.spec.placement.platforms) {
+        let mut pushed = self.task.slot_facts.images.pushed.values();
+        if !runs_on(node, &self.task.spec.placement.platforms)
+            || pushed.any(|contents| !contents.contains_key(node.architecture()))
+        {
             return Err(NodeRefusal::Platform);
         }
         if !self.features.iter().all(|feature| node.supports(*feature)) {
@@ -274,8 +279,11 @@ fn features(tables: &Tables, task: &Task) -> Vec<Feature> {
         matches!(feature, Feature::DeviceRequests | Feature::TaskApi | Feature::SecurityOptions)
     });
     let policy = tables.has_policy(task).then_some(Feature::NetworkPolicy);
+    // An older node would run whatever the tag means there.
+    let has_pushed_tag = task.slot_facts.images.pushed.keys().any(|image| !is_immutable(image));
     options
         .into_iter()
+        .chain(has_pushed_tag.then_some(Feature::ImageRecords))
         .chain(policy)
         .chain(requests)
         .chain(has_secret_variables(&task.spec.container).then_some(Feature::SecretVariables))

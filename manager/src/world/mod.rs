@@ -288,6 +288,7 @@ pub(crate) fn service(name: &str, words: &[&str]) -> Service {
         spec: spec(name),
         previous_spec: None,
         is_spec_repeated: false,
+        images: Default::default(),
         endpoint: None,
         update_status: None,
         job: None,

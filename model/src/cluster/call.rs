@@ -15,6 +15,7 @@ use crate::object_version::Version;
 use crate::secrets::file_object::FileObjectSpec;
 use crate::secrets::secret_text::SecretText;
 use crate::service::ServiceSpec;
+use crate::service::image_push::PushedContent;
 use crate::service::registry::RegistryAuth;
 
 /// Write request to the managers. The API has resolved references to ids; the managers validate the
@@ -81,6 +82,12 @@ pub enum Call {
         force: bool,
     },
     Volume(VolumeCall),
+    /// Makes a tag mean this content on all nodes of an architecture.
+    RecordPush(PushedContent),
+    /// Returns a pushed tag to its registry.
+    ReleaseTag {
+        image: String,
+    },
 }
 
 /// Call on the way to the leader. A repeated call, also to the next leader, is carried out only

@@ -7,6 +7,7 @@ pub mod tables;
 pub mod tasks;
 pub mod volumes;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ipnetwork::Ipv4Network;
@@ -22,6 +23,7 @@ use crate::node::Node;
 use crate::object_version::Version;
 use crate::secrets::secret_text::SecretText;
 use crate::task::container::LogDriver;
+use crate::task::image_content::PushedTag;
 
 /// Cluster-wide settings that users can change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +120,9 @@ pub struct Cluster {
     pub uses_policy: bool,
     #[serde(skip)]
     pub volumes: volumes::VolumeRecords,
+    /// By their canonical names.
+    #[serde(skip)]
+    pub pushed_tags: BTreeMap<String, PushedTag>,
     #[serde(skip)]
     pub extensions: Extensions,
 }
@@ -143,6 +148,7 @@ impl Cluster {
             next_raft_id: 2,
             uses_policy: false,
             volumes: Default::default(),
+            pushed_tags: Default::default(),
             extensions: Default::default(),
         }
     }

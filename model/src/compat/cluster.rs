@@ -1,11 +1,9 @@
 //! Pure: the stored form of the cluster object.
 
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::labels::{put_extensions, take, take_extensions};
+use super::labels::{put_extensions, put_json, take_extensions, take_json};
 use crate::cluster::Cluster;
-use crate::extensions::Extensions;
 
 /// Name of the extension with the records about volumes, as JSON.
 const VOLUMES: &str = "volumes";
@@ -16,6 +14,7 @@ const CONSENTS: &str = "volume-consents";
 const HELD_VOLUMES: &str = "held-volumes";
 const FORMER_HOMES: &str = "former-volume-homes";
 const VOLUME_EVENTS: &str = "volume-events";
+const PUSHED_TAGS: &str = "pushed-tags";
 
 impl Serialize for Cluster {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -27,6 +26,7 @@ impl Serialize for Cluster {
         put_json(&mut stored.extensions, HELD_VOLUMES, &self.volumes.held)?;
         put_json(&mut stored.extensions, FORMER_HOMES, &self.volumes.former_homes)?;
         put_json(&mut stored.extensions, VOLUME_EVENTS, &self.volumes.events)?;
+        put_json(&mut stored.extensions, PUSHED_TAGS, &self.pushed_tags)?;
         put_extensions(&mut stored.spec.labels, &stored.extensions);
         Self::serialize(&stored, serializer)
     }
@@ -43,28 +43,15 @@ impl<'de> Deserialize<'de> for Cluster {
         cluster.volumes.held = take_json(&mut cluster.extensions, HELD_VOLUMES);
         cluster.volumes.former_homes = take_json(&mut cluster.extensions, FORMER_HOMES);
         cluster.volumes.events = take_json(&mut cluster.extensions, VOLUME_EVENTS);
+        cluster.pushed_tags = take_json(&mut cluster.extensions, PUSHED_TAGS);
         Ok(cluster)
     }
-}
-
-fn put_json<T: Serialize + Default + PartialEq, E: ser::Error>(
-    extensions: &mut Extensions,
-    name: &str,
-    value: &T,
-) -> Result<(), E> {
-    if *value != T::default() {
-        extensions.insert(name.to_owned(), serde_json::to_string(value).map_err(E::custom)?);
-    }
-    Ok(())
-}
-
-fn take_json<T: DeserializeOwned + Default>(extensions: &mut Extensions, name: &str) -> T {
-    take(extensions, name, |text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::extensions::Extensions;
     use crate::{ClusterId, JoinTokens, RootCa, SecretText};
 
     #[test]
@@ -83,6 +70,7 @@ mod tests {
                 r#"{"a":{"Restored":{"hostname":"h"}},"b":{"NodeReplaced":{"hostname":"h"}}}"#,
             ),
             ("former-volume-homes", r#"[{"volume":"a","hostname":"h","has_unique_data":true}]"#),
+            ("pushed-tags", r#"{"a:1":{"contents":{"amd64":"c"},"pushed_at":1}}"#),
             ("volume-events", r#"[{"time":1,"volume":"a","text":"t"}]"#),
         ] {
             cluster.extensions.insert(name.to_owned(), text.to_owned());

@@ -1,5 +1,8 @@
 //! Pure: labels that are reserved for stored fields.
 
+use serde::de::DeserializeOwned;
+use serde::{Serialize, ser};
+
 use crate::extensions::Extensions;
 use crate::labels::Labels;
 
@@ -8,6 +11,7 @@ pub(super) const LAST_NODE: &str = "swarmnet.slot.node";
 pub(super) const REPLACES: &str = "swarmnet.slot.replaces";
 pub(super) const LOGICAL_TIME: &str = "swarmnet.extension.logical-time";
 pub(super) const ROLLBACK_DIGEST: &str = "swarmnet.extension.rollback-digest";
+pub(super) const IMAGES: &str = "swarmnet.extension.images";
 const EXTENSION: &str = "swarmnet.extension.";
 
 /// Returns a user's labels for a task, a node or the swarm, without those that decoding would take for fields.
@@ -40,4 +44,22 @@ pub(super) fn take<T>(entries: &mut Labels, name: &str, parse: fn(&str) -> Optio
     let value = parse(entries.get(name)?)?;
     entries.remove(name);
     Some(value)
+}
+
+pub(super) fn put_json<T: Serialize + Default + PartialEq, E: ser::Error>(
+    extensions: &mut Extensions,
+    name: &str,
+    value: &T,
+) -> Result<(), E> {
+    if *value != T::default() {
+        extensions.insert(name.to_owned(), serde_json::to_string(value).map_err(E::custom)?);
+    }
+    Ok(())
+}
+
+pub(super) fn take_json<T: DeserializeOwned + Default>(
+    extensions: &mut Extensions,
+    name: &str,
+) -> T {
+    take(extensions, name, |text| serde_json::from_str(text).ok()).unwrap_or_default()
 }

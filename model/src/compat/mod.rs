@@ -5,8 +5,8 @@
 //! No other module knows these forms.
 //!
 //! ```text
-//!   Cluster::volumes, extensions          labels of the swarm
-//!   Service::is_spec_repeated             revisions of the previous spec
+//!   Cluster::volumes, pushed_tags, …      labels of the swarm
+//!   Service::is_spec_repeated, images     revisions of the previous spec
 //!   Task::slot_facts, extensions          labels of the service
 //!   Node::volume_uses, extensions         labels of the node
 //!   NodeDescription::volumes, level, …    plugins

@@ -1,21 +1,31 @@
 //! Pure: the stored form of a service.
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 
 use crate::id::FileObjectId;
 use crate::service::Service;
+use crate::task::image_content::ServiceImages;
 
 /// Entry among the revisions of the previous spec that stands for `is_spec_repeated`. Older managers keep the
 /// entry, and drop it exactly when the flag ends: at the next changed spec or rollback.
 const SPEC_REPEATED: &str = "swarmnet.spec-repeated";
+/// Prefix of such an entry with `images` as JSON. Older managers drop it before it could describe another spec.
+const IMAGES: &str = "swarmnet.images=";
 
 impl Serialize for Service {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if !self.is_spec_repeated {
+        let mut entries = Vec::from_iter(self.is_spec_repeated.then(|| SPEC_REPEATED.to_owned()));
+        if self.images != ServiceImages::default() {
+            let json = serde_json::to_string(&self.images).map_err(ser::Error::custom)?;
+            entries.push(format!("{IMAGES}{json}"));
+        }
+        if entries.is_empty() {
             return Self::serialize(self, serializer);
         }
         let mut stored = self.clone();
-        stored.revisions.previous.insert(FileObjectId::from_text(SPEC_REPEATED), 0);
+        for entry in entries {
+            stored.revisions.previous.insert(FileObjectId::from_text(entry), 0);
+        }
         Self::serialize(&stored, serializer)
     }
 }
@@ -25,6 +35,12 @@ impl<'de> Deserialize<'de> for Service {
         let mut service = Self::deserialize(deserializer)?;
         let entry = service.revisions.previous.remove(&FileObjectId::from_text(SPEC_REPEATED));
         service.is_spec_repeated = entry.is_some();
+        service.revisions.previous.retain(|entry, _| {
+            let json = entry.as_str().strip_prefix(IMAGES);
+            let Some(Ok(images)) = json.map(serde_json::from_str) else { return true };
+            service.images = images;
+            false
+        });
         Ok(service)
     }
 }

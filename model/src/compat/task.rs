@@ -8,8 +8,8 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::labels::{
-    LAST_NODE, LOGICAL_TIME, REPLACES, ROLLBACK_DIGEST, SLOT_RECORD, put_extensions, take,
-    take_extensions,
+    IMAGES, LAST_NODE, LOGICAL_TIME, REPLACES, ROLLBACK_DIGEST, SLOT_RECORD, put_extensions,
+    put_json, take, take_extensions, take_json,
 };
 use crate::clock::Timestamp;
 use crate::id::{NodeId, TaskId};
@@ -21,7 +21,7 @@ impl Serialize for Task {
         if self.slot_facts == SlotFacts::default() && self.extensions.is_empty() {
             return Self::serialize(self, serializer);
         }
-        let SlotFacts { record, last_node, replaces, logical_time, rollback_digest } =
+        let SlotFacts { record, last_node, replaces, logical_time, images, rollback_digest } =
             &self.slot_facts;
         let facts = [
             (SLOT_RECORD, record.as_ref().map(record_text)),
@@ -34,6 +34,7 @@ impl Serialize for Task {
         let labels = &mut stored.service_labels;
         labels
             .extend(facts.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))));
+        put_json(labels, IMAGES, images)?;
         put_extensions(labels, &self.extensions);
         Self::serialize(&stored, serializer)
     }
@@ -47,6 +48,7 @@ impl<'de> Deserialize<'de> for Task {
             record: take(labels, SLOT_RECORD, parse_record),
             last_node: take(labels, LAST_NODE, |id| Some(NodeId::from_text(id))),
             replaces: take(labels, REPLACES, |id| Some(TaskId::from_text(id))),
+            images: take_json(labels, IMAGES),
             rollback_digest: take(labels, ROLLBACK_DIGEST, |digest| Some(digest.to_owned())),
             logical_time: take(labels, LOGICAL_TIME, |time| time.parse().ok().map(Timestamp)),
         };

@@ -370,4 +370,11 @@ impl Node {
         let own = self.description.as_ref().and_then(|description| description.data_path_addr);
         own.unwrap_or(self.status.addr)
     }
+
+    /// Returns the architecture as images name it; empty until the node has described its engine.
+    pub fn architecture(&self) -> &str {
+        self.description
+            .as_ref()
+            .map_or("", |description| constraint::architecture(&description.architecture))
+    }
 }

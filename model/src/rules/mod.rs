@@ -6,6 +6,7 @@ mod feature_gate;
 pub mod fixed_address;
 pub mod job_runs;
 pub mod local_volumes;
+pub mod service_images;
 pub mod service_labels;
 pub mod service_volumes;
 pub mod task_counts;

@@ -31,6 +31,11 @@ pub fn canonical(image: &str) -> String {
     }
 }
 
+/// Returns a canonical reference as users write it.
+pub fn familiar(image: &str) -> &str {
+    image.strip_prefix("docker.io/library/").or(image.strip_prefix("docker.io/")).unwrap_or(image)
+}
+
 /// True for an official image on Docker Hub, which everybody may pull.
 pub fn is_official(image: &str) -> bool {
     let (registry, rest) = split_registry(image);
@@ -66,6 +71,16 @@ pub fn digest_for<'r>(image: &str, reference: &'r str) -> Option<&'r str> {
 /// Registry part of the images that `swarmnet compose deploy` builds. Their tag is a digest of their content, and
 /// the reserved domain keeps any real registry from supplying them.
 pub const BUILT_IMAGES: &str = "swarmnet.invalid";
+
+/// Returns the name under which nodes keep the content of a pushed tag, wherever that tag moves.
+pub fn kept_name(image: &str, content: &str) -> String {
+    if registry(image) == BUILT_IMAGES {
+        return image.to_owned();
+    }
+    let last_part = image.rsplit('/').next().unwrap_or(image);
+    let name = last_part.split(':').next().unwrap_or(last_part);
+    format!("{BUILT_IMAGES}/pushed/{name}:{content}")
+}
 
 #[cfg(test)]
 mod tests {

@@ -20,6 +20,7 @@ use crate::object_version::Version;
 use crate::secrets::file_object::{FileRevisions, Revisions};
 use crate::service::registry::RegistryAccess;
 use crate::service::update::{UpdateConfig, UpdateState, UpdateStatus};
+use crate::task::image_content::ServiceImages;
 use crate::task::{Task, TaskSpec};
 
 /// Spec of a service, from the user. Never edited by the system.
@@ -119,6 +120,8 @@ pub struct Service {
     pub registry: RegistryAccess,
     #[serde(default)]
     pub revisions: FileRevisions,
+    #[serde(skip)]
+    pub images: ServiceImages,
 }
 
 impl Service {
@@ -134,6 +137,7 @@ impl Service {
         self.is_spec_repeated = false;
         self.registry.previous.clone_from(&self.registry.current);
         self.revisions.previous.clone_from(&self.revisions.current);
+        self.images.previous.clone_from(&self.images.current);
     }
 
     /// Records an update that changes nothing. A rollback still returns to the last spec that was different.

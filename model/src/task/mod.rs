@@ -1,6 +1,7 @@
 //! Pure: tasks. A task is a single attempt to run a container of a service on a node.
 
 pub mod container;
+pub mod image_content;
 pub mod restart;
 pub mod slot_record;
 pub mod state;
@@ -130,7 +131,8 @@ pub struct TaskStatus {
     pub err: Option<String>,
     #[serde(skip)]
     pub reason: Option<TaskReason>,
-    /// Digest that the image's tag had on the node; `None` for a pinned or a locally built image.
+    /// Digest that the image's tag had on the node, or the id of a locally built image; `None` for a pinned or a
+    /// pushed image.
     #[serde(skip)]
     pub image_digest: Option<String>,
     pub container: Option<ContainerStatus>,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::clock::Timestamp;
 use crate::id::{NodeId, TaskId};
+use crate::task::image_content::ImageContent;
 
 /// Time without a failure on a node after which earlier failures no longer count.
 pub const FAILURE_MEMORY: Duration = Duration::from_secs(300);
@@ -23,7 +24,9 @@ pub struct SlotFacts {
     pub replaces: Option<TaskId>,
     /// Set if the leader's clock was behind an earlier task; see [`crate::Task::logical_time`].
     pub logical_time: Option<Timestamp>,
-    /// Digest to run after a rollback to a spec whose image has only a tag.
+    /// Content that the task must run.
+    pub images: ImageContent,
+    /// The first reported digest of `images`, which is all that version 0.3 reads and writes.
     pub rollback_digest: Option<String>,
 }
 

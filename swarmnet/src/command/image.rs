@@ -1,28 +1,96 @@
-//! `swarmnet image push`.
+//! `swarmnet image`.
 
 use std::path::Path;
 
 use anyhow::{bail, ensure};
-use swarmnet_model::service::image_push::{PushProgress, PushRequest, PushState};
+use serde_json::Value;
+use swarmnet_docker_client::transport::escaped;
+use swarmnet_model::name::{shell_word, short_list};
+use swarmnet_model::service::image_name::{canonical, is_immutable};
+use swarmnet_model::service::image_push::{
+    ListedImage, PushProgress, PushRequest, PushState, ReleaseRequest,
+};
 use swarmnet_model::volume_move::size_text;
 
-use super::api::follow;
+use super::api::{ask, ask_json, follow};
 use crate::cli::ImageAction;
-use crate::cli::output::{plain, stdout};
+use crate::cli::output::{plain, print_rows, stdout};
+
+const UPDATE_HINT: &str =
+    "Running tasks keep their image until: docker service update --force SERVICE";
+const SHORT_ID_DIGITS: usize = 12;
 
 pub(super) fn run(action: &ImageAction) -> anyhow::Result<()> {
-    let ImageAction::Push { image, nodes, daemon } = action;
-    let states = push(&daemon.socket, &PushRequest { image: image.clone(), nodes: nodes.clone() })?;
-    ensure!(!states.contains(&PushState::Down), "repeat the command when all nodes are up");
-    let has_skipped = states.iter().any(|state| matches!(state, PushState::OtherPlatform { .. }));
-    ensure!(nodes.is_empty() || !has_skipped, "build the image for the platform of the node");
-    if states.iter().any(|state| matches!(state, PushState::Loaded { .. })) {
+    match action {
+        ImageAction::Push { image, nodes, daemon } => {
+            let states =
+                push(&daemon.socket, &PushRequest { image: image.clone(), nodes: nodes.clone() })?;
+            if !is_immutable(image) {
+                print_next_steps(&daemon.socket, image)?;
+            }
+            ensure!(!states.contains(&PushState::Down), "repeat the command when all nodes are up");
+            let has_skipped =
+                states.iter().any(|state| matches!(state, PushState::OtherPlatform { .. }));
+            ensure!(
+                nodes.is_empty() || !has_skipped,
+                "build the image for the platform of the node"
+            );
+            Ok(())
+        }
+        ImageAction::Ls { query } => {
+            let images: Vec<ListedImage> = ask(&query.daemon.socket, "GET /swarm/images", &[])?;
+            let head = ["IMAGE", "ARCH", "CONTENT", "CURRENT", "SERVICES", "ROLLBACK OF", "NODES"];
+            print_rows(query.format(), &images, &head, row)
+        }
+        ImageAction::Release { image, daemon } => {
+            let request = ReleaseRequest { image: image.clone() };
+            ask_json::<()>(&daemon.socket, "POST /swarm/images/release", &request)?;
+            Ok(writeln!(stdout(), "Nodes pull {image} from its registry again.\n{UPDATE_HINT}")?)
+        }
+    }
+}
+
+/// Says what stands between a pushed tag and the services that name it.
+fn print_next_steps(socket: &Path, image: &str) -> anyhow::Result<()> {
+    let listed: Vec<ListedImage> =
+        ask(socket, &format!("GET /swarm/images?image={}", escaped(image)), &[])?;
+    if !listed.iter().any(|row| row.is_current) {
         writeln!(
             stdout(),
-            "Running tasks keep their image until: docker service update --force SERVICE"
+            "! A registry can still override this tag. Upgrade all nodes, and push it again."
         )?;
     }
+    writeln!(stdout(), "{UPDATE_HINT}")?;
+    for service in ask::<Vec<Value>>(socket, "GET /services", &[])? {
+        let text = |path: &str| service.pointer(path).and_then(Value::as_str).unwrap_or_default();
+        let name = text("/Spec/Name");
+        let pinned = text("/Spec/TaskTemplate/ContainerSpec/Image").split_once('@');
+        if pinned.is_some_and(|(tag, _)| canonical(tag) == canonical(image)) {
+            writeln!(
+                stdout(),
+                "! Service {name} is pinned to a registry's digest. It needs: docker service update --image {} {name}",
+                shell_word(image)
+            )?;
+        }
+    }
     Ok(())
+}
+
+fn row(image: &ListedImage) -> Vec<String> {
+    let list = |names: &[String]| if names.is_empty() { "-".to_owned() } else { short_list(names) };
+    let mut nodes = list(&image.nodes);
+    if !image.unreachable_nodes.is_empty() {
+        nodes += &format!(" (no answer from {})", list(&image.unreachable_nodes));
+    }
+    vec![
+        image.pushed.image.clone(),
+        plain(&image.pushed.architecture),
+        image.pushed.content.chars().take(SHORT_ID_DIGITS).collect(),
+        if image.is_current { "yes" } else { "no" }.to_owned(),
+        list(&image.services),
+        list(&image.rollbacks),
+        plain(&nodes),
+    ]
 }
 
 /// Prints the progress, and returns the result of each node. A failed transfer is an error.

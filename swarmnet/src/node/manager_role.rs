@@ -14,7 +14,7 @@ use super::calls;
 use super::identity::IdentityFiles;
 use super::locking::keep_locked;
 use super::renewal::{keep_alive, revive};
-use super::task_api;
+use super::{pushed_images, task_api};
 
 /// Running manager with its control port.
 pub(crate) struct ManagerRole {
@@ -40,7 +40,10 @@ impl ManagerRole {
         let manager = Arc::new(Manager::start(config).await?);
         revive(&manager, &tls, &files);
         let stop = CancellationToken::new();
-        let routes = manager.routes().add_service(task_api::service(&manager, tls.clone()));
+        let routes = manager
+            .routes()
+            .add_service(task_api::service(&manager, tls.clone()))
+            .add_service(pushed_images::service(&manager, tls.clone()));
         let served = serve(listener, tls.clone(), routes, stop.clone());
         let mut serving = JoinSet::new();
         serving.spawn(async move {

@@ -36,6 +36,7 @@ mod manager_role;
 mod member;
 mod new_cluster;
 mod pending_join;
+mod pushed_images;
 mod renewal;
 mod request;
 mod restore;

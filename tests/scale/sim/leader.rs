@@ -86,6 +86,7 @@ pub(crate) fn service(spec: ServiceSpec) -> Service {
         spec,
         previous_spec: None,
         is_spec_repeated: false,
+        images: Default::default(),
         endpoint: None,
         update_status: None,
         job: None,

@@ -77,7 +77,7 @@ fn distribute_images(
     for (built, service) in by_image {
         let inspected = inspect(built)?;
         let repository = format!("{BUILT_IMAGES}/{}/{}", conversion.name, service.to_lowercase());
-        let tag = digest(&inspected.fingerprint());
+        let tag = &inspected.content_id()[..2 * DIGEST_BYTES];
         let image = format!("{repository}:{tag}");
         ensure!(
             docker::cli(&args.project).args(["tag", &inspected.id, &image]).status()?.success(),

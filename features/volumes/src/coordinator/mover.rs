@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use swarmnet_model::rules::service_images;
 use swarmnet_model::volume_move::{MoveProgress, Purpose, TaskCheck, VolumeCommand, size_text};
 use swarmnet_model::{NodeId, Task, VolumeCall, VolumeMove};
 use tokio::sync::mpsc;
@@ -114,7 +115,8 @@ impl Mover<'_> {
         let tables = self.operation.known()?;
         let host = self.operation.host(&moved.to);
         for user in users::of(&tables, moved) {
-            let task = Task { spec: user.service.spec.task.clone(), ..user.task.clone() };
+            let mut task = Task { spec: user.service.spec.task.clone(), ..user.task.clone() };
+            task.slot_facts.images = service_images::of_next_task(&tables, user.service);
             let name = task.name();
             if let Some(volume) = users::missing_shared_volume(&tables, moved, &task) {
                 return Err(MoveError::LacksVolume { task: name, host, volume });

@@ -51,6 +51,7 @@ impl TableWriter<'_> {
         }
         changed.previous_spec = service.previous_spec.clone();
         changed.is_spec_repeated = service.is_spec_repeated;
+        changed.images = service.images.clone();
         changed.registry = service.registry.clone();
         changed.update_status = service.update_status.clone();
         self.put_service(changed);

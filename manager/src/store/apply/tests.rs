@@ -88,6 +88,7 @@ pub(super) fn service(id: &str, name: &str) -> Service {
         },
         previous_spec: None,
         is_spec_repeated: false,
+        images: Default::default(),
         endpoint: None,
         update_status: None,
         job: None,

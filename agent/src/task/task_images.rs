@@ -1,0 +1,231 @@
+//! Finds the images of a task in the engine, and obtains those that are missing.
+//!
+//! ```text
+//!   pushed tag          the content that the managers name; fetched from another node, never from a registry
+//!   rolled back tag     the digest that ran before; pulled by that digest
+//!   any other name      pulled as in Docker
+//! ```
+//!
+//! The container gets the name from the spec while that name means the right content, because users and their
+//! programs read it. No tag is moved for this purpose.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use swarmnet_docker_client::objects::Image;
+use swarmnet_model::Task;
+use swarmnet_model::node::constraint::architecture;
+use swarmnet_model::service::image_name::{digest_for, is_immutable, is_sha256, kept_name};
+use swarmnet_model::task::container::{ContainerSpec, MountKind};
+use swarmnet_model::template::TemplateContext;
+use tonic::Code;
+
+use super::image_cleanup::ImageCleanup;
+use super::image_fetch::ImageFetcher;
+use super::images::{ImagePuller, Logins};
+use super::shared_pulls::SharedPulls;
+use crate::engine::{Engine, EngineError};
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ImageError {
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error("image {image} has not been pushed for {architecture}")]
+    Platform { image: String, architecture: String },
+    #[error("the pushed image {image} is not on this node. To copy it: swarmnet image push {kept}")]
+    Absent { image: String, kept: String },
+    #[error("the pushed image {image} cannot be fetched: {reason}")]
+    Fetch { image: String, reason: String, is_temporary: bool },
+    #[error(
+        "the rollback needs {image}, which is not on this node and cannot be pulled: {error}. \
+         To run the tag's present image instead: docker service update --force {service}"
+    )]
+    Rollback { image: String, service: String, error: EngineError },
+    #[error("image {image} changed while the container was created")]
+    Changed { image: String },
+}
+
+impl ImageError {
+    pub(super) fn is_temporary(&self) -> bool {
+        match self {
+            Self::Engine(error) | Self::Rollback { error, .. } => error.is_temporary(),
+            Self::Fetch { is_temporary, .. } => *is_temporary,
+            Self::Platform { .. } | Self::Absent { .. } | Self::Changed { .. } => false,
+        }
+    }
+}
+
+/// Image in this node's engine, with a name that means it at present.
+#[derive(Clone)]
+struct LocalImage {
+    name: String,
+    id: String,
+}
+
+#[derive(Default)]
+pub(super) struct ResolvedImages {
+    /// Images with a prescribed content, by their names in the spec.
+    prescribed: BTreeMap<String, LocalImage>,
+    /// Value of `TaskStatus::image_digest`.
+    pub(super) digest: Option<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl ResolvedImages {
+    /// Replaces the names of images with those that have the right content on this node.
+    pub(super) fn rename(&self, container: &mut ContainerSpec) {
+        let mounts = container
+            .mounts
+            .iter_mut()
+            .filter(|mount| matches!(mount.kind, MountKind::Image { .. }));
+        for name in mounts.map(|mount| &mut mount.source).chain([&mut container.image]) {
+            if let Some(local) = self.prescribed.get(name) {
+                name.clone_from(&local.name);
+            }
+        }
+    }
+}
+
+pub(super) struct TaskImages {
+    engine: Arc<dyn Engine>,
+    puller: ImagePuller,
+    /// `None` for checks of tasks that are not on this node.
+    fetcher: Option<ImageFetcher>,
+    fetches: SharedPulls<Result<LocalImage, ImageError>>,
+}
+
+impl TaskImages {
+    pub(super) fn new(
+        engine: Arc<dyn Engine>,
+        cleanup: Option<Arc<ImageCleanup>>,
+        fetcher: Option<ImageFetcher>,
+    ) -> Self {
+        let puller = ImagePuller::new(Arc::clone(&engine), cleanup);
+        Self { engine, puller, fetcher, fetches: SharedPulls::new() }
+    }
+
+    /// Obtains the container's image, and the images that it mounts.
+    pub(super) async fn resolve(
+        &self,
+        context: &TemplateContext<'_>,
+        logins: &Logins,
+    ) -> Result<ResolvedImages, ImageError> {
+        let task = context.task;
+        let main_image = &task.spec.container.image;
+        let architecture = architecture(context.node_architecture);
+        let report = task.slot_facts.images.report_for(context.node_id, architecture);
+        let earlier_digest =
+            report.map(|report| &report.digest).or(task.slot_facts.rollback_digest.as_ref());
+        let mut resolved = ResolvedImages::default();
+        for image in task.spec.container.images() {
+            if let Some(contents) = task.slot_facts.images.pushed.get(image) {
+                let content = contents.get(architecture).ok_or_else(|| ImageError::Platform {
+                    image: image.to_owned(),
+                    architecture: architecture.to_owned(),
+                })?;
+                let key = (format!("{image} {content}"), None);
+                let local = self.fetches.run(key, self.pushed(task, image, content)).await?;
+                resolved.prescribed.insert(image.to_owned(), local);
+            } else if let Some(digest) = earlier_digest.filter(|_| image == main_image) {
+                let ran_here = report.is_some_and(|report| report.nodes.contains(context.node_id));
+                let local = self.earlier(task, digest, ran_here, logins).await?;
+                resolved.prescribed.insert(image.to_owned(), local);
+                resolved.digest = Some(digest.clone());
+            } else {
+                let logins = logins.for_image(image, main_image);
+                resolved.warnings.extend(self.puller.ensure(image, &logins).await?);
+                if image == main_image {
+                    resolved.digest = self.digest_of_tag(image).await?;
+                }
+            }
+        }
+        Ok(resolved)
+    }
+
+    /// Checks that no push, pull or build has moved a name since it was resolved.
+    pub(super) async fn confirm(&self, resolved: &ResolvedImages) -> Result<(), ImageError> {
+        for (image, local) in &resolved.prescribed {
+            if self.find(&[&local.name], |found| found.id == local.id).await?.is_none() {
+                return Err(ImageError::Changed { image: image.clone() });
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the digest that a tag has on this node, or else the id of its image.
+    async fn digest_of_tag(&self, image: &str) -> Result<Option<String>, EngineError> {
+        if is_immutable(image) {
+            return Ok(None);
+        }
+        let Some(found) = self.engine.image(image).await? else { return Ok(None) };
+        let digest = found.repo_digests.iter().find_map(|reference| digest_for(image, reference));
+        let digest = digest.unwrap_or(&found.id);
+        Ok(is_sha256(digest).then(|| digest.to_owned()))
+    }
+
+    async fn pushed(
+        &self,
+        task: &Task,
+        image: &str,
+        content: &str,
+    ) -> Result<LocalImage, ImageError> {
+        let kept = kept_name(image, content);
+        let has_content = |found: &Image| found.content_id() == content;
+        if let Some(local) = self.find(&[image, &kept], has_content).await? {
+            return Ok(local);
+        }
+        if let Some(fetcher) = &self.fetcher {
+            fetcher.fetch(&task.id, image).await.map_err(|status| ImageError::Fetch {
+                image: image.to_owned(),
+                reason: status.message().to_owned(),
+                is_temporary: status.code() != Code::NotFound,
+            })?;
+        }
+        let fetched = self.find(&[image, &kept], has_content).await?;
+        fetched.ok_or_else(|| ImageError::Absent { image: image.to_owned(), kept })
+    }
+
+    /// Returns the image that the task's tag had before a rolled back update.
+    async fn earlier(
+        &self,
+        task: &Task,
+        digest: &str,
+        ran_here: bool,
+        logins: &Logins,
+    ) -> Result<LocalImage, ImageError> {
+        let image = &task.spec.container.image;
+        let pinned = format!("{image}@{digest}");
+        // A digest from another node counts only within the repository. As an id, it could name any image here.
+        let is_in_repository = |found: &Image| {
+            found.repo_digests.iter().any(|reference| digest_for(image, reference) == Some(digest))
+        };
+        if let Some(local) = self.find(&[&pinned], is_in_repository).await? {
+            return Ok(local);
+        }
+        let names: &[&str] = if ran_here { &[image, digest] } else { &[image] };
+        if let Some(local) = self.find(names, |found| found.id == digest).await? {
+            return Ok(local);
+        }
+        let failure = |error| ImageError::Rollback {
+            image: pinned.clone(),
+            service: task.service_name.clone(),
+            error,
+        };
+        self.puller.ensure(&pinned, logins).await.map_err(failure)?;
+        let pulled = self.find(&[&pinned], is_in_repository).await?;
+        pulled.ok_or_else(|| failure(EngineError::Missing { message: "no such image".to_owned() }))
+    }
+
+    async fn find(
+        &self,
+        names: &[&str],
+        is_wanted: impl Fn(&Image) -> bool,
+    ) -> Result<Option<LocalImage>, EngineError> {
+        for name in names {
+            if let Some(found) = self.engine.image(name).await?.filter(&is_wanted) {
+                return Ok(Some(LocalImage { name: (*name).to_owned(), id: found.id }));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,114 @@
+//! Brings a pushed image to a node, from any node that has it. That source is not trusted.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use futures::{TryFutureExt as _, TryStreamExt as _};
+use http::Method;
+use http_body_util::{BodyExt as _, StreamBody};
+use hyper::body::Frame;
+use swarmnet_docker_client::transport::escaped;
+use swarmnet_model::name::short_list;
+use swarmnet_model::service::image_push::{FetchRequest, PushedContent};
+use swarmnet_model::{Feature, NodeId, NodeState};
+use tokio::time::timeout;
+use tokio_util::io::{ReaderStream, StreamReader};
+
+use super::archive;
+use super::node::{keep_on, unverified_name};
+use super::transfer::{self, unless_stalled};
+use crate::app::{App, Exchange};
+use crate::body::{self, BoxError};
+use crate::error::ApiError;
+use crate::other_node;
+use crate::reply::{self, Answer};
+
+const BUFFER_BYTES: usize = 256 << 10;
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) async fn answer(mut x: Exchange) -> Answer {
+    let FetchRequest { node, pushed } = x.typed_body().await?;
+    other_node::check_remote_access(&x.app)?;
+    bring(&x.app, &node, &pushed).await?;
+    reply::ok(&())
+}
+
+/// Returns when the target has the content under its kept name.
+///
+/// # Errors
+/// 404 if no node that is up has it.
+pub(super) async fn bring(
+    app: &App,
+    target: &NodeId,
+    pushed: &PushedContent,
+) -> Result<(), ApiError> {
+    let tables = app.tables().await?;
+    if has(app, target, pushed).await? {
+        return Ok(());
+    }
+    let mut sources: Vec<_> = tables.nodes.values().collect();
+    sources.retain(|node| {
+        node.id != *target
+            && node.status.state != NodeState::Down
+            && node.supports(Feature::ImageRecords)
+    });
+    // This manager's own copy crosses the network only once.
+    sources.sort_by_key(|node| {
+        (other_node::is_other(app, &node.id), node.status.is_unreachable(), node.manager.is_none())
+    });
+    let mut failures = Vec::new();
+    for source in sources {
+        let sent = Arc::default();
+        let copied = match has(app, &source.id, pushed).await {
+            Ok(false) => continue,
+            Ok(true) => unless_stalled(&sent, copy(app, &source.id, target, pushed, &sent)).await,
+            Err(error) => Err(error),
+        };
+        let Err(error) = copied else { return Ok(()) };
+        tracing::warn!(
+            source = source.hostname(),
+            image = pushed.image,
+            error = error.message(),
+            "failed to copy a pushed image"
+        );
+        failures.push(format!("from {}: {}", source.hostname(), error.message()));
+    }
+    if failures.is_empty() {
+        return Err(ApiError::not_found("no node that is up has this image any more"));
+    }
+    Err(ApiError::unavailable(short_list(failures)))
+}
+
+async fn has(app: &App, node: &NodeId, pushed: &PushedContent) -> Result<bool, ApiError> {
+    let answer = timeout(SEARCH_TIMEOUT, keep_on(app, node, pushed)).await;
+    answer.map_err(|late| other_node::away(node, late))?
+}
+
+async fn copy(
+    app: &App,
+    source: &NodeId,
+    target: &NodeId,
+    pushed: &PushedContent,
+    sent: &Arc<AtomicU64>,
+) -> Result<(), ApiError> {
+    let name = unverified_name(pushed);
+    let saved = transfer::save(app, source, &pushed.kept_name(), sent).await?;
+    let saved = StreamReader::new(saved.into_data_stream().map_err(io::Error::other));
+    let (writer, reader) = tokio::io::duplex(BUFFER_BYTES);
+    let frames = ReaderStream::with_capacity(reader, BUFFER_BYTES)
+        .map_ok(Frame::data)
+        .map_err(BoxError::from);
+    let rewriting = archive::rewrite(saved, writer, &name)
+        .map_err(|error| ApiError::unavailable(error.to_string()));
+    let loading = transfer::load(app, target, StreamBody::new(frames).boxed_unsync());
+    let verified = match tokio::try_join!(loading, rewriting) {
+        Ok(_) => has(app, target, pushed).await,
+        Err(error) => Err(error),
+    };
+    // This deletes an image that has failed the check, because it has no other name.
+    let path = format!("/images/{}", escaped(&name));
+    let _removal = transfer::send(app, target, Method::DELETE, &path, body::empty()).await;
+    verified?.then_some(()).ok_or_else(|| ApiError::unavailable("it has sent a different image"))
+}

@@ -1,0 +1,105 @@
+//! A node's part: finds pushed content in its engine, and keeps it.
+
+use std::collections::BTreeMap;
+
+use http::{Method, StatusCode};
+use swarmnet_docker_client::objects::Image;
+use swarmnet_docker_client::transport::escaped;
+use swarmnet_model::NodeId;
+use swarmnet_model::service::image_name::BUILT_IMAGES;
+use swarmnet_model::service::image_push::{PushedContent, PushedImage};
+
+use super::transfer::{request, succeeded};
+use crate::app::{App, Exchange};
+use crate::error::ApiError;
+use crate::reply::{self, Answer};
+use crate::{body, other_node};
+
+/// Most images without a name that are searched, the newest first.
+const UNNAMED_IMAGES_MAX: usize = 50;
+
+pub(crate) async fn answer_adopt(mut x: Exchange) -> Answer {
+    let pushed = x.typed_body().await?;
+    x.app.control.adopt_image(pushed).await;
+    reply::ok(&())
+}
+
+pub(crate) async fn answer_find(mut x: Exchange) -> Answer {
+    let wanted: Vec<PushedContent> = x.typed_body().await?;
+    reply::ok(&find(&x.app, &wanted).await?)
+}
+
+pub(crate) async fn answer_keep(mut x: Exchange) -> Answer {
+    let pushed = x.typed_body().await?;
+    reply::ok(&keep(&x.app, &pushed).await?)
+}
+
+/// Returns the engine's ids of those contents that a node has, by their content ids.
+pub(super) async fn find_on(
+    app: &App,
+    node: &NodeId,
+    wanted: &[PushedContent],
+) -> Result<BTreeMap<String, String>, ApiError> {
+    if !other_node::is_other(app, node) {
+        return find(app, wanted).await;
+    }
+    other_node::typed(node, other_node::post(app, node, "/swarm/images/find", &wanted).await?)
+}
+
+/// Gives the content its kept name on a node; false if the node does not have it.
+pub(super) async fn keep_on(
+    app: &App,
+    node: &NodeId,
+    pushed: &PushedContent,
+) -> Result<bool, ApiError> {
+    if !other_node::is_other(app, node) {
+        return keep(app, pushed).await;
+    }
+    other_node::typed(node, other_node::post(app, node, "/swarm/images/keep", pushed).await?)
+}
+
+/// Returns the name under which an image from another node arrives. No task runs it under this name.
+pub(super) fn unverified_name(pushed: &PushedContent) -> String {
+    format!("{BUILT_IMAGES}/unverified:{}", pushed.content)
+}
+
+async fn keep(app: &App, pushed: &PushedContent) -> Result<bool, ApiError> {
+    let found = find(app, std::slice::from_ref(pushed)).await?;
+    let Some(id) = found.get(&pushed.content) else { return Ok(false) };
+    let kept = pushed.kept_name();
+    let (repository, tag) =
+        kept.rsplit_once(':').ok_or_else(|| ApiError::bad_request("image: the tag is missing"))?;
+    let path =
+        format!("/images/{}/tag?repo={}&tag={}", escaped(id), escaped(repository), escaped(tag));
+    succeeded(app.engine.send(request(Method::POST, &path, body::empty())?).await?).await?;
+    app.control.adopt_image(PushedImage { image: kept, was_absent: true }).await;
+    Ok(true)
+}
+
+async fn find(app: &App, wanted: &[PushedContent]) -> Result<BTreeMap<String, String>, ApiError> {
+    let mut found = BTreeMap::new();
+    for pushed in wanted {
+        for name in [pushed.kept_name(), pushed.image.clone(), unverified_name(pushed)] {
+            if !found.contains_key(&pushed.content) {
+                found.extend(inspect(app, &name).await?);
+            }
+        }
+    }
+    // `docker image prune -a` may leave a running image only its tag, which the next build takes away.
+    if wanted.iter().any(|pushed| !found.contains_key(&pushed.content)) {
+        let path = format!("/images/json?filters={}", escaped(r#"{"dangling":["true"]}"#));
+        for image in app.engine.get::<Vec<Image>>(&path).await?.iter().take(UNNAMED_IMAGES_MAX) {
+            found.extend(inspect(app, &image.id).await?);
+        }
+    }
+    Ok(wanted.iter().filter_map(|pushed| found.remove_entry(&pushed.content)).collect())
+}
+
+/// Returns the content id and the engine's id of an image.
+async fn inspect(app: &App, name: &str) -> Result<Option<(String, String)>, ApiError> {
+    match app.engine.image(name).await {
+        Ok(image) => Ok(Some((image.content_id(), image.id))),
+        Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(None),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,181 @@
+//! Pure: which content the tasks of a service run. A spec has only names, and tags move.
+//!
+//! ```text
+//!   image push ──► Cluster::pushed_tags ──► new task ──► at the next update: Service::images
+//!                                              ▲                                  │
+//!                                              └───────── after a rollback ───────┘
+//! ```
+//!
+//! Tasks are the evidence of what a version has run, until the write that replaces this version records it. The
+//! reaper therefore keeps one such task. Pushed content is chosen by managers. What an ordinary tag meant is known
+//! only from the reports of nodes, so each node returns to its own report if it has one.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use super::up_to_date::is_same_but_placement;
+use crate::service::image_name::canonical;
+use crate::service::image_push::PushedContent;
+use crate::task::image_content::{
+    ContentIds, ImageContent, PushedTag, ReportedImage, ServiceImages,
+};
+use crate::{Feature, NodeId, Service, Tables, Task, TaskSpec, TaskState, UpdateState};
+
+/// Most nodes whose reports are recorded for one version. Every task carries the record after a rollback.
+const REPORTING_NODES_MAX: usize = 100;
+
+pub fn pushed_tag<'t>(tables: &'t Tables, image: &str) -> Option<&'t PushedTag> {
+    tables.cluster.as_ref()?.pushed_tags.get(&canonical(image))
+}
+
+/// Returns the content for a task that is created now.
+pub fn of_next_task(tables: &Tables, service: &Service) -> ImageContent {
+    let restored = restored(tables, service).filter(|content| !content.is_empty());
+    restored.unwrap_or_else(|| of_pushes(tables, &service.spec.task))
+}
+
+/// Returns the content that a rollback would start.
+pub fn of_previous_version(tables: &Tables, service: &Service) -> ImageContent {
+    let Some(previous) = &service.previous_spec else { return ImageContent::default() };
+    if !service.images.previous.is_empty() {
+        return service.images.previous.clone();
+    }
+    // Version 0.3 has recorded nothing.
+    observe(tables, service, &previous.task).unwrap_or_else(|| of_pushes(tables, &previous.task))
+}
+
+/// Records what the present version runs. Must precede `Service::keep_for_rollback` and the change of the spec.
+pub fn record(tables: &Tables, service: &mut Service) {
+    if !tables.managers_support(Feature::ImageRecords) {
+        // An older manager drops the record when it applies a changed secret, and all tables must be equal.
+        service.images = ServiceImages::default();
+        return;
+    }
+    let restored = restored(tables, service).filter(|content| !content.is_empty());
+    if let Some(content) = restored.or_else(|| observe(tables, service, &service.spec.task)) {
+        service.images.current = content;
+    }
+}
+
+/// Swaps the content of the two versions. Must precede the swap of their specs.
+pub fn roll_back(tables: &Tables, service: &mut Service) {
+    record(tables, service);
+    if tables.managers_support(Feature::ImageRecords) {
+        let restored = ImageContent { is_restored: true, ..of_previous_version(tables, service) };
+        service.images.previous = mem::replace(&mut service.images.current, restored);
+    }
+}
+
+/// True if a task shows what a spec has run.
+pub fn is_evidence(task: &Task, spec: &TaskSpec) -> bool {
+    (task.status.image_digest.is_some() || !task.slot_facts.images.pushed.is_empty())
+        && is_same_but_placement(&task.spec, spec)
+}
+
+/// Returns the pushed images in some content, for all architectures.
+pub fn pushed_contents(content: &ImageContent) -> impl Iterator<Item = PushedContent> {
+    content.pushed.iter().flat_map(|(image, contents)| contents_of_tag(image, contents))
+}
+
+pub fn contents_of_tag(image: &str, contents: &ContentIds) -> impl Iterator<Item = PushedContent> {
+    contents.iter().map(move |(architecture, content)| PushedContent {
+        image: canonical(image),
+        architecture: architecture.clone(),
+        content: content.clone(),
+    })
+}
+
+/// Returns the pushed image that a node may fetch: only one that its own live task needs.
+pub fn fetchable(
+    tables: &Tables,
+    node: &NodeId,
+    task: &Task,
+    image: &str,
+) -> Option<PushedContent> {
+    if task.node_id.as_ref() != Some(node)
+        || task.status.state < TaskState::Assigned
+        || !task.is_live()
+    {
+        return None;
+    }
+    let architecture = tables.nodes.get(node)?.architecture();
+    let contents = task.slot_facts.images.pushed.get(image)?;
+    contents_of_tag(image, contents).find(|pushed| pushed.architecture == architecture)
+}
+
+/// Returns what the present version has run so far.
+pub fn of_present_version(tables: &Tables, service: &Service) -> ImageContent {
+    observe(tables, service, &service.spec.task).unwrap_or_else(|| service.images.current.clone())
+}
+
+fn of_pushes(tables: &Tables, spec: &TaskSpec) -> ImageContent {
+    let contents =
+        |image: &str| Some((image.to_owned(), pushed_tag(tables, image)?.contents.clone()));
+    let pushed = spec.container.images().filter_map(contents).collect();
+    ImageContent { pushed, ..ImageContent::default() }
+}
+
+/// Returns the content to which the service has been rolled back.
+fn restored(tables: &Tables, service: &Service) -> Option<ImageContent> {
+    if service.images.current.is_restored {
+        return Some(service.images.current.clone());
+    }
+    // Only the status shows a rollback that a manager of version 0.3 has taken part in.
+    match service.update_status.as_ref()?.state {
+        UpdateState::Updating | UpdateState::Paused | UpdateState::Completed => None,
+        UpdateState::RollbackStarted
+        | UpdateState::RollbackPaused
+        | UpdateState::RollbackCompleted => Some(ImageContent {
+            is_restored: true,
+            ..observe(tables, service, &service.spec.task)?
+        }),
+    }
+}
+
+/// Returns what the tasks of a spec run, or have run last.
+fn observe(tables: &Tables, service: &Service, spec: &TaskSpec) -> Option<ImageContent> {
+    let mut tasks: Vec<&Task> =
+        tables.tasks.of(&service.id).filter(|task| is_evidence(task, spec)).collect();
+    tasks.sort_by_key(|task| task.order());
+    let is_running = |task: &&Task| task.is_live() && task.status.state == TaskState::Running;
+    if tasks.iter().any(is_running) {
+        // The oldest counts first: a replica that has restarted may already have the next version's image.
+        tasks.retain(is_running);
+    } else {
+        tasks.reverse();
+    }
+    let pushed = tasks.first()?.slot_facts.images.pushed.clone();
+    let is_pushed = pushed.contains_key(&spec.container.image);
+    let reported = if is_pushed { Vec::new() } else { reports(tables, &tasks) };
+    Some(ImageContent { pushed, reported, is_restored: false })
+}
+
+/// Returns the first report of each node. Those of managers come first, and then those of the most nodes.
+fn reports(tables: &Tables, tasks: &[&Task]) -> Vec<ReportedImage> {
+    let mut reported: Vec<ReportedImage> = Vec::new();
+    let mut positions = BTreeMap::new();
+    let mut counted = BTreeSet::new();
+    for task in tasks {
+        let Some((node, digest)) = task.node_id.as_ref().zip(task.status.image_digest.as_ref())
+        else {
+            continue;
+        };
+        if counted.len() == REPORTING_NODES_MAX || !counted.insert(node) {
+            continue;
+        }
+        let architecture = tables.nodes.get(node).map_or("", |node| node.architecture());
+        let position = *positions.entry((architecture, digest)).or_insert(reported.len());
+        if position == reported.len() {
+            reported.push(ReportedImage {
+                architecture: architecture.to_owned(),
+                digest: digest.clone(),
+                nodes: BTreeSet::new(),
+            });
+        }
+        reported[position].nodes.insert(node.clone());
+    }
+    let is_manager = |id: &NodeId| tables.nodes.get(id).is_some_and(|node| node.manager.is_some());
+    reported.sort_by_key(|image| Reverse((image.nodes.iter().any(is_manager), image.nodes.len())));
+    reported
+}
