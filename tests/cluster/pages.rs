@@ -146,7 +146,7 @@ fn types_about_services(reader: &Reader<'_>) {
     reader.types("master", "docs/services.md", "docker stack deploy");
     reader.lab.docker("stack rm shop");
     reader.lab.docker("tag nginx shop-web:7");
-    reader.types("master", "docs/compose.md", "swarmnet image push");
+    reader.types("master", "docs/services.md", "swarmnet image push");
     let there = |block: String| block + "docker node ls";
     reader.types_as("master", "docs/install.md", "export DOCKER_HOST=", there);
 }
