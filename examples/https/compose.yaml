@@ -17,7 +17,9 @@ services:
       - --providers.file.directory=/etc/traefik/dynamic
       - --entryPoints.web.address=:80
       - --entryPoints.websecure.address=:443
-      - --ping
+      - --entryPoints.traefik.address=:8080
+      # The route for the health check is loaded together with the certificate.
+      - --ping.manualRouting=true
     healthcheck:
       test: [CMD, traefik, healthcheck, --ping]
       interval: 3s
@@ -75,6 +77,7 @@ configs:
           app: {rule: "Host(`${DOMAIN}`)", entryPoints: [websecure], service: app, tls: {}}
           acme: {rule: "PathPrefix(`/.well-known/acme-challenge/`)", entryPoints: [web], service: acme}
           redirect: {rule: "PathPrefix(`/`)", entryPoints: [web], service: app, middlewares: [https]}
+          ping: {rule: "Path(`/ping`)", entryPoints: [traefik], service: ping@internal}
         middlewares:
           https: {redirectScheme: {scheme: https}}
         services:
