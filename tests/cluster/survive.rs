@@ -19,6 +19,24 @@ pub(crate) fn a_killed_daemon_loses_no_request(lab: &Lab) {
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
 }
 
+/// A crash can leave a stored view that is older than the kernel's maps.
+pub(crate) fn an_old_view_removes_no_backend(lab: &Lab) {
+    const VIEW: &str = "/var/lib/swarmnet/agent/view.json";
+    lab.form();
+    lab.docker("service create --detach --name who --replicas 0 --publish 8080:80 whoami");
+    let id = lab.docker("service inspect --format {{.ID}} who");
+    let save = format!("grep -q '{}.*:8080' {VIEW} && cp {VIEW} /run/old-view", id.trim());
+    wait_for("the stored view", || lab.sh("node01", &save).ok());
+    lab.converge("service update --replicas 3 who");
+    lab.await_page("client", "http://node01:8080/");
+    for host in ["node01", "master"] {
+        lab.lab_ok(&["kill", host, "daemon"]);
+    }
+    lab.ok("node01", &["cp", "/run/old-view", VIEW]);
+    lab.lab_ok(&["start", "node01", "daemon"]);
+    assert_eq!(lab.ok("client", &["sh", "-c", REQUESTS, "node01"]).trim(), "0", "failed requests");
+}
+
 pub(crate) fn a_restarted_manager_keeps_its_state(lab: &Lab) {
     lab.form();
     lab.create("--name kept --replicas 3 --publish 8080:80 whoami");

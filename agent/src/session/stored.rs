@@ -34,7 +34,7 @@ const WRITE_DELAY: Duration = Duration::from_millis(500);
 /// Ratio of delay to write time, so that writing a large view takes at most 5 % of a CPU.
 const WRITE_SHARE: u32 = 20;
 /// Longest delay, for a busy disk: a daemon that is killed goes on from the stored files, and with old
-/// ones refuses clients until a manager answers.
+/// ones gives outdated DNS answers until a manager answers.
 const WRITE_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// Error of a file of the local state.

@@ -32,6 +32,7 @@ pub(super) const CASES: &[Case] = &[
     full("nodes_need_their_key_when_locked", Shared(trust::in_a_manager_that_is_unlocked)),
     full("statements_of_a_new_swarm", Shared(statements::new_swarm::shows_its_settings)),
     full("statements_of_recovery", Shared(statements::recovery::after_faults)),
+    full("an_old_view_removes_no_backend", Destructive(survive::an_old_view_removes_no_backend)),
     gate("a_killed_daemon_loses_no_request", Shared(survive::a_killed_daemon_loses_no_request)),
     full("a_server_that_is_back_soon_keeps_its_containers", Shared(survive::a_server_that_is_back_soon_keeps_its_containers)),
     full("an_upgrade_with_other_layouts_cuts_nothing", Shared(survive::an_upgrade_with_other_layouts_cuts_nothing)),

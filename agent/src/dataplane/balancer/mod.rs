@@ -21,6 +21,7 @@ pub mod rendezvous;
 pub mod slots;
 pub mod sockets;
 pub mod stale;
+mod stored_view;
 pub mod thin;
 
 use std::collections::BTreeMap;

@@ -240,12 +240,14 @@ impl Plans {
         input: RoundInput<'_>,
         mut actions: Vec<Action>,
         mut addresses: overlay::State,
-        services: balancer::State,
+        mut services: balancer::State,
         observed: Observed,
     ) -> Self {
         let Observed { overlays, balancer } = observed;
         if !input.is_current {
             addresses.keep_holders_of(&overlays);
+            let devices = input.inputs.snapshot.links.values().map(|link| link.index).collect();
+            services.keep_newer_services_of(&balancer, &devices);
         }
         let vacated = Causes::of_addresses(&addresses.eps, &overlays.eps);
         let overlay_plan = overlay::plan::plan(addresses, &overlays);
