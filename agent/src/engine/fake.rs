@@ -52,6 +52,9 @@ struct FakeState {
     slow_list: Option<Arc<Barrier>>,
     networks: BTreeMap<String, EngineNetwork>,
     images: BTreeSet<String>,
+    /// What a name means while it is among `images`; any other image has only an id.
+    image_details: BTreeMap<String, Image>,
+    last_container_image: Option<String>,
     /// Answer of the registry per image; a pull of any other image hangs.
     registry: BTreeMap<String, Result<(), EngineError>>,
     volumes: BTreeMap<String, EngineVolume>,
@@ -170,6 +173,18 @@ impl FakeEngine {
 
     pub(crate) fn put_volume(&self, name: &str, volume: EngineVolume) {
         self.state().volumes.insert(name.to_owned(), volume);
+    }
+
+    /// Puts an image into the engine, under a name or an id.
+    pub(crate) fn put_image(&self, reference: &str, image: Image) {
+        let mut state = self.state();
+        state.images.insert(reference.to_owned());
+        state.image_details.insert(reference.to_owned(), image);
+    }
+
+    /// Returns the image name from which the newest container was created.
+    pub(crate) fn last_container_image(&self) -> Option<String> {
+        self.state().last_container_image.clone()
     }
 
     /// Puts an image into the registry.
@@ -366,8 +381,10 @@ impl Engine for FakeEngine {
     }
 
     async fn image(&self, reference: &str) -> Result<Option<Image>, EngineError> {
-        let image = || Image { id: reference.to_owned(), ..Image::default() };
-        Ok(self.read()?.images.contains(reference).then(image))
+        let state = self.read()?;
+        let plain = || Image { id: reference.to_owned(), ..Image::default() };
+        let image = state.image_details.get(reference).cloned().unwrap_or_else(plain);
+        Ok(state.images.contains(reference).then_some(image))
     }
 
     async fn pull_image(
@@ -408,6 +425,7 @@ impl Engine for FakeEngine {
             let body = serde_json::to_value(&request.body).unwrap();
             let label = |key: &str| body["Labels"][key].as_str().unwrap_or_default().to_owned();
             let mode = body["HostConfig"]["NetworkMode"].as_str().unwrap_or_default();
+            state.last_container_image = body["Image"].as_str().map(str::to_owned);
             state.made += 1;
             let id = format!("c{}", state.made);
             let container = FakeContainer {

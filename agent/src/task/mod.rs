@@ -42,5 +42,7 @@ mod worker;
 mod fake_node;
 #[cfg(test)]
 pub(crate) mod fixture;
+#[cfg(test)]
+mod task_images_tests;
 
 pub use engine_networks::EngineNetworks;

@@ -103,3 +103,36 @@ impl Image {
 pub struct Created {
     pub id: String,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn content_id(id: &str, config: &Value) -> String {
+        let inspected = json!({
+            "Id": id, "Architecture": "amd64", "Config": config,
+            "RootFS": {"Type": "layers", "Layers": ["sha256:2", "sha256:1"]},
+        });
+        serde_json::from_value::<Image>(inspected).unwrap().content_id()
+    }
+
+    #[test]
+    fn a_content_id_never_changes() {
+        let config = json!({
+            "Cmd": ["serve"], "Entrypoint": ["/app"], "Env": ["B=2", "A=1"],
+            "ExposedPorts": {"80/tcp": {}}, "Healthcheck": {"Test": ["NONE"], "Retries": 3},
+            "Labels": {"b": "2", "a": "1"}, "Shell": ["sh"], "StopSignal": "SIGINT",
+            "User": "app", "Volumes": {"/data": {}}, "WorkingDir": "/srv"
+        });
+        assert_eq!(
+            content_id("a", &config),
+            "1394cb6d4d30a7bb774c30a781119106b58d05ad431621eb780616b5b2e03f07"
+        );
+    }
+
+    #[test]
+    fn a_content_id_ignores_the_engine_id_and_unset_settings() {
+        let unset = json!({"Cmd": null, "Env": [], "Labels": {}, "User": "", "Hostname": "h"});
+        assert_eq!(content_id("a", &unset), content_id("b", &json!({})));
+    }
+}

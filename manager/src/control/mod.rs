@@ -7,6 +7,8 @@ mod file_object;
 mod file_references;
 mod floating;
 mod image;
+#[cfg(test)]
+mod image_tests;
 mod labels;
 mod migrate;
 mod network;

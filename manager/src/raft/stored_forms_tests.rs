@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use swarmnet_model::cluster::volumes::LostVolume;
 use swarmnet_model::feature::Level;
+use swarmnet_model::task::image_content::{ContentIds, ImageContent, ReportedImage};
 use swarmnet_model::testing::labels;
 use swarmnet_model::{
     Cluster, MoveId, MovePhase, NetworkId, NodeId, NodeReason, NodeStatus, SecretText, SlotFacts,
@@ -166,4 +167,44 @@ fn a_repeated_spec_is_an_entry_among_the_previous_revisions() {
     let mut expected = stored(&service());
     expected["revisions"]["previous"]["swarmnet.spec-repeated"] = json!(0);
     assert_eq!(stored(&repeated), expected);
+}
+
+const IMAGE_CONTENT: &str = concat!(
+    r#"{"pushed":{"a:1":{"amd64":"c"}},"#,
+    r#""reported":[{"architecture":"arm64","digest":"d","nodes":["n1"]}],"is_restored":true}"#
+);
+
+fn image_content() -> ImageContent {
+    let contents = ContentIds::from([("amd64".to_owned(), "c".to_owned())]);
+    let nodes = [NodeId::from_text("n1")].into();
+    ImageContent {
+        pushed: [("a:1".to_owned(), contents)].into(),
+        reported: vec![ReportedImage { architecture: "arm64".into(), digest: "d".into(), nodes }],
+        is_restored: true,
+    }
+}
+
+#[test]
+fn images_of_a_service_are_an_entry_among_the_previous_revisions() {
+    let mut recorded = service();
+    recorded.images.current = image_content();
+    let entry = format!(r#"swarmnet.images={{"current":{IMAGE_CONTENT},"previous":{{}}}}"#);
+    let mut expected = stored(&service());
+    expected["revisions"]["previous"][entry.as_str()] = json!(0);
+    assert_eq!(stored(&recorded), expected);
+}
+
+#[test]
+fn images_of_a_task_are_labels() {
+    let mut task = task();
+    task.service_labels.clear();
+    task.slot_facts = SlotFacts {
+        images: image_content(),
+        rollback_digest: Some("d".into()),
+        ..SlotFacts::default()
+    };
+    let labels = json!({
+        "swarmnet.extension.images": IMAGE_CONTENT, "swarmnet.extension.rollback-digest": "d",
+    });
+    assert_eq!(stored(&task)["service_labels"], labels);
 }
