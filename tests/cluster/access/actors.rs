@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use prost::Message as _;
+use swarmnet_proto::v1::FetchImageRequest;
+
 use crate::guard::dropped;
 use crate::lab::{Lab, Ran, address, wait_for, within};
 
@@ -10,6 +13,8 @@ pub(super) const WORKER: &str = "node01";
 pub(super) const REMOVED: &str = "node02";
 /// Time in which a node counts a packet.
 const COUNTED_WITHIN: Duration = Duration::from_millis(500);
+/// First byte of a gRPC frame.
+const UNCOMPRESSED: u8 = 0;
 /// Parts of the messages by which a manager refuses a caller, before it looks at the request.
 const REFUSALS: [&str; 5] = [
     "node certificate",
@@ -83,8 +88,28 @@ impl<'a> Actor<'a> {
             && within(COUNTED_WITHIN, || dropped(self.lab, node, "VTEP_VNI") > before)
     }
 
-    /// True if the manager looks at an empty request, sent with the node's certificate if the actor can read its key.
+    /// True if the manager looks at an empty request.
     pub(super) fn may_call(&self, method: &str) -> bool {
+        !is_refusal(&self.call(method, &[]))
+    }
+
+    /// True if the manager supplies the pushed image of a service's only task.
+    pub(super) fn may_fetch_image(&self, service: &str) -> bool {
+        let task = self.lab.docker(&format!("service ps --quiet --no-trunc {service}"));
+        let request =
+            FetchImageRequest { task_id: task.trim().to_owned(), image: format!("{service}:1") };
+        let headers = self.call("PushedImages/Fetch", &request.encode_to_vec());
+        let is_supplied = headers.contains("grpc-status: 0");
+        let is_refused = is_refusal(&headers) || headers.contains("no task with that image");
+        assert!(is_supplied || is_refused, "the fetch failed for another reason: {headers}");
+        is_supplied
+    }
+
+    /// Sends a message, with the node's certificate if the actor can read its key. Returns the headers and trailers.
+    fn call(&self, method: &str, message: &[u8]) -> String {
+        let length = u32::try_from(message.len()).unwrap().to_be_bytes();
+        let frame = [UNCOMPRESSED].into_iter().chain(length).chain(message.iter().copied());
+        let body: String = frame.map(|byte| format!("\\{byte:03o}")).collect();
         let identity = format!("{}/var/lib/swarmnet/certificates/swarm-node", self.root);
         let has_key = self.run(&format!("test -r {identity}.key")).ok();
         let certificate = if has_key {
@@ -94,7 +119,7 @@ impl<'a> Actor<'a> {
         };
         let url = format!("https://{}:2377/swarmnet.v1.{method}", address("master"));
         let request = format!(
-            "sh -c 'head -c 5 /dev/zero | curl --silent --insecure --noproxy \"*\" --http2 --max-time 15 {certificate} \
+            "sh -c 'printf \"{body}\" | curl --silent --insecure --noproxy \"*\" --http2 --max-time 15 {certificate} \
              --header content-type:application/grpc --data-binary @- --dump-header - --output /dev/null {url}'"
         );
         let mut headers = String::new();
@@ -104,6 +129,10 @@ impl<'a> Actor<'a> {
             headers.starts_with("HTTP/2 200")
         });
         assert!(!headers.contains("grpc-status: 12"), "no such method: {method}");
-        !REFUSALS.iter().any(|refusal| headers.contains(refusal))
+        headers
     }
+}
+
+fn is_refusal(headers: &str) -> bool {
+    REFUSALS.iter().any(|refusal| headers.contains(refusal))
 }

@@ -76,6 +76,13 @@ fn set_up(lab: &Lab) -> Child {
     lab.create(&format!(
         "--name echo --constraint node.role==manager --publish 8081:8081/udp --health-cmd true --health-interval 1s {SLEEPER}"
     ));
+    for (service, host) in [("own", WORKER), ("foreign", "master")] {
+        let push = "docker create --name draft busybox $0; docker commit draft $0; docker rm draft; swarmnet image push $0 --node master";
+        lab.ok("master", &["sh", "-ec", push, &format!("{service}:1")]);
+        lab.create(&format!(
+            "--name {service} --constraint node.hostname=={host} --stop-signal KILL {service}:1 sleep 100000"
+        ));
+    }
     let gateway = lab.address_in(WORKER, "hidden", "gw0").to_string();
     for host in ["client", REMOVED] {
         lab.ok(host, &["ip", "route", "replace", &gateway, "via", address(WORKER)]);
@@ -139,6 +146,8 @@ fn attempts(lab: &Lab, actor: &Actor<'_>, action: &str) -> Vec<bool> {
         "read the web" => vec![actor.fetches(&format!("https://{manager}:8443/ui/"))],
         "use the API" => vec![actor.fetches(&format!("https://{manager}:2376/_ping"))],
         "read the metrics" => vec![actor.fetches(&format!("http://{manager}:9323/metrics"))],
+        "fetch its own" => vec![actor.may_fetch_image("own")],
+        "fetch the pushed" => vec![actor.may_fetch_image("foreign")],
         _ => {
             let quoted = action.split('`').skip(1).step_by(2);
             let methods = quoted.filter(|name| name.starts_with(char::is_uppercase));

@@ -73,4 +73,8 @@ pub(super) const CASES: &[Case] = &[
     full("secrets_are_masked_in_reports", Shared(projects::variables::secrets_are_masked_in_reports)),
     gate("secrets_fill_variables", Shared(projects::variables::secrets_are_filled_in)),
     full("image_push_crosses_image_stores", Destructive(projects::images::cross_image_stores)),
+    full("pushed_images_report_their_copies", Destructive(projects::images::report_their_copies)),
+    full("images_keep_their_content_in_classic_stores", Destructive(projects::image_content::in_classic_stores)),
+    full("images_keep_their_content_in_containerd_stores", Destructive(projects::image_content::in_containerd_stores)),
+    full("images_keep_their_content_in_mixed_stores", Destructive(projects::image_content::in_mixed_stores)),
 ];

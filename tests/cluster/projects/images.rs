@@ -1,13 +1,18 @@
 //! `swarmnet image push`.
 
-use crate::lab::{Lab, assert_contains, wait_for};
+use crate::lab::{HOSTS, Lab, assert_contains, until, wait_for};
 use crate::volumes::maintenance::peak_memory_kib;
 
 const GROWTH_KIB_MAX: u64 = 48 << 10;
+/// A tag that is both pushed and in the registry.
+const SHARED_TAG: &str = "registry:5000/app:live";
+/// Length of `swarmnet image push NAME`.
+const REMEDY_WORDS: usize = 4;
+const PRUNE: &str = "docker system prune --all --force";
 const USE_CONTAINERD: &str = r#"echo '{"features": {"containerd-snapshotter": true}, "storage-driver": "overlayfs"}' >/etc/docker/lab.json"#;
 
 pub(crate) fn cross_image_stores(lab: &Lab) {
-    let run = |host: &str, line: &str| lab.ok(host, &["sh", "-ec", line]);
+    let run = |host: &str, line: &str| shell(lab, host, line);
     let build = |host: &str, version: u32, mebibytes: u32| {
         let script = format!(
             "echo {version} >/version; dd if=/dev/urandom of=/data bs=1M count={mebibytes}"
@@ -20,10 +25,7 @@ pub(crate) fn cross_image_stores(lab: &Lab) {
         );
     };
     let version = |host: &str| run(host, "docker run --rm own cat /version").trim().to_owned();
-    run("node02", USE_CONTAINERD);
-    for verb in ["stop", "start"] {
-        lab.lab_ok(&[verb, "node02", "engine"]);
-    }
+    use_containerd(lab, "node02");
     lab.form();
     assert_contains(&run("node02", "docker info"), "io.containerd.snapshotter");
 
@@ -60,4 +62,121 @@ pub(crate) fn cross_image_stores(lab: &Lab) {
         "tar -c /etc/hostname | docker import --platform linux/s390x - foreign; swarmnet image push foreign",
     );
     assert_contains(&foreign, "the image is for s390x");
+}
+
+pub(crate) fn report_their_copies(lab: &Lab) {
+    lab.form();
+    let push = |version: &str, options: &str| {
+        build_version(lab, SHARED_TAG, version);
+        shell(lab, "master", &format!("swarmnet image push {SHARED_TAG} {options}"));
+    };
+    build_version(lab, SHARED_TAG, "registry");
+    lab.docker(&format!("push {SHARED_TAG}"));
+    push("1", "--node master");
+    lab.create(&format!(
+        "--name app --constraint node.role==manager --restart-delay 1s --update-monitor 1s \
+         --rollback-monitor 1s --stop-signal KILL {SHARED_TAG} sleep 100000"
+    ));
+    let image =
+        lab.docker("service inspect app --format {{.Spec.TaskTemplate.ContainerSpec.Image}}");
+    assert_eq!(image.trim(), SHARED_TAG, "a pushed tag gets no digest from the registry");
+    await_version(lab, "1");
+
+    println!("one copy");
+    let status = await_warning(lab, "only master has the pushed image");
+    let start = status.find("swarmnet image push").expect(&status);
+    let remedy: Vec<&str> = status[start..].split_whitespace().take(REMEDY_WORDS).collect();
+    assert_eq!(shell(lab, "master", &remedy.join(" ")).matches("loaded").count(), 2);
+    await_state(lab, "a status without the warning", || {
+        let ran = lab.sh("master", "swarmnet status");
+        ran.ok() && !ran.stdout.contains("pushed image")
+    });
+
+    println!("no copy of the previous version");
+    push("2", "");
+    lab.docker("service update --quiet --force app");
+    await_version(lab, "2");
+    for host in HOSTS {
+        shell(lab, host, PRUNE);
+    }
+    await_warning(lab, "no node has the previous image of service app");
+    lab.docker("service rollback --detach app");
+    await_state(lab, "two rejected tasks that give the reason", || {
+        let is_explained = |line: &&str| {
+            line.contains("Rejected") && line.contains("no node that is up has this image")
+        };
+        all_tasks(lab).lines().filter(is_explained).count() >= 2
+    });
+    await_state(lab, "no running container", || engine(lab, "master", "ps --quiet").is_empty());
+    await_warning(lab, "no node has the pushed image");
+    push("3", "");
+    lab.docker("service update --detach --force app");
+    await_version(lab, "3");
+
+    println!("release");
+    shell(lab, "master", &format!("swarmnet image release {SHARED_TAG}"));
+    lab.docker("service update --detach --force app");
+    await_version(lab, "registry");
+}
+
+fn await_version(lab: &Lab, version: &str) {
+    await_state(lab, &format!("a container of version {version}"), || {
+        lab.sh("master", "docker exec app.1 cat /version").stdout.trim() == version
+    });
+}
+
+/// Returns the output of `swarmnet status` once it has this text.
+fn await_warning(lab: &Lab, warning: &str) -> String {
+    let mut status = String::new();
+    let has_warned = until(|| {
+        status = lab.sh("master", "swarmnet status").stdout;
+        status.contains(warning)
+    });
+    assert!(has_warned, "expected {warning:?} in:\n{status}\n{}", all_tasks(lab));
+    status
+}
+
+/// Like `wait_for`, and shows the tasks after a failure.
+#[track_caller]
+pub(super) fn await_state(lab: &Lab, what: &str, reached: impl FnMut() -> bool) {
+    assert!(until(reached), "not reached: {what}\n{}", all_tasks(lab));
+}
+
+pub(super) fn all_tasks(lab: &Lab) -> String {
+    lab.sh("master", "docker service ps --no-trunc $(docker service ls --quiet)").text()
+}
+
+#[track_caller]
+pub(super) fn shell(lab: &Lab, host: &str, line: &str) -> String {
+    lab.ok(host, &["sh", "-ec", line])
+}
+
+/// Runs a docker command directly on a host's engine, its words split at spaces.
+#[track_caller]
+pub(super) fn engine(lab: &Lab, host: &str, line: &str) -> String {
+    let words: Vec<&str> = ["engine", host, "--"].into_iter().chain(line.split(' ')).collect();
+    lab.lab_ok(&words)
+}
+
+/// Builds an image on the manager, with this text in `/version`.
+pub(super) fn build_version(lab: &Lab, tag: &str, version: &str) {
+    let script = format!(
+        "docker run --name draft --network none busybox sh -c 'echo {version} >/version'
+        docker commit draft {tag}; docker rm draft"
+    );
+    shell(lab, "master", &script);
+}
+
+/// Removes all images of a host, whose tasks may still be stopping.
+pub(super) fn prune(lab: &Lab, host: &str) {
+    await_state(lab, &format!("no images on {host}"), || {
+        lab.sh(host, PRUNE).ok() && engine(lab, host, "images --quiet").is_empty()
+    });
+}
+
+pub(super) fn use_containerd(lab: &Lab, host: &str) {
+    shell(lab, host, USE_CONTAINERD);
+    for verb in ["stop", "start"] {
+        lab.lab_ok(&[verb, host, "engine"]);
+    }
 }

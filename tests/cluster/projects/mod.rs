@@ -1,6 +1,7 @@
 //! Compose projects on the swarm, with their images and secrets.
 
 pub(crate) mod https;
+pub(crate) mod image_content;
 pub(crate) mod images;
 pub(crate) mod takeover;
 pub(crate) mod variables;
