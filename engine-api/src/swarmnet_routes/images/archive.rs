@@ -1,14 +1,14 @@
 //! Rewrites the archive of `docker save` from a node that is not trusted.
 //!
 //! `docker load` sets every tag that an archive names, in `manifest.json`, `index.json` or `repositories`. So each
-//! file gets a number instead of its name, and a new manifest names a single image. That manifest comes last, so an
+//! file gets a new name, and a new manifest names a single image. That manifest comes last, so an
 //! engine loads nothing from an incomplete archive.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use serde::{Deserialize, Serialize};
-use tar::{EntryType, Header};
+use tar::{EntryType, Header, PaxExtensions};
 use tokio::io::{AsyncBufRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, copy_buf, sink};
 
 const BLOCK_BYTES: usize = 512;
@@ -55,6 +55,9 @@ async fn copy_files(
     output: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<Contents> {
     let mut contents = Contents::default();
+    // containerd resumes an interrupted file by its name, so no two transfers may share one.
+    let transfer: u64 = rand::random();
+    let mut extended_size = None;
     for number in 0..ENTRIES_MAX {
         let mut block = [0; BLOCK_BYTES];
         input.read_exact(&mut block).await?;
@@ -63,17 +66,24 @@ async fn copy_files(
         }
         let header = Header::from_byte_slice(&block);
         let name = String::from_utf8_lossy(&header.path_bytes()).into_owned();
-        let size = header.entry_size()?;
-        if size > if name == MANIFEST { MANIFEST_BYTES_MAX } else { ARCHIVE_BYTES_MAX } {
+        let size = extended_size.take().unwrap_or(header.entry_size()?);
+        let is_extension = header.entry_type().is_pax_local_extensions();
+        let size_max =
+            if name == MANIFEST || is_extension { MANIFEST_BYTES_MAX } else { ARCHIVE_BYTES_MAX };
+        if size > size_max {
             return Err(io::Error::other("a file in the image's archive is too large"));
         }
         // If the data ends early, the next header cannot be read.
         let mut data = (&mut input).take(size.next_multiple_of(BLOCK_BYTES as u64));
-        if name == MANIFEST {
+        if is_extension {
+            let mut records = Vec::new();
+            (&mut data).take(size).read_to_end(&mut records).await?;
+            extended_size = size_in(&records);
+        } else if name == MANIFEST {
             contents.manifest.clear();
             (&mut data).take(size).read_to_end(&mut contents.manifest).await?;
         } else if header.entry_type().is_file() {
-            let new_name = number.to_string();
+            let new_name = format!("{transfer:016x}-{number}");
             output.write_all(file_header(&new_name, size)?.as_bytes()).await?;
             copy_buf(&mut data, output).await?;
             contents.files.insert(name, new_name);
@@ -84,6 +94,14 @@ async fn copy_files(
         copy_buf(&mut data, &mut sink()).await?;
     }
     Err(io::Error::other("the image's archive has too many files"))
+}
+
+/// Returns the size of the next file, which is in a PAX record from 8 GiB on.
+fn size_in(records: &[u8]) -> Option<u64> {
+    let record = PaxExtensions::new(records)
+        .map_while(Result::ok)
+        .find(|record| record.key_bytes() == b"size")?;
+    record.value().ok()?.parse().ok()
 }
 
 impl Contents {
@@ -152,7 +170,21 @@ mod tests {
         let mut output = Vec::new();
         rewrite(&archive(TWO_IMAGES)[..], &mut output, "new:1").await.unwrap();
         let manifest = r#"manifest.json [{"Config":"0","Layers":["2","2"],"RepoTags":["new:1"]}]"#;
-        assert_eq!(files(&output), ["0 config", "2 layer", "3 tags", manifest]);
+        let files = files(&output);
+        let prefix = files[0].strip_suffix("0 config").unwrap();
+        let files: Vec<_> = files.iter().map(|file| file.replace(prefix, "")).collect();
+        assert_eq!(files, ["0 config", "2 layer", "3 tags", manifest]);
+    }
+
+    #[tokio::test]
+    async fn a_size_can_be_in_a_pax_record() {
+        let mut builder = tar::Builder::new(Vec::new());
+        builder.append_pax_extensions([("size", &b"5"[..])]).unwrap();
+        builder.append(&file_header("large", 0).unwrap(), &b"bytes"[..]).unwrap();
+        let input = [builder.get_ref().clone(), archive(TWO_IMAGES)].concat();
+        let mut output = Vec::new();
+        rewrite(&input[..], &mut output, "new:1").await.unwrap();
+        assert!(files(&output)[0].ends_with(" bytes"));
     }
 
     #[tokio::test]

@@ -11,13 +11,14 @@ use http_body_util::{BodyExt as _, StreamBody};
 use hyper::body::Frame;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::name::short_list;
+use swarmnet_model::service::image_name::BUILT_IMAGES;
 use swarmnet_model::service::image_push::{FetchRequest, PushedContent};
 use swarmnet_model::{Feature, NodeId, NodeState};
 use tokio::time::timeout;
 use tokio_util::io::{ReaderStream, StreamReader};
 
 use super::archive;
-use super::node::{keep_on, unverified_name};
+use super::node::keep_on;
 use super::transfer::{self, unless_stalled};
 use crate::app::{App, Exchange};
 use crate::body::{self, BoxError};
@@ -93,7 +94,8 @@ async fn copy(
     pushed: &PushedContent,
     sent: &Arc<AtomicU64>,
 ) -> Result<(), ApiError> {
-    let name = unverified_name(pushed);
+    // No task runs an image under this name, and no search finds it.
+    let name = format!("{BUILT_IMAGES}/unverified:{}", pushed.content);
     let saved = transfer::save(app, source, &pushed.kept_name(), sent).await?;
     let saved = StreamReader::new(saved.into_data_stream().map_err(io::Error::other));
     let (writer, reader) = tokio::io::duplex(BUFFER_BYTES);
@@ -104,11 +106,27 @@ async fn copy(
         .map_err(|error| ApiError::unavailable(error.to_string()));
     let loading = transfer::load(app, target, StreamBody::new(frames).boxed_unsync());
     let verified = match tokio::try_join!(loading, rewriting) {
-        Ok(_) => has(app, target, pushed).await,
+        Ok(_) => accept(app, target, pushed, &name).await,
         Err(error) => Err(error),
     };
     // This deletes an image that has failed the check, because it has no other name.
     let path = format!("/images/{}", escaped(&name));
     let _removal = transfer::send(app, target, Method::DELETE, &path, body::empty()).await;
     verified?.then_some(()).ok_or_else(|| ApiError::unavailable("it has sent a different image"))
+}
+
+/// Gives a loaded image its kept name; false if it has other content.
+async fn accept(
+    app: &App,
+    target: &NodeId,
+    pushed: &PushedContent,
+    name: &str,
+) -> Result<bool, ApiError> {
+    let loaded = transfer::inspect(app, target, name).await?;
+    if let Some(image) = loaded.filter(|image| image.content_id() == pushed.content) {
+        let path = transfer::tag_path(&image.id, &pushed.kept_name());
+        transfer::succeeded(transfer::send(app, target, Method::POST, &path, body::empty()).await?)
+            .await?;
+    }
+    has(app, target, pushed).await
 }

@@ -6,10 +6,9 @@ use http::{Method, StatusCode};
 use swarmnet_docker_client::objects::Image;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::NodeId;
-use swarmnet_model::service::image_name::BUILT_IMAGES;
 use swarmnet_model::service::image_push::{PushedContent, PushedImage};
 
-use super::transfer::{request, succeeded};
+use super::transfer::{request, succeeded, tag_path};
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::reply::{self, Answer};
@@ -58,20 +57,12 @@ pub(super) async fn keep_on(
     other_node::typed(node, other_node::post(app, node, "/swarm/images/keep", pushed).await?)
 }
 
-/// Returns the name under which an image from another node arrives. No task runs it under this name.
-pub(super) fn unverified_name(pushed: &PushedContent) -> String {
-    format!("{BUILT_IMAGES}/unverified:{}", pushed.content)
-}
-
 async fn keep(app: &App, pushed: &PushedContent) -> Result<bool, ApiError> {
     let found = find(app, std::slice::from_ref(pushed)).await?;
     let Some(id) = found.get(&pushed.content) else { return Ok(false) };
     let kept = pushed.kept_name();
-    let (repository, tag) =
-        kept.rsplit_once(':').ok_or_else(|| ApiError::bad_request("image: the tag is missing"))?;
-    let path =
-        format!("/images/{}/tag?repo={}&tag={}", escaped(id), escaped(repository), escaped(tag));
-    succeeded(app.engine.send(request(Method::POST, &path, body::empty())?).await?).await?;
+    succeeded(app.engine.send(request(Method::POST, &tag_path(id, &kept), body::empty())?).await?)
+        .await?;
     app.control.adopt_image(PushedImage { image: kept, was_absent: true }).await;
     Ok(true)
 }
@@ -79,7 +70,7 @@ async fn keep(app: &App, pushed: &PushedContent) -> Result<bool, ApiError> {
 async fn find(app: &App, wanted: &[PushedContent]) -> Result<BTreeMap<String, String>, ApiError> {
     let mut found = BTreeMap::new();
     for pushed in wanted {
-        for name in [pushed.kept_name(), pushed.image.clone(), unverified_name(pushed)] {
+        for name in [pushed.kept_name(), pushed.image.clone()] {
             if !found.contains_key(&pushed.content) {
                 found.extend(inspect(app, &name).await?);
             }

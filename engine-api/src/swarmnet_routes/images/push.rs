@@ -9,9 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::stream::{StreamExt as _, iter, poll_fn};
-use http::{Method, StatusCode};
-use swarmnet_docker_client::objects::Image;
-use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::reference::find_node;
 use swarmnet_model::rules::service_images::pushed_tag;
 use swarmnet_model::service::image_push::{
@@ -27,7 +24,7 @@ use super::{copies, fetch};
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::reply::Answer;
-use crate::{body, other_node, reply};
+use crate::{other_node, reply};
 
 const NODES_AT_ONCE: usize = 3;
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
@@ -115,7 +112,11 @@ impl Push {
         let tables = self.app.tables().await?;
         let support = tables.require(Feature::ImageRecords);
         // Beside older nodes, a push only copies the image, and fails if a record would contradict it.
-        let needs_record = support.is_ok() || pushed_tag(&tables, &self.pushed.image).is_some();
+        // A record of an image that all nodes must emulate would leave its tasks without a node.
+        let has_native_node =
+            tables.nodes.values().any(|node| node.architecture() == self.pushed.architecture);
+        let needs_record = (support.is_ok() && has_native_node)
+            || pushed_tag(&tables, &self.pushed.image).is_some();
         if self.known.is_none() && needs_record {
             support?;
             self.app.ask(Call::RecordPush(self.pushed.clone())).await?;
@@ -187,12 +188,7 @@ impl Push {
     }
 
     async fn content_on(&self, node: &NodeId) -> Result<Option<String>, ApiError> {
-        let path = format!("/images/{}/json", escaped(&self.pushed.image));
-        let answer = transfer::send(&self.app, node, Method::GET, &path, body::empty()).await?;
-        if answer.response.status() == StatusCode::NOT_FOUND {
-            return Ok(None);
-        }
-        let image: Image = other_node::typed(node, other_node::read(node, answer.response).await?)?;
-        Ok(Some(image.content_id()))
+        let image = transfer::inspect(&self.app, node, &self.pushed.image).await?;
+        Ok(image.map(|image| image.content_id()))
     }
 }

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use http::header::HOST;
-use http::{Method, Request};
+use http::{Method, Request, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::Value;
+use swarmnet_docker_client::objects::Image;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::{NodeId, RelayShare};
 use tokio::time::timeout;
@@ -52,6 +53,25 @@ pub(super) async fn save(
 
 pub(super) async fn load(app: &App, node: &NodeId, archive: Body) -> Result<(), ApiError> {
     succeeded(send(app, node, Method::POST, "/images/load?quiet=1", archive).await?).await
+}
+
+pub(super) async fn inspect(
+    app: &App,
+    node: &NodeId,
+    name: &str,
+) -> Result<Option<Image>, ApiError> {
+    let path = format!("/images/{}/json", escaped(name));
+    let answer = send(app, node, Method::GET, &path, body::empty()).await?;
+    if answer.response.status() == StatusCode::NOT_FOUND {
+        return Ok(None);
+    }
+    other_node::typed(node, other_node::read(node, answer.response).await?)
+}
+
+/// Returns the path of the request that gives an image another name.
+pub(super) fn tag_path(id: &str, name: &str) -> String {
+    let (repository, tag) = name.rsplit_once(':').unwrap_or((name, "latest"));
+    format!("/images/{}/tag?repo={}&tag={}", escaped(id), escaped(repository), escaped(tag))
 }
 
 /// Gives a transfer up when `sent` no longer grows.
