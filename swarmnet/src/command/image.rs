@@ -57,10 +57,16 @@ fn print_next_steps(socket: &Path, image: &str) -> anyhow::Result<()> {
     if !listed.iter().any(|row| row.is_current) {
         writeln!(
             stdout(),
-            "! A registry can still override this tag. Upgrade all nodes, and push it again."
+            "! A registry can still override this tag. Push it again when all nodes are upgraded, and one has its architecture."
         )?;
     }
     writeln!(stdout(), "{UPDATE_HINT}")?;
+    for name in listed.iter().filter(|row| !row.is_current).flat_map(|row| &row.services) {
+        writeln!(
+            stdout(),
+            "! Service {name} was rolled back, and keeps its image until such an update."
+        )?;
+    }
     for service in ask::<Vec<Value>>(socket, "GET /services", &[])? {
         let text = |path: &str| service.pointer(path).and_then(Value::as_str).unwrap_or_default();
         let name = text("/Spec/Name");
@@ -99,7 +105,11 @@ pub(super) fn push(socket: &Path, request: &PushRequest) -> anyhow::Result<Vec<P
     for line in follow(socket, "POST /swarm/images/push", request)? {
         let PushProgress::Node { name, state } = line? else {
             let has_failed = states.iter().any(|state| matches!(state, PushState::Failed(_)));
-            ensure!(!has_failed, "{} has not reached all nodes", request.image);
+            ensure!(
+                !has_failed,
+                "{} has not reached all nodes: `swarmnet image ls` shows what new tasks run",
+                request.image
+            );
             return Ok(states);
         };
         writeln!(stdout(), "{}", plain(&format!("{name}: {}", state_text(&state))))?;

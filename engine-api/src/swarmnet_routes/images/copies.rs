@@ -138,7 +138,8 @@ impl<'t> Copies<'t> {
 }
 
 fn alert(pushed: &PushedContent, uses: &Uses<'_>, copies: &Copies<'_>) -> Option<Alert> {
-    if copies.absent.is_empty() {
+    let is_down = |node: &&Node| node.status.state == NodeState::Down;
+    if copies.absent.is_empty() && !copies.unknown.iter().any(is_down) {
         return None;
     }
     let tag = familiar(&pushed.image);
@@ -154,7 +155,7 @@ fn alert(pushed: &PushedContent, uses: &Uses<'_>, copies: &Copies<'_>) -> Option
         )
     };
     let copy = format!("swarmnet image push {}", shell_word(&pushed.kept_name()));
-    let is_certain = copies.unknown.iter().all(|node| node.status.state == NodeState::Down);
+    let is_certain = copies.unknown.iter().all(is_down);
     let scope = if is_certain { "" } else { ", among the nodes that answer" };
     match copies.present.as_slice() {
         [] => {
