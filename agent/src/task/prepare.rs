@@ -97,6 +97,10 @@ impl Preparer {
                 self.files.deliver(&context, facts.root).await?;
                 write_hosts(task, &networks, &request, &known.id)?;
                 self.connect(&known.id, &known.networks, &request).await?;
+                if task.slot_facts.images.is_empty() && task.slot_facts.rollback_digest.is_none() {
+                    prepared.image_digest =
+                        self.images.digest_of_tag(&task.spec.container.image).await?;
+                }
             }
             None => {
                 // Runs in parallel, so that an error is reported before the end of a long pull.

@@ -153,7 +153,7 @@ impl TaskImages {
     }
 
     /// Returns the digest that a tag has on this node, or else the id of its image.
-    async fn digest_of_tag(&self, image: &str) -> Result<Option<String>, EngineError> {
+    pub(super) async fn digest_of_tag(&self, image: &str) -> Result<Option<String>, EngineError> {
         if is_immutable(image) {
             return Ok(None);
         }

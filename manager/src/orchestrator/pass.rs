@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::rules::service_images;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::task::slot_record::SlotFacts;
 use swarmnet_model::{
     Availability, DesiredState, IdSource, NodeState, Service, ServiceMode, Tables, Task, TaskId,
@@ -39,6 +40,9 @@ impl<'a> ServicePass<'a> {
             self.set_all_desired(tasks, DesiredState::Remove);
             return;
         }
+        if self.follow_pushes(service, tasks) {
+            return;
+        }
         let unended = tasks.iter().filter(|task| !task.status.state.is_terminal());
         if let Some(due) =
             unended.filter_map(|task| lost_at(self.tables, task)).filter(|at| *at > self.now).min()
@@ -69,6 +73,31 @@ impl<'a> ServicePass<'a> {
         self.update(service, &tended);
         // Comes last, because the steps above create successors.
         self.shut_down_replaced(service, &tended, first_change);
+    }
+
+    /// Replaces the tasks that have waited for a node since before a push or a release; true if there are any.
+    fn follow_pushes(&mut self, service: &Service, tasks: &[&Task]) -> bool {
+        let is_waiting = |task: &&&Task| task.is_live() && task.status.state <= TaskState::Pending;
+        let mut waiting: Vec<_> = tasks.iter().filter(is_waiting).collect();
+        if waiting.is_empty() {
+            return false;
+        }
+        let pushed = service_images::of_next_task(self.tables, service).pushed;
+        waiting.retain(|task| {
+            task.slot_facts.images.pushed != pushed && is_up_to_date(task, service, self.tables)
+        });
+        for old in &waiting {
+            let mut task = new_task(self.tables, service, TaskId::generate(self.ids), self.now);
+            task.slot = old.slot;
+            task.node_id.clone_from(&old.node_id);
+            task.desired_state = old.desired_state;
+            task.slot_facts.record.clone_from(&old.slot_facts.record);
+            task.slot_facts.last_node.clone_from(&old.slot_facts.last_node);
+            task.slot_facts.replaces.clone_from(&old.slot_facts.replaces);
+            self.set_desired(old, DesiredState::Shutdown);
+            self.plan.changes.push(Change::CreateTask(Box::new(task)));
+        }
+        !waiting.is_empty()
     }
 
     /// Sets the desired state of all ended tasks that have a successor, in the tables or in the plan from

@@ -68,7 +68,7 @@ impl Reaper {
 /// whether the task was placed, whether it has reported its image, and whether it has ended.
 fn matters(old: &Task, new: &Task) -> bool {
     let seen = |task: &Task| {
-        (is_unplaced(task), task.status.image_digest.is_some(), task.status.state.is_terminal())
+        (is_unplaced(task), service_images::shows_image(task), task.status.state.is_terminal())
     };
     (seen(old), old.desired_state, &old.node_id) != (seen(new), new.desired_state, &new.node_id)
 }

@@ -69,8 +69,15 @@ pub fn roll_back(tables: &Tables, service: &mut Service) {
 
 /// True if a task shows what a spec has run.
 pub fn is_evidence(task: &Task, spec: &TaskSpec) -> bool {
-    (task.status.image_digest.is_some() || !task.slot_facts.images.pushed.is_empty())
-        && is_same_but_placement(&task.spec, spec)
+    shows_image(task) && is_same_but_placement(&task.spec, spec)
+}
+
+/// True if a task has got as far as a container, and its content is known.
+pub fn shows_image(task: &Task) -> bool {
+    let is_prepared = task.status.state >= TaskState::Ready
+        && task.status.state != TaskState::Rejected
+        && task.node_id.is_some();
+    task.status.image_digest.is_some() || (is_prepared && !task.slot_facts.images.pushed.is_empty())
 }
 
 /// Returns the pushed images in some content, for all architectures.
