@@ -15,9 +15,10 @@ use super::{
     KILLED,
 };
 
-/// Exits with the code in `/code` at USR1, and runs out of memory at HUP.
+/// Exits with the code in `/code` at USR1, and runs out of memory at HUP. The loop handles a signal that
+/// arrives just before `wait`.
 const PROGRAM: &str = "trap 'exit $(cat /code)' USR1; trap 'exit 143' TERM; \
-    trap 'exec dd if=/dev/zero of=/dev/null bs=200M' HUP; : >/ready; sleep 100000 & wait";
+    trap 'exec dd if=/dev/zero of=/dev/null bs=200M' HUP; : >/ready; while :; do sleep 5 & wait; done";
 /// Command that no image has.
 pub(crate) const ABSENT_PROGRAM: &str = "/absent";
 pub(crate) const TERMINATED: i64 = 143;
