@@ -100,14 +100,19 @@ pub(crate) fn report_their_copies(lab: &Lab) {
         shell(lab, host, PRUNE);
     }
     await_warning(lab, "no node has the previous image of service app");
+    let container = engine(lab, "master", "ps --quiet");
     lab.docker("service rollback --detach app");
-    await_state(lab, "two rejected tasks that give the reason", || {
-        let is_explained = |line: &&str| {
+    await_state(lab, "a rejected task that gives the reason", || {
+        let is_explained = |line: &str| {
             line.contains("Rejected") && line.contains("no node that is up has this image")
         };
-        all_tasks(lab).lines().filter(is_explained).count() >= 2
+        all_tasks(lab).lines().any(is_explained)
     });
-    await_state(lab, "no running container", || engine(lab, "master", "ps --quiet").is_empty());
+    await_state(lab, "a paused rollback", || {
+        lab.docker("service inspect app --format {{.UpdateStatus.State}}").trim()
+            == "rollback_paused"
+    });
+    assert_eq!(engine(lab, "master", "ps --quiet"), container, "the present task keeps running");
     await_warning(lab, "no node has the pushed image");
     push("3", "");
     lab.docker("service update --detach --force app");
