@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use swarmnet_docker_client::objects::Network as EngineNetwork;
 use swarmnet_model::policy::protection::losses;
 use swarmnet_model::reference::{Named, resolve, same_only};
+use swarmnet_model::rules::service_images::pushed_tag;
 use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::service::short_name;
 use swarmnet_model::{
@@ -114,7 +115,10 @@ pub(crate) async fn update(mut x: Exchange, id: &str) -> Answer {
             let spec = read_spec(&x, document.value, &tables).await?;
             volume_names::check(&x.app.engine, &spec, &present.spec.task.container.mounts).await?;
             warnings.extend(warnings::of_service(&spec, &tables));
-            warnings.extend(service_warnings::of_missing_digest(&present.spec, &spec));
+            // A pushed tag is the same on all nodes, so dropping a digest needs no warning.
+            if spec == present.spec || pushed_tag(&tables, &spec.task.container.image).is_none() {
+                warnings.extend(service_warnings::of_missing_digest(&present.spec, &spec));
+            }
             // A stored service may have such an interface name, and an update must remain possible.
             let unnamed = check_interface_names(&spec, &tables).err();
             warnings.extend(unnamed.map(|error| error.message().to_owned()));

@@ -16,17 +16,18 @@ use super::api::{ask, ask_json, follow};
 use crate::cli::ImageAction;
 use crate::cli::output::{plain, print_rows, stdout};
 
-const UPDATE_HINT: &str =
-    "Running tasks keep their image until: docker service update --force SERVICE";
+const UPDATE_HINT: &str = "Running tasks keep their image until they restart, or until: docker service update --force SERVICE";
 const SHORT_ID_DIGITS: usize = 12;
 
 pub(super) fn run(action: &ImageAction) -> anyhow::Result<()> {
     match action {
         ImageAction::Push { image, nodes, daemon } => {
+            let before =
+                if is_immutable(image) { Vec::new() } else { list(&daemon.socket, image)? };
             let states =
                 push(&daemon.socket, &PushRequest { image: image.clone(), nodes: nodes.clone() })?;
             if !is_immutable(image) {
-                print_next_steps(&daemon.socket, image)?;
+                print_next_steps(&daemon.socket, image, &before)?;
             }
             ensure!(!states.contains(&PushState::Down), "repeat the command when all nodes are up");
             let has_skipped =
@@ -43,17 +44,37 @@ pub(super) fn run(action: &ImageAction) -> anyhow::Result<()> {
             print_rows(query.format(), &images, &head, row)
         }
         ImageAction::Release { image, daemon } => {
+            let before = list(&daemon.socket, image)?;
             let request = ReleaseRequest { image: image.clone() };
             ask_json::<()>(&daemon.socket, "POST /swarm/images/release", &request)?;
+            for name in before.iter().filter(|row| row.is_current).flat_map(|row| &row.services) {
+                writeln!(
+                    stdout(),
+                    "! Service {name} uses this tag: make sure that the registry has it."
+                )?;
+            }
             Ok(writeln!(stdout(), "Nodes pull {image} from its registry again.\n{UPDATE_HINT}")?)
         }
     }
 }
 
+fn list(socket: &Path, image: &str) -> anyhow::Result<Vec<ListedImage>> {
+    ask(socket, &format!("GET /swarm/images?image={}", escaped(image)), &[])
+}
+
 /// Says what stands between a pushed tag and the services that name it.
-fn print_next_steps(socket: &Path, image: &str) -> anyhow::Result<()> {
-    let listed: Vec<ListedImage> =
-        ask(socket, &format!("GET /swarm/images?image={}", escaped(image)), &[])?;
+fn print_next_steps(socket: &Path, image: &str, before: &[ListedImage]) -> anyhow::Result<()> {
+    let listed = list(socket, image)?;
+    for old in before.iter().filter(|old| old.is_current) {
+        if !listed.iter().any(|row| row.is_current && row.pushed == old.pushed) {
+            let tag = shell_word(image);
+            writeln!(
+                stdout(),
+                "This replaces an earlier push. To undo it: docker tag {} {tag} && swarmnet image push {tag}",
+                old.pushed.kept_name()
+            )?;
+        }
+    }
     if !listed.iter().any(|row| row.is_current) {
         writeln!(
             stdout(),
@@ -62,10 +83,7 @@ fn print_next_steps(socket: &Path, image: &str) -> anyhow::Result<()> {
     }
     writeln!(stdout(), "{UPDATE_HINT}")?;
     for name in listed.iter().filter(|row| !row.is_current).flat_map(|row| &row.services) {
-        writeln!(
-            stdout(),
-            "! Service {name} was rolled back, and keeps its image until such an update."
-        )?;
+        writeln!(stdout(), "! Service {name} still has an earlier image.")?;
     }
     for service in ask::<Vec<Value>>(socket, "GET /services", &[])? {
         let text = |path: &str| service.pointer(path).and_then(Value::as_str).unwrap_or_default();

@@ -68,7 +68,7 @@ pub(crate) fn report_their_copies(lab: &Lab) {
     lab.form();
     let push = |version: &str, options: &str| {
         build_version(lab, SHARED_TAG, version);
-        shell(lab, "master", &format!("swarmnet image push {SHARED_TAG} {options}"));
+        shell(lab, "master", &format!("swarmnet image push {SHARED_TAG} {options}"))
     };
     build_version(lab, SHARED_TAG, "registry");
     lab.docker(&format!("push {SHARED_TAG}"));
@@ -91,6 +91,12 @@ pub(crate) fn report_their_copies(lab: &Lab) {
         let ran = lab.sh("master", "swarmnet status");
         ran.ok() && !ran.stdout.contains("pushed image")
     });
+
+    println!("a push is undone");
+    let output = push("mistake", "");
+    assert_contains(&output, "Service app still has an earlier image");
+    let undo = output.lines().find_map(|line| line.split_once("To undo it: ")).expect(&output).1;
+    assert!(!shell(lab, "master", undo).contains("Service app"));
 
     println!("no copy of the previous version");
     push("2", "");

@@ -27,6 +27,8 @@ pub(super) struct Uses<'t> {
     is_current: bool,
     services: Vec<&'t Service>,
     rollbacks: Vec<&'t Service>,
+    /// Services whose tasks may still run an earlier push.
+    running: Vec<&'t Service>,
 }
 
 /// Content ids on each node that has answered.
@@ -43,6 +45,12 @@ pub(super) fn known(tables: &Tables) -> BTreeMap<PushedContent, Uses<'_>> {
     for service in tables.kept_services() {
         for pushed in pushed_contents(&service_images::of_next_task(tables, service)) {
             known.entry(pushed).or_default().services.push(service);
+        }
+        let live = tables.tasks.of(&service.id).filter(|task| task.is_live());
+        let running: BTreeSet<_> =
+            live.flat_map(|task| pushed_contents(&task.slot_facts.images)).collect();
+        for pushed in running {
+            known.entry(pushed).or_default().running.push(service);
         }
         for pushed in pushed_contents(&service_images::of_previous_version(tables, service)) {
             known.entry(pushed).or_default().rollbacks.push(service);
@@ -66,7 +74,7 @@ pub(crate) async fn list(x: Exchange) -> Answer {
         rows.push(ListedImage {
             pushed: PushedContent { image: familiar(&pushed.image).to_owned(), ..pushed },
             is_current: uses.is_current,
-            services: names(&uses.services),
+            services: names(&[uses.services, uses.running].concat()),
             rollbacks: names(&uses.rollbacks),
             nodes: hosts(copies.present),
             unreachable_nodes: hosts(copies.unknown),
@@ -190,5 +198,6 @@ fn alert(pushed: &PushedContent, uses: &Uses<'_>, copies: &Copies<'_>) -> Option
 fn names(services: &[&Service]) -> Vec<String> {
     let mut names: Vec<String> = services.iter().map(|service| service.spec.name.clone()).collect();
     names.sort();
+    names.dedup();
     names
 }
