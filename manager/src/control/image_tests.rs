@@ -165,6 +165,22 @@ impl Swarm {
 }
 
 #[test]
+fn a_forced_update_replaces_the_tasks_that_a_paused_rollback_has_left() {
+    let mut swarm = Swarm::given(GIVEN);
+    swarm.force();
+    swarm.push("nginx", "abandoned").unwrap();
+    swarm.run("any");
+    swarm.world.edit("web", |web| {
+        web.images.previous.pushed.insert("nginx".into(), [("amd64".into(), ABSENT.into())].into());
+    });
+    swarm.roll_back();
+    assert_eq!(swarm.run("any"), "n1:abandoned");
+    swarm.push("nginx", "fixed").unwrap();
+    swarm.force();
+    assert_eq!(swarm.run("any"), "n1:fixed");
+}
+
+#[test]
 fn a_late_rollback_needs_no_old_task() {
     let mut swarm = Swarm::updated(GIVEN, 0);
     assert_eq!(swarm.reported_digests(), ["new"]);

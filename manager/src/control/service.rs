@@ -3,8 +3,6 @@
 use swarmnet_model::labels::PUBLISH_ADDRESS;
 use swarmnet_model::limits::PORTS_OF_EVERY_VERSION;
 use swarmnet_model::rules::service_images;
-use swarmnet_model::rules::up_to_date::is_same_but_placement;
-use swarmnet_model::task::image_content::ImageContent;
 use swarmnet_model::{
     CallError, Code, Feature, FileRevisions, IdSource, JobStatus, PublishMode, RegistryAccess,
     RegistryAuth, RegistryLogin, SecretText, Service, ServiceId, ServiceMode, ServiceSpec, Tables,
@@ -87,9 +85,7 @@ pub(super) fn update(
     if is_changed || !has_newest_data(tables, present) {
         service_images::record(tables, &mut service);
         service.keep_for_rollback();
-        if !is_same_but_placement(&spec.task, &present.spec.task) {
-            service.images.current = ImageContent::default();
-        }
+        service_images::begin_version(tables, &mut service, &spec.task);
         // Scaling a service that was rolled back must not bring the bad data back.
         if !is_changed || spec.task != present.spec.task {
             // Empty: the write itself fills in the newest revisions.

@@ -58,11 +58,24 @@ pub fn record(tables: &Tables, service: &mut Service) {
     }
 }
 
+/// Lets a new spec follow its tags, if it changes the containers. Must follow `Service::keep_for_rollback`.
+pub fn begin_version(tables: &Tables, service: &mut Service, next: &TaskSpec) {
+    if is_same_but_placement(next, &service.spec.task) {
+        return;
+    }
+    let was_restored = mem::take(&mut service.images.current).is_restored;
+    let is_forced = next.force_update > service.spec.task.force_update;
+    let lookalikes = tables.tasks.of(&service.id).filter(|task| is_evidence(task, next));
+    service.images.outdated_until =
+        if was_restored && is_forced { lookalikes.map(Task::logical_time).max() } else { None };
+}
+
 /// Swaps the content of the two versions. Must precede the swap of their specs.
 pub fn roll_back(tables: &Tables, service: &mut Service) {
     record(tables, service);
     if tables.managers_support(Feature::ImageRecords) {
         let restored = ImageContent { is_restored: true, ..of_previous_version(tables, service) };
+        service.images.outdated_until = None;
         service.images.previous = mem::replace(&mut service.images.current, restored);
     }
 }

@@ -23,7 +23,8 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
         return true;
     }
     let wanted = &service.spec.task;
-    if task.revisions != service.revisions.current
+    if Some(task.logical_time()) <= service.images.outdated_until
+        || task.revisions != service.revisions.current
         || !is_same_endpoint(&task.endpoint_spec, &service.spec.endpoint)
         || !is_same_but_placement(&task.spec, wanted)
         || !service_labels::is_same_container(task, &service.spec.labels)

@@ -72,7 +72,7 @@ pub struct ListedImage {
     pub pushed: PushedContent,
     /// False if the tag has been pushed again or released since.
     pub is_current: bool,
-    /// Services whose next task would start this content.
+    /// Services that run this content, or whose next task would.
     pub services: Vec<String>,
     /// Services that a rollback would return to it.
     pub rollbacks: Vec<String>,

@@ -46,6 +46,10 @@ pub struct ReportedImage {
 pub struct ServiceImages {
     pub current: ImageContent,
     pub previous: ImageContent,
+    /// Logical time of the last task from before a forced update that followed a rollback. The rollback also takes back
+    /// the count of forced updates, so the new spec can equal that of tasks with the abandoned image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outdated_until: Option<Timestamp>,
 }
 
 impl ImageContent {
