@@ -31,6 +31,7 @@ pub(crate) fn is_as_the_manual_says(lab: &Lab) {
     let names = &cells(table[0])[1..];
     let actors: Vec<Actor<'_>> = names.iter().map(|name| Actor::named(lab, name)).collect();
     let mut wrong = Vec::new();
+    // The row with `Dispatcher/Leave` must be the last, because it ends the worker's tasks.
     for row in table[2..].iter().map(|row| cells(row)) {
         let (action, expectations) = row.split_first().unwrap();
         assert_eq!(expectations.len(), actors.len(), "{action}");
