@@ -1,6 +1,7 @@
 //! Pure: reports services that have no task, although none has failed.
 
 use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::name::short_list;
 use swarmnet_model::task::restart::RestartCondition;
 use swarmnet_model::{AlertCode, Availability, Node, NodeState, Service, Tables, Task, TaskState};
 
@@ -11,9 +12,31 @@ use super::slots::{Condition, Slot, expects_clients};
 
 /// Returns an alert for a global service that runs nowhere.
 pub(super) fn no_eligible_node(tables: &Tables, service: &Service) -> Option<Alert> {
+    if !service.spec.mode.is_per_node() {
+        return None;
+    }
+    missing_devices(tables, service).or_else(|| unmet_placement(tables, service))
+}
+
+fn missing_devices(tables: &Tables, service: &Service) -> Option<Alert> {
+    let devices = service.spec.options().needed_devices();
+    let has_all = |node: &Node| devices.iter().all(|device| node.has_device(device) == Some(true));
+    if devices.is_empty() || tables.nodes.values().any(|node| has_all(node)) {
+        return None;
+    }
+    let what = format!(
+        "no node has the devices of service {}: {}",
+        service.spec.name,
+        short_list(&devices)
+    );
+    let remedy = "plug the devices in, or correct the label swarmnet.devices";
+    Some(Alert::fault(AlertCode::NoEligibleNode, "swarm", what, "the service has no tasks", remedy))
+}
+
+fn unmet_placement(tables: &Tables, service: &Service) -> Option<Alert> {
     let spec = &service.spec;
     let counts = |task: &Task| task.is_live() || spec.mode.is_job();
-    if !spec.mode.is_per_node() || tables.tasks.of(&service.id).any(counts) {
+    if tables.tasks.of(&service.id).any(counts) {
         return None;
     }
     let selector = spec.task.placement.selector();

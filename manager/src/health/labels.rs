@@ -1,10 +1,9 @@
-//! Pure: finds starts by timeout, invalid schedules, and global services whose devices no node has.
+//! Pure: finds starts by timeout, and invalid schedules.
 
 use swarmnet_model::AlertCode;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::SCHEDULE;
-use swarmnet_model::name::short_list;
-use swarmnet_model::{Node, Service, Tables, Task};
+use swarmnet_model::{Service, Task};
 
 use crate::scheduler::StartGate;
 
@@ -44,23 +43,4 @@ pub(super) fn wrong_schedule(service: &Service) -> Option<Alert> {
         "it does not run",
         "correct or remove the label",
     ))
-}
-
-/// Returns an alert for a global service that has no tasks, because no node has its devices.
-pub(super) fn missing_devices(tables: &Tables, service: &Service) -> Option<Alert> {
-    let devices = service.spec.options().needed_devices();
-    let lacks = |node: &Node| devices.iter().any(|device| node.has_device(device) != Some(true));
-    if !service.spec.mode.is_per_node()
-        || devices.is_empty()
-        || !tables.nodes.values().all(|it| lacks(it))
-    {
-        return None;
-    }
-    let what = format!(
-        "no node has the devices of service {}: {}",
-        service.spec.name,
-        short_list(&devices)
-    );
-    let remedy = "plug the devices in, or correct the label swarmnet.devices";
-    Some(Alert::fault(AlertCode::NoEligibleNode, "swarm", what, "the service has no tasks", remedy))
 }

@@ -32,10 +32,7 @@ pub(super) fn alerts(evidence: &Evidence<'_>) -> Vec<Alert> {
         alerts.extend(ports::alert(evidence, service));
         alerts.extend(copies.alerts(service, &own));
         alerts.extend(labels::wrong_schedule(service));
-        alerts.extend(
-            labels::missing_devices(tables, service)
-                .or_else(|| idle::no_eligible_node(tables, service)),
-        );
+        alerts.extend(idle::no_eligible_node(tables, service));
         alerts.extend(
             service.update_status.as_ref().and_then(|update| stuck(evidence, service, update)),
         );

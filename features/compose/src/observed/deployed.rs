@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use swarmnet_docker_client::objects::{Endpoint, Labels, Placement, UpdateStatus, nullable};
+use swarmnet_docker_client::objects::{Endpoint, Labels, Placement, nullable};
 use swarmnet_model::labels::SCHEDULE;
 use swarmnet_model::service::STACK_LABEL;
 
@@ -13,8 +13,6 @@ pub(crate) struct DeployedService {
     pub(crate) id: String,
     pub(crate) endpoint: Endpoint,
     pub(crate) spec: Spec,
-    #[serde(deserialize_with = "nullable")]
-    pub(crate) update_status: UpdateStatus,
     #[serde(deserialize_with = "nullable")]
     service_status: TaskCounts,
     #[serde(deserialize_with = "nullable")]
