@@ -27,8 +27,6 @@ use crate::reply::{self, Answer};
 /// Most objects that are named for their fields.
 const OBJECTS_MAX: usize = 20;
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Longest usual time of a health check, which the caller's `waited` does not include.
-const CHECK_TIME: Duration = Duration::from_secs(10);
 
 /// Answers `POST /swarm/health`. Each parameter `name` limits the answer to a stack or a service.
 /// With `waited`, it has the rollbacks that have completed within so many seconds.
@@ -39,6 +37,8 @@ pub(crate) async fn answer(x: Exchange) -> Answer {
             seconds.parse().map_err(|_| ApiError::bad_request("waited must be a number"))?,
         )),
     };
+    // The check takes time, which the caller's `waited` does not include.
+    let asked_at = x.app.control.now();
     let mut health = bounded(health(&x.app)).await?;
     // The tables are read after the check, so that they have at least the updates that it has seen.
     let tables = x.app.control.known_tables();
@@ -49,11 +49,11 @@ pub(crate) async fn answer(x: Exchange) -> Answer {
             None => x.app.tables().await?,
         };
         let services = named_services(&tables, x.query.all("name"))?;
-        health.keep_services(&services.keys().copied().collect());
+        health.keep_services(&services, &tables);
         health.failed_updates =
             services.values().filter_map(|service| FailedUpdate::of(service, &tables)).collect();
     } else if let Some((tables, waited)) = tables.zip(waited) {
-        let rollbacks = recent_rollbacks(&tables, x.app.control.now(), waited);
+        let rollbacks = recent_rollbacks(&tables, asked_at, waited);
         add_alerts(&mut health, rollbacks, &tables);
     }
     reply::ok(&health)
@@ -100,13 +100,11 @@ fn named_services<'t, 'n>(
     Ok(services)
 }
 
-fn recent_rollbacks(tables: &Tables, now: Timestamp, waited: Duration) -> Vec<Alert> {
+fn recent_rollbacks(tables: &Tables, asked_at: Timestamp, waited: Duration) -> Vec<Alert> {
     let is_recent = |service: &&Service| {
         service.update_status.as_ref().is_some_and(|status| {
             status.state == UpdateState::RollbackCompleted
-                && status
-                    .completed_at
-                    .is_some_and(|end| now.since(end) <= waited.saturating_add(CHECK_TIME))
+                && status.completed_at.is_some_and(|end| asked_at.since(end) <= waited)
         })
     };
     let updates = tables

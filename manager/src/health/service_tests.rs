@@ -213,6 +213,22 @@ fn a_full_list_still_names_the_services_that_do_not_run() {
 }
 
 #[test]
+fn a_service_does_not_count_as_running_while_the_engine_of_its_task_is_down() {
+    let world = World::given("node n1 manager\nnode n2\nservice web\ntask web.1 t1 n2 running");
+    let services = world.tables.kept_services().map(|service| (&service.spec.name, service));
+    let services = services.collect();
+    let kept = |host: &str, code: AlertCode| {
+        let mut found = health(&world, ApplicationFacts::default());
+        found.alerts.push(Alert::fault(code, host, "", "", ""));
+        found.keep_services(&services, &world.tables);
+        codes(&found)
+    };
+    assert_eq!(kept("n2", AlertCode::EngineDown), "✗engine-down");
+    assert_eq!(kept("n1", AlertCode::EngineDown), "");
+    assert_eq!(kept("n2", AlertCode::FloatingHook), "");
+}
+
+#[test]
 fn a_rollback_has_the_error_of_the_failed_version() {
     let mut world = World::given(
         "node n1 manager

@@ -8,7 +8,7 @@ use super::floating::FloatingAddress;
 use super::rollout::FailedUpdate;
 use crate::alert_code::AlertCode;
 use crate::name::short_list;
-use crate::{ServiceSpec, Tables};
+use crate::{Service, ServiceSpec, Tables};
 
 /// Host of an alert about the asked node, if its name is unknown. Programs compare the text.
 pub const OWN_HOST: &str = "this server";
@@ -248,16 +248,24 @@ impl Health {
     }
 
     /// Removes what does not concern these services.
-    pub fn keep_services(&mut self, names: &BTreeSet<&String>) {
-        let is_wanted =
-            |service: &Option<String>| service.as_ref().is_some_and(|name| names.contains(name));
+    pub fn keep_services(&mut self, services: &BTreeMap<&String, &Service>, tables: &Tables) {
+        let is_wanted = |service: &Option<String>| {
+            service.as_ref().is_some_and(|name| services.contains_key(name))
+        };
+        let tasks = services.values().flat_map(|service| tables.tasks.of(&service.id));
+        let nodes = tasks.filter(|task| task.is_live()).filter_map(|task| tables.node_of(task));
+        let hosts: BTreeSet<_> = nodes.map(|node| node.hostname()).collect();
+        // While an engine does not answer, the state of the tasks on its node is unknown.
+        let hides_tasks = |alert: &Alert| {
+            alert.code == AlertCode::EngineDown && hosts.contains(alert.host.as_str())
+        };
         // Without a leader, the alerts explain why nothing is known about the services.
         if !self.nodes.is_empty() {
-            self.alerts.retain(|alert| is_wanted(&alert.service));
+            self.alerts.retain(|alert| is_wanted(&alert.service) || hides_tasks(alert));
         }
         self.acknowledged.retain(|finding| is_wanted(&finding.service));
         self.in_progress.retain(|operation| is_wanted(&operation.service));
-        self.omitted_services.retain(|name| names.contains(name));
+        self.omitted_services.retain(|name| services.contains_key(name));
     }
 
     /// True if some services count as running only because of an acknowledgement.

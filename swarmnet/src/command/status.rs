@@ -78,7 +78,8 @@ fn verdict(health: &Health, accepts_progress: bool) -> anyhow::Result<Option<Str
 fn wait_for_swarm(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Outcome> {
     let began = Instant::now();
     loop {
-        let health = health(args, &format!("waited={}", began.elapsed().as_secs()));
+        let seconds_rounded_up = began.elapsed().as_secs() + 1;
+        let health = health(args, &format!("waited={seconds_rounded_up}"));
         let is_settled =
             health.as_ref().is_ok_and(|health| health.is_good() && health.in_progress.is_empty());
         if is_settled || began.elapsed() + PAUSE >= timeout {
