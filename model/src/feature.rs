@@ -13,6 +13,13 @@ impl Level {
     }
 }
 
+impl Feature {
+    /// Returns the advice for a node that lacks the feature.
+    pub fn upgrade_advice(self, node: &str) -> String {
+        format!("upgrade {node} to swarmnet {} or later", self.row().release)
+    }
+}
+
 /// Nodes that must have a feature before its use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -37,7 +44,7 @@ pub struct FeatureRow {
 }
 
 macro_rules! features {
-    ($($name:ident: $level:literal, $release:literal, $scope:ident, $blocks:literal, $title:literal;)+) => {
+    ($($name:ident: $level:literal, $release:ident, $scope:ident, $blocks:literal, $title:literal;)+) => {
         /// Feature that older nodes lack.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Feature { $($name),+ }
@@ -60,40 +67,47 @@ macro_rules! features {
     };
 }
 
+const V0_2: &str = "0.2";
+// Three releases are called 0.3.0. Their packages differ by the time of their source.
+const V0_3: &str = "0.3";
+const V0_3_MIDDLE: &str = "0.3.0+git20261231194951";
+const V0_3_LAST: &str = "0.3.0+git20270102072819";
+const V0_4: &str = "0.4";
+
 features! {
     // level, release, scope, blocks a downgrade, title
-    DataPathAddr:      1, "0.2", Managers, true,  "data path addresses";
-    EncryptedNetworks: 2, "0.2", AllNodes, true,  "encrypted networks";
-    Ipv6AccessRules:   3, "0.2", Managers, false, "IPv6 prefixes in swarmnet.publish labels";
-    Ipv6Networks:      4, "0.2", AllNodes, true,  "networks with IPv6";
-    ServiceLabels:     5, "0.2", Managers, false, "labels for start order, schedules, rebalancing and sticky sessions";
-    ContainerOptions:  6, "0.2", TaskNode, false, "labels for devices, privileges, shared memory and fixed addresses";
-    MixedNetworks:     7, "0.2", TaskNode, false, "tasks on macvlan and overlay networks together";
-    SchedulePrefixes:  8, "0.3", Managers, false, "schedules with @every or CRON_TZ";
-    DeviceRequests:    9, "0.3", TaskNode, false, "CDI devices and GPU capabilities";
-    NetworkPolicy:    10, "0.3", TaskNode, true,  "network policies";
-    Locality:         11, "0.3", AllNodes, false, "locality preferences";
-    Floating:         12, "0.3", AllNodes, false, "floating addresses";
-    LongPortRanges:   13, "0.3", AllNodes, false, "services with more than 2,768 published ports";
-    Rendezvous:       14, "0.3", AllNodes, false, "stable choices of tasks for published ports";
-    FailoverDelay:    15, "0.3", Managers, false, "failover times above two seconds";
-    SlotAddresses:    16, "0.3", Managers, true,  "persistent slot addresses";
-    VolumeMoves:      17, "0.3", AllNodes, false, "the commands of swarmnet volume";
-    FloatingPorts:    18, "0.3", AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
-    LabelSpellings:   19, "0.3", AllNodes, false, "alternative spellings of label values";
-    PolicyNames:      20, "0.3", AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
-    DenyLists:        21, "0.3", AllNodes, false, "deny lists for published ports";
-    TaskStreams:      22, "0.3", TaskNode, false, "captures and port forwarding";
-    TaskApi:          23, "0.3", TaskNode, false, "read-only API sockets for tasks";
-    SwarmDenyList:    24, "0.3", Managers, false, "deny lists for the whole swarm";
-    VolumeMaintenance: 25, "0.3", AllNodes, false, "export, import and prune of volumes, and checked moves";
-    SecurityOptions:  26, "0.3", TaskNode, false, "labels for security options";
-    SecretVariables:  27, "0.3", TaskNode, false, "secrets in environment variables";
-    VolumeRestores:   28, "0.4", AllNodes, false, "imports with --replace or --strip-components";
-    ImageRecords:     29, "0.4", AllNodes, false, "records of pushed images and of the images for a rollback";
-    PortAddresses:    30, "0.4", AllNodes, false, "addresses for single published ports";
-    StartConditions:  31, "0.4", Managers, false, "the conditions `started` and `healthy` in swarmnet.after";
-    AcknowledgedFindings: 32, "0.4", Managers, false, "acknowledged findings of swarmnet status";
+    DataPathAddr:      1, V0_2, Managers, true,  "data path addresses";
+    EncryptedNetworks: 2, V0_2, AllNodes, true,  "encrypted networks";
+    Ipv6AccessRules:   3, V0_2, Managers, false, "IPv6 prefixes in swarmnet.publish labels";
+    Ipv6Networks:      4, V0_2, AllNodes, true,  "networks with IPv6";
+    ServiceLabels:     5, V0_2, Managers, false, "labels for start order, schedules, rebalancing and sticky sessions";
+    ContainerOptions:  6, V0_2, TaskNode, false, "labels for devices, privileges, shared memory and fixed addresses";
+    MixedNetworks:     7, V0_2, TaskNode, false, "tasks on macvlan and overlay networks together";
+    SchedulePrefixes:  8, V0_3, Managers, false, "schedules with @every or CRON_TZ";
+    DeviceRequests:    9, V0_3, TaskNode, false, "CDI devices and GPU capabilities";
+    NetworkPolicy:    10, V0_3, TaskNode, true,  "network policies";
+    Locality:         11, V0_3, AllNodes, false, "locality preferences";
+    Floating:         12, V0_3, AllNodes, false, "floating addresses";
+    LongPortRanges:   13, V0_3_MIDDLE, AllNodes, false, "services with more than 2,768 published ports";
+    Rendezvous:       14, V0_3_MIDDLE, AllNodes, false, "stable choices of tasks for published ports";
+    FailoverDelay:    15, V0_3_MIDDLE, Managers, false, "failover times above two seconds";
+    SlotAddresses:    16, V0_3_MIDDLE, Managers, true,  "persistent slot addresses";
+    VolumeMoves:      17, V0_3_MIDDLE, AllNodes, false, "the commands of swarmnet volume";
+    FloatingPorts:    18, V0_3_MIDDLE, AllNodes, false, "host-mode ports and shared port numbers at floating addresses";
+    LabelSpellings:   19, V0_3_MIDDLE, AllNodes, false, "alternative spellings of label values";
+    PolicyNames:      20, V0_3_MIDDLE, AllNodes, false, "policies with DNS names, `*`, port lists, long ranges or an egress mode";
+    DenyLists:        21, V0_3_MIDDLE, AllNodes, false, "deny lists for published ports";
+    TaskStreams:      22, V0_3_MIDDLE, TaskNode, false, "captures and port forwarding";
+    TaskApi:          23, V0_3_MIDDLE, TaskNode, false, "read-only API sockets for tasks";
+    SwarmDenyList:    24, V0_3_LAST, Managers, false, "deny lists for the whole swarm";
+    VolumeMaintenance: 25, V0_3_LAST, AllNodes, false, "export, import and prune of volumes, and checked moves";
+    SecurityOptions:  26, V0_3_LAST, TaskNode, false, "labels for security options";
+    SecretVariables:  27, V0_3_LAST, TaskNode, false, "secrets in environment variables";
+    VolumeRestores:   28, V0_4, AllNodes, false, "imports with --replace or --strip-components";
+    ImageRecords:     29, V0_4, AllNodes, false, "records of pushed images and of the images for a rollback";
+    PortAddresses:    30, V0_4, AllNodes, false, "addresses for single published ports";
+    StartConditions:  31, V0_4, Managers, false, "the conditions `started` and `healthy` in swarmnet.after";
+    AcknowledgedFindings: 32, V0_4, Managers, false, "acknowledged findings of swarmnet status";
 }
 
 #[cfg(test)]
@@ -121,7 +135,8 @@ mod tests {
         let page = format!(
             "# Features by release\n\n\
             <!-- Generated by `make reference` from model/src/feature.rs. -->\n\n\
-            During [an upgrade](../install.md#upgrade), a feature is rejected until these nodes support it.\n\n\
+            During [an upgrade](../install.md#upgrade), a feature is rejected until these nodes support it.\n\
+            Three releases are called 0.3.0, so the table has the full version of their packages.\n\n\
             | feature | needs | blocks a downgrade |\n|---|---|---|\n{rows}"
         );
         expect_test::expect_file!["../../docs/reference/features.md"].assert_eq(&page);

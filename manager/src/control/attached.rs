@@ -224,10 +224,12 @@ fn attachment(
 /// Returns the reason why a node cannot take part in a network.
 fn blocker(node: &Node, network: &Network) -> Option<String> {
     if network.subnet.ipv6.is_some() && !node.supports(Feature::Ipv6Networks) {
-        return Some("swarmnet on this node is too old for IPv6".to_owned());
+        let advice = Feature::Ipv6Networks.upgrade_advice("it");
+        return Some(format!("swarmnet on this node is too old for IPv6: {advice}"));
     }
     if network.spec.labels.options().isolate.is_some() && !node.supports(Feature::NetworkPolicy) {
-        return Some("swarmnet on this node is too old for network policy: upgrade it".to_owned());
+        let advice = Feature::NetworkPolicy.upgrade_advice("it");
+        return Some(format!("swarmnet on this node is too old for network policy: {advice}"));
     }
     let reason = node.encryption_blocker().filter(|_| network.encrypted)?;
     Some(format!("this node cannot encrypt: {reason}"))

@@ -134,9 +134,11 @@ fn encryption_waits_until_every_server_is_new_enough() {
     with_option(ENCRYPTED_OPTION, "")(&mut spec);
     let refusal = |nodes| create(&World::given(nodes).tables, &spec, START, &mut || 1).err();
     for old in ["node a\nnode b version=0.1.0", "node b down manager version=0.1.0"] {
-        let text = "encrypted networks need a newer swarmnet on every node: upgrade b";
+        let text = "encrypted networks need swarmnet 0.2 or later on every node: upgrade b";
         assert_eq!(refusal(old).unwrap().message, text);
     }
+    let two_old = refusal("node a version=0.1.0\nnode b version=0.1.0\nnode c").unwrap();
+    assert!(two_old.message.ends_with("upgrade a, b"), "{two_old:?}");
     assert_eq!(refusal("node a\nnode b down version=0.1.0"), None);
 }
 
@@ -296,7 +298,7 @@ fn ipv6_needs_its_mtu_and_new_servers() {
         let tables = World::given("node b version=0.1.0").tables;
         create(&tables, spec, START, &mut || 1).err().unwrap().message
     };
-    let old = "networks with IPv6 need a newer swarmnet on every node: upgrade b";
+    let old = "networks with IPv6 need swarmnet 0.2 or later on every node: upgrade b";
     assert_eq!(refusal(&spec), old);
     with_option(MTU_OPTION, "1329")(&mut spec);
     assert_eq!(refusal(&spec), format!("{MTU_OPTION}: IPv6 needs at least 1330"));

@@ -144,8 +144,9 @@ fn check_nodes(
             .get(node)
             .filter(|node| !node.supports(Feature::NetworkPolicy))?
             .hostname();
+        let advice = Feature::NetworkPolicy.upgrade_advice(host);
         Some(format!(
-            "{name} runs on {host}, whose swarmnet is too old for network policy: upgrade {host}"
+            "{name} runs on {host}, whose swarmnet is too old for network policy: {advice}"
         ))
     };
     places

@@ -4,6 +4,7 @@ use crate::cluster::tables::Tables;
 use crate::compat::level_of_version;
 use crate::error::{CallError, Code};
 use crate::feature::{Feature, FeatureRow, Scope};
+use crate::name::short_list;
 use crate::network::encryption::NodeEncryption;
 use crate::node::{Node, NodeState};
 
@@ -50,19 +51,22 @@ impl Tables {
     /// Checks that all nodes in the scope of a feature have the feature.
     ///
     /// # Errors
-    /// `FailedPrecondition`, with a node to upgrade.
+    /// `FailedPrecondition`, with the nodes to upgrade and the version that they need.
     pub fn require(&self, feature: Feature) -> Result<(), CallError> {
-        let FeatureRow { title, scope, .. } = feature.row();
+        let FeatureRow { title, scope, release, .. } = feature.row();
         let with_workers = scope == Scope::AllNodes;
         let counts = |node: &Node| {
             node.manager.is_some() || with_workers && node.status.state != NodeState::Down
         };
-        let Some(old) = self.nodes.values().find(|node| counts(node) && !node.supports(feature))
-        else {
+        let outdated = self.nodes.values().filter(|node| counts(node) && !node.supports(feature));
+        let outdated_hosts: Vec<_> = outdated.map(|node| node.hostname()).collect();
+        if outdated_hosts.is_empty() {
             return Ok(());
-        };
-        let (role, host) = (if with_workers { "node" } else { "manager" }, old.hostname());
-        let message = format!("{title} need a newer swarmnet on every {role}: upgrade {host}");
+        }
+        let role = if with_workers { "node" } else { "manager" };
+        let hosts = short_list(outdated_hosts);
+        let message =
+            format!("{title} need swarmnet {release} or later on every {role}: upgrade {hosts}");
         Err(CallError::manager(Code::FailedPrecondition, message))
     }
 }

@@ -23,8 +23,9 @@ pub(super) fn check(app: &App, node: &Node) -> Result<(), ApiError> {
             "the task is on {host}, and this node's option remote-containers is false"
         )))
     } else if !node.supports(Feature::TaskStreams) {
+        let advice = Feature::TaskStreams.upgrade_advice("it");
         Err(ApiError::bad_request(format!(
-            "the task is on {host}, whose swarmnet is too old for this: upgrade it"
+            "the task is on {host}, whose swarmnet is too old for this: {advice}"
         )))
     } else {
         Ok(())
