@@ -36,8 +36,8 @@ pub(crate) enum DebugView {
     Verify(DaemonQuery),
     /// Trace a connection across nodes and show where it fails
     ///
-    /// FROM is a task (`web.1`), a service, a node, an address, or `outside`. Nothing is sent.
-    /// Exits with 1 if the connection would fail.
+    /// FROM is a task (`web.1`), a service, a node, an address, or `outside`. No connection is opened,
+    /// but an external name causes a real DNS query. Exits with 1 if the connection would fail.
     #[command(
         after_help = "Example:\n  swarmnet debug trace web db:5432\n  swarmnet debug trace outside node01:30000"
     )]
