@@ -113,6 +113,20 @@ mod tests {
         assert_eq!(file("192.0.2.0/255.255.255.0\n::ffff:192.0.2.0/120"), "192.0.2.0/24 ");
     }
 
+    /// An accepted list is accepted again in the form in which we print it, with the same prefixes.
+    #[test]
+    fn fuzz_block_lists() {
+        let seeds = swarmnet_fuzz::literals(include_str!("block_list.rs"));
+        swarmnet_fuzz::run_on_text(seeds, |text| {
+            let as_arguments = read(text, Source::Arguments);
+            let Ok(prefixes) = read(text, Source::File) else { return false };
+            assert_eq!(as_arguments.as_ref(), Ok(&prefixes));
+            let printed: String = prefixes.iter().map(|prefix| format!("{prefix}\n")).collect();
+            assert_eq!(read(&printed, Source::File), Ok(prefixes));
+            true
+        });
+    }
+
     #[test]
     fn netmasks_and_ranges_are_refused_with_their_line() {
         for rest in [

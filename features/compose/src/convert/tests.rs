@@ -245,3 +245,45 @@ fn a_service_with_a_dot_keeps_its_name_as_an_alias() {
     let refusals = converted(services, &here()).report.refusals;
     assert!(refusals[0].starts_with("services.laravel.test: rename it"), "{refusals:?}");
 }
+
+/// The input is the output of `docker compose config`, whose keys differ between versions of Compose.
+#[test]
+fn fuzz_compose_conversion() {
+    let seed = json!({
+        "name": "shop",
+        "services": {
+            "web": {
+                "build": {"context": "/shop"},
+                "depends_on": {"db": {"condition": "service_healthy"}},
+                "restart": "on-failure:3",
+                "cpus": 0.5,
+                "mem_limit": "1048576",
+                "devices": [{"source": "/dev/a", "target": "/dev/b", "permissions": "r"}],
+                "environment": {"NAME": "{{name}}", "UNSET": null},
+                "labels": {"traefik.enable": "true"},
+                "networks": {"back": {"aliases": ["front"], "ipv4_address": "10.9.0.5"}},
+                "ports": [{"host_ip": "127.0.0.1", "published": "81-83", "target": 80}],
+                "secrets": [{"source": "key", "mode": "0440"}],
+                "volumes": [{"type": "bind", "source": "/shop/site", "target": "/site"}],
+            },
+            "db": {
+                "image": "postgres",
+                "deploy": {"replicas": 1, "placement": {"constraints": ["node.role==manager"]}},
+                "healthcheck": {"test": ["CMD", "true"], "interval": "1m30s", "retries": 3},
+                "volumes": [volume("a"), {"type": "volume", "target": "/cache"}],
+            },
+        },
+        "networks": {"back": {"internal": true, "ipam": {"config": [{"subnet": "10.9.0.0/24"}]}}},
+        "secrets": {"key": {"name": "shop_key", "environment": "KEY"}},
+        "volumes": {"a": {"name": "shop_a"}},
+    });
+    swarmnet_fuzz::run([seed.to_string()], |input| {
+        let Ok(project) = serde_json::from_slice::<Value>(input) else { return false };
+        let conversion = convert(project, &here());
+        if !conversion.report.refusals.is_empty() {
+            return false;
+        }
+        assert!(stack_file(conversion.stack).contains("services:"));
+        true
+    });
+}

@@ -12,6 +12,8 @@ use super::handle::Handle;
 use super::import::{ImportOptions, extract};
 use super::tests::{directories, tree};
 
+const SEED_HOLE_BYTES: u64 = 100_000;
+
 pub(super) fn fill(root: &Path) {
     let long = root.join("n".repeat(200));
     fs::create_dir(&long).unwrap();
@@ -93,4 +95,36 @@ fn an_import_changes_nothing_outside_the_volume() {
         assert!(import(target.path(), &archive).is_err(), "{directory}");
         assert_eq!(tree(outside.path()), before);
     }
+}
+
+/// An archive changes nothing beside its volume, and the export of its result can be imported.
+#[test]
+fn fuzz_tar_import() {
+    let [source] = directories();
+    fs::create_dir(source.path().join("directory")).unwrap();
+    fs::write(source.path().join("file"), "text").unwrap();
+    fs::File::create(source.path().join("holes")).unwrap().set_len(SEED_HOLE_BYTES).unwrap();
+    fs::hard_link(source.path().join("file"), source.path().join("same")).unwrap();
+    symlink("../neighbour", source.path().join("link")).unwrap();
+    xattr::set(source.path().join("file"), "user.note", b"text").unwrap();
+    let seeds = [
+        exported(source.path()),
+        tar(source.path(), &["-cSb1", "."]),
+        tar(source.path(), &["-cSb1", "--xattrs", "."]),
+        tar(source.path(), &["-czb1", "."]),
+    ];
+    swarmnet_fuzz::run(seeds, |archive| {
+        let [parent, copy] = directories();
+        let volume = parent.path().join("volume");
+        let neighbour = parent.path().join("neighbour");
+        fs::create_dir(&volume).unwrap();
+        fs::create_dir(&neighbour).unwrap();
+        let is_accepted = import(&volume, archive).is_ok();
+        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(&neighbour).unwrap().count(), 0);
+        if is_accepted {
+            import(copy.path(), &exported(&volume)).unwrap();
+        }
+        is_accepted
+    });
 }
