@@ -118,7 +118,7 @@ test-setup: ## swarmnet setup and install.sh on three hosts with systemd and ssh
 	@vagrant/two-releases.sh $(or $(PROFILE),release)
 	@$(SUDO) vagrant/test.sh containers setup
 
-bench: build ## our path and its peer in one run, interleaved (writes docs/performance.md; TABLES="idle dns")
+bench: build ## our path and its peer in one run, interleaved (writes docs/reference/performance.md; TABLES="idle dns")
 	@$(INSTALL) bench kernels emulated-lab
 	@tests/build-previous.sh release
 	$(CARGO) build --profile dist --package swarmnet
@@ -137,7 +137,7 @@ screenshot: build ## the picture of the web UI in README.md, from a lab with a s
 	@$(INSTALL) screenshot
 	$(TEST) --test cluster -- screenshot
 
-reference: ## write docs/reference from the code, and the figures of docs/performance.md from their data
+reference: ## write docs/reference from the code, and the figures of docs/reference/performance.md from their data
 	@UPDATE_EXPECT=1 tests/run.sh unit "" the_reference_has
 
 lint:

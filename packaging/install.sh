@@ -136,9 +136,9 @@ unpack() {
 }
 
 check_host() {
-    [ -d /run/systemd/system ] || fail "systemd is not running; see \"Without systemd\" in docs/install.md"
+    [ -d /run/systemd/system ] || fail "systemd is not running; see \"Without systemd\" in docs/reference/installation.md"
     [ ! -e /etc/systemd/system/swarmnet.service ] ||
-        fail "/etc/systemd/system/swarmnet.service would hide the new unit; docs/install.md explains how to remove it"
+        fail "/etc/systemd/system/swarmnet.service would hide the new unit; docs/reference/installation.md explains how to remove it"
     [ "$format" != tar ] || { has nft && has iptables; } || fail "install nftables and iptables first"
     "$work/root/usr/bin/swarmnet" version >/dev/null ||
         fail "swarmnet does not start here; it needs glibc 2.34, and a TMPDIR without noexec"

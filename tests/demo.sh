@@ -106,8 +106,8 @@ END
 
 The cluster is removed. What to try next:
   keep it up for your own commands:  make demo KEEP=1
-  follow the tutorial:               docs/tutorial.md
-  install swarmnet on your hosts:    docs/guides/install.md
+  follow the tutorial:               docs/getting-started/tutorial.md
+  install swarmnet on your hosts:    docs/getting-started/install.md
 END
     fi
     exit "$status"

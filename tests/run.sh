@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a tier of tests, or single tests, and keeps a report in target/test-report. docs/developing.md has the tiers.
+# Runs a tier of tests, or single tests, and keeps a report in target/test-report. docs/contributing/developing.md has the tiers.
 # usage, from make: tests/run.sh lint | check | gate | full [AREA] | matrix [AREA]
 #                                | unit CRATE [NAME…] | packets [NAME…] | case NAME… | mesh
 # shellcheck disable=SC2119,SC2120,SC2317,SC2329 # `stage` calls functions by their names

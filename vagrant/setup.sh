@@ -70,7 +70,7 @@ run_setup_block() { # release, commands of a guide
 fresh_hosts_become_a_swarm() {
     title "three fresh hosts become a swarm, as the guide says"
     local began=$SECONDS commands
-    run_setup_block "$OLD" "$(block docs/guides/install.md "tar -xzf swarmnet_")"
+    run_setup_block "$OLD" "$(block docs/getting-started/install.md "tar -xzf swarmnet_")"
     echo "swarmnet setup took $((SECONDS - began)) s"
     [ $((SECONDS - began)) -lt 60 ] || fail "it must take less than a minute"
     three_ready

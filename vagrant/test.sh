@@ -335,7 +335,7 @@ on node01 sed -i '$d' /etc/swarmnet/swarmnet.toml
 wait_for "docker commands reach swarmnet again" reaches_swarmnet node01
 
 printf '\n== ufw lets the servers reach each other, as the documentation says\n'
-open_ports=$(block docs/firewall.md "ufw allow proto tcp from 10.0.0.0/24 to any port 2377")
+open_ports=$(block docs/concepts/firewall.md "ufw allow proto tcp from 10.0.0.0/24 to any port 2377")
 for host in master node01; do # node02 is to be as before: ufw leaves its chains
     reads "$host" "${open_ports//10.0.0./10.20.20.}"
     on "$host" ufw allow from 10.20.20.1 # this test comes from there, by ssh
@@ -372,10 +372,10 @@ is_as_before node02
 
 printf '\n== it is installed again, and leaves the engine its socket\n'
 on node02 cp /tmp/swarmnet.deb /tmp/swarmnet_1.deb
-reads node02 "$(block docs/install.md "echo 'swarmnet swarmnet/docker-socket boolean false' | debconf-set-selections")"
+reads node02 "$(block docs/reference/installation.md "echo 'swarmnet swarmnet/docker-socket boolean false' | debconf-set-selections")"
 wait_for "docker commands reach the engine" reaches_engine node02
 reads node02 "$(block docs/guides/upgrade.md "apt install ./swarmnet_*.deb")"
-reads node02 "$(block docs/install.md "swarmnet docker-socket take")"
+reads node02 "$(block docs/reference/installation.md "swarmnet docker-socket take")"
 wait_for "docker commands reach the engine" reaches_engine node02
 on node02 apt-get purge --yes swarmnet
 
@@ -383,18 +383,18 @@ printf '\n== it is installed without a package, and removed\n'
 by_hand() {
     dpkg-deb --fsys-tarfile "$PACKAGE" | on node02 tar --extract --directory / ./usr/bin/swarmnet
     tar --directory packaging/systemd --create . | on node02 tar --extract --no-same-owner --directory /etc/systemd/system
-    reads node02 "$(block docs/install.md "systemctl daemon-reload")"
-    reads node02 "$(block docs/install.md "systemctl status swarmnet")" | grep 'swarmnet:'
+    reads node02 "$(block docs/reference/installation.md "systemctl daemon-reload")"
+    reads node02 "$(block docs/reference/installation.md "systemctl status swarmnet")" | grep 'swarmnet:'
 }
 by_hand
 on node02 docker swarm init --advertise-addr 10.20.20.120 >/dev/null
-reads node02 "$(block docs/install.md "docker swarm leave --force")"
+reads node02 "$(block docs/reference/installation.md "docker swarm leave --force")"
 wait_for "docker commands reach the engine" reaches_engine node02
-reads node02 "$(block docs/install.md "systemctl disable --now swarmnet.service swarmnet.socket swarmnet-plugin.socket")"
+reads node02 "$(block docs/reference/installation.md "systemctl disable --now swarmnet.service swarmnet.socket swarmnet-plugin.socket")"
 is_as_before node02
 by_hand
 reads node02 "apt install ./swarmnet_1.deb"
-reads node02 "$(block docs/install.md "rm -f /etc/systemd/system/swarmnet*")"
+reads node02 "$(block docs/reference/installation.md "rm -f /etc/systemd/system/swarmnet*")"
 wait_for "docker commands reach swarmnet" reaches_swarmnet node02
 on node02 apt-get purge --yes swarmnet
 on node02 rm /tmp/swarmnet_1.deb

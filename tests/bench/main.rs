@@ -5,7 +5,7 @@
 //! shared machine. Nothing is asserted on time; a table fails only if something does not answer, or a round is broken.
 //!
 //! A word on the command line selects a table of [`ROWS`]. On a quiet machine, the results go into
-//! `docs/performance.tsv`, from which the page and the chart are made. `WAIT=0` does not wait for a quiet machine,
+//! `docs/reference/performance.tsv`, from which the page and the chart are made. `WAIT=0` does not wait for a quiet machine,
 //! `KEEP=1` leaves the lab up. Needs root.
 #![expect(clippy::unwrap_used, reason = "a program for developers: a wrong step ends it")]
 

@@ -1,4 +1,4 @@
-//! The commands of `docs/guides`. The guides for HTTPS, a migration and a node's replacement run in the cases
+//! The commands of `docs/getting-started` and `docs/guides`. The guides for HTTPS, a migration and a node's replacement run in the cases
 //! of those subjects; `tests/tidy` checks that no block is left out.
 
 use swarmnet_tests::harness::engine::Engine;
@@ -26,8 +26,8 @@ fn compare_setup(administrator: &Administrator, page: &str) {
 pub(crate) fn install_upgrade_and_uninstall(engine: Engine) {
     let lab = &Lab::on_engine(engine, "guides", &[]);
     let administrator = &Administrator::new(lab);
-    compare_setup(administrator, "docs/guides/install.md");
-    console::follow(lab, "docs/guides/install.md");
+    compare_setup(administrator, "docs/getting-started/install.md");
+    console::follow(lab, "docs/getting-started/install.md");
     administrator.types(OFFER_UPGRADE, true);
     compare_setup(administrator, "docs/guides/upgrade.md");
     console::follow(lab, "docs/guides/upgrade.md");
@@ -41,7 +41,7 @@ pub(crate) fn deploy_a_compose_project(lab: &Lab) {
     const COMPOSE_PLUGIN: &str = "DOCKER_CONFIG=/run/cli";
     Project::new(lab);
     let directory = tempfile::tempdir().unwrap();
-    console::follow_in(lab, "docs/guides/compose.md", directory.path(), COMPOSE_PLUGIN);
+    console::follow_in(lab, "docs/guides/deploy-compose.md", directory.path(), COMPOSE_PLUGIN);
     lab.remove_all_services();
     console::follow_in(lab, "README.md", directory.path(), COMPOSE_PLUGIN);
 }

@@ -8,17 +8,17 @@ use crate::lab::{HOSTS, Lab, assert_contains, binaries, wait_for};
 
 const PAGES: &[(&str, &str)] = &[
     ("README.md", include_str!("../../README.md")),
-    ("docs/install.md", include_str!("../../docs/install.md")),
-    ("docs/compose.md", include_str!("../../docs/compose.md")),
-    ("docs/dns.md", include_str!("../../docs/dns.md")),
-    ("docs/ipv6.md", include_str!("../../docs/ipv6.md")),
-    ("docs/ports.md", include_str!("../../docs/ports.md")),
-    ("docs/security.md", include_str!("../../docs/security.md")),
-    ("docs/moving.md", include_str!("../../docs/moving.md")),
-    ("docs/networking.md", include_str!("../../docs/networking.md")),
-    ("docs/operations.md", include_str!("../../docs/operations.md")),
-    ("docs/services.md", include_str!("../../docs/services.md")),
-    ("docs/status.md", include_str!("../../docs/status.md")),
+    ("docs/reference/installation.md", include_str!("../../docs/reference/installation.md")),
+    ("docs/concepts/compose.md", include_str!("../../docs/concepts/compose.md")),
+    ("docs/concepts/dns.md", include_str!("../../docs/concepts/dns.md")),
+    ("docs/concepts/ipv6.md", include_str!("../../docs/concepts/ipv6.md")),
+    ("docs/concepts/ports.md", include_str!("../../docs/concepts/ports.md")),
+    ("docs/concepts/security.md", include_str!("../../docs/concepts/security.md")),
+    ("docs/reference/migration.md", include_str!("../../docs/reference/migration.md")),
+    ("docs/concepts/networking.md", include_str!("../../docs/concepts/networking.md")),
+    ("docs/concepts/operations.md", include_str!("../../docs/concepts/operations.md")),
+    ("docs/concepts/services.md", include_str!("../../docs/concepts/services.md")),
+    ("docs/reference/status.md", include_str!("../../docs/reference/status.md")),
 ];
 const ON_WHOLE_MACHINES: &str =
     concat!(include_str!("../../vagrant/test.sh"), include_str!("../../vagrant/setup.sh"));
@@ -107,13 +107,13 @@ pub(crate) fn commands_work(lab: &Lab) {
     let folder = folder.path().display().to_string();
     let reader = Reader { lab, folder, done: RefCell::default() };
 
-    let told = reader.types("master", "docs/install.md", "docker swarm init");
+    let told = reader.types("master", "docs/reference/installation.md", "docker swarm init");
     let join = told.lines().find(|line| line.contains("docker swarm join --token")).expect(&told);
     for host in &HOSTS[1..] {
         assert!(lab.sh(host, join).ok());
     }
     wait_for("three ready nodes", || lab.ready_nodes() == HOSTS.len());
-    reader.types("node01", "docs/status.md", "swarmnet debug verify");
+    reader.types("node01", "docs/reference/status.md", "swarmnet debug verify");
     types_about_connections(&reader);
     types_about_services(&reader);
     types_about_networks(&reader);
@@ -122,7 +122,7 @@ pub(crate) fn commands_work(lab: &Lab) {
 }
 
 fn types_about_connections(reader: &Reader<'_>) {
-    let (lab, page) = (reader.lab, "docs/status.md");
+    let (lab, page) = (reader.lab, "docs/reference/status.md");
     lab.docker("network create --driver overlay shop");
     lab.create("--name db --network shop alpine httpd -f -p 5432");
     lab.create("--name web --network shop nginx");
@@ -140,19 +140,19 @@ fn types_about_services(reader: &Reader<'_>) {
     reader.lab.create("--name web nginx");
     // No terminal here.
     let ends = |block: String| block.replace("exec -it web.1 sh", "exec web.1 true");
-    reader.types_as("master", "docs/operations.md", "docker exec -it web.1 sh", ends);
-    reader.types("master", "docs/services.md", "docker service update --label-add");
-    reader.types("master", "docs/ports.md", "docker service update --label-add");
-    reader.types("master", "docs/services.md", "docker stack deploy");
+    reader.types_as("master", "docs/concepts/operations.md", "docker exec -it web.1 sh", ends);
+    reader.types("master", "docs/concepts/services.md", "docker service update --label-add");
+    reader.types("master", "docs/concepts/ports.md", "docker service update --label-add");
+    reader.types("master", "docs/concepts/services.md", "docker stack deploy");
     reader.lab.docker("stack rm shop");
     reader.lab.docker("tag nginx shop-web:7");
-    reader.types("master", "docs/services.md", "swarmnet image push");
+    reader.types("master", "docs/concepts/services.md", "swarmnet image push");
     let there = |block: String| block + "docker node ls";
-    reader.types_as("master", "docs/install.md", "export DOCKER_HOST=", there);
+    reader.types_as("master", "docs/reference/installation.md", "export DOCKER_HOST=", there);
 }
 
 fn types_about_networks(reader: &Reader<'_>) {
-    let (lab, page) = (reader.lab, "docs/networking.md");
+    let (lab, page) = (reader.lab, "docs/concepts/networking.md");
     let container = reader.types("master", page, "docker network create --driver overlay");
     let container = container.lines().last().unwrap();
     lab.docker(&format!("rm --force {container}"));
@@ -171,7 +171,7 @@ fn types_about_networks(reader: &Reader<'_>) {
 }
 
 fn types_about_managers(reader: &Reader<'_>) {
-    let (lab, page) = (reader.lab, "docs/operations.md");
+    let (lab, page) = (reader.lab, "docs/concepts/operations.md");
     assert_contains(&reader.types("master", page, "docker swarm update --autolock"), "SWMKEY-");
     lab.docker("swarm update --autolock=false");
     reader.types("master", page, "docker swarm ca --rotate");
@@ -180,7 +180,7 @@ fn types_about_managers(reader: &Reader<'_>) {
     let program = binaries().join("swarmnet").display().to_string();
     let told = lab.ok("master", &[&program, "backup", &file]);
     let key = told.split_whitespace().find(|word| word.starts_with("SWNKEY-")).expect(&told);
-    reader.types("master", "docs/install.md", "docker swarm leave --force");
+    reader.types("master", "docs/reference/installation.md", "docker swarm leave --force");
     reader.types_as("master", page, "swarmnet restore", |block| {
         format!("echo {key} | {}", block.replace("/root/swarm.backup", &file))
     });

@@ -12,19 +12,19 @@ pub(crate) fn shows_what_its_commands_print(lab: &Lab) {
     }
     lab.lab_ok(&["mysql"]);
     lab.lab_ok(&[&["volume-plugin"], &HOSTS[..]].concat());
-    console::follow(lab, "docs/tutorial.md");
+    console::follow(lab, "docs/getting-started/tutorial.md");
     wait_for("no container of a task", || {
         HOSTS.iter().all(|host| lab.task_containers(host).is_empty())
     });
 }
 
 pub(crate) fn floating_page_works(lab: &Lab) {
-    console::follow(lab, "docs/floating.md");
+    console::follow(lab, "docs/concepts/floating.md");
     lab.docker("node update --label-rm edge node02");
 }
 
 pub(crate) fn capture_page_works(lab: &Lab) {
-    console::follow(lab, "docs/capture.md");
+    console::follow(lab, "docs/concepts/capture.md");
 }
 
 pub(crate) fn examples_work(engine: Engine) {

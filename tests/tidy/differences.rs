@@ -13,7 +13,7 @@ fn the_manual_has_the_listed_differences() {
     let rows: Vec<&str> = list.lines().filter(|line| line.starts_with("| ")).collect();
     let table = format!("|---|\n{}\n\n", rows.join("\n"));
     assert!(
-        read("docs/compared-with-docker.md").contains(&table),
+        read("docs/reference/compared-with-docker.md").contains(&table),
         "the page needs these rows:\n{table}"
     );
 }

@@ -16,7 +16,11 @@ const WORDS: [(&str, &str); 7] = [
     ("jobs by the clock", "cron jobs"),
     ("mend", "fix"),
 ];
-const NOT_IN_THE_INDEX: [&str; 3] = ["README.md", "developing.md", "test-coverage.md"];
+/// One directory for each section of the index.
+const SECTIONS: [&str; 4] =
+    ["docs/getting-started", "docs/guides", "docs/concepts", "docs/reference"];
+/// Its only `sh` block starts the lab, which the case of the tutorial does by itself.
+const TUTORIAL: &str = "docs/getting-started/tutorial.md";
 
 fn pages(folders: &[&str]) -> Vec<(PathBuf, String)> {
     let paths = folders
@@ -25,6 +29,11 @@ fn pages(folders: &[&str]) -> Vec<(PathBuf, String)> {
         .map(|it| it.unwrap().path());
     let pages = paths.filter(|path| path.extension().is_some_and(|it| it == "md"));
     pages.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
+}
+
+/// Returns the pages in `docs`, and those in further directories.
+fn manual_and(folders: &[&str]) -> Vec<(PathBuf, String)> {
+    pages(&[&SECTIONS[..], &["docs", "docs/contributing"], folders].concat())
 }
 
 fn has_heading(page: &str, anchor: &str) -> bool {
@@ -37,16 +46,7 @@ fn has_heading(page: &str, anchor: &str) -> bool {
 #[test]
 fn links_lead_to_files_and_headings() {
     let mut offences = BTreeSet::new();
-    for (path, text) in pages(&[
-        "",
-        "docs",
-        "docs/guides",
-        "docs/reference",
-        "examples",
-        "ebpf/bpf",
-        "tests/lab",
-        "vagrant",
-    ]) {
+    for (path, text) in manual_and(&["", "examples", "ebpf/bpf", "tests/lab", "vagrant"]) {
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.contains("://")) {
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -64,7 +64,7 @@ fn links_lead_to_files_and_headings() {
 #[test]
 fn the_manual_uses_dockers_words() {
     let mut offences = BTreeSet::new();
-    for (path, text) in pages(&["", "docs", "docs/guides", "docs/reference", "examples"]) {
+    for (path, text) in manual_and(&["", "examples"]) {
         let text = text.to_lowercase().replace(['\n', '['], " ");
         let found = WORDS.iter().filter(|(word, _)| text.contains(&format!(" {word}")));
         offences.extend(
@@ -78,12 +78,21 @@ fn the_manual_uses_dockers_words() {
 fn the_index_links_to_every_page_for_users() {
     let docs = root().join("docs");
     let index = fs::read_to_string(docs.join("README.md")).unwrap();
-    let missing = pages(&["docs", "docs/guides", "docs/reference"])
+    let missing = pages(&[&SECTIONS[..], &["docs"]].concat())
         .into_iter()
         .map(|(path, _)| path.strip_prefix(&docs).unwrap().display().to_string())
-        .filter(|page| !NOT_IN_THE_INDEX.contains(&page.as_str()))
-        .filter(|page| !index.contains(&format!("]({page})")));
+        .filter(|page| page != "README.md" && !index.contains(&format!("]({page})")));
     assert_none("pages that docs/README.md lacks", &missing.collect());
+}
+
+#[test]
+fn no_two_pages_share_a_name() {
+    let mut names = BTreeSet::new();
+    let repeated = manual_and(&[])
+        .into_iter()
+        .filter(|(path, _)| !names.insert(path.file_name().unwrap().to_owned()))
+        .map(|(path, _)| path.display().to_string());
+    assert_none("pages with the name of another page", &repeated.collect());
 }
 
 /// Returns the language and the content of each code block.
@@ -115,7 +124,7 @@ fn a_test_runs_every_block_of_the_guides() {
         .filter_map(|(path, text)| path.starts_with("tests/cluster/").then_some(text))
         .collect();
     let mut offences = BTreeSet::new();
-    for (path, text) in pages(&["docs/guides"]) {
+    for (path, text) in pages(&["docs/getting-started", "docs/guides"]) {
         let page = path.strip_prefix(root()).unwrap().display().to_string();
         let is_passed_to = |function: &str| {
             cases.lines().any(|line| line.trim().starts_with(function) && line.contains(&page))
@@ -124,7 +133,9 @@ fn a_test_runs_every_block_of_the_guides() {
             let runs = match language.split(' ').collect::<Vec<_>>()[..] {
                 ["console"] | ["yaml", _] => is_passed_to("console::follow"),
                 ["text"] => is_passed_to("compare_setup"),
-                ["sh"] => scripted.contains(&(page.clone(), content.to_owned())),
+                ["sh"] => {
+                    page == TUTORIAL || scripted.contains(&(page.clone(), content.to_owned()))
+                }
                 _ => false,
             };
             if !runs {
@@ -137,7 +148,7 @@ fn a_test_runs_every_block_of_the_guides() {
 
 #[test]
 fn the_trust_model_has_a_row_for_each_grpc_method() {
-    let manual = fs::read_to_string(root().join("docs/security.md")).unwrap();
+    let manual = fs::read_to_string(root().join("docs/concepts/security.md")).unwrap();
     let mut methods = BTreeSet::new();
     for file in fs::read_dir(root().join("proto/swarmnet/v1")).unwrap() {
         let definition = fs::read_to_string(file.unwrap().path()).unwrap();
@@ -153,5 +164,5 @@ fn the_trust_model_has_a_row_for_each_grpc_method() {
     assert!(!methods.is_empty());
     methods
         .retain(|method| !manual.lines().any(|row| row.starts_with('|') && row.contains(method)));
-    assert_none("methods that the table in docs/security.md lacks", &methods);
+    assert_none("methods that the table in docs/concepts/security.md lacks", &methods);
 }

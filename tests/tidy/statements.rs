@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 const STATEMENTS: &str = include_str!("docker_statements.txt");
-const PAGE: &str = include_str!("../../docs/test-coverage.md");
+const PAGE: &str = include_str!("../../docs/contributing/test-coverage.md");
 /// In the order of the page's columns.
 const VERDICTS: [&str; 4] = ["holds", "better", "differs", "missing"];
 
@@ -102,7 +102,7 @@ fn the_page_has_the_counts_of_the_statements() {
         format!("| {subject} | {} |", counts.join(" | "))
     });
     let table = rows.collect::<Vec<_>>().join("\n");
-    assert!(PAGE.contains(&table), "docs/test-coverage.md needs these rows:\n{table}");
+    assert!(PAGE.contains(&table), "docs/contributing/test-coverage.md needs these rows:\n{table}");
 }
 
 #[test]

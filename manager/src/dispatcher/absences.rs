@@ -1,7 +1,7 @@
 //! Nodes without a session: since when, why, and whether their BPF programs still answer.
 //!
 //! A silent node leads to three decisions. Each waits longer than the one before, because a mistake costs more;
-//! `docs/operations.md` lists the times.
+//! `docs/concepts/operations.md` lists the times.
 //!
 //! - New clients go elsewhere when the node's programs answer no probe (`ebpf/bpf/lib/node_health.h`). Names and slots
 //!   change when the leader also misses its heartbeats.

@@ -58,84 +58,84 @@ macro_rules! options {
 labels! {
     ADDRESS: FixedAddress = "swarmnet.address.", value::fixed_address, keyword,
         |it| Some(if *it == FixedAddress::Keep { SlotAddresses } else { ContainerOptions }),
-        ["10.0.95.200", "fixed VIP or task address on this network; with `keep`, each slot keeps its address", "services.md#sticky-sessions-and-fixed-addresses"];
+        ["10.0.95.200", "fixed VIP or task address on this network; with `keep`, each slot keeps its address", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
     AFTER: Vec<Dependency> = "swarmnet.after", after::dependencies, list, |entries| Some(after::feature(entries)),
-        ["migrate,db:healthy,queue:started", "tasks start after these services", "services.md#start-after-other-services"];
+        ["migrate,db:healthy,queue:started", "tasks start after these services", "concepts/services.md#start-after-other-services"];
     AFTER_TIMEOUT: Duration = "swarmnet.after.timeout", value::timeout, duration, |_| Some(ServiceLabels),
-        ["30m", "maximum wait for these services", "services.md#start-after-other-services"];
+        ["30m", "maximum wait for these services", "concepts/services.md#start-after-other-services"];
     API: () = "swarmnet.api", |text| value::one_of(text, [("read", ())]), keyword, |_| Some(TaskApi),
-        ["read", "tasks get a read-only Docker API, on any node", "task-api.md#a-read-only-api-for-tasks"];
+        ["read", "tasks get a read-only Docker API, on any node", "concepts/task-api.md#a-read-only-api-for-tasks"];
     DEVICES: Devices = "swarmnet.devices", Devices::parse, list,
         |it| Some(if it.cdi_names.is_empty() { ContainerOptions } else { DeviceRequests }),
-        ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "services.md#devices-gpus-privileges-shared-memory"];
+        ["/dev/ttyACM0,/dev/dri:rw", "as `docker run --device`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     FAILOVER_AFTER: Duration = "swarmnet.failover.after", value::failover_time, duration,
         |it| (*it > Duration::from_secs(2)).then_some(FailoverDelay),
-        ["2s", "time without heartbeats before a node's tasks are replaced", "operations.md#a-node-fails"];
+        ["2s", "time without heartbeats before a node's tasks are replaced", "concepts/operations.md#a-node-fails"];
     GPUS: GpuRequest = "swarmnet.gpus", GpuRequest::parse, list,
         |it| Some(if it.capabilities.is_empty() { ContainerOptions } else { DeviceRequests }),
-        ["all,capabilities=video", "as `docker run --gpus`", "services.md#devices-gpus-privileges-shared-memory"];
+        ["all,capabilities=video", "as `docker run --gpus`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     IMMUTABLE: bool = "swarmnet.immutable", |text| Ok(text == "true"), keyword, |_| None,
-        ["true", "rejects changes to the data", "services.md#secrets-and-configs"];
+        ["true", "rejects changes to the data", "concepts/services.md#secrets-and-configs"];
     ALLOW: Vec<Entry> = "swarmnet.policy.allow", policy::callers, policy::respell, |it| Some(policy::feature(it)),
-        ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "policy.md#labels"];
+        ["proxy,api:5432/tcp", "callers that may connect over overlay networks", "concepts/policy.md#labels"];
     EGRESS: Vec<Entry> = "swarmnet.policy.egress", policy::destinations, |text| list(&keyword(text)), |it| Some(policy::feature(it)),
-        ["10.1.0.0/16:5432,api.example.com:443", "external destinations that tasks may reach", "policy.md#labels"];
+        ["10.1.0.0/16:5432,api.example.com:443", "external destinations that tasks may reach", "concepts/policy.md#labels"];
     ISOLATE: Isolation = "swarmnet.policy.isolate", Isolation::parse, keyword, |_| Some(NetworkPolicy),
-        ["stacks", "isolates each stack or each service", "policy.md#labels"];
+        ["stacks", "isolates each stack or each service", "concepts/policy.md#labels"];
     MODE: Mode = "swarmnet.policy.mode", Mode::parse, keyword, |_| Some(NetworkPolicy),
-        ["audit", "counts violations without blocking them", "policy.md#labels"];
+        ["audit", "counts violations without blocking them", "concepts/policy.md#labels"];
     EGRESS_MODE: Mode = "swarmnet.policy.mode.egress", Mode::parse, keyword, |_| Some(PolicyNames),
-        ["audit", "the same, for egress only", "policy.md#labels"];
+        ["audit", "the same, for egress only", "concepts/policy.md#labels"];
     TRUSTED: Vec<Entry> = "swarmnet.policy.trusted", policy::callers, policy::respell, |it| Some(policy::feature(it)),
-        ["traefik", "callers allowed to reach the whole network", "policy.md#labels"];
+        ["traefik", "callers allowed to reach the whole network", "concepts/policy.md#labels"];
     PRIVILEGED: bool = "swarmnet.privileged", value::switch, keyword, |_| Some(ContainerOptions),
-        ["true", "as `docker run --privileged`", "services.md#devices-gpus-privileges-shared-memory"];
+        ["true", "as `docker run --privileged`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     PUBLISH_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address", value::prefixes, list,
         |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
-        ["10.20.0.0/16", "node addresses that serve published ports", "ports.md#who-may-reach-a-published-port"];
+        ["10.20.0.0/16", "node addresses that serve published ports", "concepts/ports.md#who-may-reach-a-published-port"];
     PORT_ADDRESS: Vec<IpNetwork> = "swarmnet.publish.address.", value::prefixes, list, |_| Some(PortAddresses),
-        ["127.0.0.1", "the same, for one published port", "ports.md#addresses-for-one-port"];
+        ["127.0.0.1", "the same, for one published port", "concepts/ports.md#addresses-for-one-port"];
     PUBLISH_ALLOW: Vec<IpNetwork> = "swarmnet.publish.allow", value::prefixes, list,
         |it| it.iter().any(IpNetwork::is_ipv6).then_some(Ipv6AccessRules),
-        ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "ports.md#who-may-reach-a-published-port"];
+        ["10.0.0.0/8,2001:db8::/32", "clients that may reach published ports", "concepts/ports.md#who-may-reach-a-published-port"];
     PUBLISH_DENY: Vec<IpNetwork> = "swarmnet.publish.deny", value::prefixes, list, |_| Some(DenyLists),
-        ["192.0.2.0/24", "clients blocked from published ports", "bans.md#a-fixed-list-on-all-nodes"];
+        ["192.0.2.0/24", "clients blocked from published ports", "concepts/bans.md#a-fixed-list-on-all-nodes"];
     FLOATING: BTreeSet<IpAddr> = "swarmnet.publish.floating", value::floating_addresses, value::without_prefix_lengths,
         |_| Some(Floating),
-        ["10.20.20.200", "addresses for published ports that fail over between nodes", "floating.md#floating-addresses"];
+        ["10.20.20.200", "addresses for published ports that fail over between nodes", "concepts/floating.md#floating-addresses"];
     FLOATING_CONSTRAINTS: Vec<Constraint> = "swarmnet.publish.floating.constraints", value::constraints, |text| list(&joined_at(text, ["==", "!="])),
         |_| None,
-        ["node.labels.edge==true", "nodes that may hold these addresses", "floating.md#which-node-holds-the-address"];
+        ["node.labels.edge==true", "nodes that may hold these addresses", "concepts/floating.md#which-node-holds-the-address"];
     PUBLISH_PREFER: Locality = "swarmnet.publish.prefer", value::locality, value::respell_locality,
         |it| it.node_label().and(Some(Locality)),
-        ["local", "published ports prefer tasks on the same node, or in the same zone", "networking.md#locality"];
+        ["local", "published ports prefer tasks on the same node, or in the same zone", "concepts/networking.md#locality"];
     PUBLISH_STICKY: () = "swarmnet.publish.sticky", |text| value::one_of(text, [("client", ())]), keyword,
         |_| Some(ServiceLabels),
-        ["client", "sticky sessions by client address", "services.md#sticky-sessions-and-fixed-addresses"];
+        ["client", "sticky sessions by client address", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
     REBALANCE: bool = "swarmnet.rebalance", value::switch, keyword, |_| Some(ServiceLabels),
-        ["true", "moves tasks to less loaded nodes", "services.md#rebalancing"];
+        ["true", "moves tasks to less loaded nodes", "concepts/services.md#rebalancing"];
     SHARE_LOGINS: bool = "swarmnet.registry.share-logins", value::switch, keyword, |_| None,
-        ["true", "all services may use the newest login of a registry", "services.md#images"];
+        ["true", "all services may use the newest login of a registry", "concepts/services.md#images"];
     RESERVED_ADDRESSES: BTreeSet<Ipv4Addr> = "swarmnet.reserved-addresses", |text| value::ipv4_addresses(&list(text)), list, |_| None,
-        ["10.0.95.2,10.0.95.3", "addresses that automatic allocation skips", "services.md#sticky-sessions-and-fixed-addresses"];
+        ["10.0.95.2,10.0.95.3", "addresses that automatic allocation skips", "concepts/services.md#sticky-sessions-and-fixed-addresses"];
     SCHEDULE: Schedule = "swarmnet.schedule", Schedule::parse, Schedule::respell,
         |it| Some(if it.has_prefix() { SchedulePrefixes } else { ServiceLabels }),
-        ["0 3 * * *", "runs a job on a cron schedule", "services.md#cron-jobs"];
+        ["0 3 * * *", "runs a job on a cron schedule", "concepts/services.md#cron-jobs"];
     TIMEZONE: TimeZone = "swarmnet.schedule.timezone", schedule::zone, keyword, |_| Some(ServiceLabels),
-        ["Europe/Berlin", "time zone of the schedule", "services.md#cron-jobs"];
+        ["Europe/Berlin", "time zone of the schedule", "concepts/services.md#cron-jobs"];
     SECURITY_OPT: Vec<String> = "swarmnet.security-opt", container::security_options, list, |_| Some(SecurityOptions),
-        ["no-new-privileges,apparmor=unconfined", "as `docker run --security-opt`", "services.md#devices-gpus-privileges-shared-memory"];
+        ["no-new-privileges,apparmor=unconfined", "as `docker run --security-opt`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     SHM_SIZE: i64 = "swarmnet.shm-size", container::size, keyword, |_| Some(ContainerOptions),
-        ["1g", "as `docker run --shm-size`", "services.md#devices-gpus-privileges-shared-memory"];
+        ["1g", "as `docker run --shm-size`", "concepts/services.md#devices-gpus-privileges-shared-memory"];
     STATUS_IGNORE: BTreeSet<AlertCode> = "swarmnet.status.ignore", value::alert_codes, |text| list(&keyword(text)), |_| Some(AcknowledgedFindings),
-        ["port-closed,unknown-name", "acknowledges these findings of `swarmnet status`", "status.md#acknowledge-a-finding"];
+        ["port-closed,unknown-name", "acknowledges these findings of `swarmnet status`", "reference/status.md#acknowledge-a-finding"];
     UPDATE_DEADLINE: Duration = "swarmnet.update.deadline", value::deadline, duration, |_| None,
-        ["2m", "time limit for a new task to start during an update", "services.md#rolling-updates"];
+        ["2m", "time limit for a new task to start during an update", "concepts/services.md#rolling-updates"];
     VIP_PREFER: Locality = "swarmnet.vip.prefer", |text| value::locality(text.trim()), value::respell_locality,
         |_| Some(Locality),
-        ["node.labels.zone", "the VIP prefers tasks on the caller's node, or in its zone", "networking.md#locality"];
+        ["node.labels.zone", "the VIP prefers tasks on the caller's node, or in its zone", "concepts/networking.md#locality"];
     STICKY_VOLUMES: bool = "swarmnet.volumes.sticky", value::switch, keyword, |_| None,
-        ["true", "whether tasks wait for the node with their local volumes", "services.md#volumes"];
+        ["true", "whether tasks wait for the node with their local volumes", "concepts/services.md#volumes"];
 }
 
 options! { ServiceOptions:

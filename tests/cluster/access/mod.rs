@@ -1,4 +1,4 @@
-//! The trust model as a test: tries each cell of the table in `docs/security.md`.
+//! The trust model as a test: tries each cell of the table in `docs/concepts/security.md`.
 
 mod actors;
 pub(crate) mod leaks;
@@ -9,7 +9,7 @@ use std::process::Child;
 use crate::lab::{Lab, SLEEPER, address, wait_for};
 use actors::{Actor, PROBE, REMOVED, WORKER};
 
-const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security.md");
+const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/concepts/security.md");
 /// Ports of the manager's optional listeners.
 const OPTIONS: [(&str, u16); 3] = [("page-addr", 8443), ("tls-addr", 2376), ("metrics-addr", 9323)];
 /// Published ports, whose sockets only hold the numbers.

@@ -10,7 +10,7 @@ pub(crate) mod vpn;
 
 use crate::lab::{Lab, assert_contains, binaries, wait_for};
 
-const MANUAL: &str = include_str!("../../../docs/firewall.md");
+const MANUAL: &str = include_str!("../../../docs/concepts/firewall.md");
 /// Second address of the host `client`, which the rules keep out.
 const BANNED: &str = "10.20.20.51";
 /// Service on node02, with the port 8080 in the routing mesh, and 8081 in host mode.

@@ -85,8 +85,9 @@ pub(crate) fn carries_a_swarm(lab: &Lab) {
         connect(host);
         run(lab, host, "ip rule add pref 5270 lookup 52; docker swarm leave --force");
     }
-    let mut commands =
-        include_str!("../../../docs/vpn.md").lines().filter(|it| it.starts_with("docker swarm "));
+    let mut commands = include_str!("../../../docs/concepts/vpn.md")
+        .lines()
+        .filter(|it| it.starts_with("docker swarm "));
     run(lab, "master", commands.next().unwrap());
     let join =
         commands.next().unwrap().replace("TOKEN", lab.docker("swarm join-token -q worker").trim());

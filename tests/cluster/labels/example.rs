@@ -1,8 +1,8 @@
-//! Deploys the examples of `docs/services.md`, and looks at their tasks.
+//! Deploys the examples of `docs/concepts/services.md`, and looks at their tasks.
 
 use crate::lab::{Lab, assert_contains, until, wait_for};
 
-const PAGE: &str = include_str!("../../../docs/services.md");
+const PAGE: &str = include_str!("../../../docs/concepts/services.md");
 
 /// Returns the code block that begins like this.
 pub(super) fn block(begins: &str) -> &'static str {

@@ -1,4 +1,4 @@
-//! Labels for features that Docker Swarm lacks, tried with the examples of `docs/services.md`.
+//! Labels for features that Docker Swarm lacks, tried with the examples of `docs/concepts/services.md`.
 
 pub(crate) mod containers;
 mod example;

@@ -70,13 +70,13 @@ pub(crate) fn move_and_return(engine: Engine) {
     swarm.0.stop();
 }
 
-/// Types `docs/guides/migrate.md` in the Docker swarm that the page describes.
+/// Types `docs/getting-started/migrate.md` in the Docker swarm that the page describes.
 pub(crate) fn follows_the_page(engine: Engine) {
     let swarm = &DockerSwarm::start(engine, "move-page", &[]);
     swarm.create_database("node01");
     swarm.line("master", &format!("docker service create {QUICK} --name web nginx"));
     swarm.await_services(&["web 1/1"]);
-    console::follow(&swarm.0, "docs/guides/migrate.md");
+    console::follow(&swarm.0, "docs/getting-started/migrate.md");
     swarm.0.stop();
 }
 

@@ -1,4 +1,4 @@
-//! The commands of `docs/policy.md`.
+//! The commands of `docs/concepts/policy.md`.
 
 use swarmnet_tests::harness::engine::Engine;
 
@@ -9,7 +9,7 @@ use crate::lab::{HOSTS, Lab, assert_contains};
 pub(crate) fn is_written_from_observed_traffic(engine: Engine) {
     // The counters of a shared lab have the flows of other cases.
     let lab = &Lab::on_engine(engine, "flows", &["--swarm"]);
-    console::follow(lab, "docs/policy.md");
+    console::follow(lab, "docs/concepts/policy.md");
     assert_contains(
         &swarmnet(lab, "debug trace shop_store db:5432"),
         "allowed by swarmnet.policy.allow of shop_db: store:5432/tcp",

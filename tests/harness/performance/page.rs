@@ -1,4 +1,4 @@
-//! `docs/performance.md` and its chart, made from the data file.
+//! `docs/reference/performance.md` and its chart, made from the data file.
 //!
 //! Generated text stands between the lines `<!-- bench NAME -->` and `<!-- end -->`; all other text stays.
 
@@ -12,9 +12,9 @@ use super::data::{self, Record};
 use super::row::Row;
 use super::sections::{OTHERS, SUMMARY, Section};
 
-pub const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/performance.tsv");
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/performance.md");
-const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/performance.svg");
+pub const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/performance.tsv");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/performance.md");
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/performance.svg");
 const END: &str = "<!-- end -->";
 
 /// Returns the paths of the page and the chart, with their new texts.

@@ -1,4 +1,4 @@
-//! Rows of the data file that `docs/performance.md` shows.
+//! Rows of the data file that `docs/reference/performance.md` shows.
 
 /// Table of the page.
 pub(super) struct Section {

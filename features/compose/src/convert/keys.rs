@@ -1,4 +1,4 @@
-//! Pure: what happens to each key of the Compose specification. `docs/reference/compose.md` is generated from it.
+//! Pure: what happens to each key of the Compose specification. `docs/reference/compose-keys.md` is generated from it.
 
 use serde_json::Value;
 

@@ -63,7 +63,7 @@ pub(super) fn translate(stack: &mut Value, report: &mut Report) {
                 }
             }
             "none" => report.refuse(&path, "use a separate network with `internal: true`"),
-            _ => report.refuse(&path, "tasks cannot share a network namespace. If the other container is a VPN client, follow docs/vpn.md: without a route through it, traffic would bypass the VPN. Otherwise, call it by its name on a common network"),
+            _ => report.refuse(&path, "tasks cannot share a network namespace. If the other container is a VPN client, follow docs/concepts/vpn.md: without a route through it, traffic would bypass the VPN. Otherwise, call it by its name on a common network"),
         }
     }
 }

@@ -59,7 +59,7 @@ fn problem(network: &Network, observed: &Observed) -> Option<String> {
         return match (local, existing) {
             _ if PREDEFINED.contains(&name) => None,
             (Some(local), _) if local.driver != "bridge" => Some(format!(
-                "{name} exists only on this node. Create it with `--scope swarm`, as docs/networking.md describes"
+                "{name} exists only on this node. Create it with `--scope swarm`, as docs/concepts/networking.md describes"
             )),
             (Some(_), _) => Some(format!(
                 "{name} is a bridge network of this node, which tasks cannot join. If another project defines it, deploy that one first. Otherwise, stop its containers, run `docker network rm {word} && {create}`, and start them with `docker compose up -d --force-recreate`"
