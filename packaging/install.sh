@@ -115,7 +115,7 @@ warn_without_key() {
 fetch_package() {
     fetch SHA256SUMS
     if [ -n "$key" ]; then verify_signature; else warn_without_key; fi
-    grep -Ex "[0-9a-f]{64}  swarmnet[-_][0-9][0-9a-z.+]*$suffix" "$work/SHA256SUMS" >"$work/sum" || true
+    grep -Ex "[0-9a-f]{64}  swarmnet[-_][0-9][0-9a-z.+~]*$suffix" "$work/SHA256SUMS" >"$work/sum" || true
     [ "$(wc -l <"$work/sum")" = 1 ] || fail "SHA256SUMS must list exactly one file swarmnet…$suffix"
     name=$(cut -c67- "$work/sum")
     fetch "$name"

@@ -11,5 +11,5 @@ ssh-keygen -q -t ed25519 -N '' -f $folder/key
 version=$(packaging/version.sh)
 ARCH=$(dpkg --print-architecture)
 export ARCH SIGNING_KEY=$folder/key
-SWARMNET_VERSION=${version%+*}+git1 packaging/release.sh "$1" $folder/old
+SWARMNET_VERSION=${version%%[+~]*}~git1 packaging/release.sh "$1" $folder/old
 SWARMNET_VERSION=$version packaging/release.sh "$1" $folder/new

@@ -10,6 +10,7 @@ mod packages;
 mod runs;
 mod source_paths;
 mod statements;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -44,7 +44,7 @@ impl Release {
                 .with_context(|| format!("--key: {SUMS} is not signed by {}", key.display()))?;
         }
         let is_plain =
-            |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "._+-".contains(it));
+            |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "._+~-".contains(it));
         let files = String::from_utf8_lossy(&sums)
             .lines()
             .filter_map(|line| line.split_once("  "))
@@ -167,7 +167,7 @@ mod tests {
     #[tokio::test]
     async fn only_listed_and_whole_files_are_given_out() {
         let folder = tempfile::tempdir().unwrap();
-        let (deb, rpm) = ("swarmnet_1.2.3+git4_amd64.deb", "swarmnet-1.2.3+git4-1.x86_64.rpm");
+        let (deb, rpm) = ("swarmnet_1.2.3+git4_amd64.deb", "swarmnet-1.2.3~git4-1.x86_64.rpm");
         let sums = [deb, rpm, "swarmnet_/../1_arm64.deb"]
             .map(|name| format!("{}  {name}\n", digest(b"whole")))
             .concat();
@@ -179,7 +179,7 @@ mod tests {
         let release = Release::open(folder.path().to_str().unwrap(), None).await.unwrap();
         assert_eq!(
             release.package("-1.x86_64.rpm").unwrap(),
-            Package { name: rpm.into(), version: "1.2.3+git4".into() }
+            Package { name: rpm.into(), version: "1.2.3~git4".into() }
         );
         assert!(release.package("_arm64.deb").is_err());
         assert_eq!(release.file(deb).await.unwrap(), b"whole");
