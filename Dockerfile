@@ -9,4 +9,5 @@ RUN git config --system --add safe.directory '*' \
 
 FROM bare AS complete
 COPY tests/lab/install-packages.sh /usr/local/sbin/
-RUN install-packages.sh build lint lab test kernels release
+RUN install-packages.sh build lint lab test kernels release \
+    && if command -v rustup; then rustup target add aarch64-unknown-linux-gnu; fi

@@ -25,11 +25,12 @@ TEST := $(CARGO) test --release --workspace --all-features
 CLIPPY := $(CARGO) clippy --workspace --all-features
 
 .PHONY: help deps test-deps programs build demo test test-full test-matrix unit packets case kernels package test-vm bench soak \
-	release test-mesh test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
+	release release-notes test-release test-package test-reboots compile check-dependencies \
+	test-mesh test-setup fuzz reference screenshot lint check fix clean-lab in-container test-bare test-debian-13
 
 help: ## list the commands
 	@sed -n 's/^\([a-z0-9-]*\):.*## \(.*\)/\1|\2/p' $(MAKEFILE_LIST) | while IFS='|' read -r n t; do \
-		printf '  make %-14s %s\n' "$$n" "$$t"; done
+		printf '  make %-18s %s\n' "$$n" "$$t"; done
 
 deps: ## install the Debian packages that the build and the lab lack (it names them first)
 	@$(INSTALL) build lab
@@ -70,6 +71,9 @@ test-matrix: ## the same tests with other kernels, compilers, engines and releas
 	@$(INSTALL) build lab test kernels emulated-lab
 	@tests/run.sh matrix $(AREA)
 
+test-release: ## all that a release must pass: full tier, matrix, release files, setup, package, reboots, fuzzing (RESUME=1 continues)
+	@tests/release.sh
+
 in-container: ## other commands in a container, on any Linux with Docker (DO="demo test"; BASE=IMAGE)
 	@tests/container.sh $(or $(DO),demo)
 
@@ -102,6 +106,19 @@ package: ## the Debian package, in target/debian (PROFILE=release builds it fast
 release: ## .deb, .rpm, archive, SBOM, install.sh and SHA256SUMS, in target/release-files (SIGNING_KEY=FILE signs)
 	@$(INSTALL) build release
 	@packaging/release.sh $(or $(PROFILE),dist)
+
+release-notes: ## print the section of CHANGELOG.md for this version
+	@packaging/notes.sh
+
+test-package: deps ## install, upgrade and remove the package on three hosts with systemd
+	@$(INSTALL) machines
+	@packaging/build.sh $(or $(PROFILE),release)
+	@$(SUDO) vagrant/test.sh containers
+
+test-reboots: deps ## reboots and engine restarts under load, on three hosts with systemd
+	@$(INSTALL) machines
+	@packaging/build.sh $(or $(PROFILE),release)
+	@$(SUDO) vagrant/test.sh containers reboots
 
 test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks there
 	@$(INSTALL) machines
@@ -146,8 +163,16 @@ lint:
 check: ## what needs no root: formatting, lints, unit tests; changes no source
 	@$(INSTALL) build
 	@tests/run.sh check
-	@if command -v cargo-deny >/dev/null; then $(CARGO) deny check; \
-		else echo "skipped: cargo deny (install it with: cargo install cargo-deny)"; fi
+	@if command -v cargo-deny >/dev/null; then $(MAKE) check-dependencies; \
+		else echo "skipped: cargo deny (run: make check-dependencies)"; fi
+
+check-dependencies: ## licences, advisories and sources of the dependencies; installs cargo-deny
+	@command -v cargo-deny >/dev/null || $(CARGO) install cargo-deny --locked --version 0.19.0
+	$(CARGO) deny --locked check
+
+compile: ## check that the programs compile, for example with the oldest Rust
+	@$(INSTALL) build
+	$(CARGO) check --locked --workspace
 
 fix: ## format, and apply what clippy can mend
 	$(CLIPPY) --all-targets --fix --allow-dirty

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Stages of a test run and their report, for tests/run.sh.
+# Stages of a test run and their report, for tests/run.sh and tests/release.sh.
 
 # Prints what the results of a run depend on: the commit, uncommitted changes, and settings.
 describe_sources() {
@@ -12,7 +12,7 @@ describe_sources() {
 refuse() { echo "$1" >&2; exit 2; }
 
 new_report() { # name of the run
-    TEST_REPORT=$PWD/target/test-report/$(date +%Y%m%d-%H%M%S)-$1
+    TEST_REPORT=$PWD/target/test-report/$(date +%Y%m%d-%H%M%S)-$1${LAB_SUFFIX:+-$LAB_SUFFIX}
     mkdir -p "$TEST_REPORT"
     # Cargo tags only a folder that it has made itself. The lab finds its cache by this tag.
     [ -e target/CACHEDIR.TAG ] || echo 'Signature: 8a477f597d28d172789f06886806bc55' >target/CACHEDIR.TAG
@@ -21,9 +21,13 @@ new_report() { # name of the run
     describe_sources >"$TEST_REPORT/sources.txt" 2>/dev/null || rm "$TEST_REPORT/sources.txt"
 }
 
+last_report() { # name of the run
+    local reports=("$PWD"/target/test-report/????????-??????-"$1${LAB_SUFFIX:+-$LAB_SUFFIX}")
+    echo "${reports[-1]}"
+}
+
 resume_report() { # name of the run
-    local reports=("$PWD"/target/test-report/????????-??????-"$1")
-    TEST_REPORT=${reports[-1]}
+    TEST_REPORT=$(last_report "$1")
     [ -e "$TEST_REPORT/sources.txt" ] || refuse "RESUME=1: there is no run to continue. Start without RESUME."
     [ "$(describe_sources)" = "$(cat "$TEST_REPORT/sources.txt")" ] ||
         refuse "RESUME=1: the commit, its uncommitted changes or the settings differ from the last run. Start without RESUME."
@@ -34,11 +38,12 @@ resume_report() { # name of the run
 }
 
 begin_report() { # name of the run
-    local name=$1${LAB_SUFFIX:+-$LAB_SUFFIX}
     export TEST_REPORT
-    if is_resumed; then resume_report "$name"; else new_report "$name"; fi
-    ln -sfn "$(basename "$TEST_REPORT")" target/test-report/latest
+    if is_resumed; then resume_report "$1"; else new_report "$1"; fi
+    link_latest_report
 }
+
+link_latest_report() { ln -sfn "$(basename "$TEST_REPORT")" target/test-report/latest; }
 
 is_resumed() { [ "${RESUME:-0}" != 0 ]; }
 

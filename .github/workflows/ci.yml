@@ -1,4 +1,4 @@
-# The gate for each change, all tiers each night, and a draft release for a tag such as v1.2.3.
+# The gate for each change, the tests of a release each night, and a draft release for a tag such as v1.2.3.
 name: ci
 
 on:
@@ -13,18 +13,14 @@ on:
 permissions:
   contents: read
 
-env:
-  # Debian 12, and a fixed compiler: warnings are errors.
-  IMAGE: rust:1.95-bookworm
-
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test", "test-full", "test-matrix"]' || '["test"]') }}
+        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test", "test-release"]' || '["test"]') }}
     env:
       TIER: ${{ matrix.tier }}
     steps:
@@ -34,35 +30,25 @@ jobs:
           persist-credentials: false
       - name: Load the kernel modules of the lab
         run: sudo modprobe --all vxlan veth tun macvlan ipvlan br_netfilter nf_tables
-      # The lab makes namespaces and cgroups, loads BPF programs and runs Docker Engines.
-      - name: Run the tier
-        run: |
-          docker run --init --privileged --cgroupns host --volume /var/lib/swarmnet-lab \
-            --volume /lib/modules:/lib/modules:ro --volume "$PWD:/source" --workdir /source "$IMAGE" sh -ec "
-              git config --global --add safe.directory /source
-              rustup component add clippy rustfmt
-              cargo fetch --locked
-              STRICT=1 make $TIER"
+      - run: make in-container DO="$TIER" STRICT=1
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: report-${{ matrix.tier }}
-          path: target/test-report
+          path: target/container/default/test-report
 
   oldest-rust:
     runs-on: ubuntu-24.04
     container: rust:1.90-bookworm
     steps:
       - uses: actions/checkout@v4
-      - run: tests/lab/install-packages.sh build
-      - run: cargo check --locked --workspace
+      - run: make compile
 
   dependencies:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
-      - run: cargo install cargo-deny --locked --version 0.19.0
-      - run: cargo deny --locked check
+      - run: make check-dependencies
 
   release:
     if: github.ref_type == 'tag'
@@ -76,13 +62,11 @@ jobs:
         with:
           persist-credentials: false
       - name: Compare the tag with Cargo.toml
-        run: test "v$(packaging/version.sh | cut -d+ -f1)" = "$GITHUB_REF_NAME"
+        run: test "v$(packaging/version.sh)" = "$GITHUB_REF_NAME"
       - name: Build the release files
         run: |
-          docker run --init --volume "$PWD:/source" --workdir /source "$IMAGE" sh -ec "
-            git config --global --add safe.directory /source
-            rustup target add aarch64-unknown-linux-gnu
-            make release"
+          make release-notes >"$RUNNER_TEMP/notes.md"
+          make in-container DO=release
           cp -r target/release-files "$RUNNER_TEMP/files"
       # A step of its own keeps the key away from the build scripts of dependencies.
       - name: Sign SHA256SUMS, if the repository has a key
@@ -98,4 +82,4 @@ jobs:
       - name: Draft the release
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create --draft --verify-tag --notes-file CHANGELOG.md "$GITHUB_REF_NAME" "$RUNNER_TEMP"/files/*
+        run: gh release create --draft --verify-tag --notes-file "$RUNNER_TEMP/notes.md" "$GITHUB_REF_NAME" "$RUNNER_TEMP"/files/*

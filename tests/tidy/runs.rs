@@ -51,3 +51,25 @@ fn the_estimate_follows_the_clock_or_the_finished_cases() {
     assert!(ok, "{text}");
     assert_eq!(minutes, ["30", "25", "20", "20", "5"]);
 }
+
+#[test]
+fn the_release_tests_continue_inside_the_tier_that_was_interrupted() {
+    let (ok, text) = run(r#"
+        mkdir tests bin; cp "$0"/tests/{release,stages}.sh tests
+        cat >bin/make <<'END'
+#!/usr/bin/env bash
+echo "running $1 ${*: -1}"
+[ "$1" != test-matrix ] || mkdir -p "target/test-report/$(date +%Y%m%d-%H%M%S)-matrix"
+[[ " $FAILING " != *" $1 "* ]] && echo 'test result: ok. 1 passed; 0 failed; 0 ignored'
+END
+        chmod +x bin/make; PATH=$PWD/bin:$PATH; unset LAB_SUFFIX RESUME
+        git init -q; echo target >.gitignore; git add .
+        git -c user.name=test -c user.email=test@example.org -c commit.gpgsign=false commit -q -m test
+        FAILING='test-matrix test-setup' tests/release.sh >/dev/null && exit 1
+        FAILING= RESUME=1 tests/release.sh"#);
+    let started: Vec<&str> =
+        text.lines().filter_map(|line| line.strip_prefix("running ")).collect();
+    assert_eq!(started, ["test-matrix RESUME=1", "test-setup RESUME=0"], "{text}");
+    assert!(ok && text.contains("7 passed, 0 failed"), "{text}");
+    assert_eq!(text.matches(" s  ok        make ").count(), 7, "{text}");
+}

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Runs everything that a release must pass, each part by its own make target, and ends with a table of results.
+# usage: make test-release [RESUME=1]
+set -euo pipefail
+cd "$(dirname "$0")/.."
+. tests/stages.sh
+
+FUZZ_SECONDS=30
+
+# A tier that has begun during this run continues with its own report. The other targets have none, and begin again.
+part() { # make target, its variables
+    local report resume=0
+    report=$(last_report "${1#test-}")
+    # The name of a report begins with its time.
+    if [[ $1 = test-* && -e $report && ! $report < ${TEST_REPORT%-release*} ]]; then resume=1; fi
+    stage "make $1" make "$@" RESUME=$resume
+}
+
+begin_report release
+part test-full
+part test-matrix
+part release
+part test-setup
+part test-package
+part test-reboots
+part fuzz FUZZ_SECONDS=$FUZZ_SECONDS
+# The tiers have pointed this link to their own reports.
+link_latest_report
+end_report
