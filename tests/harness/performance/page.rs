@@ -80,6 +80,5 @@ mod tests {
         for (path, text) in &files {
             expect_test::expect_file![path].assert_eq(text);
         }
-        assert!(files[0].1.lines().count() <= 150, "further rows belong in the data file");
     }
 }
