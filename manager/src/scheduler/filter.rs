@@ -197,6 +197,14 @@ impl<'t> TaskNeeds<'t> {
         Ok(GrantedResources { generic, ports })
     }
 
+    /// Returns the first release with all features that the task needs on its node.
+    fn needed_release(&self) -> &'static str {
+        let ipv6 = self.ipv6.then_some(Feature::Ipv6Networks);
+        let features = self.features.iter().copied().chain(ipv6);
+        let newest = features.map(Feature::row).max_by_key(|row| row.level);
+        newest.map_or("", |row| row.release)
+    }
+
     fn missing_device(&self, node: &Node) -> Option<&String> {
         self.devices.iter().find(|device| node.has_device(device) != Some(true))
     }
@@ -242,22 +250,27 @@ impl<'t> TaskNeeds<'t> {
             NodeRefusal::Engine,
             NodeRefusal::Plugins,
             NodeRefusal::Encryption,
+            NodeRefusal::Ipv6,
+            NodeRefusal::Version,
             NodeRefusal::Device,
         ];
         if !named.iter().any(|refusal| refusals.contains_key(refusal)) {
             return text;
         }
-        let refused = |load: &&NodeLoad| {
-            self.check(load, mesh).err().is_some_and(|refusal| named.contains(&refusal))
-        };
-        let nodes = loads.filter(refused).filter_map(|load| load.node.as_ref());
-        let lacks = nodes.map(|node| (self.lack(node), node.hostname()));
+        let lacks = loads.filter_map(|load| {
+            let refusal = self.check(load, mesh).err().filter(|refusal| named.contains(refusal))?;
+            let node = load.node.as_ref()?;
+            Some((self.lack(node, refusal), node.hostname()))
+        });
         format!("{text}: {}", name_nodes(lacks).join("; "))
     }
 
-    /// Returns the words before the name of a node that lacks its engine, a plugin, a device or
-    /// encryption.
-    fn lack(&self, node: &Node) -> String {
+    /// Returns the words before the name of a node that lacks its engine, a version, a plugin, a
+    /// device or encryption.
+    fn lack(&self, node: &Node, refusal: NodeRefusal) -> String {
+        if matches!(refusal, NodeRefusal::Ipv6 | NodeRefusal::Version) {
+            return format!("swarmnet {} or later is not on", self.needed_release());
+        }
         if !node.has_engine() {
             return "no answer from the engine of".to_owned();
         }

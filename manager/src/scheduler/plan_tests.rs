@@ -652,7 +652,7 @@ fn tasks_of_a_network_with_ipv6_avoid_older_nodes() {
          service web net=net
          task web.1 t1 - pending",
         expect![[r#"
-            explain t1: : no suitable node (swarmnet too old for IPv6 on 1 node)
+            explain t1: : no suitable node (swarmnet too old for IPv6 on 1 node): swarmnet 0.2 or later is not on n1
         "#]],
     );
 }
