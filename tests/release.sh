@@ -13,9 +13,12 @@ part() { # make target, its variables
     report=$(last_report "${1#test-}")
     # The name of a report begins with its time.
     if [[ $1 = test-* && -e $report && ! $report < ${TEST_REPORT%-release*} ]]; then resume=1; fi
-    stage "make $1" make "$@" RESUME=$resume
+    # AREA and T would select only some of the tests.
+    stage "make $1" make "$@" AREA= T= RESUME=$resume
 }
 
+# Otherwise, Ctrl-C would end only the current part.
+trap 'exit 130' INT
 begin_report release
 part test-full
 part test-matrix

@@ -12,7 +12,12 @@ SETUP=(ip netns exec "$LAN" "$ADMIN/usr/bin/swarmnet" setup --ssh-config "$ADMIN
 fail() { echo "FAILED: $1" >&2; exit 1; }
 title() { printf '\n== %s\n' "$1"; }
 version_in() { sed -n 's/.*swarmnet_\(.*\)_.*\.deb$/\1/p' "$1/SHA256SUMS"; }
-runs() { grep --quiet --fixed-strings "$(version_in "$2")" <<<"$(on "$1" docker version)" || fail "$1 does not run $2"; } # host, release
+runs() { # host, release
+    # The version of a release is a prefix of the versions of other builds.
+    local words
+    words=$(on "$1" docker version | tr --squeeze-repeats '[:space:]' '\n')
+    grep --quiet --fixed-strings --line-regexp "$(version_in "$2")" <<<"$words" || fail "$1 does not run $2"
+}
 has_managers() { [ "$(on master docker node ls --quiet --filter role=manager | wc -l)" = "$1" ] || fail "not $1 managers"; }
 is_untouched() { diff "$DISKS/$1.traces" <(traces "$1") || fail "$1 was changed"; }
 

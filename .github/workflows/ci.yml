@@ -16,11 +16,12 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 240
     strategy:
       fail-fast: false
+      # The parts of `make test-release` are jobs of their own, because together they exceed a job's time limit.
       matrix:
-        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test", "test-release"]' || '["test"]') }}
+        tier: ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag') && '["test", "test-full", "test-matrix", "test-setup", "test-package", "test-reboots", "fuzz"]' || '["test"]') }}
     env:
       TIER: ${{ matrix.tier }}
     steps:
@@ -30,7 +31,7 @@ jobs:
           persist-credentials: false
       - name: Load the kernel modules of the lab
         run: sudo modprobe --all vxlan veth tun macvlan ipvlan br_netfilter nf_tables
-      - run: make in-container DO="$TIER" STRICT=1
+      - run: make in-container DO="$TIER FUZZ_SECONDS=30" STRICT=1
       - uses: actions/upload-artifact@v4
         if: always()
         with:
@@ -64,8 +65,10 @@ jobs:
       - name: Compare the tag with Cargo.toml
         run: test "v$(packaging/version.sh)" = "$GITHUB_REF_NAME"
       - name: Build the release files
+        shell: bash
         run: |
-          make release-notes >"$RUNNER_TEMP/notes.md"
+          pages=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs
+          make release-notes | sed "s,](docs/,]($pages/,g" >"$RUNNER_TEMP/notes.md"
           make in-container DO=release
           cp -r target/release-files "$RUNNER_TEMP/files"
       # A step of its own keeps the key away from the build scripts of dependencies.
