@@ -97,6 +97,19 @@ fn an_import_changes_nothing_outside_the_volume() {
     }
 }
 
+/// Corrects the checksums of all headers. Otherwise, the import would refuse nearly every changed header.
+fn with_checksums(archive: &[u8]) -> Vec<u8> {
+    let mut corrected = archive.to_vec();
+    for block in corrected.chunks_exact_mut(TAR_BLOCK_BYTES) {
+        let mut header = tar::Header::from_byte_slice(block).clone();
+        if header.as_ustar().is_some() || header.as_gnu().is_some() {
+            header.set_cksum();
+            block.copy_from_slice(header.as_bytes());
+        }
+    }
+    corrected
+}
+
 /// An archive changes nothing beside its volume, and the export of its result can be imported.
 #[test]
 fn fuzz_tar_import() {
@@ -119,10 +132,11 @@ fn fuzz_tar_import() {
         let neighbour = parent.path().join("neighbour");
         fs::create_dir(&volume).unwrap();
         fs::create_dir(&neighbour).unwrap();
-        let is_accepted = import(&volume, archive).is_ok();
+        let is_accepted = import(&volume, &with_checksums(archive)).is_ok();
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 2);
         assert_eq!(fs::read_dir(&neighbour).unwrap().count(), 0);
-        if is_accepted {
+        // Only root can read files of every mode.
+        if is_accepted && nix::unistd::geteuid().is_root() {
             import(copy.path(), &exported(&volume)).unwrap();
         }
         is_accepted
