@@ -174,7 +174,7 @@ compile: ## check that the programs compile, for example with the oldest Rust
 	@$(INSTALL) build
 	$(CARGO) check --locked --workspace
 
-fix: ## format, and apply what clippy can mend
+fix: ## format, and apply what clippy can fix
 	$(CLIPPY) --all-targets --fix --allow-dirty
 	$(CLIPPY) --test cluster --fix --allow-dirty
 	$(CARGO) fmt --all
