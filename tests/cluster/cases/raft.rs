@@ -41,13 +41,14 @@ pub(super) const CASES: &[Case] = &[
     on_request("silence_after_a_cut", Shared(statements::recovery::silence_after_a_cut)),
     full("a_quorum_is_more_than_half_of_the_managers", OwnLab(quorum::is_more_than_half_of_the_managers)),
     full("faults_of_managers_lose_no_write", OwnLab(faults::lose_no_write)).alone(),
-    full("mixed_versions", Upgrade(statements::recovery::mixed_versions, Release::Last)),
+    // Tasks are replaced if a daemon needs more than 15 seconds to restart, and the older ones are unoptimized.
+    full("mixed_versions", Upgrade(statements::recovery::mixed_versions, Release::Last)).timed(),
     full("mixed_versions_and_rules", Upgrade(firewall::upgrade::keeps_filtering, Release::Last)),
     full("mixed_versions_and_floating", Upgrade(floating::upgrade::keeps_one_holder, Release::Last)),
-    matrix_only("mixed_versions_from_middle_0_3", Upgrade(statements::recovery::mixed_versions, Release::Middle0_3)),
-    matrix_only("mixed_versions_from_early_0_3", Upgrade(statements::recovery::mixed_versions, Release::Early0_3)),
+    matrix_only("mixed_versions_from_middle_0_3", Upgrade(statements::recovery::mixed_versions, Release::Middle0_3)).timed(),
+    matrix_only("mixed_versions_from_early_0_3", Upgrade(statements::recovery::mixed_versions, Release::Early0_3)).timed(),
     matrix_only("mixed_versions_and_rules_from_early_0_3", Upgrade(firewall::upgrade::keeps_bypassing, Release::Early0_3)),
     matrix_only("mixed_versions_and_floating_from_early_0_3", Upgrade(floating::upgrade::keeps_one_holder, Release::Early0_3)),
-    matrix_only("mixed_versions_from_0_2", Upgrade(statements::recovery::mixed_versions, Release::V0_2)),
+    matrix_only("mixed_versions_from_0_2", Upgrade(statements::recovery::mixed_versions, Release::V0_2)).timed(),
     matrix_only("mixed_versions_and_policy", Upgrade(policy::versions::keeps_off_older_nodes, Release::V0_2)),
 ];

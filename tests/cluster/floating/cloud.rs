@@ -18,6 +18,8 @@ const ADDRESS: &str = "203.0.113.241";
 const PORT: &str = "203.0.113.241:8080";
 const API: &str = "http://198.51.100.1";
 const HOOK: &str = "/etc/swarmnet/hook";
+/// Time after which a hook gives up. On a busy machine, a working one can need more than a second.
+const HOOK_SECONDS: u32 = 5;
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 
 fn sh(lab: &Lab, host: &str, line: &str) -> String {
@@ -27,8 +29,8 @@ fn sh(lab: &Lab, host: &str, line: &str) -> String {
 /// Starts a swarm whose hooks assign an address as `routed` or `translated`. They fail without a home.
 fn start(engine: Engine, name: &str, delivery: &str) -> Lab {
     let lab = Lab::on_engine(engine, name, &["--swarm", "--cloud"]);
-    let script =
-        format!("#!/bin/sh\n[ -d \"$HOME\" ] && exec curl -sSf -m 1 -X PUT {API}/{delivery}/$1\n");
+    let assign = format!("curl -sSf -m {HOOK_SECONDS} -X PUT {API}/{delivery}/$1");
+    let script = format!("#!/bin/sh\n[ -d \"$HOME\" ] && exec {assign}\n");
     for host in HOSTS {
         lab.ok(host, &["sh", "-ec", "printf %s \"$0\" >$1; chmod +x $1", &script, HOOK]);
         lab.set_options(host, &format!("floating-hook = \"{HOOK}\""));
