@@ -9,7 +9,7 @@ use swarmnet_model::{
     CallError, Code, Connectivity, Health, Node, NodeId, NodeState, Role, Tables,
 };
 use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::assess::{TestScope, assess};
 use super::connectivity::{NodeAnswers, NodeQuestion, ask_nodes};
@@ -76,15 +76,7 @@ impl HealthChecker {
     }
 
     async fn judge(&self) -> Result<HealthByRole, CallError> {
-        let (answers, ()) = tokio::join!(self.ask_all(), self.await_sessions());
-        let mut answers = answers?;
-        // After an election, nodes open their sessions during the first round.
-        let is_missed = |node: &Arc<Node>| {
-            node.status.state == NodeState::Ready && !answers.asked.contains(&node.id)
-        };
-        if self.store.snapshot().nodes.values().any(is_missed) {
-            answers = self.ask_all().await?;
-        }
+        let answers = self.ask_connected_nodes().await?;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
@@ -104,6 +96,30 @@ impl HealthChecker {
             found: &answers.found,
         };
         Ok([Role::Manager, Role::Worker].map(|role| (role, judge(&inputs, role))).into())
+    }
+
+    /// Asks again while nodes are missing. After an election, they count as ready before they have a session.
+    async fn ask_connected_nodes(&self) -> Result<NodeAnswers, CallError> {
+        let deadline = Instant::now() + SESSION_TIMEOUT;
+        let (answers, ()) = tokio::join!(self.ask_all(), self.await_sessions(deadline));
+        let mut answers = answers?;
+        while self.misses_a_ready_node(&answers) {
+            sleep(RETRY_PAUSE).await;
+            self.await_sessions(deadline).await;
+            let is_last_round = Instant::now() >= deadline;
+            answers = self.ask_all().await?;
+            if is_last_round {
+                break;
+            }
+        }
+        Ok(answers)
+    }
+
+    fn misses_a_ready_node(&self, answers: &NodeAnswers) -> bool {
+        let is_missed = |node: &Arc<Node>| {
+            node.status.state == NodeState::Ready && !answers.asked.contains(&node.id)
+        };
+        self.store.snapshot().nodes.values().any(is_missed)
     }
 
     async fn ask_all(&self) -> Result<NodeAnswers, CallError> {
@@ -126,13 +142,13 @@ impl HealthChecker {
     }
 
     /// Waits a moment for nodes whose state is still unknown.
-    async fn await_sessions(&self) {
+    async fn await_sessions(&self, deadline: Instant) {
         let is_known = |tables: &Arc<Tables>| {
             tables.nodes.values().all(|node| node.status.state != NodeState::Unknown)
         };
         // After the timeout, the result reports the nodes that are still unknown.
         let mut tables = self.store.watch();
-        let _known = timeout(SESSION_TIMEOUT, tables.wait_for(is_known)).await;
+        let _known = timeout_at(deadline, tables.wait_for(is_known)).await;
     }
 }
 
