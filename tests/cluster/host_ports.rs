@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 use swarmnet_ebpf::features::can_set_socket_errors;
@@ -9,7 +10,7 @@ use swarmnet_tests::harness::clients::Client;
 use swarmnet_tests::harness::lab::binaries;
 
 use crate::ipv6::change_addresses;
-use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
+use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for, within};
 
 const PORT: &str = "8097";
 const OWN: &str = "of the host";
@@ -170,6 +171,8 @@ fn is_refused(bound: &io::Result<Socket>) -> bool {
     true
 }
 
+const CHILD_START_TIME: Duration = Duration::from_secs(5);
+
 /// Compares a service with a container that `docker run -p` has published at the same address.
 pub(crate) fn at_one_address_allow_the_binds_that_docker_allows(lab: &Lab) {
     change_addresses(lab, "add");
@@ -189,20 +192,22 @@ pub(crate) fn at_one_address_allow_the_binds_that_docker_allows(lab: &Lab) {
         lab.await_page(client, &url);
         for (kind, host, device) in socket_kinds() {
             // With SO_REUSEADDR, any user could share the UDP socket of Docker's proxy. A service never shares.
-            let beside_docker = bind_socket(
-                lab,
-                kind,
-                &format!("{host}:{docker_port}"),
-                device,
-                kind == Type::STREAM,
-            );
+            let docker_address = format!("{host}:{docker_port}");
+            let docker_allows = || {
+                !is_refused(&bind_socket(lab, kind, &docker_address, device, kind == Type::STREAM))
+            };
             let beside_service = bind_on_node(lab, kind, &format!("{host}:{port}"), device);
             // Docker's proxy conflicts with this socket, although no client of the port could reach it.
             let is_on_other_device = kind == Type::STREAM
                 && host == "0.0.0.0"
                 && device.is_some_and(|device| device != own_device);
-            let expected = is_refused(&beside_docker) && !is_on_other_device;
-            if is_refused(&beside_service) != expected {
+            let agrees = if is_refused(&beside_service) {
+                !is_on_other_device && !docker_allows()
+            } else {
+                // A child of another case can hold the previous socket between its fork and its exec.
+                is_on_other_device || within(CHILD_START_TIME, docker_allows)
+            };
+            if !agrees {
                 differences
                     .push(format!("at {at}: {kind:?} {host} {device:?}: {beside_service:?}"));
             }
