@@ -10,13 +10,15 @@ use swarmnet_tests::harness::clients::Client;
 
 use super::{flows, label, swarmnet};
 use crate::ipv6::change_addresses;
-use crate::lab::{CLIENT, Lab, SLEEPER, assert_contains, binaries, wait_for};
+use crate::lab::{CLIENT, Lab, SLEEPER, assert_contains, binaries, wait_for, within};
 
 const A: u8 = 1;
 const AAAA: u8 = 28;
 const LOOKUPS: usize = 10_000;
 const _: () = assert!(LOOKUPS > RESOLVED_PER_SERVICE_MAX);
 const PORT: u16 = 8099;
+/// The agent makes room in the flow counters at least every two minutes.
+const SWEEP_TIME: Duration = Duration::from_secs(150);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Answers each query with a new address and TTL 0, until an empty datagram comes; returns all queries.
@@ -128,8 +130,10 @@ fn others_are_refused(lab: &Lab) {
         );
         assert!(look_up("app", A).is_ok());
     });
-    wait_for("the refusal among the flows", || {
+    // The earlier connections have used up the service's share of the flow counters.
+    let is_listed = within(SWEEP_TIME, || {
         in_app(lab, || look_up("secret.example.net", A)).unwrap_err();
         !flows(lab, "--denied --to secret.example.net").is_empty()
     });
+    assert!(is_listed, "the refusal is not among the flows");
 }
