@@ -62,10 +62,13 @@ pub(super) const OTHERS: [Section; 5] = [
         ("the same / keepalived with VRRP 3 at 100 ms", "floating", "median gap / keepalived, 100 ms"),
         ("first copy of a volume of 2 GB / `tar` over plain TCP", "volume", "first copy / tar and socat"),
         ("downtime of its writer, with 1 % changed / a restart", "volume", "downtime of the writer / restart"),
+        ("downtime of `volume export --stop` for 1 GB / twice a local `tar`, and a restart", "volume-export", "downtime of an export / twice a local tar and a restart"),
     ]},
     Section { name: "control", peer: Some("peer"), rows: &[
         ("start of 30 tasks without a network / Docker Swarm", "start", "start of 30 tasks / Docker Swarm"),
         ("time until 3 new tasks answer at their port / `docker run`", "start", "3 tasks with a port, until they answer / docker run on an own network"),
+        ("start of a chain of three Compose services / `docker compose up`", "compose", "chain of three services / docker compose up"),
+        ("`swarmnet status` with 300 services", "status", "status with 300 services"),
         ("writes by 64 gRPC clients / three members of etcd", "commits", "writes of three managers, 64 clients / etcd"),
         ("time to load 10,000 services of ten tasks into the kernel / `nft`, with one task each", "program", "program 10,000 services x 10"),
         ("time to change one of them / `nft`", "program", "one change among 10,000 services"),
