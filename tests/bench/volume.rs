@@ -138,12 +138,9 @@ pub(crate) fn measure_export(lab: &Lab) -> Vec<Row> {
     sh(lab, host, &format!("head -c {EXPORT_BYTES} /dev/urandom >{folder}/table && sync"));
     let mut down = Samples::new();
     let mut allowed = Samples::new();
-    // A virtual machine writes faster into memory that it has just freed. So a restart comes before each copy.
-    let restart = || lab.docker("service update --quiet --force --update-monitor 1s db");
     for _ in 0..ROUNDS {
-        restart();
         let tar_ms = local_tar_ms(lab, host, folder);
-        restart();
+        lab.docker("service update --quiet --force --update-monitor 1s db");
         allowed.push(TAR_ALLOWANCE * tar_ms + downtime_ms(lab));
         export_slowly(lab, host, folder);
         down.push(downtime_ms(lab));
