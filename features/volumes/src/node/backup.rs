@@ -5,6 +5,7 @@ use std::io::{self, BufReader, BufWriter, Seek as _, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use swarmnet_model::volume_move::{FRAME_BYTES_MAX, ImportPass};
 
 use super::export::write_archive;
@@ -15,8 +16,6 @@ use super::receive::{RESERVE_BYTES, free_bytes, sync};
 
 /// Bytes of a spool file between two checks of the disk and of the manager's connection.
 const CHECK_INTERVAL_BYTES: usize = 16 << 20;
-/// Both smaller and much larger writes fill the page cache more slowly.
-const SPOOL_WRITE_BYTES: usize = 32 << 10;
 
 pub(super) fn export(root: &Handle, root_ids: (u32, u32), stream: &UnixStream) -> io::Result<()> {
     let mut output = BufWriter::with_capacity(FRAME_BYTES_MAX, FrameWriter(stream));
@@ -39,7 +38,7 @@ fn spool(root: &Handle, root_ids: (u32, u32), stream: &UnixStream) -> io::Result
     let directory = root.path().join("..");
     let file = tempfile::tempfile_in(&directory)?;
     let spool = Spool { file, directory, stream, unchecked_bytes: 0 };
-    let mut output = BufWriter::with_capacity(SPOOL_WRITE_BYTES, spool);
+    let mut output = BufWriter::with_capacity(FRAME_BYTES_MAX, spool);
     write_archive(root, &mut output, root_ids)?;
     let mut file = output.into_inner()?.file;
     file.rewind()?;
@@ -62,6 +61,9 @@ impl Write for Spool<'_> {
             if free_bytes(&self.directory)? < RESERVE_BYTES {
                 return Err(io::ErrorKind::StorageFull.into());
             }
+            // The engine syncs this file system when it restarts the writers, so the disk must begin to write now.
+            // The advice also keeps the copy from displacing the volume's data in the page cache.
+            posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
         }
         self.file.write(data)
     }
