@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarmnet_model::AlertCode;
 use swarmnet_model::diagnostics::connectivity::{PathTested, Problem};
 use swarmnet_model::diagnostics::health::{
-    Acknowledged, Alert, Health, NodeFacts, take_acknowledged,
+    Acknowledged, Alert, HOST_SEPARATOR, Health, NodeFacts, take_acknowledged,
 };
 use swarmnet_model::{
     Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
@@ -159,7 +159,7 @@ fn merge_hosts(alerts: Vec<Alert>) -> Vec<Alert> {
     for alert in alerts {
         let key = Alert { host: String::new(), ..alert.clone() };
         match known.get(&key) {
-            Some(at) => merged[*at].host = format!("{}, {}", merged[*at].host, alert.host),
+            Some(at) => merged[*at].host.extend([HOST_SEPARATOR, &alert.host]),
             None => {
                 known.insert(key, merged.len());
                 merged.push(alert);
@@ -269,7 +269,13 @@ fn manager_alert(inputs: &HealthInputs<'_>) -> Option<Alert> {
         let remedy = "restart it, or promote another node: docker node promote";
         let made = if spare == 0 { Alert::fault } else { Alert::risk };
         let effect = if spare == 0 { effect } else { "the other managers take over" };
-        return Some(made(AlertCode::ManagerUnreachable, &lost.join(", "), what, effect, remedy));
+        return Some(made(
+            AlertCode::ManagerUnreachable,
+            &lost.join(HOST_SEPARATOR),
+            what,
+            effect,
+            remedy,
+        ));
     }
     (all.len() > 1 && spare == 0).then(|| {
         let what = format!("{} managers are no safer than one", all.len());

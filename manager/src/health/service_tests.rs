@@ -224,8 +224,26 @@ fn a_service_does_not_count_as_running_while_the_engine_of_its_task_is_down() {
         codes(&found)
     };
     assert_eq!(kept("n2", AlertCode::EngineDown), "✗engine-down");
+    assert_eq!(kept("n1, n2", AlertCode::EngineDown), "✗engine-down");
+    assert_eq!(kept("n2", AlertCode::NodeUnresponsive), "✗node-unresponsive");
     assert_eq!(kept("n1", AlertCode::EngineDown), "");
     assert_eq!(kept("n2", AlertCode::FloatingHook), "");
+}
+
+#[test]
+fn a_lost_node_delays_the_wait_for_its_tasks_only_until_it_is_down() {
+    let kept = |state: &str| {
+        let world = World::given(&format!(
+            "node n1 manager\nnode n2 {state}\nservice agent global\ntask agent.n2 t1 n2 running"
+        ));
+        let services = world.tables.kept_services().map(|service| (&service.spec.name, service));
+        let alerts = vec![Alert::fault(AlertCode::NodeDown, "n2", "", "", "")];
+        let mut found = Health { alerts, ..health(&world, ApplicationFacts::default()) };
+        found.keep_services(&services.collect(), &world.tables);
+        codes(&found)
+    };
+    assert_eq!(kept("unknown"), "✗node-down");
+    assert_eq!(kept("down"), "");
 }
 
 #[test]

@@ -8,10 +8,12 @@ use super::floating::FloatingAddress;
 use super::rollout::FailedUpdate;
 use crate::alert_code::AlertCode;
 use crate::name::short_list;
-use crate::{Service, ServiceSpec, Tables};
+use crate::{NodeState, Service, ServiceSpec, Tables};
 
 /// Host of an alert about the asked node, if its name is unknown. Programs compare the text.
 pub const OWN_HOST: &str = "this server";
+/// Separates the hosts of an alert that concerns several nodes.
+pub const HOST_SEPARATOR: &str = ", ";
 /// Beginning of the alert that ends with the output of a hook. Managers know the alert of any version by it.
 pub const HOOK_FAILS: &str = "the floating-hook fails for ";
 
@@ -31,7 +33,7 @@ pub struct Alert {
     pub severity: Severity,
     #[serde(default)]
     pub code: AlertCode,
-    /// Host name of the server, or `swarm`.
+    /// Host names of the nodes, or `swarm`.
     pub host: String,
     pub what: String,
     /// Effect that users notice.
@@ -254,10 +256,12 @@ impl Health {
         };
         let tasks = services.values().flat_map(|service| tables.tasks.of(&service.id));
         let nodes = tasks.filter(|task| task.is_live()).filter_map(|task| tables.node_of(task));
+        // The tasks of a node that is down no longer count.
+        let nodes = nodes.filter(|node| node.status.state != NodeState::Down);
         let hosts: BTreeSet<_> = nodes.map(|node| node.hostname()).collect();
-        // While an engine does not answer, the state of the tasks on its node is unknown.
         let hides_tasks = |alert: &Alert| {
-            alert.code == AlertCode::EngineDown && hosts.contains(alert.host.as_str())
+            alert.code.means_unknown_task_states()
+                && alert.host.split(HOST_SEPARATOR).any(|host| hosts.contains(host))
         };
         // Without a leader, the alerts explain why nothing is known about the services.
         if !self.nodes.is_empty() {
