@@ -1,6 +1,6 @@
 //! Health check of the swarm: the leader asks all nodes, and judges the answers and the tables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,12 +8,13 @@ use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
 use swarmnet_model::{
     CallError, Code, Connectivity, Health, Node, NodeId, NodeState, Role, Tables,
 };
-use tokio::sync::{Mutex, watch};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::{Mutex, oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::assess::{TestScope, assess};
 use super::connectivity::{NodeAnswers, NodeQuestion, ask_nodes};
 use super::inbox::Inbox;
+use super::run::LoopRequest;
 use crate::health::{HealthInputs, judge};
 use crate::ids::OsIds;
 use crate::metrics::counters::Counters;
@@ -76,7 +77,9 @@ impl HealthChecker {
     }
 
     async fn judge(&self) -> Result<HealthByRole, CallError> {
-        let answers = self.ask_connected_nodes().await?;
+        // After the timeout, the result reports the nodes that are still missing.
+        timeout(SESSION_TIMEOUT, self.await_sessions()).await.unwrap_or(Ok(()))?;
+        let answers = self.ask_all().await?;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
@@ -98,30 +101,6 @@ impl HealthChecker {
         Ok([Role::Manager, Role::Worker].map(|role| (role, judge(&inputs, role))).into())
     }
 
-    /// Asks again while nodes are missing. After an election, they count as ready before they have a session.
-    async fn ask_connected_nodes(&self) -> Result<NodeAnswers, CallError> {
-        let deadline = Instant::now() + SESSION_TIMEOUT;
-        let (answers, ()) = tokio::join!(self.ask_all(), self.await_sessions(deadline));
-        let mut answers = answers?;
-        while self.misses_a_ready_node(&answers) {
-            sleep(RETRY_PAUSE).await;
-            self.await_sessions(deadline).await;
-            let is_last_round = Instant::now() >= deadline;
-            answers = self.ask_all().await?;
-            if is_last_round {
-                break;
-            }
-        }
-        Ok(answers)
-    }
-
-    fn misses_a_ready_node(&self, answers: &NodeAnswers) -> bool {
-        let is_missed = |node: &Arc<Node>| {
-            node.status.state == NodeState::Ready && !answers.asked.contains(&node.id)
-        };
-        self.store.snapshot().nodes.values().any(is_missed)
-    }
-
     async fn ask_all(&self) -> Result<NodeAnswers, CallError> {
         let end = Instant::now() + BUSY_TIMEOUT;
         loop {
@@ -141,14 +120,27 @@ impl HealthChecker {
         }
     }
 
-    /// Waits a moment for nodes whose state is still unknown.
-    async fn await_sessions(&self, deadline: Instant) {
-        let is_known = |tables: &Arc<Tables>| {
-            tables.nodes.values().all(|node| node.status.state != NodeState::Unknown)
-        };
-        // After the timeout, the result reports the nodes that are still unknown.
-        let mut tables = self.store.watch();
-        let _known = timeout_at(deadline, tables.wait_for(is_known)).await;
+    /// Waits for all nodes that are not down. After an election, they count as ready before they have a session.
+    async fn await_sessions(&self) -> Result<(), CallError> {
+        loop {
+            let connected = self.connected_nodes().await.ok_or_else(CallError::no_leader)?;
+            let is_awaited = |node: &Arc<Node>| match node.status.state {
+                NodeState::Unknown => true,
+                NodeState::Ready => !connected.contains(&node.id),
+                NodeState::Down | NodeState::Disconnected => false,
+            };
+            if !self.store.snapshot().nodes.values().any(is_awaited) {
+                return Ok(());
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Returns `None` if this manager does not lead.
+    async fn connected_nodes(&self) -> Option<BTreeSet<NodeId>> {
+        let (reply, answer) = oneshot::channel();
+        self.inbox.ask(LoopRequest::ConnectedNodes { reply }).await.ok()?;
+        answer.await.ok()
     }
 }
 

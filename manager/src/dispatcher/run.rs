@@ -38,6 +38,8 @@ pub enum LoopRequest {
     /// Has every node with a session probe the paths to its peers; the reply names the nodes that
     /// were asked.
     Probe { command: Vec<u8>, reply: oneshot::Sender<BTreeSet<NodeId>> },
+    /// Asks which nodes have a session.
+    ConnectedNodes { reply: oneshot::Sender<BTreeSet<NodeId>> },
     /// Asks whether every node has withdrawn these tasks.
     AreWithdrawn { tasks: Vec<TaskId>, reply: oneshot::Sender<bool> },
     /// Sends commands to nodes. A command for a node without a session is dropped; the caller repeats
@@ -223,6 +225,9 @@ impl Dispatcher {
             LoopRequest::Probe { command, reply } => {
                 // The caller may have given up; then the nodes' findings are dropped.
                 let _ = reply.send(self.probe(&command));
+            }
+            LoopRequest::ConnectedNodes { reply } => {
+                let _ = reply.send(self.connected.keys().cloned().collect());
             }
             LoopRequest::AreWithdrawn { tasks, reply } => {
                 let mut nodes =
