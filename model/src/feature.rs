@@ -16,7 +16,12 @@ impl Level {
 impl Feature {
     /// Returns the advice for a node that lacks the feature.
     pub fn upgrade_advice(self, node: &str) -> String {
-        format!("upgrade {node} to swarmnet {} or later", self.row().release)
+        format!("upgrade {node} to {}", self.needed_version())
+    }
+
+    /// Returns the versions that have the feature, as messages name them.
+    pub fn needed_version(self) -> String {
+        format!("swarmnet {} or later", self.row().release)
     }
 }
 

@@ -182,6 +182,7 @@ fn on_old_nodes(tables: &Tables) -> Vec<Alert> {
         .chain(containers.map(|it| &it.node_id))
         .collect();
     let what = "its swarmnet is too old for the network policy of its containers";
+    let remedy = Feature::NetworkPolicy.upgrade_advice("it");
     nodes
         .into_iter()
         .filter_map(old)
@@ -191,7 +192,7 @@ fn on_old_nodes(tables: &Tables) -> Vec<Alert> {
                 node.hostname(),
                 what,
                 "they are not protected",
-                "upgrade swarmnet there",
+                &remedy,
             )
         })
         .collect()

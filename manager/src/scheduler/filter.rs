@@ -197,12 +197,12 @@ impl<'t> TaskNeeds<'t> {
         Ok(GrantedResources { generic, ports })
     }
 
-    /// Returns the first release with all features that the task needs on its node.
-    fn needed_release(&self) -> &'static str {
+    /// Returns the versions with all features that the task needs on its node.
+    fn needed_version(&self) -> String {
         let ipv6 = self.ipv6.then_some(Feature::Ipv6Networks);
         let features = self.features.iter().copied().chain(ipv6);
-        let newest = features.map(Feature::row).max_by_key(|row| row.level);
-        newest.map_or("", |row| row.release)
+        let newest = features.max_by_key(|feature| feature.row().level);
+        newest.map(Feature::needed_version).unwrap_or_default()
     }
 
     fn missing_device(&self, node: &Node) -> Option<&String> {
@@ -269,7 +269,7 @@ impl<'t> TaskNeeds<'t> {
     /// device or encryption.
     fn lack(&self, node: &Node, refusal: NodeRefusal) -> String {
         if matches!(refusal, NodeRefusal::Ipv6 | NodeRefusal::Version) {
-            return format!("swarmnet {} or later is not on", self.needed_release());
+            return format!("{} is not on", self.needed_version());
         }
         if !node.has_engine() {
             return "no answer from the engine of".to_owned();

@@ -53,7 +53,7 @@ impl Tables {
     /// # Errors
     /// `FailedPrecondition`, with the nodes to upgrade and the version that they need.
     pub fn require(&self, feature: Feature) -> Result<(), CallError> {
-        let FeatureRow { title, scope, release, .. } = feature.row();
+        let FeatureRow { title, scope, .. } = feature.row();
         let with_workers = scope == Scope::AllNodes;
         let counts = |node: &Node| {
             node.manager.is_some() || with_workers && node.status.state != NodeState::Down
@@ -65,8 +65,8 @@ impl Tables {
         }
         let role = if with_workers { "node" } else { "manager" };
         let hosts = short_list(outdated_hosts);
-        let message =
-            format!("{title} need swarmnet {release} or later on every {role}: upgrade {hosts}");
+        let version = feature.needed_version();
+        let message = format!("{title} need {version} on every {role}: upgrade {hosts}");
         Err(CallError::manager(Code::FailedPrecondition, message))
     }
 }
