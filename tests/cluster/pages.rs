@@ -122,7 +122,8 @@ pub(crate) fn commands_work(lab: &Lab) {
 }
 
 fn types_about_connections(reader: &Reader<'_>) {
-    let (lab, page) = (reader.lab, "docs/reference/status.md");
+    let lab = reader.lab;
+    let page = "docs/reference/status.md";
     lab.docker("network create --driver overlay shop");
     lab.create("--name db --network shop alpine httpd -f -p 5432");
     lab.create("--name web --network shop nginx");
@@ -152,7 +153,8 @@ fn types_about_services(reader: &Reader<'_>) {
 }
 
 fn types_about_networks(reader: &Reader<'_>) {
-    let (lab, page) = (reader.lab, "docs/concepts/networking.md");
+    let lab = reader.lab;
+    let page = "docs/concepts/networking.md";
     let container = reader.types("master", page, "docker network create --driver overlay");
     let container = container.lines().last().unwrap();
     lab.docker(&format!("rm --force {container}"));
@@ -171,7 +173,8 @@ fn types_about_networks(reader: &Reader<'_>) {
 }
 
 fn types_about_managers(reader: &Reader<'_>) {
-    let (lab, page) = (reader.lab, "docs/concepts/operations.md");
+    let lab = reader.lab;
+    let page = "docs/concepts/operations.md";
     assert_contains(&reader.types("master", page, "docker swarm update --autolock"), "SWMKEY-");
     lab.docker("swarm update --autolock=false");
     reader.types("master", page, "docker swarm ca --rotate");

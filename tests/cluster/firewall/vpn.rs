@@ -87,7 +87,7 @@ pub(crate) fn carries_a_swarm(lab: &Lab) {
     }
     let mut commands = include_str!("../../../docs/concepts/vpn.md")
         .lines()
-        .filter(|it| it.starts_with("docker swarm "));
+        .filter(|line| line.starts_with("docker swarm "));
     run(lab, "master", commands.next().unwrap());
     let join =
         commands.next().unwrap().replace("TOKEN", lab.docker("swarm join-token -q worker").trim());

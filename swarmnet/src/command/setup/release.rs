@@ -43,8 +43,8 @@ impl Release {
             verified
                 .with_context(|| format!("--key: {SUMS} is not signed by {}", key.display()))?;
         }
-        let is_plain =
-            |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || "._+~-".contains(it));
+        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "._+~-".contains(sign);
+        let is_plain = |name: &str| name.chars().all(is_allowed);
         let files = String::from_utf8_lossy(&sums)
             .lines()
             .filter_map(|line| line.split_once("  "))
@@ -167,7 +167,8 @@ mod tests {
     #[tokio::test]
     async fn only_listed_and_whole_files_are_given_out() {
         let folder = tempfile::tempdir().unwrap();
-        let (deb, rpm) = ("swarmnet_1.2.3+git4_amd64.deb", "swarmnet-1.2.3~git4-1.x86_64.rpm");
+        let deb = "swarmnet_1.2.3+git4_amd64.deb";
+        let rpm = "swarmnet-1.2.3~git4-1.x86_64.rpm";
         let sums = [deb, rpm, "swarmnet_/../1_arm64.deb"]
             .map(|name| format!("{}  {name}\n", digest(b"whole")))
             .concat();
