@@ -234,7 +234,7 @@ fn a_service_does_not_count_as_running_while_the_engine_of_its_task_is_down() {
 fn a_lost_node_delays_the_wait_for_its_tasks_only_until_it_is_down() {
     let kept = |state: &str| {
         let world = World::given(&format!(
-            "node n1 manager\nnode n2 {state}\nservice agent global\ntask agent.n2 t1 n2 running"
+            "node n1 manager\nnode n2 {state}\nservice agent global\ntask agent.0 t1 n2 running"
         ));
         let services = world.tables.kept_services().map(|service| (&service.spec.name, service));
         let alerts = vec![Alert::fault(AlertCode::NodeDown, "n2", "", "", "")];
