@@ -8,6 +8,8 @@ use crate::vip_client::{Line, containers, parse};
 
 const ROUNDS: usize = 25;
 const REPLICAS: usize = 4;
+/// A node drops the packets of a caller that it does not know yet, and TCP doubles its pauses meanwhile.
+const CONNECT_TIMEOUT_SECONDS: u32 = 120;
 const CALLERS: [&str; 2] = ["good", "bad"];
 
 fn engine(lab: &Lab, words: &[&str]) -> String {
@@ -65,7 +67,7 @@ pub(crate) fn no_verdict_is_wrong(lab: &Lab) {
         let options =
             "--network tight --endpoint-mode dnsrr --replicas 0 --constraint node.hostname==node01";
         lab.docker(&format!(
-            "service create --detach --name {name} {options} {}",
+            "service create --detach --name {name} {options} {} --connect-timeout {CONNECT_TIMEOUT_SECONDS}",
             caller_of(&lab.vip("db"))
         ));
     }

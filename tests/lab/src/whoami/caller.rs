@@ -1,7 +1,8 @@
 //! `whoami call`: asks a server again and again and says who answered: a client of the tests.
 //!
 //! `whoami call [--udp] [--plain | --raw] [--each] [--v6] [--from PORT] [--path PATH] [--every MS]
-//! [--count N] HOST PORT`. Each line is the time in milliseconds and the host name that answered,
+//! [--count N] [--connect-timeout SECONDS] HOST PORT`.
+//! Each line is the time in milliseconds and the host name that answered,
 //! or `error:` with the reason. One connection or connected socket is used until it fails; `--each`
 //! makes a new one for each request, `--plain` sends datagrams from a socket without a peer,
 //! `--raw` past the socket layer, `--v6` from an IPv6 socket to the mapped address.
@@ -31,6 +32,7 @@ struct Options {
     path: String,
     every: Duration,
     count: u64,
+    connect_timeout: Duration,
     target: SocketAddrV4,
 }
 
@@ -77,6 +79,7 @@ fn parse(args: &[String]) -> Result<Options> {
         path: "/".to_owned(),
         every: Duration::from_millis(20),
         count: 1,
+        connect_timeout: TCP_WAIT,
         target: SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0),
     };
     let mut plain = vec![];
@@ -93,6 +96,7 @@ fn parse(args: &[String]) -> Result<Options> {
             "--path" => options.path.clone_from(value()?),
             "--every" => options.every = Duration::from_millis(value()?.parse()?),
             "--count" => options.count = value()?.parse()?,
+            "--connect-timeout" => options.connect_timeout = Duration::from_secs(value()?.parse()?),
             other if other.starts_with('-') => bail!("unknown option {other}"),
             other => plain.push(other.to_owned()),
         }
@@ -133,7 +137,8 @@ fn is_silence(error: &std::io::Error) -> bool {
 fn open(options: &Options) -> Result<Line> {
     let target = target(options);
     if options.kind == Kind::Tcp {
-        let stream = TcpStream::connect_timeout(&target, TCP_WAIT).context("connecting")?;
+        let stream =
+            TcpStream::connect_timeout(&target, options.connect_timeout).context("connecting")?;
         stream.set_read_timeout(Some(TCP_WAIT))?;
         return Ok(Line::Tcp(BufReader::new(stream)));
     }
