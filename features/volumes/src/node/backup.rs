@@ -63,7 +63,8 @@ impl Write for Spool<'_> {
             }
             // The engine syncs this file system when it restarts the writers, so the disk must begin to write now.
             // The advice also keeps the copy from displacing the volume's data in the page cache.
-            posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
+            let _optional =
+                posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
         }
         self.file.write(data)
     }
