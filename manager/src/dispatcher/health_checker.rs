@@ -77,9 +77,7 @@ impl HealthChecker {
     }
 
     async fn judge(&self) -> Result<HealthByRole, CallError> {
-        // After the timeout, the result reports the nodes that are still missing.
-        timeout(SESSION_TIMEOUT, self.await_sessions()).await.unwrap_or(Ok(()))?;
-        let answers = self.ask_all().await?;
+        let answers = self.ask_connected_nodes().await?;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
@@ -99,6 +97,18 @@ impl HealthChecker {
             found: &answers.found,
         };
         Ok([Role::Manager, Role::Worker].map(|role| (role, judge(&inputs, role))).into())
+    }
+
+    /// Asks a second time if a node has connected since the first question.
+    async fn ask_connected_nodes(&self) -> Result<NodeAnswers, CallError> {
+        // After the timeout, the result reports the nodes that are still missing.
+        let sessions = timeout(SESSION_TIMEOUT, self.await_sessions());
+        let (answers, _late) = tokio::join!(self.ask_all(), sessions);
+        let answers = answers?;
+        if self.connected_nodes().await?.is_subset(&answers.asked) {
+            return Ok(answers);
+        }
+        self.ask_all().await
     }
 
     async fn ask_all(&self) -> Result<NodeAnswers, CallError> {
@@ -121,26 +131,25 @@ impl HealthChecker {
     }
 
     /// Waits for all nodes that are not down. After an election, they count as ready before they have a session.
-    async fn await_sessions(&self) -> Result<(), CallError> {
-        loop {
-            let connected = self.connected_nodes().await.ok_or_else(CallError::no_leader)?;
+    async fn await_sessions(&self) {
+        while let Ok(connected) = self.connected_nodes().await {
             let is_awaited = |node: &Arc<Node>| match node.status.state {
                 NodeState::Unknown => true,
                 NodeState::Ready => !connected.contains(&node.id),
                 NodeState::Down | NodeState::Disconnected => false,
             };
             if !self.store.snapshot().nodes.values().any(is_awaited) {
-                return Ok(());
+                return;
             }
             sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// Returns `None` if this manager does not lead.
-    async fn connected_nodes(&self) -> Option<BTreeSet<NodeId>> {
+    async fn connected_nodes(&self) -> Result<BTreeSet<NodeId>, CallError> {
         let (reply, answer) = oneshot::channel();
-        self.inbox.ask(LoopRequest::ConnectedNodes { reply }).await.ok()?;
-        answer.await.ok()
+        let request = LoopRequest::ConnectedNodes { reply };
+        self.inbox.ask(request).await.map_err(|_| CallError::no_leader())?;
+        answer.await.map_err(|_| CallError::no_leader())
     }
 }
 
