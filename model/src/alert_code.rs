@@ -162,11 +162,6 @@ impl AlertCode {
         self.is_failure()
             || [Self::ExitsImmediately, Self::NoEligibleNode, Self::Other].contains(&self)
     }
-
-    /// True if the finding means that the states of the tasks on its node may be outdated.
-    pub fn means_unknown_task_states(self) -> bool {
-        [Self::EngineDown, Self::NodeDown, Self::NodeUnresponsive].contains(&self)
-    }
 }
 
 impl Display for AlertCode {

@@ -225,25 +225,26 @@ fn a_service_does_not_count_as_running_while_the_engine_of_its_task_is_down() {
     };
     assert_eq!(kept("n2", AlertCode::EngineDown), "✗engine-down");
     assert_eq!(kept("n1, n2", AlertCode::EngineDown), "✗engine-down");
-    assert_eq!(kept("n2", AlertCode::NodeUnresponsive), "✗node-unresponsive");
     assert_eq!(kept("n1", AlertCode::EngineDown), "");
     assert_eq!(kept("n2", AlertCode::FloatingHook), "");
 }
 
 #[test]
 fn a_lost_node_delays_the_wait_for_its_tasks_only_until_it_is_down() {
-    let kept = |state: &str| {
+    let operations = |state: &str| {
         let world = World::given(&format!(
-            "node n1 manager\nnode n2 {state}\nservice agent global\ntask agent.0 t1 n2 running"
+            "node n1 manager\nnode n2 {state}\nservice agent global\ntask agent.0 t1 n1 running\ntask agent.0 t2 n2 running"
         ));
         let services = world.tables.kept_services().map(|service| (&service.spec.name, service));
-        let alerts = vec![Alert::fault(AlertCode::NodeDown, "n2", "", "", "")];
-        let mut found = Health { alerts, ..health(&world, ApplicationFacts::default()) };
+        let mut found = health(&world, ApplicationFacts::default());
         found.keep_services(&services.collect(), &world.tables);
-        codes(&found)
+        Vec::from_iter(found.in_progress.into_iter().map(|operation| operation.what))
     };
-    assert_eq!(kept("unknown"), "✗node-down");
-    assert_eq!(kept("down"), "");
+    let lost = "node n2 is not connected, so the state of its tasks is unknown".to_owned();
+    assert!(operations("unknown").contains(&lost));
+    assert!(operations("overdue").contains(&lost));
+    assert!(!operations("down").contains(&lost));
+    assert!(!operations("").contains(&lost));
 }
 
 #[test]

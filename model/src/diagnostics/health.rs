@@ -256,12 +256,12 @@ impl Health {
         };
         let tasks = services.values().flat_map(|service| tables.tasks.of(&service.id));
         let nodes = tasks.filter(|task| task.is_live()).filter_map(|task| tables.node_of(task));
-        // The tasks of a node that is down no longer count.
-        let nodes = nodes.filter(|node| node.status.state != NodeState::Down);
-        let hosts: BTreeSet<_> = nodes.map(|node| node.hostname()).collect();
+        let hosts: BTreeMap<_, _> =
+            nodes.map(|node| (node.hostname(), node.status.state)).collect();
+        // While an engine does not answer, the state of the tasks on its node is unknown.
         let hides_tasks = |alert: &Alert| {
-            alert.code.means_unknown_task_states()
-                && alert.host.split(HOST_SEPARATOR).any(|host| hosts.contains(host))
+            alert.code == AlertCode::EngineDown
+                && alert.host.split(HOST_SEPARATOR).any(|host| hosts.contains_key(host))
         };
         // Without a leader, the alerts explain why nothing is known about the services.
         if !self.nodes.is_empty() {
@@ -269,6 +269,12 @@ impl Health {
         }
         self.acknowledged.retain(|finding| is_wanted(&finding.service));
         self.in_progress.retain(|operation| is_wanted(&operation.service));
+        // Such a node soon connects again, or is declared down and loses its tasks.
+        for (host, _) in hosts.iter().filter(|(_, state)| **state == NodeState::Unknown) {
+            let what =
+                format!("node {host} is not connected, so the state of its tasks is unknown");
+            self.in_progress.push(InProgress::new(what));
+        }
         self.omitted_services.retain(|name| services.contains_key(name));
     }
 
