@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the Debian package and prints its path. `make package` runs it.
 # usage: packaging/build.sh [PROFILE]
-# PROFILE: cargo's; `dist` is what users get, `release` is faster to build after `make build`
+# PROFILE: cargo's; `dist` is what users get, `release` is faster to build
 # ARCH=arm64: the package for another processor than this machine's. Rust needs the target's library:
 # rustup target add aarch64-unknown-linux-gnu
 set -euo pipefail
