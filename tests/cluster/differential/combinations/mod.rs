@@ -25,9 +25,6 @@ use state::ServiceState;
 const REGRESSIONS: &str = "mode=replicated-job health=image; \
     place=one-per-node then=rollback; \
     health=passing then=pause-tasks";
-/// Further runs of a scenario with an unlisted difference. Docker Swarm has races, for example between the
-/// replacement of a failed task and the rollback that this failure starts.
-const REPETITIONS: usize = 3;
 const SERVICES_PER_BATCH: usize = 20;
 /// Time without a change after which a swarm has settled; longer than all delays in the scenarios.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
@@ -47,9 +44,7 @@ pub(super) fn run(pair: &mut Pair) {
     };
     let finished = comparison.run_all(&scenarios);
     println!("{finished} of {} scenarios were comparable up to their last step", scenarios.len());
-    for repetition in 1..=REPETITIONS {
-        comparison.repeat_different(&scenarios, repetition * scenarios.len());
-    }
+    comparison.repeat_different(&scenarios);
     let steps: Vec<Findings> = comparison.findings.into_values().flatten().collect();
     drop(comparison.drivers);
     let facts = steps.iter().map(|step| step.our_facts.len()).sum();
@@ -104,12 +99,12 @@ impl Comparison<'_> {
         finished
     }
 
-    /// Repeats the scenarios with unlisted differences, as new services with numbers from `first_number`.
-    /// The new run counts only if swarmnet has done the same as before.
-    fn repeat_different(&mut self, scenarios: &[Scenario], first_number: usize) {
+    /// Repeats the scenarios with unlisted differences, because Docker Swarm has races.
+    /// The second run counts only if swarmnet has done the same both times.
+    fn repeat_different(&mut self, scenarios: &[Scenario]) {
         let differs = |scenario: &&Scenario| !self.are_listed(&self.findings[&scenario.service()]);
         let different: Vec<&Scenario> = scenarios.iter().filter(differs).collect();
-        let numbered = different.iter().zip(first_number..);
+        let numbered = different.iter().zip(scenarios.len()..);
         let copies: Vec<Scenario> =
             numbered.map(|(scenario, number)| Scenario::parse(number, &scenario.title())).collect();
         self.run_all(&copies);
