@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use swarmnet_model::ServiceSpec;
 use swarmnet_model::diagnostics::applications::{ApplicationFacts, ClosedPort, Refusal};
-use swarmnet_model::diagnostics::health::Severity;
+use swarmnet_model::diagnostics::health::{InProgress, Severity};
 use swarmnet_model::diagnostics::rollout::FailedUpdate;
 use swarmnet_model::testing::edit_task;
 use swarmnet_model::{ServiceId, TaskId, UpdateState, UpdateStatus};
@@ -245,6 +245,25 @@ fn a_lost_node_delays_the_wait_for_its_tasks_only_until_it_is_down() {
     assert!(operations("overdue").contains(&lost));
     assert!(!operations("down").contains(&lost));
     assert!(!operations("").contains(&lost));
+}
+
+#[test]
+fn a_lost_node_delays_the_wait_although_another_node_has_its_name() {
+    for (first, second) in [("unknown", ""), ("", "unknown")] {
+        let world = World::given(&format!(
+            "node n1 manager
+             node n2 hostname=twin {first}
+             node n3 hostname=twin {second}
+             service web replicas=2
+             task web.1 t1 n2 running
+             task web.2 t2 n3 running"
+        ));
+        let services = world.tables.kept_services().map(|service| (&service.spec.name, service));
+        let mut found = Health::default();
+        found.keep_services(&services.collect(), &world.tables);
+        let lost = "node twin is not connected, so the state of its tasks is unknown";
+        assert_eq!(found.in_progress, [InProgress::new(lost.to_owned())]);
+    }
 }
 
 #[test]

@@ -39,6 +39,9 @@ pub(super) fn node(id: &str, last: u8, words: &[&str]) -> Node {
     };
     for word in words {
         match word.split_once('=') {
+            Some(("hostname", value)) => {
+                node.description.as_mut().unwrap().hostname = value.to_owned();
+            }
             Some(("subnet", value)) => {
                 host_network(&mut node).addresses.push(value.parse().unwrap())
             }

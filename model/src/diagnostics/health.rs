@@ -249,19 +249,21 @@ impl Health {
         self.alerts.iter().all(|alert| alert.severity != Severity::Fault)
     }
 
-    /// Removes what does not concern these services.
+    /// Removes what does not concern these services, and lists the wait for their nodes that are not connected.
     pub fn keep_services(&mut self, services: &BTreeMap<&String, &Service>, tables: &Tables) {
         let is_wanted = |service: &Option<String>| {
             service.as_ref().is_some_and(|name| services.contains_key(name))
         };
         let tasks = services.values().flat_map(|service| tables.tasks.of(&service.id));
-        let nodes = tasks.filter(|task| task.is_live()).filter_map(|task| tables.node_of(task));
-        let hosts: BTreeMap<_, _> =
-            nodes.map(|node| (node.hostname(), node.status.state)).collect();
+        let live_tasks = tasks.filter(|task| task.is_live());
+        let nodes: Vec<_> = live_tasks.filter_map(|task| tables.node_of(task)).collect();
+        let hosts: BTreeSet<_> = nodes.iter().map(|node| node.hostname()).collect();
+        let lost_nodes = nodes.iter().filter(|node| node.status.state == NodeState::Unknown);
+        let lost_hosts: BTreeSet<_> = lost_nodes.map(|node| node.hostname()).collect();
         // While an engine does not answer, the state of the tasks on its node is unknown.
         let hides_tasks = |alert: &Alert| {
             alert.code == AlertCode::EngineDown
-                && alert.host.split(HOST_SEPARATOR).any(|host| hosts.contains_key(host))
+                && alert.host.split(HOST_SEPARATOR).any(|host| hosts.contains(host))
         };
         // Without a leader, the alerts explain why nothing is known about the services.
         if !self.nodes.is_empty() {
@@ -270,7 +272,7 @@ impl Health {
         self.acknowledged.retain(|finding| is_wanted(&finding.service));
         self.in_progress.retain(|operation| is_wanted(&operation.service));
         // Such a node soon connects again, or is declared down and loses its tasks.
-        for (host, _) in hosts.iter().filter(|(_, state)| **state == NodeState::Unknown) {
+        for host in lost_hosts {
             let what =
                 format!("node {host} is not connected, so the state of its tasks is unknown");
             self.in_progress.push(InProgress::new(what));
