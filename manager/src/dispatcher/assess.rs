@@ -8,6 +8,7 @@ use swarmnet_model::defaults::DATA_PATH_PORT;
 use swarmnet_model::diagnostics::connectivity::{
     Connectivity, Findings, NodeTested, PathFound, PathTested, Problem,
 };
+use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
 use swarmnet_model::network::tunnel_overhead;
 use swarmnet_model::{Node, NodeId, NodeState, Tables};
 
@@ -17,10 +18,18 @@ pub(super) struct TestScope<'a> {
     pub(super) asked: &'a BTreeSet<NodeId>,
 }
 
-/// Returns the test result for every node, and for every path from a node with findings to a node that is up.
+/// True if the swarm is small enough to test the path between each two nodes.
+pub(super) fn is_path_tested(tables: &Tables) -> bool {
+    tables.nodes.len() <= CONNECTIVITY_NODES_MAX
+}
+
+/// Returns the test result for every node, and for every tested path from a node with findings to a node that is up.
 pub(super) fn assess(scope: &TestScope<'_>, found: &BTreeMap<NodeId, Findings>) -> Connectivity {
     let nodes: Vec<_> =
         scope.tables.nodes.values().map(|node| tested(scope, node, found)).collect();
+    if !is_path_tested(scope.tables) {
+        return Connectivity { nodes, paths: Vec::new() };
+    }
     let cluster = scope.tables.cluster.as_ref();
     let port = cluster.map_or(DATA_PATH_PORT, |cluster| cluster.data_path_port);
     let mut paths = Vec::new();
@@ -266,6 +275,20 @@ mod tests {
         let result = result(good("b"), good("a"));
         assert!(result.is_good());
         assert_eq!(result.paths.len(), 2);
+    }
+
+    #[test]
+    fn a_swarm_that_is_too_large_for_path_tests_still_names_its_silent_nodes() {
+        let lines = (0..=CONNECTIVITY_NODES_MAX).map(|index| format!("node n{index}\n"));
+        let world = World::given(&lines.collect::<String>());
+        let asked: BTreeSet<_> = world.tables.nodes.keys().cloned().collect();
+        let mut found: BTreeMap<_, _> =
+            asked.iter().map(|id| (id.clone(), Findings::default())).collect();
+        found.remove(&NodeId::from_text("n7"));
+        let result = assess(&TestScope { tables: &world.tables, asked: &asked }, &found);
+        let silent = result.nodes.iter().filter(|node| node.problem.is_some());
+        assert_eq!(Vec::from_iter(silent.map(|node| node.hostname.as_str())), ["n7"]);
+        assert!(result.paths.is_empty());
     }
 
     #[test]

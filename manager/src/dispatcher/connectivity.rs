@@ -11,10 +11,10 @@ use swarmnet_model::diagnostics::connectivity::ProbeCommand;
 use swarmnet_model::limits::{CONNECTIVITY_BOUND, CONNECTIVITY_NODES_MAX};
 use swarmnet_model::{CallError, Code, Connectivity, Findings, IdSource, NodeId, Timestamp};
 use swarmnet_proto::document;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::assess::{TestScope, assess};
+use super::assess::{TestScope, assess, is_path_tested};
 use super::inbox::Inbox;
 use super::run::LoopRequest;
 use crate::store::Store;
@@ -29,7 +29,7 @@ pub async fn test(
     ids: &mut (dyn IdSource + Send),
 ) -> Result<Connectivity, CallError> {
     let tables = store.snapshot();
-    if tables.nodes.len() > CONNECTIVITY_NODES_MAX {
+    if !is_path_tested(&tables) {
         let text = format!("the connectivity test is for up to {CONNECTIVITY_NODES_MAX} nodes");
         return Err(CallError::manager(Code::FailedPrecondition, text));
     }
@@ -71,13 +71,8 @@ pub(super) async fn ask_nodes(
         || CallError::manager(Code::FailedPrecondition, "a connectivity test is in progress");
     let (_guard, mut findings) = inbox.test.begin(test, nodes).ok_or_else(busy)?;
     let command = document::encode(&ProbeCommand { test, now, without_ways: !test_paths });
-    let (reply_tx, reply_rx) = oneshot::channel();
-    let not_leading = |_| CallError::no_leader();
-    inbox
-        .ask(LoopRequest::Probe { command, reply: reply_tx })
-        .await
-        .map_err(|_| CallError::no_leader())?;
-    let asked = reply_rx.await.map_err(not_leading)?;
+    let probe = |reply| LoopRequest::Probe { command, reply };
+    let asked = inbox.query(probe).await.map_err(|_| CallError::no_leader())?;
     let mut found = BTreeMap::new();
     // After a timeout, the findings received so far are the result.
     let _ = timeout(time_limit, collect(&mut findings, &asked, &mut found)).await;

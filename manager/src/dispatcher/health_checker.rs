@@ -4,14 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use swarmnet_model::limits::CONNECTIVITY_NODES_MAX;
-use swarmnet_model::{
-    CallError, Code, Connectivity, Health, Node, NodeId, NodeState, Role, Tables,
-};
-use tokio::sync::{Mutex, oneshot, watch};
+use swarmnet_model::{CallError, Code, Health, Node, NodeId, NodeState, Role};
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::assess::{TestScope, assess};
+use super::assess::{TestScope, assess, is_path_tested};
 use super::connectivity::{NodeAnswers, NodeQuestion, ask_nodes};
 use super::inbox::Inbox;
 use super::run::LoopRequest;
@@ -81,11 +78,8 @@ impl HealthChecker {
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
-        let connectivity = if is_path_tested(&tables) {
-            assess(&TestScope { tables: &tables, asked: &answers.asked }, &answers.found)
-        } else {
-            Connectivity { nodes: Vec::new(), paths: Vec::new() }
-        };
+        let scope = TestScope { tables: &tables, asked: &answers.asked };
+        let connectivity = assess(&scope, &answers.found);
         let lost_sessions = self.counters.borrow().lost_sessions.clone();
         let inputs = HealthInputs {
             lost_sessions: &lost_sessions,
@@ -146,14 +140,7 @@ impl HealthChecker {
     }
 
     async fn connected_nodes(&self) -> Result<BTreeSet<NodeId>, CallError> {
-        let (reply, answer) = oneshot::channel();
-        let request = LoopRequest::ConnectedNodes { reply };
-        self.inbox.ask(request).await.map_err(|_| CallError::no_leader())?;
-        answer.await.map_err(|_| CallError::no_leader())
+        let request = |reply| LoopRequest::ConnectedNodes { reply };
+        self.inbox.query(request).await.map_err(|_| CallError::no_leader())
     }
-}
-
-/// True if the swarm is small enough to test the path between each two nodes.
-fn is_path_tested(tables: &Tables) -> bool {
-    tables.nodes.len() <= CONNECTIVITY_NODES_MAX
 }

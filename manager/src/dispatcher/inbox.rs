@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
 use super::findings;
@@ -36,6 +36,16 @@ impl Inbox {
     pub(crate) async fn ask(&self, ask: LoopRequest) -> Result<(), Status> {
         let open = self.open.load_full().ok_or_else(not_leading)?;
         open.send(ask).await.map_err(|_| not_leading())
+    }
+
+    /// Sends a request, and waits for the loop's reply.
+    pub(super) async fn query<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> LoopRequest,
+    ) -> Result<T, Status> {
+        let (reply, answer) = oneshot::channel();
+        self.ask(request(reply)).await?;
+        answer.await.map_err(|_| not_leading())
     }
 }
 

@@ -15,7 +15,6 @@ use swarmnet_model::{
 use swarmnet_proto::transport::{PeerAddr, TlsContext};
 use swarmnet_proto::v1::dispatcher_server::Dispatcher;
 use swarmnet_proto::{document, v1};
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
@@ -210,10 +209,9 @@ impl Dispatcher for DispatcherService {
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
         let node_id = self.caller(&request)?;
-        let (reply_tx, reply_rx) = oneshot::channel();
         let session_id = request.into_inner().session_id;
-        self.inbox.ask(LoopRequest::Heartbeat { node_id, session_id, reply: reply_tx }).await?;
-        let period: Option<Duration> = reply_rx.await.map_err(|_| not_leading())?;
+        let heartbeat = |reply| LoopRequest::Heartbeat { node_id, session_id, reply };
+        let period: Option<Duration> = self.inbox.query(heartbeat).await?;
         let period = period.ok_or_else(|| Status::aborted("this session has ended"))?;
         let period_ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
         Ok(Response::new(v1::HeartbeatResponse { period_ms }))

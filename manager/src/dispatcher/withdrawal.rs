@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use swarmnet_model::NodeId;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
@@ -26,9 +25,7 @@ pub(super) async fn wait(store: &Store, inbox: &Inbox, node_id: &NodeId) -> Resu
         if tables.nodes.get(node_id).is_some_and(|node| node.is_stopping()) {
             let tasks = tables.tasks.on(node_id).filter(|task| task.is_live());
             let tasks = tasks.map(|task| task.id.clone()).collect();
-            let (reply, answer) = oneshot::channel();
-            inbox.ask(LoopRequest::AreWithdrawn { tasks, reply }).await?;
-            if answer.await.map_err(|_| not_leading())? {
+            if inbox.query(|reply| LoopRequest::AreWithdrawn { tasks, reply }).await? {
                 break;
             }
         }
