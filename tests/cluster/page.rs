@@ -16,6 +16,8 @@ const ADDRESS: &str = "10.20.20.100:8443";
 const PASSWORD: &str = "/var/lib/swarmnet/page-password";
 const DRIVER_PORT: &str = "9515";
 const PATIENCE: Duration = Duration::from_secs(20);
+/// On a busy machine, Chromium needs much longer to start than the page needs to change.
+const BROWSER_START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What must become true on the page, one after the other.
 const SEEN: &[(&str, &str)] = &[
@@ -179,7 +181,7 @@ async fn browser() -> anyhow::Result<Client> {
     let address = format!("http://127.0.0.1:{DRIVER_PORT}");
     let mut builder = ClientBuilder::new(hyper_util::client::legacy::connect::HttpConnector::new());
     builder.capabilities(capabilities);
-    let connected = tokio::time::timeout(PATIENCE, async {
+    let connected = tokio::time::timeout(BROWSER_START_TIMEOUT, async {
         loop {
             match builder.connect(&address).await {
                 Ok(browser) => return browser,
