@@ -112,12 +112,12 @@ release-notes: ## print the section of CHANGELOG.md for this version
 
 test-package: deps ## install, upgrade and remove the package on three hosts with systemd
 	@$(INSTALL) machines
-	@packaging/build.sh $(or $(PROFILE),release)
+	@packaging/build.sh $(or $(PROFILE),dist)
 	@$(SUDO) vagrant/test.sh containers
 
 test-reboots: deps ## reboots and engine restarts under load, on three hosts with systemd
 	@$(INSTALL) machines
-	@packaging/build.sh $(or $(PROFILE),release)
+	@packaging/build.sh $(or $(PROFILE),dist)
 	@$(SUDO) vagrant/test.sh containers reboots
 
 test-vm: deps ## install, upgrade and remove the package on emulated machines with Debian's own kernel, and try encrypted networks there
@@ -132,7 +132,7 @@ test-debian-13: deps ## a published service on three emulated machines with Debi
 
 test-setup: ## swarmnet setup and install.sh on three hosts with systemd and sshd
 	@$(INSTALL) build release machines
-	@vagrant/two-releases.sh $(or $(PROFILE),release)
+	@vagrant/two-releases.sh $(or $(PROFILE),dist)
 	@$(SUDO) vagrant/test.sh containers setup
 
 bench: build ## our path and its peer in one run, interleaved (writes docs/reference/performance.md; TABLES="idle dns")
