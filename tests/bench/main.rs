@@ -39,6 +39,7 @@ mod overlay;
 mod own_lab;
 mod packets;
 mod path;
+mod path_versions;
 mod peers;
 mod policy;
 mod probe;
@@ -104,6 +105,7 @@ const ROWS: &[(&str, Measure)] = &[
     ("failover", Measure::Alone(failover::measure)),
     ("overlay", Measure::Lab(overlay::measure)),
     ("ipv6", Measure::Lab(overlay::ipv6)),
+    ("paths", Measure::Versions(path_versions::measure)),
     ("packets", Measure::Versions(packets::measure)),
     ("vip", Measure::Lab(vip::measure)),
     ("policy", Measure::Lab(policy::measure)),
