@@ -75,6 +75,7 @@ impl HealthChecker {
 
     async fn judge(&self) -> Result<HealthByRole, CallError> {
         let answers = self.ask_connected_nodes().await?;
+        let late_nodes = &self.connected_nodes().await? - &answers.asked;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
@@ -83,6 +84,7 @@ impl HealthChecker {
         let lost_sessions = self.counters.borrow().lost_sessions.clone();
         let inputs = HealthInputs {
             lost_sessions: &lost_sessions,
+            late_nodes: &late_nodes,
             tables: &tables,
             now: self.store.now(),
             leader: &self.own,

@@ -47,6 +47,8 @@ pub(crate) struct HealthInputs<'a> {
     /// Managers that do not answer the leader.
     pub(crate) lost_managers: &'a BTreeSet<NodeId>,
     pub(crate) lost_sessions: &'a LostSessions,
+    /// Nodes whose session has begun after the question, so that they were not asked.
+    pub(crate) late_nodes: &'a BTreeSet<NodeId>,
     pub(crate) connectivity: &'a Connectivity,
     pub(crate) found: &'a BTreeMap<NodeId, Findings>,
 }
@@ -63,7 +65,7 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
     let evidence = Evidence::new(inputs.tables, inputs.now, inputs.found);
     let mut of_services = services::alerts(&evidence);
     let mut acknowledged = take_acknowledged(&mut of_services, inputs.tables);
-    let mut in_progress = progress::list(&evidence, &of_services);
+    let mut in_progress = progress::list(&evidence, &of_services, inputs.late_nodes);
     if in_progress.is_empty() && of_services.is_empty() {
         of_services.extend(calls::to_stopped_services(&evidence));
     }
@@ -312,6 +314,7 @@ fn path_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
     let is_ready =
         |id| inputs.tables.nodes.get(id).is_some_and(|node| node.status.state == NodeState::Ready);
     let nodes = inputs.connectivity.nodes.iter().filter(|node| is_ready(&node.id));
+    let nodes = nodes.filter(|node| !inputs.late_nodes.contains(&node.id));
     let mute = nodes.filter_map(|node| {
         let effect = "its existing tasks keep running, but this node receives no updates";
         Some((AlertCode::NodeUnresponsive, node.problem.as_ref()?, effect))

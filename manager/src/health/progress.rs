@@ -6,7 +6,7 @@ use swarmnet_model::diagnostics::health::{Alert, InProgress, Severity};
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::job_runs::{JobRun, RunResult};
 use swarmnet_model::rules::up_to_date::is_up_to_date;
-use swarmnet_model::{Node, NodeState, Service, Task, TaskState, UpdateState};
+use swarmnet_model::{Node, NodeId, NodeState, Service, Task, TaskState, UpdateState};
 
 use super::evidence::Evidence;
 use super::ports;
@@ -18,10 +18,15 @@ pub(super) fn is_connecting(node: &Node) -> bool {
 }
 
 /// Returns the operations in progress, without those of services that have a fault.
-pub(super) fn list(evidence: &Evidence<'_>, alerts: &[Alert]) -> Vec<InProgress> {
+pub(super) fn list(
+    evidence: &Evidence<'_>,
+    alerts: &[Alert],
+    late_nodes: &BTreeSet<NodeId>,
+) -> Vec<InProgress> {
     let tables = evidence.tables;
     let mut operations = Vec::new();
-    for node in tables.nodes.values().filter(|node| is_connecting(node)) {
+    let nodes = tables.nodes.values();
+    for node in nodes.filter(|node| is_connecting(node) || late_nodes.contains(&node.id)) {
         let what = format!("node {} is connecting to the leader", node.hostname());
         operations.push(InProgress::new(what));
     }

@@ -20,6 +20,7 @@ fn health_for(reader: Role, world: &World, age: Duration, facts: ApplicationFact
     let findings = Findings { applications: facts, ..Findings::default() };
     let inputs = HealthInputs {
         lost_sessions: &LostSessions::default(),
+        late_nodes: &BTreeSet::new(),
         tables: &world.tables,
         now: world.now.plus(age),
         leader: &node,

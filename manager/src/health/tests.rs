@@ -1,3 +1,4 @@
+use swarmnet_model::diagnostics::connectivity::NodeTested;
 use swarmnet_model::testing::edit_task;
 
 use super::*;
@@ -12,6 +13,7 @@ fn judged(text: &str, lost: &[&str], found: &[(&str, Vec<Alert>)]) -> Vec<String
     let health = judge(
         &HealthInputs {
             lost_sessions: &LostSessions::default(),
+            late_nodes: &BTreeSet::new(),
             tables: &world.tables,
             now: world.now,
             leader: &NodeId::from_text("n1"),
@@ -129,6 +131,7 @@ fn a_single_lost_frame_is_no_fault() {
         let health = judge(
             &HealthInputs {
                 lost_sessions: &LostSessions::default(),
+                late_nodes: &BTreeSet::new(),
                 tables: &world.tables,
                 now: world.now,
                 leader: &NodeId::from_text("n1"),
@@ -207,6 +210,7 @@ fn a_worker_learns_nothing_of_specs_task_errors_and_hooks() {
         );
         let inputs = HealthInputs {
             lost_sessions: &LostSessions::default(),
+            late_nodes: &BTreeSet::new(),
             tables: &world.tables,
             now: world.now,
             leader: &node,
@@ -220,4 +224,34 @@ fn a_worker_learns_nothing_of_specs_task_errors_and_hooks() {
         let shown = format!("{health:?}");
         assert!(!shown.contains("MARKER") && shown.contains("fd00::7"), "{shown}");
     }
+}
+
+#[test]
+fn a_node_that_has_connected_after_the_question_is_in_progress() {
+    let world = World::given("node n1 manager\nnode n2");
+    let id = NodeId::from_text("n2");
+    let problem = Problem { hop: "n2".into(), what: "no session".into(), fix: "wait".into() };
+    let unasked = NodeTested {
+        id: id.clone(),
+        hostname: "n2".into(),
+        addr: world.tables.nodes[&id].data_path_addr(),
+        problem: Some(problem),
+    };
+    let health = |late_nodes: &BTreeSet<NodeId>| {
+        let inputs = HealthInputs {
+            lost_sessions: &LostSessions::default(),
+            late_nodes,
+            tables: &world.tables,
+            now: world.now,
+            leader: &NodeId::from_text("n1"),
+            lost_managers: &BTreeSet::new(),
+            connectivity: &Connectivity { nodes: vec![unasked.clone()], paths: Vec::new() },
+            found: &BTreeMap::new(),
+        };
+        judge(&inputs, Role::Manager)
+    };
+    assert_eq!(health(&BTreeSet::new()).alerts[0].code, AlertCode::NodeUnresponsive);
+    let late = health(&[id].into());
+    assert!(late.is_good(), "{late:?}");
+    assert_eq!(late.in_progress[0].what, "node n2 is connecting to the leader");
 }
