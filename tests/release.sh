@@ -22,11 +22,11 @@ trap 'exit 130' INT
 begin_report release
 part test-full
 part test-matrix
-# These four share one build. `test-setup` comes first, because it also builds an older version number.
-part test-setup
-part release
-part test-package
-part test-reboots
+# These four use the program that users get. `test-setup` comes first, because it also builds an older version number.
+part test-setup PROFILE=dist
+part release PROFILE=dist
+part test-package PROFILE=dist
+part test-reboots PROFILE=dist
 part fuzz FUZZ_SECONDS=$FUZZ_SECONDS
 # The tiers have pointed this link to their own reports.
 link_latest_report
