@@ -21,7 +21,13 @@ const END: &str = "<!-- end -->";
 pub fn generate() -> Result<[(&'static str, String); 2]> {
     let data = fs::read_to_string(DATA).context(DATA)?;
     let records = data::parse(&data).context(DATA)?;
-    let mut page = fill(&fs::read_to_string(PAGE).context(PAGE)?, "machine", &origin(&records))?;
+    let mut page = fs::read_to_string(PAGE).context(PAGE)?;
+    let all: Vec<_> = records.iter().collect();
+    let is_summarized =
+        |record: &&Record<'_>| SUMMARY.rows.iter().any(|(_, table, _)| *table == record.run.table);
+    let summarized: Vec<_> = records.iter().filter(is_summarized).collect();
+    page = fill(&page, "summary-machine", &origin("These figures", &summarized))?;
+    page = fill(&page, "machine", &origin("The figures on this page", &all))?;
     for section in OTHERS.iter().chain([&SUMMARY]) {
         page = fill(&page, section.name, &table(section, &select(section, &records)?))?;
     }
@@ -53,14 +59,15 @@ fn cells(row: &Row) -> [String; 3] {
     row.cells().map(|cell| if is_cost { cell.replace(", better", "") } else { cell })
 }
 
-/// Returns a sentence with the dates and machines of all records.
-fn origin(records: &[Record<'_>]) -> String {
+/// Returns a sentence with the dates and machines of the records.
+fn origin(subject: &str, records: &[&Record<'_>]) -> String {
     let dates: BTreeSet<&str> = records.iter().map(|it| it.run.date).collect();
     let all: BTreeSet<&str> = records.iter().map(|it| it.run.machine).collect();
     // A run without a lab names the same machine, but no engine.
     let is_whole = |machine: &&str| !all.iter().any(|it| it.starts_with(&format!("{machine},")));
     let machines: Vec<&str> = all.iter().copied().filter(is_whole).collect();
-    format!("Measured on {} with {}.\n", Vec::from_iter(dates).join(", "), machines.join("; "))
+    let dates = Vec::from_iter(dates).join(", ");
+    format!("{subject} were measured on {dates} with {}.\n", machines.join("; "))
 }
 
 fn fill(page: &str, name: &str, text: &str) -> Result<String> {
