@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use swarmnet_ebpf::netns::inside;
 use swarmnet_model::{ContainerStatus, Protocol, PublishedPort};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use crate::host_ports::socket_programs::ports_beside;
 use crate::netlink::sock_diag::SockDiag;
@@ -17,22 +17,32 @@ use crate::netlink::sock_diag::SockDiag;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// First and longest pause between two checks.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(200);
+pub(super) const PAUSE_MAX: Duration = Duration::from_millis(200);
 
-/// Waits until a container's program listens on a published port, has ended, or `TIMEOUT` is over.
+/// End of the wait for an open port.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Readiness {
+    /// The program listens, or the time limit is over: readiness is then the program's own matter.
+    Serves,
+    /// The process is gone. The engine may report its container as running for another moment.
+    Ended,
+}
+
+/// Waits until a container's program listens on a published port or has ended, at most until
+/// `TIMEOUT` after `began_at`.
 ///
 /// A single port is enough: many images are published with ports that their configuration does not
 /// use.
-pub(super) async fn wait(pid: i64, ports: &[PublishedPort]) {
-    let polls = async {
-        let mut pause = PAUSE_MIN;
-        while is_awaited(pid, ports) {
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+pub(super) async fn wait(pid: i64, ports: &[PublishedPort], began_at: Instant) -> Readiness {
+    let mut pause = PAUSE_MIN;
+    while is_awaited(pid, ports) && began_at.elapsed() < TIMEOUT {
+        if !Path::new("/proc").join(pid.to_string()).exists() {
+            return Readiness::Ended;
         }
-    };
-    // After the time limit the task counts as serving: readiness is then the program's own matter.
-    let _late = timeout_at(Instant::now() + TIMEOUT, polls).await;
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+    Readiness::Serves
 }
 
 fn is_awaited(pid: i64, ports: &[PublishedPort]) -> bool {
@@ -48,8 +58,7 @@ fn is_awaited(pid: i64, ports: &[PublishedPort]) -> bool {
         Protocol::Tcp => tcp.contains(&port.target_port),
         Protocol::Udp => udp.contains(&port.target_port),
     };
-    let runs = Path::new("/proc").join(&process).exists();
-    runs && !ports.is_empty() && !ports.iter().any(serves)
+    !ports.is_empty() && !ports.iter().any(serves)
 }
 
 /// Asks the kernel for the listening TCP ports beside a process. Reading `/proc/PID/net/tcp` instead walks
@@ -105,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_awaited_until_it_serves_a_port_or_has_ended() {
+    fn a_program_is_awaited_until_it_serves_a_port() {
         let own = i64::from(std::process::id());
         let (tcp, udp) =
             (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("[::1]:0").unwrap());
@@ -119,7 +128,16 @@ mod tests {
         assert!(!is_awaited(own, &[port(Protocol::Tcp, only6.local_addr().unwrap().port())]));
         assert!(!is_awaited(own, &[port(Protocol::Sctp, 1)]));
         assert!(!is_awaited(own, &[]));
-        assert!(!is_awaited(i64::MAX, &unserved));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_program_that_has_ended_does_not_serve() {
+        let ports = [port(Protocol::Tcp, 0)];
+        let began_at = Instant::now();
+        assert_eq!(wait(i64::MAX, &ports, began_at).await, Readiness::Ended);
+        let own = i64::from(std::process::id());
+        assert_eq!(wait(own, &ports, began_at).await, Readiness::Serves);
+        assert!(began_at.elapsed() >= TIMEOUT);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 use expect_test::expect;
 use swarmnet_model::task::container::{Healthcheck, Mount, MountKind};
 use swarmnet_model::view::AssignedTask;
-use swarmnet_model::{DesiredState, TaskState};
+use swarmnet_model::{DesiredState, Protocol, PublishMode, PublishedPort, TaskState};
 
 use super::*;
 use crate::engine::contract::Incident;
@@ -273,6 +273,33 @@ async fn an_unhealthy_task_fails_and_a_healthy_one_runs() {
         node.status(1).err.as_deref(),
         Some("task: non-zero exit (143): dockerexec: unhealthy container")
     );
+    node.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_program_that_ends_before_it_listens_never_runs() {
+    let node = node(&Arc::new(FakeEngine::new()));
+    let mut published = web(1, DesiredState::Running);
+    let task = Arc::make_mut(&mut published.task);
+    task.endpoint_spec.ports.push(PublishedPort {
+        name: String::new(),
+        protocol: Protocol::Tcp,
+        target_port: 80,
+        published_port: 8080,
+        mode: PublishMode::Ingress,
+    });
+    // The health check holds the task until its container has a process that does not exist.
+    task.spec.container.healthcheck = Some(Healthcheck::default());
+    node.tell([published], true);
+    node.reaches(1, TaskState::Starting).await;
+    node.pass(1).await;
+    let health = Health::Unchecked;
+    node.engine.set_state(&id(1), ContainerState::Running { pid: i64::MAX, health }, true);
+    node.pass(2).await;
+    assert_eq!(node.status(1).state, TaskState::Starting);
+    let exited = ContainerState::Exited { code: 1, error: String::new(), health };
+    node.engine.set_state(&id(1), exited, false);
+    node.reaches(1, TaskState::Failed).await;
     node.end().await;
 }
 

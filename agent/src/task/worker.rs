@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::images::Logins;
-use super::listening;
+use super::listening::{self, Readiness};
 use super::prepare::Preparer;
 use super::step::{self, step};
 use super::turns::CallLimit;
@@ -51,6 +51,8 @@ pub(super) struct TaskMemory {
     warning: Option<String>,
     /// Start of the current series of temporary errors; `None` after a success.
     hindered_since: Option<Instant>,
+    /// Start of the wait for an open port.
+    awaited_since: Option<Instant>,
     listens: bool,
     admits_clients6: bool,
     unhealthy: bool,
@@ -324,11 +326,16 @@ impl Worker {
             Action::Start { container } => return Ok(self.start(job, &container).await),
             Action::AwaitListening { pid } => {
                 let ports = job.task.as_ref().map(|task| task.endpoint_spec.ports.as_slice());
-                let heard = listening::wait(pid, ports.unwrap_or_default());
-                if job.cancel.run_until_cancelled(heard).await.is_none() {
-                    return Ok(ActionResult::End(NextJob::Rest));
+                let began_at = *job.memory.awaited_since.get_or_insert_with(Instant::now);
+                let readiness = listening::wait(pid, ports.unwrap_or_default(), began_at);
+                match job.cancel.run_until_cancelled(readiness).await {
+                    Some(Readiness::Serves) => job.memory.listens = true,
+                    // If the task counted as running, an update would stop its predecessor.
+                    Some(Readiness::Ended) => {
+                        return Ok(ActionResult::End(NextJob::After(listening::PAUSE_MAX)));
+                    }
+                    None => return Ok(ActionResult::End(NextJob::Rest)),
                 }
-                job.memory.listens = true;
             }
             Action::StopUnhealthy { container } => {
                 warn!(task.id = %job.task_id, "container is unhealthy");
