@@ -288,6 +288,10 @@ fn a_rollback_has_the_error_of_the_failed_version() {
         FailedUpdate::of(service, &world.tables).unwrap().to_string(),
         "the update of service web has failed (rollback_completed): task web.1: exit 1"
     );
+    world.line("task web.1 t3 n1 shutdown desired=shutdown image=healthy at=3");
+    let service = &world.tables.services[&ServiceId::from_text("web")];
+    let rollback = FailedUpdate::of(service, &world.tables).unwrap();
+    assert_eq!(rollback.cause, None, "a healthy version was rolled back on request");
 }
 
 const ROUTER: &str = "traefik.http.routers.app.rule=Host(`app`)";

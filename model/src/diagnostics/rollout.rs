@@ -39,11 +39,13 @@ impl FailedUpdate {
         // After a rollback, the failed version is no longer the service's own.
         let is_of_failed_version =
             |task: &&Task| is_up_to_date(task, service, tables) != is_rolled_back;
-        let failed = tables
-            .tasks
-            .of(&service.id)
+        let tasks: Vec<_> = tables.tasks.of(&service.id).filter(is_of_failed_version).collect();
+        // The history may also have failures of versions before that one.
+        let newest = tasks.iter().max_by_key(|task| task.order());
+        let failed = tasks
+            .iter()
             .filter(|task| task.status.err.is_some() || task.status.ended_by_itself())
-            .filter(is_of_failed_version)
+            .filter(|task| newest.is_some_and(|newest| newest.spec == task.spec))
             .max_by_key(|task| task.order());
         let cause = failed.map(|task| {
             let error = task.status.err.as_deref().unwrap_or("its process has exited with 0");
