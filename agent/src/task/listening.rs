@@ -15,6 +15,8 @@ use crate::netlink::sock_diag::SockDiag;
 
 /// Longest wait for an open port: the program may never open the port, or start slowly.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Longest wait for the engine to report an exit. After that, the process counts as hidden from this daemon.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// First and longest pause between two checks.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 pub(super) const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -35,9 +37,13 @@ pub(super) enum Readiness {
 /// use.
 pub(super) async fn wait(pid: i64, ports: &[PublishedPort], began_at: Instant) -> Readiness {
     let mut pause = PAUSE_MIN;
-    while is_awaited(pid, ports) && began_at.elapsed() < TIMEOUT {
-        if !Path::new("/proc").join(pid.to_string()).exists() {
+    while is_awaited(pid, ports) {
+        let exists = Path::new("/proc").join(pid.to_string()).exists();
+        if !exists && began_at.elapsed() < EXIT_TIMEOUT {
             return Readiness::Ended;
+        }
+        if began_at.elapsed() >= TIMEOUT {
+            break;
         }
         sleep(pause).await;
         pause = (pause * 2).min(PAUSE_MAX);
@@ -138,6 +144,9 @@ mod tests {
         let own = i64::from(std::process::id());
         assert_eq!(wait(own, &ports, began_at).await, Readiness::Serves);
         assert!(began_at.elapsed() >= TIMEOUT);
+        assert_eq!(wait(i64::MAX, &ports, began_at).await, Readiness::Ended);
+        sleep(EXIT_TIMEOUT).await;
+        assert_eq!(wait(i64::MAX, &ports, began_at).await, Readiness::Serves);
     }
 
     #[test]
