@@ -45,7 +45,7 @@ impl FailedUpdate {
         let failed = tasks
             .iter()
             .filter(|task| task.status.err.is_some() || task.status.ended_by_itself())
-            .filter(|task| newest.is_some_and(|newest| newest.spec == task.spec))
+            .filter(|task| newest.is_some_and(|newest| is_same_version(newest, task)))
             .max_by_key(|task| task.order());
         let cause = failed.map(|task| {
             let error = task.status.err.as_deref().unwrap_or("its process has exited with 0");
@@ -76,6 +76,13 @@ impl FailedUpdate {
         )
         .about(name)
     }
+}
+
+fn is_same_version(first: &Task, second: &Task) -> bool {
+    first.spec == second.spec
+        && first.revisions == second.revisions
+        && first.endpoint_spec == second.endpoint_spec
+        && first.slot_facts.images.pushed == second.slot_facts.images.pushed
 }
 
 impl Display for FailedUpdate {
