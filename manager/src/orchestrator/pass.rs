@@ -102,7 +102,6 @@ impl<'a> ServicePass<'a> {
 
     /// Sets the desired state of all ended tasks that have a successor, in the tables or in the plan from
     /// `first_change` on. A task can end after its successor was created, as when its node returns from a power cut.
-    /// An older task that keeps serving after a failed update counts as a successor, too.
     fn shut_down_replaced(
         &mut self,
         service: &Service,
@@ -121,11 +120,9 @@ impl<'a> ServicePass<'a> {
         let mut replaced = Vec::new();
         for (_, slot) in slots {
             let newest = slot.newest();
-            let is_occupied = slot.live().next().is_some();
             for task in slot.tasks.iter().filter(|task| task.status.state.is_terminal()) {
-                let has_successor = is_occupied
-                    || task.id != newest.id
-                    || renewed_slots.contains(&service.slot_of(task));
+                let has_successor =
+                    task.id != newest.id || renewed_slots.contains(&service.slot_of(task));
                 if has_successor && !planned_tasks.contains(&task.id) {
                     replaced.push(*task);
                 }
