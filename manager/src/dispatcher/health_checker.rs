@@ -74,8 +74,7 @@ impl HealthChecker {
     }
 
     async fn judge(&self) -> Result<HealthByRole, CallError> {
-        let answers = self.ask_connected_nodes().await?;
-        let late_nodes = &self.connected_nodes().await? - &answers.asked;
+        let (answers, late_nodes) = self.ask_connected_nodes().await?;
         let tables = self.store.snapshot();
         let view = self.group.view();
         let lost = view.managers.into_iter().filter(|(_, is)| *is == Reachability::Unreachable);
@@ -96,15 +95,18 @@ impl HealthChecker {
     }
 
     /// Asks a second time if a node has connected since the first question.
-    async fn ask_connected_nodes(&self) -> Result<NodeAnswers, CallError> {
+    /// Also returns the nodes that have connected too late for that.
+    async fn ask_connected_nodes(&self) -> Result<(NodeAnswers, BTreeSet<NodeId>), CallError> {
         // After the timeout, the result reports the nodes that are still missing.
         let sessions = timeout(SESSION_TIMEOUT, self.await_sessions());
         let (answers, _late) = tokio::join!(self.ask_all(), sessions);
         let answers = answers?;
         if self.connected_nodes().await?.is_subset(&answers.asked) {
-            return Ok(answers);
+            return Ok((answers, BTreeSet::new()));
         }
-        self.ask_all().await
+        let answers = self.ask_all().await?;
+        let late_nodes = &self.connected_nodes().await? - &answers.asked;
+        Ok((answers, late_nodes))
     }
 
     async fn ask_all(&self) -> Result<NodeAnswers, CallError> {
