@@ -64,8 +64,11 @@ pub(crate) fn move_and_return(engine: Engine) {
     swarm.await_services(&SERVICES);
     swarm.await_database("node01");
     swarm.line("node01", "docker start plain");
-    let fetch = "timeout 5 wget -qO - http://10.77.0.200/";
-    wait_for("plain is back", || swarm.inside("node02", "shop_client", fetch).is_some());
+    // The caller is no task. Docker Swarm 28 starts a task's container again if its network was removed meanwhile,
+    // and a late exit event of the first start then takes away the container's network and files.
+    let fetch =
+        "docker run --rm --network shop_front busybox timeout 5 wget -qO - http://10.77.0.200/";
+    wait_for("plain is back", || swarm.try_line("node02", fetch).ok());
     assert_eq!(swarm.line("master", "docker swarm join-token -q worker"), token);
     swarm.0.stop();
 }
