@@ -6,8 +6,7 @@
 //! tasks are forgotten.
 
 use swarmnet_model::defaults::OLD_TASK_STOP_MARGIN;
-use swarmnet_model::rules::service_labels::is_same_container;
-use swarmnet_model::rules::up_to_date::is_up_to_date;
+use swarmnet_model::rules::up_to_date::{has_same_spec, is_up_to_date};
 use swarmnet_model::task::restart::{RestartCondition, RestartPolicy};
 use swarmnet_model::{DesiredState, Service, SlotRecord, Task, TaskState, Timestamp};
 
@@ -34,9 +33,20 @@ impl<'a> ServicePass<'a> {
         let stopping = slot.tasks.iter().any(|task| self.is_stopping(task));
         let delayed = current && ended.status.ended_by_itself() && !policy.delay().is_zero();
         let desired = if stopping || delayed { DesiredState::Ready } else { goal(service) };
+        self.replace_ended(service, slot, desired);
+    }
+
+    /// Creates the successor of the slot's newest task, which has ended, and gives it the slot's record.
+    pub(super) fn replace_ended(
+        &mut self,
+        service: &Service,
+        slot: &Slot<'a>,
+        desired: DesiredState,
+    ) {
+        let ended = slot.newest();
         self.create(service, &slot.key, desired);
         if let Some(Change::CreateTask(task)) = self.plan.changes.last_mut()
-            && same_spec(task, ended)
+            && has_same_spec(task, ended)
         {
             let mut record = record(slot, ended);
             add_end(&mut record, ended, self.now);
@@ -98,7 +108,7 @@ impl<'a> ServicePass<'a> {
     fn delay_end(&self, policy: &RestartPolicy, slot: &Slot<'a>, task: &Task) -> Option<Timestamp> {
         let index = slot.tasks.iter().position(|other| other.id == task.id)?;
         let before = slot.tasks.get(index.checked_sub(1)?)?;
-        let retried = before.status.ended_by_itself() && same_spec(before, task);
+        let retried = before.status.ended_by_itself() && has_same_spec(before, task);
         (retried && !self.is_drained(before))
             .then(|| self.timer_start(task.created_at).plus(policy.delay()))
     }
@@ -115,7 +125,8 @@ impl<'a> ServicePass<'a> {
 /// Each replacement of an ended task carries the record. Later ends are read from the tasks that
 /// are still listed; with a history limit of 0, none are.
 fn record(slot: &Slot<'_>, newest: &Task) -> SlotRecord {
-    let same: Vec<_> = slot.tasks.iter().rev().take_while(|task| same_spec(task, newest)).collect();
+    let same: Vec<_> =
+        slot.tasks.iter().rev().take_while(|task| has_same_spec(task, newest)).collect();
     let carried = same
         .iter()
         .enumerate()
@@ -140,13 +151,6 @@ fn add_end(record: &mut SlotRecord, ended: &Task, restarted_at: Timestamp) {
     {
         record.add_failure(node, ended.updated_at);
     }
-}
-
-fn same_spec(a: &Task, b: &Task) -> bool {
-    a.spec == b.spec
-        && a.endpoint_spec == b.endpoint_spec
-        && a.job_iteration == b.job_iteration
-        && is_same_container(a, &b.service_labels)
 }
 
 #[cfg(test)]

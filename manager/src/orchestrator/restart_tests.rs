@@ -76,3 +76,23 @@ fn new_credentials_give_a_rejected_slot_one_more_task() {
     world.report("#1", "rejected");
     assert_eq!(world.step(plan), "wish #1 shutdown\n");
 }
+
+#[test]
+fn restarts_before_a_change_of_a_config_do_not_count() {
+    let mut world = World::given(
+        "node n1
+         config app
+         service web config=app attempts=1 restart-delay=0 action=continue
+         task web.1 t0 n1 failed desired=shutdown
+         task web.1 t1 n1 failed desired=shutdown at=1",
+    );
+    world.wait(10);
+    assert_eq!(world.step(plan), "");
+    world.change_config("app");
+    world.wait(10);
+    assert!(world.step(plan).contains("create web.1 #1"));
+    world.step(allocator::plan);
+    world.step(scheduler::plan);
+    world.report("#1", "failed");
+    assert!(world.step(plan).contains("create web.1 #2"));
+}

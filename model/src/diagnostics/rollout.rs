@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::health::{Alert, Health};
 use crate::alert_code::AlertCode;
-use crate::rules::up_to_date::is_up_to_date;
+use crate::rules::up_to_date::{has_same_spec, is_up_to_date};
 use crate::{Service, Tables, Task, UpdateState};
 
 /// Time for which all services must run. A program that fails immediately runs for a moment, too.
@@ -79,9 +79,7 @@ impl FailedUpdate {
 }
 
 fn is_same_version(first: &Task, second: &Task) -> bool {
-    first.spec == second.spec
-        && first.revisions == second.revisions
-        && first.endpoint_spec == second.endpoint_spec
+    has_same_spec(first, second)
         && first.slot_facts.images.pushed == second.slot_facts.images.pushed
 }
 

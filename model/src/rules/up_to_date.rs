@@ -40,6 +40,15 @@ pub fn is_up_to_date(task: &Task, service: &Service, tables: &Tables) -> bool {
     node.is_some_and(|node| wanted.placement.selector().matches(node))
 }
 
+/// True if two tasks of a service were created from the same spec, secrets and configs.
+pub fn has_same_spec(first: &Task, second: &Task) -> bool {
+    first.spec == second.spec
+        && first.endpoint_spec == second.endpoint_spec
+        && first.revisions == second.revisions
+        && first.job_iteration == second.job_iteration
+        && service_labels::is_same_container(first, &second.service_labels)
+}
+
 /// Compares all fields but the placement. The pattern names every field, so that a new field is not
 /// forgotten.
 pub fn is_same_but_placement(a: &TaskSpec, b: &TaskSpec) -> bool {
