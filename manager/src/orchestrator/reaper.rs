@@ -10,8 +10,9 @@ use swarmnet_model::defaults::{ORPHAN_AFTER, TASK_HISTORY_LIMIT};
 use swarmnet_model::rules::failover::lost_at;
 use swarmnet_model::rules::fixed_address;
 use swarmnet_model::rules::service_images;
+use swarmnet_model::rules::up_to_date::is_up_to_date;
 use swarmnet_model::{
-    DesiredState, IdSource, NodeId, NodeState, ServiceId, Tables, Task, TaskId, TaskState,
+    DesiredState, IdSource, NodeId, NodeState, Service, ServiceId, Tables, Task, TaskId, TaskState,
     TaskStatus, Timestamp, UpdateState,
 };
 
@@ -167,12 +168,32 @@ fn trim(tables: &Tables, tasks: Vec<&Task>, evidence: Option<&TaskId>, plan: &mu
         let ended = task.status.state.is_terminal() || is_unplaced(task);
         ended && task.desired_state.is_terminal() && !proves_completion(tables, task)
     };
+    let needed = [evidence, first_failure_of_update(tables, &tasks)];
     let mut ended: Vec<_> = tasks.into_iter().filter(done).collect();
     ended.sort_by_key(|task| task.order());
     let surplus = ended.len().saturating_sub(limit);
-    for task in ended[..surplus].iter().filter(|task| Some(&task.id) != evidence) {
+    for task in ended[..surplus].iter().filter(|task| !needed.contains(&Some(&task.id))) {
         plan.changes.push(Change::RemoveTask { id: task.id.clone() });
     }
+}
+
+/// Returns the slot's first task that has failed in the running update. The slot's deadline counts from it.
+fn first_failure_of_update<'t>(tables: &Tables, tasks: &[&'t Task]) -> Option<&'t TaskId> {
+    let service = tables.services.get(&tasks.first()?.service_id)?;
+    let started_at = update_start(service)?;
+    let failed = tasks.iter().filter(|task| {
+        task.logical_time() >= started_at
+            && task.status.ended_by_itself()
+            && is_up_to_date(task, service, tables)
+    });
+    failed.min_by_key(|task| task.order()).map(|task| &task.id)
+}
+
+/// Returns the start of the service's update or rollback, if one is running.
+fn update_start(service: &Service) -> Option<Timestamp> {
+    let status = service.update_status.as_ref()?;
+    let is_running = matches!(status.state, UpdateState::Updating | UpdateState::RollbackStarted);
+    is_running.then_some(status.started_at)
 }
 
 /// Returns true if the task proves that a job's slot is complete: without the task, the job would run again. A younger
@@ -203,10 +224,7 @@ fn decisive(tables: &Tables, tasks: &[&Task]) -> usize {
     }
     // The restart delay of a waiting task, and the progress of an update, depend on the task before it.
     let service = tables.services.get(&oldest.service_id);
-    let status = service.and_then(|service| service.update_status.as_ref());
-    let updating = status.is_some_and(|status| {
-        matches!(status.state, UpdateState::Updating | UpdateState::RollbackStarted)
-    });
+    let updating = service.is_some_and(|service| update_start(service).is_some());
     usize::from(updating || oldest.desired_state == DesiredState::Ready)
 }
 

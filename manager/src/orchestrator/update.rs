@@ -206,8 +206,7 @@ impl<'a> ServicePass<'a> {
             }
             let starts_first = self.update_policy.starts_first();
             let desired = if starts_first { DesiredState::Running } else { DesiredState::Ready };
-            self.create(service, &attempt.slot.key, desired);
-            self.set_desired(ended, DesiredState::Shutdown);
+            self.replace_ended(service, attempt.slot, desired);
         }
     }
 

@@ -162,7 +162,7 @@ impl World {
         ]);
     }
 
-    fn keep_history(&mut self, limit: i64) {
+    pub(crate) fn keep_history(&mut self, limit: i64) {
         let mut cluster = super::cluster();
         cluster.spec.task_history_limit = limit;
         self.tables.cluster = Some(cluster.into());

@@ -8,8 +8,9 @@ use swarmnet_model::node::placement::Platform;
 use swarmnet_model::task::container::LogDriver;
 use swarmnet_model::{Cluster, Task};
 
-use crate::orchestrator::{Orchestrator, plan};
+use crate::orchestrator::{Orchestrator, plan, reaper};
 use crate::world::{World, show};
+use crate::{allocator, scheduler};
 
 #[test]
 fn a_rolled_back_spec_is_no_rollback_target() {
@@ -85,4 +86,44 @@ fn tasks_on_their_way_are_not_late_by_the_clock_of_a_new_leader() {
     assert!(!before.contains("rolled back"), "{before}");
     let later = planned(world.now.plus(UPDATE_DEADLINE));
     assert!(later.contains("rolled back because task"), "{later}");
+}
+
+/// Lets every new task of an update fail beside the old task, with the reaper at work. Returns the number of new tasks.
+fn tasks_until_pause(service: &str, history_limit: i64) -> usize {
+    let mut world = World::given(&format!("node n1\n{service}\ntask web.1 t1 n1 running"));
+    world.keep_history(history_limit);
+    world.wait(10);
+    world.update_image("web", "two");
+    let mut created = 0;
+    for _minute in 0..30 {
+        let planned = world.step(plan);
+        if planned.contains("update paused") {
+            return created;
+        }
+        if let Some((_, creation)) = planned.split_once("create web.1 ") {
+            created += 1;
+            world.step(allocator::plan);
+            world.step(scheduler::plan);
+            world.report(creation.split(' ').next().unwrap(), "failed");
+        }
+        world.step(reaper::plan);
+        world.wait(60);
+    }
+    panic!("the update has not ended after {created} tasks");
+}
+
+#[test]
+fn the_retries_of_an_update_end_at_its_deadline_with_any_history_limit() {
+    for history_limit in [-1, 0, 5] {
+        let service = "service web order=start-first action=continue";
+        assert_eq!(tasks_until_pause(service, history_limit), 10, "limit {history_limit}");
+    }
+}
+
+#[test]
+fn the_retries_of_an_update_count_as_restarts_with_any_history_limit() {
+    for history_limit in [-1, 0, 5] {
+        let service = "service web order=start-first action=continue attempts=6";
+        assert_eq!(tasks_until_pause(service, history_limit), 7, "limit {history_limit}");
+    }
 }
