@@ -99,6 +99,7 @@ fn judge<'t>(
     };
     let failed: Vec<_> = tasks.iter().copied().filter(is_recent_failure).collect();
     let serving = tasks.iter().find(|task| tables.serves(task));
+    let has_ended = is_final(tasks);
     let condition = match serving {
         Some(task) if is_crash_loop(task, &failed, now) => Condition::Failing(failed[0]),
         Some(_) => Condition::Serving,
@@ -108,7 +109,7 @@ fn judge<'t>(
         {
             Condition::Failing(newest)
         }
-        None if newest.status.state == TaskState::Complete && is_final(newest) => {
+        None if newest.status.state == TaskState::Complete && has_ended => {
             Condition::Exited(newest)
         }
         None if !newest.is_live() => Condition::Idle,
@@ -130,7 +131,7 @@ fn judge<'t>(
     let records = newest.slot_facts.record.iter().flat_map(|record| record.failures(now));
     let recorded: u64 = records.map(|(_, count)| count).sum();
     let recent_failures = if failed.is_empty() { 0 } else { recorded.max(failed.len() as u64) };
-    Slot { condition, is_running: serving.is_some(), has_ended: is_final(newest), recent_failures }
+    Slot { condition, is_running: serving.is_some(), has_ended, recent_failures }
 }
 
 /// True for the slot of a global service on a node that no longer fits.
@@ -145,10 +146,12 @@ fn has_failed(service: &Service, task: &Task) -> bool {
     task.status.ended_by_itself()
 }
 
-/// True for the newest task of a slot if it has ended, and the restart policy allows no successor.
-fn is_final(task: &Task) -> bool {
-    // The orchestrator changes the desired state in the same write that creates a successor.
-    task.status.ended_by_itself() && task.desired_state.is_terminal()
+/// True if the slot's newest task has ended, and the restart policy allows no successor.
+fn is_final(tasks: &[&Task]) -> bool {
+    let newest = tasks[0];
+    let is_empty = !tasks.iter().any(|task| task.is_live());
+    // In an empty slot, the orchestrator changes the desired state in the same write that creates a successor.
+    is_empty && newest.status.ended_by_itself() && newest.desired_state.is_terminal()
 }
 
 /// True for the task of a periodic service that waits for its turn.

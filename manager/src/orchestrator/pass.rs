@@ -65,14 +65,19 @@ impl<'a> ServicePass<'a> {
                 return;
             }
         };
+        let mut slots: Vec<_> =
+            kept.into_iter().map(|slot| (self.is_node_unknown(&slot), slot)).collect();
+        // Comes first, so that the failed task is restarted with the previous spec, in the next pass.
+        if self.roll_back_failed(service, &slots) {
+            return;
+        }
         let first_change = self.plan.changes.len();
-        let tended: Vec<_> = kept
-            .into_iter()
-            .map(|slot| (self.is_node_unknown(&slot) || self.tend(service, &slot), slot))
-            .collect();
-        self.update(service, &tended);
+        for (must_wait, slot) in &mut slots {
+            *must_wait = *must_wait || self.tend(service, slot);
+        }
+        self.update(service, &slots);
         // Comes last, because the steps above create successors.
-        self.shut_down_replaced(service, &tended, first_change);
+        self.shut_down_replaced(service, &slots, first_change);
     }
 
     /// Replaces the tasks that have waited for a node since before a push or a release; true if there are any.
@@ -102,6 +107,7 @@ impl<'a> ServicePass<'a> {
 
     /// Sets the desired state of all ended tasks that have a successor, in the tables or in the plan from
     /// `first_change` on. A task can end after its successor was created, as when its node returns from a power cut.
+    /// An older task that keeps serving after a failed update counts as a successor, too.
     fn shut_down_replaced(
         &mut self,
         service: &Service,
@@ -120,9 +126,12 @@ impl<'a> ServicePass<'a> {
         let mut replaced = Vec::new();
         for (_, slot) in slots {
             let newest = slot.newest();
+            // A drain restarts the failed task itself, and reads the restart delay from its desired state.
+            let is_occupied = slot.live().any(|task| !self.is_drained(task));
             for task in slot.tasks.iter().filter(|task| task.status.state.is_terminal()) {
-                let has_successor =
-                    task.id != newest.id || renewed_slots.contains(&service.slot_of(task));
+                let has_successor = is_occupied
+                    || task.id != newest.id
+                    || renewed_slots.contains(&service.slot_of(task));
                 if has_successor && !planned_tasks.contains(&task.id) {
                     replaced.push(*task);
                 }

@@ -40,8 +40,12 @@ impl<'a> ServicePass<'a> {
         };
         let progress = self.progress(service, slots, started_at);
         if let Some(task) = progress.failure()
-            && self.act_on_failure(service, &progress, task)
+            && progress.config.failure_action != FailureAction::Continue
         {
+            // An update that has begun only now is rolled back in the next pass.
+            if !self.rolls_back_on_failure(service) {
+                self.pause(service, &progress, task);
+            }
             return;
         }
         let dues = progress.attempts.iter().filter_map(|attempt| attempt.wake_at(self.now));
@@ -124,24 +128,27 @@ impl<'a> ServicePass<'a> {
         }
     }
 
-    /// Carries out the failure action; returns true if this ends the update.
-    fn act_on_failure(
+    /// Rolls back an update that has failed, if its policy says so; returns true if this was planned.
+    pub(super) fn roll_back_failed(
         &mut self,
         service: &Service,
-        progress: &UpdateProgress<'_, 'a>,
-        task: &Task,
+        slots: &[(bool, Slot<'a>)],
     ) -> bool {
-        let state = service.update_status.as_ref().map(|status| status.state);
-        let rolling_back = state == Some(UpdateState::RollbackStarted);
-        match progress.config.failure_action {
-            FailureAction::Continue => return false,
-            FailureAction::Rollback if !rolling_back && self.can_roll_back(service) => {
-                let message = format!("update rolled back {}", progress.reason(task));
-                self.roll_back(service, message);
-            }
-            FailureAction::Pause | FailureAction::Rollback => self.pause(service, progress, task),
+        let Some(status) = &service.update_status else { return false };
+        if status.state != UpdateState::Updating || !self.rolls_back_on_failure(service) {
+            return false;
         }
+        let progress = self.progress(service, slots, status.started_at);
+        let Some(task) = progress.failure() else { return false };
+        self.roll_back(service, format!("update rolled back {}", progress.reason(task)));
         true
+    }
+
+    fn rolls_back_on_failure(&self, service: &Service) -> bool {
+        let state = service.update_status.as_ref().map(|status| status.state);
+        self.update_policy.config.failure_action == FailureAction::Rollback
+            && state != Some(UpdateState::RollbackStarted)
+            && self.can_roll_back(service)
     }
 
     fn pause(&mut self, service: &Service, progress: &UpdateProgress<'_, 'a>, task: &Task) {

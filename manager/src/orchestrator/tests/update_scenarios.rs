@@ -22,6 +22,7 @@ fn a_rolled_back_spec_is_no_rollback_target() {
     world.wait(10);
     world.update_image("web", "two");
     world.line("task web.1 t2 n1 failed at=10");
+    assert_eq!(world.step(plan), "update web updating: update in progress\nwish t2 shutdown\n");
     assert!(world.step(plan).contains("service web image nginx: update rolled back"));
     assert_eq!(world.tables.services.values().next().unwrap().previous_spec, None);
 }
