@@ -65,10 +65,20 @@ static __always_inline int guard_bind4(struct bpf_sock_addr *ctx, __be32 addr)
 	return guard_bind(ctx, addr ?: bpf_htonl(device));
 }
 
+/*
+ * Shows the verifier that a verdict is 0 or 1. It loses the range of a result that a function has kept on the stack,
+ * while clang 19 knows the range and would omit a plain test.
+ */
+static __always_inline int bounded_verdict(int verdict)
+{
+	BARRIER(verdict);
+	return verdict & SOCK_ALLOW;
+}
+
 SEC("cgroup/bind4")
 int sn_bind4(struct bpf_sock_addr *ctx)
 {
-	return guard_bind4(ctx, ctx->user_ip4) ? SOCK_ALLOW : SOCK_REFUSE;
+	return bounded_verdict(guard_bind4(ctx, ctx->user_ip4));
 }
 
 SEC("cgroup/bind6")
@@ -83,7 +93,7 @@ int sn_bind6(struct bpf_sock_addr *ctx)
 		verdict = guard_bind4(ctx, addr.word[3]);
 	else
 		verdict = guard_bind(ctx, host_alias(&addr));
-	return verdict ? SOCK_ALLOW : SOCK_REFUSE;
+	return bounded_verdict(verdict);
 }
 
 #endif /* SWN_SOCKET_GUARD_H */
