@@ -158,20 +158,19 @@ static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc)
 SEC("classifier")
 int sn_from_gw(struct __sk_buff *skb)
 {
-	__u32 ifindex = in_dev(skb);
-	struct iface *ifc = table_lookup(ifaces, &ifindex);
-	struct ether eth;
+	struct iface *ifc = iface_of_sender(skb);
+	__be16 proto;
 	int rc;
 
 	start(skb);
 	if (!ifc || !(ifc->flags & IFACE_GW))
 		DROP(DROP_NO_IFACE);
-	rc = check_ether(skb, ifc, &eth);
+	rc = check_ether(skb, ifc, &proto);
 	if (rc)
 		DROP(rc);
-	if (eth.proto == bpf_htons(ETH_P_ARP))
+	if (proto == bpf_htons(ETH_P_ARP))
 		return arp_gateway(skb, ifc);
-	if (eth.proto == bpf_htons(ETH_P_IPV6)) {
+	if (proto == bpf_htons(ETH_P_IPV6)) {
 		if (is_discovery(skb))
 			return advertise_neighbor(skb, ifc);
 		rc = reply_to_ipv4(skb, ifc->addr);

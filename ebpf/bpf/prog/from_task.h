@@ -2,6 +2,8 @@
 /*
  * from_task.h: program for frames that a task sends into an overlay (paths `local`, `remote`, `vip`,
  * `arp`, `hairpin`, `dns`, `overlay6`, `router`).
+ *
+ * Each key and header is a variable of a small function, so that they share the program's 64 bytes of stack.
  */
 #ifndef SWN_FROM_TASK_H
 #define SWN_FROM_TASK_H
@@ -54,9 +56,15 @@ static __always_inline int route_task(struct __sk_buff *skb, const struct iface 
 	return ep && ep->kind == EP_VIP ? vip_forward(skb, ifc, p, ep->svc) : to_endpoint(skb, ifc, p, ep);
 }
 
+static __always_inline void count_from_task(struct __sk_buff *skb, const struct iface *ifc, const struct pkt *p)
+{
+	struct traffic_key pair = { .vni = ifc->vni, .src = ifc->addr, .dst = p->odst };
+
+	count_traffic(skb, &pair, p);
+}
+
 static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *ifc, int v6)
 {
-	struct traffic_key pair = { .vni = ifc->vni, .src = ifc->addr };
 	struct pkt p = {};
 	int rc = v6 ? parse_overlay6(skb, ifc->vni, &p) : parse(skb, &p);
 
@@ -73,49 +81,56 @@ static __always_inline int task_ip(struct __sk_buff *skb, const struct iface *if
 	if (p.odst == bpf_htonl(SWN_RESOLVER))
 		return ask_resolver(skb, ifc, &p);
 	rc = p.osrc != ifc->addr || is_off_link(ifc, p.odst) ? route_from_task(skb, ifc, &p) : PASS_ON;
-	pair.dst = p.odst;
 	p.random = sample_random();
 	if (rc == PASS_ON)
 		rc = route_task(skb, ifc, &p);
-	count_traffic(skb, &pair, &p);
+	count_from_task(skb, ifc, &p);
 	return rc;
 }
 
-/* Checks the Ethernet header of a task's frame; returns 0 or a drop reason. */
-static __always_inline int check_ether(struct __sk_buff *skb, const struct iface *ifc,
-				       struct ether *eth)
+static __always_inline struct iface *iface_of_sender(struct __sk_buff *skb)
 {
-	if (load_ether(skb, eth))
+	__u32 ifindex = in_dev(skb);
+
+	return table_lookup(ifaces, &ifindex);
+}
+
+/* Checks the Ethernet header of a task's frame, and reads its `proto`; returns 0 or a drop reason. */
+static __always_inline int check_ether(struct __sk_buff *skb, const struct iface *ifc, __be16 *proto)
+{
+	struct ether eth;
+
+	if (load_ether(skb, &eth))
 		return DROP_MALFORMED;
-	if (is_tagged(skb, eth))
+	if (is_tagged(skb, &eth))
 		return DROP_VLAN;
-	if (!same_mac(eth->src, ifc->mac))
+	if (!same_mac(eth.src, ifc->mac))
 		return DROP_SPOOF_MAC;
-	if (eth->proto != bpf_htons(ETH_P_IP) && eth->proto != bpf_htons(ETH_P_ARP) &&
-	    eth->proto != bpf_htons(ETH_P_IPV6))
+	if (eth.proto != bpf_htons(ETH_P_IP) && eth.proto != bpf_htons(ETH_P_ARP) &&
+	    eth.proto != bpf_htons(ETH_P_IPV6))
 		return DROP_ETHERTYPE;
+	*proto = eth.proto;
 	return 0;
 }
 
 SEC("classifier")
 int sn_from_task(struct __sk_buff *skb)
 {
-	__u32 ifindex = in_dev(skb);
-	struct iface *ifc = table_lookup(ifaces, &ifindex);
-	struct ether eth;
+	struct iface *ifc = iface_of_sender(skb);
+	__be16 proto;
 	int rc;
 
 	start(skb);
 	if (!ifc || ifc->flags & (IFACE_GW | IFACE_UPLINK))
 		DROP(DROP_NO_IFACE);
-	rc = check_ether(skb, ifc, &eth);
+	rc = check_ether(skb, ifc, &proto);
 	if (rc)
 		DROP(rc);
-	if (eth.proto == bpf_htons(ETH_P_ARP))
+	if (proto == bpf_htons(ETH_P_ARP))
 		return arp_overlay(skb, ifc);
-	if (eth.proto == bpf_htons(ETH_P_IPV6) && is_discovery(skb))
+	if (proto == bpf_htons(ETH_P_IPV6) && is_discovery(skb))
 		return advertise_neighbor(skb, ifc);
-	return finish(skb, task_ip(skb, ifc, eth.proto == bpf_htons(ETH_P_IPV6)));
+	return finish(skb, task_ip(skb, ifc, proto == bpf_htons(ETH_P_IPV6)));
 }
 
 #endif /* SWN_FROM_TASK_H */
