@@ -120,11 +120,14 @@ fn health(state: &EngineState, retries: i64) -> Health {
     let Some(health) = &state.health else { return Health::Unchecked };
     // A check that is under way when the program exits fails, too, and may be recorded just before the exit.
     let last_code = health.log.iter().flatten().last().and_then(|check| check.exit_code);
-    let may_be_cut_short = state.status == Some(Status::EXITED) || last_code == Some(KILLED);
+    let has_exited = state.status == Some(Status::EXITED);
+    let may_be_cut_short = has_exited || last_code == Some(KILLED);
     let has_failed =
         health.failing_streak.unwrap_or_default() - i64::from(may_be_cut_short) >= retries;
     match health.status {
         None | Some(HealthStatusEnum::EMPTY | HealthStatusEnum::NONE) => Health::Unchecked,
+        // Engine 20.10 keeps this status if the program has exited while the engine was stopped.
+        Some(HealthStatusEnum::HEALTHY) if has_exited => Health::Starting,
         Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
         Some(HealthStatusEnum::UNHEALTHY) if has_failed => Health::Unhealthy,
         Some(HealthStatusEnum::STARTING | HealthStatusEnum::UNHEALTHY) => Health::Starting,
@@ -240,6 +243,15 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn an_exited_container_is_not_healthy() {
+        let state =
+            serde_json::json!({"Status": "exited", "ExitCode": 3, "Health": {"Status": "healthy"}});
+        let expected =
+            ContainerState::Exited { code: 3, error: String::new(), health: Health::Starting };
+        assert_eq!(facts(state).state, expected);
     }
 
     #[test]
