@@ -183,7 +183,8 @@ fn first_failure_of_update<'t>(tables: &Tables, tasks: &[&'t Task]) -> Option<&'
     let started_at = update_start(service)?;
     let failed = tasks.iter().filter(|task| {
         task.logical_time() >= started_at
-            && task.status.ended_by_itself()
+            && task.status.state.is_terminal()
+            && task.status.state != TaskState::Shutdown
             && is_up_to_date(task, service, tables)
     });
     failed.min_by_key(|task| task.order()).map(|task| &task.id)
