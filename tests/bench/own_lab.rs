@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use swarmnet_tests::harness::lab::{Lab, binaries};
 
 /// Name of the last release in rows.
-pub(crate) const PREVIOUS: &str = "862a0cef";
+pub(crate) const PREVIOUS: &str = "79bc6e3c";
 
 /// Lab that goes down with its scope, also when a step has failed.
 pub(crate) struct OwnLab(pub(crate) Lab);

@@ -17,6 +17,9 @@ pub(crate) enum Release {
     Early0_3,
     /// Feature level 23.
     Middle0_3,
+    /// Feature level 27.
+    V0_3,
+    /// Version 0.4, with feature level 32.
     Last,
 }
 
@@ -27,6 +30,7 @@ impl Release {
             Self::V0_2 => "0.2",
             Self::Early0_3 => "early-0.3",
             Self::Middle0_3 => "middle-0.3",
+            Self::V0_3 => "0.3",
             Self::Last => "last",
         }
     }

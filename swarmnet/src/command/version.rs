@@ -7,7 +7,7 @@ use swarmnet_engine_api::api_versions;
 use crate::version::VERSION;
 
 /// Versions of swarmnet that can be in a swarm with this version: those of `tests/releases.sh`.
-const WORKS_WITH: &str = "0.2, 0.3 and 0.4";
+const WORKS_WITH: &str = "0.2, 0.3, 0.4 and 0.5";
 
 pub(super) fn run() -> anyhow::Result<()> {
     let [lowest, highest] = api_versions();

@@ -45,6 +45,7 @@ pub(super) const CASES: &[Case] = &[
     full("mixed_versions", Upgrade(statements::recovery::mixed_versions, Release::Last)).timed(),
     full("mixed_versions_and_rules", Upgrade(firewall::upgrade::keeps_filtering, Release::Last)),
     full("mixed_versions_and_floating", Upgrade(floating::upgrade::keeps_one_holder, Release::Last)),
+    matrix_only("mixed_versions_from_0_3", Upgrade(statements::recovery::mixed_versions, Release::V0_3)).timed(),
     matrix_only("mixed_versions_from_middle_0_3", Upgrade(statements::recovery::mixed_versions, Release::Middle0_3)).timed(),
     matrix_only("mixed_versions_from_early_0_3", Upgrade(statements::recovery::mixed_versions, Release::Early0_3)).timed(),
     matrix_only("mixed_versions_and_rules_from_early_0_3", Upgrade(firewall::upgrade::keeps_bypassing, Release::Early0_3)),

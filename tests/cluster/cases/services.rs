@@ -4,7 +4,7 @@ use swarmnet_tests::harness::engine::Engine::{V26, V28};
 
 use crate::releases::Release;
 use crate::runner::case::Body::{Destructive, Shared, Upgrade};
-use crate::runner::case::{Case, full, gate};
+use crate::runner::case::{Case, full, gate, matrix_only};
 use crate::{
     bad_input, bad_specs, files, global, health, jobs, labels, projects, registry, restart,
     schedule, service, stacks, states, update_flags, updates,
@@ -74,6 +74,8 @@ pub(super) const CASES: &[Case] = &[
     full("compose_deploy_matches_compose_up", Destructive(projects::comparison::matches_compose_up)),
     full("compose_data_survives_an_upgrade", Upgrade(projects::upgrade::keeps_data, Release::Last)),
     full("compose_https_example_survives_an_upgrade", Upgrade(projects::https::survives_an_upgrade, Release::Last)),
+    matrix_only("compose_data_survives_an_upgrade_from_0_3", Upgrade(projects::upgrade::keeps_data, Release::V0_3)),
+    matrix_only("compose_https_example_survives_an_upgrade_from_0_3", Upgrade(projects::https::survives_an_upgrade, Release::V0_3)),
     full("compose_takeover_can_fail_and_be_repeated", Destructive(projects::takeover::can_fail_and_be_repeated)),
     full("compose_takeover_reaches_a_worker", Destructive(projects::takeover::reaches_a_worker)),
     full("compose_data_is_found_from_another_manager", Destructive(projects::takeover::is_found_from_another_manager)),
