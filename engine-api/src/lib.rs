@@ -57,6 +57,7 @@ pub use control_plane::{
     ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
     RestoreRequest, SwarmEvents,
 };
+pub use limits::BACKUP_BYTES_MAX;
 pub use metrics::serve_metrics;
 pub use server::serve;
 pub use swarmnet_routes::page::gate::PageGate;

@@ -15,7 +15,7 @@ pub(crate) const QUERY_BYTES_MAX: usize = 64 << 10;
 /// Bytes of a body that swarmnet itself reads; Docker's clients send a few kilobytes.
 pub(crate) const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bytes of a backup that is restored: a cluster's largest objects are its secrets, of 500 kB each.
-pub(crate) const BACKUP_BYTES_MAX: usize = 1 << 30;
+pub const BACKUP_BYTES_MAX: usize = 1 << 30;
 /// Time in which a body that swarmnet reads, and the head of a request from outside, must have
 /// arrived.
 pub(crate) const REQUEST_ARRIVAL: Duration = Duration::from_secs(30);

@@ -13,9 +13,10 @@ use zeroize::Zeroizing;
 
 use crate::encryption::seal;
 
-const HEAD: &[u8] = b"swarmnet backup 1\n";
+/// Beginning of every backup.
+pub const HEAD: &[u8] = b"swarmnet backup 1\n";
 /// Prefix that makes a backup key recognizable.
-const KEY_PREFIX: &str = "SWNKEY-1-";
+pub const KEY_PREFIX: &str = "SWNKEY-1-";
 
 /// Error while creating or opening a backup.
 #[derive(Debug, thiserror::Error)]

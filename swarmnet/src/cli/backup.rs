@@ -10,6 +10,9 @@ use super::common::DaemonSocket;
 pub(crate) struct BackupArgs {
     /// Output file; overwritten if it exists
     pub(crate) file: PathBuf,
+    /// Add the key to this file instead of printing it; earlier keys stay in the file
+    #[arg(long, value_name = "FILE")]
+    pub(crate) key_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) daemon: DaemonSocket,
 }

@@ -21,7 +21,7 @@ pub(crate) enum ComposeAction {
     /// Run it on any manager. Exits with the exit code of the command. The command gets no input and no terminal;
     /// use `docker exec -it` for those.
     #[command(
-        after_help = "Example:\n  swarmnet compose run web ./manage.py migrate\n  swarmnet compose run -e PGUSER=shop db pg_dump -h db > shop.sql"
+        after_help = "Example:\n  swarmnet compose run web ./manage.py migrate\n  swarmnet compose run -e PGUSER=shop db psql -h db --list"
     )]
     Run(RunArgs),
     /// Print the stack file for the project; notes go to standard error

@@ -51,7 +51,9 @@ pub(crate) enum VolumeAction {
         daemon: DaemonSocket,
     },
     /// Write a volume to standard output as a tar archive
-    #[command(after_help = "Example:\n  swarmnet volume export --stop shop_data >shop_data.tar")]
+    #[command(
+        after_help = "Example:\n  swarmnet volume export --stop shop_data >shop_data.$$ && mv shop_data.$$ shop_data.tar"
+    )]
     Export {
         /// Name of the volume
         volume: String,

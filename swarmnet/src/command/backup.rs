@@ -1,32 +1,51 @@
 //! `swarmnet backup` and `swarmnet restore`: all objects of the swarm in a sealed file.
 
-use std::fs;
-use std::io::{self, IsTerminal, Write, stdout};
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, Write, stdout};
+use std::path::Path;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use swarmnet_agent::replace_file::replace_synced;
-use swarmnet_engine_api::RestoreRequest;
-use swarmnet_manager::encryption::backup::{self, BackupKey};
+use swarmnet_engine_api::{BACKUP_BYTES_MAX, RestoreRequest};
+use swarmnet_manager::encryption::backup::{self, BackupError, HEAD};
 use swarmnet_model::{NodeId, Tables};
 
 use super::api::ask;
+use super::backup_keys;
 use crate::cli::{BackupArgs, RestoreArgs};
 use crate::node::lacks_advertise_addr;
 
-/// Writes the backup and prints the key, without which the file is useless.
+const TOO_LARGE: &str = "this is not a swarm backup: a backup has at most 1 GiB";
+
 pub(super) fn back_up(args: &BackupArgs) -> anyhow::Result<()> {
     let tables: Tables = ask(&args.daemon.socket, "POST /swarm/backup", &[])?;
-    let (sealed, key) = backup::seal(&tables)?;
-    let file = &args.file;
-    replace_synced(file, &sealed, 0o600).with_context(|| format!("writing {}", file.display()))?;
-    writeln!(
-        stdout(),
-        "{}: {}\n\nTo restore it, you need this key. Store it separately. Later backups of this \
-         swarm have the same key, until `docker swarm ca --rotate` changes it.\n\n    {key}",
-        file.display(),
-        contents(&tables),
-    )?;
+    let about_key = save(&tables, &args.file, args.key_file.as_deref())?;
+    writeln!(stdout(), "{}: {}\n\n{about_key}", args.file.display(), contents(&tables))?;
     Ok(())
+}
+
+/// Writes the backup, and returns a text about the key, without which the file is useless.
+fn save(tables: &Tables, file: &Path, key_file: Option<&Path>) -> anyhow::Result<String> {
+    let (sealed, key) = backup::seal(tables)?;
+    let about_key = match key_file {
+        // The key must be on disk before the backup that needs it.
+        Some(path) => {
+            let name = path.display();
+            let is_new = backup_keys::add(path, &key, file)
+                .with_context(|| format!("cannot use --key-file {name}"))?;
+            if is_new {
+                format!("A new key was added to {name}. Store a copy apart from the backup.")
+            } else {
+                format!("Its key is already in {name}.")
+            }
+        }
+        None => format!(
+            "To restore it, you need this key. Store it separately. Later backups of this \
+             swarm have the same key, until `docker swarm ca --rotate` changes it.\n\n    {key}"
+        ),
+    };
+    replace_synced(file, &sealed, 0o600).with_context(|| format!("writing {}", file.display()))?;
+    Ok(about_key)
 }
 
 fn contents(tables: &Tables) -> String {
@@ -49,16 +68,37 @@ fn with_advice(error: anyhow::Error) -> anyhow::Error {
     }
 }
 
+/// Reads a backup from a file or a pipe. A wrong file is refused by its size or its first bytes.
+fn read_backup(path: &Path) -> anyhow::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    let bytes_max = u64::try_from(BACKUP_BYTES_MAX)?;
+    ensure!(file.metadata()?.len() <= bytes_max, TOO_LARGE);
+    read_sealed(file, bytes_max)
+}
+
+fn read_sealed(source: impl Read, bytes_max: u64) -> anyhow::Result<Vec<u8>> {
+    // A pipe tells no size, so only a further byte shows that it is too long.
+    let mut source = source.take(bytes_max + 1);
+    let mut sealed = Vec::new();
+    source.by_ref().take(HEAD.len().try_into()?).read_to_end(&mut sealed)?;
+    ensure!(sealed == HEAD, BackupError::Unknown);
+    source.read_to_end(&mut sealed)?;
+    ensure!(source.limit() > 0, TOO_LARGE);
+    Ok(sealed)
+}
+
 /// Reads the key from standard input, so that the key does not appear in a process list.
 pub(super) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
     let file = &args.file;
-    let sealed = fs::read(file).with_context(|| format!("reading {}", file.display()))?;
-    if io::stdin().is_terminal() {
+    let sealed = read_backup(file).with_context(|| format!("reading {}", file.display()))?;
+    let tables = if io::stdin().is_terminal() {
         eprint!("Key of the backup: ");
-    }
-    let mut key = String::new();
-    io::stdin().read_line(&mut key)?;
-    let tables = backup::open(&sealed, &key.parse::<BackupKey>()?)?;
+        let mut key = String::new();
+        io::stdin().read_line(&mut key)?;
+        backup::open(&sealed, &key.parse()?)?
+    } else {
+        backup_keys::open_with_any(&sealed, io::stdin().lock())?
+    };
     let found = contents(&tables);
     let advertise_addr = args.advertise_addr.clone().unwrap_or_default();
     let request = serde_json::to_vec(&RestoreRequest { advertise_addr, tables })?;
@@ -74,9 +114,53 @@ pub(super) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use super::*;
+    use crate::command::backup_keys::tests::swarm;
+
+    #[test]
+    fn a_failed_run_after_a_rotation_leaves_a_backup_that_its_key_file_opens() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("swarm.backup");
+        let keys = directory.path().join("swarm.key");
+        let missing = directory.path().join("missing/file");
+        let restored = || {
+            let sealed = read_backup(&file).unwrap();
+            backup_keys::open_with_any(&sealed, &fs::read(&keys).unwrap()[..]).unwrap()
+        };
+        let printed = save(&swarm("old"), &file, Some(&keys)).unwrap();
+        assert!(!printed.contains(backup::KEY_PREFIX), "{printed}");
+        for (file, keys, cause) in [
+            (&file, &missing, "No such file"),
+            (&missing, &keys, "No such file"),
+            (&keys, &keys, "the same file"),
+            (&keys, &file, "something other than backup keys"),
+        ] {
+            let error = save(&swarm("new"), file, Some(keys)).unwrap_err();
+            assert!(format!("{error:#}").contains(cause), "{error:#}");
+            assert_eq!(restored(), swarm("old"));
+        }
+        save(&swarm("new"), &file, Some(&keys)).unwrap();
+        assert_eq!(restored(), swarm("new"));
+    }
+
+    #[test]
+    fn a_wrong_file_is_refused_before_it_is_read() {
+        let mut pipe = io::repeat(0).take(u64::MAX);
+        let error = read_sealed(&mut pipe, 1_000).unwrap_err();
+        assert!(matches!(error.downcast(), Ok(BackupError::Unknown)));
+        assert_eq!(usize::try_from(u64::MAX - pipe.limit()).unwrap(), HEAD.len());
+
+        let endless = || HEAD.chain(io::repeat(0));
+        assert_eq!(read_sealed(endless(), 1_000).unwrap_err().to_string(), TOO_LARGE);
+        assert_eq!(read_sealed(endless().take(1_000), 1_000).unwrap().len(), 1_000);
+
+        let sparse = tempfile::NamedTempFile::new().unwrap();
+        sparse.as_file().set_len(6 << 30).unwrap();
+        assert_eq!(read_backup(sparse.path()).unwrap_err().to_string(), TOO_LARGE);
+    }
 
     #[test]
     fn a_draft_of_somebody_else_is_not_written_to() {

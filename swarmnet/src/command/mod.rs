@@ -2,6 +2,7 @@
 
 mod api;
 mod backup;
+mod backup_keys;
 mod ban;
 mod check_config;
 mod completion;
