@@ -84,6 +84,7 @@ codes! {
     "Nodes and managers" {
         NodeDown = "node-down", "the managers have lost contact with a node";
         NodeLeft = "node-left", "a node has left the swarm, and is still listed";
+        NodeLabelsLost = "node-labels-lost", "a node lacks the labels of an earlier node with its name";
         NodeFlapping = "node-flapping", "a node repeatedly loses its session";
         NodeUnresponsive = "node-unresponsive", "a connected node does not respond to the check";
         NodeHandedOver = "node-handed-over", "`swarmnet port hand-over` has run on a node";

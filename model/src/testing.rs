@@ -87,6 +87,7 @@ pub fn node(id: &str, state: NodeState, addr: [u8; 4]) -> Node {
         keys: Vec::new(),
         manager: None,
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     }
 }

@@ -51,6 +51,7 @@ pub(crate) fn node(node: &Node, raft: &RaftView, tls: &TlsInfo) -> Value {
         role: _,
         keys: _,
         volume_uses: _,
+        lost_labels: _,
         extensions: _,
     } = node;
     let mut value = json!({

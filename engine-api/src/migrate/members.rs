@@ -76,6 +76,7 @@ pub(super) fn node(
         keys: Vec::new(),
         manager: None,
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     })
 }

@@ -524,6 +524,7 @@ pub(crate) fn master() -> Node {
         keys: Vec::new(),
         manager: Some(ManagerMember { raft_id: 1, addr: "10.20.20.100:2377".to_owned() }),
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     }
 }

@@ -309,6 +309,7 @@ fn new_node(id: NodeId, joiner: JoinRequest) -> Node {
         keys: vec![joiner.key],
         manager: None,
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     }
 }

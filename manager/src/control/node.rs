@@ -5,6 +5,8 @@ use swarmnet_model::{
 };
 
 use crate::control::call::CallDecision;
+use crate::nodes::lost_labels;
+use crate::nodes::namesakes::Namesakes;
 use crate::raft::{RaftView, Reachability};
 use crate::store::Change;
 use crate::volumes::volume_memory::note_removal;
@@ -26,6 +28,7 @@ pub(super) fn update(
     check_role(tables, present, spec.role)?;
     let mut node = present.clone();
     node.spec = NodeSpec { labels: compat::without_reserved(&spec.labels), ..spec.clone() };
+    lost_labels::forget_those_set(&mut node);
     let mut decision = CallDecision::done(Change::update_node(node));
     if (present.spec.role, spec.role) == (Role::Worker, Role::Manager) && present.manager.is_some()
     {
@@ -108,10 +111,13 @@ pub(super) fn remove(tables: &Tables, id: &NodeId, force: bool) -> Result<CallDe
     if node.status.state == NodeState::Ready && !force {
         return refused(format!("node {id} is not down and can't be removed"));
     }
-    let (mut decision, mut records) = (
-        CallDecision::done(Change::RemoveNode { id: id.clone() }),
-        tables.volume_records().clone(),
-    );
+    let mut decision = CallDecision::done(Change::RemoveNode { id: id.clone() });
+    if let Some(successor) = Namesakes::of(tables).successor(node) {
+        let mut heir = successor.clone();
+        lost_labels::note(&mut heir, node);
+        decision.changes.extend((heir != *successor).then(|| Change::update_node(heir)));
+    }
+    let mut records = tables.volume_records().clone();
     note_removal(tables, &mut records, node, None);
     decision.changes.extend(Change::put_volume_records(tables, records));
     Ok(decision)

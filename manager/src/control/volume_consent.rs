@@ -6,6 +6,7 @@ use swarmnet_model::cluster::volumes::Consent;
 use swarmnet_model::rules::volume_consent::{excluded_copies, is_consent};
 use swarmnet_model::{CallError, Code, Node, NodeState, Service, Tables, VolumeRecords};
 
+use crate::nodes::namesakes::Namesakes;
 use crate::store::Change;
 
 /// Records the consent that the constraints of a new or updated service express.
@@ -46,7 +47,8 @@ pub(super) fn accept_loss(
     if let Some(home) = tables.nodes.values().find(is_down_home) {
         let host = home.hostname();
         let message = format!(
-            "volume {volume} is on {host}, which is down. To give up its data: docker node rm --force {host}"
+            "volume {volume} is on {host}, which is down. To give up its data: docker node rm --force {}",
+            Namesakes::of(tables).reference(home)
         );
         return Err(CallError::api(Code::FailedPrecondition, message));
     }

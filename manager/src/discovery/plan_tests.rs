@@ -47,6 +47,7 @@ impl World {
             keys: Vec::new(),
             manager: None,
             volume_uses: Default::default(),
+            lost_labels: Default::default(),
             extensions: Default::default(),
         };
         self.0.nodes.insert(id, Arc::new(node));

@@ -47,6 +47,7 @@ fn node(id: &str) -> Node {
         keys: Vec::new(),
         manager: None,
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     }
 }

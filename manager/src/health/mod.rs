@@ -13,6 +13,7 @@ mod evidence;
 mod idle;
 mod jobs;
 mod labels;
+mod nodes;
 mod policy;
 mod ports;
 mod progress;
@@ -30,7 +31,7 @@ use swarmnet_model::diagnostics::health::{
     Acknowledged, Alert, HOST_SEPARATOR, Health, NodeFacts, take_acknowledged,
 };
 use swarmnet_model::{
-    Connectivity, Findings, Node, NodeId, NodeReason, NodeState, Role, Tables, TaskState, Timestamp,
+    Connectivity, Findings, Node, NodeId, NodeState, Role, Tables, TaskState, Timestamp,
 };
 
 use self::evidence::Evidence;
@@ -55,7 +56,7 @@ pub(crate) struct HealthInputs<'a> {
 
 /// Returns alerts, the worst first, and facts about all nodes, as a node in this role may see them.
 pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
-    let mut alerts = down_alerts(inputs);
+    let mut alerts = nodes::down_alerts(inputs.tables);
     alerts.extend(manager_alert(inputs));
     alerts.extend(inputs.lost_sessions.alerts(inputs.tables, inputs.now));
     alerts.extend(own_alerts(inputs));
@@ -77,6 +78,7 @@ pub(crate) fn judge(inputs: &HealthInputs<'_>, reader: Role) -> Health {
     let mut omitted_services = BTreeSet::new();
     match reader {
         Role::Manager => {
+            alerts.extend(nodes::label_alerts(inputs.tables));
             alerts.extend(of_services);
             omitted_services = services::down_despite(&evidence, &acknowledged);
         }
@@ -205,57 +207,6 @@ fn node_facts(inputs: &HealthInputs<'_>, node: &Node, running: Option<usize>) ->
         swarmnet: described.map(|it| it.swarmnet_version.clone()).unwrap_or_default(),
         running: running.unwrap_or_default(),
     }
-}
-
-fn down_alerts(inputs: &HealthInputs<'_>) -> Vec<Alert> {
-    let lost = inputs
-        .tables
-        .nodes
-        .values()
-        .filter(|node| node.status.state != NodeState::Ready && !progress::is_connecting(node));
-    lost.map(|node| down_node(node)).collect()
-}
-
-fn down_node(node: &Node) -> Alert {
-    let (host, message) = (node.hostname(), node.status.message.as_str());
-    if node.status.reason == Some(NodeReason::Left) {
-        let remedy = format!("rejoin it to the swarm. {}", volumes::without_node(node));
-        return Alert::risk(
-            AlertCode::NodeLeft,
-            host,
-            "this node has left the swarm",
-            "it is still listed",
-            &remedy,
-        );
-    }
-    if node.status.reason == Some(NodeReason::Moving) {
-        let remedy = format!(
-            "start the node, and run `swarmnet move` there. To start its tasks on other nodes: docker node \
-             update --availability drain {host}. Sole writers of volumes wait for it. {}",
-            volumes::without_node(node)
-        );
-        let what = "this node has not migrated from Docker Swarm";
-        return Alert::fault(
-            AlertCode::NodeNotMigrated,
-            host,
-            what,
-            "its tasks wait for it",
-            &remedy,
-        );
-    }
-    let reason = if message.is_empty() { String::new() } else { format!(" ({message})") };
-    let remedy = format!(
-        "start the node and its daemon (systemctl start swarmnet), and allow 2377/tcp to the managers. For details, run \
-         `swarmnet status` there. {}",
-        volumes::without_node(node)
-    );
-    let what = format!("the managers have lost contact with this node{reason}");
-    let effect = if node.status.state == NodeState::Unknown {
-        "its tasks keep running, and are replaced if it does not come back"
-    } else {
-        "its services run on other nodes, if they have capacity; the sole writer of a local volume waits for it"
-    };
-    Alert::fault(AlertCode::NodeDown, host, what, effect, &remedy)
 }
 
 fn manager_alert(inputs: &HealthInputs<'_>) -> Option<Alert> {

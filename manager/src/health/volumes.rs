@@ -12,6 +12,7 @@ use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
 
 use super::slots::is_being_replaced;
+use crate::nodes::namesakes::Namesakes;
 
 /// Returns an alert for each task that waits for a volume.
 pub(super) fn waits(copies: &Copies<'_>, service: &Service, tasks: &[&Task]) -> Vec<Alert> {
@@ -75,7 +76,7 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
         return remedy_for_hold(copies, volume);
     }
     let required = required_copies(copies.tables, &copies.users, task);
-    if let Some(remedy) = remedy_for_split(&required) {
+    if let Some(remedy) = remedy_for_split(&copies.namesakes, &required) {
         return remedy;
     }
     let current = required.first().map(|(_, home)| *home);
@@ -95,16 +96,16 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
                 "let the constraints admit {host}, or move the data: {command}. To start without the data: swarmnet volume accept {volume}"
             )
         }
-        Some(home) => remedy_for_lost_node(first, home),
+        Some(home) => remedy_for_lost_node(&copies.namesakes, first, home),
         None => "bring the node with the volume back".to_owned(),
     }
 }
 
-fn remedy_for_lost_node(volume: &str, home: &Node) -> String {
+fn remedy_for_lost_node(namesakes: &Namesakes<'_>, volume: &str, home: &Node) -> String {
     format!(
         "bring {} back, or restore a backup: swarmnet volume import {volume} NODE. {}",
         home.hostname(),
-        without_node(home)
+        without_node(namesakes, home)
     )
 }
 
@@ -117,7 +118,7 @@ fn remedy_for_hold(copies: &Copies<'_>, volume: &str) -> String {
         if let Some(home) =
             copies.users.current(volume, None).filter(|home| home.status.state == NodeState::Down)
         {
-            return remedy_for_lost_node(volume, home);
+            return remedy_for_lost_node(&copies.namesakes, volume, home);
         }
         return format!(
             "restore a backup: swarmnet volume import {volume} NODE. To start with an empty volume: swarmnet volume accept {volume}"
@@ -130,7 +131,7 @@ fn remedy_for_hold(copies: &Copies<'_>, volume: &str) -> String {
 }
 
 /// Returns the remedy for a task whose volumes are on different nodes.
-fn remedy_for_split(copies: &[(String, &Node)]) -> Option<String> {
+fn remedy_for_split(namesakes: &Namesakes<'_>, copies: &[(String, &Node)]) -> Option<String> {
     let is_ready = |node: &Node| node.status.state == NodeState::Ready;
     let (_, target) = copies.iter().find(|(_, node)| is_ready(node))?;
     let (volume, source) = copies.iter().find(|(_, node)| node.id != target.id)?;
@@ -144,13 +145,13 @@ fn remedy_for_split(copies: &[(String, &Node)]) -> Option<String> {
         format!(
             "bring {} back, or restore this volume, too: swarmnet volume import {volume} {to}. {}",
             source.hostname(),
-            without_node(source)
+            without_node(namesakes, source)
         )
     })
 }
 
 /// Returns the advice to remove a node, which names the volumes that go with it.
-pub(super) fn without_node(node: &Node) -> String {
+pub(super) fn without_node(namesakes: &Namesakes<'_>, node: &Node) -> String {
     let loss = match node.volume_uses.is_empty() {
         true => String::new(),
         false => {
@@ -158,7 +159,7 @@ pub(super) fn without_node(node: &Node) -> String {
         }
     };
     let force = if node.status.reason == Some(NodeReason::Left) { "" } else { " --force" };
-    format!("If it does not come back{loss}: docker node rm{force} {}", node.hostname())
+    format!("If it does not come back{loss}: docker node rm{force} {}", namesakes.reference(node))
 }
 
 /// Returns the remedy for a task on `host`, while another node has a copy, too.
@@ -172,6 +173,7 @@ fn choice(name: &str, host: &str, other: &str) -> String {
 pub(super) struct Copies<'t> {
     tables: &'t Tables,
     users: VolumeUsers,
+    namesakes: Namesakes<'t>,
     by_name: BTreeMap<&'t str, Vec<&'t Node>>,
     /// Copies that live tasks of replicated services mount.
     mounted: BTreeSet<(String, &'t NodeId)>,
@@ -182,6 +184,7 @@ impl<'t> Copies<'t> {
         let mut copies = Self {
             tables,
             users: VolumeUsers::of(tables),
+            namesakes: Namesakes::of(tables),
             by_name: BTreeMap::new(),
             mounted: BTreeSet::new(),
         };

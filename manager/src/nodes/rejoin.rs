@@ -3,6 +3,8 @@
 //! A host that leaves and joins again gets a new node. The old node can never be ready again; if it stayed, the
 //! hostname would be ambiguous, and the old node's tasks would be kept for a day.
 //!
+//! The new node gets the records of the volumes that its host has kept, and a record of the old node's labels.
+//!
 //! Hostname and address alone do not identify a host: cloned machines share a name, and DHCP may give the address of a
 //! sleeping host to another. So the order of events counts, too.
 
@@ -12,6 +14,7 @@ use std::time::Duration;
 
 use swarmnet_model::{IdSource, Node, NodeReason, NodeState, Tables, Timestamp};
 
+use super::lost_labels;
 use crate::plan::Plan;
 use crate::store::Change;
 use crate::volumes::volume_memory::{has_kept, note_removal};
@@ -26,29 +29,35 @@ pub fn plan(tables: &Tables, now: Timestamp, _ids: &mut dyn IdSource) -> Plan {
     let nodes = || tables.nodes.values().map(AsRef::as_ref);
     // Without its engine, a new node has not reported the volumes for which tasks wait.
     let mut ready: Vec<_> =
-        nodes().filter(in_state(NodeState::Ready)).filter(|it| it.has_engine()).collect();
+        nodes().filter(in_state(NodeState::Ready)).filter(|node| node.has_engine()).collect();
     ready.sort_by_key(|node| node.created_at);
     let newest: BTreeMap<_, _> =
         ready.into_iter().filter_map(|node| Some((host(node)?, node))).collect();
-    let (mut changes, mut records) = (Vec::new(), tables.volume_records().clone());
-    for old in nodes().filter(in_state(NodeState::Down)).filter(|node| node.manager.is_none()) {
+    let mut lost: Vec<_> =
+        nodes().filter(in_state(NodeState::Down)).filter(|node| node.manager.is_none()).collect();
+    // The labels of a later node overwrite those of an earlier one.
+    lost.sort_by_key(|node| node.created_at);
+
+    let mut records = tables.volume_records().clone();
+    // One update for each heir, because a second one would conflict with the first.
+    let mut heirs = BTreeMap::new();
+    let mut removals = Vec::new();
+    for old in lost {
         let new = host(old).and_then(|host| newest.get(&host));
-        if let Some(new) = new.filter(|new| is_over(old, new.created_at)) {
+        if let Some(&new) = new.filter(|new| is_over(old, new.created_at)) {
             note_removal(tables, &mut records, old, Some(new));
-            changes.extend(pass_on_volumes(old, new, tables.logical_time(now)));
-            changes.push(Change::RemoveNode { id: old.id.clone() });
+            let heir = heirs.entry(&new.id).or_insert_with(|| new.clone());
+            let kept = old.volume_uses.keys().filter(|name| has_kept(old, new, name));
+            heir.volume_uses.extend(kept.map(|name| (name.clone(), tables.logical_time(now))));
+            lost_labels::note(heir, old);
+            removals.push(Change::RemoveNode { id: old.id.clone() });
         }
     }
-    changes.splice(..0, Change::put_volume_records(tables, records));
+    let changed = heirs.into_values().filter(|heir| *heir != *tables.nodes[&heir.id]);
+    let mut changes = Vec::from_iter(Change::put_volume_records(tables, records));
+    changes.extend(changed.map(Change::update_node));
+    changes.extend(removals);
     Plan { changes, wake_at: None }
-}
-
-/// Gives the new node the records of the volumes that its host has written last.
-fn pass_on_volumes(old: &Node, new: &Node, now: Timestamp) -> Option<Change> {
-    let mut node = new.clone();
-    let kept = old.volume_uses.keys().filter(|name| has_kept(old, new, name));
-    node.volume_uses.extend(kept.map(|name| (name.clone(), now)));
-    (node != *new).then(|| Change::update_node(node))
 }
 
 /// Returns true if the node has left, or was lost before its host joined again at `joined`. If a user has changed the

@@ -85,8 +85,12 @@ fn facts_of_a_node_are_labels_and_plugins() {
     node.spec.labels.clear();
     node.volume_uses = [("a".into(), Timestamp(1)), ("b".into(), Timestamp(2))].into();
     node.extensions.insert("tide".into(), "low".into());
-    let labels =
-        json!({"swarmnet.extension.volume-uses": "a@1/b@2", "swarmnet.extension.tide": "low"});
+    node.lost_labels = [("db".into(), "true".into())].into();
+    let labels = json!({
+        "swarmnet.extension.volume-uses": "a@1/b@2",
+        "swarmnet.extension.lost-labels": r#"{"db":"true"}"#,
+        "swarmnet.extension.tide": "low",
+    });
     assert_eq!(stored(&node)["spec"]["labels"], labels);
 
     (description.plugins, description.engine_version, description.level) =

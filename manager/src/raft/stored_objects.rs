@@ -390,6 +390,7 @@ pub(super) fn node() -> Node {
         keys: vec![KeyId::from_text("key")],
         manager: Some(member()),
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     }
 }

@@ -79,6 +79,7 @@ pub(super) fn bootstrap(cluster: &Cluster) -> Vec<Change> {
             keys: Vec::new(),
             manager,
             volume_uses: Default::default(),
+            lost_labels: Default::default(),
             extensions: Default::default(),
         }))
     };

@@ -35,6 +35,7 @@ pub(super) fn node(id: &str, last: u8, words: &[&str]) -> Node {
         keys: Vec::new(),
         manager: None,
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     };
     for word in words {

@@ -8,7 +8,7 @@
 //!   Cluster::volumes, pushed_tags, …      labels of the swarm
 //!   Service::is_spec_repeated, images     revisions of the previous spec
 //!   Task::slot_facts, extensions          labels of the service
-//!   Node::volume_uses, extensions         labels of the node
+//!   Node::volume_uses, lost_labels, …     labels of the node
 //!   NodeDescription::volumes, level, …    plugins
 //!   RegistryLogin::origin                 a member of the credentials' JSON
 //!   TaskStatus::reason, NodeStatus::reason   the texts of 0.2, or a code after the message

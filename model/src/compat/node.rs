@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::labels::{put_extensions, take, take_extensions};
+use super::labels::{put_extensions, put_json, take, take_extensions, take_json};
 use crate::clock::Timestamp;
 use crate::extensions::Extensions;
 use crate::feature::Level;
@@ -24,6 +24,7 @@ const HANDED_OVER: &str = "handed-over";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
 const VOLUME_USES: &str = "volume-uses";
+const LOST_LABELS: &str = "lost-labels";
 
 /// Separator in a list of volumes, which are folders and so have no slash in their names.
 const SEPARATOR: &str = "/";
@@ -33,6 +34,7 @@ impl Serialize for Node {
         let mut stored = self.clone();
         let uses = self.volume_uses.iter().map(|(name, at)| format!("{name}@{}", at.0));
         put_list(&mut stored.extensions, VOLUME_USES, uses);
+        put_json(&mut stored.extensions, LOST_LABELS, &self.lost_labels)?;
         put_extensions(&mut stored.spec.labels, &stored.extensions);
         Self::serialize(&stored, serializer)
     }
@@ -43,6 +45,7 @@ impl<'de> Deserialize<'de> for Node {
         let mut node = Self::deserialize(deserializer)?;
         node.extensions = take_extensions(&mut node.spec.labels);
         node.volume_uses = take(&mut node.extensions, VOLUME_USES, parse_uses).unwrap_or_default();
+        node.lost_labels = take_json(&mut node.extensions, LOST_LABELS);
         Ok(node)
     }
 }

@@ -91,6 +91,7 @@ mod tests {
             keys: Vec::new(),
             manager: None,
             volume_uses: Default::default(),
+            lost_labels: Default::default(),
             extensions: Default::default(),
         }
     }

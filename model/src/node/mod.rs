@@ -289,6 +289,9 @@ pub struct Node {
     /// Local volumes that were written last on this node. Between two nodes, the later time counts.
     #[serde(skip)]
     pub volume_uses: BTreeMap<String, Timestamp>,
+    /// Labels of a removed node of the same name, which the operator has not set on this one. They grant nothing.
+    #[serde(skip)]
+    pub lost_labels: BTreeMap<String, String>,
     #[serde(skip)]
     pub extensions: Extensions,
 }

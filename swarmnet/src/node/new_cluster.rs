@@ -131,6 +131,7 @@ pub(crate) fn node(
         keys: vec![own.key],
         manager: Some(ManagerMember { raft_id, addr: advertise.to_string() }),
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     })
 }

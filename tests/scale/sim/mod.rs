@@ -185,6 +185,7 @@ pub(crate) fn known(
         keys: Vec::new(),
         manager,
         volume_uses: Default::default(),
+        lost_labels: Default::default(),
         extensions: Default::default(),
     }))
 }

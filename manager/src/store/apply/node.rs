@@ -39,6 +39,7 @@ impl TableWriter<'_> {
         let mut changed = Node::clone(present);
         changed.spec = node.spec.clone();
         changed.volume_uses = node.volume_uses.clone();
+        changed.lost_labels = node.lost_labels.clone();
         changed.extensions = node.extensions.clone();
         if changed != **present {
             changed.spec_version = self.version;

@@ -1,0 +1,218 @@
+//! Pure: reports nodes that are lost, and new nodes that lack the labels of the ones they replace.
+
+use std::collections::BTreeMap;
+
+use swarmnet_model::diagnostics::health::Alert;
+use swarmnet_model::name::shell_word;
+use swarmnet_model::{AlertCode, Node, NodeId, NodeReason, NodeState, Tables};
+
+use super::progress::is_connecting;
+use super::volumes::without_node;
+use crate::nodes::lost_labels;
+use crate::nodes::namesakes::Namesakes;
+
+pub(super) fn down_alerts(tables: &Tables) -> Vec<Alert> {
+    let namesakes = Namesakes::of(tables);
+    let nodes = tables.nodes.values();
+    let lost = nodes.filter(|node| node.status.state != NodeState::Ready && !is_connecting(node));
+    lost.map(|node| down_node(&namesakes, node)).collect()
+}
+
+fn down_node(namesakes: &Namesakes<'_>, node: &Node) -> Alert {
+    let host = node.hostname();
+    let removal = without_node(namesakes, node);
+    if node.status.reason == Some(NodeReason::Moving) {
+        let remedy = format!(
+            "start the node, and run `swarmnet move` there. To start its tasks on other nodes: docker node \
+             update --availability drain {}. Sole writers of volumes wait for it. {removal}",
+            namesakes.reference(node)
+        );
+        let what = "this node has not migrated from Docker Swarm";
+        let effect = "its tasks wait for it";
+        return Alert::fault(AlertCode::NodeNotMigrated, host, what, effect, &remedy);
+    }
+    let remedy = format!("{}. {removal}", first_step(namesakes, node));
+    if node.status.reason == Some(NodeReason::Left) {
+        let what = "this node has left the swarm";
+        return Alert::risk(AlertCode::NodeLeft, host, what, "it is still listed", &remedy);
+    }
+    let message = &node.status.message;
+    let reason = if message.is_empty() { String::new() } else { format!(" ({message})") };
+    let what = format!("the managers have lost contact with this node{reason}");
+    let effect = if node.status.state == NodeState::Unknown {
+        "its tasks keep running, and are replaced if it does not come back"
+    } else {
+        "its services run on other nodes, if they have capacity; the sole writer of a local volume waits for it"
+    };
+    Alert::fault(AlertCode::NodeDown, host, what, effect, &remedy)
+}
+
+/// Returns what to try before a lost node is removed.
+fn first_step(namesakes: &Namesakes<'_>, node: &Node) -> String {
+    if let Some(successor) = namesakes.successor(node) {
+        return format!(
+            "this node had the address {}, and node {} has joined with the same name from {}. If that is its \
+             replacement, import any volumes there before you remove this one",
+            node.status.addr, successor.id, successor.status.addr
+        );
+    }
+    if node.status.reason == Some(NodeReason::Left) {
+        return "rejoin it to the swarm".to_owned();
+    }
+    "start the node and its daemon (systemctl start swarmnet), and allow 2377/tcp to the managers. For details, run \
+     `swarmnet status` there"
+        .to_owned()
+}
+
+/// Returns an alert for each node that lacks labels of an earlier node, whether that is still listed or not.
+pub(super) fn label_alerts(tables: &Tables) -> Vec<Alert> {
+    let namesakes = Namesakes::of(tables);
+    let recorded = tables.nodes.values().filter(|node| !node.lost_labels.is_empty());
+    let mut heirs: BTreeMap<&NodeId, Node> =
+        recorded.map(|node| (&node.id, Node::clone(node))).collect();
+    let mut lost: Vec<_> =
+        tables.nodes.values().filter(|node| node.status.state == NodeState::Down).collect();
+    // The labels of a later node overwrite those of an earlier one.
+    lost.sort_by_key(|node| node.created_at);
+    for old in lost {
+        if let Some(heir) = namesakes.successor(old) {
+            lost_labels::note(heirs.entry(&heir.id).or_insert_with(|| heir.clone()), old);
+        }
+    }
+    heirs.into_values().filter_map(label_alert).collect()
+}
+
+fn label_alert(mut node: Node) -> Option<Alert> {
+    // A leader of an earlier version sets labels without ending their record.
+    lost_labels::forget_those_set(&mut node);
+    if node.lost_labels.is_empty() {
+        return None;
+    }
+    let labels: Vec<_> = node
+        .lost_labels
+        .iter()
+        .map(|(name, value)| shell_word(&format!("{name}={value}")))
+        .collect();
+    let what = format!(
+        "this node lacks the labels of an earlier node with its name: {}",
+        labels.join(", ")
+    );
+    let remedy = format!(
+        "labels can give access to secrets, so check that `docker info` on your host shows the NodeID {id}. If the \
+         node should not have a label, give it another value. To set them again: docker node update --label-add {} {id}",
+        labels.join(" --label-add "),
+        id = node.id,
+    );
+    let effect = "tasks whose constraints need these labels do not run on it";
+    Some(Alert::risk(AlertCode::NodeLabelsLost, node.hostname(), what, effect, &remedy))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use swarmnet_model::Call;
+
+    use super::*;
+    use crate::control::changes_of;
+    use crate::nodes::rejoin;
+    use crate::store::Change;
+    use crate::world::World;
+
+    const OLD: &str = "node old down label.db=true label.rack=a;b volume=data wrote=data";
+
+    fn node(world: &World, id: &str) -> Node {
+        Node::clone(&world.tables.nodes[&NodeId::from_text(id)])
+    }
+
+    /// Returns a world in which the nodes are named `host`, and have joined in the order of their lines.
+    fn with_one_name(lines: &[&str], has_one_address: bool) -> World {
+        let mut world = World::given(&lines.join("\n"));
+        for (line, seconds) in lines.iter().zip(0..) {
+            let mut node = node(&world, line.split(' ').nth(1).unwrap());
+            node.description.as_mut().unwrap().hostname = "host".to_owned();
+            node.created_at = node.created_at.plus(Duration::from_secs(seconds));
+            if has_one_address {
+                node.status.addr = [10, 9, 9, 9].into();
+            }
+            world.tables.nodes.insert(node.id.clone(), node.into());
+        }
+        world
+    }
+
+    /// Returns the commands with which the remedies end.
+    fn commands(alerts: &[Alert]) -> Vec<&str> {
+        alerts.iter().map(|alert| alert.remedy.rsplit_once(": ").unwrap().1).collect()
+    }
+
+    fn call(world: &mut World, call: &Call) {
+        world.write(changes_of(&world.tables, call, world.now, &mut || 1).unwrap());
+    }
+
+    fn set_labels(world: &mut World, labels: &[(&str, &str)]) {
+        let Node { id, version, mut spec, .. } = node(world, "new");
+        spec.labels =
+            labels.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+        call(world, &Call::UpdateNode { id, version, spec });
+    }
+
+    #[test]
+    fn labels_are_named_after_a_rejoin_until_each_has_had_a_value() {
+        let mut world = with_one_name(&[OLD, "node new"], true);
+        world.step(rejoin::plan);
+        assert_eq!(world.tables.nodes.len(), 1);
+        assert_eq!(node(&world, "new").spec.labels, BTreeMap::new(), "a name grants nothing");
+        assert_eq!(
+            commands(&label_alerts(&world.tables)),
+            ["docker node update --label-add db=true --label-add 'rack=a;b' new"]
+        );
+        set_labels(&mut world, &[("rack", "c")]);
+        set_labels(&mut world, &[]);
+        let alerts = label_alerts(&world.tables);
+        assert_eq!(commands(&alerts), ["docker node update --label-add db=true new"]);
+        set_labels(&mut world, &[("db", "true")]);
+        assert_eq!(label_alerts(&world.tables), []);
+    }
+
+    #[test]
+    fn labels_of_several_earlier_nodes_are_named_with_their_last_values() {
+        let lines = ["node z down label.a=1 label.b=1", "node y down label.b=2", "node new"];
+        for has_one_address in [true, false] {
+            let mut world = with_one_name(&lines, has_one_address);
+            world.step(rejoin::plan);
+            assert_eq!(
+                commands(&label_alerts(&world.tables)),
+                ["docker node update --label-add a=1 --label-add b=2 new"]
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_with_another_address_is_told_apart_by_its_id() {
+        let mut world = with_one_name(&[OLD, "node new"], false);
+        let down = down_alerts(&world.tables);
+        assert_eq!(commands(&down), ["docker node rm --force old"]);
+        assert!(down[0].remedy.contains("node new has joined with the same name"), "{down:?}");
+        assert!(down[0].remedy.contains("give up the data of volume data"), "{down:?}");
+
+        let before = label_alerts(&world.tables);
+        assert_eq!(before.len(), 1);
+        call(&mut world, &Call::RemoveNode { id: NodeId::from_text("old"), force: true });
+        assert_eq!(label_alerts(&world.tables), before);
+        assert_eq!(node(&world, "new").spec.labels, BTreeMap::new());
+    }
+
+    #[test]
+    fn a_unique_name_is_printed_as_a_name() {
+        let mut world = with_one_name(&[OLD, "node new"], false);
+        world.write(vec![Change::RemoveNode { id: NodeId::from_text("new") }]);
+        assert_eq!(commands(&down_alerts(&world.tables)), ["docker node rm --force host"]);
+    }
+
+    #[test]
+    fn clones_of_one_name_do_not_replace_each_other() {
+        for lines in [&["node new", OLD][..], &[OLD, "node new", "node newer"]] {
+            assert_eq!(label_alerts(&with_one_name(lines, false).tables), [], "{lines:?}");
+        }
+    }
+}
