@@ -8,6 +8,7 @@
 
 #include "lib/ipv6/egress6.h"
 #include "prog/from_task.h"
+#include "lib/ipv6/fragment_reply.h"
 #include "lib/ipv6/listeners.h"
 #include "lib/mesh.h"
 
@@ -149,6 +150,9 @@ static __noinline int gw_ip(struct __sk_buff *skb, const struct iface *ifc)
 		return ask_resolver(skb, ifc, &p);
 	if (p.tcp & TCP_SYN)
 		forget_if_ended(&p);
+	rc = outgrows_ipv6_minimum(skb, &p) ? fragment_reply(skb, &p) : 0;
+	if (rc)
+		DROP(rc);
 	p.random = sample_random();
 	rc = gw_route(skb, ifc, &p, &pair);
 	count_traffic(skb, &pair, &p);

@@ -148,6 +148,26 @@ fn tasks_learn_the_mtu_of_the_way_to_a_client() {
     assert!(counted(&lab.hosts[0], DROP_TOO_BIG) > 0);
 }
 
+#[test]
+#[ignore = "needs root; run by make test"]
+fn datagrams_arrive_from_tasks_that_learn_no_mtu_below_1280() {
+    let lab = dual_stack("6min");
+    behind_a_narrow_link(&lab);
+    for backend in [1, 3] {
+        // Some kernels make such a route themselves, after a report of a smaller MTU.
+        let task = lab.ns(&format!("t{backend}"));
+        must(&format!(
+            "ip -n {task} route change default via 169.254.1.1 dev gw0 onlink mtu lock 1280"
+        ));
+        lab.serve_by(&[backend]);
+        // Whole datagrams around the limit, and each length of a last fragment around it.
+        for len in (1_230..=1_255).chain(2_478..=2_510).chain([9_000]) {
+            let answer = lab.udp("t5", PORT, len).map(|(_, received)| received);
+            assert_eq!(answer, Ok(len), "t{backend}: {}", lab.hosts[0].drops());
+        }
+    }
+}
+
 /// Sends a datagram from a connected socket; returns the answer's source, or the kind of the error.
 pub(crate) fn ask(lab: &Lab, from: &str, to: &str) -> Result<SocketAddr, ErrorKind> {
     let socket = inside(&lab.ns(from), || UdpSocket::bind("[::]:0").unwrap());
