@@ -1,13 +1,13 @@
 //! Pure: predicts the verdict of the rules on a packet. Where a rule may or may not match, both
 //! cases are followed, and the verdict is certain only if they agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use swarmnet_model::Protocol;
 
 use super::ruleset::{
-    Action, Hook, NameField, NumberField, Rule, Ruleset, Table, Test, fits, number_of,
+    Action, Chain, Hook, Match, NameField, NumberField, Rule, Ruleset, Table, Test, fits, number_of,
 };
 use crate::netlink::nft_table::Family;
 
@@ -56,6 +56,14 @@ struct Outcomes<'a> {
     drops: Option<&'a str>,
 }
 
+/// Rule that may decide on a packet, without the conditions that the packet certainly meets.
+#[derive(PartialEq)]
+pub(super) struct DecidingRule<'a> {
+    chain: &'a str,
+    conditions: Vec<&'a Match>,
+    action: &'a Action,
+}
+
 /// Way of a packet through the chains of a table.
 struct Walk<'a> {
     table: &'a Table,
@@ -68,19 +76,43 @@ impl Ruleset {
     pub fn verdict(&self, hooks: &[Hook], packet: &Packet<'_>) -> Verdict {
         let unread = self.unread.as_ref().map(|why| format!("rules that cannot be read ({why})"));
         let mut worst = unread.map_or(Verdict::Accept, Verdict::Unknown);
-        for table in
-            self.tables.iter().filter(|table| table.sees(packet.family) && !table.is_managed())
-        {
+        for table in self.tables_for(packet.family) {
             let mut walk = Walk { table, packet, known: BTreeMap::new() };
-            for (name, chain) in &table.chains {
-                let Some(hook) = chain.hook.filter(|hook| hooks.contains(hook)) else { continue };
-                if !chain.is_nat || hook == Hook::Prerouting && !packet.is_reply {
-                    worst = worst.max(walk.base_chain(name, chain.drops));
-                }
+            for (name, chain) in base_chains(table, hooks, packet.is_reply) {
+                worst = worst.max(walk.base_chain(name, chain.drops));
             }
         }
         worst
     }
+
+    /// Returns, for each table, the rules that may decide on a packet at some hooks.
+    pub(super) fn deciding_rules(
+        &self,
+        hooks: &[Hook],
+        packet: &Packet<'_>,
+    ) -> Vec<Vec<DecidingRule<'_>>> {
+        let of_table = |table| {
+            let chains = base_chains(table, hooks, packet.is_reply);
+            packet.deciding_rules(table, chains.map(|(name, _)| name.as_str()).collect())
+        };
+        self.tables_for(packet.family).map(of_table).collect()
+    }
+
+    fn tables_for(&self, family: Family) -> impl Iterator<Item = &Table> {
+        self.tables.iter().filter(move |table| table.sees(family) && !table.is_managed())
+    }
+}
+
+/// Returns the chains in which a packet begins at some hooks.
+fn base_chains<'a>(
+    table: &'a Table,
+    hooks: &[Hook],
+    is_reply: bool,
+) -> impl Iterator<Item = (&'a String, &'a Chain)> {
+    table.chains.iter().filter(move |(_, chain)| {
+        let hook = chain.hook.filter(|hook| hooks.contains(hook));
+        hook.is_some_and(|hook| !chain.is_nat || hook == Hook::Prerouting && !is_reply)
+    })
 }
 
 impl<'a> Walk<'a> {
@@ -144,6 +176,33 @@ impl<'a> Walk<'a> {
 }
 
 impl Packet<'_> {
+    /// Returns the rules that may decide in the `pending` chains, and in all chains that these may call.
+    fn deciding_rules<'a>(
+        &self,
+        table: &'a Table,
+        mut pending: Vec<&'a str>,
+    ) -> Vec<DecidingRule<'a>> {
+        let mut seen = BTreeSet::new();
+        let mut found = Vec::new();
+        while let Some(name) = pending.pop() {
+            let Some(chain) = table.chains.get(name).filter(|_| seen.insert(name)) else {
+                continue;
+            };
+            for rule in &chain.rules {
+                if rule.action == Action::Continue || self.matches(rule) == Some(false) {
+                    continue;
+                }
+                if let Action::Jump(target) | Action::Goto(target) = &rule.action {
+                    pending.push(target);
+                }
+                let is_open = |condition: &&Match| self.passes(&condition.test).is_none();
+                let conditions = rule.matches.iter().filter(is_open).collect();
+                found.push(DecidingRule { chain: name, conditions, action: &rule.action });
+            }
+        }
+        found
+    }
+
     /// Returns `None` if the rule may or may not match.
     fn matches(&self, rule: &Rule) -> Option<bool> {
         let mut all = Some(true);

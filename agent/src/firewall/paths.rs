@@ -5,13 +5,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use swarmnet_model::Protocol;
 
 use super::evaluate::{End, Packet, Verdict};
-use super::ruleset::Hook::{Forward, Input, Postrouting, Prerouting};
+use super::ruleset::Hook::{self, Forward, Input, Postrouting, Prerouting};
 use super::ruleset::Ruleset;
 use crate::netlink::nft_ports::dnat_address;
 use crate::netlink::nft_table::Family;
 
 /// Source port of a caller, from Linux's ephemeral range.
 const CALLER_PORT: u16 = 45_678;
+/// Hooks that a packet passes after the host has routed it to another interface.
+const ROUTED: [Hook; 2] = [Forward, Postrouting];
 
 /// Returns an address that stands for the internet in a prediction; no packet goes there. The ranges for
 /// documentation would not do, because many firewalls drop them.
@@ -57,8 +59,7 @@ impl<'a> Incoming<'a> {
 
     /// Returns the verdict if swarmnet publishes the port; `port` is its number after the DNAT.
     pub fn at_service(&self, rules: &Ruleset, port: u16) -> Verdict {
-        let address = Some(dnat_address(Family::of(self.to.ip())));
-        self.translated(rules, End { interface: Some("swn-host"), address, port: Some(port) })
+        self.translated(rules, service_end(Family::of(self.to.ip()), port))
     }
 
     /// Returns the verdict if DNAT leads the connection to `to`.
@@ -67,6 +68,21 @@ impl<'a> Incoming<'a> {
         let before = rules.verdict(&[Prerouting], &arriving);
         before.max(forwarded(rules, Packet { to, is_local: false, ..arriving }))
     }
+
+    /// True if the connection and its replies meet the same rules whether DNAT leads to `first` or to
+    /// `second`. The verdicts are then equal, even if they are unknown.
+    pub fn meets_same_rules(&self, rules: &Ruleset, first: End<'_>, second: End<'_>) -> bool {
+        let rules_on_way_to = |to| {
+            let request = Packet { to, is_local: false, nat: Some("dnat"), ..self.packet() };
+            [request, reply_to(request)].map(|packet| rules.deciding_rules(&ROUTED, &packet))
+        };
+        rules_on_way_to(first) == rules_on_way_to(second)
+    }
+}
+
+/// Returns the destination of clients after the DNAT of a port that swarmnet publishes.
+pub fn service_end(family: Family, port: u16) -> End<'static> {
+    End { interface: Some("swn-host"), address: Some(dnat_address(family)), port: Some(port) }
 }
 
 /// Returns the verdict on a TCP connection from a task's gateway address to another machine.
@@ -86,7 +102,9 @@ pub fn egress(rules: &Ruleset, task: Ipv4Addr, to: End<'_>) -> Verdict {
 
 /// Returns the verdict on a routed packet and its reply.
 fn forwarded(rules: &Ruleset, packet: Packet<'_>) -> Verdict {
-    let reply = Packet { from: packet.to, to: packet.from, is_reply: true, ..packet };
-    let of = |packet| rules.verdict(&[Forward, Postrouting], &packet);
-    of(packet).max(of(reply))
+    rules.verdict(&ROUTED, &packet).max(rules.verdict(&ROUTED, &reply_to(packet)))
+}
+
+fn reply_to(packet: Packet<'_>) -> Packet<'_> {
+    Packet { from: packet.to, to: packet.from, is_reply: true, ..packet }
 }

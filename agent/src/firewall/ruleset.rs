@@ -59,13 +59,13 @@ pub struct Rule {
     pub text: String,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Match {
     pub test: Test,
     pub is_negated: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Test {
     /// The field has one of the names; a final `*` stands for any rest.
     Name(NameField, Vec<String>),

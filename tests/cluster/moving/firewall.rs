@@ -31,6 +31,7 @@ pub(crate) fn opens_no_closed_port(engine: Engine) {
     assert_contains(&refusal.stdout, "the move would open port 5432/tcp");
     assert_contains(&refusal.stdout, "Add it with the interface swn-host for clients");
     close("swn-host");
+    checks_the_mesh_without_the_rules_of_the_engine(swarm);
     swarm.get_ready(&["node01", "node02"]);
     std::thread::scope(|scope| {
         let moving = scope.spawn(|| swarm.line("master", "swarmnet move --yes"));
@@ -40,5 +41,27 @@ pub(crate) fn opens_no_closed_port(engine: Engine) {
     });
     swarm.await_moved();
     assert!(reaches(CLIENT) && !reaches(STRANGER));
+    let serves = |host| swarm.0.sh("client", &format!("curl -sfm 2 {host}:8080")).ok();
+    wait_for("the mesh port on the node without a rule for it", || serves("node01"));
+    assert!(!serves("master") && !serves("node02"));
     swarm.0.stop();
+}
+
+/// Engines from 29.8 on have no chain `DOCKER-INGRESS`, and on a kernel without IPVS no engine fills it.
+fn checks_the_mesh_without_the_rules_of_the_engine(swarm: &DockerSwarm) {
+    swarm.line("master", &format!("docker service create {QUICK} --name web -p 8080:80 whoami"));
+    swarm.await_services(&["web 1/1"]);
+    for host in ["master", "node02"] {
+        let close = |to| {
+            swarm
+                .line(host, &format!("iptables -I DOCKER-USER -o {to} -p tcp --dport 8080 -j DROP"))
+        };
+        swarm.line(host, "iptables -t nat -F DOCKER-INGRESS || true");
+        close("docker_gwbridge");
+        wait_for("the blocker for the published port", || {
+            let check = swarm.try_line(host, "swarmnet move --check");
+            !check.ok() && check.stdout.contains("✗ the move would open port 8080/tcp")
+        });
+        close("swn-host");
+    }
 }

@@ -5,11 +5,8 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use serde_json::json;
 use swarmnet_agent::dataplane::encryption::apply::has_wireguard;
-use swarmnet_agent::dataplane::gateway_pool;
-use swarmnet_agent::debug::firewall::HostFirewall;
-use swarmnet_agent::engine::events::TASK_ID_LABEL;
 use swarmnet_docker_client::Api;
-use swarmnet_docker_client::objects::{Network, Service};
+use swarmnet_docker_client::objects::Service;
 use swarmnet_model::defaults::STOP_GRACE_PERIOD;
 use swarmnet_model::diagnostics::health::Severity;
 use swarmnet_model::diagnostics::query::Question;
@@ -23,7 +20,7 @@ use super::terminal::{count, print_notes, read_unlock_key, refuse};
 use super::verify::{self, START_TIME, SwarmBefore};
 use super::watch;
 use crate::docker_node::DockerNode;
-use crate::firewall::{BRIDGE, NodeFirewall, docker_ports};
+use crate::firewall::NodeFirewall;
 use crate::host::{MoveOptions, Settings};
 use crate::inspector::Inspector;
 use crate::liveness::LiveDaemons;
@@ -62,7 +59,7 @@ pub async fn run(config: &Settings, args: &MoveOptions) -> anyhow::Result<()> {
     ensure!(node.is_in_swarm(), "the Docker Engine is not in a swarm, so there is nothing to move");
     let is_late = has_manager_moved(&node, ANSWER_TIME).await?;
     ensure!(is_late || node.state != "locked", "this manager is locked: run docker swarm unlock");
-    let blockers = local_blockers(config, &engine, &node).await?;
+    let blockers = local_blockers(config, &engine, &node, is_late).await?;
     let inventory = Inspector::new(config.clone()).containers().await?;
     print_notes(config, &inventory.socket_notes());
     for alert in config.host.engine_alerts().await? {
@@ -153,6 +150,7 @@ async fn local_blockers(
     config: &Settings,
     engine: &Api,
     node: &DockerNode,
+    is_late: bool,
 ) -> anyhow::Result<Vec<Blocker>> {
     let mut blockers = config.host.unmet_requirements().await;
     let networks = engine.networks().await?;
@@ -166,7 +164,7 @@ async fn local_blockers(
         blockers
             .push(Blocker::new(problem, "install the kernel's modules, then: modprobe wireguard"));
     }
-    let firewall = observe_firewall(config, engine).await?;
+    let firewall = NodeFirewall::observe(config, engine, node.is_manager && !is_late).await?;
     print_notes(config, &firewall.notes());
     blockers.extend(firewall.blockers());
     node.grace_periods()?;
@@ -178,22 +176,6 @@ async fn local_blockers(
         );
     }
     Ok(blockers)
-}
-
-async fn observe_firewall(config: &Settings, engine: &Api) -> anyhow::Result<NodeFirewall> {
-    let host = HostFirewall::observe().await?;
-    let bridge: Network = engine.find(&format!("/networks/{BRIDGE}")).await?.unwrap_or_default();
-    let mut tasks = engine.running_containers().await?;
-    tasks.retain(|container| container.labels.contains_key(TASK_ID_LABEL));
-    Ok(NodeFirewall {
-        ports: docker_ports(&host.rules, &bridge, &tasks),
-        mode: config.host.firewall_mode(),
-        subnet: bridge.ipam.config.first().and_then(|pool| pool.subnet.parse().ok()),
-        pool: gateway_pool::choose(None, config.gateway_pool, &host.snapshot.routes.networks)
-            .into(),
-        rules: host.rules.of_operator(),
-        addresses: host.addresses,
-    })
 }
 
 async fn become_ready(folder: &MoveFolder) -> anyhow::Result<()> {
