@@ -19,6 +19,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use crate::firewall::announced_port;
 use crate::query::ask;
 
 use super::inventory::{Container, Inventory, Mount, Verdict};
@@ -70,11 +71,9 @@ impl Inspector {
     ) -> Result<Inventory, ApiFailure> {
         let mut inventory = self.read(&self.engine, addr, ContainerSummary::is_running).await?;
         if let Some(id) = ingress {
-            let network = self
-                .engine
-                .within(SHORT_TIMEOUT)
-                .get(&format!("/networks/{id}?verbose=true"))
-                .await;
+            // After a failure, the step is repeated: the check after the move needs these ports.
+            let path = format!("/networks/{id}?verbose=true");
+            let network = self.engine.within(SHORT_TIMEOUT).find(&path).await?;
             inventory.ports.extend(mesh_ports(&network.unwrap_or_default(), addr));
         }
         Ok(Inventory { ports: answering(&inventory.ports).await, ..inventory })
@@ -92,6 +91,7 @@ impl Inspector {
                 .within(SHORT_TIMEOUT)
                 .list::<Service>("/v1.41/services?status=true")
                 .await;
+            inventory.lacks_replicas = services.is_err();
             let services = services.iter().flatten().filter(|service| !service.is_job());
             inventory.replicas = services
                 .map(|service| (service.spec.name.clone(), service.service_status.running_tasks))
@@ -170,7 +170,7 @@ impl Inspector {
         [present, earlier].concat()
     }
 
-    /// Returns the present nodes of all replicas, with the anonymous volumes of the nodes that answer.
+    /// Returns the present nodes of all replicas, with their anonymous volumes.
     async fn replicas(&self) -> anyhow::Result<Vec<Replicas>> {
         let mut services: Vec<Replicas> = ask(&self.swarmnet, None, &Question::Replicas).await?;
         let nodes: BTreeSet<_> = services
@@ -180,9 +180,14 @@ impl Inspector {
             .collect();
         let swarmnet = self.swarmnet.within(SHORT_TIMEOUT);
         for node in nodes {
-            let found: BTreeMap<String, AnonymousVolumes> =
-                ask(&swarmnet, Some(&node), &Question::AnonymousVolumes).await.unwrap_or_default();
-            services.iter_mut().for_each(|service| service.add_anonymous(&node, &found));
+            let answer: anyhow::Result<BTreeMap<String, AnonymousVolumes>> =
+                ask(&swarmnet, Some(&node), &Question::AnonymousVolumes).await;
+            for service in &mut services {
+                match &answer {
+                    Ok(found) => service.add_anonymous(&node, found),
+                    Err(_) => service.note_silent_node(&node),
+                }
+            }
         }
         Ok(services)
     }
@@ -279,10 +284,10 @@ fn fixed_ports(container: &ContainerDetails, addr: IpAddr) -> impl Iterator<Item
     })
 }
 
-/// Returns the ports of the routing mesh, which the ingress network lists as `Target: 80, Publish: 8080`.
+/// Returns the ports of the routing mesh, each with its service.
 fn mesh_ports(ingress: &Network, addr: IpAddr) -> impl Iterator<Item = (SocketAddr, String)> {
     ingress.services.iter().flat_map(move |(name, service)| {
-        let numbers = service.ports.iter().filter_map(|port| port.rsplit(' ').next()?.parse().ok());
+        let numbers = service.ports.iter().filter_map(|port| announced_port(port));
         numbers.map(move |port| (SocketAddr::new(addr, port), name.clone()))
     })
 }

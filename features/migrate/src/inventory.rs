@@ -15,6 +15,8 @@ pub struct Inventory {
     pub(super) ports: BTreeMap<SocketAddr, String>,
     /// Running tasks of each service before the way back; only on the manager that has led the move.
     pub(crate) replicas: BTreeMap<String, u64>,
+    /// True if that manager could not count the tasks.
+    pub(crate) lacks_replicas: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -159,6 +159,17 @@ impl Replicas {
         }
     }
 
+    /// Holds the only replica at 0 if its node did not report its anonymous volumes. Docker would start
+    /// the replica with empty ones, on any node.
+    pub(super) fn note_silent_node(&mut self, node: &NodeId) {
+        if let [slot] = self.slots.as_slice()
+            && slot.node == *node
+        {
+            self.has_data = true;
+            self.slots.clear();
+        }
+    }
+
     /// Tells the user what the way back does with a service that has data.
     pub(crate) fn note(&self) -> Option<String> {
         let (name, hosts) = (
@@ -168,7 +179,7 @@ impl Replicas {
         let mounts =
             if self.anonymous.is_empty() { "" } else { ", and mounts of its anonymous volumes" };
         self.has_data.then(|| match self.slots.len() {
-            0 => format!("{name} has data on an unknown node: it is held at 0 replicas until you scale it"),
+            0 => format!("{name} may have data on an unknown or unreachable node: it is held at 0 replicas until you scale it"),
             1 => format!("{name} has data on {hosts}: it gets a constraint for this node{mounts}"),
             _ => format!("{name} has data on {hosts}: it is held at 0 replicas, and each replica starts when its node is back"),
         })
@@ -212,6 +223,17 @@ mod tests {
         let answer = [own.clone(), ("/etc".to_owned(), "payroll".to_owned())].into();
         replicas.add_anonymous(&node, &[("db.1".to_owned(), answer)].into());
         assert_eq!(replicas.anonymous, [own].into());
+    }
+
+    #[test]
+    fn the_only_replica_on_a_silent_node_is_held() {
+        let node = NodeId::from_text("a");
+        let slots = vec![Slot { number: 1, node: node.clone(), host: String::new() }];
+        let mut replicas = Replicas { service: "db".to_owned(), slots, ..Replicas::default() };
+        replicas.note_silent_node(&NodeId::from_text("b"));
+        assert_eq!(replicas.note(), None);
+        replicas.note_silent_node(&node);
+        assert!(replicas.note().unwrap().contains("held at 0 replicas"));
     }
 
     #[test]

@@ -101,9 +101,9 @@ async fn check(config: &Settings, limit: Duration) -> anyhow::Result<Verdict> {
                 .missing
                 .push(Blocker::new(problem, "bring all nodes back; journalctl -u swarmnet"));
         } else {
-            verdict.missing.extend(
-                verify::lacking_replicas(&Api::new(&config.engine), &before.replicas).await?,
-            );
+            verdict
+                .missing
+                .extend(verify::lacking_replicas(&Api::new(&config.engine), &before).await?);
         }
         Ok(verdict)
     };

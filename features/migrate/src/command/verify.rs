@@ -15,7 +15,7 @@ use super::terminal::{print, print_notes};
 use crate::query::ask;
 
 use crate::host::Settings;
-use crate::inventory::Verdict;
+use crate::inventory::{Inventory, Verdict};
 
 /// Time for all containers to run again, beside their grace period.
 pub(super) const START_TIME: Duration = Duration::from_secs(120);
@@ -57,21 +57,27 @@ pub(super) fn report(config: &Settings, verdict: &Verdict, success: &str) -> any
 /// Returns the services of Docker Swarm that run fewer tasks than before the way back.
 pub(super) async fn lacking_replicas(
     engine: &Api,
-    before: &BTreeMap<String, u64>,
+    before: &Inventory,
 ) -> anyhow::Result<Vec<Blocker>> {
-    if before.is_empty() {
+    if before.replicas.is_empty() && !before.lacks_replicas {
         return Ok(Vec::new());
     }
-    let lack = |service: &Service| {
-        let name = &service.spec.name;
-        let running = service.service_status.running_tasks;
-        let desired = service.service_status.desired_tasks;
-        let wanted = desired.min(*before.get(name)?);
-        let remedy = format!("docker service ps --no-trunc {name}");
-        (running < wanted)
-            .then(|| Blocker::new(format!("{name} runs {running} of {wanted} tasks"), remedy))
+    let services: Vec<Service> = engine.list("/services?status=true").await?;
+    Ok(services.iter().filter_map(|service| lack_of_replicas(service, before)).collect())
+}
+
+/// Without an earlier count, a service must run all its desired tasks.
+fn lack_of_replicas(service: &Service, before: &Inventory) -> Option<Blocker> {
+    let name = &service.spec.name;
+    let running = service.service_status.running_tasks;
+    let desired = service.service_status.desired_tasks;
+    let wanted = match before.lacks_replicas && !service.is_job() {
+        true => desired,
+        false => desired.min(*before.replicas.get(name)?),
     };
-    Ok(engine.list("/services?status=true").await?.iter().filter_map(lack).collect())
+    let remedy = format!("docker service ps --no-trunc {name}");
+    (running < wanted)
+        .then(|| Blocker::new(format!("{name} runs {running} of {wanted} tasks"), remedy))
 }
 
 /// Docker swarm before its move.
@@ -152,4 +158,24 @@ fn published(service: &Service) -> impl Iterator<Item = String> {
     ports.map(|port| {
         format!("{}:{}/{}", port.published_port, port.target_port, port.protocol.as_str())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn without_an_earlier_count_all_desired_tasks_must_run() {
+        let status = json!({"RunningTasks": 1, "DesiredTasks": 3});
+        let service = json!({"ID": "s", "Spec": {"Name": "web"}, "ServiceStatus": status});
+        let service = from_value(service).unwrap();
+        let mut before = Inventory::default();
+        before.replicas.insert("web".to_owned(), 1);
+        assert_eq!(lack_of_replicas(&service, &before), None);
+        before.replicas.clear();
+        before.lacks_replicas = true;
+        assert_eq!(lack_of_replicas(&service, &before).unwrap().problem, "web runs 1 of 3 tasks");
+    }
 }
