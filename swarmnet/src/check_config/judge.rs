@@ -52,6 +52,8 @@ pub(super) struct MachineFacts {
     pub(super) engine: EngineState,
     pub(super) engine_path: PathBuf,
     pub(super) option_alerts: Vec<Alert>,
+    /// Reason why the settings of the engine are unknown.
+    pub(super) setup_error: Option<String>,
     /// Reason why the files for `tls-addr` cannot be used.
     pub(super) tls_error: Option<String>,
     /// True if the engine will not start, because its nftables backend finds forwarding switched off.
@@ -137,6 +139,7 @@ pub(super) fn judge(facts: &MachineFacts) -> Vec<Finding> {
     );
     findings.extend(facts.nft_error.as_deref().map(nft));
     findings.extend(engine(facts));
+    findings.extend(unchecked_engine(facts));
     findings.extend(facts.option_alerts.iter().map(Finding::of_alert));
     findings.extend(facts.tls_error.iter().map(|error| {
         Finding::bad(format!("tls-addr: {error}"), "specify the files that dockerd used")
@@ -272,6 +275,16 @@ fn engine(facts: &MachineFacts) -> Vec<Finding> {
     }
 }
 
+/// Some settings of the engine prevent tasks from starting, so unknown settings are no success.
+fn unchecked_engine(facts: &MachineFacts) -> Option<Finding> {
+    let is_reported = matches!(facts.engine, EngineState::Away { .. });
+    let error = facts.setup_error.as_ref().filter(|_| !is_reported)?;
+    Some(Finding::bad(
+        format!("the settings of the Docker Engine are not checked: {error}"),
+        "run this command again when \"docker ps\" answers promptly",
+    ))
+}
+
 fn forwarding6() -> Finding {
     Finding::warning(
         "this machine will forward IPv6, for ipv6-egress or for its firewall rules; systemd-networkd then ignores its router",
@@ -365,7 +378,7 @@ fn mtu(facts: &MachineFacts) -> Option<Finding> {
 
 fn clock(facts: &MachineFacts) -> Finding {
     match facts.keeps_time {
-        true => Finding::good("the clock is synchronized"),
+        true => Finding::good("a time synchronization service is running"),
         false => Finding::warning(
             "no time synchronization detected; certificates need an accurate clock",
             "apt install systemd-timesyncd, if nothing else sets the clock",

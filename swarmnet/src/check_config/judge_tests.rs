@@ -29,6 +29,7 @@ fn facts() -> MachineFacts {
         lacks_gpu_toolkit: false,
         tls_error: None,
         option_alerts: Vec::new(),
+        setup_error: None,
         network_error: None,
         tunnel_mtu: None,
         other_source: None,
@@ -58,6 +59,14 @@ fn told(facts: &MachineFacts) -> String {
 #[test]
 fn nothing_is_said_against_a_good_machine() {
     assert_eq!(told(&facts()), "");
+}
+
+#[test]
+fn unknown_settings_of_the_engine_are_a_fault() {
+    let facts = MachineFacts { setup_error: Some("no answer".to_owned()), ..facts() };
+    assert!(
+        told(&facts).starts_with("✗ the settings of the Docker Engine are not checked: no answer")
+    );
 }
 
 #[test]

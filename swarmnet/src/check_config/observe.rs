@@ -61,6 +61,11 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         let holder = socket_programs::find(Protocol::Udp, encryption_port);
         taken.push(UsedPort { protocol: Protocol::Udp, port: encryption_port, holder });
     }
+    let setup =
+        EngineSetup::observe(&Api::new(&engine_path).within(engine::TIMEOUT), &config.socket).await;
+    let mut option_alerts = setup.as_ref().map(|setup| setup.alerts("")).unwrap_or_default();
+    let hook = config.node_rules.floating_hook.as_deref();
+    option_alerts.extend(hook.and_then(|hook| hook_alert(hook, "")));
     MachineFacts {
         has_wireguard: encryption::apply::has_wireguard().await,
         encryption_port,
@@ -84,15 +89,8 @@ pub(super) async fn observe(config: &Config) -> MachineFacts {
         tunnel_mtu: network.tunnel_mtu,
         other_source: network.other_source,
         engine: engine::ask(&engine_path).await,
-        option_alerts: EngineSetup::observe(
-            &Api::new(&engine_path).within(engine::TIMEOUT),
-            &config.socket,
-        )
-        .await
-        .iter()
-        .flat_map(|it| it.alerts(""))
-        .chain(config.node_rules.floating_hook.as_deref().and_then(|it| hook_alert(it, "")))
-        .collect(),
+        option_alerts,
+        setup_error: setup.err().map(|error| error.to_string()),
         tls_error: config
             .tcp_api
             .as_ref()

@@ -1,14 +1,13 @@
 //! `swarmnet docker-socket`: chooses whether swarmnet or the Docker Engine answers at
 //! `/var/run/docker.sock`.
 
-use anyhow::bail;
-use swarmnet_docker_client::Api;
+use anyhow::{bail, ensure};
+use swarmnet_docker_client::{Api, ApiFailure, Cause};
 
 use crate::cli::{DaemonArgs, DockerSocketAction, DockerSocketArgs};
 use crate::config::Config;
 use crate::docker_socket::{DockerSocket, SocketHolder};
-use crate::engine::setup;
-use crate::engine::{self, EngineState};
+use crate::engine::{self, setup};
 
 pub(super) fn run(action: &DockerSocketAction) -> anyhow::Result<()> {
     let (chosen, args) = match action {
@@ -45,10 +44,22 @@ fn settle(socket: &DockerSocket) -> anyhow::Result<SocketHolder> {
 
 /// Refuses if the engine is in its own swarm, because docker commands for that swarm would no
 /// longer reach it; or if it has an authorization plugin, which commands about the swarm would pass by.
+/// A stopped engine is judged by its files.
 fn refuse_blockers(config: &Config) -> anyhow::Result<()> {
     let runtime = super::api::runtime()?;
-    let info = runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).info());
-    if let Some(alert) = info.ok().and_then(|info| setup::authorization(&info, "")) {
+    let info = match runtime.block_on(Api::new(&config.engine).within(engine::TIMEOUT).info()) {
+        Ok(info) => info,
+        Err(ApiFailure { cause: Cause::NoConnection(_), .. })
+            if !engine::settings().may_need_socket() =>
+        {
+            return Ok(());
+        }
+        Err(error) => bail!(
+            "cannot check whether the Docker Engine has a swarm or an authorization plugin: {error}. \
+             When the engine answers, run: swarmnet docker-socket take"
+        ),
+    };
+    if let Some(alert) = setup::authorization(&info, "") {
         bail!(
             "{}, and keeps its socket: {}. To continue, {}",
             alert.what,
@@ -56,13 +67,12 @@ fn refuse_blockers(config: &Config) -> anyhow::Result<()> {
             alert.remedy
         );
     }
-    match runtime.block_on(engine::ask(&config.engine)) {
-        EngineState::InSwarm => bail!(
-            "the Docker Engine is in a swarm of its own, and keeps its socket. Migrate that swarm \
-             (swarmnet move), or leave it (docker swarm leave --force), then run: swarmnet docker-socket take"
-        ),
-        EngineState::Ready { .. } | EngineState::Away { .. } => Ok(()),
-    }
+    ensure!(
+        !engine::is_in_swarm(&info),
+        "the Docker Engine is in a swarm of its own, and keeps its socket. Migrate that swarm \
+         (swarmnet move), or leave it (docker swarm leave --force), then run: swarmnet docker-socket take"
+    );
+    Ok(())
 }
 
 fn outcome(config: &Config, chosen: SocketHolder, holder: SocketHolder, is_there: bool) -> String {

@@ -65,6 +65,11 @@ fn verdict(health: &Health, accepts_progress: bool) -> anyhow::Result<Option<Str
         ensure!(accepts_progress || has_only_jobs, "operations are still in progress");
         return Ok(None);
     }
+    // Only a leader lists the nodes.
+    if health.nodes.is_empty() {
+        ensure!(accepts_progress, "the other nodes could not be checked");
+        return Ok(None);
+    }
     let line = if !health.alerts.is_empty() {
         "no faults, but see the warnings above"
     } else if !health.acknowledged.is_empty() {
@@ -80,8 +85,9 @@ fn wait_for_swarm(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Outcom
     loop {
         let seconds_rounded_up = began.elapsed().as_secs() + 1;
         let health = health(args, &format!("waited={seconds_rounded_up}"));
-        let is_settled =
-            health.as_ref().is_ok_and(|health| health.is_good() && health.in_progress.is_empty());
+        let is_settled = health.as_ref().is_ok_and(|health| {
+            health.is_good() && health.in_progress.is_empty() && !health.nodes.is_empty()
+        });
         if is_settled || began.elapsed() + PAUSE >= timeout {
             let health = health?;
             return Ok(Outcome { verdict: verdict(&health, false), health });
@@ -105,6 +111,9 @@ fn wait_for_services(args: &StatusArgs, timeout: Duration) -> anyhow::Result<Out
             }
             RolloutState::Running => Ok(Some(format!("the newest version of {names} is running"))),
             RolloutState::Failed(update) => Err(anyhow!("{}", plain(&update.to_string()))),
+            RolloutState::Failing if is_late && health.lacks_only_data() => Err(anyhow!(
+                "the newest version of {names} has started without the data of a volume"
+            )),
             RolloutState::InProgress | RolloutState::Failing if is_late => Err(anyhow!(
                 "the newest version of {names} is not running after {}",
                 duration_text(timeout)
@@ -221,6 +230,12 @@ mod tests {
             |in_progress| verdict(&Health { in_progress, ..Health::default() }, false);
         assert_eq!(at_deadline(vec![job.clone()]).unwrap(), None);
         at_deadline(vec![start, job]).unwrap_err();
+    }
+
+    #[test]
+    fn a_check_without_the_other_nodes_is_no_success() {
+        assert_eq!(verdict(&Health::default(), true).unwrap(), None);
+        verdict(&Health::default(), false).unwrap_err();
     }
 
     #[test]

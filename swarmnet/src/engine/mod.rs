@@ -15,6 +15,9 @@ use swarmnet_docker_client::objects::Info;
 use swarmnet_docker_client::transport::{request, send};
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
+const DEFAULT_DATA_ROOT: &str = "/var/lib/docker";
+/// File below the data directory that makes a starting engine return to its swarm.
+const SWARM_STATE: &str = "swarm/docker-state.json";
 
 /// State of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,13 +49,14 @@ fn understand(info: &Value) -> EngineState {
     let Ok(info) = Info::deserialize(info) else {
         return EngineState::Away { reason: "its response is invalid".to_owned() };
     };
-    match info.swarm.local_node_state.as_str() {
-        "" | "inactive" => EngineState::Ready {
-            version: info.server_version,
-            live_restore: info.live_restore_enabled,
-        },
-        _ => EngineState::InSwarm,
+    if is_in_swarm(&info) {
+        return EngineState::InSwarm;
     }
+    EngineState::Ready { version: info.server_version, live_restore: info.live_restore_enabled }
+}
+
+pub(crate) fn is_in_swarm(info: &Info) -> bool {
+    !matches!(info.swarm.local_node_state.as_str(), "" | "inactive")
 }
 
 /// Settings in the engine's `daemon.json`.
@@ -61,6 +65,17 @@ fn understand(info: &Value) -> EngineState {
 pub(crate) struct EngineSettings {
     pub(crate) firewall_backend: Option<String>,
     pub(crate) live_restore: Option<bool>,
+    data_root: Option<PathBuf>,
+    authorization_plugins: Option<Vec<String>>,
+}
+
+impl EngineSettings {
+    /// True if the engine will start with a swarm of its own, or with an authorization plugin.
+    pub(crate) fn may_need_socket(&self) -> bool {
+        let data_root = self.data_root.as_deref().unwrap_or(Path::new(DEFAULT_DATA_ROOT));
+        let has_plugin = self.authorization_plugins.iter().flatten().next().is_some();
+        has_plugin || data_root.join(SWARM_STATE).exists()
+    }
 }
 
 /// Returns the engine's settings; none if the file is missing or cannot be read.

@@ -16,6 +16,7 @@ pub(super) const CASES: &[Case] = &[
     matrix_only("a_move_works_on_engine_26", OwnLab(moving::whole::move_and_return)).on(&[V26]),
     full("a_move_names_its_blockers", OwnLab(moving::blockers::are_named)).on(&[V28, V20]),
     full("a_move_opens_no_closed_port", OwnLab(moving::firewall::opens_no_closed_port)).on(&[V28, V20]),
+    full("a_silent_engine_keeps_its_socket", OwnLab(moving::blockers::a_silent_engine_keeps_its_socket)),
     full("a_move_back_waits_for_swarm_networks", OwnLab(moving::standalone::wait_for_their_networks_on_the_way_back)),
     full("pages_show_a_move", OwnLab(moving::whole::follows_the_page)),
     gate("a_move_works_on_engine_28", OwnLab(moving::whole::move_and_return)).on(&[V28]),

@@ -165,3 +165,16 @@ fn a_server_is_left_out_and_follows(swarm: &DockerSwarm) {
     );
     swarm.await_moved();
 }
+
+/// A package may be installed while the engine is stopped, or while it waits for its managers.
+pub(crate) fn a_silent_engine_keeps_its_socket(engine: Engine) {
+    let swarm = &DockerSwarm::start(engine, "move-socket", &[]);
+    for (begin, end) in [("pause", "resume"), ("stop", "start")] {
+        swarm.0.lab_ok(&[begin, "node02", "engine"]);
+        let refusal = swarm.try_line("node02", "swarmnet docker-socket take");
+        assert!(!refusal.ok(), "{begin}: {}", refusal.text());
+        assert_contains(&refusal.stderr, "cannot check whether the Docker Engine has a swarm");
+        swarm.0.lab_ok(&[end, "node02", "engine"]);
+    }
+    swarm.0.stop();
+}

@@ -51,6 +51,9 @@ pub(super) async fn check_ready(host: &Host, manager: &Host, role: Role) -> anyh
 pub(super) async fn faults(host: &Host) -> anyhow::Result<Vec<Alert>> {
     let mut health: Health = host.post("/swarm/health", &json!({})).await?;
     health.alerts.retain(|alert| alert.severity == Severity::Fault);
+    // Without a leader there is a fault. A leader that was busy leaves only the list of nodes empty.
+    let is_checked = !health.nodes.is_empty() || !health.alerts.is_empty();
+    ensure!(is_checked, "the other nodes could not be checked: {SEE_STATUS}");
     Ok(health.alerts)
 }
 
