@@ -51,3 +51,8 @@ pub(crate) const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 pub(crate) const TASK_FILTER_VALUES_MAX: usize = 1_000;
 /// Elements of all lists in a request. Each takes about a kilobyte until the request is checked.
 pub(crate) const LIST_ELEMENTS_MAX: usize = 100_000;
+/// Members of all objects in a request, such as labels. Each takes about half a kilobyte.
+pub(crate) const OBJECT_MEMBERS_MAX: usize = 100_000;
+/// The same for a request that only passes through to the engine. A container has four members for each
+/// published port, and may publish all ports.
+pub(crate) const ENGINE_OBJECT_MEMBERS_MAX: usize = 300_000;

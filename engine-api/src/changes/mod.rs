@@ -89,7 +89,7 @@ async fn change_body(
     versions: Versions,
 ) -> Result<(), ApiError> {
     let mut bytes = body::read(&mut x.request).await?;
-    let read = json::read::<request::KnownKeys>(&bytes)?.value;
+    let read = json::read_for_engine::<request::KnownKeys>(&bytes)?.value;
     let written = request::body(read.clone(), changes, versions)?;
     if written != read {
         bytes = written.to_string().into();

@@ -317,7 +317,9 @@ impl ContainerNetworks {
     pub(crate) fn read(container: &Value, local: &LocalNetworks) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         // An inspection has null for empty lists, which only `json::read` takes for absent.
-        let host = crate::json::read::<HostBody>(container["HostConfig"].to_string().as_bytes());
+        let host = crate::json::read_for_engine::<HostBody>(
+            container["HostConfig"].to_string().as_bytes(),
+        );
         let mut facts = Self {
             id: text(&container["Id"]),
             name: text(&container["Name"]).trim_start_matches('/').to_owned(),
@@ -407,7 +409,7 @@ pub(crate) fn hide_own_mounts(container: &mut Value) {
 
 /// Reads a create request; `None` for invalid JSON, which the engine refuses.
 pub(crate) fn read_create(bytes: &[u8]) -> Option<(Value, CreateBody)> {
-    let document = crate::json::read::<CreateBody>(bytes).ok()?;
+    let document = crate::json::read_for_engine::<CreateBody>(bytes).ok()?;
     let wanted = typed::<CreateBody>(&document.value).ok()?;
     Some((document.value, wanted))
 }

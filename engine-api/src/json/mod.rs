@@ -11,6 +11,7 @@ use serde_json::Value;
 pub(crate) use shape::{Field, Kind, Shape, wire};
 
 use crate::error::ApiError;
+use crate::limits::{ENGINE_OBJECT_MEMBERS_MAX, OBJECT_MEMBERS_MAX};
 
 /// JSON value of a request, with known keys in the API's own spelling.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,13 +26,22 @@ pub(crate) struct RequestJson {
 /// # Errors
 /// 400 for text that is not a single JSON value.
 pub(crate) fn read<T: Shape>(body: &[u8]) -> Result<RequestJson, ApiError> {
+    read_within::<T>(body, OBJECT_MEMBERS_MAX)
+}
+
+/// Does the work of [`read`] for a request that passes through to the engine, and is not kept.
+pub(crate) fn read_for_engine<T: Shape>(body: &[u8]) -> Result<RequestJson, ApiError> {
+    read_within::<T>(body, ENGINE_OBJECT_MEMBERS_MAX)
+}
+
+fn read_within<T: Shape>(body: &[u8], members_max: usize) -> Result<RequestJson, ApiError> {
     if body.iter().all(u8::is_ascii_whitespace) {
         return Ok(RequestJson {
             value: Value::Object(serde_json::Map::new()),
             unknown: Vec::new(),
         });
     }
-    let raw = raw::parse(body)?;
+    let raw = raw::parse(body, members_max)?;
     let mut unknown = Vec::new();
     let value = if raw == raw::Raw::Plain(Value::Null) {
         Value::Object(serde_json::Map::new())

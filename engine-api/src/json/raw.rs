@@ -1,8 +1,9 @@
 //! Pure: JSON with the keys in the order written, duplicates included.
 
+use std::cell::Cell;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
 use crate::error::ApiError;
@@ -15,20 +16,6 @@ pub(super) enum Raw {
     Plain(Value),
     List(Vec<Self>),
     Object(Vec<(String, Self)>),
-}
-
-impl Raw {
-    fn list_elements(&self) -> usize {
-        match self {
-            Self::Plain(_) => 0,
-            Self::List(list) => list.len() + list.iter().map(Self::list_elements).sum::<usize>(),
-            Self::Object(members) => members.iter().map(|(_, value)| value.list_elements()).sum(),
-        }
-    }
-}
-
-fn too_many_elements() -> String {
-    format!("a request has at most {LIST_ELEMENTS_MAX} list elements")
 }
 
 impl From<Raw> for Value {
@@ -44,33 +31,62 @@ impl From<Raw> for Value {
 }
 
 /// Reads a single JSON value. The parser limits the nesting to 128 levels.
-pub(super) fn parse(text: &[u8]) -> Result<Raw, ApiError> {
+pub(super) fn parse(text: &[u8], members_max: usize) -> Result<Raw, ApiError> {
     let mut reader = serde_json::Deserializer::from_slice(text);
-    let raw = Raw::deserialize(&mut reader).map_err(|error| {
-        ApiError::bad_request(if error.is_eof() {
-            "invalid JSON: got EOF while reading request body".to_owned()
-        } else {
-            format!("invalid JSON: {error}")
-        })
-    })?;
-    if raw.list_elements() > LIST_ELEMENTS_MAX {
-        return Err(ApiError::bad_request(too_many_elements()));
-    }
+    let elements = Counter::new("list elements", LIST_ELEMENTS_MAX);
+    let members = Counter::new("object members", members_max);
+    let raw = RawVisitor { elements: &elements, members: &members }
+        .deserialize(&mut reader)
+        .map_err(|error| {
+            ApiError::bad_request(if error.is_eof() {
+                "invalid JSON: got EOF while reading request body".to_owned()
+            } else {
+                format!("invalid JSON: {error}")
+            })
+        })?;
     match reader.end() {
         Ok(()) => Ok(raw),
         Err(_) => Err(ApiError::bad_request("unexpected content after JSON")),
     }
 }
 
-impl<'de> Deserialize<'de> for Raw {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(RawVisitor)
+/// Count of one kind of parts in the whole request.
+struct Counter {
+    name: &'static str,
+    limit: usize,
+    count: Cell<usize>,
+}
+
+impl Counter {
+    fn new(name: &'static str, limit: usize) -> Self {
+        Self { name, limit, count: Cell::new(0) }
+    }
+
+    fn add_one<E: Error>(&self) -> Result<(), E> {
+        if self.count.get() == self.limit {
+            return Err(E::custom(format!("a request has at most {} {}", self.limit, self.name)));
+        }
+        self.count.set(self.count.get() + 1);
+        Ok(())
     }
 }
 
-struct RawVisitor;
+/// Reader of a value. It stops at a limit, before the rest of the request takes any memory.
+#[derive(Clone, Copy)]
+struct RawVisitor<'a> {
+    elements: &'a Counter,
+    members: &'a Counter,
+}
 
-impl<'de> Visitor<'de> for RawVisitor {
+impl<'de> DeserializeSeed<'de> for RawVisitor<'_> {
+    type Value = Raw;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Raw, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for RawVisitor<'_> {
     type Value = Raw;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -107,10 +123,8 @@ impl<'de> Visitor<'de> for RawVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Raw, A::Error> {
         let mut list = Vec::new();
-        while let Some(element) = elements.next_element()? {
-            if list.len() == LIST_ELEMENTS_MAX {
-                return Err(Error::custom(too_many_elements()));
-            }
+        while let Some(element) = elements.next_element_seed(self)? {
+            self.elements.add_one()?;
             list.push(element);
         }
         Ok(Raw::List(list))
@@ -118,8 +132,9 @@ impl<'de> Visitor<'de> for RawVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Raw, A::Error> {
         let mut members = Vec::new();
-        while let Some(entry) = entries.next_entry()? {
-            members.push(entry);
+        while let Some(key) = entries.next_key()? {
+            self.members.add_one()?;
+            members.push((key, entries.next_value_seed(self)?));
         }
         Ok(Raw::Object(members))
     }
@@ -129,13 +144,29 @@ impl<'de> Visitor<'de> for RawVisitor {
 mod tests {
     use super::*;
 
+    const MEMBERS_MAX: usize = 10;
+
+    fn refusal(text: &str) -> Option<String> {
+        parse(text.as_bytes(), MEMBERS_MAX).err().map(|error| error.message().to_owned())
+    }
+
     #[test]
     fn the_elements_of_all_lists_count_together() {
         let list = |length| format!("[{}]", vec!["{}"; length].join(","));
-        assert!(parse(list(LIST_ELEMENTS_MAX).as_bytes()).is_ok());
+        assert_eq!(refusal(&list(LIST_ELEMENTS_MAX)), None);
         let halves = format!(r#"{{"a":{0},"b":{0}}}"#, list(LIST_ELEMENTS_MAX / 2 + 1));
         for text in [list(LIST_ELEMENTS_MAX + 1), halves] {
-            assert!(parse(text.as_bytes()).unwrap_err().message().contains("list elements"));
+            assert!(refusal(&text).unwrap().contains("list elements"));
+        }
+    }
+
+    #[test]
+    fn the_members_of_all_objects_count_together() {
+        let object = |length| format!("{{{}}}", vec![r#""a":"""#; length].join(","));
+        assert_eq!(refusal(&object(MEMBERS_MAX)), None);
+        let halves = format!("[{0},{0}]", object(MEMBERS_MAX / 2 + 1));
+        for text in [object(MEMBERS_MAX + 1), halves] {
+            assert!(refusal(&text).unwrap().contains("at most 10 object members"));
         }
     }
 }
