@@ -1,5 +1,5 @@
 //! Carries out a call on the leader: decides on a snapshot, proposes the changes, and decides again
-//! after a lost race.
+//! after a lost race. Calls that write the cluster object take turns instead of racing.
 
 use std::time::Duration;
 
@@ -47,12 +47,22 @@ pub async fn call(
     ids: &mut (dyn IdSource + Send),
 ) -> Result<Reply, CallError> {
     let mut attempt = 1;
+    let mut turn = None;
     loop {
         let tables = store.snapshot();
         if let Some(reply) = replied(&tables, sent)? {
             return Ok(reply);
         }
         let CallDecision { changes, reply } = decide(&tables, &sent.call, now, ids)?;
+        let writes_cluster =
+            changes.iter().any(|change| matches!(change, Change::PutCluster { .. }));
+        if writes_cluster && turn.is_none() {
+            turn = Some(store.await_cluster_turn().await);
+            // The calls ahead of this one may have outdated its decision.
+            if store.snapshot().version != tables.version {
+                continue;
+            }
+        }
         let again_since = sent.again_since;
         let carried_out = CarriedOut { id: sent.id.clone(), reply: reply.clone(), again_since };
         match store.propose_call(changes, carried_out).await {
@@ -158,7 +168,7 @@ mod tests {
     use std::sync::Arc;
 
     use async_trait::async_trait;
-    use swarmnet_model::{ServiceId, Version};
+    use swarmnet_model::{ServiceId, Version, VolumeCall};
     use tokio::sync::watch;
 
     use super::*;
@@ -196,6 +206,36 @@ mod tests {
             .await;
         assert_eq!(again, Err(ProposeError::Refused(Refused::Repeated { reply })));
         assert_eq!(store.snapshot().services.len(), 1);
+    }
+
+    /// Lets other calls decide before a proposal is applied, as Raft does.
+    struct Delayed(Arc<dyn Proposer>);
+
+    #[async_trait]
+    impl Proposer for Delayed {
+        async fn propose(
+            &self,
+            transaction: Transaction,
+            bytes: usize,
+        ) -> Result<Version, ProposeError> {
+            tokio::task::yield_now().await;
+            self.0.propose(transaction, bytes).await
+        }
+    }
+
+    #[tokio::test]
+    async fn calls_that_write_the_cluster_object_do_not_refuse_each_other() {
+        const CALLS: usize = 20;
+        let store = Store::in_memory(World::given("").tables, Arc::new(StillClock));
+        let store = store.through(|proposer| Arc::new(Delayed(proposer)));
+        let report = async |number: usize| {
+            let report = VolumeCall::Report { volume: number.to_string(), text: String::new() };
+            call(&store, &SentCall::new(Call::Volume(report), &mut OsIds), START, &mut OsIds).await
+        };
+        for reply in futures::future::join_all((0..CALLS).map(report)).await {
+            assert_eq!(reply, Ok(Reply::Done));
+        }
+        assert_eq!(store.snapshot().volume_records().events.len(), CALLS);
     }
 
     /// Loses every race at first: another caller creates the same name in between.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use swarmnet_model::{Clock, Tables, Timestamp, Version};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, MutexGuard, watch};
 
 use super::change::{CarriedOut, Change, Transaction};
 use super::error::{self, ProposeError};
@@ -26,6 +26,7 @@ pub struct Store {
     tables: watch::Receiver<Arc<Tables>>,
     proposer: Arc<dyn Proposer>,
     clock: Arc<dyn Clock>,
+    cluster_turn: Arc<Mutex<()>>,
 }
 
 impl Store {
@@ -35,7 +36,7 @@ impl Store {
         proposer: Arc<dyn Proposer>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        Self { tables, proposer, clock }
+        Self { tables, proposer, clock, cluster_turn: Arc::default() }
     }
 
     /// Returns a store with `wrap` around this store's proposer.
@@ -54,6 +55,12 @@ impl Store {
     /// between `borrow_and_update` and waiting.
     pub fn watch(&self) -> watch::Receiver<Arc<Tables>> {
         self.tables.clone()
+    }
+
+    /// Waits until no other call is about to write the cluster object. That object has a single version, so calls that
+    /// change unrelated records in it would refuse each other.
+    pub(crate) async fn await_cluster_turn(&self) -> MutexGuard<'_, ()> {
+        self.cluster_turn.lock().await
     }
 
     /// Returns the present time, as the next proposal would carry it.
