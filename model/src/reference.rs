@@ -1,6 +1,7 @@
 //! Pure: lookup of objects by reference: full id, exact name, unique id prefix.
 
-use crate::{CallError, Code, Node, Tables};
+use crate::name::short_list;
+use crate::{CallError, Code, Node, NodeState, Tables};
 
 /// Object under lookup, with id and name.
 pub struct Named<'a, T> {
@@ -19,8 +20,21 @@ pub fn resolve<T>(
     objects: Vec<Named<'_, T>>,
     alike: impl Fn(&str, &str) -> bool,
 ) -> Result<T, CallError> {
+    let mut found = matches(reference, objects, alike);
+    if found.len() > 1 {
+        return Err(ambiguous(kind, reference, found.len()));
+    }
+    found.pop().ok_or_else(|| CallError::not_found(kind, reference))
+}
+
+/// Returns the objects that fit the first comparison that any object fits.
+fn matches<T>(
+    reference: &str,
+    objects: Vec<Named<'_, T>>,
+    alike: impl Fn(&str, &str) -> bool,
+) -> Vec<T> {
     if reference.is_empty() {
-        return Err(CallError::not_found(kind, reference));
+        return Vec::new();
     }
     let fits = |step: Step, named: &Named<'_, T>| match step {
         Step::Id => named.id == reference,
@@ -28,27 +42,52 @@ pub fn resolve<T>(
         Step::Alike => alike(named.name, reference),
         Step::Prefix => named.id.starts_with(reference),
     };
-    let count = |step| objects.iter().filter(|named| fits(step, named)).count();
-    let matches = Step::ORDER.map(|step| (count(step), step)).into_iter().find(|(n, _)| *n > 0);
-    match matches {
-        None => Err(CallError::not_found(kind, reference)),
-        Some((1, step)) => {
-            let found = objects.iter().position(|named| fits(step, named));
-            let found = found.and_then(|at| objects.into_iter().nth(at));
-            Ok(found.expect("one object fits, as just counted").object)
-        }
-        Some((count, _)) => Err(ambiguous(kind, reference, count)),
-    }
+    let has_match = |step: &Step| objects.iter().any(|named| fits(*step, named));
+    let Some(step) = Step::ORDER.into_iter().find(has_match) else { return Vec::new() };
+    objects.into_iter().filter(|named| fits(step, named)).map(|named| named.object).collect()
 }
 
 /// Returns the node that a reference means: id, short or full host name, unique id prefix.
+///
+/// # Errors
+/// As [`resolve`]. The error for an ambiguous reference lists the ids, because the nodes may differ in nothing else.
 pub fn find_node<'a>(tables: &'a Tables, reference: &str) -> Result<&'a Node, CallError> {
+    match matching_nodes(tables, reference).as_slice() {
+        [] => Err(CallError::not_found("node", reference)),
+        [node] => Ok(node),
+        nodes => {
+            let describe = |node: &&Node| format!("{} ({})", node.id, node.status.state.as_str());
+            let ids = short_list(nodes.iter().map(describe));
+            let error = ambiguous("node", reference, nodes.len());
+            Err(CallError { message: format!("{}: {ids}", error.message), ..error })
+        }
+    }
+}
+
+/// Like [`find_node`], but a host name of several nodes means the only ready one. A host that has joined again is
+/// listed twice until its old node is removed.
+pub fn find_node_preferring_ready<'a>(
+    tables: &'a Tables,
+    reference: &str,
+) -> Result<&'a Node, CallError> {
+    let mut nodes = matching_nodes(tables, reference);
+    nodes.retain(|node| {
+        let has_name = node.hostname() == reference || same_host(node.hostname(), reference);
+        has_name && node.status.state == NodeState::Ready
+    });
+    match nodes.as_slice() {
+        [node] => Ok(node),
+        _ => find_node(tables, reference),
+    }
+}
+
+fn matching_nodes<'a>(tables: &'a Tables, reference: &str) -> Vec<&'a Node> {
     let named = tables
         .nodes
         .values()
         .map(|node| Named { id: node.id.as_str(), name: node.hostname(), object: &**node })
         .collect();
-    resolve("node", reference, named, same_host)
+    matches(reference, named, same_host)
 }
 
 /// Comparisons of a reference with an object, in order until an object matches.
