@@ -73,7 +73,9 @@ impl From<CallError> for ApiError {
 
 impl From<MoveError> for ApiError {
     fn from(error: MoveError) -> Self {
-        Self::bad_request(error.to_string())
+        let is_busy = matches!(error, MoveError::Busy { .. });
+        let status = if is_busy { StatusCode::CONFLICT } else { StatusCode::BAD_REQUEST };
+        Self::new(status, error.to_string())
     }
 }
 

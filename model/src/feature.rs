@@ -78,6 +78,7 @@ const V0_3: &str = "0.3";
 const V0_3_MIDDLE: &str = "0.3.0+git20261231194951";
 const V0_3_LAST: &str = "0.3.0+git20270102072819";
 const V0_4: &str = "0.4";
+const V0_5: &str = "0.5";
 
 features! {
     // level, release, scope, blocks a downgrade, title
@@ -113,6 +114,7 @@ features! {
     PortAddresses:    30, V0_4, AllNodes, false, "addresses for single published ports";
     StartConditions:  31, V0_4, Managers, false, "the conditions `started` and `healthy` in swarmnet.after";
     AcknowledgedFindings: 32, V0_4, Managers, false, "acknowledged findings of swarmnet status";
+    ImportChecks:     33, V0_5, AllNodes, false, "checks of imports for incremental archives and standalone readers";
 }
 
 #[cfg(test)]

@@ -156,8 +156,10 @@ pub const FLOWS_MAX: usize = 100_000;
 
 /// Time without a renewal after which a move of volumes ends, and their users start at the source again.
 pub const VOLUME_MOVE_LEASE: Duration = Duration::from_secs(15);
-/// Moves of volumes at a time. Each one has two threads at its target, and all its bytes pass a manager.
+/// Moves and locks of volumes at a time. A move has two threads at its target, and all its bytes pass a manager.
 pub const VOLUME_MOVES_MAX: usize = 8;
+/// Longest wait of a volume command for other ones: enough for large backups, and over before the next night.
+pub const VOLUME_WAIT_MAX: Duration = Duration::from_secs(6 * 3600);
 /// Outdated copies, and lost volumes, that the cluster object records: each write of it has them all.
 pub const VOLUME_RECORDS_MAX: usize = 1_024;
 

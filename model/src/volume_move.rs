@@ -126,6 +126,8 @@ pub struct ImportPass {
     pub strip_components: u32,
     #[serde(default)]
     pub wants_notes: bool,
+    #[serde(default)]
+    pub allows_missing_files: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +175,8 @@ pub struct VolumeFacts {
     pub labels: BTreeMap<String, String>,
     /// Names of the running containers that can write the volume, and are no tasks.
     pub standalone_writers: Vec<String>,
+    /// Names of the running containers that mount the volume read-only, and are no tasks.
+    pub standalone_readers: Vec<String>,
     /// Time of the newest modification, in seconds since 1970.
     pub modified: i64,
     /// Digest of the names, sizes and times of all files.
@@ -181,7 +185,7 @@ pub struct VolumeFacts {
     pub root: (u32, u32),
     /// Running containers of tasks that mount the volume, whatever the managers know about them.
     pub containers: Vec<TaskContainer>,
-    /// Space that the volume's disk can spare; 0 from a version that cannot spool.
+    /// Space that the volume's disk can spare for a spool; 0 from a version that cannot spool.
     pub spare_bytes: u64,
 }
 
@@ -222,6 +226,12 @@ pub struct ExportRequest {
     pub volume: String,
     pub from: Option<String>,
     pub stop: bool,
+    /// True if the stopped volume is streamed, without a temporary copy on its node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub no_spool: bool,
+    /// True if the volume is exported even while its data is reported missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub discard_anonymous_volumes: bool,
 }
@@ -236,6 +246,9 @@ pub struct ImportRequest {
     pub replace: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strip_components: Option<u32>,
+    /// True if the archive may list files that it does not contain.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_missing_files: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub discard_anonymous_volumes: bool,
 }
@@ -246,6 +259,13 @@ pub struct ImportRequest {
 pub struct CopyReference {
     pub volume: String,
     pub node: String,
+}
+
+/// Answer to `POST /swarm/volumes/accept` and `POST /swarm/volumes/choose`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Acceptance {
+    pub warnings: Vec<String>,
 }
 
 /// Element of `GET /swarm/volumes/prune`.

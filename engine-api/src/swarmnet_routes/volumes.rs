@@ -6,10 +6,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::stream::unfold;
 use hyper_util::rt::TokioIo;
-use serde_json::{Value, json};
-use swarmnet_model::reference::find_node;
+use serde_json::Value;
+use swarmnet_model::limits::VOLUME_WAIT_MAX;
+use swarmnet_model::reference::find_node_preferring_ready;
+use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::volume_move::{
-    CopyReference, MoveProgress, MoveRequest, VolumeCommand, VolumePass,
+    Acceptance, CopyReference, MoveProgress, MoveRequest, VolumeCommand, VolumePass,
 };
 use swarmnet_model::{
     Call, CallError, Feature, NodeId, RelayShare, Reply, SecretText, Service, Tables, VolumeCall,
@@ -74,16 +76,22 @@ pub(crate) async fn choose(mut x: Exchange) -> Answer {
     let CopyReference { volume, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
-    let node = find_node(&tables, &node)?.id.clone();
-    coordinator::choose(&swarm(&x.app), volume, node).await?;
-    reply::ok(&json!({}))
+    let node = find_node_preferring_ready(&tables, &node)?.id.clone();
+    coordinator::choose(&swarm_as_asked(&x), volume.clone(), node).await?;
+    acceptance(&x.app, &tables, &volume).await
 }
 
-/// Ends the fault about a volume that was lost or left behind. The body is the volume's name.
+/// Ends the fault about a volume that was lost or left behind, or the wait for it. The body is the volume's name.
 pub(crate) async fn accept_loss(mut x: Exchange) -> Answer {
-    let volume = x.typed_body().await?;
-    x.app.ask(Call::Volume(VolumeCall::AcceptLoss { volume })).await?;
-    reply::ok(&json!({}))
+    let volume: String = x.typed_body().await?;
+    let tables = x.app.tables().await?;
+    x.app.ask(Call::Volume(VolumeCall::AcceptLoss { volume: volume.clone() })).await?;
+    acceptance(&x.app, &tables, &volume).await
+}
+
+async fn acceptance(app: &App, before: &Tables, volume: &str) -> Answer {
+    let after = app.tables().await?;
+    reply::ok(&Acceptance { warnings: volume_warnings::of_acceptance(before, &after, volume) })
 }
 
 pub(crate) async fn export(mut x: Exchange) -> Answer {
@@ -104,7 +112,9 @@ pub(crate) async fn import(mut x: Exchange) -> Answer {
     check_file_access(&x.app, &node)?;
     let plan = coordinator::plan_import(&tables, &request, &node)?;
     let wants_notes = x.query.is_on("notes");
-    let swarm = swarm(&x.app);
+    // Only a note shows whether the client is still there after a wait, and still wants its data replaced.
+    let wait_limit = if wants_notes { VOLUME_WAIT_MAX } else { Duration::ZERO };
+    let swarm = Swarm { wait_limit, ..swarm(&x.app) };
     upgraded(x, move |client| {
         coordinator::import(swarm, request, plan, TokioIo::new(client), wants_notes)
     })
@@ -121,9 +131,9 @@ pub(crate) async fn prune(mut x: Exchange) -> Answer {
     let CopyReference { volume, node } = x.typed_body().await?;
     let tables = x.app.tables().await?;
     tables.require(Feature::VolumeMaintenance)?;
-    let node = find_node(&tables, &node)?;
+    let node = find_node_preferring_ready(&tables, &node)?;
     check_file_access(&x.app, &node.id)?;
-    reply::ok(&coordinator::prune(&swarm(&x.app), &tables, &volume, node).await?)
+    reply::ok(&coordinator::prune(&swarm_as_asked(&x), &tables, &volume, node).await?)
 }
 
 pub(crate) async fn answer_command(mut x: Exchange) -> Answer {
@@ -143,7 +153,20 @@ pub(crate) async fn answer_pass(mut x: Exchange) -> Answer {
 }
 
 fn swarm(app: &Arc<App>) -> Swarm {
-    Swarm { manager: app.clone(), nodes: app.clone(), cancel: app.cancel.clone() }
+    Swarm {
+        manager: app.clone(),
+        nodes: app.clone(),
+        cancel: app.cancel.clone(),
+        wait_limit: VOLUME_WAIT_MAX,
+    }
+}
+
+/// A route with a single answer cannot say that it waits. With `wait=false`, it answers 409 instead, so that the client
+/// can tell its user, and ask again.
+fn swarm_as_asked(x: &Exchange) -> Swarm {
+    let waits = !x.query.has("wait") || x.query.is_on("wait");
+    let wait_limit = if waits { VOLUME_WAIT_MAX } else { Duration::ZERO };
+    Swarm { wait_limit, ..swarm(&x.app) }
 }
 
 #[async_trait]
@@ -180,6 +203,8 @@ impl Nodes for App {
         node: &NodeId,
         pass: VolumePass,
     ) -> Result<Box<dyn ByteStream>, NodeError> {
+        // An export that has waited for a move reads from another node than its route has checked.
+        check_file_access(self, node).map_err(node_error)?;
         if other_node::is_other(self, node) {
             let upgrade =
                 other_node::upgrade(self, node, RelayShare::Commands, "/swarm/volumes/pass", &pass);

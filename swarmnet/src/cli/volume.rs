@@ -51,6 +51,8 @@ pub(crate) enum VolumeAction {
         daemon: DaemonSocket,
     },
     /// Write a volume to standard output as a tar archive
+    ///
+    /// The command waits while another one works on the volume, or while eight work in the swarm.
     #[command(
         after_help = "Example:\n  swarmnet volume export --stop shop_data >shop_data.$$ && mv shop_data.$$ shop_data.tar"
     )]
@@ -60,6 +62,12 @@ pub(crate) enum VolumeAction {
         /// Stop the tasks that use the volume while it is read, and wait until they run again
         #[arg(long)]
         stop: bool,
+        /// Make no temporary copy on the node, and keep the tasks stopped until the whole archive has been read
+        #[arg(long, requires = "stop")]
+        no_spool: bool,
+        /// Export the volume even if its data is reported missing
+        #[arg(long)]
+        force: bool,
         /// Node to export from [default: the one with the current copy]
         #[arg(long, value_name = "NODE")]
         from: Option<String>,
@@ -85,6 +93,9 @@ pub(crate) enum VolumeAction {
         /// Remove this many leading components from each name, as tar does
         #[arg(long, value_name = "NUMBER")]
         strip_components: Option<u32>,
+        /// Accept an archive of tar --listed-incremental that lists files that it does not contain, such as excluded ones
+        #[arg(long)]
+        allow_missing_files: bool,
         #[command(flatten)]
         anonymous: AnonymousVolumes,
         #[command(flatten)]

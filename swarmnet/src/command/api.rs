@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{from_value, to_value};
 use swarmnet_docker_client::transport::{Request, Response, Upgraded, request, send, upgrade};
-use swarmnet_model::limits::MEMBERSHIP_CALL;
+use swarmnet_model::limits::{MEMBERSHIP_CALL, VOLUME_WAIT_MAX};
 use tokio::net::UnixStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
@@ -54,15 +54,24 @@ pub(super) fn ask_json<T: DeserializeOwned>(
     runtime()?.block_on(async { understand(open(socket, request).await?).await })
 }
 
-/// Calls the daemon like [`ask_json`], for work whose time depends on the amount of data.
-pub(super) fn ask_without_limit<T: DeserializeOwned>(
+/// Sends a volume command without a time limit, and says so if it has to wait for other ones.
+pub(super) fn ask_in_turn<T: DeserializeOwned>(
     socket: &Path,
     line: &str,
     body: &impl Serialize,
 ) -> anyhow::Result<T> {
-    let request = request(line, Some(&to_value(body)?))?;
+    let body = to_value(body)?;
+    let ask = async |line: &str| {
+        send(socket, request(line, Some(&body))?).await.with_context(|| asking(socket))
+    };
     runtime()?.block_on(async {
-        understand(send(socket, request).await.with_context(|| asking(socket))?).await
+        let mut response = ask(&format!("{line}?wait=false")).await?;
+        if response.status == 409 {
+            let minutes = VOLUME_WAIT_MAX.as_secs() / 60;
+            eprintln!("{}: waiting for up to {minutes} minutes", response.message().await);
+            response = ask(line).await?;
+        }
+        understand(response).await
     })
 }
 

@@ -6,15 +6,14 @@ use std::io::{IsTerminal as _, stdin};
 use std::path::Path;
 
 use anyhow::bail;
-use serde::de::IgnoredAny;
 use swarmnet_agent::debug::table;
 use swarmnet_model::NodeId;
 use swarmnet_model::volume_move::{
-    CopyReference, CopyState, ExportRequest, ImportRequest, ListedVolume, MoveProgress,
+    Acceptance, CopyReference, CopyState, ExportRequest, ImportRequest, ListedVolume, MoveProgress,
     MoveRequest, OtherCopy, size_text,
 };
 
-use super::api::{ask, ask_json, follow};
+use super::api::{ask, ask_in_turn, ask_json, follow};
 use super::{volume_backup, volume_prune};
 use crate::cli::confirm::confirm;
 use crate::cli::output::{print_json_lines, print_names, stdout};
@@ -37,21 +36,32 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
         VolumeAction::Prune { volume, yes, daemon } => {
             volume_prune::run(&daemon.socket, volume.as_deref(), *yes)?
         }
-        VolumeAction::Export { volume, stop, from, anonymous, daemon } => {
+        VolumeAction::Export { volume, stop, no_spool, force, from, anonymous, daemon } => {
             let request = ExportRequest {
                 volume: volume.clone(),
                 from: from.clone(),
                 stop: *stop,
+                no_spool: *no_spool,
+                force: *force,
                 discard_anonymous_volumes: anonymous.discard,
             };
             volume_backup::export(&daemon.socket, &request)?;
         }
-        VolumeAction::Import { volume, node, replace, strip_components, anonymous, daemon } => {
+        VolumeAction::Import {
+            volume,
+            node,
+            replace,
+            strip_components,
+            allow_missing_files,
+            anonymous,
+            daemon,
+        } => {
             let request = ImportRequest {
                 volume: volume.clone(),
                 node: node.clone(),
                 replace: *replace,
                 strip_components: *strip_components,
+                allow_missing_files: *allow_missing_files,
                 discard_anonymous_volumes: anonymous.discard,
             };
             volume_backup::import(&daemon.socket, &request)?;
@@ -59,15 +69,21 @@ pub(super) fn run(action: &VolumeAction) -> anyhow::Result<()> {
         }
         VolumeAction::Accept { volume, node: Some(node), daemon } => {
             let copy = CopyReference { volume: volume.clone(), node: node.clone() };
-            ask_json::<IgnoredAny>(&daemon.socket, "POST /swarm/volumes/choose", &copy)?;
+            print_warnings(ask_in_turn(&daemon.socket, "POST /swarm/volumes/choose", &copy)?);
             writeln!(stdout(), "The current copy of volume {volume} is on {node}.")?;
         }
         VolumeAction::Accept { volume, node: None, daemon } => {
-            ask_json::<IgnoredAny>(&daemon.socket, "POST /swarm/volumes/accept", volume)?;
+            print_warnings(ask_json(&daemon.socket, "POST /swarm/volumes/accept", volume)?);
             writeln!(stdout(), "The loss of volume {volume} is accepted.")?;
         }
     }
     Ok(())
+}
+
+fn print_warnings(acceptance: Acceptance) {
+    for warning in acceptance.warnings {
+        eprintln!("WARNING: {warning}");
+    }
 }
 
 fn move_volumes(args: &VolumeMoveArgs) -> anyhow::Result<()> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::ensure;
 use swarmnet_model::volume_move::{CopyReference, PrunableCopy, size_text};
 
-use super::api::{ask, ask_without_limit};
+use super::api::{ask, ask_in_turn};
 use crate::cli::confirm::confirm;
 use crate::cli::output::stdout;
 
@@ -20,7 +20,7 @@ pub(super) fn run(socket: &Path, volume: Option<&str>, yes: bool) -> anyhow::Res
             )?,
             None => writeln!(
                 stdout(),
-                "{name} on {node} is kept: the current copy is missing, empty or in doubt, or comes from a backup. \
+                "{name} on {node} is kept: it may have data that the current copy lacks. \
                  If you do not need it, run `docker volume rm {name}` there"
             )?,
         }
@@ -33,7 +33,7 @@ pub(super) fn run(socket: &Path, volume: Option<&str>, yes: bool) -> anyhow::Res
     let mut is_complete = true;
     for PrunableCopy { name, node, node_id, .. } in copies {
         let copy = CopyReference { volume: name.clone(), node: node_id.to_string() };
-        match ask_without_limit(socket, "POST /swarm/volumes/prune", &copy) {
+        match ask_in_turn(socket, "POST /swarm/volumes/prune", &copy) {
             Ok(bytes) => writeln!(stdout(), "removed {name} on {node} ({})", size_text(bytes))?,
             Err(error) => {
                 is_complete = false;

@@ -85,7 +85,7 @@ pub(crate) fn name_their_blockers(lab: &Lab) {
     for (host, mode, words) in [
         ("node01", "rw", "the standalone container other can write the volume on node01"),
         ("node02", "rw", "the standalone container other can write the volume on node02"),
-        ("node02", "ro", "container other uses its own volume db"),
+        ("node02", "ro", "container other uses volume db on node02: stop it first"),
     ] {
         sh(
             lab,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use swarmnet_model::rules::local_volumes::holding_move;
 use swarmnet_model::{NodeId, ServiceId, Tables, Task, TaskId, TaskState, VolumeMove};
 
 use super::error::{Blocker, MoveError};
@@ -55,6 +56,14 @@ impl Arrival {
 
     pub(super) fn has_users(&self) -> bool {
         !self.slots.is_empty()
+    }
+
+    /// True while a volume command keeps one of the users from starting.
+    pub(super) fn is_held_back(&self, tables: &Tables) -> bool {
+        self.slots.iter().any(|(service, slot)| {
+            let mut tasks = tables.tasks.of(service).filter(|task| task.slot == *slot);
+            tasks.any(|task| task.is_live() && holding_move(tables, task).is_some())
+        })
     }
 
     /// Returns a user that does not run yet.

@@ -6,13 +6,14 @@ use swarmnet_model::CallError;
 use swarmnet_model::rules::local_volumes::is_valid_name;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::arrival::Arrival;
 use super::error::{MoveError, invalid_request};
 use super::frames::Frame;
 use super::operation::{Operation, Outcome, TASKS_TIMEOUT};
 use super::pass::STALL;
+use super::turn::Audience;
 
 /// Sends frames to the command. The work may be cancelled at any point, but only whole frames leave.
 pub(super) struct Client(mpsc::Sender<Frame>);
@@ -48,6 +49,28 @@ impl Client {
         let last = Frame::Last(outcome.map_err(|error| error.to_string()));
         let _has_left = self.0.send(last).await;
     }
+
+    /// Runs work until a frame cannot be written, because the command has ended.
+    pub(super) async fn while_attached<T>(
+        &self,
+        work: impl Future<Output = Outcome<T>>,
+    ) -> Outcome<T> {
+        tokio::select! {
+            biased;
+            () = self.0.closed() => Err(MoveError::ClientLeft),
+            done = work => done,
+        }
+    }
+}
+
+impl Audience for Client {
+    fn tell(&self, line: String) {
+        let _queued = self.0.try_send(Frame::Note(line));
+    }
+
+    fn has_left(&self) -> bool {
+        self.0.is_closed()
+    }
 }
 
 pub(super) fn check_name(volume: &str) -> Result<(), CallError> {
@@ -64,8 +87,22 @@ pub(super) async fn await_restart(
     arrival: &Arrival,
     done: &'static str,
 ) -> Outcome {
-    let started = operation.wait(TASKS_TIMEOUT, |tables| arrival.blocker(tables)).await;
-    started.map_err(|cause| MoveError::NotRestarted { done, cause: Box::new(cause) })
+    let deadline = Instant::now() + operation.swarm.wait_limit;
+    loop {
+        let mut was_held = false;
+        let waiting = operation.wait(TASKS_TIMEOUT, |tables| {
+            was_held |= arrival.is_held_back(tables);
+            arrival.blocker(tables)
+        });
+        match waiting.await {
+            // The next command in turn has stopped the same tasks.
+            Err(MoveError::TimedOut { .. }) if was_held && Instant::now() < deadline => {}
+            started => {
+                return started
+                    .map_err(|cause| MoveError::NotRestarted { done, cause: Box::new(cause) });
+            }
+        }
+    }
 }
 
 /// Returns `None` at the successful end of a stream.

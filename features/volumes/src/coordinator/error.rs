@@ -14,6 +14,9 @@ pub enum MoveError {
     Manager(#[from] CallError),
     #[error("{}", .0.message)]
     Refused(CallError),
+    /// Other commands have had the volume, or all places, for as long as this one could wait.
+    #[error("{reason}{}", time_waited(*.waited))]
+    Busy { reason: String, waited: Duration },
     #[error("task {task} cannot start on {cause}")]
     CannotStart { task: String, cause: Box<Self> },
     #[error(
@@ -79,6 +82,8 @@ pub enum MoveError {
     VolumeRemoved,
     #[error("the standalone container {container} can write the volume on {host}: stop it first")]
     StandaloneWriter { container: String, host: String },
+    #[error("container {container} uses volume {volume} on {host}: stop it first")]
+    Reader { container: String, volume: String, host: String },
     #[error("{from} or {to} aborted the copy ({error}): see `swarmnet status`, and try again")]
     BrokenOff { from: String, to: String, error: io::Error },
     #[error("the copy has stalled for {} s: check the disks of {from} and {to}", .after.as_secs())]
@@ -111,6 +116,13 @@ pub enum Blocker {
     Unreported { host: String },
     #[error("task {task} is not running: see `docker service ps --no-trunc {service}`")]
     NotRunning { task: String, service: ServiceId },
+}
+
+fn time_waited(waited: Duration) -> String {
+    match waited.as_secs() / 60 {
+        0 => String::new(),
+        minutes => format!(": gave up after {minutes} minutes"),
+    }
 }
 
 /// Returns the error for a request that cannot be carried out as it is.

@@ -2,15 +2,16 @@
 //!
 //! ```text
 //!   lock ─► check ─► stop ─► spool on the node ─► unlock ─► send the spooled archive ─► the tasks run
-//!                       └─ without room: send ───────┘
+//!                       └─ without a spool: send ────┘
 //! ```
 
 use std::io;
 
-use swarmnet_model::reference::find_node;
+use swarmnet_model::name::shell_word;
+use swarmnet_model::reference::find_node_preferring_ready;
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, VolumePass, size_text};
-use swarmnet_model::{CallError, Feature, NodeId, Tables, VolumeCall, VolumeMove};
+use swarmnet_model::{CallError, Code, Feature, NodeId, Tables, VolumeCall, VolumeMove};
 
 use super::arrival::Arrival;
 use super::backup::{Client, await_restart, check_name, next_data};
@@ -25,12 +26,24 @@ const UNSPOOLED: &str = "so the tasks stay stopped until the whole archive has b
 /// Checks a request, and returns the node to export from.
 pub fn export_source(tables: &Tables, request: &ExportRequest) -> Result<NodeId, CallError> {
     tables.require(Feature::VolumeMaintenance)?;
+    if !request.force && tables.volume_records().is_in_doubt(&request.volume) {
+        return Err(missing_data(&request.volume));
+    }
     let source = match &request.from {
-        Some(name) => find_node(tables, name)?,
+        Some(name) => find_node_preferring_ready(tables, name)?,
         None => only_home(&ServiceVolumes::of(tables), &request.volume)?,
     };
     check_name(&request.volume)?;
     Ok(source.id.clone())
+}
+
+fn missing_data(volume: &str) -> CallError {
+    let message = format!(
+        "the data of volume {volume} may be missing, so its archive must not replace a good backup: see `swarmnet status`. \
+         If the volume is as you want it, run `swarmnet volume accept {}`. To export it as it is, add --force",
+        shell_word(volume)
+    );
+    CallError::api(Code::FailedPrecondition, message)
 }
 
 pub async fn export(
@@ -42,9 +55,15 @@ pub async fn export(
 ) -> io::Result<()> {
     let (client, writing) = Client::new(stream, wants_notes);
     let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
-    let export = Export { operation, request, node, client };
     let working = async move {
-        let outcome = export.run().await;
+        // A command that had the volume first may have moved it.
+        let locate = |tables: &Tables| Ok(export_source(tables, &request)?);
+        let lock = match operation.lock_located(&request.volume, node, &client, locate).await {
+            Ok(lock) => lock,
+            Err(error) => return client.finish(Err(error)).await,
+        };
+        let export = Export { operation, request, node: lock.from.clone(), client };
+        let outcome = export.run(&lock).await;
         export.client.finish(outcome).await;
     };
     tokio::join!(writing, working).0
@@ -64,10 +83,12 @@ struct Spooled {
 }
 
 impl Export<'_> {
-    async fn run(&self) -> Outcome {
+    async fn run(&self, lock: &VolumeMove) -> Outcome {
         let Self { operation, request, node, client } = self;
-        let arrival =
-            self.send_archive().await.map_err(|cause| MoveError::Incomplete(Box::new(cause)))?;
+        let arrival = self
+            .send_archive(lock)
+            .await
+            .map_err(|cause| MoveError::Incomplete(Box::new(cause)))?;
         let event = format!("volume {} exported from {}", request.volume, operation.host(node));
         operation.report(&request.volume, event).await;
         let Some(arrival) = arrival else { return Ok(()) };
@@ -80,13 +101,14 @@ impl Export<'_> {
     }
 
     /// Returns the tasks that were stopped.
-    async fn send_archive(&self) -> Outcome<Option<Arrival>> {
-        let Self { operation, request, node, client } = self;
-        let lock = operation.lock(&request.volume, node).await?;
+    async fn send_archive(&self, lock: &VolumeMove) -> Outcome<Option<Arrival>> {
+        let Self { operation, request, client, .. } = self;
         if !request.stop {
-            return operation.and_release(&lock, self.read_running()).await.map(|()| None);
+            return operation.and_release(lock, self.read_running()).await.map(|()| None);
         }
-        let (arrival, spooled) = operation.and_release(&lock, self.read_stopped(&lock)).await?;
+        // No task must stop for a user who has left during the wait for the lock.
+        let reading = client.while_attached(self.read_stopped(lock));
+        let (arrival, spooled) = operation.and_release(lock, reading).await?;
         if let Some(Spooled { beginning, rest }) = spooled {
             client.send(beginning).await?;
             self.forward(rest).await?;
@@ -112,13 +134,13 @@ impl Export<'_> {
     }
 
     async fn read_stopped(&self, lock: &VolumeMove) -> Outcome<(Arrival, Option<Spooled>)> {
-        let Self { operation, node, client, .. } = self;
-        let has_room = self.has_room(lock).await?;
+        let Self { operation, request, node, client } = self;
+        let spools = !request.no_spool && self.has_room(lock).await?;
         let arrival = Arrival::after_lock(&*operation.known()?, lock, node);
         for warning in operation.stop_users(lock).await? {
             client.note(warning).await;
         }
-        let spooled = if has_room { self.spool().await? } else { None };
+        let spooled = if spools { self.spool().await? } else { None };
         if spooled.is_none() {
             self.forward(self.begin(VolumePass::Export).await?).await?;
         }

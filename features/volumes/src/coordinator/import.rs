@@ -11,7 +11,7 @@ use swarmnet_model::rules::service_volumes::unfinished_writers;
 use swarmnet_model::volume_move::{
     ImportPass, ImportRequest, IncomingCopy, Purpose, VolumeCommand, VolumePass,
 };
-use swarmnet_model::{VolumeCall, VolumeMove};
+use swarmnet_model::{Feature, Tables, VolumeCall, VolumeMove};
 use tokio::io::{AsyncRead, AsyncWrite, copy, sink, split};
 use tokio::time::timeout;
 
@@ -26,16 +26,26 @@ use super::swarm::{ByteStream, Swarm};
 pub async fn import(
     swarm: Swarm,
     request: ImportRequest,
-    plan: ImportPlan,
+    mut plan: ImportPlan,
     stream: impl ByteStream,
     wants_notes: bool,
 ) -> io::Result<()> {
     let (mut input, output) = split(stream);
     let (client, writing) = Client::new(output, wants_notes);
     let operation = Operation::new(&swarm).discarding_anonymous(request.discard_anonymous_volumes);
-    let import = Import { operation, request, plan, client };
     let working = async {
-        let outcome = import.run(&mut input).await;
+        let node = plan.locked.clone();
+        // A command that had the volume first may have moved it.
+        let locate = |tables: &Tables| {
+            plan = plan_import(tables, &request, &plan.target)?;
+            Ok(plan.locked.clone())
+        };
+        let lock = match operation.lock_located(&request.volume, node, &client, locate).await {
+            Ok(lock) => lock,
+            Err(error) => return client.finish(Err(error)).await,
+        };
+        let import = Import { operation, request, plan, client };
+        let outcome = import.run(&lock, &mut input).await;
         import.client.finish(outcome).await;
     };
     tokio::join!(writing, working).0?;
@@ -51,21 +61,21 @@ struct Import<'s> {
 }
 
 impl Import<'_> {
-    async fn run(&self, input: &mut (impl AsyncRead + Unpin)) -> Outcome {
-        let Self { operation, request, plan, .. } = self;
-        let lock = operation.lock(&request.volume, &plan.locked).await?;
+    async fn run(&self, lock: &VolumeMove, input: &mut (impl AsyncRead + Unpin)) -> Outcome {
+        let Self { operation, request, plan, client } = self;
         let purpose = if request.replace { Purpose::Replace } else { Purpose::Import };
         let copy = IncomingCopy { volume: request.volume.clone(), id: lock.id.clone(), purpose };
         let mut is_activating = false;
         let work = async {
-            self.check(&lock).await?;
-            self.extract(&copy, input).await?;
-            let arrival = self.stop_writers(&lock).await?;
+            // A user who has left during a wait may have sent the whole archive before.
+            client.while_attached(self.check(lock)).await?;
+            client.while_attached(self.extract(&copy, input)).await?;
+            let arrival = self.stop_writers(lock).await?;
             is_activating = true;
-            self.activate(&copy, &lock).await?;
+            self.activate(&copy, lock).await?;
             Ok(arrival)
         };
-        let outcome = operation.and_release(&lock, work).await;
+        let outcome = operation.and_release(lock, work).await;
         match outcome {
             Ok(arrival) => await_restart(operation, &arrival, "the data is in place").await,
             Err(error) => {
@@ -81,13 +91,18 @@ impl Import<'_> {
     }
 
     async fn check(&self, lock: &VolumeMove) -> Outcome {
-        if let Some(warning) =
-            self.operation.old_version_warning(&self.plan.target, "for an empty archive")
-        {
-            self.client.note(warning).await;
+        let Self { operation, plan, client, .. } = self;
+        for (feature, check) in [
+            (Feature::VolumeRestores, "for an empty archive"),
+            (Feature::ImportChecks, "for an incremental archive"),
+        ] {
+            if let Some(warning) = operation.old_version_warning(&plan.target, feature, check) {
+                client.note(warning).await;
+            }
         }
+        operation.check_target(lock, &plan.target).await?;
         if self.request.replace {
-            self.operation.check_users(lock).await
+            operation.check_users(lock).await
         } else {
             self.await_stopping_writers(lock).await
         }
@@ -102,6 +117,7 @@ impl Import<'_> {
             copy: copy.clone(),
             strip_components: request.strip_components.unwrap_or_default(),
             wants_notes: true,
+            allows_missing_files: request.allow_missing_files,
         };
         let (from_node, to_node) =
             split(operation.begin_pass(&plan.target, VolumePass::Import(pass)).await?);
@@ -128,8 +144,9 @@ impl Import<'_> {
     async fn stop_writers(&self, lock: &VolumeMove) -> Outcome<Arrival> {
         let Self { operation, request, plan, client } = self;
         let tables = operation.swarm.tables().await?;
-        // A writer may have started during the transfer.
+        // A writer or a reader may have started during the transfer.
         plan_import(&tables, request, &plan.target)?;
+        operation.check_target(lock, &plan.target).await?;
         let arrival = Arrival::after_lock(&tables, lock, &plan.target);
         for warning in operation.stop_users(lock).await? {
             client.note(warning).await;

@@ -1,6 +1,6 @@
 //! Pure: the nodes that an import concerns, and the reasons to refuse it that the tables show.
 
-use swarmnet_model::reference::find_node;
+use swarmnet_model::reference::{find_node, find_node_preferring_ready};
 use swarmnet_model::rules::local_volumes::{self, is_bound};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, unfinished_writers};
 use swarmnet_model::volume_move::ImportRequest;
@@ -17,7 +17,7 @@ pub fn import_target(tables: &Tables, request: &ImportRequest) -> Result<NodeId,
         tables.require(Feature::VolumeRestores)?;
     }
     check_name(&request.volume)?;
-    Ok(find_node(tables, &request.node)?.id.clone())
+    Ok(find_node_preferring_ready(tables, &request.node)?.id.clone())
 }
 
 /// The nodes that an import concerns.

@@ -17,6 +17,7 @@ mod progress;
 mod prune;
 mod swarm;
 mod transfer;
+mod turn;
 mod users;
 mod writers;
 

@@ -23,6 +23,7 @@ use super::plan::{MovePlan, purpose, targets};
 use super::progress::Progress;
 use super::swarm::Swarm;
 use super::transfer::Transfer;
+use super::turn::Nobody;
 use super::users;
 
 /// Moves volumes, and sends a line for each step. The move ends if the receiver of the lines is dropped.
@@ -66,7 +67,7 @@ impl Mover<'_> {
             }
             let (moved, facts) = self.begin(volume, &planned).await?;
             if self.plan.request.dry_run {
-                self.operation.call(VolumeCall::Abort(moved.id.clone())).await?;
+                self.operation.release(&moved.id).await;
                 self.show_plan(&moved, &facts)?;
                 planned.push(moved.to);
             } else {
@@ -96,7 +97,7 @@ impl Mover<'_> {
     async fn begin_to(&self, volume: &str, to: NodeId) -> Outcome<(VolumeMove, Facts)> {
         let begin =
             VolumeCall::Begin { volume: volume.to_owned(), from: self.plan.from.clone(), to };
-        let moved = self.operation.begin(begin).await?;
+        let moved = self.operation.begin(begin, self.progress).await?;
         let checked = self
             .operation
             .under_lease(&moved, self.progress.while_attached(self.check(&moved)))
@@ -111,6 +112,7 @@ impl Mover<'_> {
     async fn check(&self, moved: &VolumeMove) -> Outcome<Facts> {
         let facts = self.operation.inspect_source(moved, false).await?;
         self.operation.check_users(moved).await?;
+        self.operation.check_target(moved, &moved.to).await?;
         let root = facts.values().next().ok_or(MoveError::VolumeRemoved)?.root;
         let tables = self.operation.known()?;
         let host = self.operation.host(&moved.to);
@@ -229,13 +231,10 @@ impl Mover<'_> {
 
     /// Ends the move, and returns where the volumes are; `None` without a leader.
     async fn abort(&self, moved: &VolumeMove) -> Option<Home> {
-        let swarm = self.operation.swarm;
-        swarm
-            .cancel
-            .run_until_cancelled(self.operation.call(VolumeCall::Abort(moved.id.clone())))
-            .await?
-            .ok()?;
-        let tables = swarm.tables().await.ok()?;
+        if !self.operation.release(&moved.id).await {
+            return None;
+        }
+        let tables = self.operation.swarm.tables().await.ok()?;
         let is_moved =
             |name: &String| tables.volume_records().successor(name, &moved.from) == Some(&moved.to);
         Some(if moved.volumes.iter().all(is_moved) { Home::Target } else { Home::Source })
@@ -267,10 +266,9 @@ impl Mover<'_> {
 
     async fn move_back(&self, moved: &VolumeMove, volume: &str, arrival: &Arrival) -> Outcome {
         let volume = volume.to_owned();
-        let back = self
-            .operation
-            .begin(VolumeCall::Begin { volume, from: moved.to.clone(), to: moved.from.clone() })
-            .await?;
+        let begin = VolumeCall::Begin { volume, from: moved.to.clone(), to: moved.from.clone() };
+        // The tasks are down, so this step does not end when the user leaves.
+        let back = self.operation.begin(begin, &Nobody).await?;
         let arrival = arrival.redirected(&*self.operation.known()?, &back.to);
         let is_unchanged = self.operation.under_lease(&back, self.check_unchanged(&back)).await;
         self.commit(&back, is_unchanged).await?;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::error::{Blocker, MoveError};
 use super::swarm::{ByteStream, NodeError, Swarm};
 
-const POLL: Duration = Duration::from_millis(50);
+pub(super) const POLL: Duration = Duration::from_millis(50);
 /// A lease survives one renewal that times out.
 const RENEW_EVERY: Duration = VOLUME_MOVE_LEASE.checked_div(5).unwrap();
 const RENEW_TIMEOUT: Duration = VOLUME_MOVE_LEASE.checked_div(3).unwrap();
@@ -44,22 +44,17 @@ impl<'a> Operation<'a> {
 
     pub(super) async fn call(&self, call: VolumeCall) -> Outcome<Reply> {
         let call = if self.moves_pins { VolumeCall::WithPins(Box::new(call)) } else { call };
-        let answer = timeout(CALL_TIMEOUT, self.swarm.manager.call(call)).await;
-        answer.unwrap_or_else(|_| Err(CallError::deadline())).map_err(MoveError::Refused)
-    }
-
-    /// Begins a move or a lock, and returns its record.
-    pub(super) async fn begin(&self, call: VolumeCall) -> Outcome<VolumeMove> {
-        let Reply::Created(id) = self.call(call).await? else {
-            let message = "the managers created an object without returning its ID";
-            return Err(CallError::api(Code::Internal, message).into());
+        let attempts = async {
+            loop {
+                match self.swarm.manager.call(call.clone()).await {
+                    // The call has lost its races against other writers of the records, and has changed nothing.
+                    Err(error) if error.code == Code::Conflict => sleep(POLL).await,
+                    answer => return answer,
+                }
+            }
         };
-        let id = MoveId::from_text(id);
-        record(&*self.swarm.tables().await?, &id).cloned()
-    }
-
-    pub(super) async fn lock(&self, volume: &str, node: &NodeId) -> Outcome<VolumeMove> {
-        self.begin(VolumeCall::Lock { volume: volume.to_owned(), node: node.clone() }).await
+        let answer = timeout(CALL_TIMEOUT, attempts).await;
+        answer.unwrap_or_else(|_| Err(CallError::deadline())).map_err(MoveError::Refused)
     }
 
     /// Runs work for as long as the lease of its record lasts.
@@ -82,7 +77,7 @@ impl<'a> Operation<'a> {
         work: impl Future<Output = Outcome<T>>,
     ) -> Outcome<T> {
         let done = self.under_lease(moved, work).await;
-        self.swarm.cancel.run_until_cancelled(self.call(VolumeCall::Abort(moved.id.clone()))).await;
+        self.release(&moved.id).await;
         done
     }
 

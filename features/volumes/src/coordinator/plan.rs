@@ -1,6 +1,6 @@
 //! Pure: the volumes and nodes that a request for a move means.
 
-use swarmnet_model::reference::find_node;
+use swarmnet_model::reference::find_node_preferring_ready;
 use swarmnet_model::rules::local_volumes::{Affinity, affinity};
 use swarmnet_model::rules::service_volumes::ServiceVolumes;
 use swarmnet_model::volume_move::{MoveRequest, Purpose};
@@ -24,8 +24,9 @@ pub struct MovePlan {
 
 pub fn plan(tables: &Tables, request: MoveRequest) -> Result<MovePlan, CallError> {
     let all = ServiceVolumes::of(tables);
-    let node =
-        |name: &Option<String>| name.as_ref().map(|name| find_node(tables, name)).transpose();
+    let node = |name: &Option<String>| {
+        name.as_ref().map(|name| find_node_preferring_ready(tables, name)).transpose()
+    };
     let to = node(&request.to)?.map(|node| node.id.clone());
     let from = match (node(&request.from)?, &request.volume) {
         (Some(from), _) => from,

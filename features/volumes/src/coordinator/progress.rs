@@ -5,6 +5,7 @@ use tokio::sync::mpsc;
 
 use super::error::MoveError;
 use super::operation::Outcome;
+use super::turn::Audience;
 
 pub(super) struct Progress {
     pub(super) lines: mpsc::Sender<MoveProgress>,
@@ -29,5 +30,15 @@ impl Progress {
             done = work => done,
             () = self.lines.closed() => Err(MoveError::ClientLeft),
         }
+    }
+}
+
+impl Audience for Progress {
+    fn tell(&self, line: String) {
+        self.say(line);
+    }
+
+    fn has_left(&self) -> bool {
+        self.lines.is_closed()
     }
 }

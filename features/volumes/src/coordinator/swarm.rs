@@ -1,6 +1,7 @@
 //! Interface between the volume commands and the swarm. `engine-api` implements it, and so do the tests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::de::DeserializeOwned;
@@ -56,6 +57,8 @@ pub struct Swarm {
     pub nodes: Arc<dyn Nodes>,
     /// Cancelled when the daemon stops.
     pub cancel: CancellationToken,
+    /// Longest wait of a command for other commands.
+    pub wait_limit: Duration,
 }
 
 impl Swarm {

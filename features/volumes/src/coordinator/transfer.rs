@@ -61,6 +61,8 @@ impl Transfer<'_> {
             expected.as_secs_f64()
         ));
 
+        // A container may have started on the target during the copy.
+        operation.check_target(moved, &moved.to).await?;
         progress.say("stopping the tasks".to_owned());
         let stopped_at = Instant::now();
         for warning in operation.stop_users(moved).await? {

@@ -36,6 +36,20 @@ impl Operation<'_> {
         Ok(())
     }
 
+    /// Checks that no container will keep the volumes of `target` mounted after the stop. The node cannot replace the
+    /// data under any container, not even under a reader.
+    pub(super) async fn check_target(&self, moved: &VolumeMove, target: &NodeId) -> Outcome {
+        let stops_tasks = nodes(moved).contains(target);
+        for (volume, facts) in self.inspect_users(target, &moved.volumes).await? {
+            let tasks = facts.containers.into_iter().filter(|task| !stops_tasks && !task.is_writer);
+            let mut readers = tasks.map(|task| task.name).chain(facts.standalone_readers);
+            if let Some(container) = readers.next() {
+                return Err(MoveError::Reader { container, volume, host: self.host(target) });
+            }
+        }
+        Ok(())
+    }
+
     /// Stops the users of the volumes, and returns a warning for each one that had to be killed.
     pub(super) async fn stop_users(&self, moved: &VolumeMove) -> Outcome<BTreeSet<String>> {
         // A copy may have taken hours since the first check.
@@ -44,9 +58,11 @@ impl Operation<'_> {
         let mut stopping = users::of(&before, moved);
         stopping.retain(|user| !user.task.status.state.is_terminal());
         self.call(VolumeCall::Stop(moved.id.clone())).await?;
-        let mut warnings = BTreeSet::from_iter(
-            self.old_version_warning(&moved.from, "for files in anonymous volumes"),
-        );
+        let mut warnings = BTreeSet::from_iter(self.old_version_warning(
+            &moved.from,
+            Feature::VolumeRestores,
+            "for files in anonymous volumes",
+        ));
         self.wait(TASKS_TIMEOUT, |tables| {
             // An ended task may be deleted before the others have stopped.
             let tasks = stopping.iter().filter_map(|user| tables.tasks.get(&user.task.id));
@@ -62,8 +78,13 @@ impl Operation<'_> {
     }
 
     /// During an upgrade, the commands keep working, but a node may lack a check.
-    pub(super) fn old_version_warning(&self, node: &NodeId, check: &str) -> Option<String> {
-        let is_current = self.known().ok()?.nodes.get(node)?.supports(Feature::VolumeRestores);
+    pub(super) fn old_version_warning(
+        &self,
+        node: &NodeId,
+        feature: Feature,
+        check: &str,
+    ) -> Option<String> {
+        let is_current = self.known().ok()?.nodes.get(node)?.supports(feature);
         (!is_current).then(|| {
             format!("WARNING: the older swarmnet on {} does not check {check}", self.host(node))
         })

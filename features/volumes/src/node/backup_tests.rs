@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::archive::TAR_BLOCK_BYTES;
+use super::budget::{Budget, Memory};
 use super::export::write_archive;
 use super::handle::Handle;
 use super::import::{ImportOptions, extract};
@@ -33,7 +34,19 @@ pub(super) fn exported(root: &Path) -> Vec<u8> {
 }
 
 pub(super) fn import(root: &Path, archive: &[u8]) -> io::Result<Vec<String>> {
-    extract(&Handle::root(root).unwrap(), archive, ImportOptions::default())
+    extract_alone(root, archive, ImportOptions::default())
+}
+
+/// Extracts an archive on a node that has no other import.
+pub(super) fn extract_alone(
+    root: &Path,
+    archive: &[u8],
+    options: ImportOptions,
+) -> io::Result<Vec<String>> {
+    let budget = Budget::default();
+    let memory =
+        Memory { budget: &budget, report_wait: &|_| panic!("the import waits for itself") };
+    extract(&Handle::root(root).unwrap(), archive, options, memory)
 }
 
 #[expect(clippy::disallowed_methods, reason = "GNU tar is the oracle")]

@@ -22,9 +22,10 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::backup::{export, export_spooled, import};
+use super::backup::{export, export_spooled, import, spare_bytes};
 use super::baseline::Baseline;
-use super::containers::add_users;
+use super::budget::Budget;
+use super::containers::{add_users, users};
 use super::handle::Handle;
 use super::host::{Engine, Preflight};
 use super::receive::{RESERVE_BYTES, free_bytes, receive, sync};
@@ -45,6 +46,7 @@ pub struct Volumes {
     engine: Arc<dyn Engine>,
     clock: Arc<dyn Clock>,
     jobs: Arc<Semaphore>,
+    budget: Arc<Budget>,
     /// Lock held while copies are created, renamed or removed.
     names: Mutex<()>,
     /// The oldest first.
@@ -57,6 +59,7 @@ impl Volumes {
             engine,
             clock,
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
+            budget: Arc::default(),
             names: Mutex::new(()),
             baselines: Mutex::default(),
         }
@@ -112,10 +115,13 @@ impl Volumes {
         let directory = self.directory(&name).await?;
         let root = Handle::root(&directory)?;
         let (own, theirs) = UnixStream::pair()?;
-        let root_ids = preflight.root()?;
-        let now = self.clock.now();
+        let node = PassContext {
+            root_ids: preflight.root()?,
+            now: self.clock.now(),
+            budget: Arc::clone(&self.budget),
+        };
         self.job(move || {
-            if let Err(error) = run_pass(&pass, &root, root_ids, &own, &mut filling, now) {
+            if let Err(error) = run_pass(&pass, &root, &own, &mut filling, node) {
                 tracing::debug!(%error, volume = name, "the manager has left a pass");
             }
         })?;
@@ -161,7 +167,7 @@ impl Volumes {
                     file_facts(&directory, &abandoned)?
                 };
                 add_users(&mut facts, &volume.name, &running);
-                let spare_bytes = free_bytes(&directory)?.saturating_sub(RESERVE_BYTES);
+                let spare_bytes = spare_bytes(&directory)?;
                 io::Result::Ok(VolumeFacts { labels: volume.labels, root, spare_bytes, ..facts })
             })?;
             facts.insert(
@@ -288,9 +294,7 @@ impl Volumes {
 
     async fn check_unused(&self, name: &str) -> anyhow::Result<()> {
         let running = self.engine.running_containers().await?;
-        if let Some(container) =
-            running.iter().find(|container| container.mounts_of(name).next().is_some())
-        {
+        if let Some(container) = users(name, &running).next() {
             bail!("container {} uses its own volume {name}", container.name());
         }
         Ok(())
@@ -301,14 +305,21 @@ fn exchange(first: &Path, second: &Path) -> nix::Result<()> {
     renameat2(AT_FDCWD, first, AT_FDCWD, second, RenameFlags::RENAME_EXCHANGE)
 }
 
+/// What a pass needs to know about its node.
+struct PassContext {
+    root_ids: (u32, u32),
+    now: Timestamp,
+    budget: Arc<Budget>,
+}
+
 fn run_pass(
     pass: &VolumePass,
     root: &Handle,
-    root_ids: (u32, u32),
     stream: &UnixStream,
     baseline: &mut Option<Baseline>,
-    now: Timestamp,
+    node: PassContext,
 ) -> io::Result<()> {
+    let PassContext { root_ids, now, budget } = node;
     match pass {
         VolumePass::Send(PassRequest { copy, extent }) => {
             let digester = Digester::of(&copy.id);
@@ -326,7 +337,7 @@ fn run_pass(
         }
         VolumePass::Export(_) => export(root, root_ids, stream),
         VolumePass::Spool(_) => export_spooled(root, root_ids, stream),
-        VolumePass::Import(pass) => import(root, root_ids, pass, stream),
+        VolumePass::Import(pass) => import(root, root_ids, pass, &budget, stream),
     }
 }
 

@@ -1,16 +1,21 @@
 //! Recognizes the compression of an archive by its first bytes, and undoes it.
 
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{self, BufRead, BufReader, Chain, Cursor, Read};
 
 use flate2::bufread::GzDecoder;
+use swarmnet_model::volume_move::size_text;
 use zstd::Decoder;
 
 use super::archive::TAR_BLOCK_BYTES;
+use super::budget::{Memory, Reservation};
 use super::tar_header::is_header;
 use super::walk::BLOCK_BYTES;
+use super::zstd_header::FrameHeader;
 
 /// 128 MiB, the most that the program `zstd` accepts by default.
 const ZSTD_WINDOW_LOG_MAX: u32 = 27;
+/// Memory of a decoder besides its window: tables, and buffers for three blocks.
+const ZSTD_STATE_BYTES: u64 = 1 << 20;
 /// First bytes of other formats, and the programs that read them.
 const OTHER_FORMATS: [(&[u8], &str); 7] = [
     (b"\xfd7zXZ\0", "xz"),
@@ -24,17 +29,20 @@ const OTHER_FORMATS: [(&[u8], &str); 7] = [
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 
 /// Returns the plain archive. The last checksum is verified when the reader reaches its end.
-pub(super) fn decompress<'i>(mut input: impl Read + 'i) -> io::Result<Box<dyn Read + 'i>> {
+pub(super) fn decompress<'i>(
+    mut input: impl Read + 'i,
+    memory: Memory<'i>,
+) -> io::Result<Box<dyn Read + 'i>> {
     let mut start = Vec::new();
     input.by_ref().take(TAR_BLOCK_BYTES as u64).read_to_end(&mut start)?;
     let input = BufReader::with_capacity(BLOCK_BYTES, Cursor::new(start.clone()).chain(input));
     match start[..] {
         // The name of the first file may start with any of these bytes.
         _ if is_header(&start) => Ok(Box::new(input)),
-        [0x1f, 0x8b, ..] => Ok(Box::new(Parts(Some(Part::gzip(input))))),
+        [0x1f, 0x8b, ..] => Ok(Box::new(Parts { part: Some(Part::gzip(input)), memory })),
         // pzstd starts with a skippable frame.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            Ok(Box::new(Parts(Some(Part::zstd(input)?))))
+            Ok(Box::new(Parts { part: Some(Part::zstd(input, memory)?), memory }))
         }
         _ if start.starts_with(ZIP_MAGIC) => {
             Err(io::Error::other("the input is a zip file: unpack it, and pack the files with tar"))
@@ -49,26 +57,43 @@ pub(super) fn decompress<'i>(mut input: impl Read + 'i) -> io::Result<Box<dyn Re
 }
 
 /// Member of gzip, or frame of zstd.
-enum Part<R> {
+enum Part<'m, R> {
     Gzip(Box<GzDecoder<R>>),
-    Zstd(Decoder<'static, R>),
+    /// The decoder reads the frame's header again, and then the rest of the input.
+    Zstd(Decoder<'static, Chain<Cursor<Vec<u8>>, R>>, Reservation<'m>),
 }
 
-impl<R: BufRead> Part<R> {
+impl<'m, R: BufRead> Part<'m, R> {
     fn gzip(input: R) -> Self {
         Self::Gzip(Box::new(GzDecoder::new(input)))
     }
 
-    fn zstd(input: R) -> io::Result<Self> {
-        let mut decoder = Decoder::with_buffer(input)?.single_frame();
+    fn zstd(mut input: R, memory: Memory<'m>) -> io::Result<Self> {
+        let header = FrameHeader::read(&mut input)?;
+        if header.window_bytes > 1 << ZSTD_WINDOW_LOG_MAX {
+            return Err(io::Error::other(format!(
+                "the archive needs {} of memory for its zstd window, and the limit is {}: \
+                 pipe it through `zstd -dc --long=31`",
+                size_text(header.window_bytes),
+                size_text(1 << ZSTD_WINDOW_LOG_MAX)
+            )));
+        }
+        let reservation = memory.reserve(header.window_bytes + ZSTD_STATE_BYTES)?;
+        let frame = Cursor::new(header.bytes).chain(input);
+        let mut decoder = Decoder::with_buffer(frame)?.single_frame();
         decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
-        Ok(Self::Zstd(decoder))
+        Ok(Self::Zstd(decoder, reservation))
     }
 
-    fn following(self) -> io::Result<Option<Self>> {
+    fn following(self, memory: Memory<'m>) -> io::Result<Option<Self>> {
         match self {
             Self::Gzip(decoder) => Ok(skip_padding(decoder.into_inner())?.map(Self::gzip)),
-            Self::Zstd(decoder) => skip_padding(decoder.finish())?.map(Self::zstd).transpose(),
+            Self::Zstd(decoder, reservation) => {
+                let (_, input) = decoder.finish().into_inner();
+                // The next frame may need this memory.
+                drop(reservation);
+                skip_padding(input)?.map(|input| Self::zstd(input, memory)).transpose()
+            }
         }
     }
 }
@@ -85,14 +110,18 @@ fn skip_padding<R: BufRead>(mut input: R) -> io::Result<Option<R>> {
     }
 }
 
-struct Parts<R>(Option<Part<R>>);
+struct Parts<'m, R> {
+    /// `None` at the end of the input.
+    part: Option<Part<'m, R>>,
+    memory: Memory<'m>,
+}
 
-impl<R: BufRead> Read for Parts<R> {
+impl<R: BufRead> Read for Parts<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let read = match &mut self.0 {
+            let read = match &mut self.part {
                 Some(Part::Gzip(decoder)) => decoder.read(buffer),
-                Some(Part::Zstd(decoder)) => decoder.read(buffer),
+                Some(Part::Zstd(decoder, _)) => decoder.read(buffer),
                 None => return Ok(0),
             };
             let length = read.map_err(|error| {
@@ -101,7 +130,7 @@ impl<R: BufRead> Read for Parts<R> {
             if length > 0 || buffer.is_empty() {
                 return Ok(length);
             }
-            self.0 = self.0.take().map_or(Ok(None), Part::following)?;
+            self.part = self.part.take().map_or(Ok(None), |part| part.following(self.memory))?;
         }
     }
 }

@@ -11,10 +11,18 @@ use swarmnet_model::volume_move::{TaskContainer, VolumeFacts};
 use super::handle::Handle;
 use super::walk::{Kind, walk};
 
+/// Returns the containers that mount a volume. The facts for the manager's checks and the node's own last check both
+/// start from these, so that the node refuses no container that the manager could not see.
+pub(super) fn users<'c>(
+    volume: &str,
+    running: &'c [ContainerSummary],
+) -> impl Iterator<Item = &'c ContainerSummary> {
+    running.iter().filter(move |container| container.mounts_of(volume).next().is_some())
+}
+
 /// Adds the running containers that mount a volume to its facts.
 pub(super) fn add_users(facts: &mut VolumeFacts, volume: &str, running: &[ContainerSummary]) {
-    for container in running.iter().filter(|container| container.mounts_of(volume).next().is_some())
-    {
+    for container in users(volume, running) {
         let name = container.name().to_owned();
         let is_writer = container.mounts_of(volume).any(|mount| mount.is_writable);
         if let Some(task_id) = container.task_id().map(str::to_owned) {
@@ -23,6 +31,8 @@ pub(super) fn add_users(facts: &mut VolumeFacts, volume: &str, running: &[Contai
             facts.containers.push(TaskContainer { name, task_id, is_writer, anonymous_data });
         } else if is_writer {
             facts.standalone_writers.push(name);
+        } else {
+            facts.standalone_readers.push(name);
         }
     }
 }

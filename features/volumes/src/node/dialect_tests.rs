@@ -4,15 +4,22 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, symlink};
 use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 use flate2::{Compression, write::GzEncoder};
 use tar::{Builder, EntryType, Header};
 
 use super::acl::{ACCESS_ACL, from_text};
-use super::backup_tests::{exported, fill, import, tar};
+use super::backup_tests::{exported, extract_alone, fill, import, tar};
+use super::budget::{Budget, Memory};
+use super::compression::decompress;
 use super::handle::Handle;
 use super::import::{ImportOptions, extract};
 use super::tests::{directories, tree};
+
+const DUMPS_MAX: usize = 1_000;
 
 pub(super) fn import_with(
     root: &Path,
@@ -20,7 +27,7 @@ pub(super) fn import_with(
     strip_components: u32,
     root_ids: (u32, u32),
 ) -> io::Result<Vec<String>> {
-    extract(&Handle::root(root).unwrap(), archive, ImportOptions { strip_components, root_ids })
+    extract_alone(root, archive, ImportOptions { strip_components, root_ids, ..Default::default() })
 }
 
 /// Builds empty entries; the records belong to the first, to which links also point.
@@ -85,7 +92,6 @@ fn compressed_archives_are_verified_to_the_end() {
         assert!(refusal(&archive).contains("checksum"));
     }
     assert!(refusal(b"\xfd7zXZ\0").contains("xz -dc"));
-    assert!(refusal(b"\x28\xb5\x2f\xfd\0\xa0\0\0\0").contains("memory"));
 }
 
 #[test]
@@ -108,6 +114,81 @@ fn the_options_of_gnu_tar_are_understood() {
         let options = options.replace("SNAPSHOT", other.path().join("snapshot").to_str().unwrap());
         println!("{options}");
         assert_like_tar(&tar(source.path(), &Vec::from_iter(format!("-c {options} .").split(' '))));
+    }
+}
+
+#[test]
+fn an_incremental_archive_is_refused() {
+    for format in ["-Hgnu", "-Hpax"] {
+        let [source, other] = directories();
+        let snapshot = other.path().join("snapshot");
+        let dump = || tar(source.path(), &["-c", format, "-g", snapshot.to_str().unwrap(), "."]);
+        fs::create_dir(source.path().join("tables")).unwrap();
+        fs::write(source.path().join("tables/old"), "rows").unwrap();
+        fs::write(source.path().join("version"), "1").unwrap();
+        assert_like_tar(&dump());
+        fs::write(source.path().join("tables/new"), "rows").unwrap();
+        // tar dumps a file again if it has changed in the same tick of the clock in which the last dump began.
+        let mut later_dumps = std::iter::repeat_with(dump).take(DUMPS_MAX);
+        let has_old_file = |archive: &[u8]| archive.windows(10).any(|name| name == b"tables/old");
+        let incremental = later_dumps.find(|archive| !has_old_file(archive)).unwrap();
+        let error = refusal(&incremental);
+        assert!(error.starts_with("the archive is incremental: it lists ./"), "{error}");
+    }
+}
+
+#[test]
+fn a_full_dump_with_excluded_files_needs_an_option() {
+    let [source, target, other] = directories();
+    fill(source.path());
+    let snapshot = other.path().join("snapshot");
+    let archive = tar(source.path(), &["-cg", snapshot.to_str().unwrap(), "--exclude=link", "."]);
+    let error = refusal(&archive);
+    assert!(error.contains("it lists ./link, but") && error.ends_with("--allow-missing-files"));
+    let options = ImportOptions { allows_missing_files: true, ..ImportOptions::default() };
+    extract_alone(target.path(), &archive, options).unwrap();
+    assert_eq!(fs::read_to_string(target.path().join("same")).unwrap(), "text");
+}
+
+#[test]
+fn only_one_large_zstd_window_fits_into_the_memory_of_a_node() {
+    let [source, small_target, large_target] = directories();
+    fill(source.path());
+    let frame = |part: &[u8], window_log| {
+        let mut encoder = zstd::Encoder::new(Vec::new(), 1).unwrap();
+        encoder.window_log(window_log).unwrap();
+        encoder.write_all(part).unwrap();
+        encoder.finish().unwrap()
+    };
+    let archive = exported(source.path());
+    let small = frame(&archive, 23);
+    let large = Vec::from_iter(archive.chunks(50_001).flat_map(|part| frame(part, 27)));
+    let budget = Budget::default();
+    let (waits, reported) = mpsc::channel();
+    let report_wait = move |waited| waits.send(waited).map_err(io::Error::other);
+    let import = |target: &Path, archive: &[u8]| {
+        let memory = Memory { budget: &budget, report_wait: &report_wait };
+        extract(&Handle::root(target).unwrap(), archive, ImportOptions::default(), memory).unwrap();
+    };
+    let other_import =
+        decompress(&large[..], Memory { budget: &budget, report_wait: &report_wait });
+    import(small_target.path(), &small);
+    reported.try_recv().unwrap_err();
+    thread::scope(|threads| {
+        threads.spawn(|| import(large_target.path(), &large));
+        reported.recv_timeout(Duration::from_secs(30)).unwrap();
+        assert_eq!(fs::read_dir(large_target.path()).unwrap().count(), 0);
+        drop(other_import);
+    });
+    assert_eq!(tree(large_target.path()), tree(source.path()));
+}
+
+#[test]
+fn a_large_zstd_window_is_refused_with_a_remedy() {
+    // Windows of 144 MiB and 2 GiB, and a single segment of 256 MiB.
+    for header in [&b"\0\x89"[..], b"\0\xa8", b"\xa0\0\0\0\x10"] {
+        let error = refusal(&[b"\x28\xb5\x2f\xfd", header, b"\0\0\0"].concat());
+        assert!(error.ends_with("pipe it through `zstd -dc --long=31`"), "{error}");
     }
 }
 

@@ -15,7 +15,9 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::acl::{self, ACCESS_ACL, DEFAULT_ACL};
 use super::archive::Change;
+use super::budget::Memory;
 use super::compression::decompress;
+use super::dumpdir::{DUMPED_DIRECTORY, incremental};
 use super::export::ROOT_NAME;
 use super::handle::{Attributes, Handle, Time, is_local_attribute};
 use super::notes::{Notes, escaped, printable};
@@ -27,8 +29,6 @@ use super::walk::{BLOCK_BYTES, DEPTH_MAX, Kind, ROOT, ZEROS};
 
 /// Mode of a directory that the archive only implies.
 const DIRECTORY_MODE: u32 = 0o755;
-/// Type of a directory from `tar -g`.
-const DUMPED_DIRECTORY: u8 = b'D';
 const APPLE_DOUBLE_PREFIX: &[u8] = b"._";
 const XATTR_NAME_BYTES_MAX: usize = 255;
 const XATTR_VALUE_BYTES_MAX: usize = 64 << 10;
@@ -37,6 +37,7 @@ const REMEMBERED_DEVICES_MAX: usize = 1 << 16;
 #[derive(Clone, Copy, Default)]
 pub(super) struct ImportOptions {
     pub(super) strip_components: u32,
+    pub(super) allows_missing_files: bool,
     /// Host ids of root in the containers of this node's engine.
     pub(super) root_ids: (u32, u32),
 }
@@ -58,8 +59,9 @@ pub(super) fn extract(
     root: &Handle,
     input: impl Read,
     options: ImportOptions,
+    memory: Memory<'_>,
 ) -> io::Result<Vec<String>> {
-    let mut reader = TarReader::new(decompress(input)?);
+    let mut reader = TarReader::new(decompress(input, memory)?);
     let first = reader.next_member()?.ok_or_else(|| {
         io::Error::other("the archive has no entries: check the command that created it")
     })?;
@@ -79,6 +81,11 @@ pub(super) fn extract(
     }
     let mut next = Some(first);
     while let Some(member) = next {
+        if let Some(missing) = &member.missing_file
+            && !options.allows_missing_files
+        {
+            return Err(incremental(&member.name, missing));
+        }
         import.extract_member(&member, &mut reader).map_err(|error| {
             let reason = escaped(&error.to_string());
             io::Error::new(error.kind(), format!("{}: {reason}", printable(&member.name)))

@@ -11,11 +11,13 @@ mod backup;
 #[cfg(test)]
 mod backup_tests;
 mod baseline;
+mod budget;
 mod commands;
 mod compression;
 mod containers;
 #[cfg(test)]
 mod dialect_tests;
+mod dumpdir;
 mod export;
 mod frames;
 mod handle;
@@ -35,6 +37,7 @@ mod tar_reader;
 #[cfg(test)]
 mod tests;
 mod walk;
+mod zstd_header;
 
 pub use commands::Volumes;
 pub use host::{Engine, Preflight};

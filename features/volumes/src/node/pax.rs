@@ -6,6 +6,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 
 use super::acl::{ACCESS_ACL, DEFAULT_ACL};
+use super::dumpdir::first_missing;
 use super::handle::{Attributes, Time};
 use super::sparse::DataMap;
 use super::tar_header::{decimal, invalid};
@@ -34,6 +35,8 @@ pub(super) struct Pax {
     /// By the name of the attribute that holds such an ACL.
     pub(super) acl_texts: BTreeMap<&'static str, String>,
     pub(super) root_ids: Option<(u32, u32)>,
+    /// First file that an incremental archive lists in this directory, but does not contain.
+    pub(super) missing_file: Option<Vec<u8>>,
     pub(super) sparse_name: Option<Vec<u8>>,
     pub(super) sparse_size: Option<u64>,
     pub(super) sparse_version: u32,
@@ -73,6 +76,7 @@ impl Pax {
             b"comment" => self.read_comment(&text).map_err(|_| invalid("comment"))?,
             b"SCHILY.acl.access" => drop(self.acl_texts.insert(ACCESS_ACL, text.into())),
             b"SCHILY.acl.default" => drop(self.acl_texts.insert(DEFAULT_ACL, text.into())),
+            b"GNU.dumpdir" => self.missing_file = first_missing(value)?,
             b"GNU.sparse.name" => self.sparse_name = Some(value.to_vec()),
             b"GNU.sparse.size" | b"GNU.sparse.realsize" => self.sparse_size = Some(decimal(value)?),
             b"GNU.sparse.major" => self.sparse_version = decimal(value)?,

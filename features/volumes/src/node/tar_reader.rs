@@ -7,6 +7,7 @@ use std::io::{self, Read, Take};
 use tar::Header;
 
 use super::archive::{ENTRY_BYTES_MAX, TAR_BLOCK_BYTES};
+use super::dumpdir::{DUMPED_DIRECTORY, first_missing};
 use super::handle::{Attributes, PERMISSION_BITS};
 use super::pax::{Pax, continued};
 use super::sparse::DataMap;
@@ -24,6 +25,8 @@ pub(super) struct Member {
     pub(super) attributes: Attributes,
     pub(super) acl_texts: BTreeMap<&'static str, String>,
     pub(super) root_ids: Option<(u32, u32)>,
+    /// First file that an incremental archive lists in this directory, but does not contain.
+    pub(super) missing_file: Option<Vec<u8>>,
     /// Includes the holes.
     pub(super) size: u64,
     pub(super) map: DataMap,
@@ -120,6 +123,9 @@ impl<R: Read> TarReader<R> {
             self.expect_data(size);
         }
         let (size, map) = self.layout(&header, &mut pax)?;
+        if header.entry_type().as_byte() == DUMPED_DIRECTORY {
+            pax.missing_file = first_missing(io::BufReader::new(&mut self.input))?;
+        }
         let fields = header.as_old();
         let uid = pax.uid.or(self.global.uid).map_or_else(|| number(&fields.uid), Ok)?;
         let gid = pax.gid.or(self.global.gid).map_or_else(|| number(&fields.gid), Ok)?;
@@ -137,6 +143,7 @@ impl<R: Read> TarReader<R> {
             },
             acl_texts: pax.acl_texts,
             root_ids: pax.root_ids,
+            missing_file: pax.missing_file,
             size,
             map,
             header,

@@ -4,8 +4,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use swarmnet_docker_client::objects::MountPoint;
-use swarmnet_model::volume_move::{END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX};
-use swarmnet_volumes::coordinator;
+use swarmnet_model::NodeState;
+use swarmnet_model::volume_move::{
+    END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX, ImportRequest, VolumeCommand, VolumeFacts,
+};
+use swarmnet_volumes::coordinator::{self, Nodes as _};
 use tokio::io::duplex;
 use tokio::time::advance;
 
@@ -96,19 +99,24 @@ async fn an_import_takes_the_writer_along_and_names_the_outdated_copy() {
 
 #[tokio::test(start_paused = true)]
 async fn the_writer_runs_again_while_the_consumer_of_an_export_pauses() {
+    assert_eq!(writer_while_the_consumer_pauses(stopping_export()).await, Some("n1"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_spool_the_writer_waits_for_the_consumer() {
+    let request = ExportRequest { no_spool: true, ..stopping_export() };
+    assert_eq!(writer_while_the_consumer_pauses(request).await, None);
+}
+
+async fn writer_while_the_consumer_pauses(request: ExportRequest) -> Option<&'static str> {
     /// More than all buffers between the node and the consumer hold.
     const FILE_BYTES: usize = 4 << 20;
     const PAUSE_TICKS: usize = 40;
     let cluster = Cluster::with_database(None).await;
     fs::write(cluster.hosts["n1"].mountpoint(VOLUME).join("large"), vec![1; FILE_BYTES]).unwrap();
     let (mut client, server) = duplex(FRAME_BYTES_MAX);
-    let command = coordinator::export(
-        cluster.swarm(),
-        stopping_export(),
-        cluster.node_of("n1"),
-        server,
-        true,
-    );
+    let command =
+        coordinator::export(cluster.swarm(), request, cluster.node_of("n1"), server, true);
     let consumer = async {
         let coordinator::Frame::Data(mut archive) = coordinator::Frame::read(&mut client).await?
         else {
@@ -117,12 +125,13 @@ async fn the_writer_runs_again_while_the_consumer_of_an_export_pauses() {
         for _ in 0..PAUSE_TICKS {
             advance(TICK).await;
         }
-        assert_eq!(cluster.writer(), Some("n1"));
+        let writer = cluster.writer();
         archive.extend(receive(&cluster, client).await?);
-        Ok(archive)
+        Ok((archive, writer))
     };
-    let archive = cluster.run(async { tokio::join!(command, consumer).1 }).await.unwrap();
+    let (archive, writer) = cluster.run(async { tokio::join!(command, consumer).1 }).await.unwrap();
     assert!(cluster.clients().rows_at_stops.contains(&rows_in_archive(&archive)));
+    writer
 }
 
 #[tokio::test(start_paused = true)]
@@ -144,4 +153,80 @@ async fn an_archive_without_the_top_directory_keeps_its_mode() {
     archive.append_path_with_name(volume.join("rows"), "rows").unwrap();
     cluster.replace("n1", &archive.into_inner().unwrap()).await.unwrap();
     assert_eq!(volume.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_export_refuses_a_volume_whose_data_is_missing() {
+    let cluster = Cluster::with_database(Some("n1")).await;
+    cluster.clients().may_lose_rows = true;
+    cluster.deploy(stack_file(1, Some("n2")));
+    cluster.settle().await;
+    assert_eq!(cluster.writer(), Some("n2"));
+    cluster.clients().rows_at_stops.clear();
+    for (stop, from) in [(true, None), (false, None), (true, Some("n2".to_owned()))] {
+        let request = ExportRequest { stop, from, ..stopping_export() };
+        let error = cluster.export_with(request).await.map(drop).unwrap_err().to_string();
+        assert!(error.starts_with("the data of volume data may be missing"), "{error}");
+    }
+    assert!(cluster.clients().rows_at_stops.is_empty());
+    cluster.export_with(ExportRequest { force: true, ..stopping_export() }).await.unwrap();
+    cluster.accept("n2").await.unwrap();
+    cluster.export().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standalone_reader_on_the_target_is_refused_before_anything_stops() {
+    for target in ["n1", "n2"] {
+        let cluster = Cluster::with_database(None).await;
+        let archive = cluster.export().await.unwrap();
+        fs::create_dir_all(cluster.hosts[target].mountpoint(VOLUME)).unwrap();
+        cluster.hosts[target].state().has_reader = true;
+        cluster.clients().rows_at_stops.clear();
+        // The second archive shows that the refusal comes before the archive is read.
+        for archive in [archive.as_slice(), b"not an archive"] {
+            let error = cluster.send_archive(target, archive, true).await.unwrap_err();
+            let expected = format!("container reader uses volume data on {target}: stop it first");
+            assert_eq!(error.to_string(), expected);
+        }
+        cluster.settle().await;
+        assert!(cluster.clients().rows_at_stops.is_empty());
+        // A reader does not disturb commands that leave its copy in place.
+        cluster.export().await.unwrap();
+        cluster.move_to("n3").await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_keeps_a_share_of_its_disk_from_the_spool() {
+    let cluster = Cluster::with_database(None).await;
+    let inspect = VolumeCommand::Inspect { volumes: vec![VOLUME.to_owned()], skips_files: true };
+    let mut answer = cluster.command(&cluster.node_of("n1"), inspect).await.unwrap();
+    let facts: VolumeFacts = serde_json::from_value(answer[VOLUME].take()).unwrap();
+    let disk = nix::sys::statvfs::statvfs(&cluster.hosts["n1"].mountpoint(VOLUME)).unwrap();
+    // Half of the reserve is the tolerance for other users of the disk.
+    let spare_blocks = disk.blocks_available().saturating_sub(disk.blocks() / 20);
+    assert!(facts.spare_bytes <= spare_blocks * disk.fragment_size(), "{facts:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_name_of_several_nodes_means_the_only_ready_one() {
+    let cluster = Cluster::with_database(None).await;
+    let archive = cluster.export().await.unwrap();
+    let old = cluster.node_of("n2");
+    cluster.join("n2");
+    let new = cluster.node_of("n2");
+    let error = cluster.replace("n2", &archive).await.unwrap_err().to_string();
+    let expected = format!("node n2 is ambiguous (2 matches found): {old} (ready), {new} (ready)");
+    assert_eq!(error, expected);
+
+    cluster.set_status(&old, NodeState::Down, None);
+    let tables = cluster.tables();
+    let request = ImportRequest { volume: VOLUME.into(), node: "n2".into(), ..Default::default() };
+    assert_eq!(coordinator::import_target(&tables, &request).unwrap(), new);
+    let request = ExportRequest { from: Some("n2".to_owned()), ..stopping_export() };
+    assert_eq!(coordinator::export_source(&tables, &request).unwrap(), new);
+    // The prefix of two ids is not a name.
+    let request = ExportRequest { from: Some("n2at".to_owned()), ..stopping_export() };
+    coordinator::export_source(&tables, &request).unwrap_err();
+    cluster.move_to("n2").await.unwrap();
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::Value;
 use swarmnet_manager::store::Change;
+use swarmnet_model::limits::VOLUME_WAIT_MAX;
 use swarmnet_model::reference::find_node;
 use swarmnet_model::volume_move::{VolumeCommand, VolumePass};
 use swarmnet_model::{
@@ -106,6 +107,7 @@ impl Cluster {
             manager: self.clone(),
             nodes: self.clone(),
             cancel: self.faults.daemon_stop.lock().unwrap().clone(),
+            wait_limit: VOLUME_WAIT_MAX,
         }
     }
 

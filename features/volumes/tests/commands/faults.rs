@@ -2,9 +2,11 @@
 
 use std::future::pending;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use tokio::sync::Notify;
+use tokio::task::yield_now;
 use tokio::time::{Instant, advance};
 use tokio_util::sync::CancellationToken;
 
@@ -44,6 +46,7 @@ pub(crate) struct Faults {
     /// The next fault, with the number of steps before it.
     planned: Mutex<Option<(Fault, usize)>>,
     stalled_until: Mutex<Option<Instant>>,
+    are_steps_instant: AtomicBool,
     pub(crate) crash: Notify,
     pub(crate) client_left: Notify,
     pub(crate) daemon_stop: Mutex<CancellationToken>,
@@ -59,13 +62,22 @@ impl Faults {
         self.planned.lock().unwrap().take().is_some()
     }
 
+    /// Lets steps take no time. Otherwise, the ticks of parallel commands would add up, and end their leases.
+    pub(crate) fn make_steps_instant(&self) {
+        self.are_steps_instant.store(true, Ordering::Relaxed);
+    }
+
     /// Runs a step. Each takes a tick, so that the database writes between any two.
     pub(crate) async fn step<T>(&self, work: impl Future<Output = T>) -> Result<T, ConnectionLost> {
         if self.is_stalled() {
             return Err(ConnectionLost);
         }
-        // Virtual time does not pass by itself while a node's thread works on a pass.
-        advance(TICK).await;
+        if self.are_steps_instant.load(Ordering::Relaxed) {
+            yield_now().await;
+        } else {
+            // Virtual time does not pass by itself while a node's thread works on a pass.
+            advance(TICK).await;
+        }
         match self.due() {
             None => Ok(work.await),
             Some(Fault::Crash) => {

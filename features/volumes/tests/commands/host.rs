@@ -37,10 +37,13 @@ pub(crate) struct HostState {
     pub(crate) rejects_tasks: bool,
     /// Volume that the image declares.
     pub(crate) anonymous: Option<MountPoint>,
+    /// True while a standalone container mounts the database's volume read-only.
+    pub(crate) has_reader: bool,
 }
 
 struct Container {
     state: TaskState,
+    slot: u64,
     ticks_since_signal: u32,
 }
 
@@ -73,11 +76,11 @@ impl Host {
         names
     }
 
-    /// Returns the volume of each running container.
-    pub(crate) fn writers(&self) -> Vec<PathBuf> {
+    /// Returns the slot and the volume of each running container.
+    pub(crate) fn writers(&self) -> Vec<(u64, PathBuf)> {
         let state = self.state();
         let running = state.containers.values().filter(|container| container.is_running());
-        running.map(|_| self.mountpoint(VOLUME)).collect()
+        running.map(|container| (container.slot, self.mountpoint(VOLUME))).collect()
     }
 
     /// Takes one step with each task, and returns the reports for the leader.
@@ -131,7 +134,7 @@ impl Host {
             fs::create_dir_all(self.mountpoint(VOLUME)).unwrap();
             containers.insert(
                 task.id.clone(),
-                Container { state: TaskState::Ready, ticks_since_signal: 0 },
+                Container { state: TaskState::Ready, slot: task.slot, ticks_since_signal: 0 },
             );
             return TaskState::Ready;
         };
@@ -159,6 +162,9 @@ impl Host {
         for name in self.volume_names() {
             if fs::read_dir(self.mountpoint(&name)).is_ok_and(|mut files| files.next().is_none()) {
                 description.volumes.empty.insert(name.clone());
+                if self.state().containers.values().all(|container| container.state.is_terminal()) {
+                    description.volumes.empty_after_stop.insert(name.clone());
+                }
             }
             description.volumes.local.insert(name);
         }
@@ -221,6 +227,15 @@ fn summary(id: &TaskId, container: &Container, anonymous: Option<MountPoint>) ->
     }
 }
 
+fn standalone_reader() -> ContainerSummary {
+    ContainerSummary {
+        names: vec!["/reader".to_owned()],
+        state: "running".to_owned(),
+        mounts: vec![MountPoint { is_writable: false, ..mount(VOLUME, "/data") }],
+        ..ContainerSummary::default()
+    }
+}
+
 #[async_trait]
 impl Engine for Host {
     async fn volumes(&self) -> anyhow::Result<Vec<Volume>> {
@@ -245,6 +260,7 @@ impl Engine for Host {
             .containers
             .iter()
             .map(|(id, container)| summary(id, container, state.anonymous.clone()))
+            .chain(state.has_reader.then(standalone_reader))
             .collect())
     }
 

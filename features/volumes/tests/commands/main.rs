@@ -15,3 +15,4 @@ mod leader;
 mod operator;
 mod outages;
 mod simulation;
+mod turns;

@@ -8,7 +8,7 @@ use swarmnet_model::task::container::{Mount, MountKind};
 use swarmnet_model::volume_move::{
     END_OF_ARCHIVE, ExportRequest, FRAME_BYTES_MAX, ImportRequest, MoveProgress, MoveRequest,
 };
-use swarmnet_model::{Call, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec};
+use swarmnet_model::{Call, ContainerSpec, ServiceMode, ServiceSpec, TaskSpec, VolumeCall};
 use swarmnet_volumes::coordinator::{self, Frame};
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
@@ -141,6 +141,14 @@ impl Cluster {
             replace,
             ..ImportRequest::default()
         };
+        self.import_with(request, archive).await
+    }
+
+    pub(crate) async fn import_with(
+        self: &Arc<Self>,
+        request: ImportRequest,
+        archive: &[u8],
+    ) -> anyhow::Result<()> {
         let node = coordinator::import_target(&self.tables(), &request)?;
         let plan = coordinator::plan_import(&self.tables(), &request, &node)?;
         let (mut client, server) = duplex(FRAME_BYTES_MAX);
@@ -170,6 +178,11 @@ impl Cluster {
         let swarm = self.swarm();
         let command = coordinator::choose(&swarm, VOLUME.to_owned(), self.node_of(host));
         self.run(async { Ok(command.await?) }).await
+    }
+
+    pub(crate) fn accept_loss(&self) -> anyhow::Result<()> {
+        self.leader().call(Call::Volume(VolumeCall::AcceptLoss { volume: VOLUME.to_owned() }))?;
+        Ok(())
     }
 
     pub(crate) async fn prune(self: &Arc<Self>) -> anyhow::Result<()> {

@@ -22,7 +22,7 @@ impl Cluster {
         self.set_status(&self.node_of(host), NodeState::Down, None);
     }
 
-    fn set_status(&self, id: &NodeId, state: NodeState, reason: Option<NodeReason>) {
+    pub(crate) fn set_status(&self, id: &NodeId, state: NodeState, reason: Option<NodeReason>) {
         let status = NodeStatus { state, reason, ..self.tables().nodes[id].status.clone() };
         self.leader().write(vec![Change::SetNodeStatus { id: id.clone(), status }]);
     }
