@@ -89,7 +89,8 @@ impl RelayParts {
         let mut incoming = answer.into_inner();
         relay::carry(own, &mut incoming, pieces_tx).await.map_err(|e| e.to_string())?;
         // The manager ends the call when its user has received everything; ending earlier would cut
-        // off the last output.
-        incoming.message().await.map(drop).map_err(|status| status.to_string())
+        // off the last output. Until then, input may arrive for a program that has ended.
+        while incoming.message().await.map_err(|status| status.to_string())?.is_some() {}
+        Ok(())
     }
 }

@@ -14,10 +14,12 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::attached_outputs::AttachedOutputs;
 use crate::body::RequestBody;
 use crate::control_plane::ControlPlane;
 use crate::engine::Engine;
 use crate::error::ApiError;
+use crate::exec_records::ExecRecords;
 use crate::exposed_ports::ExposedPortCache;
 use crate::json::{RequestJson, Shape};
 use crate::limits::SHUTDOWN_GRACE;
@@ -37,6 +39,8 @@ pub struct EngineConfig {
     pub swarmnet_version: String,
     /// True if requests about containers of other nodes are passed on.
     pub remote_containers: bool,
+    /// Directory for the records of execs, which must outlive the daemon as its socket does.
+    pub exec_records: PathBuf,
 }
 
 /// State shared by all connections.
@@ -55,6 +59,8 @@ pub(crate) struct App {
     pub(crate) trace_lock: Mutex<()>,
     /// Places for forwarded connections and captured nodes.
     pub(crate) task_streams: Arc<Semaphore>,
+    pub(crate) execs: Arc<ExecRecords>,
+    pub(crate) outputs: AttachedOutputs,
     /// Owns the connections, tunnels and engine connections.
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,

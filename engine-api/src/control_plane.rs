@@ -30,6 +30,8 @@ use swarmnet_model::{
 use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
 
+use crate::stream::ByteStream;
+
 /// Swarm membership of this node, as shown by `Swarm:` of `/_ping` and by `LocalNodeState`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalState {
@@ -186,12 +188,16 @@ pub trait ControlPlane: Send + Sync + 'static {
         options: LogOptions,
     ) -> Result<LogStream, CallError>;
 
-    /// Connects to the API socket of another node; only a manager can.
+    /// Connects to the API socket of another node; only a manager can. If the connection breaks,
+    /// reading from the stream fails.
     ///
     /// # Errors
     /// Docker's text on a worker; the node cannot be reached.
-    async fn connect_to(&self, node: &NodeId, share: RelayShare)
-    -> Result<DuplexStream, CallError>;
+    async fn connect_to(
+        &self,
+        node: &NodeId,
+        share: RelayShare,
+    ) -> Result<Box<dyn ByteStream>, CallError>;
 
     /// Connects to a task of this node, or captures the packets of its tasks, until the stream is dropped.
     ///

@@ -13,10 +13,12 @@
 //!
 //! Invariants: a spec is returned as written, unknown keys included; ids and names of the engine
 //! networks that represent overlays never leave this socket; an engine that is away or hangs delays
-//! no swarm route.
+//! no swarm route; a client whose stream was cut gets no exit code (`exec_records.rs`,
+//! `docker_routes/wait.rs`).
 
 mod app;
 mod ask;
+mod attached_outputs;
 mod body;
 mod changes;
 mod client_stream;
@@ -28,6 +30,7 @@ mod engine;
 mod engine_version;
 mod error;
 mod event;
+mod exec_records;
 mod exposed_ports;
 mod filters;
 mod host;
@@ -60,6 +63,7 @@ pub use control_plane::{
 pub use limits::BACKUP_BYTES_MAX;
 pub use metrics::serve_metrics;
 pub use server::serve;
+pub use stream::ByteStream;
 pub use swarmnet_routes::page::gate::PageGate;
 
 /// Returns the lowest and the highest version of Docker's API that clients may use.

@@ -16,7 +16,7 @@ use crate::body::{self, Body, BoxError};
 use crate::engine::EngineAnswer;
 use crate::error::ApiError;
 use crate::reply::Answer;
-use crate::stream;
+use crate::stream::{self, OutputRecord};
 
 /// Headers that belong to one connection (RFC 9110, 7.6.1) and are not passed on.
 const HOP_BY_HOP: [HeaderName; 8] = [
@@ -51,16 +51,19 @@ where
     F: Future<Output = Result<EngineAnswer, ApiError>>,
 {
     let cancel = exchange.app.cancel.clone();
+    let is_upgrade = wants_upgrade(exchange.request.headers());
+    // Before the request is sent, so that no exec starts without its record.
+    let record = if is_upgrade { OutputRecord::begin(&exchange)? } else { OutputRecord::default() };
     let app = exchange.app;
     let mut request = exchange.request;
-    let upgrade = wants_upgrade(request.headers()).then(|| hyper::upgrade::on(&mut request));
+    let upgrade = is_upgrade.then(|| hyper::upgrade::on(&mut request));
     let (parts, incoming) = request.into_parts();
     let outgoing = outgoing(&parts, path, incoming.boxed_unsync(), upgrade.is_some())?;
     let EngineAnswer { mut response, connection } = send(outgoing).await?;
     match upgrade {
         Some(client) if response.status() == StatusCode::SWITCHING_PROTOCOLS => {
             let engine = hyper::upgrade::on(&mut response);
-            app.tracker.spawn(stream::tunnel(client, engine, connection, cancel));
+            app.tracker.spawn(stream::tunnel(client, engine, connection, record, cancel));
             Ok(response.map(|_| body::empty()))
         }
         _ => Ok(relay(response, connection)),

@@ -13,7 +13,7 @@ use crate::changes;
 use crate::docker_routes::remote_container::AnsweringNode;
 use crate::docker_routes::{
     attach, container, events, file_object, info, logs, network, node, remote_container, service,
-    stop, stream_type, swarm, task, volume,
+    stop, stream_type, swarm, task, volume, wait,
 };
 use crate::error::ApiError;
 use crate::limits::QUERY_BYTES_MAX;
@@ -50,7 +50,12 @@ pub(crate) async fn route(
     let version = negotiate(path.version, announced)?;
     let request = request.map(body::arriving);
     let exchange = Exchange { app, version, path, query, request, calls: None };
-    let mut exchange = match remote_container::answering_node(exchange).await? {
+    let answering_node = remote_container::answering_node(exchange).await?;
+    let (AnsweringNode::This(exchange) | AnsweringNode::Other { exchange, .. }) = &answering_node;
+    if let ["exec", id, "json"] = exchange.path.segments().as_slice() {
+        exchange.app.execs.check(id)?;
+    }
+    let mut exchange = match answering_node {
         AnsweringNode::This(exchange) => exchange,
         AnsweringNode::Other { exchange, node } => {
             return remote_container::answer(exchange, node).await;
@@ -174,6 +179,7 @@ async fn local_objects(x: Exchange, segments: &[&str]) -> Answer {
         (GET, ["containers", "json"]) => container::list(x).await,
         (GET, ["containers", _, "json"]) => container::inspect(x).await,
         (POST, ["containers", "create"]) => attach::create(x).await,
+        (POST, ["containers", id, "wait"]) => wait::answer(x, id).await,
         (POST, ["volumes", "create"]) => volume::create(x).await,
         (PUT, ["volumes", _]) => volume::update(),
         _ => forward(x).await,

@@ -18,9 +18,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::app::{App, EngineConfig};
+use crate::attached_outputs::AttachedOutputs;
 use crate::body::Body;
 use crate::control_plane::ControlPlane;
 use crate::engine::{Engine, EngineCheck};
+use crate::exec_records::ExecRecords;
 use crate::limits::{ACCEPT_RETRY, CONNECTIONS_MAX, HEAD_BYTES_MAX, SHUTDOWN_GRACE};
 use crate::swarmnet_routes::page::cache::PageCache;
 use crate::{client_stream, engine_version, reply, router};
@@ -77,6 +79,8 @@ fn start(
         exposed_ports: Default::default(),
         trace_lock: Mutex::new(()),
         task_streams: Arc::new(Semaphore::new(TASK_STREAMS_PER_MANAGER_MAX)),
+        execs: ExecRecords::new(config.exec_records, cancel.clone()),
+        outputs: AttachedOutputs::default(),
         tracker: tracker.clone(),
         cancel: cancel.clone(),
     })

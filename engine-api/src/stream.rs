@@ -17,16 +17,61 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::app::Exchange;
+use crate::attached_outputs::OpenOutput;
 use crate::body;
 use crate::client_stream::ClientStream;
+use crate::error::ApiError;
+use crate::exec_records::OpenExec;
 use crate::reply::Answer;
 
 /// Interval of the checks whether a client is still connected.
 const CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Bytes of output that are copied at a time.
+const OUTPUT_BUFFER_BYTES: usize = 8 << 10;
 
-pub(crate) trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+/// Connection that carries bytes in both directions.
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
+
+/// Notes that an output is on its way to a client, for the request by which that client asks for the
+/// exit code. Dropped when the output has ended.
+#[derive(Default)]
+pub(crate) struct OutputRecord {
+    exec: Option<OpenExec>,
+    _container: Option<OpenOutput>,
+}
+
+impl OutputRecord {
+    /// Returns the record for a request that asks for an upgrade.
+    ///
+    /// # Errors
+    /// An exec cannot be recorded.
+    pub(crate) fn begin(x: &Exchange) -> Result<Self, ApiError> {
+        let has_output = x.query.is_on("stdout") || x.query.is_on("stderr");
+        Ok(match x.path.segments().as_slice() {
+            ["exec", id, "start"] => Self { exec: x.app.execs.begin(id)?, _container: None },
+            ["containers", id, "attach"] if has_output => {
+                Self { exec: None, _container: Some(x.app.outputs.begin(id)) }
+            }
+            _ => Self::default(),
+        })
+    }
+
+    fn cut(self) {
+        if let Some(exec) = self.exec {
+            exec.cut();
+        }
+    }
+}
+
+/// Reason why an output was not copied to its end.
+enum OutputError {
+    /// The connection to the engine, node or task has broken.
+    Source(io::Error),
+    /// The client has disconnected.
+    Client(io::Error),
+}
 
 pub(crate) fn announce_upgrade(headers: &mut HeaderMap) {
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
@@ -59,13 +104,14 @@ pub(crate) async fn tunnel(
     client: OnUpgrade,
     engine: OnUpgrade,
     connection: AbortOnDropHandle<()>,
+    record: OutputRecord,
     cancel: CancellationToken,
 ) {
     let copied = async {
         let (client, engine) = tokio::try_join!(client, engine).ok()?;
         // The upgrade has taken over the connection, so the task behind the connection can end.
         drop(connection);
-        copy(client, TokioIo::new(engine)).await.ok()
+        copy_recorded(client, TokioIo::new(engine), record).await.ok()
     };
     tokio::select! {
         () = cancel.cancelled() => {}
@@ -75,7 +121,15 @@ pub(crate) async fn tunnel(
 }
 
 /// Copies both directions between a client and an engine or task.
-pub(crate) async fn copy(client: Upgraded, mut far: impl ByteStream) -> io::Result<()> {
+pub(crate) async fn copy(client: Upgraded, far: impl ByteStream) -> io::Result<()> {
+    copy_recorded(client, far, OutputRecord::default()).await
+}
+
+async fn copy_recorded(
+    client: Upgraded,
+    mut far: impl ByteStream,
+    record: OutputRecord,
+) -> io::Result<()> {
     let Parts { io, read_buf, .. } = match client.downcast::<TokioIo<ClientStream>>() {
         Ok(parts) => parts,
         Err(client) => {
@@ -95,13 +149,42 @@ pub(crate) async fn copy(client: Upgraded, mut far: impl ByteStream) -> io::Resu
     };
     // After the end of the output, a client may close while its input is still under way.
     let down = async {
-        tokio::select! {
-            copied = tokio::io::copy(&mut from_far, &mut write) => copied?,
+        let copied = tokio::select! {
+            copied = copy_output(&mut from_far, &mut write) => copied,
             gone = until_closed(&watched) => return gone.and(Err(io::ErrorKind::BrokenPipe.into())),
         };
-        write.shutdown().await
+        // The record comes first: the client asks for the exit code as soon as its stream ends.
+        match copied {
+            Ok(()) => {
+                drop(record);
+                write.shutdown().await
+            }
+            Err(OutputError::Source(error)) => {
+                record.cut();
+                Err(error)
+            }
+            Err(OutputError::Client(error)) => Err(error),
+        }
     };
     tokio::try_join!(up, down).map(drop)
+}
+
+async fn copy_output(
+    source: &mut (impl AsyncRead + Unpin),
+    client: &mut (impl AsyncWrite + Unpin),
+) -> Result<(), OutputError> {
+    let mut buffer = vec![0; OUTPUT_BUFFER_BYTES];
+    loop {
+        let length = match source.read(&mut buffer).await {
+            Ok(0) => return Ok(()),
+            Ok(length) => length,
+            // The engine has closed its socket with unread input. Unix sockets report this only
+            // after the whole output.
+            Err(error) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(()),
+            Err(error) => return Err(OutputError::Source(error)),
+        };
+        client.write_all(&buffer[..length]).await.map_err(OutputError::Client)?;
+    }
 }
 
 /// Returns when the client has closed the whole socket, not only the direction of the input:

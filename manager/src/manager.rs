@@ -21,7 +21,6 @@ use swarmnet_proto::v1::dispatcher_server::DispatcherServer;
 use swarmnet_proto::v1::logs_server::LogsServer;
 use swarmnet_proto::v1::raft_server::RaftServer;
 use swarmnet_proto::v1::relay_server::RelayServer;
-use tokio::io::DuplexStream;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -42,6 +41,7 @@ use crate::events::feed::{self, EventStream};
 use crate::forward;
 use crate::forward::commands::NodeCommands;
 use crate::forward::relay::{RelayService, Relays};
+use crate::forward::relay_pipe::RelayPipe;
 use crate::ids::OsIds;
 use crate::leader;
 use crate::leader::loops::leader_tasks;
@@ -371,7 +371,7 @@ impl Manager {
         &self,
         node: &NodeId,
         share: RelayShare,
-    ) -> Result<DuplexStream, CallError> {
+    ) -> Result<RelayPipe, CallError> {
         let connected = self.relays.connect(node, share, &self.commands()).await;
         connected.map_err(|status| CallError::api(Code::Unavailable, status.message()))
     }

@@ -31,7 +31,12 @@ pub async fn carry(
     let sending = async {
         loop {
             let mut data = vec![0; PIECE_BYTES];
-            let length = read.read(&mut data).await?;
+            let length = match read.read(&mut data).await {
+                // The API has closed its socket with unread input. Unix sockets report this only
+                // after the whole output.
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => 0,
+                other => other?,
+            };
             data.truncate(length);
             let piece = RelayPiece { id: String::new(), data, end: length == 0 };
             outgoing.send(piece).await.map_err(io::Error::other)?;
@@ -46,8 +51,10 @@ pub async fn carry(
             let message = tokio::select! {
                 message = incoming.message() => message.map_err(io::Error::other)?,
                 _ = polls.tick() => {
-                    // Fails if a user of this process has dropped the other end.
-                    let _nothing = write.write(&[]).await?;
+                    // Fails if the user has closed the other end, where output may still wait.
+                    if write.write(&[]).await.is_err() {
+                        return Ok(false);
+                    }
                     continue;
                 }
             };

@@ -177,12 +177,13 @@ pub(crate) fn tell_of_a_node_that_is_away(lab: &Lab) {
     lab.lab_ok(&["stop", "node02", "daemon"]);
     wait_for("a node down", || lab.ready_nodes() == 2);
     let ran = lab.on("master", &["docker", "service", "logs", "app"]);
-    assert!(ran.ok(), "{}", ran.text());
+    assert_eq!(ran.code, Some(1), "{}", ran.text());
     assert_eq!(ran.stdout.lines().count(), 6, "{}", ran.text());
-    let warnings: Vec<&str> =
-        ran.stderr.lines().filter(|line| line.contains("warning: ")).collect();
-    assert_eq!(warnings.len(), 1, "{}", ran.stderr);
-    assert_contains(warnings[0], &format!("incomplete log stream: node {node} is not available"));
+    let missing = format!("incomplete log stream: node {node} is not available");
+    assert_eq!(ran.stderr.matches(&missing).count(), 1, "{}", ran.stderr);
+    let followed = lab.sh("master", "timeout 5 docker service logs --follow app");
+    assert_eq!(followed.code, Some(124), "a follower goes on: {}", followed.text());
+    assert_contains(&followed.stderr, &format!("warning: {missing}"));
     lab.lab_ok(&["start", "node02", "daemon"]);
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
 }

@@ -17,6 +17,7 @@ mod compose;
 mod connections;
 mod connectivity;
 mod console;
+mod cut_streams;
 mod datagrams;
 mod differential;
 mod docker_socket;

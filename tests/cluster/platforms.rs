@@ -5,7 +5,7 @@ use swarmnet_model::volume_move::CopyReference;
 use crate::lab::{HOSTS, Lab, SLEEPER, assert_contains, binaries, wait_for};
 
 /// Makes the files of Docker's guide "Protect the Docker daemon socket" in the present folder.
-const CERTIFICATES: &str = r#"
+pub(crate) const CERTIFICATES: &str = r#"
 new() { name=$1; shift; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=$name -keyout $name.key -out $name.pem "$@"; }
 signed() { new "$@" -CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE; }
 new ca; new stranger

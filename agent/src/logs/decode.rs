@@ -2,6 +2,9 @@
 //!
 //! With a terminal, the stream is the container's raw output, split at newlines. Without a
 //! terminal, each line is a frame: 1 byte stream, 3 zero bytes, 4 bytes length, text.
+//!
+//! The engine stores a long line in pieces, and writes the line's time and attributes before each
+//! piece. With a terminal, these repetitions are in the middle of the line, and are removed.
 
 use swarmnet_model::limits::{LOG_ATTRIBUTES_BYTES_MAX, LOG_LINE_BYTES_MAX};
 use swarmnet_model::{LogSource, Timestamp, diagnostics::logs};
@@ -10,6 +13,8 @@ use swarmnet_model::{LogSource, Timestamp, diagnostics::logs};
 /// fill the memory.
 const FRAME_BYTES_MAX: usize = 16 << 20;
 const HEADER: usize = 8;
+/// Stream that carries errors of the engine itself.
+const ENGINE_ERRORS: u8 = 3;
 
 /// Fields that the engine writes before each line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,11 +48,26 @@ pub(crate) struct LogDecoder {
     frame: Option<(LogSource, usize)>,
     /// Time and attributes of a line whose next piece follows; `None` at the start of a line.
     begun: Option<(Timestamp, String)>,
+    /// Bytes before the text of a terminal's current line; empty if the line has no time.
+    line_prefix: Vec<u8>,
+    has_engine_error: bool,
 }
 
 impl LogDecoder {
     pub(crate) fn new(format: LineFormat) -> Self {
-        Self { format, rest: Vec::new(), frame: None, begun: None }
+        Self {
+            format,
+            rest: Vec::new(),
+            frame: None,
+            begun: None,
+            line_prefix: Vec::new(),
+            has_engine_error: false,
+        }
+    }
+
+    /// True if the engine has reported that it cannot read the whole log.
+    pub(crate) fn has_engine_error(&self) -> bool {
+        self.has_engine_error
     }
 
     /// Takes bytes and returns the completed lines.
@@ -71,7 +91,10 @@ impl LogDecoder {
     pub(crate) fn end(&mut self) -> Option<DecodedLine> {
         let source = match self.frame.take() {
             Some((source, _)) => source,
-            None if self.format.tty => LogSource::Stdout,
+            None if self.format.tty => {
+                self.remove_repeated_prefixes();
+                LogSource::Stdout
+            }
             None => return None,
         };
         let rest = std::mem::take(&mut self.rest);
@@ -83,9 +106,33 @@ impl LogDecoder {
             self.rest.extend_from_slice(piece);
             let ended = piece.ends_with(b"\n");
             if ended || self.rest.len() >= LOG_LINE_BYTES_MAX {
+                let text_bytes = self.remove_repeated_prefixes();
+                // The last bytes may be the start of a further repetition.
+                let held_bytes = if ended { 0 } else { self.line_prefix.len().min(text_bytes) };
+                let held = self.rest.split_off(self.rest.len() - held_bytes);
                 self.flush(LogSource::Stdout, ended, lines);
+                self.rest = held;
             }
         }
+    }
+
+    /// Removes the repetitions from the collected bytes of a terminal; returns the length of the text.
+    fn remove_repeated_prefixes(&mut self) -> usize {
+        let mut start = 0;
+        if self.begun.is_none() {
+            let (time, _, text) = prefix(&self.rest, self.format);
+            start = self.rest.len() - text.len();
+            self.line_prefix.clear();
+            if time != Timestamp::UNSET {
+                self.line_prefix.extend_from_slice(&self.rest[..start]);
+            }
+        }
+        let mut searched = start;
+        while let Some(offset) = find(&self.rest[searched..], &self.line_prefix) {
+            searched += offset;
+            self.rest.drain(searched..searched + self.line_prefix.len());
+        }
+        self.rest.len() - start
     }
 
     fn take_framed<'a>(
@@ -98,6 +145,7 @@ impl LogDecoder {
             self.rest.extend_from_slice(head);
             if self.rest.len() == HEADER {
                 self.frame = Some(header(&self.rest)?).filter(|(_, length)| *length > 0);
+                self.has_engine_error |= self.rest.starts_with(&[ENGINE_ERRORS]);
                 self.rest.clear();
             }
             return Ok(after);
@@ -133,14 +181,18 @@ impl LogDecoder {
     }
 }
 
+/// Returns the position of the first occurrence of a part that is not empty.
+fn find(bytes: &[u8], part: &[u8]) -> Option<usize> {
+    if part.is_empty() { None } else { bytes.windows(part.len()).position(|window| window == part) }
+}
+
 fn header(bytes: &[u8]) -> Result<(LogSource, usize), FrameError> {
     let [kind, 0, 0, 0, length @ ..] = bytes else { return Err(FrameError) };
     let length = u32::from_be_bytes(length.try_into().map_err(|_| FrameError)?);
     let length = usize::try_from(length).map_err(|_| FrameError)?;
     let source = match kind {
         0 | 1 => LogSource::Stdout,
-        // Stream 3 carries errors of the engine itself.
-        2 | 3 => LogSource::Stderr,
+        2 | &ENGINE_ERRORS => LogSource::Stderr,
         _ => return Err(FrameError),
     };
     if length > FRAME_BYTES_MAX { Err(FrameError) } else { Ok((source, length)) }
@@ -232,6 +284,26 @@ mod tests {
         assert!(lines.iter().all(|line| line.text.len() <= LOG_LINE_BYTES_MAX));
         let whole: Vec<u8> = lines.iter().flat_map(|line| line.text.clone()).collect();
         assert_eq!(whole, format!("{long}\n").into_bytes());
+    }
+
+    #[test]
+    fn a_long_line_of_a_terminal_has_its_time_only_once() {
+        let text = "x".repeat(16 << 10);
+        let piece = format!("{TIME} a=1 {text}");
+        let bytes = format!("{}\n{}", piece.repeat(9), piece.repeat(2));
+        // The second size ends the first read within a repetition.
+        for size in [usize::MAX, piece.len() * 4 + 10, 1_000, 7] {
+            let mut decoder = LogDecoder::new(format(true));
+            let reads = bytes.as_bytes().chunks(size);
+            let mut lines: Vec<_> = reads.flat_map(|read| decoder.take(read).unwrap()).collect();
+            lines.extend(decoder.end());
+            assert!(lines.iter().all(|line| line.time == Timestamp(1_000_000_002)), "{size}");
+            let whole: Vec<u8> = lines.into_iter().flat_map(|line| line.text).collect();
+            assert!(
+                whole == format!("{}\n{}", text.repeat(9), text.repeat(2)).as_bytes(),
+                "{size}"
+            );
+        }
     }
 
     #[test]

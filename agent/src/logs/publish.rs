@@ -52,7 +52,7 @@ pub(super) async fn publish(
 ) -> Result<(), Status> {
     let (batches_tx, batches_rx) = mpsc::channel(1);
     let subscription = command.subscription.clone();
-    let first = v1::LogBatch { subscription, lines: Vec::new() };
+    let first = v1::LogBatch { subscription, announces_end: true, ..v1::LogBatch::default() };
     batches_tx.try_send(first).expect("the queue is new and has room for one");
     // A new connection, so that a stalled reader holds up no other call.
     let mut client = LogsClient::new((parts.managers.connect)(addr))
@@ -98,7 +98,7 @@ async fn take_credits(
     Ok(())
 }
 
-/// Sends the available lines in batches, limited by credit.
+/// Sends the available lines in batches, limited by credit, and then the end.
 async fn send_batches(
     mut lines: mpsc::Receiver<v1::LogLine>,
     batches: mpsc::Sender<v1::LogBatch>,
@@ -120,6 +120,8 @@ async fn send_batches(
             return;
         }
     }
+    // The manager may have ended the call already.
+    let _ended = batches.send(v1::LogBatch { end: true, ..v1::LogBatch::default() }).await;
 }
 
 /// Reads the logs of all requested tasks.

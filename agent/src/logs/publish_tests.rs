@@ -195,6 +195,27 @@ async fn the_lines_of_the_services_tasks_are_sent_and_the_call_ends() {
 }
 
 #[tokio::test]
+async fn only_a_log_that_the_engine_cannot_read_to_its_end_is_a_failure() {
+    let mut scene = scene();
+    let damaged = scene.add("web", 1);
+    let whole = scene.add("web", 2);
+    scene.add("web", 3);
+    let engine_error = [&[3, 0, 0, 0, 0, 0, 0, 8][..], b"damaged\n"].concat();
+    scene.engine.set_written(&damaged, &[frame("one"), engine_error].concat());
+    scene.engine.set_written(&whole, &frame("two"));
+    let _running = scene.publish(Scene::command(false));
+    let mut batch = scene.batch().await;
+    assert!(batch.announces_end);
+    scene.give(LOG_WINDOW_BYTES).await;
+    let mut failed = Vec::new();
+    while !batch.end {
+        batch = scene.batch().await;
+        failed.extend(batch.lines.drain(..).filter(|line| line.failure).map(|line| line.task_id));
+    }
+    assert_eq!(failed, [damaged.to_string()]);
+}
+
+#[tokio::test]
 async fn lines_of_several_tasks_come_in_the_order_of_time() {
     let mut scene = scene();
     for (slot, seconds) in [(1, [1, 4]), (2, [2, 3]), (3, [5, 6])] {

@@ -73,24 +73,28 @@ impl LogReader {
                     tracing::debug!(task.id = %source.task_id, %error, "log read again");
                     sleep(RETRY).await;
                 }
-                // The user has already seen this error: its line has the time from which reading
-                // resumes.
+                // Such a driver keeps no log, so no line is missing.
                 Err(ReadError::Engine(EngineError::Refused { message }))
-                    if resumed && message.contains(UNREADABLE) =>
+                    if message.contains(UNREADABLE) =>
                 {
+                    // After a resumption, the user has already seen this line.
+                    if !resumed {
+                        let line = error_line(&source, &message, self.clock.now());
+                        let _left = self.lines.send(line).await;
+                    }
                     return;
                 }
                 // The error line has the time of the last line, so that a later attempt resumes
                 // from there.
                 Err(ReadError::Engine(error)) if error.is_temporary() => {
                     let time = last.unwrap_or(source.created_at);
-                    return self.send_error(&source, &error, time).await;
+                    return self.send_failure(&source, &error, time).await;
                 }
                 Err(ReadError::Engine(error)) => {
-                    return self.send_error(&source, &error, self.clock.now()).await;
+                    return self.send_failure(&source, &error, self.clock.now()).await;
                 }
                 Err(ReadError::Frame(error)) => {
-                    return self.send_error(&source, &error, self.clock.now()).await;
+                    return self.send_failure(&source, &error, self.clock.now()).await;
                 }
             }
         }
@@ -101,7 +105,7 @@ impl LogReader {
         source: &ContainerLog,
         last: &mut Option<Timestamp>,
     ) -> Result<(), ReadError> {
-        let wanted = self.wanted(source, *last);
+        let wanted = self.wanted(*last);
         let format =
             LineFormat { tty: source.tty, timestamps: wanted.timestamps, details: wanted.details };
         let mut decoder = LogDecoder::new(format);
@@ -116,23 +120,20 @@ impl LogReader {
                 *last = Some(if time == Timestamp::UNSET { self.clock.now() } else { time });
             }
         }
-        match decoder.end() {
-            Some(line) => self.send(source, line).await,
-            None => Ok(()),
+        if let Some(line) = decoder.end() {
+            self.send(source, line).await?;
         }
+        if decoder.has_engine_error() { Err(ReadError::Frame(FrameError)) } else { Ok(()) }
     }
 
-    fn wanted(&self, source: &ContainerLog, last: Option<Timestamp>) -> LogOptions {
+    fn wanted(&self, last: Option<Timestamp>) -> LogOptions {
         let options = &self.options;
-        // With the time of every line, reading can resume exactly after an error. Not for a
-        // terminal: its output has no clear lines to put a time before, so only on the user's
-        // request.
-        let timestamps = !source.tty || options.timestamps;
         let after = last.map(|time| time.plus(Duration::from_nanos(1)));
         LogOptions {
             since: after.or(options.since),
             tail: if after.is_some() { None } else { options.tail },
-            timestamps,
+            // With the time of every line, reading can resume after an interruption.
+            timestamps: true,
             ..options.clone()
         }
     }
@@ -144,24 +145,31 @@ impl LogReader {
             time_ns: line.time.0,
             attributes: line.attributes,
             text: line.text,
+            failure: false,
         };
         self.lines.send(line).await.map_err(|_| ReadError::Left)
     }
 
-    /// Sends the error as a line of the task's log, for the user to read.
-    async fn send_error(
+    /// Sends the error as the last line of the task's log, which marks the log as incomplete.
+    async fn send_failure(
         &self,
         source: &ContainerLog,
         error: &(dyn std::error::Error + Sync),
         time: Timestamp,
     ) {
-        let line = DecodedLine {
-            source: LogSource::Stderr,
-            time,
-            attributes: String::new(),
-            text: format!("{error}\n").into_bytes(),
-        };
+        let line = v1::LogLine { failure: true, ..error_line(source, &error.to_string(), time) };
         // A dropped receiver is no failure.
-        let _left = self.send(source, line).await;
+        let _left = self.lines.send(line).await;
+    }
+}
+
+/// Returns an error as a line of the task's log, for the user to read.
+fn error_line(source: &ContainerLog, message: &str, time: Timestamp) -> v1::LogLine {
+    v1::LogLine {
+        task_id: source.task_id.to_string(),
+        stderr: true,
+        time_ns: time.0,
+        text: format!("{message}\n").into_bytes(),
+        ..v1::LogLine::default()
     }
 }

@@ -1,11 +1,14 @@
 //! Routes for the logs of services and tasks.
 
+use bytes::Bytes;
 use futures::StreamExt;
+use futures::stream::{BoxStream, iter, once};
 use http::header::{CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use swarmnet_model::LogSelector;
+use swarmnet_model::{CallError, LogSelector};
+use tokio::sync::oneshot;
 
 use crate::app::Exchange;
 use crate::body::BoxError;
@@ -58,16 +61,50 @@ fn answer(
     form: LogFormat,
     content_type: &'static str,
 ) -> Response<crate::body::Body> {
-    let frames = lines.map(move |lines| {
+    let pieces = lines.flat_map(move |lines| {
         let mut bytes = Vec::new();
         match lines {
             Ok(lines) => lines.iter().for_each(|line| form.line(line, &mut bytes)),
-            Err(error) => form.error(&error, &mut bytes),
+            Err(error) => {
+                form.error(&error, &mut bytes);
+                if !form.is_framed() {
+                    return break_off_after(bytes, error);
+                }
+            }
         }
-        Ok::<_, BoxError>(Frame::data(bytes.into()))
+        iter([Ok(bytes.into())]).boxed()
     });
+    let frames = pieces.map(|piece| piece.map(Frame::data));
     let mut response = Response::new(StreamBody::new(frames).boxed_unsync());
     *response.status_mut() = StatusCode::OK;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
+}
+
+/// Sends the last bytes, and then breaks the answer off. Without frames, a client cannot tell the
+/// text of an error from a log line, and would report success.
+fn break_off_after(
+    bytes: Vec<u8>,
+    error: CallError,
+) -> BoxStream<'static, Result<Bytes, BoxError>> {
+    let (written_tx, written_rx) = oneshot::channel();
+    let last = Bytes::from_owner(LastBytes { bytes, _written: written_tx });
+    let failure = async move {
+        // The HTTP server discards its queue when a body fails.
+        let _dropped = written_rx.await;
+        Err(error.message.into())
+    };
+    iter([Ok(last)]).chain(once(failure)).boxed()
+}
+
+/// Bytes that the HTTP server drops when it has written them to the client.
+struct LastBytes {
+    bytes: Vec<u8>,
+    _written: oneshot::Sender<()>,
+}
+
+impl AsRef<[u8]> for LastBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }

@@ -23,6 +23,10 @@ impl LogFormat {
         Self { framed: !tty, timestamps: options.timestamps, details: options.details }
     }
 
+    pub(crate) fn is_framed(self) -> bool {
+        self.framed
+    }
+
     /// Appends a line: `[time ][details ]text`.
     pub(crate) fn line(self, line: &LogLine, answer: &mut Vec<u8>) {
         let mut text = Vec::with_capacity(line.text.len() + 256);

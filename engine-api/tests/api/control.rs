@@ -9,7 +9,7 @@ use futures::StreamExt;
 use ipnetwork::Ipv4Network;
 use serde_json::Value;
 use swarmnet_engine_api::{
-    ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
+    ByteStream, ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
     RestoreRequest, SwarmEvents,
 };
 use swarmnet_model::cluster::{Cluster, JoinTokens, RootCa};
@@ -255,7 +255,7 @@ impl ControlPlane for FakeControl {
         &self,
         _node: &NodeId,
         _share: RelayShare,
-    ) -> Result<DuplexStream, CallError> {
+    ) -> Result<Box<dyn ByteStream>, CallError> {
         Err(CallError::no_leader())
     }
 

@@ -127,6 +127,24 @@ async fn an_early_end_is_reported_in_the_log_stream() {
 }
 
 #[tokio::test]
+async fn an_error_breaks_the_output_of_a_terminal_off_after_all_its_lines() {
+    let (bed, service, task) = bed().await;
+    bed.control.edit(|tables| {
+        let mut edited = (*tables.services[&service]).clone();
+        edited.spec.task.container.tty = true;
+        tables.services.insert(service.clone(), Arc::new(edited));
+    });
+    let lines = vec![line(&service, &task, LogSource::Stdout, "one\r\n"); 100_000];
+    let error = CallError::api(Code::Unavailable, "gone");
+    *bed.control.lines.lock().unwrap() = vec![Ok(lines), Err(error)];
+    let answer =
+        bed.client.raw(b"GET /services/web/logs?stdout=1 HTTP/1.1\r\nHost: x\r\n\r\n").await;
+    assert_eq!(answer.matches("one\r\n").count(), 100_000);
+    assert!(answer.ends_with("Error grabbing logs: gone\n\r\n"), "the final chunk must be missing");
+    bed.stop().await;
+}
+
+#[tokio::test]
 async fn wrong_requests_for_logs_get_dockers_answers() {
     let (bed, ..) = bed().await;
     for (path, status, text) in [

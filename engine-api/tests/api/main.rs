@@ -7,6 +7,7 @@ mod bad_input;
 mod client;
 mod connections;
 mod control;
+mod cut_streams;
 mod engine;
 mod events;
 mod files;
@@ -46,7 +47,7 @@ struct Bed {
     engine_socket: PathBuf,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Bed {
@@ -63,27 +64,28 @@ impl Bed {
 
     fn without_engine(control: FakeControl) -> Self {
         let dir = TempDir::new().unwrap();
-        let socket = dir.path().join("docker.sock");
-        let engine_socket = dir.path().join("engine.sock");
-        let listener = UnixListener::bind(&socket).unwrap();
-        let control = Arc::new(control);
-        let cancel = CancellationToken::new();
+        let mut bed = Self {
+            control: Arc::new(control),
+            engine: Arc::new(FakeEngine::default()),
+            client: Client::new(dir.path().join("docker.sock")),
+            engine_socket: dir.path().join("engine.sock"),
+            cancel: CancellationToken::new(),
+            tasks: JoinSet::new(),
+            dir,
+        };
+        bed.start_server();
+        bed
+    }
+
+    fn start_server(&mut self) {
+        let listener = UnixListener::bind(self.client.socket()).unwrap();
         let config = EngineConfig {
-            socket: engine_socket.clone(),
+            socket: self.engine_socket.clone(),
             swarmnet_version: "0.1.0".to_owned(),
             remote_containers: true,
+            exec_records: self.dir.path().join("execs"),
         };
-        let mut tasks = JoinSet::new();
-        tasks.spawn(serve(listener, control.clone(), config, cancel.clone()));
-        Self {
-            control,
-            engine: Arc::new(FakeEngine::default()),
-            client: Client::new(socket),
-            engine_socket,
-            cancel,
-            tasks,
-            _dir: dir,
-        }
+        self.tasks.spawn(serve(listener, self.control.clone(), config, self.cancel.clone()));
     }
 
     fn start_engine(&mut self) {
@@ -91,8 +93,21 @@ impl Bed {
         self.tasks.spawn(self.engine.clone().serve(listener, self.cancel.clone()));
     }
 
+    async fn restart(&mut self) {
+        self.end_tasks().await;
+        std::fs::remove_file(self.client.socket()).unwrap();
+        std::fs::remove_file(&self.engine_socket).unwrap();
+        self.cancel = CancellationToken::new();
+        self.start_server();
+        self.start_engine();
+    }
+
     /// Ends the server and waits for it.
     async fn stop(mut self) {
+        self.end_tasks().await;
+    }
+
+    async fn end_tasks(&mut self) {
         self.cancel.cancel();
         let ended = async { while self.tasks.join_next().await.is_some() {} };
         tokio::time::timeout(DEADLINE, ended).await.expect("the server ends when cancelled");

@@ -7,6 +7,7 @@
 pub(crate) mod commands;
 mod join_raft;
 pub(crate) mod relay;
+pub mod relay_pipe;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,8 @@
 //!                                   └─────────────── Carry ◄─────────────┘
 //! ```
 //!
-//! Invariant: only the node that got the command can open the connection, and only once.
+//! Invariants: only the node that got the command can open the connection, and only once; the user
+//! sees a normal end only if the node has sent one.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -20,13 +21,13 @@ use swarmnet_proto::transport::TlsContext;
 use swarmnet_proto::v1::relay_server::Relay;
 use swarmnet_proto::v1::{NodeCommand, RelayPiece};
 use swarmnet_proto::{document, relay};
-use tokio::io::{DuplexStream, duplex};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::forward::commands::NodeCommands;
+use crate::forward::relay_pipe::RelayPipe;
 use crate::ids::OsIds;
 
 /// Longest wait for the connection after the command, and for its first message.
@@ -43,7 +44,7 @@ pub(crate) struct Relays(Arc<Mutex<BTreeMap<String, AwaitedConnection>>>);
 
 struct AwaitedConnection {
     node: NodeId,
-    user: oneshot::Sender<DuplexStream>,
+    user: oneshot::Sender<RelayPipe>,
 }
 
 /// Removes the command when dropped: the user has the connection, or has given up.
@@ -65,7 +66,7 @@ impl Relays {
         node: &NodeId,
         share: RelayShare,
         commands: &NodeCommands,
-    ) -> Result<DuplexStream, Status> {
+    ) -> Result<RelayPipe, Status> {
         let id = base36(OsIds.bits());
         let (user_tx, user_rx) = oneshot::channel();
         self.lock().insert(id.clone(), AwaitedConnection { node: node.clone(), user: user_tx });
@@ -91,7 +92,7 @@ impl Relays {
     }
 
     /// Returns the sender that waits for this connection, if the command went to `node`.
-    fn take(&self, id: &str, node: &NodeId) -> Option<oneshot::Sender<DuplexStream>> {
+    fn take(&self, id: &str, node: &NodeId) -> Option<oneshot::Sender<RelayPipe>> {
         let mut awaited = self.lock();
         let is_asked = awaited.get(id).is_some_and(|awaited| awaited.node == *node);
         if is_asked { awaited.remove(id).map(|awaited| awaited.user) } else { None }
@@ -125,7 +126,7 @@ impl Relay for RelayService {
         let user = self.relays.take(&id, &peer.node_id);
         let user =
             user.ok_or_else(|| Status::not_found("no request is waiting for this connection"))?;
-        let (own, theirs) = duplex(BUFFER_BYTES);
+        let (own, theirs) = RelayPipe::pair(BUFFER_BYTES);
         user.send(theirs).map_err(|_| Status::cancelled("the client has disconnected"))?;
         let (outgoing_tx, outgoing_rx) = mpsc::channel(PIECES_QUEUED_MAX);
         // Ends when either side closes.

@@ -21,6 +21,8 @@ pub struct Broker(Arc<Mutex<BTreeMap<String, Arc<LogReader>>>>);
 pub struct LineBatch {
     pub node: NodeId,
     pub lines: Vec<LogLine>,
+    /// True for the first batch of a transfer, which may repeat lines of the previous transfer.
+    pub is_first: bool,
     _turn: oneshot::Sender<()>,
 }
 
@@ -33,6 +35,8 @@ pub struct LogReader {
     noticed: Notify,
     /// Nodes that are sending.
     sending: Mutex<BTreeSet<NodeId>>,
+    /// Nodes that could not read one of their logs to its end.
+    failed: Mutex<BTreeSet<NodeId>>,
     /// Cancelled when the reader leaves.
     left: CancellationToken,
 }
@@ -49,6 +53,7 @@ pub struct LogReceiver {
 pub struct LogSender {
     node: NodeId,
     reader: Arc<LogReader>,
+    has_sent: bool,
     complete: bool,
 }
 
@@ -66,6 +71,7 @@ impl Broker {
             events: Mutex::default(),
             noticed: Notify::new(),
             sending: Mutex::default(),
+            failed: Mutex::default(),
             left: CancellationToken::new(),
         });
         readers.insert(id.clone(), Arc::clone(&reader));
@@ -80,7 +86,7 @@ impl Broker {
             return None;
         }
         reader.notice(node, NodeEvent::Began);
-        Some(LogSender { node: node.clone(), reader, complete: false })
+        Some(LogSender { node: node.clone(), reader, has_sent: false, complete: false })
     }
 
     fn readers(&self) -> MutexGuard<'_, BTreeMap<String, Arc<LogReader>>> {
@@ -104,6 +110,11 @@ impl LogReceiver {
     /// Returns the node events since the last call.
     pub(super) fn events(&self) -> BTreeMap<NodeId, NodeEvent> {
         std::mem::take(&mut *locked(&self.reader.events))
+    }
+
+    /// Returns the nodes that could not read one of their logs to its end.
+    pub(super) fn failed(&self) -> BTreeSet<NodeId> {
+        locked(&self.reader.failed).clone()
     }
 
     /// Returns a batch that has already arrived.
@@ -138,9 +149,10 @@ impl LogSender {
 
     /// Sends lines; returns true after the reader has taken all lines, false if the reader has
     /// left.
-    pub async fn send(&self, lines: Vec<LogLine>) -> bool {
+    pub async fn send(&mut self, lines: Vec<LogLine>) -> bool {
         let (turn, taken) = oneshot::channel();
-        let batch = LineBatch { node: self.node.clone(), lines, _turn: turn };
+        let is_first = !std::mem::replace(&mut self.has_sent, true);
+        let batch = LineBatch { node: self.node.clone(), lines, is_first, _turn: turn };
         let handed_over = async {
             let sent = self.reader.batches.send(batch).await.is_ok();
             // The channel carries no message: the far end is dropped with the batch.
@@ -156,6 +168,11 @@ impl LogSender {
     /// Returns when the reader has left.
     pub async fn left(&self) {
         self.reader.left.cancelled().await;
+    }
+
+    /// Notes that the node could not read one of its logs to its end.
+    pub fn note_failure(&self) {
+        locked(&self.reader.failed).insert(self.node.clone());
     }
 
     /// Notes that the node has sent all lines.

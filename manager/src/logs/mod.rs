@@ -13,13 +13,15 @@
 //!
 //! Stays true: a node sends no more than its credit, and gets new credit when the reader has taken
 //! the lines, so a slow reader stops the engines' logs and fills no memory; a node can send only
-//! lines of its own tasks; for an absent node the reader gets one line of warning. The leader
-//! matters only while nodes are being asked.
+//! lines of its own tasks; a node that is asked again continues where it broke off ([`resume`]); a
+//! log with missing lines ends with an error, and a reader that follows gets a warning instead. The
+//! leader matters only while nodes are being asked.
 
 pub mod broker;
 pub mod commands;
 mod merge;
 mod plan;
+mod resume;
 pub mod service;
 pub mod subscription;
 

@@ -113,6 +113,12 @@ impl NodeProgress {
         plan
     }
 
+    /// Returns the nodes that count as away.
+    pub(super) fn away(&self) -> impl Iterator<Item = &NodeId> {
+        let away = self.nodes.iter().filter(|(_, log)| matches!(log, NodeLog::Away { .. }));
+        away.map(|(node, _)| node)
+    }
+
     /// Restarts every node, and returns the nodes that had not sent all lines. The list of reported
     /// nodes stays.
     pub(super) fn begin_again(&mut self) -> BTreeSet<NodeId> {

@@ -58,8 +58,14 @@ impl Logs for LogsService {
             .join(&first.subscription, &peer.node_id)
             .ok_or_else(|| Status::not_found("no client is waiting for these lines"))?;
         let (store, node) = (self.store.clone(), peer.node_id);
-        let incoming =
-            PublishedLines { sending: Some(sending), batches, store, node, granted: false };
+        let incoming = PublishedLines {
+            sending: Some(sending),
+            batches,
+            store,
+            node,
+            granted: false,
+            announces_end: first.announces_end,
+        };
         Ok(Response::new(Box::pin(unfold(incoming, |mut incoming| async move {
             let credit = incoming.next().await?;
             Some((credit, incoming))
@@ -76,13 +82,15 @@ struct PublishedLines {
     node: NodeId,
     /// True after the node has received the first credit.
     granted: bool,
+    /// True if the node marks its last message, so that any other end is an interruption.
+    announces_end: bool,
 }
 
 impl PublishedLines {
     /// Passes the next batch to the reader; returns new credit once the reader has taken the batch.
     /// HTTP/2's own window holds back a node that exceeds its credit.
     async fn next(&mut self) -> Option<Result<v1::LogCredit, Status>> {
-        let sending = self.sending.take()?;
+        let mut sending = self.sending.take()?;
         if !self.granted {
             self.granted = true;
             self.sending = Some(sending);
@@ -93,8 +101,9 @@ impl PublishedLines {
             () = sending.left() => return None,
         };
         let batch = match message {
-            Ok(Some(batch)) => batch,
-            Ok(None) => {
+            Ok(Some(batch)) if !batch.end => batch,
+            Ok(None) if self.announces_end => return None,
+            Ok(Some(_) | None) => {
                 sending.complete();
                 return None;
             }
@@ -129,6 +138,9 @@ impl PublishedLines {
                 || line.attributes.len() > LOG_ATTRIBUTES_BYTES_MAX
             {
                 return Err(Status::invalid_argument("text: line too long"));
+            }
+            if line.failure {
+                sending.note_failure();
             }
             kept.push(LogLine {
                 node_id: self.node.clone(),

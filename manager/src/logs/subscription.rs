@@ -1,20 +1,20 @@
 //! Stream of a log reader: asks the nodes, merges the lines of all nodes, and reports absent nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream, StreamExt, unfold};
-use swarmnet_model::{
-    CallError, Code, LogCommand, LogLine, LogSource, NodeId, Tables, TaskId, Timestamp,
-};
+use swarmnet_model::name::short_list;
+use swarmnet_model::{CallError, Code, LogCommand, LogLine, LogSource, NodeId, Tables, TaskId};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::broker::{LineBatch, LogReceiver};
 use super::merge::{LineMerge, NewestLines};
 use super::plan::{LogPlan, NodeProgress};
+use super::resume::LogPositions;
 use crate::store::Store;
 
 /// Interval at which a following reader looks for new tasks and nodes.
@@ -49,8 +49,9 @@ pub struct Subscription {
     batches: Vec<LineBatch>,
     /// Set if the reader wants only the newest lines.
     newest: Option<NewestLines>,
-    /// Time of each task's last line.
-    resume: BTreeMap<TaskId, Timestamp>,
+    positions: LogPositions,
+    /// Nodes that broke off and cannot continue at the same line.
+    interrupted: BTreeSet<NodeId>,
     due: Instant,
     finished: bool,
     /// Cancelled when this manager stops.
@@ -67,7 +68,7 @@ impl Subscription {
     ) -> Self {
         let tables = store.snapshot();
         let tasks = || command.selector.tasks(&tables);
-        // Terminal output has no timestamps, so the nodes could not resume after a given line.
+        // Nodes of 0.4 send terminal output without times, so they could not resume after a line.
         let commanded = command.options.tail != Some(0) && !tasks().any(|t| t.spec.container.tty);
         // The node of a single task selects the newest lines itself.
         let several = tasks().nth(1).is_some();
@@ -90,7 +91,8 @@ impl Subscription {
             progress: NodeProgress::default(),
             command,
             last_tables: None,
-            resume: BTreeMap::new(),
+            positions: LogPositions::default(),
+            interrupted: BTreeSet::new(),
             due: Instant::now(),
             finished: false,
             stop,
@@ -100,9 +102,11 @@ impl Subscription {
     /// Returns the lines. The nodes are asked when the stream is first polled; dropping the stream
     /// stops all nodes at once.
     pub fn stream(self) -> LogStream {
-        Box::pin(unfold(self, |mut subscription| async move {
+        Box::pin(unfold(Some(self), |subscription| async move {
+            let mut subscription = subscription?;
             let item = subscription.next().await?;
-            Some((item, subscription))
+            let rest = item.is_ok().then_some(subscription);
+            Some((item, rest))
         }))
     }
 
@@ -114,8 +118,11 @@ impl Subscription {
             if self.finished {
                 let newest = self.newest.take().map(NewestLines::take).unwrap_or_default();
                 let goes_on = self.follow();
-                if !newest.is_empty() || !goes_on {
-                    return (!newest.is_empty()).then_some(Ok(newest));
+                if !newest.is_empty() {
+                    return Some(Ok(newest));
+                }
+                if !goes_on {
+                    return self.incomplete().map(Err);
                 }
             }
             let reader = self.reading.noticed();
@@ -125,12 +132,29 @@ impl Subscription {
                 Some(()) = self.asking.next() => {}
                 () = sleep_until(self.due) => {}
                 () = self.stop.cancelled() => {
-                    (self.finished, self.newest, self.then_follow) = (true, None, false);
                     let text = "the manager on this node is stopping";
                     return Some(Err(CallError::api(Code::Unavailable, text)));
                 }
             }
         }
+    }
+
+    /// Returns the error that ends a log with missing lines. A reader that follows has got warnings.
+    fn incomplete(&self) -> Option<CallError> {
+        if self.command.options.follow {
+            return None;
+        }
+        let away = self.progress.away().map(|node| format!("node {node} is not available"));
+        let failed = self.reading.failed();
+        let failed = failed.iter().map(|node| format!("node {node} cannot read a task's log"));
+        let interrupted =
+            self.interrupted.iter().map(|node| format!("node {node} was interrupted"));
+        let reasons: Vec<String> = away.chain(failed).chain(interrupted).collect();
+        if reasons.is_empty() {
+            return None;
+        }
+        let text = format!("incomplete log stream: {}", short_list(reasons));
+        Some(CallError::api(Code::Unavailable, text))
     }
 
     /// Starts following after all existing lines, if the reader wants to; returns false otherwise.
@@ -167,8 +191,10 @@ impl Subscription {
         self.last_tables = Some(Arc::clone(&tables));
         self.due = self.next_poll(&plan, now);
         self.ask(&plan);
-        self.resume.retain(|task, _| tables.tasks.contains_key(task));
-        let missing = plan.missing.iter();
+        if follow {
+            self.positions.retain(&tables);
+        }
+        let missing = plan.missing.iter().filter(|_| follow || self.then_follow);
         let lines: Vec<_> =
             missing.filter_map(|(node, task)| self.warning(&tables, node, task)).collect();
         self.finished = plan.finished;
@@ -198,13 +224,10 @@ impl Subscription {
         if plan.ask.is_empty() {
             return;
         }
+        let inexact = plan.ask.iter().filter(|node| !self.positions.is_exact(node));
+        self.interrupted.extend(inexact.cloned());
         let command = |node: &NodeId| {
-            let own = |task: &TaskId| {
-                let known = self.last_tables.as_ref().and_then(|tables| tables.tasks.get(task));
-                known.is_some_and(|task| task.node_id.as_ref() == Some(node))
-            };
-            let resume = self.resume.iter().filter(|(task, _)| own(task));
-            let resume = resume.map(|(task, time)| (task.clone(), *time)).collect();
+            let resume = self.positions.resume_times(node);
             let mut command = LogCommand { resume, ..self.command.clone() };
             if self.late.as_ref().is_some_and(|late| !late.contains(node)) {
                 command.options.tail = None;
@@ -217,11 +240,12 @@ impl Subscription {
 
     fn put(&mut self, mut batch: LineBatch) {
         let now = self.store.now();
-        for line in &batch.lines {
-            let time = if line.time == Timestamp::UNSET { now } else { line.time };
-            self.resume.insert(line.task_id.clone(), time);
+        if batch.is_first {
+            self.positions.rewind(&batch.node);
         }
-        self.merge.put(&batch.node, std::mem::take(&mut batch.lines));
+        let lines = std::mem::take(&mut batch.lines).into_iter();
+        let new_lines = lines.filter_map(|line| self.positions.advance(line, now)).collect();
+        self.merge.put(&batch.node, new_lines);
         self.batches.push(batch);
     }
 
@@ -242,6 +266,8 @@ impl Subscription {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use swarmnet_model::{LogOptions, LogSelector, ServiceId};
 
     use super::*;
@@ -257,7 +283,7 @@ mod tests {
     ";
 
     #[tokio::test]
-    async fn a_node_that_is_away_is_named_also_while_the_last_lines_of_another_wait() {
+    async fn a_node_that_is_away_fails_the_log_after_the_lines_of_the_others() {
         let world = World::given(WEB);
         let line = LogLine {
             node_id: NodeId::from_text("n1"),
@@ -271,7 +297,7 @@ mod tests {
         let selector = LogSelector::Service(line.service_id.clone());
         let broker = Broker::default();
         let reading = broker.open("s".to_owned(), selector.clone()).unwrap();
-        let sending = broker.join("s", &line.node_id).unwrap();
+        let mut sending = broker.join("s", &line.node_id).unwrap();
         let node = async {
             assert!(sending.send(vec![line.clone()]).await);
             sending.complete();
@@ -287,10 +313,9 @@ mod tests {
         let store = Store::in_memory(world.tables, Arc::new(StillClock));
         let reader = Subscription::new(reading, store, ask, command, CancellationToken::new());
         let (batches, ()) = tokio::join!(reader.stream().collect::<Vec<_>>(), node);
-        let lines = batches.into_iter().flat_map(Result::unwrap);
-        let texts: Vec<_> = lines.map(|line| String::from_utf8(line.text).unwrap()).collect();
-        assert_eq!(texts.len(), 2, "{texts:?}");
-        assert!(texts.iter().any(|text| text.contains("node n2 is not available")), "{texts:?}");
-        assert!(texts.contains(&"last\n".to_owned()), "{texts:?}");
+        let batches: Vec<_> =
+            batches.into_iter().map(|batch| batch.map_err(|error| error.message)).collect();
+        let error = "incomplete log stream: node n2 is not available".to_owned();
+        assert_eq!(batches, [Ok(vec![line]), Err(error)]);
     }
 }

@@ -47,7 +47,7 @@ async fn publish(
 ) -> Result<(mpsc::Sender<v1::LogBatch>, Streaming<v1::LogCredit>), GrpcCode> {
     let (sender, batches) = mpsc::channel(4);
     let subscription = subscription.to_owned();
-    sender.send(v1::LogBatch { subscription, lines: Vec::new() }).await.unwrap();
+    sender.send(v1::LogBatch { subscription, ..v1::LogBatch::default() }).await.unwrap();
     let mut client = LogsClient::new(tls.channel(&manager.addr));
     let call = timeout(TIMEOUT, client.publish(ReceiverStream::new(batches))).await.unwrap();
     call.map(|answer| (sender, answer.into_inner())).map_err(|status| status.code())
@@ -150,6 +150,43 @@ async fn a_reader_on_a_follower_gets_the_lines_of_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_is_not_followed_is_complete_or_fails() {
+    let mut scene = Scene::new().await;
+    let task = scene.task().unwrap();
+    let mut subscriptions = std::collections::BTreeSet::new();
+    for (time_ns, failure, expected_error) in [
+        (5, false, None),
+        (5, true, Some("incomplete log stream: node w1 cannot read a task's log")),
+        // A terminal's line from a node of 0.4.
+        (0, false, Some("incomplete log stream: node w1 was interrupted")),
+    ] {
+        let mut stream = scene.read(false);
+        // Commands for the previous reader may still arrive.
+        let mut command = scene.asked(&mut stream).await;
+        while !subscriptions.insert(command.subscription.clone()) {
+            command = scene.asked(&mut stream).await;
+        }
+        let mut batch = line(&task, "one\n");
+        batch.lines[0].time_ns = time_ns;
+        batch.lines[0].failure = failure;
+        let subscription = command.subscription;
+        let first = v1::LogBatch { subscription, announces_end: true, ..v1::LogBatch::default() };
+        let mut client = LogsClient::new(scene.workers[0].channel(&scene.hosts[1].addr));
+        // The call ends without an error, but before the announced end.
+        let messages = futures::stream::iter([first.clone(), batch]);
+        let mut credit = client.publish(messages).await.unwrap().into_inner();
+        assert_eq!(next(&mut stream).await.as_deref(), Some("one\n"));
+        while scene.asked(&mut stream).await.resume.is_empty() {}
+        while credit.message().await.unwrap().is_some() {}
+        let end = v1::LogBatch { end: true, ..v1::LogBatch::default() };
+        let _credit = client.publish(futures::stream::iter([first, end])).await.unwrap();
+        let last = timeout(TIMEOUT, stream.next()).await.unwrap();
+        assert_eq!(last.map(|item| item.unwrap_err().message).as_deref(), expected_error);
+    }
+    scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_believed_about_its_own_tasks_only() {
     let mut scene = Scene::new().await;
     let task = scene.task().unwrap();
@@ -189,7 +226,7 @@ async fn a_node_goes_on_where_it_broke_off_and_stops_when_the_reader_leaves() {
     while again.resume.is_empty() {
         again = scene.asked(&mut stream).await;
     }
-    assert_eq!(again.resume, [(task, Timestamp(5))].into());
+    assert_eq!(again.resume, [(task, Timestamp(4))].into());
     let (_sender, mut credit) =
         publish(&scene.workers[0], &scene.hosts[1], &again.subscription).await.unwrap();
     credit.message().await.unwrap();

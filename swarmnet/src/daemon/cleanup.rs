@@ -4,13 +4,15 @@
 //! call removes them. The state directory stays: `swarm leave` empties the directory, removing it
 //! is up to the user.
 
+use std::{fs, io};
+
 use anyhow::{Context, bail};
 use swarmnet_agent::dns;
 use swarmnet_model::NodeId;
 
 use crate::config::Config;
 use crate::daemon::agents::{remove_from_engine, remove_task_files};
-use crate::daemon::start_plane;
+use crate::daemon::{exec_records, start_plane};
 use crate::docker_socket::DockerSocket;
 use crate::node::IdentityFiles;
 use crate::sockets::take_over_plugin;
@@ -32,6 +34,12 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     let released = docker_socket.remove();
     for socket in [&config.socket, &config.plugin_socket] {
         crate::files::remove(socket)?;
+    }
+    let records = exec_records(&config);
+    if let Err(error) = fs::remove_dir_all(&records)
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        bail!("{} cannot be removed: {error}", records.display());
     }
     removed.context("the data plane could not be removed entirely")?;
     files?;

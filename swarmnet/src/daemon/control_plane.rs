@@ -13,7 +13,7 @@ use swarmnet_agent::health::full_disk;
 use swarmnet_agent::task::preflight;
 use swarmnet_docker_client::Api;
 use swarmnet_engine_api::{
-    ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
+    ByteStream, ControlPlane, InitRequest, JoinRequest, LocalNode, LocalState, LogStream, RaftView,
     RestoreRequest, SwarmEvents,
 };
 use swarmnet_manager::Manager;
@@ -244,8 +244,8 @@ impl ControlPlane for NodeControl {
         &self,
         node: &NodeId,
         share: RelayShare,
-    ) -> Result<DuplexStream, CallError> {
-        self.manager()?.connect_to(node, share).await
+    ) -> Result<Box<dyn ByteStream>, CallError> {
+        Ok(Box::new(self.manager()?.connect_to(node, share).await?))
     }
 
     async fn task_stream(&self, command: StreamCommand) -> Result<DuplexStream, CallError> {

@@ -114,6 +114,7 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
         socket: config.engine.clone(),
         swarmnet_version: VERSION.to_owned(),
         remote_containers: config.remote_containers,
+        exec_records: exec_records(&config),
     };
     tasks.spawn(serve(api, control, engine, stop.clone()));
     notify(NotifyState::Ready);
@@ -128,6 +129,13 @@ pub(crate) async fn run(config: Config) -> anyhow::Result<()> {
     }
     plane.shutdown().await;
     Ok(())
+}
+
+/// Returns the directory for the API's records of execs, which is beside the socket.
+fn exec_records(config: &Config) -> PathBuf {
+    let mut path = config.socket.clone().into_os_string();
+    path.push(".execs");
+    path.into()
 }
 
 async fn until(stop: CancellationToken, work: impl Future<Output = ()>) {

@@ -1,5 +1,8 @@
 //! Serves the Docker API by TCP with mutual TLS, for `DOCKER_HOST=tcp://…`. Each verified client is
 //! connected to the daemon's own socket.
+//!
+//! Until a connection has ended in both directions, closing it resets it, even if the daemon is
+//! killed. Otherwise a client would take a cut of the output that waits here for the normal end.
 
 use std::io;
 use std::net::SocketAddr;
@@ -74,14 +77,14 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, api_socket: Arc<Pa
         let (slot, acceptor) = (handshakes.enter(client.ip()), acceptor.clone());
         let (verified, api_socket) = (Arc::clone(&verified), Arc::clone(&api_socket));
         let serving = async move {
+            let socket = SockRef::from(&stream).try_clone()?;
             let stream = slot.lost.run_until_cancelled(handshake(&acceptor, stream)).await;
             let mut stream = stream.context("too many handshakes")??;
             drop(slot);
             let _permit = verified.try_acquire().context("too many connections")?;
-            anyhow::Ok(
-                copy_bidirectional(&mut stream, &mut UnixStream::connect(api_socket).await?)
-                    .await?,
-            )
+            socket.set_linger(Some(Duration::ZERO))?;
+            copy_bidirectional(&mut stream, &mut UnixStream::connect(api_socket).await?).await?;
+            anyhow::Ok(socket.set_linger(None)?)
         };
         open.spawn(async move {
             if let Err(error) = serving.await {

@@ -5,8 +5,8 @@ use swarmnet_tests::harness::engine::Engine::V28;
 use crate::runner::case::Body::{Destructive, OwnLab, Shared};
 use crate::runner::case::{Case, full, gate, on_request};
 use crate::{
-    attach, compose, docker_socket, elsewhere, engine, engine_contract, jobs, specs, standby,
-    statements, versions,
+    attach, compose, cut_streams, docker_socket, elsewhere, engine, engine_contract, jobs, specs,
+    standby, statements, versions,
 };
 
 #[rustfmt::skip]
@@ -21,6 +21,8 @@ pub(super) const CASES: &[Case] = &[
     full("versions_a_prune_spares_named_volumes", Shared(versions::a_prune_spares_named_volumes)).matrix(),
     gate("versions_newer_wishes_reach_the_engine", Shared(versions::newer_wishes_reach_the_engine)).matrix(),
     full("containers_of_other_nodes_are_at_hand", Shared(elsewhere::containers_are_at_hand)).matrix(),
+    full("cut_streams_are_complete_or_fail", Destructive(cut_streams::are_complete_or_fail)),
+    gate("cut_streams_are_not_confused_with_early_ends", Shared(cut_streams::are_not_confused_with_early_ends)).matrix(),
     full("exec_logs_and_build_pass_through", Shared(engine::exec_logs_and_build_pass_through)).matrix(),
     full("containers_stop_without_the_daemon_but_do_not_start", Shared(standby::containers_can_be_stopped_but_not_started)).matrix().timed(),
     full("an_engine_that_stops_loses_its_tasks_until_it_is_back", Shared(engine::one_that_stops_loses_its_tasks_until_it_is_back)).matrix(),
