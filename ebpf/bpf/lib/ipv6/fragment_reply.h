@@ -66,15 +66,16 @@ static __noinline int complete_checksum(struct __sk_buff *skb, struct held *copy
 static __noinline int put_piece(struct __sk_buff *skb, const struct held *copy, __u64 bytes, int is_second)
 {
 	const __u8 *payload = copy->frame + PAYLOAD_AT;
+	__u64 last = bytes - 1; /* the verifier of Linux 6.1 learns no lower bound from a test for 0 */
 	struct iphdr ip;
 
-	if (!is_within(&bytes, 1, FIRST_PIECE))
+	if (!is_within(&last, 0, FIRST_PIECE - 1))
 		return DROP_MALFORMED;
 	__builtin_memcpy(&ip, copy->frame + L3, sizeof(ip));
 	if (is_second) {
-		ip.frag_off = bpf_htons(bpf_ntohs(ip.frag_off) + FIRST_PIECE / 8);
-		if (!is_within(&bytes, 1, PAYLOAD_MAX - FIRST_PIECE))
+		if (!is_within(&last, 0, PAYLOAD_MAX - FIRST_PIECE - 1))
 			return DROP_MALFORMED;
+		ip.frag_off = bpf_htons(bpf_ntohs(ip.frag_off) + FIRST_PIECE / 8);
 		payload += FIRST_PIECE;
 	} else {
 		ip.frag_off |= bpf_htons(IP_MF);
@@ -84,7 +85,7 @@ static __noinline int put_piece(struct __sk_buff *skb, const struct held *copy, 
 	ip.check = ~sum_of(&ip, sizeof(ip));
 	if (bpf_skb_change_tail(skb, PAYLOAD_AT + bytes, 0) ||
 	    bpf_skb_store_bytes(skb, L3, &ip, sizeof(ip), BPF_F_RECOMPUTE_CSUM) ||
-	    bpf_skb_store_bytes(skb, PAYLOAD_AT, payload, bytes, BPF_F_RECOMPUTE_CSUM))
+	    bpf_skb_store_bytes(skb, PAYLOAD_AT, payload, last + 1, BPF_F_RECOMPUTE_CSUM))
 		return DROP_HELPER_FAILED;
 	return 0;
 }
