@@ -353,6 +353,7 @@ mod tests {
                 volumes: NodeVolumes {
                     local: {},
                     empty: {},
+                    empty_after_stop: {},
                     shared: {},
                 },
                 devices: {},

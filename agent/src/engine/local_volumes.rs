@@ -11,6 +11,9 @@ use swarmnet_model::NodeVolumes;
 use swarmnet_model::limits::{NAME_ENTRY_BYTES, NAME_LIST_BYTES_MAX};
 use swarmnet_model::rules::local_volumes::{MORE_VOLUMES, is_anonymous};
 
+/// Room that the other lists leave in a description. Tasks wait for the empty volumes that do not fit.
+const EMPTY_AFTER_STOP_BYTES_MAX: usize = NAME_LIST_BYTES_MAX / 4;
+
 /// Beginnings of the types of file systems that several hosts mount at once.
 const SHARED_FILE_SYSTEMS: [&str; 15] = [
     "nfs",
@@ -84,14 +87,29 @@ fn read(folder: &Path, mount_points: &BTreeMap<PathBuf, bool>) -> io::Result<Nod
         let is_shared = is_mounted || has_options(&entry.path()) || data.is_symlink();
         if is_shared { &mut shared } else { &mut local }.insert(name);
     }
-    let is_empty = |name: &&String| {
-        std::fs::read_dir(folder.join(name).join("_data"))
-            .is_ok_and(|mut files| files.next().is_none())
-    };
     let local = bounded(local);
-    let empty =
-        bounded_by(local.iter().filter(is_empty).cloned().collect(), NAME_LIST_BYTES_MAX / 2);
-    Ok(NodeVolumes { local, empty, shared: bounded_by(shared, NAME_LIST_BYTES_MAX) })
+    let empty = local.iter().filter(|name| is_empty(folder, name)).cloned().collect();
+    let empty = bounded_by(empty, NAME_LIST_BYTES_MAX / 2);
+    let shared = bounded_by(shared, NAME_LIST_BYTES_MAX);
+    Ok(NodeVolumes { local, empty, shared, ..NodeVolumes::default() })
+}
+
+/// Returns those of the volumes that are empty now.
+pub(crate) async fn empty_among(
+    data_folder: &str,
+    mut names: BTreeSet<String>,
+) -> BTreeSet<String> {
+    let folder = Path::new(data_folder).join("volumes");
+    let found = tokio::task::spawn_blocking(move || {
+        names.retain(|name| is_empty(&folder, name));
+        bounded_by(names, EMPTY_AFTER_STOP_BYTES_MAX)
+    });
+    found.await.unwrap_or_default()
+}
+
+/// False also if the volume cannot be read.
+fn is_empty(folder: &Path, name: &str) -> bool {
+    std::fs::read_dir(folder.join(name).join("_data")).is_ok_and(|mut files| files.next().is_none())
 }
 
 /// Content of a volume's `opts.json`.
@@ -160,7 +178,8 @@ mod tests {
         }
         std::os::unix::fs::symlink("/mnt/gluster", folder.join("linked/_data")).unwrap();
         let mounts = format!("a {0}/nfs/_data nfs4 rw\nb {0}/disk/_data ext4 rw", folder.display());
-        let NodeVolumes { local, empty, shared } = read(folder, &mount_points(&mounts)).unwrap();
+        let NodeVolumes { local, empty, shared, .. } =
+            read(folder, &mount_points(&mounts)).unwrap();
         assert_eq!(
             format!("{local:?} {empty:?} {shared:?}"),
             r#"{"disk", "empty"} {"empty"} {"linked", "nfs"}"#

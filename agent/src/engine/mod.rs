@@ -22,7 +22,7 @@ pub mod image;
 pub mod image_store;
 pub mod interface;
 mod legacy_plugins;
-mod local_volumes;
+pub(crate) mod local_volumes;
 mod mounts;
 mod pull;
 mod response;

@@ -13,6 +13,7 @@
 //! withdraws a backend.
 
 pub mod assignment;
+mod empty_volumes;
 pub mod error;
 pub(crate) mod leave;
 mod parts;
@@ -20,6 +21,7 @@ mod reader;
 mod source;
 pub mod stored;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -243,12 +245,15 @@ impl Sessions {
         };
         let applied = self.parts.wiring.applied();
         let described = self.description.clone();
+        let empty = watch::Sender::default();
+        let views = self.parts.views.subscribe();
         let Err(error) = tokio::select! {
+            ended = empty_volumes::follow(facts.clone(), views, &link.reporter, &empty) => ended,
             ended = reader.read(stream) => ended,
             ended = link.probe(commands_rx, &self.parts.checkup) => ended,
             ended = link.beat(period, source) => ended,
             ended = link.report(generations, applied) => ended,
-            ended = link.describe(facts, node_facts, described) => ended,
+            ended = link.describe(facts, node_facts, empty.subscribe(), described) => ended,
         };
         error
     }
@@ -389,13 +394,15 @@ impl SessionCalls {
         &self,
         mut facts: watch::Receiver<Option<EngineFacts>>,
         mut node_facts: NodeFactChannels,
+        mut empty_volumes: watch::Receiver<BTreeSet<String>>,
         mut described: NodeDescription,
     ) -> Result<std::convert::Infallible, SessionError> {
         let mut client = self.client.clone();
         loop {
             let own = node_facts.read();
-            let present =
+            let mut present =
                 describe(&self.daemon, facts.borrow_and_update().as_ref(), own, &described);
+            present.volumes.empty_after_stop.clone_from(&empty_volumes.borrow_and_update());
             if present != described {
                 let request = v1::DescribeRequest {
                     session_id: self.session_id.clone(),
@@ -411,6 +418,7 @@ impl SessionCalls {
                     Ok(())
                 }
                 changed = facts.changed() => changed,
+                changed = empty_volumes.changed() => changed,
                 changed = node_facts.routes.changed() => changed,
                 changed = node_facts.certificate.changed() => changed,
                 changed = node_facts.encryption.changed() => changed,

@@ -50,7 +50,7 @@ pub(super) fn create(
         // Empty: the write itself fills in the newest revisions.
         revisions: FileRevisions::default(),
     };
-    let consent = volume_consent::of_constraints(tables, &service);
+    let consent = volume_consent::of_spec(tables, &service);
     let mut decision = CallDecision::created(Change::CreateService(Box::new(service)), id);
     decision.changes.extend(consent);
     Ok(decision)
@@ -100,7 +100,7 @@ pub(super) fn update(
     service.registry.current = credentials;
     let is_forced = spec.task.force_update > present.spec.task.force_update;
     renew_job(&mut service, &present.spec, is_forced, now);
-    let consent = volume_consent::of_constraints(tables, &service);
+    let consent = volume_consent::of_spec(tables, &service);
     let mut decision = write(service);
     decision.changes.extend(consent);
     Ok(decision)

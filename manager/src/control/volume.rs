@@ -7,6 +7,7 @@ use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::limits::{VOLUME_MOVES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser, unfinished_writers};
+use swarmnet_model::rules::volume_prune::{Decision, keep_given_up_copies};
 use swarmnet_model::rules::volume_warnings::constraint_removal;
 use swarmnet_model::{
     Availability, CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState,
@@ -47,6 +48,8 @@ pub(super) fn decide(
             if records.move_of(volume).is_some_and(|lock| !lock.is_lock() || lock.to != *node) {
                 return Err(locked(volume));
             }
+            let decision = Decision::Choice(ready_node(tables, node)?);
+            keep_given_up_copies(tables, &mut records, volume, decision);
             changes = choose(tables, &mut records, volume, node, "accepted", now)?;
         }
         VolumeCall::Import { lock, node } => {
@@ -57,6 +60,7 @@ pub(super) fn decide(
             let begun = begin(volumes_to_move(tables, volume, from, to)?, [from, to], now, ids);
             reply = Reply::Created(begun.id.to_string());
             check(tables, &begun, moves_pins)?;
+            keep_copies_of_target(tables, &mut records, &begun)?;
             records.moves.push(begun);
         }
         VolumeCall::Renew(id) => find(&mut records, id)?.renewed_at = now,
@@ -101,7 +105,12 @@ fn begin(
 }
 
 fn locked(volume: &str) -> CallError {
-    refused(format!("another `swarmnet volume` command is working on volume {volume}"))
+    busy(format!("another `swarmnet volume` command is working on volume {volume}"))
+}
+
+/// Returns a refusal whose code tells the command to wait, and to ask again.
+fn busy(message: String) -> CallError {
+    CallError::manager(Code::Unavailable, message)
 }
 
 fn refused(message: String) -> CallError {
@@ -164,14 +173,12 @@ fn check_free(tables: &Tables, volumes: &BTreeSet<String>) -> Result<(), CallErr
     for name in volumes {
         match records.move_of(name) {
             Some(record) if record.is_lock() => return Err(locked(name)),
-            Some(_) => return Err(refused(format!("volume {name} is already being moved"))),
+            Some(_) => return Err(busy(format!("volume {name} is already being moved"))),
             None => {}
         }
     }
     if records.moves.len() >= VOLUME_MOVES_MAX {
-        return Err(refused(format!(
-            "{VOLUME_MOVES_MAX} moves are in progress: wait for one to finish"
-        )));
+        return Err(busy(format!("{VOLUME_MOVES_MAX} volume commands are in progress")));
     }
     Ok(())
 }
@@ -294,6 +301,22 @@ fn reason_to_stay(tables: &Tables, user: &VolumeUser<'_>) -> Option<String> {
         .then(|| format!("service {} {why}, and would not follow it", spec.name))
 }
 
+/// Protects the data that a move will set aside as outdated. Data that it replaces gets a name which no prune removes.
+fn keep_copies_of_target(
+    tables: &Tables,
+    records: &mut VolumeRecords,
+    moved: &VolumeMove,
+) -> Result<(), CallError> {
+    let all = ServiceVolumes::of(tables);
+    let source = ready_node(tables, &moved.from)?;
+    let target = ready_node(tables, &moved.to)?;
+    for name in moved.volumes.iter().filter(|name| !all.replaces_current(name, source, &target.id))
+    {
+        keep_given_up_copies(tables, records, name, Decision::MoveTo(target));
+    }
+    Ok(())
+}
+
 /// Records the source for volumes without a last writer: after an abort, the target may have a copy, too.
 fn keep_source_home(tables: &Tables, moved: &VolumeMove, now: Timestamp) -> Vec<Change> {
     if moved.is_lock() {
@@ -327,15 +350,15 @@ fn commit(
     }
     let at = tables.logical_time(now);
     records.moves.retain(|record| record.id != *id);
-    let source = ready_node(tables, &moved.from)?.hostname();
+    let source = ready_node(tables, &moved.from)?;
     for name in &moved.volumes {
         records.outdate(name, [&moved.from, &moved.to], at);
         records.consents.retain(|consent| consent.volume != *name);
-        records.note_former_home(name, source, false);
+        keep_given_up_copies(tables, records, name, Decision::MoveFrom(source));
         records.note_event(
             now,
             name,
-            format!("volume {name} moved from {source} to {}", target.hostname()),
+            format!("volume {name} moved from {} to {}", source.hostname(), target.hostname()),
         );
     }
     records.left.retain(|copy| copy.node != moved.from || !moved.volumes.contains(&copy.volume));
@@ -360,11 +383,7 @@ fn import(
 ) -> Result<Vec<Change>, CallError> {
     let mut changes = Vec::new();
     for volume in find(records, lock)?.volumes.clone() {
-        for home in ServiceVolumes::of(tables).replaced_by(&volume, ready_node(tables, node)?) {
-            if records.successor(&volume, &home.id).is_none() {
-                records.note_former_home(&volume, home.hostname(), true);
-            }
-        }
+        keep_given_up_copies(tables, records, &volume, Decision::Import(ready_node(tables, node)?));
         changes.extend(choose(tables, records, &volume, node, "imported", now)?);
     }
     Ok(changes)

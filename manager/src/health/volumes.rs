@@ -6,7 +6,7 @@ use swarmnet_model::AlertCode;
 use swarmnet_model::diagnostics::health::Alert;
 use swarmnet_model::labels::STICKY_VOLUMES;
 use swarmnet_model::name::short_list;
-use swarmnet_model::rules::local_volumes::{self, Affinity};
+use swarmnet_model::rules::local_volumes::{self, Claim};
 use swarmnet_model::rules::volume_consent::{hold, required_copies};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, NodeReason, NodeState, Service, Tables, Task, TaskReason};
@@ -86,14 +86,19 @@ fn remedy(copies: &Copies<'_>, service: &Service, task: &Task) -> String {
         || copies.tables.nodes.values().find(|node| node.has_volume(first)).map(AsRef::as_ref);
     match current.or_else(any) {
         Some(home) if home.status.state == NodeState::Ready => {
-            let volume = volumes.iter().find(|volume| home.has_volume(volume)).unwrap_or(first);
+            let mut awaited = required.iter().map(|(volume, _)| volume).chain(&volumes);
+            let volume = awaited.find(|volume| home.has_volume(volume)).unwrap_or(first);
             let host = home.hostname();
-            let command = format!("swarmnet volume move --from {host} {volume} NODE");
-            if required.is_empty() || task.spec.placement.selector().may_match(home) {
-                return format!("let {host} take the task, or move the data: {command}");
-            }
+            let way_back = if required.is_empty() || task.spec.placement.selector().may_match(home)
+            {
+                format!("let {host} take the task")
+            } else {
+                format!("let the constraints admit {host}")
+            };
             format!(
-                "let the constraints admit {host}, or move the data: {command}. To start without the data: swarmnet volume accept {volume}"
+                "{way_back}, or move the data: swarmnet volume move --from {host} {volume} NODE. \
+                 To start without the data: swarmnet volume accept {volume}. \
+                 If the volume is only a cache: docker service update --label-add {STICKY_VOLUMES}=false {name}"
             )
         }
         Some(home) => remedy_for_lost_node(&copies.namesakes, first, home),
@@ -209,19 +214,17 @@ impl<'t> Copies<'t> {
         let mut alerts = Vec::new();
         let mut of_replicas = BTreeSet::new();
         for task in newest.into_values() {
-            for (name, mount) in local_volumes::of_task(task) {
-                if local_volumes::affinity(mount, &service.spec, self.tables) == Affinity::None {
+            for Claim { name, is_exclusive, .. } in local_volumes::claims(self.tables, task) {
+                if !is_exclusive {
+                    of_replicas.insert(name);
                     continue;
                 }
-                match local_volumes::is_exclusive(mount, service.spec.mode) {
-                    true => alerts.extend(
-                        self.loss(task, &name)
-                            .or_else(|| self.left_copy(task, &name))
-                            .or_else(|| self.outdated_copy(task, &name))
-                            .or_else(|| self.other_copies(task, &name)),
-                    ),
-                    false => of_replicas.extend([name]),
-                }
+                alerts.extend(
+                    self.loss(task, &name)
+                        .or_else(|| self.left_copy(task, &name))
+                        .or_else(|| self.outdated_copy(task, &name))
+                        .or_else(|| self.other_copies(task, &name)),
+                );
             }
         }
         alerts.extend(of_replicas.iter().filter_map(|name| self.separate_copies(service, name)));
@@ -310,6 +313,13 @@ impl<'t> Copies<'t> {
 
     fn other_copies(&self, task: &Task, name: &str) -> Option<Alert> {
         let own = self.users.copy_of(name, task)?;
+        let mode = self.tables.services.get(&task.service_id)?.spec.mode;
+        // The copies of added replicas have their own alert.
+        if local_volumes::of_task(task)
+            .any(|(own, mount)| own == name && !local_volumes::is_exclusive(mount, mode))
+        {
+            return None;
+        }
         let selector = task.spec.placement.selector();
         // Services that constraints keep apart may use one name on purpose.
         let counts = |node: &&&Node| match self.mounted.contains(&(name.to_owned(), &node.id)) {

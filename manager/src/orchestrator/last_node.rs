@@ -45,9 +45,10 @@ pub(super) fn pass_on(tables: &Tables, service: &Service, tasks: &[&Task], chang
 /// True if a change of the spec excludes the node. A change of the node, such as a demotion for
 /// maintenance, is no consent to leave the data behind.
 fn is_newly_excluded(node: &Node, before: &Placement, now: &Placement) -> bool {
-    let mut added = now.clone();
-    added.constraints.retain(|constraint| !before.constraints.contains(constraint));
-    if added.platforms == before.platforms {
+    let mut added = Placement { constraints: now.constraints_added_to(before), ..now.clone() };
+    if before.platforms.iter().all(|platform| now.platforms.contains(platform))
+        && !before.platforms.is_empty()
+    {
         added.platforms.clear();
     }
     !added.selector().may_match(node)

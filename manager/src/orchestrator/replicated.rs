@@ -17,7 +17,11 @@ impl<'a> ServicePass<'a> {
         replicas: u64,
     ) -> Vec<Slot<'a>> {
         let mut count = u64::try_from(slots.len()).unwrap_or(u64::MAX);
-        let free = (1..).map(SlotKey::Number).filter(|key| !slots.contains_key(key));
+        let original = self.tables.volume_records().original_replicas.get(&service.spec.name);
+        let original = original.map(|original| original.slot);
+        // The slot with the data is created first, and removed last.
+        let numbers = original.into_iter().chain((1..).filter(|number| Some(*number) != original));
+        let free = numbers.map(SlotKey::Number).filter(|key| !slots.contains_key(key));
         for key in free {
             // The next pass creates the rest.
             if count >= replicas || self.plan.changes.len() >= CHANGES_PER_PASS {
@@ -28,7 +32,7 @@ impl<'a> ServicePass<'a> {
         }
         let surplus = usize::try_from(count.saturating_sub(replicas)).unwrap_or(usize::MAX);
         if surplus > 0 {
-            for key in super::surplus::surplus(&slots, surplus, &service.spec.task, self.tables) {
+            for key in super::surplus::surplus(&slots, surplus, &service.spec, self.tables) {
                 let slot = slots.remove(&key).expect("the surplus slot is one of them");
                 self.set_all_desired(slot.tasks.iter().chain(&slot.lost), DesiredState::Remove);
             }

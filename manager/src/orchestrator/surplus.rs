@@ -4,11 +4,14 @@
 //! the choice is the fullest branch of the service's spread preferences, there the fullest node,
 //! and there the highest slot number. Tasks that know their slot number are members of a cluster,
 //! which operators retire from the last one on: then only the number counts.
+//!
+//! The slot with the recorded copy of a local volume goes last, even if it waits for its node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::node::constraint::label_of;
-use swarmnet_model::{ContainerSpec, NodeId, Tables, TaskSpec};
+use swarmnet_model::rules::local_volumes;
+use swarmnet_model::{ContainerSpec, NodeId, ServiceSpec, Tables};
 
 use super::slot::{Slot, SlotKey};
 
@@ -25,23 +28,34 @@ struct SpreadBranch<'k> {
     top: ByKind<Option<&'k SlotKey>>,
 }
 
-/// Two values: for slots that do not run, and for slots that run.
-type ByKind<T> = [T; 2];
+/// Three values: for slots that do not run, for slots that run, and for the slot with the data.
+type ByKind<T> = [T; 3];
 const IDLE: usize = 0;
 const RUNNING: usize = 1;
+const WITH_DATA: usize = 2;
 
 /// Returns `count` slots to remove.
 pub(super) fn surplus(
     slots: &BTreeMap<SlotKey, Slot<'_>>,
     count: usize,
-    spec: &TaskSpec,
+    spec: &ServiceSpec,
     tables: &Tables,
 ) -> Vec<SlotKey> {
-    if names_slot(&spec.container) {
-        return slots.keys().rev().take(count).cloned().collect();
+    if count >= slots.len() {
+        return slots.keys().cloned().collect();
     }
-    let spread = &spec.placement.spread;
-    let unplaced = slots.values().rev().filter(|slot| slot.node().is_none());
+    let original = tables.volume_records().original_replicas.get(&spec.name);
+    let original = original
+        .map(|original| SlotKey::Number(original.slot))
+        .filter(|key| slots.contains_key(key));
+    if names_slot(&spec.task.container) {
+        let others = slots.keys().rev().filter(|key| Some(*key) != original.as_ref());
+        return others.take(count).cloned().collect();
+    }
+    let with_data = original.as_ref().or_else(|| on_recorded_home(slots, tables));
+    let spread = &spec.task.placement.spread;
+    let unplaced =
+        slots.values().rev().filter(|slot| slot.node().is_none() && Some(&slot.key) != with_data);
     let mut given_up: Vec<SlotKey> = unplaced.take(count).map(|slot| slot.key.clone()).collect();
     if given_up.len() == count {
         return given_up;
@@ -53,7 +67,13 @@ pub(super) fn surplus(
         let node = tables.nodes.get(id);
         let value = |label: &String| node.map_or("", |node| label_of(node, label));
         let path: Vec<&str> = spread.iter().map(value).chain([id.as_str()]).collect();
-        let kind = if slot.is_running() { RUNNING } else { IDLE };
+        let kind = if Some(&slot.key) == with_data {
+            WITH_DATA
+        } else if slot.is_running() {
+            RUNNING
+        } else {
+            IDLE
+        };
         let tasks = loads.get(id).copied().unwrap_or_default();
         root.insert(&path, kind, &slot.key, tasks);
     }
@@ -65,6 +85,21 @@ pub(super) fn surplus(
         }
     }
     given_up
+}
+
+/// Returns a slot on the node that has written the service's volumes last; a running one if there are several.
+fn on_recorded_home<'s>(
+    slots: &'s BTreeMap<SlotKey, Slot<'_>>,
+    tables: &Tables,
+) -> Option<&'s SlotKey> {
+    let is_at_home = |slot: &&Slot<'_>| {
+        let task = slot.newest();
+        let node = slot.node().or(task.last_node()).and_then(|id| tables.nodes.get(id));
+        let mut written =
+            local_volumes::claims(tables, task).into_iter().filter(|claim| claim.is_written);
+        node.is_some_and(|node| written.any(|claim| node.volume_uses.contains_key(&claim.name)))
+    };
+    slots.values().filter(is_at_home).min_by_key(|slot| !slot.is_running()).map(|slot| &slot.key)
 }
 
 /// True if a template of the container has the slot number.

@@ -122,6 +122,24 @@ impl Scheduler {
         })
     }
 
+    /// Returns the nodes for whose volumes these tasks wait, and that cannot take them now.
+    pub(crate) fn unavailable_homes<'t>(
+        tables: &'t Tables,
+        tasks: &[&'t Task],
+    ) -> Vec<(&'t Task, &'t Node)> {
+        let Self { loads, volumes, .. } = Self::of(tables);
+        let mesh = PortPool::observe(tables);
+        let mut unavailable = Vec::new();
+        for task in tasks {
+            let Some(home) = VolumeHome::of(tables, &volumes, task).pop() else { continue };
+            let needs = TaskNeeds::of(tables, task, None);
+            let refuses = |node: &Node| needs.check(&loads[&node.id], &mesh).is_err();
+            let nodes = home.unavailable_nodes(tables, refuses);
+            unavailable.extend(nodes.into_iter().map(|node| (*task, node)));
+        }
+        unavailable
+    }
+
     /// Returns the load of each node in a snapshot.
     pub(super) fn loads_of(tables: &Tables) -> BTreeMap<NodeId, NodeLoad> {
         Self::of(tables).loads
@@ -214,10 +232,12 @@ impl<'t> SchedulerPass<'_, 't> {
             tasks.iter().for_each(|task| self.confirm(&needs, task));
             return;
         }
-        if let ([], [task]) = (homes.as_slice(), tasks.as_slice()) {
+        if let [task] = tasks.as_slice()
+            && homes.first().is_none_or(VolumeHome::is_released)
+        {
             let created_on =
                 |name: &str| self.volumes.created_on(name).or(self.new_volumes.get(name));
-            homes.extend(VolumeHome::of_new_volume(self.tables, task, created_on));
+            homes.splice(..0, VolumeHome::of_new_volume(self.tables, task, created_on));
         }
         for home in homes.into_iter().map(Some).chain([None]) {
             let is_last = home.as_ref().is_none_or(VolumeHome::is_binding);

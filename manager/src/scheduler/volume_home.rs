@@ -4,12 +4,16 @@
 //! without known data, a search decides: a writer goes to the last node of its slot, else to the node that has
 //! written the volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only
 //! nodes within the constraints count. An outdated copy never counts.
+//!
+//! No task waits for a copy that its node has found empty, or whose loss the operator has accepted.
 
 use std::collections::BTreeSet;
 
 use swarmnet_model::name::short_list;
-use swarmnet_model::rules::local_volumes::{self, Affinity};
-use swarmnet_model::rules::volume_consent::{expected_copies, required_copies};
+use swarmnet_model::rules::local_volumes::{self, Affinity, Claim};
+use swarmnet_model::rules::volume_consent::{
+    expected_copies, is_loss_accepted, is_released, required_copies,
+};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{Node, NodeId, Tables, Task, TaskReason};
 
@@ -24,20 +28,14 @@ pub(super) struct VolumeHome {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum HomeKind {
+    /// Preferred, for a task that would wait if the volumes there mattered.
+    Released,
     Preferred,
     Required,
     /// The nodes have different copies, and the user must choose.
     Ambiguous,
     /// Each node has only some of the volumes.
     Split,
-}
-
-/// Volume of a task.
-struct Claim {
-    name: String,
-    is_exclusive: bool,
-    is_written: bool,
-    affinity: Affinity,
 }
 
 /// Search for the nodes with some volumes of a task.
@@ -52,10 +50,21 @@ struct Search<'s> {
 impl VolumeHome {
     /// Returns the homes to try in turn. Unless the last one is binding, any node may follow.
     pub(super) fn of(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
-        if let Some(home) = Self::of_sole_writer(tables, users, task) {
-            return vec![home];
+        if task.node_id.is_some() {
+            return Vec::new();
         }
-        let claims = claims(tables, task);
+        let mut homes = match Self::of_sole_writer(tables, users, task) {
+            Some(home) => vec![home],
+            None => Self::search(tables, users, task),
+        };
+        if let Some(home) = homes.pop_if(|home| home.is_binding() && !home.holds(tables, task)) {
+            homes.extend(home.release(tables, users, task));
+        }
+        homes
+    }
+
+    fn search(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
+        let claims = local_volumes::claims(tables, task);
         // At this point, a sole writer with data has the consent to leave it.
         let leaves = !expected_copies(tables, users, task).is_empty();
         let last_node = task.slot_facts.last_node.as_ref().filter(|_| !leaves);
@@ -86,11 +95,77 @@ impl VolumeHome {
     }
 
     fn of_sole_writer(tables: &Tables, users: &VolumeUsers, task: &Task) -> Option<Self> {
-        let copies = required_copies(tables, users, task);
+        let mut copies = expected_copies(tables, users, task);
+        // A task that is released from all its copies still prefers them to any other.
+        if !copies.iter().all(|(name, home)| is_released(tables, name, home, task)) {
+            copies = required_copies(tables, users, task);
+        }
         let nodes: BTreeSet<_> = copies.iter().map(|(_, node)| node.id.clone()).collect();
         let kind = if nodes.len() > 1 { HomeKind::Split } else { HomeKind::Required };
         let volumes = copies.into_iter().map(|(name, _)| name).collect();
-        (task.node_id.is_none() && !nodes.is_empty()).then_some(Self { nodes, volumes, kind })
+        (!nodes.is_empty()).then_some(Self { nodes, volumes, kind })
+    }
+
+    fn nodes<'t>(&self, tables: &'t Tables) -> impl Iterator<Item = &'t Node> {
+        self.nodes.iter().filter_map(|id| tables.nodes.get(id)).map(AsRef::as_ref)
+    }
+
+    /// True if one of these nodes has a copy from which the task is not released.
+    fn holds(&self, tables: &Tables, task: &Task) -> bool {
+        local_volumes::awaited_by(tables, task).iter().any(|name| {
+            self.nodes(tables).any(|node| {
+                (node.may_have_volume(name) || node.has_shared_volume(name))
+                    && !is_released(tables, name, node, task)
+            })
+        })
+    }
+
+    /// Returns the homes of a task that need not wait for these nodes: the node to which another user of the same
+    /// copy has gone, these nodes, and the nodes without old data. Only the operator can allow a start on old data.
+    fn release(self, tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
+        let has_left = |writer: &&Task| {
+            let last_node = writer.slot_facts.last_node.as_ref();
+            writer.service_id != task.service_id
+                && writer.is_live()
+                && last_node.is_some_and(|node| self.nodes.contains(node))
+        };
+        let writers = self.volumes.iter().flat_map(|name| users.writers_of(name));
+        let followed = writers.filter(has_left).filter_map(|writer| writer.node_id.as_ref());
+        let has_data = |node: &Node| self.volumes.iter().any(|name| node.may_have_data_in(name));
+        let is_accepted = self
+            .volumes
+            .iter()
+            .any(|name| self.nodes(tables).any(|node| is_loss_accepted(tables, name, node, task)));
+
+        let mut homes = Vec::from_iter(Self::preferring(followed));
+        homes.push(Self {
+            nodes: self.nodes.clone(),
+            volumes: Vec::new(),
+            kind: HomeKind::Released,
+        });
+        if tables.nodes.values().any(|node| has_data(node)) {
+            let clean = tables.nodes.values().filter(|node| !has_data(node));
+            homes.extend(Self::preferring(clean.map(|node| &node.id)));
+            if !is_accepted {
+                homes.push(self);
+            }
+        }
+        homes
+    }
+
+    /// Returns the nodes for which a task waits, unless one of them could take it with all its volumes.
+    pub(super) fn unavailable_nodes<'t>(
+        &self,
+        tables: &'t Tables,
+        refuses: impl Fn(&Node) -> bool,
+    ) -> Vec<&'t Node> {
+        let is_unavailable = self.kind == HomeKind::Split || self.nodes(tables).all(refuses);
+        self.nodes(tables).filter(|_| self.is_binding() && is_unavailable).collect()
+    }
+
+    /// True if the task may have to create its volumes, on any node.
+    pub(super) fn is_released(&self) -> bool {
+        self.kind == HomeKind::Released
     }
 
     /// Returns the node of another task that is about to create an exclusive volume of this task.
@@ -99,7 +174,7 @@ impl VolumeHome {
         task: &Task,
         created_on: impl Fn(&str) -> Option<&'n NodeId>,
     ) -> Option<Self> {
-        let claims = claims(tables, task);
+        let claims = local_volumes::claims(tables, task);
         Self::preferring(
             claims
                 .iter()
@@ -119,7 +194,7 @@ impl VolumeHome {
 
     /// True if the task waits when these nodes refuse it.
     pub(super) fn is_binding(&self) -> bool {
-        self.kind != HomeKind::Preferred
+        self.kind > HomeKind::Preferred
     }
 
     pub(super) fn admits(&self, node: &Node) -> bool {
@@ -150,23 +225,12 @@ impl VolumeHome {
                 "{}: the newest copy is unknown",
                 short_list(own.iter().map(|(host, _)| *host))
             ),
-            HomeKind::Preferred | HomeKind::Required => {
+            HomeKind::Released | HomeKind::Preferred | HomeKind::Required => {
                 short_list(own.iter().map(|(host, why)| format!("{host}: {why}")))
             }
         };
         format!("no suitable node (local volume {} is on {places})", short_list(&self.volumes))
     }
-}
-
-fn claims(tables: &Tables, task: &Task) -> Vec<Claim> {
-    let volumes = local_volumes::of_task(task).filter(|_| task.node_id.is_none());
-    let claims = volumes.filter_map(|(name, mount)| {
-        let spec = &tables.services.get(&task.service_id)?.spec;
-        let is_exclusive = local_volumes::is_exclusive(mount, spec.mode);
-        let affinity = local_volumes::affinity(mount, spec, tables);
-        Some(Claim { name, is_exclusive, is_written: !mount.read_only, affinity })
-    });
-    claims.filter(|claim| claim.affinity != Affinity::None).collect()
 }
 
 impl Search<'_> {

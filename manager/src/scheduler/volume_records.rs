@@ -9,8 +9,8 @@ use swarmnet_model::cluster::volumes::{
 };
 use swarmnet_model::limits::VOLUME_MOVE_LEASE;
 use swarmnet_model::name::short_list;
-use swarmnet_model::rules::local_volumes::{self, Affinity};
-use swarmnet_model::rules::volume_consent::{self, expected_copies};
+use swarmnet_model::rules::local_volumes;
+use swarmnet_model::rules::volume_consent::{self, expected_copies, is_released};
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{
     MovePhase, Node, NodeId, NodeReason, Tables, Task, Timestamp, VolumeMove, VolumeRecords,
@@ -18,6 +18,7 @@ use swarmnet_model::{
 
 use crate::plan::Plan;
 use crate::store::Change;
+use crate::volumes::original_replicas;
 use crate::volumes::volume_memory::record_home;
 
 /// Returns why a pending task gets no node for now; `is_restoring` as by [`awaits_restored_nodes`].
@@ -36,10 +37,10 @@ pub(super) fn wait(tables: &Tables, task: &Task, is_restoring: bool) -> Option<S
             ),
         });
     }
-    let spec = &tables.services.get(&task.service_id).filter(|_| is_restoring)?.spec;
-    let mut volumes = local_volumes::of_task(task);
-    let (name, _) = volumes
-        .find(|(_, mount)| local_volumes::affinity(mount, spec, tables) == Affinity::Required)?;
+    if !is_restoring {
+        return None;
+    }
+    let name = local_volumes::awaited_by(tables, task).into_iter().next()?;
     Some(format!("local volume {name} may be on a node that has not reported since the restore"))
 }
 
@@ -72,10 +73,11 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
             moved.phase = MovePhase::Stopped;
         }
     }
-    update_former_homes(tables, &mut records);
+    update_former_homes(tables, users, &mut records);
     records.consents.retain(|consent| is_still_given(tables, consent));
     records.outdated.retain(|copy| is_still_outdated(tables, users, copy));
     records.left.retain(|copy| is_still_left(tables, users, copy));
+    original_replicas::update(tables, users, &mut records);
     let mut changes = Vec::new();
     // One volume at a time, because each changes the record of its node as a whole.
     if let Some((lost, node)) =
@@ -98,15 +100,16 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
 }
 
 /// Remembers the hosts of outdated copies for as long as the volume exists anywhere.
-fn update_former_homes(tables: &Tables, records: &mut VolumeRecords) {
+fn update_former_homes(tables: &Tables, users: &VolumeUsers, records: &mut VolumeRecords) {
     let before = tables.volume_records();
     let known: BTreeSet<_> =
         before.former_homes.iter().map(|home| (&home.volume, home.hostname.as_str())).collect();
     for copy in &before.outdated {
-        if let Some(node) = tables.nodes.get(&copy.node)
-            && !known.contains(&(&copy.volume, node.hostname()))
-        {
-            records.note_former_home(&copy.volume, node.hostname(), false);
+        let Some(node) = tables.nodes.get(&copy.node) else { continue };
+        // A move records its source itself, so nothing has copied the data of an unknown host.
+        let is_unknown = !known.contains(&(&copy.volume, node.hostname()));
+        if is_unknown || users.has_added_replica(&copy.volume, &node.id) {
+            records.keep_copies(&copy.volume, node.hostname());
         }
     }
     records.former_homes.retain(|home| {
@@ -117,10 +120,14 @@ fn update_former_homes(tables: &Tables, records: &mut VolumeRecords) {
 
 fn is_still_given(tables: &Tables, consent: &Consent) -> bool {
     let service = tables.services.get(&consent.service);
-    let node = tables.nodes.get(&consent.node);
-    service
-        .zip(node)
-        .is_some_and(|(service, node)| !service.spec.task.placement.selector().may_match(node))
+    let Some((service, node)) = service.zip(tables.nodes.get(&consent.node)) else { return false };
+    let is_yet_to_start = |task: &Task| {
+        !task.desired_state.is_terminal()
+            && !task.has_run()
+            && local_volumes::of_task(task).any(|(name, _)| name == consent.volume)
+    };
+    !service.spec.task.placement.selector().may_match(node)
+        || consent.is_loss_accepted && tables.tasks.of(&service.id).any(is_yet_to_start)
 }
 
 /// False once the copy or its successor is gone, or the user has sent a writer to the copy.
@@ -186,8 +193,7 @@ fn note_left_copies(
     records: &mut VolumeRecords,
 ) {
     for (name, home) in expected_copies(tables, users, task) {
-        let consent = records.consent(&name, &home.id, &task.service_id);
-        if home.id == *node || consent.is_some_and(|consent| consent.is_loss_accepted) {
+        if home.id == *node || is_released(tables, &name, home, task) {
             continue;
         }
         if records.left.iter().any(|copy| copy.volume == name && copy.is_from_restore) {

@@ -122,11 +122,12 @@ pub(crate) fn note_removal(
     heir: Option<&Node>,
 ) {
     let heir_with = |volume: &str| heir.filter(|heir| has_kept(node, heir, volume));
+    let has_data = |volume: &&String| !local_volumes::was_left_empty(tables, node, volume);
     for volume in node.volume_uses.keys() {
         if heir.is_none() {
             // The operator has removed the node, and so gives up its data.
             records.held.remove(volume);
-        } else if heir_with(volume).is_none() {
+        } else if heir_with(volume).is_none() && has_data(&volume) {
             records.held.insert(
                 volume.clone(),
                 Hold::NodeReplaced { hostname: node.hostname().to_owned() },
@@ -139,7 +140,8 @@ pub(crate) fn note_removal(
             records.note_left(LeftCopy { node: heir.id.clone(), ..copy.clone() });
         }
     }
-    for volume in node.volume_uses.keys().chain(left.iter().map(|copy| &copy.volume)) {
+    let written = node.volume_uses.keys().chain(left.iter().map(|copy| &copy.volume));
+    for volume in written.filter(has_data) {
         match heir_with(volume) {
             Some(_) => {}
             // An earlier loss names the host with the original data.

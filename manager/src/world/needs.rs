@@ -46,6 +46,11 @@ pub(super) fn node_word(node: &mut Node, key: &str, value: &str) {
             "key" => description.encryption = Some(encryption(value)),
             "volume" => description.volumes.local.extend([text()]),
             "empty" => description.volumes.empty.extend([text()]),
+            "left-empty" => {
+                description.volumes.local.insert(text());
+                description.volumes.empty.insert(text());
+                description.volumes.empty_after_stop.insert(text());
+            }
             "shared" => description.volumes.shared.extend([text()]),
             "wrote" => node.volume_uses.extend([(text(), super::clock::START)]),
             "device" | "no-device" => description.devices.extend([(text(), key == "device")]),

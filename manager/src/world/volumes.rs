@@ -1,5 +1,6 @@
 //! Events of scenarios about the records of volumes: steps of a move, removed nodes, a restore.
 
+use swarmnet_model::rules::volume_warnings;
 use swarmnet_model::{Call, MoveId, NodeId, NodeReason, NodeState, NodeStatus, VolumeCall};
 use swarmnet_proto::v1::VolumeWriter;
 
@@ -9,7 +10,7 @@ use crate::dispatcher::restored;
 use crate::store::Change;
 
 impl World {
-    /// Carries out the words after `volume`; returns a refusal, or the records.
+    /// Carries out the words after `volume`; returns a refusal, warnings, or the records.
     pub(crate) fn volume_event(&mut self, words: &[&str]) -> String {
         let id = MoveId::generate(&mut || 1);
         let node = NodeId::from_text;
@@ -30,11 +31,14 @@ impl World {
             ["lose", id] => Call::RemoveNode { id: node(id), force: true },
             _ => return self.volume_fact(words),
         };
+        let before = self.tables.clone();
         match changes_of(&self.tables, &call, self.now, &mut || 1) {
             Ok(changes) => self.write(changes),
             Err(refusal) => return format!("{}\n", refusal.message),
         }
-        String::new()
+        let ["accept", volume, ..] = *words else { return String::new() };
+        let warnings = volume_warnings::of_acceptance(&before, &self.tables, volume);
+        warnings.into_iter().map(|warning| warning + "\n").collect()
     }
 
     fn volume_fact(&mut self, words: &[&str]) -> String {

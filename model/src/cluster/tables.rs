@@ -132,6 +132,7 @@ impl Tables {
             consents: Vec::new(),
             held: std::collections::BTreeMap::new(),
             former_homes: Vec::new(),
+            original_replicas: std::collections::BTreeMap::new(),
             events: Vec::new(),
         };
         self.cluster.as_ref().map_or(&NONE, |cluster| &cluster.volumes)

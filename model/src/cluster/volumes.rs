@@ -37,13 +37,24 @@ pub struct VolumeRecords {
     /// The oldest first.
     #[serde(skip)]
     pub former_homes: Vec<FormerHome>,
+    /// By the name of the service, so that a record outlasts `docker stack rm`.
+    #[serde(skip)]
+    pub original_replicas: BTreeMap<String, OriginalReplica>,
     /// The oldest first. Each manager copies them into its history.
     #[serde(skip)]
     pub events: Vec<VolumeEvent>,
 }
 
+/// Slot that was the sole writer of some volumes before its service was scaled up. It stays bound to them, and the
+/// copies of the added replicas never become the current ones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OriginalReplica {
+    pub slot: u64,
+    pub volumes: BTreeSet<String>,
+}
+
 /// Decision of the operator that a service may start without the copy on a node. It lasts while the service's
-/// constraints exclude that node.
+/// constraints exclude that node, or until the tasks that `volume accept` has released have started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consent {
     pub volume: String,
@@ -67,7 +78,7 @@ pub enum Hold {
 pub struct FormerHome {
     pub volume: String,
     pub hostname: String,
-    /// True after an import elsewhere: only this host has the writes since the backup, so no prune removes them.
+    /// True if the host may have writes that the current copy lacks, so no prune removes its copies.
     pub has_unique_data: bool,
 }
 
@@ -233,8 +244,31 @@ impl VolumeRecords {
         })
     }
 
+    /// Adds a consent, in place of an earlier one for the same copy and service.
     pub fn note_consent(&mut self, consent: Consent) {
+        self.consents.retain(|known| {
+            (&known.volume, &known.node, &known.service)
+                != (&consent.volume, &consent.node, &consent.service)
+        });
         push_bounded(&mut self.consents, consent, VOLUME_RECORDS_MAX);
+    }
+
+    /// Returns the original replica of a service, if it is bound to this volume.
+    pub fn original_slot(&self, service: &str, volume: &str) -> Option<u64> {
+        let original = self.original_replicas.get(service)?;
+        original.volumes.contains(volume).then_some(original.slot)
+    }
+
+    /// Protects the copies of a volume on a host from every prune.
+    pub fn keep_copies(&mut self, volume: &str, hostname: &str) {
+        if !self.keeps_copies(volume, hostname) {
+            self.note_former_home(volume, hostname, true);
+        }
+    }
+
+    pub fn keeps_copies(&self, volume: &str, hostname: &str) -> bool {
+        let mut kept = self.former_homes.iter().filter(|home| home.has_unique_data);
+        kept.any(|home| home.volume == volume && home.hostname == hostname)
     }
 
     pub fn note_former_home(&mut self, volume: &str, hostname: &str, has_unique_data: bool) {

@@ -13,6 +13,7 @@ const SUSPENDED_MARKS: &str = "suspended-volume-marks";
 const CONSENTS: &str = "volume-consents";
 const HELD_VOLUMES: &str = "held-volumes";
 const FORMER_HOMES: &str = "former-volume-homes";
+const ORIGINAL_REPLICAS: &str = "original-replicas";
 const VOLUME_EVENTS: &str = "volume-events";
 const PUSHED_TAGS: &str = "pushed-tags";
 
@@ -25,6 +26,7 @@ impl Serialize for Cluster {
         put_json(&mut stored.extensions, CONSENTS, &self.volumes.consents)?;
         put_json(&mut stored.extensions, HELD_VOLUMES, &self.volumes.held)?;
         put_json(&mut stored.extensions, FORMER_HOMES, &self.volumes.former_homes)?;
+        put_json(&mut stored.extensions, ORIGINAL_REPLICAS, &self.volumes.original_replicas)?;
         put_json(&mut stored.extensions, VOLUME_EVENTS, &self.volumes.events)?;
         put_json(&mut stored.extensions, PUSHED_TAGS, &self.pushed_tags)?;
         put_extensions(&mut stored.spec.labels, &stored.extensions);
@@ -42,6 +44,7 @@ impl<'de> Deserialize<'de> for Cluster {
         cluster.volumes.consents = take_json(&mut cluster.extensions, CONSENTS);
         cluster.volumes.held = take_json(&mut cluster.extensions, HELD_VOLUMES);
         cluster.volumes.former_homes = take_json(&mut cluster.extensions, FORMER_HOMES);
+        cluster.volumes.original_replicas = take_json(&mut cluster.extensions, ORIGINAL_REPLICAS);
         cluster.volumes.events = take_json(&mut cluster.extensions, VOLUME_EVENTS);
         cluster.pushed_tags = take_json(&mut cluster.extensions, PUSHED_TAGS);
         Ok(cluster)
@@ -70,6 +73,7 @@ mod tests {
                 r#"{"a":{"Restored":{"hostname":"h"}},"b":{"NodeReplaced":{"hostname":"h"}}}"#,
             ),
             ("former-volume-homes", r#"[{"volume":"a","hostname":"h","has_unique_data":true}]"#),
+            ("original-replicas", r#"{"db":{"slot":1,"volumes":["a"]}}"#),
             ("pushed-tags", r#"{"a:1":{"contents":{"amd64":"c"},"pushed_at":1}}"#),
             ("volume-events", r#"[{"time":1,"volume":"a","text":"t"}]"#),
         ] {

@@ -23,6 +23,7 @@ const HOST_NETWORK: &str = "host-network";
 const HANDED_OVER: &str = "handed-over";
 const SHARED_VOLUMES: &str = "shared-volumes";
 const EMPTY_VOLUMES: &str = "empty-volumes";
+const VOLUMES_EMPTY_AFTER_STOP: &str = "volumes-empty-after-stop";
 const VOLUME_USES: &str = "volume-uses";
 const LOST_LABELS: &str = "lost-labels";
 
@@ -63,6 +64,11 @@ impl Serialize for NodeDescription {
         }
         put_list(extensions, SHARED_VOLUMES, self.volumes.shared.iter().cloned());
         put_list(extensions, EMPTY_VOLUMES, self.volumes.empty.iter().cloned());
+        put_list(
+            extensions,
+            VOLUMES_EMPTY_AFTER_STOP,
+            self.volumes.empty_after_stop.iter().cloned(),
+        );
         let extensions =
             extensions.iter().map(|(name, value)| (EXTENSION, format!("{name}={value}")));
         let volumes = self.volumes.local.iter().map(|name| (VOLUME, name.clone()));
@@ -98,6 +104,8 @@ impl<'de> Deserialize<'de> for NodeDescription {
         }
         volumes.shared = take(extensions, SHARED_VOLUMES, parse_names).unwrap_or_default();
         volumes.empty = take(extensions, EMPTY_VOLUMES, parse_names).unwrap_or_default();
+        volumes.empty_after_stop =
+            take(extensions, VOLUMES_EMPTY_AFTER_STOP, parse_names).unwrap_or_default();
         Ok(description)
     }
 }

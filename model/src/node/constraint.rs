@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ipnetwork::IpNetwork;
 
 use crate::constraint::{Constraint, ENGINE_LABELS, Key, NODE_LABELS, after_prefix};
-use crate::node::Node;
+use crate::node::{Node, Role};
 
 impl Constraint {
     /// True if the node matches. A missing label counts as the empty text.
@@ -29,6 +29,27 @@ impl Constraint {
             found.to_lowercase() == self.value.to_lowercase()
         };
         same == self.equal
+    }
+
+    /// True if the two expressions differ at most in their spelling.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        self.key == other.key && self.comparison() == other.comparison()
+    }
+
+    /// Returns the operator and the value in one form for all spellings.
+    fn comparison(&self) -> (bool, String) {
+        let value = self.value.to_lowercase();
+        if self.key == Key::Role && value == Role::Worker.as_str() {
+            (!self.equal, Role::Manager.as_str().to_owned())
+        } else if self.key == Key::Architecture {
+            (self.equal, architecture(&value).to_owned())
+        } else if self.key == Key::Ip
+            && let Ok(network) = value.parse::<IpNetwork>()
+        {
+            (self.equal, format!("{}/{}", network.network(), network.prefix()))
+        } else {
+            (self.equal, value)
+        }
     }
 }
 
@@ -67,7 +88,7 @@ mod tests {
     use super::*;
     use crate::clock::Timestamp;
     use crate::id::NodeId;
-    use crate::node::{NodeDescription, NodeSpec, NodeState, NodeStatus, Role};
+    use crate::node::{NodeDescription, NodeSpec, NodeState, NodeStatus};
     use crate::object_version::Version;
 
     fn node() -> Node {
@@ -147,6 +168,24 @@ mod tests {
         node.status.addr = "fd00::7".parse().unwrap();
         for fits in ["node.ip==fd00:0::7", "node.ip==fd00::/64", "node.ip!=10.20.20.0/24"] {
             assert!(Constraint::parse(fits).unwrap().matches(&node), "{fits}");
+        }
+    }
+
+    #[test]
+    fn spellings_of_one_expression_are_equivalent() {
+        for (first, second, is_equivalent) in [
+            ("node.labels.db == true", "NODE.labels.db==TRUE", true),
+            ("node.role==worker", "node.role != Manager", true),
+            ("node.platform.arch==x86_64", "node.platform.arch==AMD64", true),
+            ("node.ip==10.0.0.7/24", "node.ip==10.0.0.0/24", true),
+            ("node.ip==fd00:0::7", "node.ip==fd00::7/128", true),
+            ("node.labels.db==true", "node.labels.DB==true", false),
+            ("node.labels.db==true", "node.labels.db!=true", false),
+            ("node.role==worker", "node.role==manager", false),
+            ("node.id==a1", "node.hostname==a1", false),
+        ] {
+            let [one, other] = [first, second].map(|text| Constraint::parse(text).unwrap());
+            assert_eq!(one.is_equivalent(&other), is_equivalent, "{first} and {second}");
         }
     }
 

@@ -150,6 +150,9 @@ pub struct NodeVolumes {
     pub local: BTreeSet<String>,
     /// Local volumes without any file.
     pub empty: BTreeSet<String>,
+    /// Volumes that the node has found empty after their last writer had stopped. `empty` may be older than a write.
+    /// Nodes before 0.5 report none.
+    pub empty_after_stop: BTreeSet<String>,
     /// Volumes whose files are elsewhere: on a `device`, behind a link, or on a network file system.
     pub shared: BTreeSet<String>,
 }

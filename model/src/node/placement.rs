@@ -37,6 +37,20 @@ impl Placement {
         let constraints = Constraint::parse_all(&self.constraints).unwrap_or_default();
         NodeSelector { constraints, platforms: &self.platforms }
     }
+
+    /// Returns the constraints that `before` does not have in any spelling.
+    pub fn constraints_added_to(&self, before: &Self) -> Vec<String> {
+        let known = before.selector().constraints;
+        let is_known = |added: Constraint| known.iter().any(|other| other.is_equivalent(&added));
+        let added =
+            self.constraints.iter().filter(|text| !Constraint::parse(text).is_ok_and(is_known));
+        added.cloned().collect()
+    }
+
+    /// True if the constraints differ at most in their order and spelling.
+    pub fn has_constraints_of(&self, other: &Self) -> bool {
+        self.constraints_added_to(other).is_empty() && other.constraints_added_to(self).is_empty()
+    }
 }
 
 impl NodeSelector<'_> {

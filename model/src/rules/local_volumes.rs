@@ -3,11 +3,14 @@
 //! A volume is local if its mount has a name but no driver and no options ([`mounts`]), and its node
 //! reports it on the own disk: a volume that was created beforehand may be shared storage.
 
+use std::sync::Arc;
+
+use super::service_volumes::unfinished_writers;
 use crate::cluster::tables::Tables;
 use crate::cluster::volumes::{MovePhase, VolumeMove};
 use crate::id::NodeId;
-use crate::node::Node;
-use crate::service::{ServiceMode, ServiceSpec};
+use crate::node::{Node, NodeState};
+use crate::service::{Service, ServiceMode, ServiceSpec};
 use crate::task::Task;
 use crate::task::container::{ContainerSpec, Mount, MountKind};
 use crate::template::{TemplateContext, expand};
@@ -28,6 +31,16 @@ pub enum Affinity {
     Preferred,
     /// The task waits for these nodes.
     Required,
+}
+
+/// Local volume of a task, with the task's tie to it.
+#[derive(Clone, Debug)]
+pub struct Claim {
+    pub name: String,
+    /// True if no other replica has this volume, or had it before the service was scaled up.
+    pub is_exclusive: bool,
+    pub is_written: bool,
+    pub affinity: Affinity,
 }
 
 /// True for a name that the engine has chosen.
@@ -115,16 +128,65 @@ pub fn is_sole_writer(mount: &Mount, mode: ServiceMode) -> bool {
     !mount.read_only && is_exclusive(mount, mode)
 }
 
-/// True for a sole writer that waits for its volume. It starts without its data only with the operator's consent.
+/// True if a service has a sole writer that waits for this volume, or keeps one as its original replica. Such a
+/// task starts without its data only with the operator's consent. `spec` may be that of an update.
 pub fn is_bound(mount: &Mount, spec: &ServiceSpec, tables: &Tables) -> bool {
-    is_sole_writer(mount, spec.mode) && affinity(mount, spec, tables) == Affinity::Required
+    let is_single_so_far = |service: &Arc<Service>| {
+        service.spec.name == spec.name
+            && service.spec.mode == ServiceMode::Replicated { replicas: 1 }
+    };
+    !mount.read_only
+        && affinity(mount, spec, tables) != Affinity::None
+        && (is_exclusive(mount, spec.mode)
+            || tables.volume_records().original_replicas.contains_key(&spec.name)
+            || tables.services.values().any(is_single_so_far))
 }
 
-/// Returns the volumes to which a task is bound.
-pub fn bound_to(tables: &Tables, task: &Task) -> Vec<String> {
+/// Returns the volumes that tie a task to a node.
+pub fn claims(tables: &Tables, task: &Task) -> Vec<Claim> {
     let Some(service) = tables.services.get(&task.service_id) else { return Vec::new() };
-    let bound = of_task(task).filter(|(_, mount)| is_bound(mount, &service.spec, tables));
-    bound.map(|(name, _)| name).collect()
+    let spec = &service.spec;
+    let mut claims = Vec::new();
+    for (name, mount) in of_task(task) {
+        let is_original =
+            tables.volume_records().original_slot(&spec.name, &name) == Some(task.slot);
+        let is_exclusive = is_original || is_exclusive(mount, spec.mode);
+        let is_written = !mount.read_only;
+        let affinity = match affinity(mount, spec, tables) {
+            Affinity::None => continue,
+            Affinity::Preferred if is_original && is_written => Affinity::Required,
+            affinity @ (Affinity::Preferred | Affinity::Required) => affinity,
+        };
+        claims.push(Claim { name, is_exclusive, is_written, affinity });
+    }
+    claims
+}
+
+/// Returns the volumes for which a task waits.
+pub fn awaited_by(tables: &Tables, task: &Task) -> Vec<String> {
+    let claims = claims(tables, task).into_iter();
+    claims.filter(|claim| claim.affinity == Affinity::Required).map(|claim| claim.name).collect()
+}
+
+/// Returns the volumes to which a task is bound: it waits for them, and is their sole or original writer.
+pub fn bound_to(tables: &Tables, task: &Task) -> Vec<String> {
+    let is_bound = |claim: &Claim| {
+        claim.is_exclusive && claim.is_written && claim.affinity == Affinity::Required
+    };
+    claims(tables, task).into_iter().filter(is_bound).map(|claim| claim.name).collect()
+}
+
+/// True if a task got a volume's name only because its service was scaled up.
+pub fn is_added_replica(tables: &Tables, task: &Task, name: &str) -> bool {
+    let original = tables.volume_records().original_slot(&task.service_name, name);
+    original.is_some_and(|slot| slot != task.slot)
+}
+
+/// True if the node's last report shows a volume empty after the stop of its writers, and it has had none since.
+pub fn was_left_empty(tables: &Tables, node: &Node, name: &str) -> bool {
+    let description = node.description.as_ref();
+    description.is_some_and(|description| description.volumes.empty_after_stop.contains(name))
+        && unfinished_writers(tables, name, &node.id).is_empty()
 }
 
 /// Returns the affinity of one of the [`mounts`]. Without a label, only a sole writer waits.
@@ -178,6 +240,14 @@ impl Node {
                 .description
                 .as_ref()
                 .is_some_and(|description| !description.volumes.empty.contains(name))
+    }
+
+    /// True unless the node lacks this local volume, or is ready and has found it empty.
+    pub fn may_have_data_in(&self, name: &str) -> bool {
+        let is_empty = self.has_volume(name)
+            && !self.has_data_in(name)
+            && self.status.state == NodeState::Ready;
+        self.may_have_volume(name) && !is_empty
     }
 
     /// True if the node has this volume on storage that other nodes may have, too.

@@ -93,7 +93,10 @@ impl<'t> ServiceVolumes<'t> {
             && !self.tables.volume_records().is_in_doubt(name);
         // Replicas, and services that constraints keep apart, have separate data under one name.
         let is_separate = |user: &&VolumeUser<'_>| {
-            !local_volumes::is_exclusive(user.mount, user.service.spec.mode)
+            let original =
+                self.tables.volume_records().original_slot(&user.service.spec.name, name);
+            original != Some(user.task.slot)
+                && !local_volumes::is_exclusive(user.mount, user.service.spec.mode)
                 || has_own_users && !user.service.spec.task.placement.selector().may_match(chosen)
         };
         let mut replaced = Vec::new();

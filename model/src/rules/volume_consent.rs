@@ -11,14 +11,15 @@
 //!   swarmnet.volumes.sticky=false       the spec
 //! ```
 //!
-//! When the swarm loses track of the data by itself, it records a `Hold`, and the writer waits.
+//! When the swarm loses track of the data by itself, it records a `Hold`, and the writer waits. Scaling is no such
+//! decision: the writer stays bound as the `OriginalReplica`. A volume without data needs no decision.
 
 use super::local_volumes::{self, is_bound};
 use super::service_volumes::ServiceVolumes;
 use super::volume_users::VolumeUsers;
 use crate::cluster::volumes::Hold;
 use crate::node::placement::Placement;
-use crate::{Constraint, Node, Service, ServiceSpec, Tables, Task};
+use crate::{Constraint, Node, NodeState, Service, ServiceSpec, Tables, Task};
 
 /// Returns a volume of the task that waits for a decision of the operator.
 pub fn hold<'t>(tables: &'t Tables, task: &Task) -> Option<(&'t String, &'t Hold)> {
@@ -33,8 +34,24 @@ pub fn required_copies<'u>(
     task: &Task,
 ) -> Vec<(String, &'u Node)> {
     let mut copies = expected_copies(tables, users, task);
-    copies.retain(|(name, home)| !may_leave(tables, name, home, task));
+    copies.retain(|(name, home)| {
+        !is_released(tables, name, home, task) && !may_leave(tables, name, home, task)
+    });
     copies
+}
+
+/// True if a task need not wait for a node's copy: the node finds it empty, or the operator has accepted its loss.
+/// The report of a node that does not answer may be out of date.
+pub fn is_released(tables: &Tables, name: &str, node: &Node, task: &Task) -> bool {
+    let is_reachable = node.status.state == NodeState::Ready && node.has_engine();
+    is_reachable && local_volumes::was_left_empty(tables, node, name)
+        || is_loss_accepted(tables, name, node, task)
+}
+
+/// True if `volume accept` has allowed a task to start without a node's copy.
+pub fn is_loss_accepted(tables: &Tables, name: &str, node: &Node, task: &Task) -> bool {
+    let consent = tables.volume_records().consent(name, &node.id, &task.service_id);
+    consent.is_some_and(|consent| consent.is_loss_accepted)
 }
 
 /// Returns the copies with the data that a task's slot has had so far.
@@ -137,12 +154,13 @@ pub fn is_consent(
     before: Option<&Placement>,
     next: &Placement,
 ) -> bool {
-    let is_new = |constraint: &&String| match before {
-        Some(before) => !before.constraints.contains(constraint),
+    let is_about_identity =
+        |text: &&String| Constraint::parse(text).is_ok_and(|parsed| parsed.is_about_identity());
+    let constraints = match before {
+        Some(before) => next.constraints_added_to(before),
         // An unchanged stack file may exclude the node because its labels or its role have changed.
-        None => Constraint::parse(constraint).is_ok_and(|parsed| parsed.is_about_identity()),
+        None => next.constraints.iter().filter(is_about_identity).cloned().collect(),
     };
-    let constraints = next.constraints.iter().filter(is_new).cloned().collect();
     let added = Placement { constraints, ..Placement::default() };
     let selector = next.selector();
     // A stack file from before a move names the former home, which may not be a node at present.

@@ -1,6 +1,7 @@
 //! Pure: finds the current copy of a local volume, from the listed tasks and the nodes' records.
 //!
-//! Tasks of global services do not count: they have a volume on each node.
+//! Tasks of global services do not count: they have a volume on each node. Neither do the replicas that a scale-up
+//! has added to a sole writer.
 //!
 //! Only `VolumeUsers::current` decides which copy is current, so that no advice to the user deletes the newest data.
 //! `manager/src/orchestrator/tests/maintenance.rs` checks this.
@@ -82,6 +83,11 @@ impl VolumeUsers {
                     .flat_map(|description| description.volumes.local.iter().cloned()),
             );
         }
+        let originals = [&before, tables].map(|tables| &tables.volume_records().original_replicas);
+        if originals[0] != originals[1] {
+            let originals = originals.into_iter().flat_map(BTreeMap::values);
+            changed.extend(originals.flat_map(|original| original.volumes.iter().cloned()));
+        }
         changed
     }
 
@@ -128,8 +134,20 @@ impl VolumeUsers {
         there.any(|task| task.has_run() && (task.is_live() || task.logical_time() > since))
     }
 
-    /// Returns the placed tasks with write access, including ended ones.
+    /// Returns the placed tasks with write access, including ended ones, but without added replicas.
     pub fn writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
+        let writers = self.all_writers_of(name);
+        writers.filter(move |task| !local_volumes::is_added_replica(&self.tables, task, name))
+    }
+
+    /// True if an added replica has been given the copy on this node.
+    pub fn has_added_replica(&self, name: &str, node: &NodeId) -> bool {
+        let mut there =
+            self.all_writers_of(name).filter(|task| task.node_id.as_ref() == Some(node));
+        there.any(|task| local_volumes::is_added_replica(&self.tables, task, name))
+    }
+
+    fn all_writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
         self.writers.get(name).into_iter().flat_map(BTreeMap::values).map(AsRef::as_ref)
     }
 }

@@ -1,7 +1,8 @@
-//! Pure: warnings about a drain that stops tasks, and about an update that leaves data behind.
+//! Pure: warnings about a drain that stops tasks, and about updates and decisions that leave data behind.
 
-use super::local_volumes::{self, Affinity};
-use super::volume_consent::{excluded_copies, is_consent};
+use super::local_volumes;
+use super::volume_consent::{excluded_copies, is_consent, required_copies};
+use super::volume_users::VolumeUsers;
 use crate::{Availability, Node, Service, ServiceMode, ServiceSpec, Tables, Task};
 
 /// Returns a warning for each task of the node that will not start on another node.
@@ -22,12 +23,19 @@ fn stranded(tables: &Tables, node: &Node, task: &Task) -> Option<String> {
         .values()
         .filter(|other| other.id != node.id && other.spec.availability == Availability::Active);
     let is_pinned = !others.any(|other| selector.may_match(other));
-    let volume = local_volumes::of_task(task).find(|(name, mount)| {
-        node.has_volume(name) && local_volumes::affinity(mount, spec, tables) == Affinity::Required
-    });
+    let awaited = local_volumes::awaited_by(tables, task).into_iter();
+    let volume =
+        awaited.filter(|name| node.has_volume(name)).min_by_key(|name| !node.has_data_in(name));
     let constraints = &spec.task.placement.constraints;
     let advice = match volume {
-        Some((name, _)) => {
+        Some(name) if !is_pinned && !node.has_data_in(&name) => {
+            return Some(format!(
+                "task {} will start elsewhere only if its volume {name} is still empty when it has stopped. \
+                 To move both: swarmnet volume move --from {host} {name} NODE",
+                task.name()
+            ));
+        }
+        Some(name) => {
             let option =
                 if is_pinned && !constraints.is_empty() { " --update-constraint" } else { "" };
             format!(
@@ -67,19 +75,64 @@ pub fn of_update(tables: &Tables, service: &Service, next: &ServiceSpec) -> Vec<
         return warnings;
     }
     for (name, home) in excluded_copies(tables, next) {
-        if !before.selector().may_match(home) {
-            continue;
-        }
         let host = home.hostname();
         let effect = if is_consent(tables, &name, home, Some(before), &next.task.placement) {
             "the service will not find"
-        } else {
+        } else if before.selector().may_match(home) {
             "new tasks will wait for"
+        } else {
+            continue;
         };
         warnings.push(format!(
             "the new constraints exclude {host}, so {effect} the data of volume {name}. \
              To bring it over: swarmnet volume move --from {host} {name} NODE"
         ));
+    }
+    warnings
+}
+
+/// Returns the warnings of `volume accept`, from the tables before and after it.
+pub fn of_acceptance(before: &Tables, after: &Tables, volume: &str) -> Vec<String> {
+    let old = before.volume_records();
+    let new = after.volume_records();
+    let users = VolumeUsers::of(after);
+    let current = users.current(volume, None).map(|node| &node.id);
+    let mut consents = new.consents.clone();
+    consents.retain(|consent| consent.volume == volume && !old.consents.contains(consent));
+
+    let is_given_up = |node: &Node| {
+        let was_left = old.left.iter().any(|copy| copy.volume == volume && copy.node == node.id);
+        let is_changed = !old.keeps_copies(volume, node.hostname())
+            || old.successor(volume, &node.id) != new.successor(volume, &node.id);
+        let is_newly_kept = new.keeps_copies(volume, node.hostname()) && is_changed;
+        consents.iter().any(|consent| consent.node == node.id)
+            || current != Some(&node.id) && (was_left || is_newly_kept)
+    };
+    let mut warnings = Vec::new();
+    for node in
+        after.nodes.values().filter(|node| node.may_have_data_in(volume) && is_given_up(node))
+    {
+        let host = node.hostname();
+        warnings.push(format!(
+            "the copy of volume {volume} on {host} may have data that exists nowhere else, so `swarmnet volume prune` \
+             keeps it. To return to it, scale the service to 0 and run: swarmnet volume accept {volume} {host}"
+        ));
+    }
+    let is_released =
+        |task: &&Task| consents.iter().any(|consent| consent.service == task.service_id);
+    let waiting =
+        after.tasks.values().map(AsRef::as_ref).filter(|task: &&Task| task.waits_for_volume());
+    for task in waiting.filter(is_released) {
+        if !local_volumes::of_task(task).any(|(name, _)| name == volume) {
+            continue;
+        }
+        for (name, home) in required_copies(after, &users, task) {
+            warnings.push(format!(
+                "task {} still needs volume {name} on {}",
+                task.name(),
+                home.hostname()
+            ));
+        }
     }
     warnings
 }

@@ -24,6 +24,8 @@ pub(crate) enum VolumeAction {
     )]
     Move(VolumeMoveArgs),
     /// Accept a volume's current data, so that its tasks stop waiting and `swarmnet status` stops reporting a loss
+    ///
+    /// Without NODE, waiting tasks start without the data. No copy is deleted.
     #[command(
         after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_data node02"
     )]
@@ -37,7 +39,7 @@ pub(crate) enum VolumeAction {
     },
     /// Remove outdated volume copies and their stopped task containers
     ///
-    /// A copy is kept if the current copy cannot be checked, or if it was modified later than the current copy.
+    /// A copy is kept if it may have data that the current copy lacks, or if the current copy cannot be checked.
     #[command(
         after_help = "Example:\n  swarmnet volume prune\n  swarmnet volume prune --yes shop_data"
     )]

@@ -2,7 +2,7 @@
 
 use crate::runner::case::Body::Destructive;
 use crate::runner::case::{Case, full, gate};
-use crate::volumes::{backups, databases, maintenance, moves, recovery, remedies};
+use crate::volumes::{backups, consent, databases, maintenance, moves, recipes, recovery, remedies, turns};
 
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
@@ -17,11 +17,19 @@ pub(super) const CASES: &[Case] = &[
     full("volume_moves_change_nothing_if_tasks_cannot_start", Destructive(maintenance::change_nothing_if_tasks_cannot_start)),
     full("volume_moves_take_constraints_along", Destructive(maintenance::take_constraints_along)),
     full("volumes_that_were_left_are_brought_over", Destructive(maintenance::left_volumes_are_brought_over)),
+    full("volumes_that_are_empty_hold_no_task", Destructive(consent::empty_volumes_hold_no_task)),
+    full("volumes_outlast_scaling_and_a_fallback", Destructive(consent::data_outlasts_scaling_and_a_fallback)),
     full("remedies_end_their_findings", Destructive(remedies::end_their_findings)),
     full("remedies_about_hosts_end_their_findings", Destructive(remedies::about_hosts_end_their_findings)),
     full("remedies_work_on_a_full_disk", Destructive(remedies::work_on_a_full_disk)),
     full("volume_moves_ask_report_and_copy_mapped_files", Destructive(maintenance::ask_report_and_copy_mapped_files)),
     full("volume_backups_need_constant_memory", Destructive(maintenance::backups_need_constant_memory)),
+    full("volume_commands_take_turns", Destructive(turns::take_turns)),
+    full("volume_imports_share_the_memory_for_decompression", Destructive(turns::share_the_memory_for_decompression)),
     full("volume_backups_restore_in_place_and_warn", Destructive(backups::restore_in_place_and_warn)),
     full("databases_recover_from_a_lost_node_and_swarm", Destructive(recovery::follow_the_guide)),
+    full("databases_recover_at_new_addresses", Destructive(recovery::follow_the_guide_to_new_addresses)),
+    full("recipes_for_dumps_survive_failures", Destructive(recipes::for_dumps_survive_failures)),
+    full("recipes_for_volumes_survive_failures", Destructive(recipes::for_volumes_survive_failures)),
+    full("recipes_keep_a_swarm_backup_with_its_key", Destructive(recipes::keep_a_swarm_backup_with_its_key)),
 ];

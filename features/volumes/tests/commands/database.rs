@@ -1,5 +1,6 @@
 //! Simulated database, and its laws: a writer sees every acknowledged write unless the operator has consented
-//! to a loss, and two writers never run at once.
+//! to a loss, and two writers never run at once. While the service has further replicas, the laws hold for the
+//! first one, and the others write rows of their own.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,6 +9,8 @@ use std::path::{Path, PathBuf};
 
 pub(crate) const VOLUME: &str = "data";
 const ROWS_FILE: &str = "rows";
+const REPLICA_ROWS_FILE: &str = "replica-rows";
+const FIRST_SLOT: u64 = 1;
 
 /// What the clients of the database know.
 #[derive(Default)]
@@ -20,12 +23,22 @@ pub(crate) struct Clients {
     pub(crate) imported: Vec<String>,
     /// True from the operator's consent until a writer has started without the data.
     pub(crate) may_lose_rows: bool,
+    /// True from a scale-up until the further replicas should have stopped.
+    pub(crate) has_replicas: bool,
     last_row: u64,
 }
 
 impl Clients {
     /// Checks the laws for the volumes of all running writers, and writes a row.
-    pub(crate) fn write(&mut self, volumes: &[PathBuf]) {
+    pub(crate) fn write(&mut self, writers: &[(u64, PathBuf)]) {
+        let mut volumes = Vec::new();
+        for (slot, volume) in writers {
+            if self.has_replicas && *slot != FIRST_SLOT {
+                self.append_row(&volume.join(REPLICA_ROWS_FILE));
+            } else {
+                volumes.push(volume);
+            }
+        }
         assert!(volumes.len() <= 1, "two writers run at once: {volumes:?}");
         let Some(volume) = volumes.first() else {
             self.rows_at_stops.insert(self.acknowledged.clone());
@@ -43,12 +56,22 @@ impl Clients {
             stored.lines().count(),
             self.acknowledged.lines().count()
         );
-        self.last_row += 1;
-        let row = format!("{}\n", self.last_row);
-        let file = fs::File::options().create(true).append(true).open(volume.join(ROWS_FILE));
-        file.unwrap().write_all(row.as_bytes()).unwrap();
+        let row = self.append_row(&volume.join(ROWS_FILE));
         self.acknowledged += &row;
     }
+
+    fn append_row(&mut self, path: &Path) -> String {
+        self.last_row += 1;
+        let row = format!("{}\n", self.last_row);
+        let file = fs::File::options().create(true).append(true).open(path);
+        file.unwrap().write_all(row.as_bytes()).unwrap();
+        row
+    }
+}
+
+/// Returns the rows that any replica has written to a volume.
+pub(crate) fn rows_of_all_replicas(volume: &Path) -> String {
+    rows(volume) + &fs::read_to_string(volume.join(REPLICA_ROWS_FILE)).unwrap_or_default()
 }
 
 pub(crate) fn rows(volume: &Path) -> String {

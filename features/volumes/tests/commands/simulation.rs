@@ -1,19 +1,23 @@
-//! A seeded year of a database: moves, backups and prunes with faults, old stack files, slow stops, lost hosts and
-//! restores of the swarm. The laws hold at every tick, and the operator can always get the database running again.
+//! A seeded year of a database: moves, backups and prunes with faults, scaling, old and respelled stack files, slow
+//! stops, lost hosts and restores of the swarm. The laws hold at every tick, no prune removes the last copy of a row,
+//! and the operator can always get the database running again.
 //!
 //! `SEED=7` runs a single seed, and `SEEDS_PERCENT` changes their number.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
-use swarmnet_model::{Call, Service, ServiceMode, ServiceSpec, Tables, VolumeCall};
+use swarmnet_manager::store::Change;
+use swarmnet_model::volume_move::{CopyState, origin};
+use swarmnet_model::{Call, Node, NodeState, Service, ServiceMode, ServiceSpec, Tables};
 
 use crate::clock::TICK;
 use crate::cluster::{Cluster, HOSTS};
-use crate::database::{VOLUME, rows};
+use crate::database::{VOLUME, rows, rows_of_all_replicas};
 use crate::faults::Fault;
 use crate::operator::stack_file;
 
@@ -23,6 +27,9 @@ const ACTIONS: usize = 16;
 const STOP_TICKS: [u32; 3] = [0, 12, 50];
 const FAULT_PROBABILITY: f64 = 0.25;
 const STEPS_MAX: usize = 35;
+const LABEL: &str = "db";
+const SPELLINGS: [&str; 3] =
+    ["node.labels.db == true", "node.labels.db==true", "Node.Labels.db==TRUE"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Action {
@@ -32,6 +39,10 @@ enum Action {
     Replace,
     ScaleAndImport,
     Scale,
+    ScaleUpAndDown,
+    AcceptOldCopy,
+    AcceptLoss,
+    Respell,
     Deploy,
     RemoveAndDeploy,
     NewConstraint,
@@ -43,13 +54,17 @@ enum Action {
     Recover,
 }
 
-const WEIGHTS: [(Action, u32); 15] = [
+const WEIGHTS: [(Action, u32); 19] = [
     (Action::Move, 5),
-    (Action::Prune, 3),
+    (Action::Prune, 4),
     (Action::Export, 1),
     (Action::Replace, 1),
     (Action::ScaleAndImport, 2),
     (Action::Scale, 1),
+    (Action::ScaleUpAndDown, 2),
+    (Action::AcceptOldCopy, 2),
+    (Action::AcceptLoss, 1),
+    (Action::Respell, 1),
     (Action::Deploy, 3),
     (Action::RemoveAndDeploy, 1),
     (Action::NewConstraint, 1),
@@ -125,7 +140,7 @@ impl Simulation {
         let cluster = self.cluster.clone();
         match action {
             Action::Move => cluster.move_to(host).await?,
-            Action::Prune => cluster.prune().await?,
+            Action::Prune => self.prune().await?,
             Action::Export => self.archive = cluster.export().await?,
             Action::Replace => cluster.replace(host, &self.archive).await?,
             Action::ScaleAndImport => {
@@ -137,6 +152,10 @@ impl Simulation {
                 outcome?;
             }
             Action::Scale => self.scale(u64::from(cluster.writer().is_none())),
+            Action::ScaleUpAndDown => self.scale_up_and_down(host).await,
+            Action::AcceptOldCopy => self.accept_old_copy().await?,
+            Action::AcceptLoss => self.accept_loss().await?,
+            Action::Respell => self.respell(host).await?,
             Action::Deploy => cluster.deploy(self.stack_file.clone()),
             Action::RemoveAndDeploy => {
                 let id = self.service().id.clone();
@@ -186,6 +205,120 @@ impl Simulation {
         self.cluster.deploy(ServiceSpec { mode, ..self.service().spec.clone() });
     }
 
+    /// Prunes, and checks that every row still exists somewhere.
+    async fn prune(&self) -> anyhow::Result<()> {
+        let before = self.stored_rows();
+        let outcome = self.cluster.prune().await;
+        let lost = before.difference(&self.stored_rows()).count();
+        assert_eq!(lost, 0, "the prune has removed the only copy of rows");
+        outcome
+    }
+
+    /// Returns the rows on all disks, apart from those of unfinished transfers.
+    fn stored_rows(&self) -> BTreeSet<String> {
+        let mut stored = BTreeSet::new();
+        for host in self.cluster.hosts.values() {
+            for name in host.volume_names() {
+                if !matches!(origin(&name), Some((_, CopyState::Incomplete))) {
+                    let rows = rows_of_all_replicas(&host.mountpoint(&name));
+                    stored.extend(rows.lines().map(str::to_owned));
+                }
+            }
+        }
+        stored
+    }
+
+    /// Scales to 2 and back to 1, by a rollback or an update. A host may be down meanwhile.
+    async fn scale_up_and_down(&mut self, host: &'static str) {
+        let cluster = self.cluster.clone();
+        let down = self.random.random::<bool>().then(|| cluster.writer().unwrap_or(host));
+        if let Some(host) = down {
+            cluster.lose(host);
+            cluster.settle().await;
+        }
+        cluster.clients().has_replicas = true;
+        self.scale(2);
+        cluster.settle().await;
+        if self.random.random() {
+            self.scale(1);
+        } else {
+            let service = self.service();
+            let rollback = Call::UpdateService {
+                id: service.id.clone(),
+                version: service.version,
+                spec: None,
+                registry_auth: Default::default(),
+            };
+            cluster.leader().call(rollback).unwrap();
+        }
+        cluster.settle().await;
+        cluster.clients().has_replicas = false;
+        cluster.wait(TICK).await;
+        if let Some(host) = down {
+            self.bring_back(host);
+        }
+    }
+
+    /// Falls back to another copy while the database's host is down.
+    async fn accept_old_copy(&mut self) -> anyhow::Result<()> {
+        let cluster = self.cluster.clone();
+        let home = cluster.writer().context("no writer")?;
+        let mut others = cluster.hosts.values().filter(|host| host.name != home);
+        let old = others.find(|host| host.mountpoint(VOLUME).exists()).context("no other copy")?;
+        self.unpin();
+        cluster.lose(home);
+        cluster.settle().await;
+        cluster.clients().imported.push(rows(&old.mountpoint(VOLUME)));
+        let outcome = cluster.accept(old.name).await;
+        cluster.settle().await;
+        self.bring_back(home);
+        outcome
+    }
+
+    /// Gives up the data while the database's host is down.
+    async fn accept_loss(&mut self) -> anyhow::Result<()> {
+        let cluster = self.cluster.clone();
+        let home = cluster.writer().context("no writer")?;
+        self.unpin();
+        cluster.lose(home);
+        cluster.settle().await;
+        cluster.accept_loss()?;
+        self.consent().await;
+        assert!(cluster.writer().is_some(), "the task still waits");
+        self.bring_back(home);
+        Ok(())
+    }
+
+    /// Pins the database by a label, moves the label to a host, and writes the constraint differently.
+    async fn respell(&mut self, host: &str) -> anyhow::Result<()> {
+        let home = self.cluster.writer().context("no writer")?;
+        let mut spellings = SPELLINGS;
+        spellings.shuffle(&mut self.random);
+        for (labelled, constraint) in [home, host].into_iter().zip(spellings) {
+            self.label_only(labelled);
+            self.cluster.settle().await;
+            let mut spec = stack_file(1, None);
+            spec.task.placement.constraints.push(constraint.to_owned());
+            self.cluster.deploy(spec);
+            self.cluster.settle().await;
+        }
+        self.unpin();
+        Ok(())
+    }
+
+    fn label_only(&self, host: &str) {
+        for present in self.cluster.tables().nodes.values() {
+            let mut node = Node::clone(present);
+            node.spec.labels.insert(LABEL.to_owned(), (present.hostname() == host).to_string());
+            let update = Change::UpdateNode { expected: node.spec_version, node: Box::new(node) };
+            self.cluster.leader().write(vec![update]);
+        }
+    }
+
+    fn bring_back(&self, host: &str) {
+        self.cluster.set_status(&self.cluster.node_of(host), NodeState::Ready, None);
+    }
+
     async fn remove_node(&mut self, host: &str) -> anyhow::Result<()> {
         let cluster = self.cluster.clone();
         let id = cluster.node_of(host);
@@ -206,8 +339,7 @@ impl Simulation {
         self.cluster.clients().may_lose_rows = true;
         self.cluster.settle().await;
         if self.cluster.tables().volume_records().is_in_doubt(VOLUME) {
-            let call = Call::Volume(VolumeCall::AcceptLoss { volume: VOLUME.to_owned() });
-            self.cluster.leader().call(call).unwrap();
+            self.cluster.accept_loss().unwrap();
             self.cluster.settle().await;
         }
         if self.cluster.writer().is_some() {

@@ -63,3 +63,8 @@ fn tasks_follow_moved_volumes_and_lost_ones_are_named() {
 fn no_task_starts_on_the_wrong_copy_of_its_volume() {
     check(expect_file!["scenarios/volumes.txt"]);
 }
+
+#[test]
+fn only_the_operator_or_an_empty_volume_releases_a_task_from_its_data() {
+    check(expect_file!["scenarios/volume_consent.txt"]);
+}
