@@ -4,6 +4,7 @@
 //! it prints. `…` stands for any text within a line, or on a line of its own for any lines. The number of
 //! spaces between words does not count. A block `yaml shop.yml` is a file that the user saves. A command
 //! without a host is one of the lab itself. If the page shows no text for a command, it must succeed.
+//! `$TOKEN` is the join token, and `$NODE_ID` is the ID that an earlier command has printed.
 
 use std::path::Path;
 
@@ -67,6 +68,15 @@ pub(crate) fn read(page: &str) -> String {
     std::fs::read_to_string(Path::new(ROOT).join(page)).unwrap()
 }
 
+/// Returns the only command of a page that contains a text.
+pub(crate) fn command(page: &str, text: &str) -> String {
+    let content = read(page);
+    let commands = steps(&content).into_iter().map(|step| step.command);
+    let mut found = Vec::from_iter(commands.filter(|command| command.contains(text)));
+    assert_eq!(found.len(), 1, "commands of {page} with {text:?}: {found:?}");
+    found.remove(0)
+}
+
 /// Returns the part of a host that a command restarts. The lab does this itself, because it has no systemd.
 fn restarted_part(command: &str) -> Option<&'static str> {
     match command {
@@ -81,6 +91,7 @@ fn type_commands(lab: &Lab, page: &str, text: &str, folder: &Path, variables: &s
     // The oldest engine is asked by Debian's command line, the others by the newest installed one.
     let path = if lab.engine() == Engine::V20 { "/usr/bin:$PATH" } else { "$PATH" };
     let mut token = String::new();
+    let mut node_id = String::new();
     for step in steps(text) {
         println!("  {}$ {}", step.host, step.command);
         if let Some(words) = step.command.strip_prefix("./swarmnet-lab ") {
@@ -96,8 +107,10 @@ fn type_commands(lab: &Lab, page: &str, text: &str, folder: &Path, variables: &s
             // A user copies it from the line before.
             token = lab.docker("swarm join-token --quiet worker").trim().to_owned();
         }
-        let place =
-            format!("cd {}; PATH={path} TOKEN={token}; export PATH {variables}", folder.display());
+        let place = format!(
+            "cd {}; PATH={path} TOKEN={token} NODE_ID={node_id}; export PATH {variables}",
+            folder.display()
+        );
         let line = format!("{place}; {}", step.command.replace(PACKAGED_DOCS, ROOT));
         let shows_text = step.shown.iter().any(|line| !["", "…"].contains(&line.trim()));
         let mut printed = String::new();
@@ -106,9 +119,14 @@ fn type_commands(lab: &Lab, page: &str, text: &str, folder: &Path, variables: &s
             printed = ran.text();
             (ran.ok() || shows_text) && are_shown(&step.shown, &Vec::from_iter(printed.lines()))
         };
-        let only_looks = LOOKS.iter().any(|word| step.command.contains(word));
+        // A backup must work at its first attempt, although it looks at the status.
+        let only_looks = LOOKS.iter().any(|word| step.command.contains(word))
+            && !step.command.starts_with("flock ");
         let fits = if only_looks { until(run) } else { run() };
         assert!(fits, "{page}:{}: {} fails, or prints\n{printed}", step.line, step.command);
+        if step.command.contains("{{.Swarm.NodeID}}") {
+            printed.trim().clone_into(&mut node_id);
+        }
     }
 }
 

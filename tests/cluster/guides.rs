@@ -8,6 +8,7 @@ use crate::console;
 use crate::lab::{HOSTS, Lab, SLEEPER, address, wait_for};
 use crate::projects::Project;
 use crate::setup::Administrator;
+use crate::volumes::recipes::init_restic;
 
 /// Offers the version of the running daemons, which differs from the one that the stand-in installer reports.
 const OFFER_UPGRADE: &str = r#"mv swarmnet_1.deb "swarmnet_$(swarmnet --version | cut -d ' ' -f 2).deb" &&
@@ -50,7 +51,9 @@ pub(crate) fn restore_and_reboot_a_database(lab: &Lab) {
     lab.lab_ok(&["image", "postgres"]);
     // The database then starts on the emptier node01, as the guide shows.
     lab.create(&format!("--name other --mode global --constraint node.hostname==node02 {SLEEPER}"));
-    console::follow(lab, "docs/guides/database.md");
+    let directory = tempfile::tempdir().unwrap();
+    let variables = init_restic(lab, directory.path());
+    console::follow_in(lab, "docs/guides/database.md", directory.path(), &variables);
     lab.docker("service rm other");
     lab.ok("master", &["swarmnet", "volume", "move", "shop_data", "node02"]);
     console::follow(lab, "docs/guides/maintenance.md");

@@ -101,8 +101,8 @@ pub(crate) fn return_from_restic_and_tar(lab: &Lab) {
     year.check("an export");
     let programs = [
         (
-            format!("{RESTIC} init && {EXPORT} | {RESTIC} backup --stdin"),
-            format!("{RESTIC} dump latest stdin"),
+            format!("{RESTIC} init && {EXPORT} >last.tar && {RESTIC} backup last.tar"),
+            format!("{RESTIC} dump latest /last.tar"),
         ),
         (format!("mkdir files && {EXPORT} | tar -xp -C files"), "tar -c -C files .".to_owned()),
     ];

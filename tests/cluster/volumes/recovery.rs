@@ -5,12 +5,22 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::tasks::{await_on, sh};
+use super::tasks::{await_on, running, sh};
 use crate::console;
-use crate::lab::{Lab, address, wait_for};
+use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
 
 const STACK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/postgres.yml");
-const PUBLISHED: &str = "version: '3.8'\nservices: {db: {ports: ['5432:5432']}}\n";
+const GUIDE: &str = "docs/guides/recover.md";
+const SWARM_IS_LOST: &str = "The whole swarm is lost";
+const OVERRIDES: &str = "version: '3.8'
+services:
+  db:
+    ports: ['5432:5432']
+    deploy: {placement: {constraints: [node.labels.db == true]}}
+";
+/// Addresses that the hosts have before they are replaced by hosts with the usual ones.
+const EARLIER_ADDRESSES: [(&str, &str); 2] =
+    [("master", "10.20.20.101"), ("node02", "10.20.20.121")];
 /// Records a line for each attempt: the key, or nothing. It creates its table, so an empty database would serve it.
 const CLIENT: &str = r#"while sleep 0.1; do
     key=$(cat /proc/sys/kernel/random/uuid)
@@ -27,37 +37,84 @@ struct Client<'a> {
 }
 
 pub(crate) fn follow_the_guide(lab: &Lab) {
-    let client = Client::start(lab);
+    let client = Client::start(lab, "node01");
     client.survive("A node is lost", || {
         lab.lab_ok(&["kill", "node01", "host"]);
+        refuse_an_early_removal(lab, "docker node rm --force node01");
     });
-    client.survive("The whole swarm is lost", || {
-        for host in ["master", "node02"] {
-            sh(lab, host, "docker swarm leave --force");
-        }
-        let erase = "docker ps -aq | xargs -r docker rm -f; docker volume rm --force shop_data";
-        wait_for("the loss of the volume", || lab.sh("node02", erase).ok());
-    });
+    client.survive(SWARM_IS_LOST, || lose_the_swarm(lab));
     lab.docker("rm --force --volumes client");
 }
 
+pub(crate) fn follow_the_guide_to_new_addresses(lab: &Lab) {
+    for host in HOSTS.into_iter().rev() {
+        sh(lab, host, "docker swarm leave --force");
+    }
+    for (host, earlier) in EARLIER_ADDRESSES {
+        change_address(lab, host, [address(host), earlier]);
+    }
+    let [(_, manager), _] = EARLIER_ADDRESSES;
+    lab.docker(&format!("swarm init --advertise-addr {manager}"));
+    let token = lab.docker("swarm join-token --quiet worker");
+    sh(lab, "node02", &format!("docker swarm join --token {} {manager}:2377", token.trim()));
+    wait_for("two ready nodes", || lab.ready_nodes() == 2);
+
+    let client = Client::start(lab, "node02");
+    client.survive(SWARM_IS_LOST, || {
+        lose_the_swarm(lab);
+        for (host, earlier) in EARLIER_ADDRESSES {
+            change_address(lab, host, [earlier, address(host)]);
+        }
+    });
+    let nodes = sh(lab, "master", "docker node ls --format '{{.Hostname}} {{.Status}}'");
+    assert_eq!(nodes, "master Ready\nnode02 Ready");
+    let status = sh(lab, "master", "swarmnet status");
+    assert!(!status.contains("node-labels-lost"), "{status}");
+    lab.docker("rm --force --volumes client");
+}
+
+/// Runs the guide's command to remove nodes while the database waits for its data.
+fn refuse_an_early_removal(lab: &Lab, removal: &str) {
+    wait_for("the task waits", || {
+        lab.sh("master", "swarmnet status").stdout.contains("waits for its data")
+    });
+    let ran = lab.sh("master", &console::command(GUIDE, removal).replace("--wait 120", "--wait 2"));
+    assert!(!ran.ok(), "{}", ran.text());
+    assert_contains(&lab.docker("node ls"), "Down");
+    assert_eq!(running(lab, "shop_db"), [""; 0]);
+}
+
+fn lose_the_swarm(lab: &Lab) {
+    for host in ["master", "node02"] {
+        sh(lab, host, "docker swarm leave --force");
+    }
+    let erase = "docker ps -aq | xargs -r docker rm -f; docker volume rm --force shop_data";
+    wait_for("the loss of the volume", || lab.sh("node02", erase).ok());
+}
+
+fn change_address(lab: &Lab, host: &str, [from, to]: [&str; 2]) {
+    let line = format!(
+        "ip address del {from}/24 dev eth0 && ip address add {to}/24 dev eth0 && \
+         ip route replace default via 10.20.20.1 dev eth0"
+    );
+    sh(lab, host, &line);
+}
+
 impl<'a> Client<'a> {
-    /// Starts the database on node01, and the client on the manager.
-    fn start(lab: &'a Lab) -> Self {
+    /// Starts the database on a node, and the client on the manager.
+    fn start(lab: &'a Lab, node: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().display().to_string();
-        fs::write(folder.path().join("published.yml"), PUBLISHED).unwrap();
+        fs::write(folder.path().join("overrides.yml"), OVERRIDES).unwrap();
         fs::write(folder.path().join("client.sh"), CLIENT).unwrap();
         lab.lab_ok(&["image", "postgres"]);
         sh(lab, "master", "echo secret | docker secret create postgres_password -");
-        lab.docker("node update --availability pause node02");
-        lab.docker(&format!("stack deploy -c {STACK} -c {path}/published.yml shop"));
-        await_on(lab, "shop_db", "node01");
-        lab.docker("node update --availability active node02");
+        lab.docker(&format!("node update --label-add db=true {node}"));
+        lab.docker(&format!("stack deploy -c {STACK} -c {path}/overrides.yml shop"));
+        await_on(lab, "shop_db", node);
         lab.docker(&format!(
-            "run --detach --name client --network host --volume {path}:/record -e PGHOST={} \
-             -e PGUSER=postgres -e PGPASSWORD=secret postgres:15 sh /record/client.sh",
-            address("master")
+            "run --detach --name client --network host --volume {path}:/record -e PGHOST=127.0.0.1 \
+             -e PGUSER=postgres -e PGPASSWORD=secret postgres:15 sh /record/client.sh"
         ));
         Self { lab, folder }
     }
