@@ -296,7 +296,12 @@ impl Search<'_> {
         let mut filled = 0;
         let mut present = 0;
         for (name, last, is_shared) in facts.iter().filter(|fact| self.is_present(node, fact.0)) {
-            written += usize::from(*last == Some(&node.id));
+            let is_last = *last == Some(&node.id);
+            // An added replica has its own data, and may be writing it.
+            if !is_last && self.users.has_added_replica(name, &node.id) {
+                continue;
+            }
+            written += usize::from(is_last);
             filled += usize::from(!is_shared && node.has_data_in(name));
             present += usize::from(!is_shared && node.has_volume(name));
         }
