@@ -1,7 +1,9 @@
 //! Tunnel for upgraded connections: bytes in both directions until both sides have finished.
 
 use std::io::{self, Cursor};
+use std::net::Shutdown;
 use std::os::fd::AsFd;
+use std::os::unix::net::UnixStream as StdUnixStream;
 use std::time::Duration;
 
 use http::header::{CONNECTION, UPGRADE};
@@ -141,10 +143,12 @@ async fn copy_recorded(
     let watched = UnixStream::from_std(watched.into())?;
     let (mut from_far, mut to_far) = split(far);
     let up = async {
+        let mut input = Cursor::new(read_buf).chain(read);
         // A program that takes no more input may still have output.
-        if tokio::io::copy(&mut Cursor::new(read_buf).chain(read), &mut to_far).await.is_ok() {
-            let _closed_already = to_far.shutdown().await;
-        }
+        let _closed_already = match tokio::io::copy(&mut input, &mut to_far).await {
+            Ok(_) => to_far.shutdown().await,
+            Err(_) => refuse_input(&watched, &mut input).await,
+        };
         Ok(())
     };
     // After the end of the output, a client may close while its input is still under way.
@@ -167,6 +171,13 @@ async fn copy_recorded(
         }
     };
     tokio::try_join!(up, down).map(drop)
+}
+
+/// Makes the client's further writes fail, and discards what it has written. Closing a socket with
+/// unread input would reset it, and the client would fail although it has the whole output.
+async fn refuse_input(client: &UnixStream, input: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
+    StdUnixStream::from(client.as_fd().try_clone_to_owned()?).shutdown(Shutdown::Read)?;
+    tokio::io::copy(input, &mut tokio::io::sink()).await.map(drop)
 }
 
 async fn copy_output(

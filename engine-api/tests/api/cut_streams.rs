@@ -55,6 +55,19 @@ async fn after_a_restart_only_the_exec_that_was_cut_cannot_be_inspected() {
 }
 
 #[tokio::test]
+async fn a_program_that_leaves_input_unread_ends_normally() {
+    let bed = Bed::manager();
+    let mut stream = open(&bed, "/exec/early/start").await;
+    let endless_input = async { while stream.write_all(&[0; 1 << 16]).await.is_ok() {} };
+    timeout(DEADLINE, endless_input).await.expect("the input is refused");
+    let mut output = String::new();
+    timeout(DEADLINE, stream.read_to_string(&mut output)).await.unwrap().unwrap();
+    assert_eq!(output, "bye");
+    assert_eq!(bed.client.get("/exec/early/json").await.status, StatusCode::OK);
+    bed.stop().await;
+}
+
+#[tokio::test]
 async fn docker_run_gets_the_exit_code_only_after_the_whole_output() {
     const WAIT: &str = "/v1.41/containers/job/wait?condition=next-exit";
     for is_cut in [false, true] {

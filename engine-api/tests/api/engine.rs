@@ -208,16 +208,23 @@ impl FakeEngine {
     }
 
     /// Says hello, reads to the end of input, then says how much came, then closes.
+    /// The exec `early` closes after the first byte of input.
     fn upgrade(&self, mut request: Request<Incoming>) -> Response<Body> {
         let Some(protocol) = request.headers().get("upgrade").cloned() else {
             return refusal(StatusCode::BAD_REQUEST, "no upgrade asked for");
         };
         let upgraded = hyper::upgrade::on(&mut request);
+        let ends_early = request.uri().path().contains("/exec/early/");
         self.tracker.spawn(async move {
             // The JSON body comes before the raw stream.
             let body = request.into_body().collect().await.unwrap().to_bytes();
             let mut stream = TokioIo::new(upgraded.await.unwrap());
             stream.write_all(b"hello ").await.unwrap();
+            if ends_early {
+                stream.write_all(b"bye").await.unwrap();
+                stream.read_u8().await.unwrap();
+                return;
+            }
             let mut input = Vec::new();
             stream.read_to_end(&mut input).await.unwrap();
             let report = format!("body={} input={}", body.len(), input.len());
