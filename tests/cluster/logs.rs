@@ -30,7 +30,11 @@ impl Follower {
     fn new(lab: &Lab, line: &str) -> Self {
         let words: Vec<&str> =
             ["docker", "service", "logs", "-f"].into_iter().chain(line.split(' ')).collect();
-        let mut child = lab.spawn("master", &words);
+        Self::of(lab, &words)
+    }
+
+    fn of(lab: &Lab, command: &[&str]) -> Self {
+        let mut child = lab.spawn("master", command);
         let (sender, lines) = channel();
         let output = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
@@ -181,9 +185,9 @@ pub(crate) fn tell_of_a_node_that_is_away(lab: &Lab) {
     assert_eq!(ran.stdout.lines().count(), 6, "{}", ran.text());
     let missing = format!("incomplete log stream: node {node} is not available");
     assert_eq!(ran.stderr.matches(&missing).count(), 1, "{}", ran.stderr);
-    let followed = lab.sh("master", "timeout 5 docker service logs --follow app");
-    assert_eq!(followed.code, Some(124), "a follower goes on: {}", followed.text());
-    assert_contains(&followed.stderr, &format!("warning: {missing}"));
+    let follower = Follower::of(lab, &["sh", "-c", "exec docker service logs -f app 2>&1"]);
+    follower.expect(&format!("warning: {missing}"));
+    follower.end();
     lab.lab_ok(&["start", "node02", "daemon"]);
     wait_for("three ready nodes", || lab.ready_nodes() == 3);
 }
