@@ -5,7 +5,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::tasks::{await_on, running, sh};
+use super::tasks::{await_on, sh};
 use crate::console;
 use crate::lab::{HOSTS, Lab, address, assert_contains, wait_for};
 
@@ -40,7 +40,7 @@ pub(crate) fn follow_the_guide(lab: &Lab) {
     let client = Client::start(lab, "node01");
     client.survive("A node is lost", || {
         lab.lab_ok(&["kill", "node01", "host"]);
-        refuse_an_early_removal(lab, "docker node rm --force node01");
+        refuse_an_early_removal(lab);
     });
     client.survive(SWARM_IS_LOST, || lose_the_swarm(lab));
     lab.docker("rm --force --volumes client");
@@ -73,15 +73,16 @@ pub(crate) fn follow_the_guide_to_new_addresses(lab: &Lab) {
     lab.docker("rm --force --volumes client");
 }
 
-/// Runs the guide's command to remove nodes while the database waits for its data.
-fn refuse_an_early_removal(lab: &Lab, removal: &str) {
+/// Runs the guide's command to remove the lost node while the database waits for its data.
+fn refuse_an_early_removal(lab: &Lab) {
     wait_for("the task waits", || {
         lab.sh("master", "swarmnet status").stdout.contains("waits for its data")
     });
-    let ran = lab.sh("master", &console::command(GUIDE, removal).replace("--wait 120", "--wait 2"));
+    let removal = console::command(GUIDE, "docker node rm --force node01");
+    let ran = lab.sh("master", &removal.replace("--wait 120", "--wait 2"));
     assert!(!ran.ok(), "{}", ran.text());
     assert_contains(&lab.docker("node ls"), "Down");
-    assert_eq!(running(lab, "shop_db"), [""; 0]);
+    assert_eq!(sh(lab, "node02", "docker volume ls --quiet --filter name=shop_data"), "");
 }
 
 fn lose_the_swarm(lab: &Lab) {
