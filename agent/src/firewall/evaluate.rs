@@ -64,6 +64,12 @@ pub(super) struct DecidingRule<'a> {
     action: &'a Action,
 }
 
+impl DecidingRule<'_> {
+    pub(super) fn has_unknown_destination(&self) -> bool {
+        self.conditions.iter().any(|condition| condition.test == Test::UnknownDestination)
+    }
+}
+
 /// Way of a packet through the chains of a table.
 struct Walk<'a> {
     table: &'a Table,
@@ -235,7 +241,7 @@ impl Packet<'_> {
                 let is_set = |flag: &str| flag == "syn" || flag == "ack" && self.is_reply;
                 Some(mask.iter().all(|flag| is_set(flag) == set.contains(flag)))
             }
-            Test::Unknown => None,
+            Test::Unknown | Test::UnknownDestination => None,
         }
     }
 

@@ -12,6 +12,9 @@ use super::ruleset::{
 };
 use crate::netlink::nft_table::Family;
 
+/// Parts of the JSON of expressions that read the outgoing interface or the destination address.
+const DESTINATION_FIELDS: [&str; 2] = [r#""key":"oif"#, r#""field":"daddr""#];
+
 /// Reads the tables of the families that see routed packets.
 pub fn tables(listing: &Value) -> Vec<Table> {
     let mut tables = BTreeMap::new();
@@ -78,6 +81,10 @@ fn rules(item: &Value) -> Vec<Rule> {
                 };
                 return list(&operand["data"]["set"]).iter().map(of_element).collect();
             }
+            Some(("vmap", operand)) => {
+                rule.matches.push(unknown_test(&operand["key"]).into());
+                return vec![Rule { action: Action::Unknown, ..rule }];
+            }
             _ => return vec![Rule { action: action(statement), ..rule }],
         }
     }
@@ -110,8 +117,16 @@ fn matches_of(left: &Value, operator: &Value, right: &Value) -> Vec<Match> {
         };
     let header = header.map(|(field, name)| Test::Name(field, vec![name.to_owned()]).into());
     let test = test(left, right).filter(|_| matches!(text(operator), "==" | "!=" | "in"));
-    let own = Match { test: test.unwrap_or(Test::Unknown), is_negated: operator == "!=" };
+    let own =
+        Match { test: test.unwrap_or_else(|| unknown_test(left)), is_negated: operator == "!=" };
     header.into_iter().chain([own]).collect()
+}
+
+/// Returns the test for an expression, possibly a concatenation, whose result is not known.
+fn unknown_test(expression: &Value) -> Test {
+    let written = expression.to_string();
+    let has_destination = DESTINATION_FIELDS.iter().any(|field| written.contains(field));
+    if has_destination { Test::UnknownDestination } else { Test::Unknown }
 }
 
 fn test(left: &Value, right: &Value) -> Option<Test> {

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use swarmnet_model::Protocol;
 
-use super::evaluate::{End, Packet, Verdict};
+use super::evaluate::{DecidingRule, End, Packet, Verdict};
 use super::ruleset::Hook::{self, Forward, Input, Postrouting, Prerouting};
 use super::ruleset::Ruleset;
 use crate::netlink::nft_ports::dnat_address;
@@ -76,7 +76,10 @@ impl<'a> Incoming<'a> {
             let request = Packet { to, is_local: false, nat: Some("dnat"), ..self.packet() };
             [request, reply_to(request)].map(|packet| rules.deciding_rules(&ROUTED, &packet))
         };
-        rules_on_way_to(first) == rules_on_way_to(second)
+        let of_first = rules_on_way_to(first);
+        let [of_request, _] = &of_first;
+        let may_differ = of_request.iter().flatten().any(DecidingRule::has_unknown_destination);
+        !may_differ && of_first == rules_on_way_to(second)
     }
 }
 

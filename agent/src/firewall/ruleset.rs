@@ -75,6 +75,8 @@ pub enum Test {
     TcpFlags { mask: Vec<String>, set: Vec<String> },
     /// Match whose result is not known, such as a rate limit or a named set.
     Unknown,
+    /// Such a match on the destination address or the outgoing interface, which a DNAT changes.
+    UnknownDestination,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

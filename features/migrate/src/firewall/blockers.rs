@@ -142,7 +142,9 @@ impl NodeFirewall {
             _ if self.mode == FirewallMode::Bypass => END_OF_BYPASS.to_owned(),
             Change::Opens(_) | Change::Closes(_) => add_rules,
             Change::MayOpen(_) | Change::MayClose(_) => {
-                format!("{add_rules}, each directly after the rule that it replaces")
+                format!(
+                    "{add_rules}, each directly after the rule that it replaces; write out a set of destinations or outgoing interfaces"
+                )
             }
             Change::OpensByIpv6 | Change::MayOpenByIpv6(_) => close_ipv6,
         }

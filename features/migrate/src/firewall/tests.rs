@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{from_value, json};
 use swarmnet_agent::firewall::from_iptables::tables;
+use swarmnet_agent::firewall::from_nft;
 use swarmnet_agent::netlink::diag_message::Listener;
 use swarmnet_agent::netlink::nft_table::Family;
 use swarmnet_model::Protocol::{Sctp, Tcp, Udp};
@@ -140,6 +141,25 @@ fn an_unknown_verdict_is_a_blocker_unless_the_same_rules_decide() {
     let unknown = problems(&node(&[BLOCK_LIST, old]));
     assert!(unknown.starts_with("cannot tell whether the move would open port 443/tcp"));
     assert_eq!(problems(&node(&[BLOCK_LIST, old, new])), "");
+}
+
+#[test]
+fn a_set_of_destinations_is_a_blocker() {
+    let by_iptables = node(&["-m set --match-set containers dst -j DROP"]);
+    assert!(problems(&by_iptables).starts_with("cannot tell whether the move would open port 443"));
+
+    let interface = json!({"meta": {"key": "oifname"}});
+    let test = json!({"match": {"op": "==", "left": interface, "right": "@bridges"}});
+    let verdict_map = json!({"vmap": {"key": interface, "data": "@verdicts"}});
+    for statements in [json!([test, {"drop": null}]), json!([verdict_map])] {
+        let listing = json!({"nftables": [
+            {"chain": {"family": "inet", "table": "own", "name": "forward", "hook": "forward"}},
+            {"rule": {"family": "inet", "table": "own", "chain": "forward", "expr": statements}},
+        ]});
+        let mut by_nft = node(&[]);
+        by_nft.rules.tables.extend(from_nft::tables(&listing));
+        assert!(problems(&by_nft).starts_with("cannot tell whether"), "{statements}");
+    }
 }
 
 #[test]
