@@ -192,6 +192,8 @@ pub fn records_after_restore(tables: &Tables) -> VolumeRecords {
     let mut records = tables.volume_records().clone();
     // A consent was about the data as it was before the backup.
     records.consents.clear();
+    // Any copy may have been used, and given up, since the backup.
+    records.former_homes.iter_mut().for_each(|home| home.has_unique_data = true);
     for node in tables.nodes.values() {
         for volume in node.volume_uses.keys().filter(|volume| is_sole_volume(tables, volume)) {
             records

@@ -39,8 +39,7 @@ pub fn stale_copies(tables: &Tables) -> Vec<StaleCopy<'_>> {
             let successor = records.successor(name, &node.id);
             let mut homes = volumes.homes(volume).into_iter();
             let current = homes.find(|home| successor.is_none_or(|id| *id == home.id));
-            let is_unique =
-                state == CopyState::Outdated && records.keeps_copies(volume, node.hostname());
+            let is_unique = state == CopyState::Outdated && !is_moved_away(records, volume, node);
             let current = current.filter(|home| {
                 !is_unique
                     && !records.is_in_doubt(volume)
@@ -50,6 +49,12 @@ pub fn stale_copies(tables: &Tables) -> Vec<StaleCopy<'_>> {
         }
     }
     stale
+}
+
+/// True if the records show that a move has copied all the data of a host. A restored backup may not know the host.
+fn is_moved_away(records: &VolumeRecords, volume: &str, node: &Node) -> bool {
+    let mut homes = records.former_homes.iter().filter(|home| !home.has_unique_data);
+    homes.any(|home| home.volume == volume && home.hostname == node.hostname())
 }
 
 /// Decision about a volume that may leave data behind.
@@ -91,8 +96,7 @@ pub fn keep_given_up_copies(
         Decision::MoveFrom(node) => {
             // The protection ends, unless it is for data that an earlier move has set aside there.
             let is_set_aside = |name| origin(name) == Some((volume, CopyState::Outdated));
-            let is_kept =
-                before.keeps_copies(volume, node.hostname()) && node.volumes().any(is_set_aside);
+            let is_kept = !is_moved_away(before, volume, node) && node.volumes().any(is_set_aside);
             return records.note_former_home(volume, node.hostname(), is_kept);
         }
     };

@@ -188,7 +188,10 @@ impl Cluster {
     pub(crate) async fn prune(self: &Arc<Self>) -> anyhow::Result<()> {
         let tables = self.tables();
         let swarm = self.swarm();
-        for copy in coordinator::list_stale(&tables) {
+        let mut stale = coordinator::list_stale(&tables);
+        // The refusal of a kept copy ends the command, so those come last.
+        stale.sort_by_key(|copy| copy.current_node.is_none());
+        for copy in stale {
             let command =
                 coordinator::prune(&swarm, &tables, &copy.name, &tables.nodes[&copy.node_id]);
             self.run(async { Ok(command.await?) }).await?;
