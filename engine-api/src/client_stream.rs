@@ -5,6 +5,7 @@
 
 use std::io::{self, Cursor};
 
+use http::Request;
 use tokio::io::{AsyncReadExt as _, Chain, Join, join};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
@@ -13,6 +14,20 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 const FIRST_BYTES_MAX: usize = 4 << 10;
 
 pub(crate) type ClientStream = Join<Chain<Cursor<Vec<u8>>, OwnedReadHalf>, OwnedWriteHalf>;
+
+/// Id of the process at the other end of a connection; an extension of each request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClientProcess(pub(crate) Option<i32>);
+
+impl ClientProcess {
+    pub(crate) fn of_stream(stream: &UnixStream) -> Self {
+        Self(stream.peer_cred().ok().and_then(|credentials| credentials.pid()))
+    }
+
+    pub(crate) fn of_request<B>(request: &Request<B>) -> Self {
+        request.extensions().get().copied().unwrap_or_default()
+    }
+}
 
 /// Waits for the first bytes of a client, and encodes its request line.
 pub(crate) async fn open(stream: UnixStream) -> io::Result<ClientStream> {

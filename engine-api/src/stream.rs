@@ -21,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::app::Exchange;
 use crate::attached_outputs::OpenOutput;
 use crate::body;
-use crate::client_stream::ClientStream;
+use crate::client_stream::{ClientProcess, ClientStream};
 use crate::error::ApiError;
 use crate::exec_records::OpenExec;
 use crate::reply::Answer;
@@ -54,7 +54,8 @@ impl OutputRecord {
         Ok(match x.path.segments().as_slice() {
             ["exec", id, "start"] => Self { exec: x.app.execs.begin(id)?, _container: None },
             ["containers", id, "attach"] if has_output => {
-                Self { exec: None, _container: Some(x.app.outputs.begin(id)) }
+                let client = ClientProcess::of_request(&x.request);
+                Self { exec: None, _container: Some(x.app.outputs.begin(id, client)) }
             }
             _ => Self::default(),
         })

@@ -60,6 +60,10 @@ const LOCAL_ROUTES: &[(Flow, &str)] = &[
         Flow::Output,
         r#"docker attach $(docker run -di $PLAIN busybox sh -c "read go; head -c $DATA /dev/zero")"#,
     ),
+    (
+        Flow::Output,
+        r#"docker attach $(docker run -di $PLAIN --label short busybox sh -c "read go; head -c $SHORT /dev/zero")"#,
+    ),
     (Flow::Endless, "docker events --since 1"),
     (Flow::Endless, "docker service logs --raw --follow near-tty"),
 ];
@@ -144,11 +148,16 @@ impl Stream {
     }
 }
 
-fn streams(certificates: &str) -> Vec<Stream> {
-    let variables = format!(
+/// Returns the shell variables that the commands use.
+fn variables(certificates: &str) -> String {
+    format!(
         "DATA={DATA_BYTES} SHORT={SHORT_BYTES} PLAIN='--rm --network none --log-driver none' \
          TCP='-H tcp://10.20.20.100:2376 --tlsverify'; export no_proxy=* DOCKER_CERT_PATH={certificates}"
-    );
+    )
+}
+
+fn streams(certificates: &str) -> Vec<Stream> {
+    let variables = variables(certificates);
     let tables = [("far", TASK_ROUTES), ("near", TASK_ROUTES), ("near", LOCAL_ROUTES)];
     let mut streams = Vec::new();
     for (service, routes) in tables {
@@ -224,6 +233,16 @@ fn whole_outputs(lab: &Lab, streams: &[Stream], input: &[u8]) -> Vec<Option<Vec<
     streams.iter().map(|stream| (stream.flow != Flow::Endless).then(|| whole(stream))).collect()
 }
 
+fn unread_input_over_tcp_loses_no_output(lab: &Lab, certificates: &str) {
+    for command in ["run -i $PLAIN busybox", "exec -i near.1", "exec -i far.1"] {
+        let client = format!("yes | docker $TCP {command} head -c $SHORT /dev/zero");
+        let line =
+            format!("{}; ({client} || echo failed) | (sleep 2; wc -c)", variables(certificates));
+        let ran = lab.on("master", &["timeout", "60", "sh", "-c", &line]);
+        assert_eq!(ran.stdout.trim(), SHORT_BYTES.to_string(), "{command}: {}", ran.stderr);
+    }
+}
+
 pub(crate) fn are_complete_or_fail(lab: &Lab) {
     let folder = tempfile::tempdir().unwrap();
     let certificates = folder.path().display().to_string();
@@ -232,6 +251,7 @@ pub(crate) fn are_complete_or_fail(lab: &Lab) {
     let input = input.wait_with_output().unwrap().stdout;
     let streams = streams(&certificates);
     let whole = whole_outputs(lab, &streams, &input);
+    unread_input_over_tcp_loses_no_output(lab, &certificates);
     let logs = ["service logs --raw far-tty", "logs far-tty.1"].map(|line| lab.docker(line));
     assert!(logs[0] == logs[1], "the service's log differs from the log of its container");
     let mut violations = Vec::new();

@@ -68,24 +68,29 @@ async fn a_program_that_leaves_input_unread_ends_normally() {
 }
 
 #[tokio::test]
-async fn docker_run_gets_the_exit_code_only_after_the_whole_output() {
-    const WAIT: &str = "/v1.41/containers/job/wait?condition=next-exit";
-    for is_cut in [false, true] {
-        let bed = Bed::manager();
-        let stream = open(&bed, "/containers/job/attach?stream=1&stdout=1").await;
-        let request = Request::post(WAIT).header("user-agent", "Docker-Client/28.0.0 (linux)");
-        let (response, _connection) =
-            bed.client.open(request.body(Full::new(Bytes::new())).unwrap()).await;
-        // Other clients may read the output only after they have the exit code.
-        let other = bed.client.send(Method::POST, WAIT, &[("user-agent", "sdk")], "").await;
-        assert_eq!(other.json()["StatusCode"], 0);
-        if is_cut {
-            bed.cancel.cancel();
-        } else {
-            finish(stream).await;
+async fn attached_commands_get_the_exit_code_only_after_the_whole_output() {
+    const CLI: &str = "Docker-Client/28.0.0 (linux)";
+    let run = (CLI, "/v1.41/containers/job/wait?condition=next-exit");
+    let compose_run = ("compose/v2.40.0", "/v1.41/containers/job/wait?condition=removed");
+    let attach = (CLI, "/v1.41/containers/job/wait");
+    for (client, wait) in [run, compose_run, attach] {
+        for is_cut in [false, true] {
+            let bed = Bed::manager();
+            let stream = open(&bed, "/containers/job/attach?stream=1&stdout=1").await;
+            let request = Request::post(wait).header("user-agent", client);
+            let (response, _connection) =
+                bed.client.open(request.body(Full::new(Bytes::new())).unwrap()).await;
+            // Other clients may read the output only after they have the exit code.
+            let other = bed.client.send(Method::POST, wait, &[("user-agent", "sdk")], "").await;
+            assert_eq!(other.json()["StatusCode"], 0);
+            if is_cut {
+                bed.cancel.cancel();
+            } else {
+                finish(stream).await;
+            }
+            let answer = timeout(DEADLINE, response.into_body().collect()).await.unwrap();
+            assert_eq!(answer.is_err(), is_cut, "{client} at {wait}");
+            bed.stop().await;
         }
-        let answer = timeout(DEADLINE, response.into_body().collect()).await.unwrap();
-        assert_eq!(answer.is_err(), is_cut);
-        bed.stop().await;
     }
 }

@@ -1,19 +1,20 @@
 //! Serves the Docker API by TCP with mutual TLS, for `DOCKER_HOST=tcp://…`. Each verified client is
 //! connected to the daemon's own socket.
 //!
-//! Until a connection has ended in both directions, closing it resets it, even if the daemon is
+//! Until the output of a connection has ended, closing it resets it, even if the daemon is
 //! killed. Otherwise a client would take a cut of the output that waits here for the normal end.
 
 use std::io;
+use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use socket2::{SockRef, TcpKeepalive};
+use socket2::{SockRef, Socket, TcpKeepalive};
 use swarmnet_proto::transport::{TlsAcceptor, UnauthenticatedConnections, docker_acceptor};
-use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, sink, split};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -79,12 +80,11 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, api_socket: Arc<Pa
         let serving = async move {
             let socket = SockRef::from(&stream).try_clone()?;
             let stream = slot.lost.run_until_cancelled(handshake(&acceptor, stream)).await;
-            let mut stream = stream.context("too many handshakes")??;
+            let stream = stream.context("too many handshakes")??;
             drop(slot);
             let _permit = verified.try_acquire().context("too many connections")?;
-            socket.set_linger(Some(Duration::ZERO))?;
-            copy_bidirectional(&mut stream, &mut UnixStream::connect(api_socket).await?).await?;
-            anyhow::Ok(socket.set_linger(None)?)
+            let api = UnixStream::connect(api_socket).await?;
+            anyhow::Ok(forward(stream, &socket, api).await?)
         };
         open.spawn(async move {
             if let Err(error) = serving.await {
@@ -92,6 +92,39 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, api_socket: Arc<Pa
             }
         });
     }
+}
+
+/// Copies both directions between a client with its TCP `socket` and the API, until both have ended.
+async fn forward(
+    client: impl AsyncRead + AsyncWrite,
+    socket: &Socket,
+    mut api: UnixStream,
+) -> io::Result<()> {
+    socket.set_linger(Some(Duration::ZERO))?;
+    let (mut from_client, mut to_client) = split(client);
+    let (mut from_api, mut to_api) = api.split();
+    let input = async {
+        match copy(&mut from_client, &mut to_api).await {
+            // A program that takes no more input may still have output.
+            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => {
+                copy(&mut from_client, &mut sink()).await?;
+            }
+            Err(error) => return Err(error),
+            Ok(_) => to_api.shutdown().await?,
+        }
+        Ok(())
+    };
+    let output = async {
+        // If the API closes with unread input, its socket reports a reset after the whole output.
+        if let Err(error) = copy(&mut from_api, &mut to_client).await
+            && error.kind() != ConnectionReset
+        {
+            return Err(error);
+        }
+        to_client.shutdown().await?;
+        socket.set_linger(None)
+    };
+    tokio::try_join!(input, output).map(drop)
 }
 
 async fn handshake(
