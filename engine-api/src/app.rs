@@ -61,6 +61,8 @@ pub(crate) struct App {
     pub(crate) task_streams: Arc<Semaphore>,
     pub(crate) execs: Arc<ExecRecords>,
     pub(crate) outputs: AttachedOutputs,
+    /// Places for the requests with a large body.
+    pub(crate) large_bodies: Arc<Semaphore>,
     /// Owns the connections, tunnels and engine connections.
     pub(crate) tracker: TaskTracker,
     pub(crate) cancel: CancellationToken,

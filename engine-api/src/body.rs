@@ -10,6 +10,7 @@ use hyper::body::{Body as HttpBody, Incoming};
 use tokio::time::timeout;
 
 use crate::error::ApiError;
+use crate::large_bodies::Turn;
 use crate::limits::{BODY_BYTES_MAX, REQUEST_ARRIVAL};
 
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -44,12 +45,16 @@ pub(crate) async fn read_json(request: &mut Request<RequestBody>) -> Result<Byte
     read(request).await
 }
 
-/// Reads a body of any type: at most 4 MiB within 30 s.
+/// Reads a body of any type: at most 4 MiB within 30 s. With a large one, waits for the turn of the request.
 ///
 /// # Errors
 /// 413, 408, 400 for a body that broke off.
 pub(crate) async fn read(request: &mut Request<RequestBody>) -> Result<Bytes, ApiError> {
-    read_up_to(request, BODY_BYTES_MAX).await
+    let bytes = read_up_to(request, BODY_BYTES_MAX).await?;
+    if let Some(turn) = Turn::of(request) {
+        turn.take(bytes.len()).await;
+    }
+    Ok(bytes)
 }
 
 /// As [`read`], with the given limit.

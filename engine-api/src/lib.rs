@@ -35,6 +35,7 @@ mod exposed_ports;
 mod filters;
 mod host;
 mod json;
+mod large_bodies;
 mod limits;
 mod log;
 mod metrics;
@@ -65,6 +66,7 @@ pub use metrics::serve_metrics;
 pub use server::serve;
 pub use stream::ByteStream;
 pub use swarmnet_routes::page::gate::PageGate;
+pub use swarmnet_routes::task_streams::frames::{ForwardError, forward_connection};
 
 /// Returns the lowest and the highest version of Docker's API that clients may use.
 pub fn api_versions() -> [String; 2] {

@@ -49,6 +49,9 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 pub(crate) const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 /// Values in all filters of a request to a task's socket; each is compared with every object.
 pub(crate) const TASK_FILTER_VALUES_MAX: usize = 1_000;
+/// Size from which a JSON body counts as large, and how many such requests are served at once.
+pub(crate) const LARGE_BODY_BYTES: usize = 128 << 10;
+pub(crate) const LARGE_BODIES_MAX: usize = 2;
 /// Elements of all lists in a request. Each takes about a kilobyte until the request is checked.
 pub(crate) const LIST_ELEMENTS_MAX: usize = 100_000;
 /// Members of all objects in a request, such as labels. Each takes about half a kilobyte.

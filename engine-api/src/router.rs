@@ -16,6 +16,7 @@ use crate::docker_routes::{
     stop, stream_type, swarm, task, volume, wait,
 };
 use crate::error::ApiError;
+use crate::large_bodies::Turn;
 use crate::limits::QUERY_BYTES_MAX;
 use crate::metrics;
 use crate::passthrough::forward;
@@ -48,7 +49,8 @@ pub(crate) async fn route(
     let path = Path::parse(request.uri().path());
     let query = Query::parse(raw_query);
     let version = negotiate(path.version, announced)?;
-    let request = request.map(body::arriving);
+    let mut request = request.map(body::arriving);
+    let _turn = Turn::attach(&mut request, &app.large_bodies);
     let exchange = Exchange { app, version, path, query, request, calls: None };
     let answering_node = remote_container::answering_node(exchange).await?;
     let (AnsweringNode::This(exchange) | AnsweringNode::Other { exchange, .. }) = &answering_node;

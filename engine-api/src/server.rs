@@ -20,10 +20,13 @@ use tokio_util::task::TaskTracker;
 use crate::app::{App, EngineConfig};
 use crate::attached_outputs::AttachedOutputs;
 use crate::body::Body;
+use crate::client_stream::ClientProcess;
 use crate::control_plane::ControlPlane;
 use crate::engine::{Engine, EngineCheck};
 use crate::exec_records::ExecRecords;
-use crate::limits::{ACCEPT_RETRY, CONNECTIONS_MAX, HEAD_BYTES_MAX, SHUTDOWN_GRACE};
+use crate::limits::{
+    ACCEPT_RETRY, CONNECTIONS_MAX, HEAD_BYTES_MAX, LARGE_BODIES_MAX, SHUTDOWN_GRACE,
+};
 use crate::swarmnet_routes::page::cache::PageCache;
 use crate::{client_stream, engine_version, reply, router};
 
@@ -80,6 +83,7 @@ fn start(
         trace_lock: Mutex::new(()),
         task_streams: Arc::new(Semaphore::new(TASK_STREAMS_PER_MANAGER_MAX)),
         execs: ExecRecords::new(config.exec_records, cancel.clone()),
+        large_bodies: Arc::new(Semaphore::new(LARGE_BODIES_MAX)),
         outputs: AttachedOutputs::default(),
         tracker: tracker.clone(),
         cancel: cancel.clone(),
@@ -113,10 +117,14 @@ async fn next(
 
 async fn connection(app: Arc<App>, stream: UnixStream, _permit: OwnedSemaphorePermit) {
     let cancel = app.cancel.clone();
+    let client = ClientProcess::of_stream(&stream);
     let Some(Ok(stream)) = cancel.run_until_cancelled(client_stream::open(stream)).await else {
         return;
     };
-    let service = service_fn(move |request| answer(app.clone(), request));
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(client);
+        answer(app.clone(), request)
+    });
     let connection = http1::Builder::new()
         // As with dockerd, a connection may be idle for ever: clients keep a connection for the
         // next request, and a request fails if the connection is closed at that moment.
