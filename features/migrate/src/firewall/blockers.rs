@@ -136,11 +136,14 @@ impl NodeFirewall {
         );
         let mesh = dnat_address(Family::Ipv4);
         let add_rules = format!(
-            "add its rules for the outgoing interface swn-host, or for the destination {mesh}"
+            "add its rules for the interface swn-host or the address {mesh}, which clients are sent to and replies come from"
         );
         match change {
             _ if self.mode == FirewallMode::Bypass => END_OF_BYPASS.to_owned(),
-            Change::Opens(_) | Change::Closes(_) => add_rules,
+            Change::Opens(_) => add_rules,
+            Change::Closes(_) => format!(
+                "{add_rules}; or exempt this port from the rule: -m conntrack ! --ctorigdstport {published}"
+            ),
             Change::MayOpen(_) | Change::MayClose(_) => {
                 format!(
                     "{add_rules}, each directly after the rule that it replaces; write out a set of destinations or outgoing interfaces"

@@ -41,7 +41,9 @@ impl NodeFirewall {
         let parts = [
             (
                 has_bridge(InInterface),
-                format!("the interface swg+ (nft: swg*) in place of {BRIDGE}"),
+                format!(
+                    "the interface swg+ (nft: swg*) for egress, or swn-host for replies to clients, in place of {BRIDGE}"
+                ),
             ),
             (
                 has_bridge(OutInterface),

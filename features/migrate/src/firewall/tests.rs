@@ -112,6 +112,15 @@ fn a_mesh_port_is_checked_whatever_rules_the_engine_writes() {
 }
 
 #[test]
+fn a_rule_that_drops_replies_closes_a_port_too() {
+    let [old, new] =
+        ["docker_gwbridge", "swn-host"].map(|from| format!("-d 10.0.0.50/32 -i {from} -j DROP"));
+    assert!(problems(&node(&[&old])).starts_with("the move would open port 443/tcp"));
+    assert!(node(&[&old]).notes()[0].contains("swn-host for replies"));
+    assert_eq!(problems(&node(&[&old, &new])), "");
+}
+
+#[test]
 fn a_port_that_would_close_is_a_blocker() {
     let node = node(&["-d 172.18.0.2/32 -j ACCEPT", "-d 172.16.0.0/12 -j DROP"]);
     assert!(problems(&node).contains("would drop clients of port 443/tcp"));
