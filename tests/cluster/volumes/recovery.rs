@@ -79,7 +79,7 @@ fn refuse_an_early_removal(lab: &Lab) {
         lab.sh("master", "swarmnet status").stdout.contains("waits for its data")
     });
     let removal = console::command(GUIDE, "docker node rm --force node01");
-    let ran = lab.sh("master", &removal.replace("--wait 120", "--wait 2"));
+    let ran = lab.sh("master", &removal.replace("timeout 120", "timeout 2"));
     assert!(!ran.ok(), "{}", ran.text());
     assert_contains(&lab.docker("node ls"), "Down");
     assert_eq!(sh(lab, "node02", "docker volume ls --quiet --filter name=shop_data"), "");

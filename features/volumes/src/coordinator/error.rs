@@ -36,7 +36,7 @@ pub enum MoveError {
     )]
     InUse { task: String, service: String, volume: String, host: String },
     #[error(
-        "the constraints of service {service} exclude {host}. Import on a node that they admit, or scale the service to 0, change them, and import again"
+        "the constraints of service {service} exclude {host}. Import on a node that they admit, give {host} the labels that they need, or scale the service to 0, change them, and import again"
     )]
     Excluded { service: String, host: String },
     #[error(
