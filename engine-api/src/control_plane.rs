@@ -27,7 +27,6 @@ use swarmnet_model::{
     LocalNetworks, LogLine, LogOptions, LogSelector, NetworkId, NodeId, NodePort, RelayShare,
     Reply, RootCa, SecretText, Tables, TaskId, Timestamp,
 };
-use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
 
 use crate::stream::ByteStream;
@@ -203,7 +202,7 @@ pub trait ControlPlane: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Unavailable` if the task does not run here; its port is closed; too many streams.
-    async fn task_stream(&self, command: StreamCommand) -> Result<DuplexStream, CallError>;
+    async fn task_stream(&self, command: StreamCommand) -> Result<Box<dyn ByteStream>, CallError>;
 
     /// Carries out a manager's command about this node's volumes; the command names the type of the answer.
     async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError>;

@@ -135,16 +135,15 @@ impl Capture {
             {
                 self.send_packet(task, gateway, &packet)?;
             }
-            match socket.dropped()? {
-                0 => {}
-                packets => self.send_drops(task, packets)?,
-            }
+            self.report_drops(task, socket.dropped()?)?;
         }
         socket.stop()?;
         while let Some(packet) = socket.read()? {
             self.send_packet(task, gateway, &packet)?;
         }
-        self.send_drops(task, socket.dropped()?)
+        self.report_drops(task, socket.dropped()?)?;
+        // A count of 0 is sent only here: it tells the command that the task's records are complete.
+        self.send_drops(task, 0)
     }
 
     fn send_packet(
@@ -176,6 +175,10 @@ impl Capture {
             &Record::Packet(Packet { task: task.id.clone(), time, length, is_outgoing, names }),
             bytes,
         )
+    }
+
+    fn report_drops(&self, task: &Task, packets: u32) -> io::Result<()> {
+        if packets == 0 { Ok(()) } else { self.send_drops(task, packets) }
     }
 
     fn send_drops(&self, task: &Task, packets: u32) -> io::Result<()> {

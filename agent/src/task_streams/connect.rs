@@ -1,28 +1,32 @@
 //! TCP connection to a port of a task, from inside its network namespace.
 
 use std::io;
-use std::net::{self, IpAddr, Ipv4Addr};
+use std::net::{self, IpAddr, Ipv4Addr, Shutdown};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use nix::ifaddrs::getifaddrs;
 use nix::sys::socket::SockaddrStorage;
+use socket2::SockRef;
 use swarmnet_ebpf::netns;
 use swarmnet_model::{CallError, Code, TaskId};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, copy, split};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use super::sandboxes::{Sandbox, Sandboxes};
 
 /// Longest wait for one address: with a full backlog, the kernel repeats the SYN after a second.
 const TIMEOUT: Duration = Duration::from_secs(4);
-const CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const READ_BYTES: usize = 32 << 10;
 
+/// Connection that is reset if it is closed without a shutdown, even by the daemon's death, so that
+/// the task never takes a part of its input for the whole.
 pub(super) struct Connection {
     socket: TcpStream,
+    /// The kernel reports a reset only once. If a write got the report, reads find a normal end.
+    was_reset: bool,
     _place: OwnedSemaphorePermit,
 }
 
@@ -40,7 +44,7 @@ pub(super) async fn open(
             format!("port {port} of the task on {}: {error}", sandboxes.hostname),
         )
     })?;
-    Ok(Connection { socket, _place: place })
+    Ok(Connection { socket, was_reset: false, _place: place })
 }
 
 /// Tries the loopback address, then the task's others: some programs listen at only one.
@@ -52,6 +56,7 @@ fn connect(port: u16) -> io::Result<net::TcpStream> {
         }
         first => first?,
     };
+    SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
     socket.set_nodelay(true)?;
     socket.set_nonblocking(true)?;
     Ok(socket)
@@ -68,29 +73,41 @@ fn ip_of(address: &SockaddrStorage) -> Option<IpAddr> {
     }
 }
 
-impl Connection {
-    /// Copies both directions, each up to its half-close.
-    pub(super) async fn carry(mut self, client: DuplexStream) -> io::Result<()> {
-        let (mut from_task, mut to_task) = self.socket.split();
-        let (mut from_client, mut to_client) = split(client);
-        let up = async {
-            // A task that takes no more input may still have answered.
-            if copy(&mut from_client, &mut to_task).await.is_ok() {
-                let _closed_already = to_task.shutdown().await;
-            }
-            Ok(())
-        };
-        let down = async {
-            let mut buffer = vec![0; READ_BYTES];
-            loop {
-                match timeout(CLIENT_CHECK_INTERVAL, from_task.read(&mut buffer)).await {
-                    Ok(Ok(0)) => return to_client.shutdown().await,
-                    Ok(length) => to_client.write_all(&buffer[..length?]).await?,
-                    // An empty write fails if the client is gone.
-                    Err(_silent) => to_client.write(&[]).await.map(drop)?,
-                }
-            }
-        };
-        tokio::try_join!(up, down).map(drop)
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let room = buffer.remaining();
+        ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
+        if self.was_reset && buffer.remaining() == room {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let written = ready!(Pin::new(&mut self.socket).poll_write(context, bytes));
+        self.was_reset |=
+            written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ConnectionReset);
+        Poll::Ready(written)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.socket).poll_flush(context)
+    }
+
+    /// Fails if the task has reset the connection, which tokio's own shutdown ignores.
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let socket = SockRef::from(&self.socket);
+        socket.set_linger(None)?;
+        Poll::Ready(socket.shutdown(Shutdown::Write))
     }
 }

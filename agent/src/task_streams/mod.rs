@@ -12,8 +12,9 @@ use std::sync::Arc;
 use swarmnet_model::diagnostics::task_stream::StreamCommand;
 use swarmnet_model::limits::TASK_STREAMS_PER_NODE_MAX;
 use swarmnet_model::{CallError, Clock};
-use tokio::io::{DuplexStream, duplex};
+use tokio::io::{AsyncRead, AsyncWrite, duplex};
 use tokio::sync::{Semaphore, watch};
+use tokio_util::either::Either;
 use tokio_util::task::TaskTracker;
 
 use crate::engine::Engine;
@@ -26,7 +27,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub struct TaskStreams {
     sandboxes: Sandboxes,
     clock: Arc<dyn Clock>,
-    /// Each stream ends when its user drops the other end.
+    /// Each capture ends when its user drops the other end.
     streams: TaskTracker,
 }
 
@@ -50,23 +51,26 @@ impl TaskStreams {
     ///
     /// # Errors
     /// `Unavailable` if the task does not run here; its port is closed; too many streams.
-    pub async fn open(&self, command: StreamCommand) -> Result<DuplexStream, CallError> {
+    pub async fn open(
+        &self,
+        command: StreamCommand,
+    ) -> Result<impl AsyncRead + AsyncWrite + use<>, CallError> {
         tracing::info!(?command, "opening a stream into tasks of this node");
-        let (own, theirs) = duplex(BUFFER_BYTES);
         match command {
             StreamCommand::Connect { task, port } => {
                 let connection = connect::open(&self.sandboxes, &task, port.get()).await?;
-                self.streams.spawn(connection.carry(own));
+                Ok(Either::Left(connection))
             }
             StreamCommand::Capture(command) => {
+                let (own, theirs) = duplex(BUFFER_BYTES);
                 self.streams.spawn(capture::run(
                     self.sandboxes.clone(),
                     Arc::clone(&self.clock),
                     command,
                     own,
                 ));
+                Ok(Either::Right(theirs))
             }
         }
-        Ok(theirs)
     }
 }

@@ -8,7 +8,7 @@ mod policy;
 mod projects;
 mod reports;
 mod swarm;
-mod task_streams;
+pub(crate) mod task_streams;
 mod trace;
 mod volumes;
 
@@ -32,8 +32,10 @@ pub(crate) async fn answer(x: Exchange, segments: &[&str]) -> Answer {
         (POST, ["swarm", "port", "take"]) => swarm::take_port(x).await,
         (POST, ["swarm", "port", "hand-over"]) => swarm::hand_over(x).await,
         (POST, ["swarm", "port", "forward"]) => task_streams::forward::answer(x).await,
+        (POST, ["swarm", "port", "connect"]) => task_streams::forward::answer_framed(x).await,
         (POST, ["swarm", "capture"]) => task_streams::capture::answer(x).await,
         (POST, ["swarm", "task-stream"]) => task_streams::node::answer(x).await,
+        (POST, ["swarm", "task-connection"]) => task_streams::node::answer_framed(x).await,
         (GET, ["swarm", "history"]) => reports::history(x).await,
         (GET, ["swarm", "jobs"]) => reports::jobs(x).await,
         (GET, ["swarm", "stats"]) => reports::stats(x).await,

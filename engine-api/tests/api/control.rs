@@ -30,7 +30,6 @@ use swarmnet_model::{
     ServiceEndpoint, ServiceId, ServiceMode, ServiceSpec, Subnet, Tables, Task, TaskId, TaskState,
     TaskStatus, Timestamp, Version, Vip, Vni, testing,
 };
-use tokio::io::DuplexStream;
 
 use crate::files::carry_out;
 
@@ -267,7 +266,7 @@ impl ControlPlane for FakeControl {
         Ok(())
     }
 
-    async fn task_stream(&self, _command: StreamCommand) -> Result<DuplexStream, CallError> {
+    async fn task_stream(&self, _command: StreamCommand) -> Result<Box<dyn ByteStream>, CallError> {
         Err(CallError::deadline())
     }
 

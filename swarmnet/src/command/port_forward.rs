@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::io;
-use std::net::Ipv4Addr;
+use std::net::{self, Ipv4Addr};
 use std::os::fd::AsRawFd as _;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::StreamExt as _;
@@ -11,9 +12,12 @@ use futures::stream::FuturesUnordered;
 use nix::sys::socket::{Shutdown, shutdown};
 use nix::unistd::{dup2_stderr, dup2_stdout};
 use serde_json::Value;
+use socket2::SockRef;
 use swarmnet_docker_client::transport::Upgraded;
+use swarmnet_engine_api::forward_connection;
 use swarmnet_model::diagnostics::task_stream::ForwardRequest;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, copy, split, stdin, stdout};
+use tokio::io::{stdin, stdout};
+use tokio::net::tcp::WriteHalf;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
@@ -22,7 +26,7 @@ use crate::cli::ForwardArgs;
 use crate::cli::output::plain;
 use crate::tcp::accept::accept;
 
-const ROUTE: &str = "POST /swarm/port/forward";
+const ROUTE: &str = "POST /swarm/port/connect";
 /// Connections that are being opened at a time: a node queues only a few orders.
 const OPENING_MAX: usize = 8;
 /// Connections at a time, with two descriptors each; further ones wait in the backlog.
@@ -59,13 +63,12 @@ async fn listen(
     );
     let serve = async |mut client: TcpStream| {
         client.set_nodelay(true)?;
-        let ((from_task, to_task), (from_client, to_client)) =
-            (split(open().await?), client.split());
-        // One direction may fail while the other still has data; the client knows how its connection has ended.
-        let _ended = tokio::try_join!(
-            async { Ok(pass_on(from_client, to_task).await) },
-            pass_on(from_task, to_client)
-        );
+        // Until the task's output is complete, closing the socket resets it, even if this process is killed.
+        SockRef::from(&client).set_linger(Some(Duration::ZERO))?;
+        let daemon = open().await?;
+        let (from_client, to_client) = client.split();
+        // The client knows how its connection has ended.
+        let _ended = forward_connection(daemon, from_client, to_client, half_close).await;
         anyhow::Ok(())
     };
     let mut connections = FuturesUnordered::new();
@@ -79,22 +82,14 @@ async fn listen(
     }
 }
 
-/// Copies one direction, and passes its end on.
-async fn pass_on(
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
-) -> io::Result<()> {
-    let copied = copy(&mut from, &mut to).await;
-    copied.and(to.shutdown().await)
+fn half_close(client: WriteHalf<'_>) -> io::Result<()> {
+    let socket = SockRef::from(client.as_ref());
+    socket.set_linger(None)?;
+    socket.shutdown(net::Shutdown::Write)
 }
 
-async fn over_stdio(task: Upgraded) -> anyhow::Result<()> {
-    let (from_task, to_task) = split(task);
-    let down = async {
-        pass_on(from_task, stdout()).await?;
-        close_output()
-    };
-    Ok(tokio::try_join!(async { Ok(pass_on(stdin(), to_task).await) }, down)?.0?)
+async fn over_stdio(daemon: Upgraded) -> anyhow::Result<()> {
+    Ok(forward_connection(daemon, stdin(), stdout(), |_| close_output()).await?)
 }
 
 /// Ends the output, whether it is a socket or a pipe. sshd passes the end on only when the error output has ended, too.

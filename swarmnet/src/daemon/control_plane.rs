@@ -35,7 +35,6 @@ use swarmnet_model::{
     Tables, TaskId, Timestamp,
 };
 use swarmnet_volumes::node::{Preflight, Volumes};
-use tokio::io::DuplexStream;
 use tokio::net::UnixStream;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::task::spawn_blocking;
@@ -248,8 +247,8 @@ impl ControlPlane for NodeControl {
         Ok(Box::new(self.manager()?.connect_to(node, share).await?))
     }
 
-    async fn task_stream(&self, command: StreamCommand) -> Result<DuplexStream, CallError> {
-        self.agent()?.agent.task_streams().open(command).await
+    async fn task_stream(&self, command: StreamCommand) -> Result<Box<dyn ByteStream>, CallError> {
+        Ok(Box::new(self.agent()?.agent.task_streams().open(command).await?))
     }
 
     async fn volume_command(&self, command: VolumeCommand) -> Result<Value, CallError> {

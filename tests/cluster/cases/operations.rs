@@ -44,6 +44,7 @@ pub(super) const CASES: &[Case] = &[
     gate("port_forward_serves_a_pool_beside_exec", Shared(forward::serves_a_pool_beside_exec)),
     full("port_forward_passes_half_closes_on", Shared(forward::passes_half_closes_on)),
     full("port_forward_serves_psql_and_pg_dump", Destructive(forward::serves_psql_and_pg_dump)),
+    full("task_streams_are_complete_or_fail", Destructive(task_streams::cuts::are_complete_or_fail)),
     full("task_streams_are_guarded_and_logged", Destructive(task_streams::are_guarded_and_logged)),
     full("flows_show_the_lossy_pair", Destructive(open_connections::show_the_lossy_pair)),
     gate("task_api_shows_only_allowed_fields", Shared(task_api::shows_only_allowed_fields)),

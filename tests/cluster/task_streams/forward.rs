@@ -11,7 +11,7 @@ use swarmnet_tests::harness::clients::Client;
 use super::{Background, ON_NODE02, swarmnet};
 use crate::lab::{DEADLINE, Lab, SLEEPER, assert_contains, wait_for};
 
-fn forward<'l>(lab: &'l Lab, service: &str, port: u16) -> (Background<'l>, Client) {
+pub(super) fn forward<'l>(lab: &'l Lab, service: &str, port: u16) -> (Background<'l>, Client) {
     let command = Background::start(lab, &format!("port forward {service} 15432:{port}"));
     command.await_text("Forwarding 127.0.0.1:15432", 1);
     (command, Client::on_host(lab, "master", "127.0.0.1:15432"))

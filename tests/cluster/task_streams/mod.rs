@@ -1,6 +1,7 @@
 //! `swarmnet debug capture` and `swarmnet port forward`.
 
 pub(crate) mod capture;
+pub(crate) mod cuts;
 pub(crate) mod forward;
 
 use crate::lab::{Lab, Ran, assert_contains, binaries, wait_for};
@@ -68,7 +69,7 @@ pub(crate) fn are_guarded_and_logged(lab: &Lab) {
     ] {
         assert_contains(&lab.lab_ok(&["logs", host, "daemon"]), text);
     }
-    for path in ["capture", "port/forward", "task-stream"] {
+    for path in ["capture", "port/forward", "port/connect", "task-stream", "task-connection"] {
         assert_eq!(lab.api("master", &format!("GET /swarm/{path}"), "").0, 404);
     }
     assert_contains(

@@ -1,4 +1,5 @@
-//! `POST /swarm/port/forward`: one connection to a running task. Without an upgrade, only the request is checked.
+//! One connection to a running task: in [`frames`] at `POST /swarm/port/connect`, and as plain bytes,
+//! which cannot show a cut, at `POST /swarm/port/forward`. Without an upgrade, only the request is checked.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use swarmnet_model::{Node, NodeState, TaskId, TaskState};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
-use super::{node, target};
+use super::{frames, node, target};
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::reply::{self, Answer};
@@ -20,15 +21,35 @@ use crate::stream::{ByteStream, copy, upgraded};
 const SUCCESSOR: Duration = Duration::from_secs(20);
 const TRY_AGAIN: Duration = Duration::from_millis(250);
 
-pub(crate) async fn answer(mut x: Exchange) -> Answer {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    Plain,
+    Framed,
+}
+
+struct Connection {
+    stream: Box<dyn ByteStream>,
+    format: Format,
+    place: OwnedSemaphorePermit,
+}
+
+pub(crate) async fn answer(x: Exchange) -> Answer {
+    answer_in(x, Format::Plain).await
+}
+
+pub(crate) async fn answer_framed(x: Exchange) -> Answer {
+    answer_in(x, Format::Framed).await
+}
+
+async fn answer_in(mut x: Exchange, wanted: Format) -> Answer {
     let request: ForwardRequest = x.typed_body().await?;
     if !x.request.headers().contains_key(UPGRADE) {
         choose(&x.app, &request.target).await?;
         return reply::empty(StatusCode::OK);
     }
     let began = Instant::now();
-    let (task, place) = loop {
-        match connect(&x.app, &request).await {
+    let Connection { stream, format, place } = loop {
+        match connect(&x.app, &request, wanted).await {
             Err(error)
                 if error.status() == StatusCode::SERVICE_UNAVAILABLE
                     && began.elapsed() < SUCCESSOR =>
@@ -38,23 +59,35 @@ pub(crate) async fn answer(mut x: Exchange) -> Answer {
             other => break other?,
         }
     };
-    upgraded(x, |client| async move {
+    upgraded(x, move |client| async move {
         let _place = place;
-        copy(client, task).await
+        if format == wanted {
+            copy(client, stream).await
+        } else {
+            frames::serve(client, stream).await
+        }
     })
 }
 
 async fn connect(
     app: &App,
     request: &ForwardRequest,
-) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
+    wanted: Format,
+) -> Result<Connection, ApiError> {
     let ForwardRequest { target, port } = request;
     let none = || ApiError::unavailable(format!("{target} has no running task"));
     let (task, node) = choose(app, target).await?.ok_or_else(none)?;
-    let opened =
-        node::open(app, &node, StreamCommand::Connect { task: task.clone(), port: *port }).await?;
+    let command = StreamCommand::Connect { task: task.clone(), port: *port };
+    let framed = match wanted {
+        Format::Framed => node::open_framed(app, &node, &command).await?,
+        Format::Plain => None,
+    };
+    let (format, (stream, place)) = match framed {
+        Some(opened) => (Format::Framed, opened),
+        None => (Format::Plain, node::open(app, &node, command).await?),
+    };
     tracing::info!(name = target, %task, %port, node = node.hostname(), "forwarding a connection");
-    Ok(opened)
+    Ok(Connection { stream, format, place })
 }
 
 /// Returns the running task with the lowest slot, so that all connections of a client meet the same replica.

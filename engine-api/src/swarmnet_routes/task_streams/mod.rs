@@ -3,5 +3,6 @@
 
 pub(crate) mod capture;
 pub(crate) mod forward;
+pub(crate) mod frames;
 pub(crate) mod node;
 mod target;

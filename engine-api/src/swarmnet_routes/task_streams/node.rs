@@ -9,6 +9,7 @@ use swarmnet_model::{Feature, Node, RelayShare};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
+use super::frames;
 use crate::app::{App, Exchange};
 use crate::error::ApiError;
 use crate::other_node;
@@ -38,26 +39,61 @@ pub(super) async fn open(
     node: &Node,
     command: StreamCommand,
 ) -> Result<(Box<dyn ByteStream>, OwnedSemaphorePermit), ApiError> {
+    let place = reserve(app, node)?;
+    let stream = if other_node::is_other(app, &node.id) {
+        request(app, node, "/swarm/task-stream", &command).await?
+    } else {
+        app.control.task_stream(command).await?
+    };
+    Ok((stream, place))
+}
+
+/// Like [`open`], for a connection in frames. Returns `None` if this manager has to do the framing:
+/// for its own tasks, and for nodes before 0.5, which lack the route.
+pub(super) async fn open_framed(
+    app: &App,
+    node: &Node,
+    command: &StreamCommand,
+) -> Result<Option<(Box<dyn ByteStream>, OwnedSemaphorePermit)>, ApiError> {
+    if !other_node::is_other(app, &node.id) {
+        return Ok(None);
+    }
+    let place = reserve(app, node)?;
+    match request(app, node, "/swarm/task-connection", command).await {
+        Ok(stream) => Ok(Some((stream, place))),
+        Err(error) if error.status() == StatusCode::NOT_FOUND => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn reserve(app: &App, node: &Node) -> Result<OwnedSemaphorePermit, ApiError> {
     check(app, node)?;
-    let place = Arc::clone(&app.task_streams).try_acquire_owned().map_err(|_| {
+    Arc::clone(&app.task_streams).try_acquire_owned().map_err(|_| {
         let text = format!(
             "this manager already has {TASK_STREAMS_PER_MANAGER_MAX} connections and captures open"
         );
         ApiError::new(StatusCode::TOO_MANY_REQUESTS, text)
-    })?;
-    if !other_node::is_other(app, &node.id) {
-        return Ok((Box::new(app.control.task_stream(command).await?), place));
-    }
-    let opening =
-        other_node::upgrade(app, &node.id, RelayShare::TaskStreams, "/swarm/task-stream", &command);
-    Ok((
-        timeout(CALL_TIMEOUT, opening).await.map_err(|late| other_node::away(&node.id, late))??,
-        place,
-    ))
+    })
+}
+
+async fn request(
+    app: &App,
+    node: &Node,
+    path: &'static str,
+    command: &StreamCommand,
+) -> Result<Box<dyn ByteStream>, ApiError> {
+    let opening = other_node::upgrade(app, &node.id, RelayShare::TaskStreams, path, command);
+    timeout(CALL_TIMEOUT, opening).await.map_err(|late| other_node::away(&node.id, late))?
 }
 
 pub(crate) async fn answer(mut x: Exchange) -> Answer {
     let command = x.typed_body().await?;
     let own = x.app.control.task_stream(command).await?;
     upgraded(x, |manager| copy(manager, own))
+}
+
+pub(crate) async fn answer_framed(mut x: Exchange) -> Answer {
+    let command = x.typed_body().await?;
+    let own = x.app.control.task_stream(command).await?;
+    upgraded(x, |manager| frames::serve(manager, own))
 }

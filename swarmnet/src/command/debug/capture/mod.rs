@@ -45,13 +45,18 @@ async fn capture(args: &CaptureArgs) -> anyhow::Result<()> {
     let mut output = Output {
         file,
         tasks: BTreeMap::new(),
+        has_gap: false,
         packets: 0,
         count: args.count.map_or(u64::MAX, NonZeroU64::get),
     };
     let (stop, mut stopper) = (CancellationToken::new(), JoinSet::new());
     stopper.spawn(stop_in_time(to_daemon, args.duration, stop.clone()));
     let mut records = FramedRead::new(from_daemon, LengthDelimitedCodec::new());
-    while let Some(Ok(bytes)) = records.next().await {
+    while let Some(bytes) = records.next().await {
+        let Ok(bytes) = bytes else {
+            output.has_gap = true;
+            break;
+        };
         let (record, packet) =
             Record::decode(&bytes).context("a node has sent an unknown record")?;
         output.take(record, packet)?;
@@ -63,6 +68,10 @@ async fn capture(args: &CaptureArgs) -> anyhow::Result<()> {
     eprintln!("{} packets captured, {dropped} dropped", output.packets);
     ensure!(stop.is_cancelled(), "the daemon has ended the capture");
     ensure!(!output.tasks.is_empty(), "no task of {} was captured", args.service);
+    ensure!(
+        output.is_complete(),
+        "the capture is incomplete: packets of a task or node are missing"
+    );
     Ok(())
 }
 
@@ -92,6 +101,7 @@ async fn stop_in_time(
 struct Output {
     file: Option<Pcapng>,
     tasks: BTreeMap<TaskId, CapturedTask>,
+    has_gap: bool,
     packets: u64,
     count: u64,
 }
@@ -100,13 +110,22 @@ struct CapturedTask {
     interface: u32,
     name: String,
     dropped: u64,
+    /// The task's last record has arrived, which is a count of 0 drops.
+    has_ended: bool,
 }
 
 impl Output {
+    fn is_complete(&self) -> bool {
+        !self.has_gap && self.tasks.values().all(|task| task.has_ended)
+    }
+
     fn take(&mut self, record: Record, bytes: &[u8]) -> anyhow::Result<()> {
         const UNKNOWN: &str = "a node has sent a record of an unknown task";
         match record {
-            Record::Gap(why) => eprintln!("! {}", plain(&why)),
+            Record::Gap(why) => {
+                eprintln!("! {}", plain(&why));
+                self.has_gap = true;
+            }
             Record::Started { task, name, node } => {
                 self.add_task(task, plain(&name), &plain(&node))?
             }
@@ -127,6 +146,7 @@ impl Output {
                         task.name
                     );
                 }
+                task.has_ended = packets == 0;
                 task.dropped += u64::from(packets);
                 self.file
                     .iter_mut()
@@ -145,8 +165,30 @@ impl Output {
             self.file
                 .iter_mut()
                 .try_for_each(|it| it.interface(&name, &format!("{name}.{id} on {node}")))?;
-            self.tasks.insert(id, CapturedTask { interface, name, dropped: 0 });
+            self.tasks.insert(id, CapturedTask { interface, name, dropped: 0, has_ended: false });
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_capture_is_complete_only_with_the_last_record_of_each_task() {
+        let task: TaskId = serde_json::from_str("\"t1\"").unwrap();
+        let drops = |packets| Record::Dropped { task: task.clone(), time: Duration::ZERO, packets };
+        let mut output =
+            Output { file: None, tasks: BTreeMap::new(), has_gap: false, packets: 0, count: 1 };
+        for (record, is_complete) in [
+            (Record::Started { task: task.clone(), name: "web.1".into(), node: "a".into() }, false),
+            (drops(3), false),
+            (drops(0), true),
+            (Record::Gap("packets on b are missing".into()), false),
+        ] {
+            output.take(record.clone(), &[]).unwrap();
+            assert_eq!(output.is_complete(), is_complete, "after {record:?}");
+        }
     }
 }
