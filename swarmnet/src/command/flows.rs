@@ -14,7 +14,7 @@ use swarmnet_model::moment::duration_text;
 use swarmnet_model::name::short_list;
 
 use super::api::ask;
-use crate::cli::output::{print_json_lines, print_names, stdout};
+use crate::cli::output::{plain, print_json_lines, print_names, stdout};
 use crate::cli::{ListFormat, SwarmFlowsArgs};
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -37,6 +37,11 @@ pub(super) fn run(args: &SwarmFlowsArgs) -> anyhow::Result<()> {
                 ListFormat::Names => print_names(shown.flows.iter().map(|flow| &flow.id.caller))?,
                 ListFormat::Json => writeln!(stdout(), "{}", serde_json::to_string(&shown)?)?,
                 ListFormat::Table => write!(stdout(), "{}", FlowTable(&shown))?,
+            }
+            // The other formats name these nodes themselves.
+            let is_list = matches!(args.query.format(), ListFormat::JsonLines | ListFormat::Names);
+            if is_list && !shown.silent.is_empty() {
+                eprintln!("! the flows of {} are missing", plain(&short_list(&shown.silent)));
             }
         }
         if !args.follow {

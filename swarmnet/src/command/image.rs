@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::{bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use swarmnet_docker_client::objects::Service;
 use swarmnet_docker_client::transport::escaped;
 use swarmnet_model::name::{shell_word, short_list};
@@ -135,7 +135,9 @@ pub(super) fn push(socket: &Path, request: &PushRequest) -> anyhow::Result<Vec<P
             );
             return Ok(states);
         };
-        writeln!(stdout(), "{}", plain(&format!("{name}: {}", state_text(&state))))?;
+        // The cause becomes text, because a closed pipe is a failure here, unlike in other commands.
+        writeln!(stdout(), "{}", plain(&format!("{name}: {}", state_text(&state))))
+            .map_err(|error| anyhow!("the push may be incomplete: {error}"))?;
         if !matches!(state, PushState::Sending { .. }) {
             states.push(state);
         }
