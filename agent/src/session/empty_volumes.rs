@@ -3,12 +3,15 @@
 //! The engine's facts are not enough: they may be 20 seconds old, and many programs write their files only when they
 //! stop. So a volume is read again after the end of its last writer, and is withdrawn as soon as the node gets a new
 //! one. Until then, the managers themselves know of that task.
+//!
+//! Only a volume that has been empty ever since a writer ended under this daemon counts. Any other may have data that
+//! is out of sight, such as on a disk that is mounted late after a reboot.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 use swarmnet_model::rules::local_volumes::written_by;
-use swarmnet_model::{Task, view};
+use swarmnet_model::{Task, TaskState, view};
 use tokio::sync::watch;
 
 use super::error::SessionError;
@@ -17,31 +20,43 @@ use crate::engine::local_volumes::empty_among;
 use crate::managers::received_view::ReceivedView;
 use crate::managers::task_reports::Reporter;
 
-/// Keeps `found` up to date for as long as a session lasts.
+/// Keeps `found` up to date for as long as a session lasts. `watched` outlasts the session: it has the volumes whose
+/// writer was seen running, until they are found with files after its end.
 pub(super) async fn follow(
     mut facts: watch::Receiver<Option<EngineFacts>>,
     mut views: watch::Receiver<ReceivedView>,
     reporter: &Reporter,
+    watched: &mut BTreeSet<String>,
     found: &watch::Sender<BTreeSet<String>>,
 ) -> Result<Infallible, SessionError> {
     let mut reports = reporter.changes();
-    let mut checked = BTreeSet::new();
+    let mut checked = None;
     loop {
         reports.mark_unchanged();
         let received = views.borrow_and_update().clone();
-        let (data_folder, empty) = facts
+        let listing = facts
             .borrow_and_update()
             .as_ref()
             .filter(|_| received.is_complete())
-            .map(|facts| (facts.data_folder.clone(), facts.volumes.empty.clone()))
-            .unwrap_or_default();
-        let tasks = view::tasks(&received.view).map(|assigned| &*assigned.task);
-        let unused = without_writers(empty, tasks, reporter);
-        if unused != checked {
-            // A slow disk must not delay the withdrawal.
-            found.send_modify(|found| found.retain(|name| unused.contains(name)));
-            found.send_replace(empty_among(&data_folder, unused.clone()).await);
-            checked = unused;
+            .map(|facts| (facts.data_folder.clone(), facts.volumes.empty.clone()));
+        if let Some((data_folder, mut listed)) = listing {
+            let tasks = || view::tasks(&received.view).map(|assigned| &*assigned.task);
+            watched.extend(tasks().filter(|task| runs(task, reporter)).flat_map(written_by));
+            let unused = without_writers(watched.clone(), tasks(), reporter);
+            // The facts list only local volumes, and show when somebody else has filled one.
+            listed.retain(|name| unused.contains(name));
+            let inputs = Some((unused.clone(), listed.clone()));
+            if inputs != checked {
+                // A slow disk must not delay the withdrawal.
+                found.send_modify(|found| found.retain(|name| listed.contains(name)));
+                let empty = empty_among(&data_folder, unused.clone()).await;
+                watched.retain(|name| empty.contains(name) || !unused.contains(name));
+                found.send_replace(&empty & &listed);
+                checked = inputs;
+            }
+        } else {
+            found.send_if_modified(|found| !std::mem::take(found).is_empty());
+            checked = None;
         }
         let changed = tokio::select! {
             changed = facts.changed() => changed,
@@ -50,6 +65,12 @@ pub(super) async fn follow(
         };
         changed.map_err(|_| SessionError::Ended)?;
     }
+}
+
+/// False also for a task that the managers have ended, whose status may be from before a reboot.
+fn runs(task: &Task, reporter: &Reporter) -> bool {
+    let is_started = |state| matches!(state, TaskState::Starting | TaskState::Running);
+    task.is_live() && reporter.status(&task.id).is_some_and(|own| is_started(own.state))
 }
 
 /// Removes the volumes that a task may still write. The managers may have given up a task whose container runs.
@@ -78,13 +99,13 @@ mod tests {
     use std::time::Duration;
 
     use swarmnet_model::task::container::{Mount, MountKind};
-    use swarmnet_model::{NodeId, TaskState, TaskStatus, Timestamp, testing};
+    use swarmnet_model::{DesiredState, NodeId, TaskStatus, Timestamp, testing};
 
     use super::*;
     use crate::managers::received_view::ViewSource;
 
     const DEADLINE: Duration = Duration::from_secs(20);
-    const VOLUMES: [&str; 3] = ["dump", "scratch", "unused"];
+    const VOLUMES: [&str; 5] = ["dump", "early", "scratch", "unmounted", "unused"];
 
     fn writer(id: &str, volume: &str) -> Task {
         let kind = MountKind::Volume {
@@ -122,9 +143,21 @@ mod tests {
             facts.volumes.empty.insert(name.to_owned());
         }
         let facts = watch::Sender::new(Some(facts));
-        let tasks = [writer("t1", "dump"), writer("t2", "scratch")];
+        let mut tasks = [
+            writer("t1", "dump"),
+            writer("t2", "scratch"),
+            writer("t3", "early"),
+            writer("t4", "unmounted"),
+        ];
+        // This task was stopped while the node was off.
+        tasks[3].desired_state = DesiredState::Shutdown;
         let views = watch::Sender::new(view_of(&tasks));
         let reporter = Reporter::new(Default::default());
+        let report = |task: &Task, state| {
+            reporter.put(&task.id, TaskStatus::new(Timestamp::UNSET, state, ""));
+        };
+        tasks.iter().for_each(|task| report(task, TaskState::Running));
+        let mut watched = BTreeSet::new();
         let found = watch::Sender::<BTreeSet<String>>::default();
         let becomes = async |names: &[&str]| {
             let mut found = found.subscribe();
@@ -132,20 +165,26 @@ mod tests {
             assert!(tokio::time::timeout(DEADLINE, reached).await.is_ok(), "never {names:?}");
         };
         let steps = async {
-            becomes(&["unused"]).await;
+            report(&tasks[2], TaskState::Shutdown);
+            becomes(&["early"]).await;
             // The facts still list this volume as empty.
             std::fs::write(directory("dump").join("rows"), "").unwrap();
-            for task in &tasks {
-                reporter.put(&task.id, TaskStatus::new(Timestamp::UNSET, TaskState::Shutdown, ""));
-            }
-            becomes(&["scratch", "unused"]).await;
-            views.send_replace(view_of(&[writer("t3", "unused")]));
+            tasks.iter().for_each(|task| report(task, TaskState::Shutdown));
+            becomes(&["early", "scratch"]).await;
+            // Files that vanish after the stop release nothing.
+            std::fs::remove_file(directory("dump").join("rows")).unwrap();
+            views.send_replace(view_of(&[writer("t5", "early")]));
             becomes(&["scratch"]).await;
+            views.send_replace(view_of(&[]));
+            becomes(&["early", "scratch"]).await;
             facts.send_replace(None);
             becomes(&[]).await;
         };
+        let following =
+            follow(facts.subscribe(), views.subscribe(), &reporter, &mut watched, &found);
         tokio::select! {
-            ended = follow(facts.subscribe(), views.subscribe(), &reporter, &found) => panic!("{ended:?}"),
+            biased;
+            ended = following => panic!("{ended:?}"),
             () = steps => {}
         }
     }

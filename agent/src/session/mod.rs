@@ -91,6 +91,8 @@ pub struct Sessions {
     assignment: Assignment,
     generations: Mutex<GenerationMap>,
     description: NodeDescription,
+    /// Volumes that may turn out to be empty after their writers.
+    watched_volumes: BTreeSet<String>,
     /// Address of the manager that failed last; tried last.
     failed: Option<String>,
     /// Time of the last session's end, or of the start.
@@ -105,6 +107,7 @@ impl Sessions {
             assignment: Assignment::stored(stored),
             generations: Mutex::default(),
             description: NodeDescription::default(),
+            watched_volumes: BTreeSet::new(),
             failed: None,
             alone_since: Instant::now(),
         }
@@ -247,8 +250,9 @@ impl Sessions {
         let described = self.description.clone();
         let empty = watch::Sender::default();
         let views = self.parts.views.subscribe();
+        let watched = &mut self.watched_volumes;
         let Err(error) = tokio::select! {
-            ended = empty_volumes::follow(facts.clone(), views, &link.reporter, &empty) => ended,
+            ended = empty_volumes::follow(facts.clone(), views, &link.reporter, watched, &empty) => ended,
             ended = reader.read(stream) => ended,
             ended = link.probe(commands_rx, &self.parts.checkup) => ended,
             ended = link.beat(period, source) => ended,
