@@ -8,6 +8,7 @@ use swarmnet_model::limits::{VOLUME_MOVES_MAX, VOLUME_RECORDS_MAX};
 use swarmnet_model::rules::local_volumes::{self, Affinity};
 use swarmnet_model::rules::service_volumes::{ServiceVolumes, VolumeUser, unfinished_writers};
 use swarmnet_model::rules::volume_prune::{Decision, keep_given_up_copies};
+use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::rules::volume_warnings::constraint_removal;
 use swarmnet_model::{
     Availability, CallError, Code, Feature, IdSource, MoveId, MovePhase, Node, NodeId, NodeState,
@@ -362,7 +363,13 @@ fn commit(
         );
     }
     records.left.retain(|copy| copy.node != moved.from || !moved.volumes.contains(&copy.volume));
-    let mut changes = record_home(tables, &moved.volumes, &moved.to, at);
+    // A replica with a separate copy of the same name does not take the record from the current one.
+    let users = VolumeUsers::of(tables);
+    let mut recorded = moved.volumes.clone();
+    recorded.retain(|name| {
+        users.current(name, None).is_none_or(|home| [&moved.from, &moved.to].contains(&&home.id))
+    });
+    let mut changes = record_home(tables, &recorded, &moved.to, at);
     if moves_pins {
         for service in volume_pins::repinned(tables, &moved).into_values() {
             changes.push(Change::UpdateService {

@@ -1,5 +1,7 @@
 //! Pure: records the operator's decisions to let a sole writer start without its data.
 
+use std::sync::Arc;
+
 use swarmnet_model::cluster::volumes::Consent;
 use swarmnet_model::rules::local_volumes;
 use swarmnet_model::rules::volume_consent::{excluded_copies, is_consent};
@@ -16,7 +18,12 @@ pub(crate) fn of_spec(tables: &Tables, service: &Service) -> Option<Change> {
     let mut records = tables.volume_records().clone();
     let task = new_task(tables, service, TaskId::from_text(""), service.updated_at);
     original_replicas::note_scale_up(tables, &mut records, service, &task);
-    note_constraints(tables, &mut records, service);
+    // The constraints concern the original replica that has just been recorded, too.
+    let mut with_original = tables.clone();
+    if let Some(cluster) = &mut with_original.cluster {
+        Arc::make_mut(cluster).volumes.clone_from(&records);
+    }
+    note_constraints(&with_original, &mut records, service);
     Change::put_volume_records(tables, records)
 }
 
@@ -42,6 +49,9 @@ fn note_constraints(tables: &Tables, records: &mut VolumeRecords, service: &Serv
 }
 
 /// `volume accept VOLUME`: ends the doubt about a volume, and releases the tasks that wait for a node with it.
+///
+/// An operator who ends a fault about missing data may have repaired the present copy. Giving up that copy is a
+/// second decision, and takes a second call.
 pub(super) fn accept_loss(
     tables: &Tables,
     records: &mut VolumeRecords,
@@ -50,6 +60,9 @@ pub(super) fn accept_loss(
     let waiting = waiting_tasks(tables, volume);
     let mut homes = Scheduler::unavailable_homes(tables, &waiting);
     homes.retain(|(_, home)| home.may_have_volume(volume) || home.has_shared_volume(volume));
+    if records.is_reported_missing(volume) {
+        homes.clear();
+    }
     if homes.is_empty() && !records.is_in_doubt(volume) {
         return Err(nothing_to_accept(volume, &waiting));
     }

@@ -13,6 +13,7 @@ use swarmnet_model::{
 use swarmnet_proto::v1::VolumeWriter;
 
 use crate::store::Change;
+use crate::volumes::original_replicas::is_scaled_up;
 use crate::volumes::volume_memory::{is_sole_volume, orphan, record_home};
 
 const REPLACED: &str = "another node has had this task's volume since the backup";
@@ -41,6 +42,7 @@ pub fn volumes(
     now: Timestamp,
 ) -> Vec<Change> {
     let Some(node) = tables.nodes.get(id) else { return Vec::new() };
+    let writers = &without_added_replicas(tables, writers);
     let mut records = tables.volume_records().clone();
     // A node that was down at the time of the restore confirms its volumes later.
     records
@@ -101,6 +103,18 @@ pub fn volumes(
     changes
 }
 
+/// Removes the writers that may be added replicas, whose copies prove nothing. A node does not report slots, so
+/// this includes every task of a scaled-up volume that the backup does not know.
+fn without_added_replicas(tables: &Tables, writers: &[VolumeWriter]) -> Vec<VolumeWriter> {
+    let counts = |writer: &&VolumeWriter| {
+        tables.tasks.get(&TaskId::from_text(&writer.task_id)).map_or_else(
+            || !is_scaled_up(tables, &writer.volume),
+            |task| !local_volumes::is_added_replica(tables, task, &writer.volume),
+        )
+    };
+    writers.iter().take(VOLUME_RECORDS_MAX).filter(counts).cloned().collect()
+}
+
 /// Returns the volumes that tasks from after the backup have written on a node, with the time of the newest.
 fn newer_writes(
     tables: &Tables,
@@ -109,7 +123,7 @@ fn newer_writes(
     now: Timestamp,
 ) -> BTreeMap<String, Timestamp> {
     let mut newer = BTreeMap::new();
-    for writer in writers.iter().take(VOLUME_RECORDS_MAX) {
+    for writer in writers {
         let name = &writer.volume;
         let at = Timestamp(writer.created_at).min(now.plus(CLOCK_ERROR_MAX));
         let is_newest = tables

@@ -5,6 +5,8 @@
 //! written the volume last, else to the only copy. A reader may use any copy. Beyond the slot's last node, only
 //! nodes within the constraints count. An outdated copy never counts.
 //!
+//! An added replica goes to the node of the original one only if it has run there, or if no other node takes it.
+//!
 //! No task waits for a copy that its node has found empty, or whose loss the operator has accepted.
 
 use std::collections::BTreeSet;
@@ -60,7 +62,38 @@ impl VolumeHome {
         if let Some(home) = homes.pop_if(|home| home.is_binding() && !home.holds(tables, task)) {
             homes.extend(home.release(tables, users, task));
         }
+        if !homes.last().is_some_and(Self::is_binding) {
+            Self::avoid_original(tables, users, task, &mut homes);
+        }
         homes
+    }
+
+    /// Keeps an added replica off the files of the original one, and if possible off their outdated copies.
+    fn avoid_original(tables: &Tables, users: &VolumeUsers, task: &Task, homes: &mut Vec<Self>) {
+        let mut claims = local_volumes::claims(tables, task);
+        claims.retain(|claim| {
+            claim.is_written && local_volumes::is_added_replica(tables, task, &claim.name)
+        });
+        let mut avoided = BTreeSet::new();
+        for Claim { name, .. } in &claims {
+            avoided.extend(users.current(name, None).map(|node| &node.id));
+            avoided.extend(users.created_on(name));
+        }
+        if avoided.is_empty() {
+            return;
+        }
+        let last_node = task.slot_facts.last_node.as_ref();
+        let search = Search { tables, users, task, last_node, claims: claims.iter().collect() };
+        let own = search.last_node().map(|home| home.nodes).unwrap_or_default();
+        for home in &mut *homes {
+            home.nodes.retain(|node| own.contains(node) || !avoided.contains(node));
+        }
+        let others = || tables.nodes.values().filter(|node| !avoided.contains(&node.id));
+        let clean =
+            others().filter(|node| claims.iter().all(|claim| search.is_present(node, &claim.name)));
+        homes.extend(Self::preferring(clean.map(|node| &node.id)));
+        homes.extend(Self::preferring(others().map(|node| &node.id)));
+        homes.dedup();
     }
 
     fn search(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
@@ -250,10 +283,14 @@ impl Search<'_> {
 
     fn last_node(&self) -> Option<VolumeHome> {
         let last = self.last_node?;
-        let current =
-            self.claims.iter().filter_map(|claim| self.users.current(&claim.name, Some(last)));
+        let current = self.claims.iter().filter_map(|claim| {
+            if self.is_added(claim) && self.users.is_taken_over(&claim.name, last) {
+                return Some(last);
+            }
+            self.users.current(&claim.name, Some(last)).map(|node| &node.id)
+        });
         // A volume that has moved takes the task along.
-        VolumeHome::preferring(current.map(|node| &node.id).min_by_key(|node| *node == last))
+        VolumeHome::preferring(current.min_by_key(|node| *node == last))
     }
 
     /// Returns the node with the present copy, if the constraints admit a node with an outdated one.
@@ -261,7 +298,7 @@ impl Search<'_> {
         let nodes = &self.tables.nodes;
         let selector = self.task.spec.placement.selector();
         let outdated = self.tables.volume_records().outdated.iter().find(|copy| {
-            self.claims.iter().any(|claim| claim.name == copy.volume)
+            self.claims.iter().any(|claim| claim.name == copy.volume && !self.is_added(claim))
                 && nodes.get(&copy.node).is_some_and(|node| selector.may_match(node))
                 && nodes.get(&copy.successor).is_some_and(|node| node.may_have_volume(&copy.volume))
         });
@@ -324,6 +361,10 @@ impl Search<'_> {
     /// False if the node's copy is outdated.
     fn is_present(&self, node: &Node, name: &str) -> bool {
         self.tables.volume_records().successor(name, &node.id).is_none()
+    }
+
+    fn is_added(&self, claim: &Claim) -> bool {
+        local_volumes::is_added_replica(self.tables, self.task, &claim.name)
     }
 
     fn count(&self, holds: impl Fn(&Claim) -> bool) -> usize {

@@ -92,6 +92,7 @@ pub(super) fn update(tables: &Tables, users: &VolumeUsers, now: Timestamp, plan:
     for change in &plan.changes {
         if let Change::AssignTask { id, node_id, .. } = change {
             note_left_copies(tables, users, &tables.tasks[id], node_id, &mut records);
+            keep_reused_copies(tables, &tables.tasks[id], &tables.nodes[node_id], &mut records);
         }
     }
     // The records come before the assignments, so that no task starts without its fault.
@@ -116,6 +117,17 @@ fn update_former_homes(tables: &Tables, users: &VolumeUsers, records: &mut Volum
         before.is_in_doubt(&home.volume)
             || tables.nodes.values().any(|node| node.may_have_volume(&home.volume))
     });
+}
+
+/// Protects from every prune the outdated copies to which an added replica is about to write.
+fn keep_reused_copies(tables: &Tables, task: &Task, node: &Node, records: &mut VolumeRecords) {
+    for name in local_volumes::written_by(task) {
+        if local_volumes::is_added_replica(tables, task, &name)
+            && records.successor(&name, &node.id).is_some()
+        {
+            records.keep_copies(&name, node.hostname());
+        }
+    }
 }
 
 fn is_still_given(tables: &Tables, consent: &Consent) -> bool {

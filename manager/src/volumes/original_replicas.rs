@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarmnet_model::cluster::volumes::OriginalReplica;
 use swarmnet_model::limits::VOLUME_RECORDS_MAX;
 use swarmnet_model::rules::local_volumes::{self, Affinity};
-use swarmnet_model::rules::service_volumes::ServiceVolumes;
+use swarmnet_model::rules::volume_consent::belongs_to_another_service;
 use swarmnet_model::rules::volume_users::VolumeUsers;
 use swarmnet_model::{
     DesiredState, Service, ServiceMode, ServiceSpec, Tables, Task, VolumeRecords,
 };
+
+use super::volume_memory::is_sole_volume;
 
 const FIRST_SLOT: u64 = 1;
 
@@ -39,28 +41,63 @@ pub(crate) fn note_scale_up(
     {
         return;
     }
-    let was_single = present.is_some_and(|present| {
-        let previous = present.previous_spec.as_ref().and_then(replicas);
-        replicas(&present.spec) == Some(1) || previous == Some(1)
-    });
-    let mut volumes = common_volumes(tables, service, task);
+    let previous = present.and_then(|present| present.previous_spec.as_ref());
+    let was_single = present.is_some_and(|present| replicas(&present.spec) == Some(1))
+        || previous.and_then(replicas) == Some(1);
+    let mut volumes = common_volumes(tables, &service.spec, task);
     if !was_single && !volumes.is_empty() {
-        let all = ServiceVolumes::of(tables);
-        volumes.retain(|name| has_had_sole_writer(tables, &all, service, name));
+        if previous.is_some_and(has_several_replicas) {
+            return;
+        }
+        let users = VolumeUsers::of(tables);
+        volumes.retain(|name| may_have_had_sole_writer(tables, &users, task, name));
     }
-    let name = &service.spec.name;
-    let known = records.original_replicas.get(name).map(|original| original.slot);
-    if volumes.is_empty() || known.is_none() && !make_room(tables, records) {
+    note(tables, records, service, volumes);
+}
+
+/// Records a sole writer to which a rollback would add replicas. Doing so in advance covers the rollbacks that the
+/// orchestrator starts, too.
+fn note_before_rollback(tables: &Tables, records: &mut VolumeRecords, service: &Service) {
+    let previous = service.previous_spec.as_ref().filter(|spec| has_several_replicas(spec));
+    let Some(previous) = previous else { return };
+    if replicas(&service.spec) != Some(1) || service.pending_delete {
         return;
     }
-    let slot = known.or_else(|| slots(tables, service).min()).unwrap_or(FIRST_SLOT);
+    let newest = kept_tasks(tables, service).max_by_key(|task| task.logical_time());
+    // Until the scale-down has chosen a slot, there is no sole writer.
+    if let Some(task) = newest
+        && slots(tables, service).all(|slot| slot == task.slot)
+    {
+        note(tables, records, service, common_volumes(tables, previous, task));
+    }
+}
+
+fn note(
+    tables: &Tables,
+    records: &mut VolumeRecords,
+    service: &Service,
+    volumes: BTreeSet<String>,
+) {
+    let name = &service.spec.name;
+    let is_known = records.original_replicas.contains_key(name);
+    if volumes.is_empty() || !is_known && !make_room(tables, records) {
+        return;
+    }
+    let slot = slots(tables, service).min().unwrap_or(FIRST_SLOT);
     let original = records.original_replicas.entry(name.clone());
     original.or_insert(OriginalReplica { slot, volumes: BTreeSet::new() }).volumes.extend(volumes);
 }
 
+/// True if a service has added replicas that write a volume of this name.
+pub(crate) fn is_scaled_up(tables: &Tables, volume: &str) -> bool {
+    tables.services.values().any(|service| {
+        has_several_replicas(&service.spec)
+            && tables.volume_records().original_slot(&service.spec.name, volume).is_some()
+    })
+}
+
 /// Returns the volumes that all replicas write under one name, and that tie them to a node.
-fn common_volumes(tables: &Tables, service: &Service, task: &Task) -> BTreeSet<String> {
-    let spec = &service.spec;
+fn common_volumes(tables: &Tables, spec: &ServiceSpec, task: &Task) -> BTreeSet<String> {
     let volumes = local_volumes::of_task(task).filter(|(_, mount)| {
         !mount.read_only
             && !local_volumes::is_exclusive(mount, spec.mode)
@@ -69,21 +106,12 @@ fn common_volumes(tables: &Tables, service: &Service, task: &Task) -> BTreeSet<S
     volumes.map(|(name, _)| name).collect()
 }
 
-/// True if a volume that a task has written has a single copy with data, which no other service uses.
-fn has_had_sole_writer(
-    tables: &Tables,
-    all: &ServiceVolumes<'_>,
-    service: &Service,
-    name: &str,
-) -> bool {
-    let records = tables.volume_records();
-    let copies = tables.nodes.values().filter(|node| node.has_data_in(name));
-    let copies: Vec<_> =
-        copies.filter(|node| records.successor(name, &node.id).is_none()).collect();
-    let [home] = copies.as_slice() else { return false };
-    home.volume_uses.contains_key(name)
-        && service.spec.task.placement.selector().may_match(home)
-        && all.users(name).iter().all(|user| user.service.spec.name == service.spec.name)
+/// True if a sole writer would be bound to recorded data. Other copies and readers do not change that.
+fn may_have_had_sole_writer(tables: &Tables, users: &VolumeUsers, task: &Task, name: &str) -> bool {
+    let has_data = users.current(name, None).is_some_and(|home| {
+        home.may_have_data_in(name) && !belongs_to_another_service(tables, name, home, task)
+    });
+    (has_data || tables.volume_records().is_in_doubt(name)) && is_sole_volume(tables, name)
 }
 
 /// Removes the record of a removed service if the limit is reached. Returns false if there is no room.
@@ -96,9 +124,12 @@ fn make_room(tables: &Tables, records: &mut VolumeRecords) -> bool {
     records.original_replicas.len() < VOLUME_RECORDS_MAX
 }
 
+fn kept_tasks<'t>(tables: &'t Tables, service: &'t Service) -> impl Iterator<Item = &'t Task> {
+    tables.tasks.of(&service.id).filter(|task| task.desired_state != DesiredState::Remove)
+}
+
 fn slots<'t>(tables: &'t Tables, service: &'t Service) -> impl Iterator<Item = u64> {
-    let tasks = tables.tasks.of(&service.id);
-    tasks.filter(|task| task.desired_state != DesiredState::Remove).map(|task| task.slot)
+    kept_tasks(tables, service).map(|task| task.slot)
 }
 
 /// Makes all replicas equal, because the operator has given up the data for which the original one has waited.
@@ -112,8 +143,15 @@ pub(crate) fn release(tables: &Tables, records: &mut VolumeRecords, task: &Task,
     }
 }
 
-/// Removes the records that are no longer needed.
+/// Removes the records that are no longer needed, and adds those that a rollback would need.
 pub(crate) fn update(tables: &Tables, users: &VolumeUsers, records: &mut VolumeRecords) {
+    remove_unneeded(tables, users, records);
+    for service in tables.services.values() {
+        note_before_rollback(tables, records, service);
+    }
+}
+
+fn remove_unneeded(tables: &Tables, users: &VolumeUsers, records: &mut VolumeRecords) {
     let originals = &tables.volume_records().original_replicas;
     if originals.is_empty() {
         return;
@@ -126,12 +164,6 @@ pub(crate) fn update(tables: &Tables, users: &VolumeUsers, records: &mut VolumeR
     }
     for (name, original) in originals {
         let is_needed = match services.get(name) {
-            Some(services)
-                if services.iter().any(|service| has_lost(tables, service, original)) =>
-            {
-                leave_volumes(users, records, original);
-                false
-            }
             Some(services) => services.iter().any(|service| needs(tables, service, original)),
             None => original.volumes.iter().any(|volume| users.last_use(volume).is_some()),
         };
@@ -148,17 +180,12 @@ fn has_lost(tables: &Tables, service: &Service, original: &OriginalReplica) -> b
         && slots(tables, service).all(|slot| slot != original.slot)
 }
 
-fn leave_volumes(users: &VolumeUsers, records: &mut VolumeRecords, original: &OriginalReplica) {
-    for volume in &original.volumes {
-        if let Some(home) = users.current(volume, None) {
-            records.leave(volume, &home.id);
-        }
-    }
-}
-
 /// False once the added replicas are deleted, and no rollback can bring them back.
 fn needs(tables: &Tables, service: &Service, original: &OriginalReplica) -> bool {
     let Some(replicas) = replicas(&service.spec) else { return false };
+    if has_lost(tables, service, original) {
+        return false;
+    }
     replicas != 1
         || service.previous_spec.as_ref().is_some_and(has_several_replicas)
         || tables.tasks.of(&service.id).any(|task| task.slot != original.slot)

@@ -204,7 +204,7 @@ pub fn records_after_restore(tables: &Tables) -> VolumeRecords {
     records
 }
 
-/// False if replicas have separate volumes of this name.
+/// False if replicas have separate volumes of this name, and none of them is the original replica.
 pub(crate) fn is_sole_volume(tables: &Tables, name: &str) -> bool {
     !tables.services.values().any(|service| {
         let is_shared = |mount: &Mount| {
@@ -216,6 +216,7 @@ pub(crate) fn is_sole_volume(tables: &Tables, name: &str) -> bool {
         // Only tasks tell which name a template stands for.
         let mut of_tasks = tables.tasks.of(&service.id).flat_map(local_volumes::of_task);
         shared.peek().is_some()
+            && tables.volume_records().original_slot(&service.spec.name, name).is_none()
             && (shared.any(|mount| mount.source == name)
                 || of_tasks.any(|(own, mount)| own == name && is_shared(mount)))
     })

@@ -231,6 +231,11 @@ impl VolumeRecords {
             || self.left.iter().any(|copy| copy.volume == volume)
     }
 
+    /// True if the doubt is about data that a writer has gone on without, and so holds no task back.
+    pub fn is_reported_missing(&self, volume: &str) -> bool {
+        self.is_in_doubt(volume) && !self.held.contains_key(volume)
+    }
+
     /// Ends the doubt about a volume.
     pub fn accept(&mut self, volume: &str) {
         self.held.remove(volume);

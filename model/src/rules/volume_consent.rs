@@ -74,7 +74,7 @@ pub fn expected_copies<'u>(
 }
 
 /// Services that constraints keep apart may use one name for separate data.
-fn belongs_to_another_service(tables: &Tables, name: &str, home: &Node, task: &Task) -> bool {
+pub fn belongs_to_another_service(tables: &Tables, name: &str, home: &Node, task: &Task) -> bool {
     let source =
         local_volumes::of_task(task).find(|(own, _)| own == name).map(|(_, mount)| &mount.source);
     let own = task.spec.placement.selector();

@@ -147,6 +147,19 @@ impl VolumeUsers {
         there.any(|task| local_volumes::is_added_replica(&self.tables, task, name))
     }
 
+    /// True if an added replica has been given the copy on this node although that copy was already outdated.
+    pub fn is_taken_over(&self, name: &str, node: &NodeId) -> bool {
+        let mut outdated = self.tables.volume_records().outdated.iter();
+        let Some(copy) = outdated.find(|copy| copy.volume == name && copy.node == *node) else {
+            return false;
+        };
+        self.all_writers_of(name).any(|task| {
+            task.node_id.as_ref() == Some(node)
+                && task.logical_time() > copy.since
+                && local_volumes::is_added_replica(&self.tables, task, name)
+        })
+    }
+
     fn all_writers_of(&self, name: &str) -> impl Iterator<Item = &Task> {
         self.writers.get(name).into_iter().flat_map(BTreeMap::values).map(AsRef::as_ref)
     }

@@ -118,6 +118,9 @@ pub fn of_acceptance(before: &Tables, after: &Tables, volume: &str) -> Vec<Strin
              keeps it. To return to it, scale the service to 0 and run: swarmnet volume accept {volume} {host}"
         ));
     }
+    if consents.is_empty() && old.is_reported_missing(volume) {
+        warnings.extend(of_continued_waits(before, after, volume));
+    }
     let is_released =
         |task: &&Task| consents.iter().any(|consent| consent.service == task.service_id);
     let waiting =
@@ -131,6 +134,29 @@ pub fn of_acceptance(before: &Tables, after: &Tables, volume: &str) -> Vec<Strin
                 "task {} still needs volume {name} on {}",
                 task.name(),
                 home.hostname()
+            ));
+        }
+    }
+    warnings
+}
+
+/// Returns a warning for each task that waits for the same copy as before its fault was ended.
+fn of_continued_waits(before: &Tables, after: &Tables, volume: &str) -> Vec<String> {
+    let old_users = VolumeUsers::of(before);
+    let new_users = VolumeUsers::of(after);
+    let home = |tables: &Tables, users: &VolumeUsers, task: &Task| {
+        let mut copies = required_copies(tables, users, task).into_iter();
+        copies.find(|(name, _)| name == volume).map(|(_, node)| node.hostname().to_owned())
+    };
+    let mut warnings = Vec::new();
+    for task in before.tasks.values().filter(|task| task.waits_for_volume()) {
+        if let Some(host) = home(before, &old_users, task)
+            && home(after, &new_users, task).as_ref() == Some(&host)
+        {
+            warnings.push(format!(
+                "the fault has ended, and task {} still waits for its data on {host}. \
+                 To start it without that data, too, run: swarmnet volume accept {volume}",
+                task.name()
             ));
         }
     }

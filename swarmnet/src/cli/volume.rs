@@ -25,7 +25,7 @@ pub(crate) enum VolumeAction {
     Move(VolumeMoveArgs),
     /// Accept a volume's current data, so that its tasks stop waiting and `swarmnet status` stops reporting a loss
     ///
-    /// Without NODE, waiting tasks start without the data. No copy is deleted.
+    /// Without NODE, the command ends a reported loss, or else lets waiting tasks start without the data. No copy is deleted.
     #[command(
         after_help = "Example:\n  swarmnet volume accept shop_data\n  swarmnet volume accept shop_data node02"
     )]

@@ -65,6 +65,11 @@ fn no_task_starts_on_the_wrong_copy_of_its_volume() {
 }
 
 #[test]
+fn the_original_replica_keeps_its_data_to_itself() {
+    check(expect_file!["scenarios/volume_scaling.txt"]);
+}
+
+#[test]
 fn only_the_operator_or_an_empty_volume_releases_a_task_from_its_data() {
     check(expect_file!["scenarios/volume_consent.txt"]);
 }
