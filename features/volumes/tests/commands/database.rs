@@ -25,12 +25,19 @@ pub(crate) struct Clients {
     pub(crate) may_lose_rows: bool,
     /// True from a scale-up until the further replicas should have stopped.
     pub(crate) has_replicas: bool,
+    /// True while another host could take the further replica, which must then stay off the first one's files.
+    pub(crate) has_room_for_replica: bool,
     last_row: u64,
 }
 
 impl Clients {
     /// Checks the laws for the volumes of all running writers, and writes a row.
     pub(crate) fn write(&mut self, writers: &[(u64, PathBuf)]) {
+        let directories: BTreeSet<_> = writers.iter().map(|(_, volume)| volume).collect();
+        assert!(
+            !self.has_room_for_replica || directories.len() == writers.len(),
+            "two replicas write the same files: {writers:?}"
+        );
         let mut volumes = Vec::new();
         for (slot, volume) in writers {
             if self.has_replicas && *slot != FIRST_SLOT {

@@ -76,6 +76,15 @@ const WEIGHTS: [(Action, u32); 19] = [
     (Action::Recover, 2),
 ];
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WayUp {
+    Directly,
+    AfterPause,
+    AfterRemoval,
+}
+
+const WAYS_UP: [WayUp; 3] = [WayUp::Directly, WayUp::AfterPause, WayUp::AfterRemoval];
+
 struct Simulation {
     cluster: Arc<Cluster>,
     random: StdRng,
@@ -182,7 +191,18 @@ impl Simulation {
             Action::RestoreSwarm => {
                 let mut hosts = HOSTS;
                 hosts.shuffle(&mut self.random);
+                let is_scaled_up =
+                    self.swarm_backup.services.values().any(|service| {
+                        service.spec.mode == ServiceMode::Replicated { replicas: 2 }
+                    });
+                cluster.clients().has_replicas = is_scaled_up;
                 cluster.restore(&self.swarm_backup, hosts).await;
+                if is_scaled_up {
+                    cluster.settle().await;
+                    self.scale(1);
+                    cluster.settle().await;
+                    cluster.clients().has_replicas = false;
+                }
                 self.stack_file = self.service().spec.clone();
             }
             Action::Recover => self.recover().await,
@@ -228,7 +248,8 @@ impl Simulation {
         stored
     }
 
-    /// Scales to 2 and back to 1, by a rollback or an update. A host may be down meanwhile.
+    /// Scales to 2 and back to 1, by a rollback or an update. A host may be down meanwhile, the service may be
+    /// stopped or removed first, and the swarm may be backed up.
     async fn scale_up_and_down(&mut self, host: &'static str) {
         let cluster = self.cluster.clone();
         let down = self.random.random::<bool>().then(|| cluster.writer().unwrap_or(host));
@@ -237,9 +258,31 @@ impl Simulation {
             cluster.settle().await;
         }
         cluster.clients().has_replicas = true;
-        self.scale(2);
+        let service = self.service();
+        cluster.clients().has_room_for_replica = service.spec.task.placement.constraints.is_empty();
+        let mut spec =
+            ServiceSpec { mode: ServiceMode::Replicated { replicas: 2 }, ..service.spec.clone() };
+        let way_up = *WAYS_UP.choose(&mut self.random).unwrap();
+        match way_up {
+            WayUp::Directly => {}
+            WayUp::AfterPause => {
+                self.scale(0);
+                spec.task.force_update += 1;
+                cluster
+                    .deploy(ServiceSpec { task: spec.task.clone(), ..self.service().spec.clone() });
+                cluster.settle().await;
+            }
+            WayUp::AfterRemoval => {
+                cluster.leader().call(Call::RemoveService { id: service.id.clone() }).unwrap();
+                cluster.settle().await;
+            }
+        }
+        cluster.deploy(spec);
         cluster.settle().await;
         if self.random.random() {
+            self.swarm_backup = cluster.tables();
+        }
+        if way_up != WayUp::Directly || self.random.random() {
             self.scale(1);
         } else {
             let service = self.service();
@@ -253,6 +296,7 @@ impl Simulation {
         }
         cluster.settle().await;
         cluster.clients().has_replicas = false;
+        cluster.clients().has_room_for_replica = false;
         cluster.wait(TICK).await;
         if let Some(host) = down {
             self.bring_back(host);
@@ -282,6 +326,11 @@ impl Simulation {
         self.unpin();
         cluster.lose(home);
         cluster.settle().await;
+        if cluster.tables().volume_records().is_reported_missing(VOLUME) {
+            // This ends only the fault, so the laws still hold.
+            cluster.accept_loss()?;
+            cluster.settle().await;
+        }
         cluster.accept_loss()?;
         self.consent().await;
         assert!(cluster.writer().is_some(), "the task still waits");
