@@ -119,7 +119,10 @@ fn make_room(tables: &Tables, records: &mut VolumeRecords) -> bool {
     if records.original_replicas.len() >= VOLUME_RECORDS_MAX {
         let names: BTreeSet<_> =
             tables.services.values().map(|service| &service.spec.name).collect();
-        records.original_replicas.extract_if(.., |name, _| !names.contains(name)).next();
+        let removed = records.original_replicas.keys().find(|name| !names.contains(name));
+        if let Some(name) = removed.cloned() {
+            records.original_replicas.remove(&name);
+        }
     }
     records.original_replicas.len() < VOLUME_RECORDS_MAX
 }
