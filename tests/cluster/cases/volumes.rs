@@ -2,7 +2,9 @@
 
 use crate::runner::case::Body::Destructive;
 use crate::runner::case::{Case, full, gate};
-use crate::volumes::{backups, consent, databases, maintenance, moves, recipes, recovery, remedies, turns};
+use crate::volumes::{
+    backups, consent, databases, maintenance, moves, recipes, recovery, remedies, turns,
+};
 
 #[rustfmt::skip]
 pub(super) const CASES: &[Case] = &[
