@@ -65,8 +65,8 @@ pub(super) struct DecidingRule<'a> {
 }
 
 impl DecidingRule<'_> {
-    pub(super) fn has_unknown_destination(&self) -> bool {
-        self.conditions.iter().any(|condition| condition.test == Test::UnknownDestination)
+    pub(super) fn has_test(&self, test: &Test) -> bool {
+        self.conditions.iter().any(|condition| condition.test == *test)
     }
 }
 
@@ -202,8 +202,13 @@ impl Packet<'_> {
                     pending.push(target);
                 }
                 let is_open = |condition: &&Match| self.passes(&condition.test).is_none();
-                let conditions = rule.matches.iter().filter(is_open).collect();
+                let conditions: Vec<_> = rule.matches.iter().filter(is_open).collect();
+                let ends_chain = conditions.is_empty()
+                    && matches!(rule.action, Action::Accept | Action::Drop | Action::Return);
                 found.push(DecidingRule { chain: name, conditions, action: &rule.action });
+                if ends_chain {
+                    break;
+                }
             }
         }
         found
@@ -241,7 +246,7 @@ impl Packet<'_> {
                 let is_set = |flag: &str| flag == "syn" || flag == "ack" && self.is_reply;
                 Some(mask.iter().all(|flag| is_set(flag) == set.contains(flag)))
             }
-            Test::Unknown | Test::UnknownDestination => None,
+            Test::Unknown | Test::UnknownDestination | Test::UnknownInInterface => None,
         }
     }
 

@@ -14,6 +14,7 @@ use crate::netlink::nft_table::Family;
 
 /// Parts of the JSON of expressions that read the outgoing interface or the destination address.
 const DESTINATION_FIELDS: [&str; 2] = [r#""key":"oif"#, r#""field":"daddr""#];
+const IN_INTERFACE_FIELD: &str = r#""key":"iif"#;
 
 /// Reads the tables of the families that see routed packets.
 pub fn tables(listing: &Value) -> Vec<Table> {
@@ -125,8 +126,13 @@ fn matches_of(left: &Value, operator: &Value, right: &Value) -> Vec<Match> {
 /// Returns the test for an expression, possibly a concatenation, whose result is not known.
 fn unknown_test(expression: &Value) -> Test {
     let written = expression.to_string();
-    let has_destination = DESTINATION_FIELDS.iter().any(|field| written.contains(field));
-    if has_destination { Test::UnknownDestination } else { Test::Unknown }
+    if DESTINATION_FIELDS.iter().any(|field| written.contains(field)) {
+        Test::UnknownDestination
+    } else if written.contains(IN_INTERFACE_FIELD) {
+        Test::UnknownInInterface
+    } else {
+        Test::Unknown
+    }
 }
 
 fn test(left: &Value, right: &Value) -> Option<Test> {

@@ -4,9 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use swarmnet_model::Protocol;
 
-use super::evaluate::{DecidingRule, End, Packet, Verdict};
+use super::evaluate::{End, Packet, Verdict};
 use super::ruleset::Hook::{self, Forward, Input, Postrouting, Prerouting};
-use super::ruleset::Ruleset;
+use super::ruleset::{Ruleset, Test};
 use crate::netlink::nft_ports::dnat_address;
 use crate::netlink::nft_table::Family;
 
@@ -77,8 +77,10 @@ impl<'a> Incoming<'a> {
             [request, reply_to(request)].map(|packet| rules.deciding_rules(&ROUTED, &packet))
         };
         let of_first = rules_on_way_to(first);
-        let [of_request, _] = &of_first;
-        let may_differ = of_request.iter().flatten().any(DecidingRule::has_unknown_destination);
+        let [of_request, of_reply] = &of_first;
+        let may_differ =
+            of_request.iter().flatten().any(|rule| rule.has_test(&Test::UnknownDestination))
+                || of_reply.iter().flatten().any(|rule| rule.has_test(&Test::UnknownInInterface));
         !may_differ && of_first == rules_on_way_to(second)
     }
 }

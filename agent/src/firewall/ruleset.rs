@@ -77,6 +77,8 @@ pub enum Test {
     Unknown,
     /// Such a match on the destination address or the outgoing interface, which a DNAT changes.
     UnknownDestination,
+    /// Such a match on the incoming interface, which a DNAT changes for the replies.
+    UnknownInInterface,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -146,7 +146,7 @@ impl NodeFirewall {
             ),
             Change::MayOpen(_) | Change::MayClose(_) => {
                 format!(
-                    "{add_rules}, each directly after the rule that it replaces; write out a set of destinations or outgoing interfaces"
+                    "{add_rules}, each directly after the rule that it replaces; write out a set of destinations or interfaces"
                 )
             }
             Change::OpensByIpv6 | Change::MayOpenByIpv6(_) => close_ipv6,

@@ -160,7 +160,14 @@ fn a_set_of_destinations_is_a_blocker() {
     let interface = json!({"meta": {"key": "oifname"}});
     let test = json!({"match": {"op": "==", "left": interface, "right": "@bridges"}});
     let verdict_map = json!({"vmap": {"key": interface, "data": "@verdicts"}});
-    for statements in [json!([test, {"drop": null}]), json!([verdict_map])] {
+    let incoming = json!({"meta": {"key": "iifname"}});
+    let of_replies = json!({"match": {"op": "==", "left": incoming, "right": "@bridges"}});
+    let client = json!({"payload": {"protocol": "ip", "field": "daddr"}});
+    let to_client = json!({"match": {"op": "==", "left": client, "right": "10.0.0.50"}});
+    let drop = json!({"drop": null});
+    for statements in
+        [json!([test, drop]), json!([verdict_map]), json!([of_replies, to_client, drop])]
+    {
         let listing = json!({"nftables": [
             {"chain": {"family": "inet", "table": "own", "name": "forward", "hook": "forward"}},
             {"rule": {"family": "inet", "table": "own", "chain": "forward", "expr": statements}},
