@@ -19,7 +19,7 @@ use super::nodes::{NodeLoad, carrier};
 use super::rank::{CandidateNode, NodeRank, PlacementBatch, RankBase, SpreadTree};
 use super::replacement::Replacements;
 use super::start_order::StartGate;
-use super::volume_home::VolumeHome;
+use super::volume_home::{OriginalNodes, VolumeHome};
 use super::volume_records;
 use crate::allocator::ports::PortPool;
 use crate::plan::Plan;
@@ -97,7 +97,8 @@ impl Scheduler {
     /// `None`: the node would accept.
     pub fn opinions(tables: &Tables, task: &Task) -> Vec<(String, Option<String>)> {
         let (Self { loads, volumes, .. }, mesh) = (Self::of(tables), PortPool::observe(tables));
-        let home = VolumeHome::of(tables, &volumes, task).pop().filter(VolumeHome::is_binding);
+        let mut homes = VolumeHome::of(tables, &volumes, &mut OriginalNodes::new(), task);
+        let home = homes.pop().filter(VolumeHome::is_binding);
         let needs = TaskNeeds::of(tables, task, home);
         // A global task runs on its own node or on none.
         let may_be = |node: &Node| task.node_id.as_ref().is_none_or(|own| *own == node.id);
@@ -130,8 +131,11 @@ impl Scheduler {
         let Self { loads, volumes, .. } = Self::of(tables);
         let mesh = PortPool::observe(tables);
         let mut unavailable = Vec::new();
+        let mut originals = OriginalNodes::new();
         for task in tasks {
-            let Some(home) = VolumeHome::of(tables, &volumes, task).pop() else { continue };
+            let Some(home) = VolumeHome::of(tables, &volumes, &mut originals, task).pop() else {
+                continue;
+            };
             let needs = TaskNeeds::of(tables, task, None);
             let refuses = |node: &Node| needs.check(&loads[&node.id], &mesh).is_err();
             let nodes = home.unavailable_nodes(tables, refuses);
@@ -190,8 +194,9 @@ fn groups<'t>(
 ) -> Vec<TaskGroup<'t>> {
     let mut groups: Vec<TaskGroup<'t>> = Vec::new();
     let mut of_service: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+    let mut originals = OriginalNodes::new();
     for task in waiting {
-        let homes = VolumeHome::of(tables, volumes, task);
+        let homes = VolumeHome::of(tables, volumes, &mut originals, task);
         let known = of_service.entry((&task.service_id, homes.clone())).or_default();
         match known.iter().find(|index| groups[**index].needs.are_those_of(task)) {
             Some(index) => groups[*index].tasks.push(task),

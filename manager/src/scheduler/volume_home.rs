@@ -9,7 +9,7 @@
 //!
 //! No task waits for a copy that its node has found empty, or whose loss the operator has accepted.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use swarmnet_model::name::short_list;
 use swarmnet_model::rules::local_volumes::{self, Affinity, Claim};
@@ -40,6 +40,10 @@ enum HomeKind {
     Split,
 }
 
+/// Nodes with the files of the original replica, by volume. A pass looks them up only once, because that
+/// visits all writers of the volume.
+pub(super) type OriginalNodes = BTreeMap<String, Vec<NodeId>>;
+
 /// Search for the nodes with some volumes of a task.
 struct Search<'s> {
     tables: &'s Tables,
@@ -51,7 +55,12 @@ struct Search<'s> {
 
 impl VolumeHome {
     /// Returns the homes to try in turn. Unless the last one is binding, any node may follow.
-    pub(super) fn of(tables: &Tables, users: &VolumeUsers, task: &Task) -> Vec<Self> {
+    pub(super) fn of(
+        tables: &Tables,
+        users: &VolumeUsers,
+        originals: &mut OriginalNodes,
+        task: &Task,
+    ) -> Vec<Self> {
         if task.node_id.is_some() {
             return Vec::new();
         }
@@ -63,21 +72,30 @@ impl VolumeHome {
             homes.extend(home.release(tables, users, task));
         }
         if !homes.last().is_some_and(Self::is_binding) {
-            Self::avoid_original(tables, users, task, &mut homes);
+            Self::avoid_original(tables, users, originals, task, &mut homes);
         }
         homes
     }
 
     /// Keeps an added replica off the files of the original one, and if possible off their outdated copies.
-    fn avoid_original(tables: &Tables, users: &VolumeUsers, task: &Task, homes: &mut Vec<Self>) {
+    fn avoid_original(
+        tables: &Tables,
+        users: &VolumeUsers,
+        originals: &mut OriginalNodes,
+        task: &Task,
+        homes: &mut Vec<Self>,
+    ) {
         let mut claims = local_volumes::claims(tables, task);
         claims.retain(|claim| {
             claim.is_written && local_volumes::is_added_replica(tables, task, &claim.name)
         });
         let mut avoided = BTreeSet::new();
         for Claim { name, .. } in &claims {
-            avoided.extend(users.current(name, None).map(|node| &node.id));
-            avoided.extend(users.created_on(name));
+            let nodes = originals.entry(name.clone()).or_insert_with(|| {
+                let current = users.current(name, None).map(|node| &node.id);
+                current.into_iter().chain(users.created_on(name)).cloned().collect()
+            });
+            avoided.extend(nodes.iter().cloned());
         }
         if avoided.is_empty() {
             return;

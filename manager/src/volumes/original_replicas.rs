@@ -17,6 +17,8 @@ use swarmnet_model::{
 use super::volume_memory::is_sole_volume;
 
 const FIRST_SLOT: u64 = 1;
+/// Number of records from which none is added in advance. The rest is left for services that are scaled up.
+const IN_ADVANCE_MAX: usize = VOLUME_RECORDS_MAX / 2;
 
 fn replicas(spec: &ServiceSpec) -> Option<u64> {
     let ServiceMode::Replicated { replicas } = spec.mode else { return None };
@@ -60,7 +62,9 @@ pub(crate) fn note_scale_up(
 fn note_before_rollback(tables: &Tables, records: &mut VolumeRecords, service: &Service) {
     let previous = service.previous_spec.as_ref().filter(|spec| has_several_replicas(spec));
     let Some(previous) = previous else { return };
-    if replicas(&service.spec) != Some(1) || service.pending_delete {
+    let has_room = records.original_replicas.len() < IN_ADVANCE_MAX
+        || records.original_replicas.contains_key(&service.spec.name);
+    if replicas(&service.spec) != Some(1) || service.pending_delete || !has_room {
         return;
     }
     let newest = kept_tasks(tables, service).max_by_key(|task| task.logical_time());
