@@ -50,10 +50,12 @@ pub(crate) async fn read_json(request: &mut Request<RequestBody>) -> Result<Byte
 /// # Errors
 /// 413, 408, 400 for a body that broke off.
 pub(crate) async fn read(request: &mut Request<RequestBody>) -> Result<Bytes, ApiError> {
+    let Some(turn) = Turn::of(request) else { return read_up_to(request, BODY_BYTES_MAX).await };
+    // With a known length, the body waits in the client. One that is too long is refused without a wait.
+    let announced = announced_length(request.headers()).filter(|length| *length <= BODY_BYTES_MAX);
+    turn.take(announced.unwrap_or_default()).await;
     let bytes = read_up_to(request, BODY_BYTES_MAX).await?;
-    if let Some(turn) = Turn::of(request) {
-        turn.take(bytes.len()).await;
-    }
+    turn.take(bytes.len()).await;
     Ok(bytes)
 }
 
