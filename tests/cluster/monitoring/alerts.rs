@@ -50,6 +50,11 @@ pub(crate) fn fire_in_prometheus(lab: &Lab) {
         ),
     );
     lab.create("--name web --replicas 3 --update-delay 30s whoami");
+    // Only a volume with files holds its task on a drained node.
+    lab.ok(
+        "node02",
+        &["sh", "-c", "docker run --rm --network none -v db:/data busybox touch /data/row"],
+    );
     lab.create(
         "--name db --constraint node.hostname==node02 --mount source=db,target=/data whoami",
     );
